@@ -25,6 +25,24 @@ func (h *Host) moveDir(id string) moveDir {
 	return moveDir(filepath.Join(h.Site.RunDir, "moves", id))
 }
 
+// oldMove is when the run directory of a move is removed that the log does not list any more.
+const oldMove = time.Hour
+
+// removeOldMoves bounds what moves leave in the run directory, which lies in the host's memory.
+func (h *Host) removeOldMoves(now time.Time) {
+	dirs, _ := os.ReadDir(string(h.moveDir(""))) // the next move looks again
+	for _, d := range dirs {
+		_, listed := h.Loop.State().FindMove(d.Name())
+		info, err := d.Info()
+		if listed || err != nil || now.Sub(info.ModTime()) < oldMove {
+			continue
+		}
+		if err := os.RemoveAll(string(h.moveDir(d.Name()))); err != nil {
+			h.Log.Warn("remove the run directory of an old move", "move", d.Name(), "error", err)
+		}
+	}
+}
+
 func (d moveDir) create() error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return fmt.Errorf("create the run directory of a move: %w", err)

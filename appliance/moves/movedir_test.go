@@ -111,3 +111,25 @@ func TestAGuestsLocalDiskReachesBothGateways(t *testing.T) {
 		t.Errorf("the gateways get %v and %v; want the local disk, %v", source, destination, want)
 	}
 }
+
+func TestTheRunDirectoriesOfOldMovesAreRemovedOnceTheLogDoesNotListThem(t *testing.T) {
+	h := newTestHost(t)
+	h.logSays(replicated.Move{ID: "listed", Guest: "g"})
+	now := time.Now()
+	for id, age := range map[string]time.Duration{"listed": 2 * oldMove, "old": 2 * oldMove, "new": 0} {
+		if err := h.moveDir(id).create(); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chtimes(string(h.moveDir(id)), now, now.Add(-age)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.removeOldMoves(now)
+	left, err := filepath.Glob(string(h.moveDir("*")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := []string{string(h.moveDir("listed")), string(h.moveDir("new"))}; !slices.Equal(left, want) {
+		t.Errorf("%q are left; want %q", left, want)
+	}
+}

@@ -197,6 +197,7 @@ func (h *Host) followGateway(g *gatewayProcess, f following) {
 	if f.role == source && g.Result != nil && g.Result.LinkBroke {
 		h.tryAgain(f.move, *g.Result)
 	}
+	h.removeOldMoves(time.Now())
 }
 
 func (h *Host) sourceEnded(f following, r *agent.MoveResult) {

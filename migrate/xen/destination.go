@@ -53,7 +53,7 @@ func (d *Destination) Prepare(ctx context.Context) (move.Sink, *memory.RAM, erro
 	defer reader.Close()
 	// An xl that does not read must not keep an abandoned move waiting.
 	context.AfterFunc(ctx, func() { _ = in.SetWriteDeadline(time.Now()) }) // closed is as good
-	if d.xl, err = startXL(func(c *exec.Cmd) { c.Stdin, c.Stdout, c.ExtraFiles = theirIn, theirOut, []*os.File{reader} }, "migrate-receive"); err != nil {
+	if d.xl, err = startXL(func(c *exec.Cmd) { c.Stdin, c.Stdout, c.ExtraFiles = theirIn, theirOut, []*os.File{reader} }, "migrate-receive", "-e"); err != nil {
 		return nil, nil, err
 	}
 	return newSink(in, d.identity), nil, d.expect(ctx, banner, "it was to receive the guest")

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"bumpless/appliance/guest"
 	"bumpless/migrate/xen"
@@ -82,29 +81,39 @@ func hasCopy(list []guest.Copy, name string, epoch uint64) bool {
 
 // resume a domain that a move has suspended, if there is such a move. Only its xl can do that.
 func (r *Runner) resume(ctx context.Context, domain string) (bool, error) {
-	return r.tell(ctx, domain, xen.Resume)
-}
-
-// tell the xl of a domain's move who runs the guest.
-func (r *Runner) tell(ctx context.Context, domain string, w xen.Word) (bool, error) {
-	files, err := filepath.Glob(filepath.Join(r.RunDir, "moves", "*", xen.DomainFile))
-	for _, path := range files {
-		if text, err := os.ReadFile(path); err != nil || strings.TrimSpace(string(text)) != domain {
-			continue
-		}
-		if err := xen.Tell(ctx, filepath.Dir(path), w); err == nil || !xen.IsOver(err) {
+	for _, dir := range r.movesOf(func(d string) bool { return d == domain }) {
+		if err := xen.Tell(ctx, dir, xen.Resume); !xen.IsOver(err) {
 			return true, err
 		}
 	}
-	return false, err
+	return false, nil
 }
 
 // endMoves of domains that were destroyed: their xl would wait for a word for good.
 func (r *Runner) endMoves(ctx context.Context, condemned func(domain string) bool) {
+	for _, dir := range r.movesOf(condemned) {
+		_ = xen.Tell(ctx, dir, xen.Runs) // most are over
+	}
+}
+
+// isAbandoned tells whether a domain that its xl has given away is suspended for good: that xl was
+// the only one that could resume it, and has ended without a word about who runs the guest.
+func (r *Runner) isAbandoned(ctx context.Context, d domain) bool {
+	moves := r.movesOf(func(name string) bool { return name+leaving == d.name })
+	if len(moves) == 0 || slices.ContainsFunc(moves, xen.IsWaiting) { // none: somebody else moves it
+		return false
+	}
+	list, err := r.domains(ctx) // xl may have resumed it since the last look, and have ended then
+	return err == nil && slices.ContainsFunc(list, func(now domain) bool { return now.id == d.id && now.isGivenAway() })
+}
+
+// movesOf domains: their run directories. Most of these moves are over.
+func (r *Runner) movesOf(ours func(domain string) bool) (dirs []string) {
 	files, _ := filepath.Glob(filepath.Join(r.RunDir, "moves", "*", xen.DomainFile)) // the pattern is well formed
 	for _, path := range files {
-		if domain, err := os.ReadFile(path); err == nil && condemned(string(domain)) {
-			_ = xen.Tell(ctx, filepath.Dir(path), xen.Runs) // most are over
+		if domain, err := os.ReadFile(path); err == nil && ours(string(domain)) {
+			dirs = append(dirs, filepath.Dir(path))
 		}
 	}
+	return dirs
 }

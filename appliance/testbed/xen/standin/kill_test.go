@@ -12,9 +12,11 @@ import (
 const (
 	source      = "source"
 	destination = "destination"
+	pipes       = "pipes"
 )
 
-// death of one side's gateway in a step of a move.
+// death of one side's gateway in a step of a move, or of the process that holds the pipes of the
+// source's xl.
 type death struct {
 	of, in string
 	runs   string // where the guest runs then; "" for either host
@@ -47,7 +49,16 @@ var deaths = []death{
 	{destination, resuming, destination},
 	{destination, reporting, destination},
 	{destination, committing, source}, // its xl was not told to run the guest
+	{pipes, firstPass, source},
+	{pipes, lastPass, source},
+	{pipes, yielding, ""}, // started anew
+	{pipes, resuming, destination},
+	{pipes, releasing, destination},
 }
+
+// startsAnew tells whether no xl can continue the guest: that of the source has given it away, and
+// that of the destination was not told to run it.
+func (d death) startsAnew() bool { return d.of == pipes && d.in == yielding }
 
 // committing: the source has committed, and the destination's gateway has not heard of it.
 const committing = "committing"
@@ -71,9 +82,10 @@ func TestE2EXenDaemonsWhoeverDiesTheGuestRunsOnce(t *testing.T) {
 			s.moveAndKill(from, to, d)
 			places := map[string][]string{source: {from}, destination: {to}, "": {from, to}}[d.runs]
 			at, b := s.runsOnce(places...)
-			if b != boot {
-				t.Fatalf("the guest was started at %s; want %s, as before", b, boot)
+			if (b != boot) != d.startsAnew() {
+				t.Fatalf("the guest was started at %s, and before at %s", b, boot)
 			}
+			boot = b
 			if at == to {
 				from, to = to, from
 			}
@@ -96,7 +108,7 @@ func TestE2EXenDaemonsWhoeverDiesTheGuestRunsOnce(t *testing.T) {
 
 // pauseLimit is the guest's budget, but where both hosts may have to ask the log who runs it.
 func pauseLimit(d death) time.Duration {
-	if d.in == committing || d.in == yielding && d.of == destination {
+	if d.in == committing || d.in == yielding && d.of != source {
 		return 10 * time.Second
 	}
 	return budgetMs * time.Millisecond
@@ -117,8 +129,13 @@ func (s *site) order(to string) {
 // moveAndKill orders a move, and kills a gateway in one of its steps.
 func (s *site) moveAndKill(from, to string, d death) {
 	s.Helper()
-	hosts := map[string]string{source: from, destination: to}
-	signal := func(role, name string) string { return "kill -" + name + " $(cat " + lastMove + "/" + role + ".pid)" }
+	hosts := map[string]string{source: from, destination: to, pipes: from}
+	signal := func(role, name string) string {
+		if role == pipes {
+			return `for p in /proc/[0-9]*; do grep -qs xen-pipe $p/cmdline && [ $p/cwd -ef ` + lastMove + ` ] && kill -` + name + ` ${p#/proc/}; done; true`
+		}
+		return "kill -" + name + " $(cat " + lastMove + "/" + role + ".pid)"
+	}
 	step, xl := d.in, hosts[stepAt(d.in)]
 	if step == committing {
 		step = yielding

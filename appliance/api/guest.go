@@ -47,15 +47,21 @@ type GuestDefinition struct {
 	DiskHost string `json:"disk_host,omitempty"`
 }
 
-// PowerRequest starts, stops or restarts a guest.
+// PowerRequest starts, stops, restarts or pauses a guest.
 type PowerRequest struct {
 	Guest string `json:"guest"`
-	// To is on, off or restart.
+	// To is on, off, restart, Pause or Unpause.
 	To string `json:"to"`
 	// GraceMs is how long the guest may take to shut itself down; 0 kills it.
 	GraceMs int  `json:"grace_ms,omitempty"`
 	DryRun  bool `json:"dry_run,omitempty"`
 }
+
+// Orders of a PowerRequest that leave the guest its memory.
+const (
+	Pause   = "pause"
+	Unpause = "unpause"
+)
 
 // CheckGuestRequest asks a host whether it could run a guest.
 type CheckGuestRequest struct {

@@ -74,6 +74,8 @@ type Guest struct {
 	MemoryMiB int      `json:"memory_mib"`
 	BudgetMs  int      `json:"budget_ms"`
 	Group     string   `json:"redundancy_group,omitempty"`
+	// Paused: a person has ordered it to pause.
+	Paused bool `json:"paused,omitempty"`
 	// Here is the state of the copy on the answering host, "" for none.
 	Here string `json:"here,omitempty"`
 	// DoesNotStart says why the answering host, which is to run the guest, could not start it; it

@@ -3,7 +3,7 @@
 //
 //	status  guests  explain [GUEST]  events [--after N] [--follow]
 //	move GUEST HOST   drain HOST   resume HOST   help [TOPIC]
-//	start GUEST   stop GUEST   restart GUEST
+//	start GUEST   stop GUEST   restart GUEST   pause GUEST   unpause GUEST
 //
 // A verb becomes a call of api.Backend; nothing is decided here. On the command line the
 // backend is a client of the daemon, at the serial console it is the daemon itself (api.As).

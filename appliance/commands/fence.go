@@ -58,22 +58,8 @@ func (v *Verbs) confirm(ctx context.Context, r api.HostRequest) error {
 		return Misuse("confirm-off cannot ask back here: say --yes once you have seen that host %s is off", r.Host)
 	}
 	r.DryRun = true
-	err := v.Call(ctx, func(ctx context.Context, b api.Backend) error {
-		a, err := b.ConfirmOff(ctx, api.Caller{}, r)
-		if err == nil {
-			v.Screen.Printf("%s\n", a.Text)
-		}
-		return err
+	question := fmt.Sprintf("If it runs, these guests run twice. Have you seen that host %s is off?", r.Host)
+	return v.askBack(ctx, "confirm-off", question, r.Host, func(ctx context.Context, b api.Backend) (api.Accepted, error) {
+		return b.ConfirmOff(ctx, api.Caller{}, r)
 	})
-	if err != nil {
-		return err
-	}
-	answer, err := v.Ask(ctx, fmt.Sprintf("If it runs, these guests run twice. Have you seen that host %s is off? Type its name: ", r.Host))
-	if err != nil {
-		return err
-	}
-	if answer != r.Host {
-		return Misuse("confirm-off: nothing was done: %q is not %s", answer, r.Host)
-	}
-	return nil
 }

@@ -206,3 +206,25 @@ func (v *Verbs) stands(r api.ProgressRequest) string {
 	}
 	return text
 }
+
+// askBack shows what an order would do, and returns nil when the person has typed the name of its object.
+func (v *Verbs) askBack(ctx context.Context, command, question, name string, dryRun func(context.Context, api.Backend) (api.Accepted, error)) error {
+	err := v.Call(ctx, func(ctx context.Context, b api.Backend) error {
+		a, err := dryRun(ctx, b)
+		if err == nil {
+			v.Screen.Printf("%s\n", a.Text)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	answer, err := v.Ask(ctx, question+" Type its name: ")
+	if err != nil {
+		return err
+	}
+	if answer != name {
+		return Misuse("%s: nothing was done: %q is not %s", command, answer, name)
+	}
+	return nil
+}

@@ -28,23 +28,51 @@ func (v *Verbs) restartCommand() *cobra.Command {
 	return v.powerCommand("restart GUEST", "shut a guest down and start it anew on its host", "restart")
 }
 
+func (v *Verbs) pauseCommand() *cobra.Command {
+	return v.powerCommand("pause GUEST", "halt a guest, which keeps its memory; asks back", api.Pause)
+}
+
+func (v *Verbs) unpauseCommand() *cobra.Command {
+	return v.powerCommand("unpause GUEST", "let a paused guest run on", api.Unpause)
+}
+
+// confirmPause asks back: a paused protection looks as if it were there, and does not trip.
+func (v *Verbs) confirmPause(ctx context.Context, r api.PowerRequest) error {
+	if v.Ask == nil || v.JSON {
+		return Misuse("pause cannot ask back here: say --yes if guest %s shall stop working until `%sunpause %s`", r.Guest, v.Prefix, r.Guest)
+	}
+	r.DryRun = true
+	return v.askBack(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest, func(ctx context.Context, b api.Backend) (api.Accepted, error) {
+		return b.PowerGuest(ctx, api.Caller{}, r)
+	})
+}
+
 func (v *Verbs) powerCommand(use, short, to string) *cobra.Command {
 	var o OrderFlags
-	within, now := shutDownWithin, false
+	within, now, yes := shutDownWithin, false, false
+	ends := to == "off" || to == "restart"
 	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := v.Need(c, args, AGuest); err != nil {
 			return err
 		}
 		r := api.PowerRequest{Guest: args[0], To: to, DryRun: o.DryRun}
-		if to != "on" && !now {
+		if ends && !now {
 			r.GraceMs = int(within.Milliseconds())
+		}
+		if to == api.Pause && !o.DryRun && !yes {
+			if err := v.confirmPause(c.Context(), r); err != nil {
+				return err
+			}
 		}
 		return v.power(c.Context(), c.Name(), o, r)
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say what would happen, and do nothing")
 	c.Flags().BoolVar(&o.noWait, "no-wait", false, "do not wait until it is done")
-	if to != "on" {
+	if to == api.Pause {
+		c.Flags().BoolVar(&yes, "yes", false, "do not ask back")
+	}
+	if ends {
 		c.Flags().DurationVar(&within, "within", within, "kill the guest if it has not shut itself down by then, at most 1h; it is asked as by the power button")
 		c.Flags().BoolVar(&now, "now", false, "kill it at once; what it has not written is lost")
 	}
@@ -104,10 +132,12 @@ func (v *Verbs) guest(ctx context.Context, b api.Backend, name string) (g api.Gu
 // powered tells whether an order to a guest is done. The answering host knows of its own copies
 // whether they run.
 func powered(to string, before, now api.Guest, host string) bool {
-	runs := now.Owner != "" && (now.Owner != host || now.Here == "running")
+	runs := now.Owner != "" && !now.Paused && (now.Owner != host || now.Here == "running")
 	switch to {
 	case "off":
 		return len(now.MayRun) == 0
+	case api.Pause:
+		return now.Paused && (now.Owner != host || now.Here == "paused")
 	case "restart":
 		return runs && now.Epoch > before.Epoch
 	}
@@ -117,6 +147,9 @@ func powered(to string, before, now api.Guest, host string) bool {
 func place(g api.Guest) string {
 	if g.Owner == "" {
 		return "is off"
+	}
+	if g.Paused {
+		return "is paused on " + g.Owner
 	}
 	return "runs on " + g.Owner
 }

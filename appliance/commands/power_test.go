@@ -37,3 +37,13 @@ func TestAStopGivesTimeToShutDown(t *testing.T) {
 		}
 	}
 }
+
+func TestNoGuestIsPausedWithoutAConfirmation(t *testing.T) {
+	for line, want := range map[string]bool{"pause main1": false, "pause main1 --dry-run": false, "pause main1 --yes --no-wait": true} {
+		f := &apitest.Daemon{}
+		out, errs, _ := enterLine(f, strings.Fields(line)...)
+		if got := strings.Contains(strings.Join(f.All(), "\n"), `"to":"pause"}`); got != want {
+			t.Errorf("%s pauses the guest: %v; want %v\n%s%s", line, got, want, out, errs)
+		}
+	}
+}

@@ -110,7 +110,18 @@ func (h *Host) ShutDownGuest(a agent.ShutDownGuest) {
 	}
 }
 
-// ResumeSource continues a guest whose move has failed.
+// PauseGuest carries out agent.PauseGuest.
+func (h *Host) PauseGuest(a agent.PauseGuest) {
+	ctx, cancel := context.WithTimeout(h.Ctx, a.NotAfter-loop.Now())
+	defer cancel()
+	h.Log.Info("pause the guest", "guest", a.Guest, "epoch", a.Epoch)
+	if err := h.Hypervisor.Pause(ctx, a.Guest, a.Epoch); err != nil {
+		h.Log.Error("pause the guest", "guest", a.Guest, "error", err)
+	}
+	h.Observe()
+}
+
+// ResumeSource continues a guest whose move has failed, or whose pause is lifted.
 func (h *Host) ResumeSource(a agent.ResumeSource) {
 	// Every attempt within: afterwards the copy may be on its way to another
 	// host again, and `cont` would restart a source that has committed.

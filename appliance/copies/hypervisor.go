@@ -22,8 +22,9 @@ type Hypervisor interface {
 	Start(ctx context.Context, guest string, epoch uint64, incoming bool) error
 	// Kill ends the copies up to an epoch, and returns when they are gone.
 	Kill(ctx context.Context, guest string, upTo uint64) (said string, err error)
-	// ShutDown asks the guest's system to; Continue lets a paused copy run on.
+	// ShutDown asks the guest's system to; Pause halts its vCPUs; Continue lets a paused copy run on.
 	ShutDown(ctx context.Context, guest string, epoch uint64) error
+	Pause(ctx context.Context, guest string, epoch uint64) error
 	Continue(ctx context.Context, guest string, epoch uint64) error
 	// PlugIn gives a copy that a move has brought, and that runs, this host's network cards.
 	PlugIn(ctx context.Context, guest string, epoch uint64) error

@@ -52,6 +52,8 @@ func notWhole(s api.Status) (missing []string) {
 	for _, g := range s.Guests {
 		switch {
 		case !g.Wanted:
+		case g.Paused:
+			say("guest %s is paused", g.Name)
 		case g.Move != "":
 			say("guest %s is being moved", g.Name)
 		case g.Owner == "" || !slices.Equal(g.MayRun, []string{g.Owner}):

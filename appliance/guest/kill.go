@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
-
-	"bumpless/migrate/qmp"
 
 	"golang.org/x/sys/unix"
 )
@@ -117,12 +114,7 @@ func (r *Runner) sweep(guest string, upTo uint64) (last string, err error) {
 
 // ShutDown asks the guest's operating system to shut down, as the power button does.
 func (r *Runner) ShutDown(ctx context.Context, guest string, epoch uint64) error {
-	q, err := qmp.Dial(ctx, filepath.Join(r.Dir(guest, epoch), daemonSocket))
-	if err != nil {
-		return fmt.Errorf("shut down guest %s: %w", guest, err)
-	}
-	defer q.Close()
-	if err := q.Execute(ctx, "system_powerdown", nil, nil); err != nil {
+	if err := r.command(ctx, guest, epoch, "system_powerdown"); err != nil {
 		return fmt.Errorf("shut down guest %s: %w", guest, err)
 	}
 	return nil

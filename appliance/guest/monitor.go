@@ -56,6 +56,24 @@ func (r *Runner) status(ctx context.Context, c Copy) (string, error) {
 	return answer.Status, err
 }
 
+// command gives a copy's monitor one that has no arguments.
+func (r *Runner) command(ctx context.Context, guest string, epoch uint64, name string) error {
+	q, err := qmp.Dial(ctx, r.DaemonSocket(guest, epoch))
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	return q.Execute(ctx, name, nil, nil)
+}
+
+// Pause halts a copy's vCPUs. It keeps its memory and the locks of its disks.
+func (r *Runner) Pause(ctx context.Context, guest string, epoch uint64) error {
+	if err := r.command(ctx, guest, epoch, "stop"); err != nil {
+		return fmt.Errorf("pause guest %s: %w", guest, err)
+	}
+	return nil
+}
+
 // Continue lets a paused copy run on. A migration that was left unfinished is
 // cancelled first; QEMU refuses `cont` until that is done.
 func (r *Runner) Continue(ctx context.Context, guest string, epoch uint64) error {

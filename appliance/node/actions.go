@@ -62,6 +62,8 @@ func (n *Node) do(a agent.Action) {
 		run(func() { n.copies.KillGuest(a) })
 	case agent.ShutDownGuest:
 		run(func() { n.copies.ShutDownGuest(a) })
+	case agent.PauseGuest:
+		run(func() { n.copies.PauseGuest(a) })
 	case agent.ResumeSource:
 		run(func() { n.copies.ResumeSource(a) })
 	case agent.MarkIsolation:

@@ -104,6 +104,18 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	return resumeLatencyMs, nil
 }
 
+// pause refuses to halt a guest unless its host hears that its partners are able to trip.
+func (p *preflight) pause(g replicated.Guest) error {
+	here := p.of(g.Owner)
+	if here.err != nil {
+		return fmt.Errorf("guest %s is not paused: its host %s does not answer: %w", g.Name, g.Owner, here.err)
+	}
+	if why := here.PartnersUnable[g.Name]; why != "" {
+		return refuse(replicated.PartnerDown, "guest %s is not paused: %s", g.Name, why)
+	}
+	return nil
+}
+
 // needMs of a guest's budget at a host, beside what its memory takes: what check refuses by.
 func (p *preflight) needMs(guest string, there answer) int {
 	return p.marginMs + there.ResumeLatencyMs[guest] + p.fixedMs(guest, there.Capabilities.Capabilities)

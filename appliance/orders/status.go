@@ -38,7 +38,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	}
 	return api.Status{Site: b.Site.Site, Host: b.Self, Leader: leader, AtMs: time.Now().UnixMilli(), Index: state.Index, LeaseLeftS: view.LeaseLeft.Seconds(),
 		LeaseShort: view.LeaseShort, WatchdogWithheld: view.Withheld, WaitingPeriodS: b.Timing.WaitingPeriod().Seconds(), WaitingPeriod: b.Timing.ExplainWaitingPeriod(),
-		Warnings: slices.Concat(b.Warnings.List(), leaseWarnings(view), b.logTrouble(), sickHosts(state)), Notes: slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)), Hosts: hosts, Paths: b.Cluster.Paths(), Guests: guests}, nil
+		Warnings: slices.Concat(b.Warnings.List(), leaseWarnings(view), b.logTrouble(), sickHosts(state), pausedGuests(state)), Notes: slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)), Hosts: hosts, Paths: b.Cluster.Paths(), Guests: guests}, nil
 }
 
 // machineNotes of an appliance; on other hosts there is no such file.
@@ -79,7 +79,7 @@ func statusLists(state replicated.State, view agent.View, silences map[string]fl
 }
 
 func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.Guest {
-	line := api.Guest{Name: g.Name, Wanted: g.Wanted, Owner: g.Owner, Epoch: g.Copy, MemoryMiB: g.MemoryMiB, BudgetMs: g.BudgetMs, Group: g.Group, MayRun: []string{}}
+	line := api.Guest{Name: g.Name, Wanted: g.Wanted, Paused: g.Paused(), Owner: g.Owner, Epoch: g.Copy, MemoryMiB: g.MemoryMiB, BudgetMs: g.BudgetMs, Group: g.Group, MayRun: []string{}}
 	if r := g.Replica; r.Host != "" {
 		line.DiskCopy = &api.DiskCopy{Host: r.Host, InSync: r.InSync, SinceMs: r.AtMs}
 	}

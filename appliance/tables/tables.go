@@ -118,6 +118,9 @@ func PrintGuests(w io.Writer, s api.Status) {
 		if !g.Wanted {
 			owner += " (not wanted)"
 		}
+		if g.Paused {
+			owner += " (paused)"
+		}
 		if g.DoesNotStart != "" {
 			owner += " (does not start)"
 			fails = append(fails, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.DoesNotStart))

@@ -66,33 +66,20 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	t.Helper()
 	s := protection.Defaults()
 	s.GocbRef, s.GooseAPPID = StandinRef(2), 0x1002
-	build := exec.Command("bash", "-c", bootDisk)
-	build.Dir = folder
-	build.Env = append(os.Environ(), "KERNEL="+c.options.Kernel, "INITRD="+c.options.Initrd, "CMDLINE="+BootLine+" "+s.CommandLine())
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("make the disk: %v: %s", err, out)
-	}
+	c.makeBootDisk(folder, s)
 	must(t, os.WriteFile(filepath.Join(folder, "prot2.xml"), []byte(strings.NewReplacer("DIR", path, "BRIDGE", BusBridge).Replace(domain)), 0o600))
-	run := func(words ...string) {
-		t.Helper()
-		out, err := c.Bed.Host(hostA).Exec(within(t), append([]string{c.options.Binary, "--site", c.SiteFile()}, words...)...)
-		if err != nil {
-			t.Fatalf("bumpless %s: %v", strings.Join(words, " "), err)
-		}
-		t.Logf("$ bumpless %s\n%s", strings.Join(words, " "), out)
-	}
 
 	began := time.Now()
-	run(append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", "1200"}, flags...)...)
+	c.typed(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", "1200"}, flags...)...)
 	first, err := c.Observer.Wait(s.GocbRef, 90*time.Second, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
 	must(t, err)
 	t.Logf("heard %.1f s after it was added", first.At.Sub(began).Seconds())
-	run("console", "prot2", "--last")
+	c.typed(hostA, "console", "prot2", "--last")
 	c.seesScreen("prot2")
 
 	to := map[string]string{hostA: hostB, hostB: hostA}[first.Source]
 	from := time.Now()
-	run("move", "prot2", to)
+	c.typed(hostA, "move", "prot2", to)
 	after, err := c.Observer.Wait(s.GocbRef, time.Minute, func(x Sighting) bool {
 		return x.At.After(from) && x.Source == to && x.Report.DiskPasses >= first.Report.DiskPasses+2
 	})
@@ -102,6 +89,17 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	}
 	c.seesScreen("prot2")
 	c.measuresLatency()
+}
+
+// makeBootDisk in a folder, for a guest with those settings: see bootDisk.
+func (c *testCluster) makeBootDisk(folder string, s protection.Settings) {
+	c.t.Helper()
+	build := exec.Command("bash", "-c", bootDisk)
+	build.Dir = folder
+	build.Env = append(os.Environ(), "KERNEL="+c.options.Kernel, "INITRD="+c.options.Initrd, "CMDLINE="+BootLine+" "+s.CommandLine())
+	if out, err := build.CombinedOutput(); err != nil {
+		c.t.Fatalf("make the disk: %v: %s", err, out)
+	}
 }
 
 // seesScreen as a VNC viewer on each server: one of them passes it on.

@@ -105,6 +105,16 @@ func (c *testCluster) since(from time.Time) Sightings {
 	return seen
 }
 
+// typed runs a command on a host, which has to succeed.
+func (c *testCluster) typed(host string, words ...string) {
+	c.t.Helper()
+	out, err := c.bumpless(host, words...)
+	if err != nil {
+		c.t.Fatalf("bumpless %s: %v", strings.Join(words, " "), err)
+	}
+	c.t.Logf("$ bumpless %s\n%s", strings.Join(words, " "), out)
+}
+
 // followed orders a move by order, follows it to its end and returns the last line.
 func (c *testCluster) followed(host string, order func(ctx context.Context, k *api.Client) (api.Accepted, error)) api.Progress {
 	c.t.Helper()

@@ -181,6 +181,8 @@ func (s Site) unsettled() string {
 		switch {
 		case g.Move != "":
 			return "guest " + g.Name + " is being moved"
+		case g.Paused:
+			return "guest " + g.Name + " is paused"
 		case g.Wanted && g.Owner == "":
 			return "guest " + g.Name + " runs nowhere"
 		}

@@ -97,7 +97,7 @@ type AbortMove struct {
 type ResumeSource struct {
 	Guest    string
 	Epoch    uint64
-	Move     string
+	Move     string // that left it paused; "" after an ordered pause
 	NotAfter time.Duration
 }
 

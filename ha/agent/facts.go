@@ -48,7 +48,7 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 	p := plan.Guest{Name: g.Name, MemoryMiB: g.HoldsMiB(), Group: g.Group, Preferred: g.Preferred, Wanted: g.Wanted, Owner: g.Owner,
 		On: sortedKeys(g.MayRun), DiskHost: g.DiskHost, LastMove: g.LastMove, Tries: g.Tries, BudgetMs: g.BudgetMs, Cost: a.costs[g.Name],
-		Tied: g.Tied(), Restarting: g.Restarts(), Unfit: g.Unfit, Hypervisor: g.Hypervisor}
+		Tied: g.Tied(), Restarting: g.Restarts(), Paused: g.Paused(), Unfit: g.Unfit, Hypervisor: g.Hypervisor}
 	if g.Replica.InSync {
 		p.DiskCopy = g.Replica.Host
 	} else if g.Replica.Whole {

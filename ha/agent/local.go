@@ -68,7 +68,11 @@ func (s *step) condemned(c Observed) string {
 
 // owner: this host is to run the guest, and no move is on.
 func (s *step) owner(g replicated.Guest) {
-	if c, there := s.observed(g.Name, g.Copy); there {
+	if c, there := s.observed(g.Name, g.Copy); there && g.Paused() {
+		s.pause(c)
+		return
+	} else if there {
+		s.unpause(g, c)
 		s.resumeAfterMove(g, c)
 		return
 	}

@@ -42,7 +42,8 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.finish(m, replicated.Refused, err.Error())
 		return
 	}
-	if m.Phase == replicated.Ready && c.Status == Running && s.mayStart(s.now) && !s.resuming(g) {
+	s.unpause(g, c) // a drain begins its move as soon as the pause is lifted
+	if m.Phase == replicated.Ready && c.Status == Running && !s.pausing(g) && s.mayStart(s.now) && !s.resuming(g) {
 		s.local.gates[m.ID] = gate{started: true}
 		s.emit(RunMove{Move: m, Epoch: g.Copy})
 		return

@@ -49,7 +49,7 @@ func (s *step) ordered(g replicated.Guest, c Observed) string {
 // endsItself asks a copy that is ordered to end to shut itself down, and says whether there is
 // still time for that. A restarted daemon counts from its own beginning.
 func (s *step) endsItself(g replicated.Guest, c Observed) bool {
-	if g.GraceMs == 0 || c.Status == Paused || c.Status == Incoming {
+	if g.GraceMs == 0 || c.Status == Paused && !g.Unpaused() || c.Status == Incoming {
 		return false
 	}
 	asked, is := s.local.shutdowns[c.Guest]
@@ -59,6 +59,10 @@ func (s *step) endsItself(g replicated.Guest, c Observed) bool {
 	}
 	if s.now-asked.since >= time.Duration(g.GraceMs)*time.Millisecond {
 		return false
+	}
+	if c.Status == Paused {
+		s.unpause(g, c)
+		return true
 	}
 	s.atMostEvery(askAgain, ShutDownGuest{Guest: c.Guest, Epoch: c.Epoch})
 	return true

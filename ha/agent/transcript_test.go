@@ -280,6 +280,8 @@ func (p *player) command(by, kind string, args []string) {
 		if len(args) > 1 {
 			c.SetPower.GraceMs = int(p.duration(arg(1)).Milliseconds())
 		}
+	case "pause", "unpause": // GUEST
+		c.SetPause = &replicated.SetPause{Guest: arg(0), Copy: p.state.Guests[arg(0)].Copy, On: kind == "pause"}
 	case "site-level": // N, which every host can do
 		for _, host := range sortedKeys(p.state.Hosts) {
 			p.do(hostOrder(host), replicated.Command{ReportLevel: &replicated.ReportLevel{Host: host, Level: int(p.number(arg(0)))}})
@@ -328,8 +330,10 @@ func (p *player) action(a Action) {
 		p.answer("allow move %s to stop the guest", a.Move)
 	case AbortMove:
 		p.answer("abort move %s: %s", a.Move, a.Why)
+	case PauseGuest:
+		p.answer("pause %s/%d, not after %v", a.Guest, a.Epoch, a.NotAfter)
 	case ResumeSource:
-		p.answer("continue %s/%d after move %s, not after %v", a.Guest, a.Epoch, a.Move, a.NotAfter)
+		p.answer("continue %s/%d after move %s, not after %v", a.Guest, a.Epoch, cmp.Or(a.Move, "(none)"), a.NotAfter)
 	case Propose:
 		local := ""
 		if a.LocalOnly {

@@ -98,6 +98,9 @@ var guestRules = []rule{
 	{"not-running", func(p pair) bool { return p.runs() && p.g.Restarting }, func(pair) Reason {
 		return Reason{Text: "it is being restarted", Passes: true}
 	}},
+	{"not-running", func(p pair) bool { return p.g.Paused }, func(p pair) Reason {
+		return Reason{Text: "it is paused", Help: "`bumpless unpause " + p.g.Name + "`"}
+	}},
 	{"unmovable", func(p pair) bool { return p.runs() && p.g.Unmovable != "" }, func(p pair) Reason {
 		return Reason{Text: p.g.Unmovable}
 	}},
@@ -168,7 +171,7 @@ func (p pair) movingPartner() *Move {
 
 func (p pair) stoppedPartner() *Guest {
 	for _, o := range p.partners() {
-		if o.Wanted && len(o.On) == 0 {
+		if o.Wanted && len(o.On) == 0 || o.Paused {
 			return o
 		}
 	}

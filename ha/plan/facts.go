@@ -84,6 +84,7 @@ type Guest struct {
 	// Tied: its copy has a device of its host. Restarting: the copy is ordered to end, and
 	// another one to start.
 	Tied, Restarting bool
+	Paused           bool     // by a person's order
 	Unfit            []string // hosts that could not start it
 	// Hypervisor that it is made for, as Host.Hypervisor.
 	Hypervisor string

@@ -97,6 +97,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.removeGuest(*c.RemoveGuest, c.By)
 	case c.KeepVariables != nil:
 		return 0, s.keepVariables(*c.KeepVariables, c.By)
+	case c.SetPause != nil:
+		return 0, s.setPause(*c.SetPause, c.By)
 	case c.SetPower != nil:
 		return 0, s.setPower(*c.SetPower, c.By)
 	case c.ReportHealth != nil:
@@ -236,7 +238,7 @@ func (s *State) setWanted(c SetWanted, by Order) *Refusal {
 	if g.Wanted == c.Wanted {
 		return nil
 	}
-	g.Wanted = c.Wanted
+	g.Wanted, g.Pause.On = c.Wanted, false
 	s.Guests[c.Guest] = g
 	s.Landscape++
 	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, map[bool]string{true: "run", false: "stop"}[c.Wanted])})

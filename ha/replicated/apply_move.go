@@ -113,6 +113,9 @@ func (s *State) canLeave(g Guest, c BeginMove, by Order) *Refusal {
 	if g.Restarts() {
 		return refuse(NotRunning, "guest %s is being restarted: order the move when it runs again", g.Name)
 	}
+	if g.Paused() {
+		return isPaused(g)
+	}
 	return s.partnersAllow(g, c, by)
 }
 
@@ -124,7 +127,7 @@ func (s *State) partnersAllow(g Guest, c BeginMove, by Order) *Refusal {
 		if m, moving := s.Moves[p.Name]; moving {
 			return refuse(GroupMoving, "not now: %s, the partner of guest %s in group %s, is being moved (move %s); order it again when that move has ended", p.Name, g.Name, g.Group, m.ID)
 		}
-		if p.Wanted && len(p.MayRun) == 0 && !c.Insist {
+		if (p.Wanted && len(p.MayRun) == 0 || p.Paused()) && !c.Insist {
 			return refuse(PartnerDown, "guest %s stays: its partner %s in group %s does not run; see `bumpless explain %s`, and an %s may insist (--insist)", g.Name, p.Name, g.Group, p.Name, roleMayInsist)
 		}
 	}

@@ -186,6 +186,8 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.RemoveGuest.Guest}
 	case c.KeepVariables != nil:
 		names = []string{c.KeepVariables.Host, c.KeepVariables.Guest}
+	case c.SetPause != nil:
+		names = []string{c.SetPause.Guest}
 	case c.SetPower != nil:
 		names = []string{c.SetPower.Guest}
 	case c.ReportHealth != nil:

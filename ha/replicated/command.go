@@ -57,6 +57,7 @@ type Command struct {
 	DefineGuest *DefineGuest `json:"define_guest,omitempty"`
 	RemoveGuest *RemoveGuest `json:"remove_guest,omitempty"`
 	SetPower    *SetPower    `json:"set_power,omitempty"`
+	SetPause    *SetPause    `json:"set_pause,omitempty"`
 
 	KeepVariables *KeepVariables `json:"keep_variables,omitempty"`
 	ReportHealth  *ReportHealth  `json:"report_health,omitempty"`

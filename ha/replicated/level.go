@@ -8,13 +8,16 @@ import (
 // MaxLevel is the feature level that this release can do. A new kind of command, or a
 // changed rule of Apply, is a new level: hosts of two releases would otherwise hold
 // different states for the same log, and disagree about who may run a guest.
-const MaxLevel = DrillLevel
+const MaxLevel = PauseLevel
 
 // HealthLevel is the first with ReportHealth.
 const HealthLevel = 2
 
 // DrillLevel is the first with HoldDrill, and with SaveHost.
 const DrillLevel = 3
+
+// PauseLevel is the first with SetPause.
+const PauseLevel = 4
 
 // kindsOfCommand holds each kind with the feature level from which on it is carried out.
 // Below that every host refuses it: older releases do not know it.
@@ -54,6 +57,7 @@ var kindsOfCommand = []struct {
 	{DrillLevel, func(c Command) bool { return c.ReportReplica != nil }},
 	{DrillLevel, func(c Command) bool { return c.UseReplica != nil }},
 	{DrillLevel, func(c Command) bool { return c.OrderSnapshot != nil }},
+	{PauseLevel, func(c Command) bool { return c.SetPause != nil }},
 }
 
 // Level is the feature level from which on the command is carried out; 0 when this

@@ -41,6 +41,9 @@ func (s *State) setPower(c SetPower, by Order) *Refusal {
 	what := ""
 	switch c.To {
 	case PowerOn:
+		if g.Paused() {
+			return isPaused(g)
+		}
 		if g.Wanted {
 			return nil
 		}
@@ -61,7 +64,7 @@ func (s *State) setPower(c SetPower, by Order) *Refusal {
 	default:
 		return refuse(Malformed, "guest %s is ordered to %q: want on, off or restart", c.Guest, c.To)
 	}
-	g.GraceMs = c.GraceMs
+	g.GraceMs, g.Pause.On = c.GraceMs, false
 	s.Guests[c.Guest] = g
 	s.Landscape++
 	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})

@@ -148,6 +148,8 @@ type Guest struct {
 	// GraceMs is how long a copy that is ordered to end may take to shut itself down.
 	EndUpTo uint64 `json:"end_up_to,omitempty"`
 	GraceMs int    `json:"grace_ms,omitempty"`
+	// Pause is the last order to pause or to run on: see Paused.
+	Pause Pause `json:"pause,omitzero"`
 	// Unfit hosts could not start it since it was defined or ordered to start: others are preferred.
 	Unfit []string `json:"unfit,omitempty"`
 	// Variables are the guest's UEFI variables, compressed, as host VariablesOf said last.

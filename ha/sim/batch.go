@@ -103,6 +103,7 @@ type Stats struct {
 	Relayed                    int // leases that came through another host
 	LostLogs, Joined, Spares   int
 	ShutDowns, Removed         int // guests that shut themselves down, and that left the site
+	Pauses                     int // by order
 	Evacuations, Restores      int // moves that a host's health led to
 	Drills, Slept              int // and hosts that were switched off to save power
 }

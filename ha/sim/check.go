@@ -20,6 +20,7 @@ type checker struct {
 	given   map[copyID]string        // host to which the log gave that epoch
 	made    map[copyID]bool          // created once
 	ran     map[copyID]bool          // has run
+	pauses  map[copyID]bool          // was ordered to pause
 	highest map[string]uint64        // by guest: the highest epoch that has run
 	barred  map[[2]string]uint64     // guest, host: no copy up to that epoch may run any more
 	wanted  map[string]time.Duration // by guest: since when it is wanted
@@ -40,7 +41,7 @@ type copyID struct {
 }
 
 func (c *checker) init(w *World) {
-	*c = checker{w: w, given: map[copyID]string{}, made: map[copyID]bool{}, ran: map[copyID]bool{}, highest: map[string]uint64{},
+	*c = checker{w: w, given: map[copyID]string{}, made: map[copyID]bool{}, ran: map[copyID]bool{}, pauses: map[copyID]bool{}, highest: map[string]uint64{},
 		barred: map[[2]string]uint64{}, wanted: map[string]time.Duration{}, stops: map[copyID]string{}, leaseBook: newLeaseBook(), healthBook: healthBook{}, share: map[[2]string]bool{}}
 }
 
@@ -117,6 +118,9 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 		c.order(before, cmd)
 		if cmd.SetLevel != nil {
 			c.follows(after)
+		}
+		if p := cmd.SetPause; p != nil && p.On {
+			c.pauses[copyID{p.Guest, p.Copy}] = true
 		}
 		if cmd.RemoveGuest != nil {
 			c.w.Stats.Removed++

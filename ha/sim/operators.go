@@ -67,13 +67,16 @@ func (w *World) operate() {
 		return
 	}
 	name := pick(w, guests(state))
-	what := w.rng.IntN(19)
+	what := w.rng.IntN(20)
 	if w.moving && w.chance(0.9) {
 		what = 9
 	}
 	switch g := state.Guests[name]; what {
 	case 12:
 		w.raiseLevel()
+		return
+	case 19:
+		w.pauseAWhile(c.By, g)
 		return
 	case 18:
 		w.saveHost(pick(w, w.hosts))
@@ -187,7 +190,7 @@ func (w *World) heal() {
 	w.after(5*time.Second, w.restore)
 }
 
-// asRestored: every guest is wanted, and every host in service.
+// asRestored: every guest is to run, and every host in service.
 func asRestored(s replicated.State) bool {
 	for _, h := range s.Hosts {
 		if h.Service != replicated.InService {
@@ -195,7 +198,7 @@ func asRestored(s replicated.State) bool {
 		}
 	}
 	for _, name := range siteGuests {
-		if !s.Guests[name].Wanted {
+		if g := s.Guests[name]; !g.Wanted || g.Paused() {
 			return false
 		}
 	}
@@ -218,6 +221,9 @@ func (w *World) restore() {
 		case !known:
 			again = true
 			w.order(replicated.Command{By: by, DefineGuest: w.define(name, state)})
+		case g.Paused():
+			again = true
+			w.order(pauseOrder(by, g, false))
 		case !g.Wanted:
 			again = true
 			w.order(replicated.Command{By: by, SetWanted: &replicated.SetWanted{Guest: name, Wanted: true}})

@@ -116,6 +116,14 @@ func (r *Runner) end(domain string, s *start) {
 	close(s.done)
 }
 
+// Pause halts a domain's vCPUs.
+func (r *Runner) Pause(ctx context.Context, name string, epoch uint64) error {
+	if _, err := r.xl(ctx, "pause", domainName(name, epoch)); err != nil {
+		return fmt.Errorf("pause guest %s: %w", name, err)
+	}
+	return nil
+}
+
 // Continue lets a copy run on that is paused, or that a move has suspended.
 func (r *Runner) Continue(ctx context.Context, name string, epoch uint64) error {
 	domain := domainName(name, epoch)

@@ -18,7 +18,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A site whose servers run Xen: it starts a guest, moves it there and back, and starts it anew when
+// A site whose servers run Xen: it starts a guest, moves it there and back, pauses it, and starts it anew when
 // its host loses power.
 func TestE2EXenASiteRunsMovesAndRestoresAGuest(t *testing.T) {
 	root, err := filepath.Abs("../../../..")
@@ -44,6 +44,7 @@ func TestE2EXenASiteRunsMovesAndRestoresAGuest(t *testing.T) {
 	say("the guest runs on " + Servers[0])
 	there := v.move(Servers[1], first)
 	back := v.move(Servers[0], there)
+	v.pause(Servers[0], back)
 	v.cutPower(Servers[0], Servers[1], back)
 }
 
@@ -94,6 +95,26 @@ func (v visit) move(to string, last protection.Report) protection.Report {
 		v.t.Fatalf("the guest has the boot ID %d after the move, %d before; want the same", r.BootID, last.BootID)
 	}
 	return r
+}
+
+// pause the guest, and let it run on.
+func (v visit) pause(host string, last protection.Report) {
+	v.t.Helper()
+	order := func(words string) {
+		if _, err := v.Hosts[host].Run(v.ctx, Bumpless+words+" "+Guest); err != nil {
+			v.t.Fatalf("%v\n%s", err, v.Logs())
+		}
+	}
+	order("pause --yes")
+	time.Sleep(time.Second) // its last frames are on their way
+	if _, _, err := v.Bus.Await(host, 3*time.Second); err == nil {
+		v.t.Error("the paused guest is heard")
+	}
+	order("unpause")
+	if r := v.verified(host, last); r.BootID != last.BootID {
+		v.t.Fatal("the guest was started anew after its pause")
+	}
+	v.say("the guest was paused, and runs on")
 }
 
 // cutPower of the guest's host.

@@ -7,7 +7,7 @@ import (
 
 // GuestRequest changes which guests the site has.
 type GuestRequest struct {
-	// Change is one of AddGuest, EditGuest, RemoveGuest and UseCopy.
+	// Change is one of AddGuest, EditGuest, ResizeGuest, RemoveGuest and UseCopy.
 	Change string `json:"change"`
 	// Guest to edit or remove; a new one is named by its definition.
 	Guest string `json:"guest,omitempty"`
@@ -16,6 +16,8 @@ type GuestRequest struct {
 	File       string `json:"file,omitempty"`
 	// Was is GuestDefinition.Index of what was edited.
 	Was uint64 `json:"was,omitempty"`
+	// Size that ResizeGuest gives it.
+	Size GuestSize `json:"size,omitzero"`
 	// Off: do not start a new guest.
 	Off    bool `json:"off,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
@@ -25,9 +27,18 @@ type GuestRequest struct {
 const (
 	AddGuest    = "add"
 	EditGuest   = "edit"
+	ResizeGuest = "resize"
 	RemoveGuest = "remove"
 	UseCopy     = "use-copy" // go on with the old copy of its disks; what was written since is given up
 )
+
+// GuestSize is what a guest has from its next start on. What is 0 or left out stays as it is.
+type GuestSize struct {
+	MemoryMiB int `json:"memory_mib,omitempty"`
+	VCPUs     int `json:"vcpus,omitempty"`
+	// DisksMiB are sizes of local disks, by their paths.
+	DisksMiB map[string]int `json:"disks_mib,omitempty"`
+}
 
 // GuestNameRequest names a guest.
 type GuestNameRequest struct {

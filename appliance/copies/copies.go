@@ -77,6 +77,9 @@ func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, incomin
 	if err := h.ReleaseDisks(guest); err != nil {
 		return fmt.Errorf("start guest %s: %w", guest, err)
 	}
+	if !incoming {
+		h.growDisks(ctx, guest)
+	}
 	if loop.Now() > notAfter {
 		return fmt.Errorf("start guest %s: the lease ran out while it was prepared", guest)
 	}
@@ -86,6 +89,16 @@ func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, incomin
 		}
 	}
 	return h.Hypervisor.Start(ctx, guest, epoch, incoming)
+}
+
+// growDisks of a guest that was resized. Where that fails it is started with the disks that it has.
+func (h *Host) growDisks(ctx context.Context, name string) {
+	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has none
+	for _, d := range spec.Disks {
+		if err := guest.Grow(ctx, d, guest.ImageTool(h.Site.QEMU.Binary)); err != nil {
+			h.Log.Error("a disk is smaller than its size_mib, and its guest cannot be moved", "guest", name, "disk", d.Path, "error", err)
+		}
+	}
 }
 
 // KillGuest carries out agent.KillGuest.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/guest"
 )
 
 var update = flag.Bool("update", false, "write the answers of testdata anew")
@@ -101,7 +102,7 @@ func TestAnImageTellsItsSize(t *testing.T) {
 		path, format string
 		want         int
 	}{{raw, "raw", 3}, {qcow2, "qcow2", 1024}, {raw, "qcow2", 0}, {qcow2, "raw", 0}, {filepath.Join(dir, "none"), "raw", 0}} {
-		if got, err := ImageMiB(c.path, c.format); got != c.want || (err == nil) != (c.want > 0) {
+		if got, err := guest.ImageMiB(c.path, c.format); got != c.want || (err == nil) != (c.want > 0) {
 			t.Errorf("ImageMiB(%s, %s) = %d, %v; want %d", filepath.Base(c.path), c.format, got, err, c.want)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math"
 	"os"
@@ -52,34 +51,8 @@ func imageKind(path, format, said string) (kind string, sizeMiB int, err error) 
 	if kind == config.DiskShared {
 		return kind, 0, nil
 	}
-	sizeMiB, err = ImageMiB(path, format)
+	sizeMiB, err = guest.ImageMiB(path, format)
 	return kind, sizeMiB, err
-}
-
-// ImageMiB is the size of the disk in an image, in MiB.
-func ImageMiB(path, format string) (int, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	size, err := f.Seek(0, io.SeekEnd) // of a block device, too
-	if err != nil {
-		return 0, err
-	}
-	if format == config.FormatQcow2 {
-		// docs/interop/qcow2.txt: magic, version, backing file (16 bytes), cluster bits, size.
-		var head [32]byte
-		if _, err := f.ReadAt(head[:], 0); err != nil || string(head[:4]) != "QFI\xfb" {
-			return 0, fmt.Errorf("%s is no qcow2 image", path)
-		}
-		size = int64(binary.BigEndian.Uint64(head[24:]))
-	}
-	const mib = 1 << 20
-	if size <= 0 || size%mib != 0 || size/mib > 16<<20 {
-		return 0, fmt.Errorf("its disk has %d bytes: want whole MiB, and 16 TiB at most (`qemu-img resize` makes it larger)", size)
-	}
-	return int(size / mib), nil
 }
 
 // ImageFormat of a file, by how it begins: raw or qcow2. One that needs another file is refused.

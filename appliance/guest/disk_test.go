@@ -129,3 +129,19 @@ func allocated(t *testing.T, path string) int64 {
 	}
 	return s.Blocks * 512
 }
+
+func TestALocalImageGrowsAndNeverShrinks(t *testing.T) {
+	for _, format := range []string{"raw", "qcow2"} {
+		d := Disk{Path: filepath.Join(t.TempDir(), "disk"), Format: format, Local: true, SizeMiB: 2}
+		if err := MakeImage(d, "qemu-img"); err != nil {
+			t.Fatal(err)
+		}
+		const tooLarge = 1 << 30
+		for _, d.SizeMiB = range []int{4, 1, tooLarge} {
+			err := Grow(t.Context(), d, "qemu-img")
+			if has, _ := ImageMiB(d.Path, format); has != 4 || (err != nil) != (d.SizeMiB == tooLarge) {
+				t.Errorf("Grow(%s, %d MiB) = %v, and the image has %d MiB; want 4", format, d.SizeMiB, err, has)
+			}
+		}
+	}
+}

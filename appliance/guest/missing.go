@@ -46,11 +46,12 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 			need("disk", d.Path, "mount its storage there")
 			continue
 		}
+		_, noRoom := mustGrow(d)
 		if _, err := os.Stat(d.Path); err != nil {
-			hasDisks = false
-			if err := Fits(d); err != nil {
-				list = append(list, fmt.Sprintf("disk %s of %d MiB: %v", d.Path, d.SizeMiB, err))
-			}
+			hasDisks, noRoom = false, Fits(d)
+		}
+		if noRoom != nil {
+			list = append(list, fmt.Sprintf("disk %s of %d MiB: %v", d.Path, d.SizeMiB, noRoom))
 		}
 	}
 	for _, address := range s.Devices {

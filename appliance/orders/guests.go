@@ -29,12 +29,14 @@ func (b *Backend) Guest(ctx context.Context, by api.Caller, r api.GuestRequest) 
 	switch r.Change {
 	case api.AddGuest, api.EditGuest:
 		return b.defineGuest(ctx, state, by, r)
+	case api.ResizeGuest:
+		return b.resizeGuest(ctx, state, by, r)
 	case api.RemoveGuest:
 		return b.removeGuest(ctx, state, by, r)
 	case api.UseCopy:
 		return b.useCopy(ctx, state, by, r)
 	}
-	return api.Accepted{}, refuse(replicated.Malformed, "change %q: want add, edit, remove or use-copy", r.Change)
+	return api.Accepted{}, refuse(replicated.Malformed, "change %q: want add, edit, resize, remove or use-copy", r.Change)
 }
 
 func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {

@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -87,6 +88,27 @@ func TestE2EAGuestTakesItsLocalDiskAlongAndIsNeverStartedWithoutIt(t *testing.T)
 		t.Error("the guest was not booted again; what was tested?")
 	}
 	t.Logf("back after %v with its disk", after.At.Sub(cut))
+}
+
+// A resized guest moves with the sizes that it was started with, and after its restart with the new ones.
+func TestE2EAGuestIsResizedAtItsNextStart(t *testing.T) {
+	c := newDiskCluster(t)
+	c.diskVerified(hostA)
+	movesWith := func(to string, memoryMiB uint64, diskMiB int64) {
+		t.Helper()
+		result := c.moved(to)
+		c.diskVerified(to)
+		image, err := os.Stat(filepath.Join(c.options.Dir, to, filepath.Base(LocalDisk(guest1))))
+		must(t, err)
+		if result.RAMBytes>>20 != memoryMiB || image.Size()>>20 != diskMiB {
+			t.Errorf("it moved with %d MiB of memory and a disk of %d MiB; want %d and %d", result.RAMBytes>>20, image.Size()>>20, memoryMiB, diskMiB)
+		}
+	}
+	c.typed(WitnessHost, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d", LocalDisk(guest1), 2*diskMiB))
+	movesWith(hostB, 160, diskMiB)
+	c.typed(hostB, "restart", guest1, "--now")
+	c.diskVerified(hostB)
+	movesWith(hostA, 192, 2*diskMiB)
 }
 
 // explained asks for the reasons of the guest's place, on the leader.

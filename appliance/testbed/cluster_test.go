@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/migrate/gateway"
 )
 
 const (
@@ -141,6 +143,17 @@ func (c *testCluster) move(to string) api.Progress {
 	return c.followed(to, func(ctx context.Context, k *api.Client) (api.Accepted, error) {
 		return k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: to})
 	})
+}
+
+// moved orders a move that has to succeed, and returns what its gateway measured.
+func (c *testCluster) moved(to string) (r gateway.Result) {
+	c.t.Helper()
+	last := c.move(to)
+	if last.Outcome != "moved" {
+		c.t.Fatalf("the move ended %q (%s); want moved", last.Outcome, last.Reason)
+	}
+	must(c.t, json.Unmarshal(last.Result, &r))
+	return r
 }
 
 func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {

@@ -22,7 +22,7 @@ func (v *verbs) guestCommand(t *target) *cobra.Command {
 	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest; take over one of libvirt or SEAPATH", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	list := v.GuestsCommand()
 	list.Use, list.Short = "list", "the guests, as `bumpless guests`"
-	c.AddCommand(v.addGuestCommand(t), v.cloneGuestCommand(t), v.editGuestCommand(), v.removeGuestCommand(), v.useCopyCommand(), list, v.exportGuestCommand(), v.importGuestCommand(t))
+	c.AddCommand(v.addGuestCommand(t), v.cloneGuestCommand(t), v.editGuestCommand(), v.resizeGuestCommand(), v.removeGuestCommand(), v.useCopyCommand(), list, v.exportGuestCommand(), v.importGuestCommand(t))
 	c.AddCommand(v.snapshotCommands()...)
 	return c
 }
@@ -307,6 +307,26 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 			}
 			return nil
 		}}
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say whether it could be done, and do nothing")
+	return c
+}
+
+func (v *verbs) resizeGuestCommand() *cobra.Command {
+	var o commands.OrderFlags
+	var size api.GuestSize
+	c := &cobra.Command{Use: "resize GUEST", Short: "change a guest's memory, vCPUs or local disks, from its next start on", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.Need(c, args, commands.AGuest); err != nil {
+				return err
+			}
+			if size.MemoryMiB == 0 && size.VCPUs == 0 && len(size.DisksMiB) == 0 {
+				return commands.Misuse("guest resize: say a size above 0, by --memory-mib, --vcpus or --disk-mib")
+			}
+			return v.orderGuest(c.Context(), o, api.GuestRequest{Change: api.ResizeGuest, Guest: args[0], Size: size, DryRun: o.DryRun})
+		}}
+	c.Flags().IntVar(&size.MemoryMiB, "memory-mib", 0, "its memory, in `MiB`")
+	c.Flags().IntVar(&size.VCPUs, "vcpus", 0, "`number` of its vCPUs")
+	c.Flags().StringToIntVar(&size.DisksMiB, "disk-mib", nil, "a local disk, and the size that it grows to: `PATH=MiB`")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say whether it could be done, and do nothing")
 	return c
 }

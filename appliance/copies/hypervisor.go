@@ -3,6 +3,7 @@ package copies
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 
 	"bumpless/appliance/config"
@@ -59,9 +60,8 @@ func CheckHypervisor(self config.Host) error {
 }
 
 // NewHypervisor is this host's, with the guests of the site file. Those of the log come by
-// Host.FollowDefinitions. unplugged is told of a guest that is started although its interface cannot
-// join the bridge.
-func NewHypervisor(s config.Site, self config.Host, unplugged func(guest string, err error)) Hypervisor {
+// Host.FollowDefinitions. log is told what a guest is started without.
+func NewHypervisor(s config.Site, self config.Host, log *slog.Logger) Hypervisor {
 	specs := map[string]guest.Spec{}
 	for _, g := range s.Guests {
 		specs[g.Name] = SpecOf(s, self, g)
@@ -69,8 +69,11 @@ func NewHypervisor(s config.Site, self config.Host, unplugged func(guest string,
 	if self.Hypervisor == config.XenHypervisor {
 		return &xen.Runner{Store: guest.Store{RunDir: s.RunDir, Specs: specs}, Binary: xen.Program}
 	}
+	unplugged := func(guest string, err error) {
+		log.Warn("a guest is started without the station bus: it is joined when the bridge is there", "guest", guest, "error", err)
+	}
 	groups, _ := limits.Own() // `bumpless doctor` says why there are none
-	return &guest.Runner{Store: guest.Store{RunDir: s.RunDir, Specs: specs}, Binary: s.QEMU.Binary, Tested: pointrelease.FileIn(s.StateDir), Groups: groups, Unplugged: unplugged}
+	return &guest.Runner{Store: guest.Store{RunDir: s.RunDir, Specs: specs}, Binary: s.QEMU.Binary, Tested: pointrelease.FileIn(s.StateDir), Groups: groups, Unplugged: unplugged, Log: log}
 }
 
 // Screen of a copy, by VNC. The error is fs.ErrNotExist for one that has none.

@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"log/slog"
 	"sync"
 
 	"bumpless/appliance/limits"
@@ -19,6 +20,10 @@ type Runner struct {
 	// Unplugged is told of a guest that is started although its interface cannot join
 	// the bridge; whoever sets it joins the interface later. nil: it is not started.
 	Unplugged func(guest string, err error)
+	// HostNamespaces leaves QEMU in those of the host, for migrations by its own TCP connections.
+	HostNamespaces bool
+	// Log is told what a guest was started without; nil for none.
+	Log *slog.Logger
 
 	proc string // "": /proc
 
@@ -31,4 +36,10 @@ type Runner struct {
 	askingCPUs  sync.Mutex // guards the rest, also while QEMU is asked
 	cpus        CPUs       // what is known of them, without Started
 	cpusVersion string     // of the QEMU that said it
+}
+
+func (r *Runner) warn(guest, text string, cause error) {
+	if r.Log != nil {
+		r.Log.Warn(text, "guest", guest, "error", cause)
+	}
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"bumpless/appliance/guest/cards"
@@ -87,8 +86,7 @@ func said(dir string) string {
 	return ": " + text[max(0, len(text)-500):]
 }
 
-// launch starts the process, in a session of its own so that it outlives the
-// daemon.
+// launch prepares what the copy needs, and starts its process.
 func (r *Runner) launch(s Spec, dir string, incoming bool) (*exec.Cmd, error) {
 	if err := os.MkdirAll(r.root(), 0o700); err != nil {
 		return nil, err
@@ -144,23 +142,11 @@ func (r *Runner) launch(s Spec, dir string, incoming bool) (*exec.Cmd, error) {
 		return nil, err
 	}
 	defer folder.Close()
-	start := func(group *os.File) (*exec.Cmd, error) {
+	cmd, err := r.startConfined(s, filepath.Base(dir), func() *exec.Cmd {
 		cmd := exec.Command(r.Binary, words...)
 		cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = log, log, append(taps[:len(taps):len(taps)], folder)
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		if group != nil {
-			cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(group.Fd())
-		}
-		return cmd, cmd.Start()
-	}
-	group, _ := r.Groups.Open(filepath.Base(dir)) // a guest without one runs, too
-	cmd, err := start(group)
-	if group != nil {
-		group.Close()
-		if err != nil {
-			cmd, err = start(nil)
-		}
-	}
+		return cmd
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -30,8 +30,8 @@ func TestEachGuestsQEMUHasAUserOfItsOwn(t *testing.T) {
 	}
 }
 
-// A real QEMU is not root when its guest runs.
-func TestQEMUIsNotRoot(t *testing.T) {
+// A real QEMU is neither root nor in the host's network when its guest runs.
+func TestQEMUIsConfined(t *testing.T) {
 	dir, err := os.MkdirTemp("", "g") // short: a socket's path has 108 bytes
 	if err != nil {
 		t.Fatal(err)
@@ -53,6 +53,12 @@ func TestQEMUIsNotRoot(t *testing.T) {
 	want := fmt.Sprintf("Uid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\n", s.user())
 	if err != nil || canChangeUser() && !strings.Contains(string(status), want) {
 		t.Errorf("its process has %s, %v; want %q", status, err, want)
+	}
+	for _, kind := range []string{"net", "ipc", "uts"} {
+		ours, _ := os.Readlink("/proc/self/ns/" + kind)
+		if its, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", copies[0].PID, kind)); err != nil || canChangeUser() && its == ours {
+			t.Errorf("its namespace is %s, %v; want one of its own", its, err)
+		}
 	}
 }
 

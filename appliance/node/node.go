@@ -131,9 +131,7 @@ func (n *Node) build(o Options) error {
 	if err := copies.CheckHypervisor(n.self); err != nil {
 		return err
 	}
-	hypervisor := copies.NewHypervisor(n.site, n.self, func(guest string, err error) {
-		n.log.Warn("a guest is started without the station bus: it is joined when the bridge is there", "guest", guest, "error", err)
-	})
+	hypervisor := copies.NewHypervisor(n.site, n.self, n.log)
 	n.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(n.self.Watchdog, n.site.RunDir, binary, n.timing.WatchdogTimeout), n.timing, n.log)
 	n.fences = &fencing.Fences{Ctx: n.ctx, Log: n.log, Hosts: n.site.Hosts, Self: n.self.Name, StateDir: n.site.StateDir, Warn: n.warnings.Set}
 	n.fences.Open()

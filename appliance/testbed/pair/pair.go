@@ -140,7 +140,7 @@ func (p *Pair) Boot(ctx context.Context, settings protection.Settings, specs fun
 	for _, host := range Hosts {
 		spec := specs(host)
 		p.writesDisk = slices.ContainsFunc(spec.Disks, func(d guest.Disk) bool { return !d.ReadOnly })
-		p.Runners[host] = &guest.Runner{Store: guest.Store{RunDir: filepath.Join(p.Dir, host), Specs: map[string]guest.Spec{Guest: spec}}, Binary: "qemu-system-x86_64"}
+		p.Runners[host] = &guest.Runner{Store: guest.Store{RunDir: filepath.Join(p.Dir, host), Specs: map[string]guest.Spec{Guest: spec}}, Binary: "qemu-system-x86_64", HostNamespaces: true}
 	}
 	began := time.Now()
 	epoch, err := p.Start(ctx, Hosts[0], false)

@@ -126,7 +126,7 @@ type guarded struct {
 // takesMany: each time that the flag is there adds to it.
 func (g *guarded) takesMany() bool {
 	_, list := g.Value.(pflag.SliceValue)
-	return list || g.Type() == "stringToString"
+	return list || strings.HasPrefix(g.Type(), "stringTo")
 }
 
 func (g *guarded) Set(text string) error {
@@ -135,7 +135,7 @@ func (g *guarded) Set(text string) error {
 	}
 	before := g.String()
 	if err := g.Value.Set(text); err != nil {
-		if g.Type() == "stringToString" {
+		if strings.HasPrefix(g.Type(), "stringTo") {
 			return fmt.Errorf("want %s", g.form)
 		}
 		return err

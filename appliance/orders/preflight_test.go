@@ -144,3 +144,15 @@ func TestAMoveUnderXenWhoseBudgetXlExceedsIsRefusedBeforeIt(t *testing.T) {
 		t.Errorf("a budget of 700 ms: %v", err)
 	}
 }
+
+func TestAGuestIsPausedOnlyWhileItsPartnersAreHeardToTrip(t *testing.T) {
+	hosts := twoHosts()
+	a := hosts["host-a"]
+	a.PartnersUnable = map[string]string{"prot1": "prot2 is in test"}
+	hosts["host-a"] = a
+	for host, want := range map[string]bool{"host-a": false, "host-b": true, "silent": false} {
+		if err := asked(hosts).pause(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1"}, Owner: host}); (err == nil) != want {
+			t.Errorf("pause() on %s = %v; want it allowed: %v", host, err, want)
+		}
+	}
+}

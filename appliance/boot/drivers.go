@@ -10,7 +10,7 @@ import (
 )
 
 // services of the kernel that no hardware asks for.
-var services = []string{"bridge", "tun", "veth", "8021q", "hsr", "nf_tables", "vfat", "nls_cp437", "nls_ascii", "ipmi_devintf", "vfio_pci", "vfio_iommu_type1", "evdev"}
+var services = []string{"bridge", "tun", "vhost_net", "veth", "8021q", "hsr", "nf_tables", "vfat", "nls_cp437", "nls_ascii", "ipmi_devintf", "vfio_pci", "vfio_iommu_type1", "evdev"}
 
 // loadDrivers loads the drivers of the hardware that is there.
 func loadDrivers(log *slog.Logger) {

@@ -90,6 +90,7 @@ guests:
         mac: 52:54:00:00:02:01
         vlan: 7
         model: virtio
+        vhost: false
         stands_in_for: ""
     budget_ms: 300
     redundancy_group: bay-1
@@ -361,6 +362,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].display", "vga", "want true or false"},
 	{"$.guests[0].agent", "1", "want true or false"},
 	{"$.guests[0].tpm", "2.0", "want true or false"},
+	{"$.guests[0].ports[0].vhost", "2.0", "want true or false"},
 	{"$.guests[0].watchdog", "nmi", `"nmi", want reset or poweroff`},
 	{"$.hosts[0].networks", "br-proc", "want names with values"},
 	{"$.hosts[0].devices", "eth0", "want names with values"},

@@ -106,6 +106,9 @@ type Port struct {
 	// Model: virtio, or e1000e for a system without virtio drivers. Default virtio; e1000e with
 	// os: windows.
 	Model string `yaml:"model"`
+	// Vhost has the host's kernel carry the frames of a virtio port (vhost-net), so that they do not
+	// wait for QEMU's main thread. Default false: it makes the stop of a move longer.
+	Vhost bool `yaml:"vhost"`
 	// StandsInFor is one of the guest's devices, a network card: the port takes its place while the
 	// guest moves, so that it can. The guest's system must join the two (Linux does: net_failover),
 	// and the card must have the port's MAC. Default none.
@@ -291,6 +294,7 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 		c.mac(field+".mac", p.MAC, seen)
 		c.between(field+".vlan", p.VLAN, 0, 4094)
 		c.oneOf(field+".model", p.Model, ModelVirtio, ModelE1000e)
+		c.must(!p.Vhost || p.Model != ModelE1000e, field+".vhost", "a port of the model %s cannot have it: want virtio", p.Model)
 		c.standIn(field, i, g)
 		for _, h := range s.Hosts {
 			c.must(!mayServe(h) || h.BridgeOf(p.Network) != "", field+".network",

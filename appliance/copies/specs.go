@@ -28,7 +28,7 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) guest.Spec {
 		}
 	}
 	for _, p := range g.AllPorts() {
-		spec.Ports = append(spec.Ports, guest.Port{MAC: p.MAC, Bridge: self.BridgeOf(p.Network), VLAN: p.VLAN, Model: p.Model, StandsIn: self.Devices[p.StandsInFor]})
+		spec.Ports = append(spec.Ports, guest.Port{MAC: p.MAC, Bridge: self.BridgeOf(p.Network), VLAN: p.VLAN, Model: p.Model, Vhost: p.Vhost, StandsIn: self.Devices[p.StandsInFor]})
 	}
 	return spec
 }

@@ -373,6 +373,7 @@ func (i *importer) libvirtPort(p libvirtxml.DomainInterface) {
 	}
 	if network := i.network(element, source); network != "" {
 		i.port(mac, network, model, vlan)
+		i.Guest.Ports[len(i.Guest.Ports)-1].Vhost = model == config.ModelVirtio && p.Driver != nil && p.Driver.Name == "vhost"
 		i.portName(element, p.Address)
 	}
 }

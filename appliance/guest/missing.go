@@ -37,6 +37,9 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 	if _, err := exec.LookPath("swtpm"); s.TPM && err != nil {
 		list = append(list, "its TPM needs swtpm: install that package")
 	}
+	if err := lacksVhost(s); err != nil {
+		list = append(list, err.Error())
+	}
 	hasDisks = true
 	for _, d := range s.Disks {
 		if d.Ceph != nil {

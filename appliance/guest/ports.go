@@ -17,6 +17,7 @@ type Port struct {
 	Bridge string // "" in a test: the guest has no such port
 	VLAN   int    // its only one, without a tag for the guest; 0: whatever the bridge passes
 	Model  string // VirtioNet, or E1000e for a system without virtio drivers
+	Vhost  bool   // the kernel carries the frames of a VirtioNet, and not QEMU
 	// StandsIn is the PCI address of the device that this port takes the place of while the guest
 	// moves: QEMU's net_failover. "" for none.
 	StandsIn string
@@ -53,9 +54,12 @@ func portArguments(i int, p Port) []string {
 	if p.StandsIn != "" {
 		device += fmt.Sprintf(",failover=on,id=standin%d", i)
 	}
+	tap := fmt.Sprintf("tap,id=n%d,fd=%d", i, firstTap+i)
+	if p.Vhost {
+		tap += ",vhost=on"
+	}
 	// No boot from the network: a ROM of another size at the destination ends a move.
-	return []string{"-netdev", fmt.Sprintf("tap,id=n%d,fd=%d", i, firstTap+i),
-		"-device", fmt.Sprintf("%s,netdev=n%d,romfile=,mac=%s", device, i, p.MAC)}
+	return []string{"-netdev", tap, "-device", fmt.Sprintf("%s,netdev=n%d,romfile=,mac=%s", device, i, p.MAC)}
 }
 
 // plugInAll gives a copy its taps, in the order of its ports.

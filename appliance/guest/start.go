@@ -27,7 +27,7 @@ func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming
 		return fmt.Errorf("start guest %s: neither this host's site file nor the site's log has it", guest)
 	}
 	dir := r.Dir(guest, epoch)
-	cmd, err := r.launch(spec, dir, incoming)
+	cmd, err := r.launch(r.withVhostOfHost(spec), dir, incoming)
 	if err != nil {
 		firmware.EndTPM(filepath.Join(dir, tpmSocket))
 		_ = os.RemoveAll(dir) // nothing else was started

@@ -31,6 +31,9 @@ var orders = map[string]func(h *host, words []string) error{
 	},
 	// start: the guest, with a port that stands in for its card.
 	"start": func(h *host, _ []string) error { return h.start() },
+	// realtime: starts the guest without a card, as a protection; threads: prints those of its QEMU.
+	"realtime": func(h *host, _ []string) error { return h.startRealtime() },
+	"threads":  func(h *host, _ []string) error { return h.printThreads() },
 	// take the card away as a move does, and give it back as a move that is called off.
 	"take": func(h *host, _ []string) error { return h.take() },
 	"give": func(h *host, _ []string) error { return h.source.Cancel() },

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -54,6 +55,27 @@ func TestE2EAPortStandsInForAVirtualFunction(t *testing.T) {
 	byCard := b.hears(host, cardCable)
 	t.Logf("it was given back after %v by the port: largest gap %v", byCard.Sub(byPort).Round(time.Millisecond), b.gap())
 	b.heardOneGuest()
+}
+
+// What a protection wants of its host, on the image's kernel: a realtime vCPU on a CPU of its own, huge
+// pages, and a port in a VLAN whose frames the kernel carries.
+func TestE2EARealtimeGuestIsHeardByVhostInItsVLAN(t *testing.T) {
+	b := newCardBed(t)
+	host := b.boot("host-a")
+	host.order("realtime")
+	host.says("protguest: READY")
+	b.hears(host, portCable)
+	if got := b.lan.VLAN(); got != 9 {
+		t.Errorf("the guest sends in VLAN %d; want that of its port, 9", got)
+	}
+	time.Sleep(3 * time.Second) // 150 frames
+	host.order("threads")
+	host.says("DONE threads")
+	for _, want := range []string{`CPU 0/KVM: policy 1 on CPUs 1,`, `vhost-\d+: policy 0 on CPUs 0, woken \d\d+ times`} { // 1 is SCHED_FIFO
+		if !regexp.MustCompile(want).Match(host.lastWords()) {
+			t.Errorf("no thread of QEMU is %q: %s", want, host.lastWords())
+		}
+	}
 }
 
 // cardBed is a LAN with emulated servers whose cards make virtual functions.
@@ -215,7 +237,7 @@ func cardHostFiles(t *testing.T, dir, modules string) []byte {
 	for _, path := range []string{"/usr/share/seabios/bios-256k.bin", "/usr/share/qemu/linuxboot_dma.bin", "/usr/share/qemu/kvmvapic.bin"} {
 		files = append(files, fileAt(t, path[1:], path))
 	}
-	packed, err := build.Initramfs(modules, []string{"igb", "virtio_pci", "virtio_net", "bridge", "tun", "vfio_pci", "vfio_iommu_type1", "kvm_amd"}, files...)
+	packed, err := build.Initramfs(modules, []string{"igb", "virtio_pci", "virtio_net", "bridge", "tun", "vhost_net", "vfio_pci", "vfio_iommu_type1", "kvm_amd"}, files...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -84,7 +84,7 @@ func (s *Site) siteFile() string {
 	for _, word := range strings.Fields(testbed.BootLine + " " + settings.CommandLine()) {
 		line("      %s", word)
 	}
-	line("    mac: 52:54:00:00:01:01")
+	line(`    ports: [{mac: "52:54:00:00:01:01", vhost: true}]`)
 	line("    budget_ms: 15000")
 	line("    preferred_host: host-a")
 	return b.String()

@@ -8,7 +8,7 @@ E2E := ./appliance/systemd ./appliance/testbed ./appliance/testbed/faults ./appl
 PREFIX ?= /usr/local
 VERSION ?= 0.1.0-dev
 
-.PHONY: build image boot-demo boot-test test-ceph test-xen bench-xen install check test e2e-guests e2e-standins demo demo-debian bench bench-quick bench-relay faults drills starved sim sim-mutants deps guest other-qemu guest-userland update-faults unattended disk-faults point-releases clean
+.PHONY: build image boot-demo boot-test test-ceph test-xen bench-xen install check test e2e-guests e2e-standins demo demo-debian bench bench-quick bench-devices bench-relay faults drills starved sim sim-mutants deps guest other-qemu guest-userland update-faults unattended disk-faults point-releases clean
 
 build: ; @mkdir -p $(OUT) && $(GO) build -o $(OUT)/bumpless ./appliance
 
@@ -114,6 +114,10 @@ bench: $(if $(filter -quick,$(BENCH)),guest,guest-userland) build
 # the part of it that takes about 5 minutes
 bench-quick: ; @$(MAKE) --no-print-directory bench BENCH=-quick
 
+# stop, blackout and memory of a guest with all common devices beside a small one: 3 minutes
+bench-devices: guest
+	$(GO) test -count 1 -v -run '^TestE2ELongWhatDevicesCost' ./appliance/testbed
+
 # live migrations of QEMU's own over long lines, without and with a pair of relays: out/relay.
 # Hours in all, the most telling first: MINUTES=20 ends it then, with a table of what there is, and
 # RESUME=1 goes on with what is missing. ONLY=LOADS/LINES/METHODS for a part of it, as
@@ -167,7 +171,7 @@ starved: deps
 # it, and guests come before other programs on an emulated Debian: some 11 minutes
 unattended: guest
 	@./appliance/testbed/debian.sh $(CACHE)
-	$(GO) test -count 1 -v -p 1 -timeout 30m -run '^TestE2ELong' ./appliance/limits ./appliance/testbed
+	$(GO) test -count 1 -v -p 1 -timeout 30m -run '^TestE2ELong' -skip WhatDevicesCost ./appliance/limits ./appliance/testbed
 
 # format, vet, staticcheck, architecture, unit tests
 check: deps

@@ -3,6 +3,8 @@ package raftlog
 import (
 	"testing"
 	"time"
+
+	"bumpless/ha/replicated"
 )
 
 // Raft refuses all proposals until an attempt to hand over has ended.
@@ -26,5 +28,24 @@ func TestTheLogGoesOnAfterAttemptsToHandOverToAHostThatIsOff(t *testing.T) {
 	case <-done:
 	case <-time.After(5 * time.Second):
 		t.Error("the log takes no proposal 5 s after the last attempt")
+	}
+}
+
+// A leader that takes its own vote leaves the others without leases until they miss its heartbeats.
+func TestALeaderThatIsRemovedHandsOverFirst(t *testing.T) {
+	t.Parallel()
+	s := newStartedSite(t)
+	leader, follower := "", "witness"
+	for name := range s.logs {
+		leader, _ = s.propose(register(name))
+	}
+	if leader == follower {
+		follower = "host-a"
+	}
+	_, r := s.propose(replicated.Command{By: replicated.Order{Name: "eve", Role: "ENGINEER"}, RemoveHost: &replicated.RemoveHost{Host: leader}})
+	must(t, r.Err())
+	s.eventually("the removed host has no vote", func() bool { return !s.logs[follower].Votes()[leader] })
+	if s.logs[follower].Leader() == leader {
+		t.Errorf("%s has lost its vote while it led", leader)
 	}
 }

@@ -83,11 +83,15 @@ func (l *Log) tidy(r *replica) {
 	}
 	defer l.admitting.Unlock()
 	hosts := l.State().Hosts
-	for _, s := range r.servers() {
+	others := slices.DeleteFunc(slices.Clone(r.servers()), func(s raft.Server) bool { return store.Member(s.ID) == r.self })
+	for _, s := range append(others, r.self.Server()) { // itself last: its successor is a host that stays
 		h := hosts[store.Member(s.ID).Name()]
 		givenUp := h.Service == replicated.Removed || slices.Contains(h.GivenUp, string(s.ID))
 		if h.HasVote() && !givenUp || !givenUp && len(r.servers()) <= replicated.LeastVoters {
 			continue
+		}
+		if store.Member(s.ID) == r.self && l.StepDown() == nil {
+			return // its successor takes its vote, and nobody waits for an election timeout
 		}
 		if err := r.raft.RemoveServer(s.ID, 0, changeWait).Error(); err != nil {
 			l.cfg.Logger.Warn("take the vote of a host", "member", string(s.ID), "error", err)

@@ -74,11 +74,13 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 	if err := os.Remove(filepath.Join(s.dir, socketName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(s.dir, DomainFile), []byte(s.domain), 0o600); err != nil {
+	lock, err := lockDomainFile(s.dir, s.domain)
+	if err != nil {
 		return nil, err
 	}
+	defer lock.Close()
 	transport := "exec '" + strings.ReplaceAll(self, "'", `'\''`) + "' gateway " + PipeRole
-	if s.xl, err = startXL(func(c *exec.Cmd) { c.Dir = s.dir }, "migrate", "-s", "", s.domain, transport); err != nil {
+	if s.xl, err = startXL(func(c *exec.Cmd) { c.Dir, c.ExtraFiles = s.dir, []*os.File{lock} }, "migrate", "-s", "", s.domain, transport); err != nil {
 		return nil, err
 	}
 	if err := s.findHolder(ctx); err != nil {

@@ -27,19 +27,6 @@ func Tell(ctx context.Context, moveDir string, w Word) error {
 	return say(ctx, c, w)
 }
 
-// IsWaiting tells whether the xl of a move waits to be told who runs the guest, or may do so.
-func IsWaiting(moveDir string) bool {
-	c, err := net.Dial("unix", filepath.Join(moveDir, socketName))
-	if err != nil {
-		return !IsOver(err)
-	}
-	c.Close()
-	return true
-}
-
-// DomainFile in a move's run directory names the domain whose xl can be told there.
-const DomainFile = "domain"
-
 // IsOver tells whether an error of Tell means that no xl waits any more.
 func IsOver(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED)

@@ -29,7 +29,7 @@ func (r *Runner) Find() ([]guest.Copy, error) {
 		}
 		c := r.Copy(name, epoch)
 		c.State = d.state()
-		if c.State == "" || d.isGivenAway() && r.isAbandoned(ctx, d) {
+		if c.State == "" || d.isSuspended() && r.isAbandoned(ctx, d) {
 			r.clear(ctx, d, c)
 			continue
 		}

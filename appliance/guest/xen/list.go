@@ -90,10 +90,8 @@ func (d domain) copyOf() (name string, epoch uint64, ours bool) {
 	return guest.ParseDir(strings.TrimSuffix(strings.TrimSuffix(base, arriving), leaving))
 }
 
-// isGivenAway tells whether a move's xl has suspended the domain, and given it to its destination.
-func (d domain) isGivenAway() bool {
-	return strings.HasSuffix(d.name, leaving) && d.state() == guest.Paused
-}
+// isSuspended tells whether a move's xl has suspended the domain.
+func (d domain) isSuspended() bool { return d.state() == guest.Paused && d.flags[flagDown] == 's' }
 
 // state of the domain's guest; "" when it has ended. A suspended domain is in a move: xl can still
 // continue it.

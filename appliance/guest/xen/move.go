@@ -96,15 +96,15 @@ func (r *Runner) endMoves(ctx context.Context, condemned func(domain string) boo
 	}
 }
 
-// isAbandoned tells whether a domain that its xl has given away is suspended for good: that xl was
-// the only one that could resume it, and has ended without a word about who runs the guest.
+// isAbandoned tells whether a domain is suspended for good: the xl of its move was the only one
+// that could resume it, and has ended.
 func (r *Runner) isAbandoned(ctx context.Context, d domain) bool {
-	moves := r.movesOf(func(name string) bool { return name+leaving == d.name })
-	if len(moves) == 0 || slices.ContainsFunc(moves, xen.IsWaiting) { // none: somebody else moves it
+	moves := r.movesOf(func(name string) bool { return name == d.name || name+leaving == d.name })
+	if len(moves) == 0 || slices.ContainsFunc(moves, xen.XLLives) { // none: somebody else moves it
 		return false
 	}
 	list, err := r.domains(ctx) // xl may have resumed it since the last look, and have ended then
-	return err == nil && slices.ContainsFunc(list, func(now domain) bool { return now.id == d.id && now.isGivenAway() })
+	return err == nil && slices.ContainsFunc(list, func(now domain) bool { return now.id == d.id && now.isSuspended() })
 }
 
 // movesOf domains: their run directories. Most of these moves are over.

@@ -13,10 +13,11 @@ const (
 	source      = "source"
 	destination = "destination"
 	pipes       = "pipes"
+	sourceXL    = "xl"
 )
 
-// death of one side's gateway in a step of a move, or of the process that holds the pipes of the
-// source's xl.
+// death of one side's gateway in a step of a move, of the source's xl, or of the process that holds
+// its pipes.
 type death struct {
 	of, in string
 	runs   string // where the guest runs then; "" for either host
@@ -54,11 +55,15 @@ var deaths = []death{
 	{pipes, yielding, ""}, // started anew
 	{pipes, resuming, destination},
 	{pipes, releasing, destination},
+	{sourceXL, firstPass, source},
+	{sourceXL, lastPass, ""}, // started anew
 }
 
-// startsAnew tells whether no xl can continue the guest: that of the source has given it away, and
-// that of the destination was not told to run it.
-func (d death) startsAnew() bool { return d.of == pipes && d.in == yielding }
+// startsAnew tells whether no xl can continue the guest: that of the source has ended while it was
+// suspended, and that of the destination was not told to run it.
+func (d death) startsAnew() bool {
+	return d.of == pipes && d.in == yielding || d.of == sourceXL && d.in == lastPass
+}
 
 // committing: the source has committed, and the destination's gateway has not heard of it.
 const committing = "committing"
@@ -108,7 +113,7 @@ func TestE2EXenDaemonsWhoeverDiesTheGuestRunsOnce(t *testing.T) {
 
 // pauseLimit is the guest's budget, but where both hosts may have to ask the log who runs it.
 func pauseLimit(d death) time.Duration {
-	if d.in == committing || d.in == yielding && d.of != source {
+	if d.startsAnew() || d.in == committing || d.in == yielding && d.of == destination {
 		return 10 * time.Second
 	}
 	return budgetMs * time.Millisecond
@@ -129,10 +134,10 @@ func (s *site) order(to string) {
 // moveAndKill orders a move, and kills a gateway in one of its steps.
 func (s *site) moveAndKill(from, to string, d death) {
 	s.Helper()
-	hosts := map[string]string{source: from, destination: to, pipes: from}
+	hosts := map[string]string{source: from, destination: to, pipes: from, sourceXL: from}
 	signal := func(role, name string) string {
-		if role == pipes {
-			return `for p in /proc/[0-9]*; do grep -qs xen-pipe $p/cmdline && [ $p/cwd -ef ` + lastMove + ` ] && kill -` + name + ` ${p#/proc/}; done; true`
+		if word, is := map[string]string{pipes: "xen-pipe", sourceXL: "migrate"}[role]; is {
+			return `for p in /proc/[0-9]*; do grep -qszx ` + word + ` $p/cmdline && [ $p/cwd -ef ` + lastMove + ` ] && kill -` + name + ` ${p#/proc/}; done; true`
 		}
 		return "kill -" + name + " $(cat " + lastMove + "/" + role + ".pid)"
 	}

@@ -52,6 +52,9 @@ func (h host) obey(args []string) error {
 	case "create":
 		return h.create(last)
 	case "unpause":
+		if all, err := h.domains(); err != nil || all[last].flags == suspended {
+			return err // as the real one, it does not resume a suspended domain
+		}
 		return h.set(last, running)
 	case "destroy", "shutdown":
 		return h.destroy(last)

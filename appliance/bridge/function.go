@@ -54,15 +54,9 @@ func functionVLAN(number, vlan uint32) attribute {
 	return attribute{vfVLAN, binary.NativeEndian.AppendUint32(value, 0)}
 }
 
-// setFunction sends the card's driver a struct ifinfomsg (rtnetlink(7)) with the attribute.
+// setFunction sends the card's driver the attribute.
 func setFunction(port string, a attribute) error {
-	const headBytes, vfInfo = 16, 1
-	card, err := net.InterfaceByName(port)
-	if err != nil {
-		return err
-	}
-	head := make([]byte, headBytes)
-	binary.NativeEndian.PutUint32(head[4:], uint32(card.Index))
+	const vfInfo = 1
 	attributes := netlink.NewAttributeEncoder()
 	attributes.Nested(unix.IFLA_VFINFO_LIST, func(list *netlink.AttributeEncoder) error {
 		list.Nested(vfInfo, func(info *netlink.AttributeEncoder) error {
@@ -71,15 +65,5 @@ func setFunction(port string, a attribute) error {
 		})
 		return nil
 	})
-	b, err := attributes.Encode()
-	if err != nil {
-		return err
-	}
-	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	_, err = conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.RTM_SETLINK, Flags: netlink.Request | netlink.Acknowledge}, Data: append(head, b...)})
-	return err
+	return setLink(port, attributes)
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/bridge"
+	"bumpless/appliance/config"
 	"bumpless/appliance/guest"
 	"bumpless/appliance/loop"
 	"bumpless/ha/agent"
@@ -136,6 +138,9 @@ func (h *Host) PauseGuest(a agent.PauseGuest) {
 
 // ResumeSource continues a guest whose move has failed, or whose pause is lifted.
 func (h *Host) ResumeSource(a agent.ResumeSource) {
+	if a.Move == "" {
+		h.dropMissedFrames(a.Guest, a.Epoch)
+	}
 	// Every attempt within: afterwards the copy may be on its way to another
 	// host again, and `cont` would restart a source that has committed.
 	left := min(resumeTimeout, a.NotAfter-loop.Now())
@@ -150,6 +155,20 @@ func (h *Host) ResumeSource(a agent.ResumeSource) {
 		h.Log.Error("continue the guest", "guest", a.Guest, "error", err)
 	}
 	h.Observe()
+}
+
+// dropMissedFrames of a guest that was paused. It would take them for new ones, and might trip on a
+// fault that is long over. Xen's ports are no taps: they drop what has waited for 10 s.
+func (h *Host) dropMissedFrames(name string, epoch uint64) {
+	if h.Self.Hypervisor == config.XenHypervisor {
+		return
+	}
+	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has no ports
+	for i := range spec.Ports {
+		if err := bridge.DropQueued(h.Hypervisor.Tap(name, epoch, i)); err != nil {
+			h.Log.Warn("the guest may get frames of the time of its pause", "guest", name, "error", err)
+		}
+	}
 }
 
 // MarkIsolation notes whether a copy may run on without a lease.

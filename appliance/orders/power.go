@@ -9,6 +9,9 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cluster"
+	"bumpless/appliance/copies"
+	"bumpless/appliance/observe/streams"
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -30,7 +33,7 @@ func (b *Backend) PowerGuest(ctx context.Context, by api.Caller, r api.PowerRequ
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	if r.To == api.Pause && !g.Paused() {
-		if err := b.newPreflight(ctx).pause(g); err != nil {
+		if err := b.mayPause(ctx, state, g); err != nil {
 			return api.Accepted{}, err
 		}
 	}
@@ -39,6 +42,29 @@ func (b *Backend) PowerGuest(ctx context.Context, by api.Caller, r api.PowerRequ
 		return a, nil
 	}
 	return a, b.Cluster.Order(ctx, c)
+}
+
+// mayPause asks the hosts what the log does not know: whether the guest's partners run just now, and are
+// able to trip.
+func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replicated.Guest) error {
+	for _, name := range streams.Partners(state, g.Name) {
+		if host := state.Guests[name].Owner; !b.runsOn(ctx, name, host) {
+			return refuse(replicated.PartnerDown, "guest %s is not paused: host %s does not confirm that its partner %s runs; see `bumpless explain %s`", g.Name, host, name, name)
+		}
+	}
+	return b.newPreflight(ctx).pause(g)
+}
+
+// runsOn tells whether the host answers that the guest runs there.
+func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
+	ctx, cancel := context.WithTimeout(ctx, b.Site.Timing.Patience(copies.AskWait))
+	defer cancel()
+	status := b.Status
+	if host != b.Self {
+		status = b.Cluster.Peer(host).Status
+	}
+	s, err := status(ctx)
+	return err == nil && slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Name == guest && g.Here == string(agent.Running) })
 }
 
 // powered says what an order does.

@@ -76,11 +76,12 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// wants: the copy runs here for good.
+// wants: the copy runs here for good, or is paused here by order.
 func wants(s replicated.State, self string, c agent.Observed) bool {
 	g := s.Guests[c.Guest]
 	_, moving := s.Moves[c.Guest]
-	return c.Status == agent.Running && g.Owner == self && g.Copy == c.Epoch && !moving && s.Level >= replicated.DrillLevel
+	settled := c.Status == agent.Running || c.Status == agent.Paused && g.Paused()
+	return settled && g.Owner == self && g.Copy == c.Epoch && !moving && s.Level >= replicated.DrillLevel
 }
 
 func (k *Keeper) begin(c agent.Observed, nodes []string) {

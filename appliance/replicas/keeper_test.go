@@ -3,6 +3,7 @@ package replicas
 import (
 	"testing"
 
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -30,6 +31,16 @@ func TestTheCopyStaysWhereItIsIfThatHostCanTakeTheGuest(t *testing.T) {
 		g := replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "g", Group: c.group, Preferred: c.preferred}, Replica: replicated.Replica{Host: c.was}}
 		if got := place(s, "a", g, c.failed); got != c.want {
 			t.Errorf("%s: place() = %q; want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestTheDisksOfAGuestThatIsPausedByOrderAreCopied(t *testing.T) {
+	for _, ordered := range []bool{true, false} {
+		g := replicated.Guest{Wanted: true, Owner: "a", Copy: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Copy: 1, On: ordered}}
+		s := replicated.State{Level: replicated.MaxLevel, Guests: map[string]replicated.Guest{"g": g}}
+		if got := wants(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != ordered {
+			t.Errorf("wants() = %v for a guest that is paused, by order: %v", got, ordered)
 		}
 	}
 }

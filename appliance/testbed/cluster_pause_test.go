@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -9,7 +10,7 @@ import (
 )
 
 // A paused guest stays silent when its daemon is restarted, and when its host is drained. Once it may
-// run on, it leaves that host with the memory that it had.
+// run on, it leaves that host with the memory that it had, and without the frames that it has missed.
 func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	c := newTestCluster(t)
 	before := c.verified(hostA)
@@ -27,11 +28,38 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	_, err = c.Client(hostA).Drain(within(t), api.Caller{}, api.HostRequest{Host: hostA, Reason: "test"})
 	must(t, err)
 	time.Sleep(2 * time.Second) // a leader begins a move within a tick of half a second
-	if last, _ := c.Observer.Last(c.settings.GocbRef); last.At.After(paused) {
+	last, _ := c.Observer.Last(c.settings.GocbRef)
+	if last.At.After(paused) {
 		t.Errorf("the guest was heard %v after it was paused", last.At.Sub(paused))
 	}
+	must(t, ip("link set", muInside, "down")) // no new samples
 	c.typed(WitnessHost, "unpause", guest1)
-	if after := c.verified(hostB); after.Report.BootID != before.Report.BootID {
+	after := c.verified(hostB)
+	if old := after.Report.SVReceived - last.Report.SVReceived; old > uint64(c.settings.SvRatePerS)/2 { // some were in its memory already
+		t.Errorf("the guest got %d samples of the time of its pause", old)
+	}
+	if after.Report.BootID != before.Report.BootID {
 		t.Error("the guest was booted again")
+	}
+}
+
+// The log keeps a partner on its dead host until that is proved to be off.
+func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
+	c := newStandinCluster(t, func(o *ClusterOptions) {
+		o.Guests = []GuestOptions{StandinGuest(1, hostA), StandinGuest(2, hostB)}
+		o.Guests[0].Group, o.Guests[1].Group = "bay", "bay"
+	})
+	_, err := c.Wait(time.Minute, "the partner to run", func(s api.Status) bool {
+		return s.Host == hostB && len(s.Guests) == 2 && s.Guests[0].Owner == hostA && s.Guests[1].Here == "running"
+	})
+	must(t, err)
+	pause := func(ctx context.Context, to *api.Client) (api.Accepted, error) {
+		return to.PowerGuest(ctx, api.Caller{}, api.PowerRequest{Guest: guest1, To: api.Pause, DryRun: true})
+	}
+	c.order("pause beside a partner that runs", pause)
+	must(t, c.Bed.PowerCut(hostB))
+	c.status(hostA, "a leader that lives", func(s api.Status) bool { return s.Leader != "" && s.Leader != hostB })
+	if _, err := pause(within(t), c.Client(hostA)); err == nil || !strings.Contains(err.Error(), "its partner prot2") {
+		t.Errorf("pause = %v; want it refused for its partner", err)
 	}
 }

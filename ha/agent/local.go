@@ -68,12 +68,15 @@ func (s *step) condemned(c Observed) string {
 
 // owner: this host is to run the guest, and no move is on.
 func (s *step) owner(g replicated.Guest) {
-	if c, there := s.observed(g.Name, g.Copy); there && g.Paused() {
-		s.pause(c)
-		return
-	} else if there {
-		s.unpause(g, c)
-		s.resumeAfterMove(g, c)
+	if c, there := s.observed(g.Name, g.Copy); there {
+		switch {
+		case g.Paused():
+			s.pause(c)
+		case !g.Unpaused():
+			s.resumeAfterMove(g, c)
+		case g.Ended() == "": // else it runs only to shut itself down: see endsItself
+			s.unpause(g, c)
+		}
 		return
 	}
 	if s.anyCopy(g.Name) || g.MayRun[s.cfg.Self] != g.Copy {

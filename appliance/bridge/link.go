@@ -1,0 +1,48 @@
+package bridge
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// tapQueue is the length of a new tap's queue, in frames (DEFAULT_TX_QUEUE_LEN).
+const tapQueue = 1000
+
+// DropQueued drops the frames that wait in a tap for its guest. The kernel does so when the queue is
+// made shorter (tun_queue_resize).
+func DropQueued(tap string) error {
+	for _, frames := range []uint32{0, tapQueue} {
+		attributes := netlink.NewAttributeEncoder()
+		attributes.Uint32(unix.IFLA_TXQLEN, frames)
+		if err := setLink(tap, attributes); err != nil {
+			return fmt.Errorf("set the queue of %s to %d frames: %w", tap, frames, err)
+		}
+	}
+	return nil
+}
+
+// setLink changes an interface: a struct ifinfomsg with the attributes (rtnetlink(7), RTM_SETLINK).
+func setLink(port string, attributes *netlink.AttributeEncoder) error {
+	const headBytes = 16
+	link, err := net.InterfaceByName(port)
+	if err != nil {
+		return err
+	}
+	head := make([]byte, headBytes)
+	binary.NativeEndian.PutUint32(head[4:], uint32(link.Index))
+	b, err := attributes.Encode()
+	if err != nil {
+		return err
+	}
+	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.RTM_SETLINK, Flags: netlink.Request | netlink.Acknowledge}, Data: append(head, b...)})
+	return err
+}

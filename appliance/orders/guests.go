@@ -57,6 +57,9 @@ func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by ap
 	if in, _ := b.inSiteFile(g.Name); in.HeartbeatMs != g.HeartbeatMs || !reflect.DeepEqual(in.Streams, g.Streams) {
 		return api.Accepted{}, refuse(replicated.Malformed, "guest %s: streams and heartbeat_ms are watched for guests of the site file only, as it has them: define the guest there, or leave them out", g.Name)
 	}
+	if state.Level < replicated.PauseLevel && slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.Vhost }) {
+		return api.Accepted{}, refuse(replicated.TooEarly, "guest %s: vhost needs the feature level %d, the site has %d: update every host first", g.Name, replicated.PauseLevel, state.Level)
+	}
 	text, err := g.Definition()
 	if err != nil {
 		return api.Accepted{}, err
@@ -170,7 +173,11 @@ func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replica
 			withDisks = append(withDisks, host)
 			written = append(written, fmt.Sprintf("%s (written to last %s)", host, time.UnixMilli(check.DisksAtMs).Format("2006-01-02 15:04:05 MST")))
 		}
-		plan = append(plan, host+" can run it")
+		if lacks := lacksMemory(b.Loop.State(), host, g.Name, g.MemoryMiB); lacks != "" {
+			plan = append(plan, lacks+": it is neither started nor moved there until there is room")
+		} else {
+			plan = append(plan, host+" can run it")
+		}
 		for _, text := range check.DisksInUse {
 			plan = append(plan, fmt.Sprintf("%s: %s: shut that down before `bumpless start %s`", host, text, g.Name))
 		}

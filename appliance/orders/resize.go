@@ -34,6 +34,11 @@ func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by ap
 	if err != nil {
 		return api.Accepted{}, err
 	}
+	for _, host := range neededHosts(state.Guests[g.Name]) {
+		if err := b.lacks(ctx, host, replicated.Guest{GuestSpec: replicated.GuestSpec{Name: g.Name}, Definition: string(text)}); err != nil {
+			return api.Accepted{}, err
+		}
+	}
 	a, err := b.defineGuest(ctx, state, by, api.GuestRequest{Change: api.EditGuest, Guest: g.Name, Definition: string(text),
 		File: "definition of " + g.Name, Was: state.Guests[g.Name].Defined, DryRun: r.DryRun})
 	a.Plan = append(changes, a.Plan...)
@@ -66,13 +71,43 @@ func resized(g config.Guest, size api.GuestSize) (_ config.Guest, changes []stri
 	return g, changes, nil
 }
 
-// hasRoom refuses more memory than is free where the guest runs or has its disks: it could not be
-// started again there after a crash.
+// neededHosts are those without which the guest could not be started again, or not be taken over: where
+// it runs, and where its local disks are.
+func neededHosts(g replicated.Guest) []string {
+	hosts := slices.DeleteFunc([]string{g.Owner, g.DiskHost, g.Replica.Host}, func(h string) bool { return h == "" })
+	return slices.Compact(hosts)
+}
+
+// hasRoom refuses memory that a needed host lacks, or that would leave the guest without a second server.
+// Moves and takeovers count with the new size at once.
 func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
-	for _, host := range []string{g.Owner, g.DiskHost} {
-		if free := s.FreeMiB(host, g.Name); s.Hosts[host].MemoryMiB > 0 && free < memoryMiB {
-			return refuse(replicated.NoRoom, "host %s has %d MiB for guest %s, not %d: move this guest or another one first", host, free, g.Name, memoryMiB)
+	for _, host := range neededHosts(g) {
+		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
+			return refuse(replicated.NoRoom, "%s: move this guest or another one first", lacks)
 		}
 	}
+	left, lost := 0, ""
+	for _, host := range slices.Sorted(maps.Keys(s.Hosts)) {
+		h := s.Hosts[host]
+		if h.Role != replicated.Server || h.Service == replicated.Removed || h.Hypervisor != g.Hypervisor || lacksMemory(s, host, g.Name, g.MemoryMiB) != "" {
+			continue
+		}
+		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
+			lost = lacks
+		} else {
+			left++
+		}
+	}
+	if lost != "" && left < 2 {
+		return refuse(replicated.NoRoom, "%s: the guest could neither be moved nor taken over; make room there, or accept that by `bumpless guest edit %s`", lost, g.Name)
+	}
 	return nil
+}
+
+// lacksMemory says that a host has no room for the guest with so much; "" where it has.
+func lacksMemory(s replicated.State, host, guest string, memoryMiB int) string {
+	if free := s.FreeMiB(host, guest); s.Hosts[host].MemoryMiB > 0 && free < memoryMiB {
+		return fmt.Sprintf("host %s has %d MiB free for guest %s, not %d", host, free, guest, memoryMiB)
+	}
+	return ""
 }

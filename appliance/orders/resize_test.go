@@ -27,10 +27,18 @@ func TestAResizeChangesWhatIsNamedAndLosesNoData(t *testing.T) {
 	}
 }
 
-func TestAGuestGetsNoMoreMemoryThanItsHostHas(t *testing.T) {
-	s := replicated.State{Hosts: map[string]replicated.Host{"a": {MemoryMiB: 1024}}}
-	g := replicated.Guest{Owner: "a"}
-	if fits, not := hasRoom(s, g, 1024), hasRoom(s, g, 1025); fits != nil || not == nil {
-		t.Errorf("hasRoom() = %v for all memory, %v for more; want only the latter refused", fits, not)
+func TestMoreMemoryCostsAGuestNeitherItsRestartNorItsTakeover(t *testing.T) {
+	server := func(memoryMiB int) replicated.Host {
+		return replicated.Host{Role: replicated.Server, MemoryMiB: memoryMiB}
+	}
+	s := replicated.State{Hosts: map[string]replicated.Host{"a": server(4096), "b": server(2048), "c": server(1024)}}
+	for _, c := range []struct {
+		memoryMiB     int
+		replica, want string
+	}{{2048, "", "<nil>"}, {2048, "c", "host c has 1024 MiB"}, {2049, "", "neither be moved nor taken over"}, {4097, "", "host a has 4096 MiB"}} {
+		g := replicated.Guest{Owner: "a", Replica: replicated.Replica{Host: c.replica}}
+		if err := hasRoom(s, g, c.memoryMiB); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("hasRoom(%d MiB, disks on %q) = %v; want %s", c.memoryMiB, c.replica, err, c.want)
+		}
 	}
 }

@@ -16,7 +16,7 @@ const HealthLevel = 2
 // DrillLevel is the first with HoldDrill, and with SaveHost.
 const DrillLevel = 3
 
-// PauseLevel is the first with SetPause.
+// PauseLevel is the first with SetPause, and whose hosts read vhost in a definition.
 const PauseLevel = 4
 
 // kindsOfCommand holds each kind with the feature level from which on it is carried out.

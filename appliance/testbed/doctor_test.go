@@ -15,11 +15,13 @@ import (
 
 // findings of `bumpless doctor` on a host, as "SEVERITY text". What is fine is left out,
 // and so is what is true of every test bed: clock and kernel are the machine's, guests are
-// emulated, and the site's authority is where the hosts are.
-func (c *standinCluster) findings(host string) (list []string) {
+// emulated, and the site's authority is where the hosts are. mounts are commands whose mounts the doctor
+// alone sees: the daemon would lose its log by them.
+func (c *standinCluster) findings(host string, mounts ...string) (list []string) {
 	c.t.Helper()
 	// Its exit status is not 0 when it finds something.
-	out, err := c.Bed.Host(host).Exec(within(c.t), "sh", "-c", c.options.Binary+" --json doctor --site "+c.SiteFile()+"; true")
+	script := append(mounts, c.options.Binary+" --json doctor --site "+c.SiteFile(), "true")
+	out, err := c.Bed.Host(host).Exec(within(c.t), "unshare", "--mount", "sh", "-c", strings.Join(script, "; "))
 	must(c.t, err)
 	var answer struct{ Report doctor.Report }
 	if err := json.Unmarshal(out, &answer); err != nil || answer.Report.Host != host {
@@ -67,10 +69,9 @@ func TestE2EDoctorFindsWhatIsWrongWithAHostAndNothingElse(t *testing.T) {
 	must(t, c.Bed.Host(WitnessHost).KillDaemon(within(t)))
 	on(hostA, "ip link set "+BusBridge+" type bridge stp_state 1 forward_delay 1500 group_fwd_mask 0")
 	on(hostA, "ip address flush dev "+LANB)
-	on(hostA, "mount -t tmpfs none "+DiskDir+"/state")
 	on(hostA, "sleep 60 <"+console+" >/dev/null 2>&1 &")
 
-	found := c.findings(hostA)
+	found := c.findings(hostA, "mount -t tmpfs none "+DiskDir+"/state")
 	want := []string{
 		"costs-a-guest guest prot1: open " + initrd,
 		"costs-a-guest packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; those of 1400 bytes pass",

@@ -63,7 +63,7 @@ var rootFiles = []string{
 	"usr/sbin/ptp4l", "usr/sbin/phc2sys", "usr/sbin/pmc", "usr/sbin/mke2fs", "usr/sbin/e2fsck", "usr/sbin/resize2fs", "usr/sbin/fsck.fat", "usr/sbin/cryptsetup",
 	"usr/share/seabios/bios-256k.bin", "usr/share/seabios/vgabios-stdvga.bin",
 	"usr/share/qemu/kvmvapic.bin", "usr/share/qemu/linuxboot*.bin", "usr/share/qemu/multiboot*.bin", "usr/share/qemu/pvh.bin",
-	"usr/share/OVMF/OVMF_CODE_4M.fd", "usr/share/OVMF/OVMF_VARS_4M.fd",
+	"usr/share/OVMF/OVMF_CODE_4M.fd", "usr/share/OVMF/OVMF_VARS_4M.fd", "usr/share/OVMF/OVMF_CODE_4M.secboot.fd", "usr/share/OVMF/OVMF_VARS_4M.ms.fd",
 	"usr/lib/x86_64-linux-gnu/libgcc_s.so.1", // glibc loads it by name when a thread ends
 }
 

@@ -48,6 +48,7 @@ func (n *Node) followLog(ctx context.Context) {
 					n.raft.Reconnect() // its connections may have been made with the revoked certificate
 				}
 				n.copies.FollowDefinitions(*u.State) // first: an action may need them
+				n.recorder.Presence.FollowPauses(*u.State)
 				n.loop.Post(ctx, agent.StateChanged{State: *u.State})
 			}
 			if u.Leader != nil {

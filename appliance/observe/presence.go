@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/loop"
 	"bumpless/appliance/record"
+	"bumpless/ha/replicated"
 	"bumpless/iec61850/ether"
 )
 
@@ -31,15 +32,32 @@ type Presence struct {
 	offset time.Duration
 }
 
-// NewPresence of the site's guests, on this host.
+// NewPresence of the site file's guests on this host, each by its first port on the station bus.
 func NewPresence(site config.Site, self config.Host, log *slog.Logger) *Presence {
 	p := &Presence{host: self.Name, bridge: self.BusBridge, log: log, guests: map[ether.Addr]*heardGuest{}}
 	for _, g := range site.Guests {
-		if a, err := ether.ParseAddr(g.MAC); err == nil { // the site file's checks let no other pass
+		ports := g.AllPorts()
+		i := slices.IndexFunc(ports, func(p config.Port) bool { return p.Network == config.StationNetwork })
+		if i < 0 {
+			continue
+		}
+		if a, err := ether.ParseAddr(ports[i].MAC); err == nil { // the site file's checks let no other pass
 			p.guests[a] = &heardGuest{name: g.Name}
 		}
 	}
 	return p
+}
+
+// FollowPauses leaves ordered pauses out of the guests' silences: they are no cost of the move or
+// the drain that follows them. It is called with each new state.
+func (p *Presence) FollowPauses(s replicated.State) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, g := range p.guests {
+		if g.paused = s.Guests[g.name].Paused(); g.paused {
+			g.last = 0
+		}
+	}
 }
 
 const (
@@ -148,6 +166,9 @@ func (p *Presence) hear(f ether.Frame) {
 	if g := p.guests[f.Src]; g != nil {
 		g.hear(p.heard, f.Leaving)
 		g.count(f)
+		if g.paused {
+			g.last = 0
+		}
 	}
 }
 
@@ -177,6 +198,7 @@ const sameTime = time.Second
 // heardGuest is what was heard of one guest. Times are those of loop.Now.
 type heardGuest struct {
 	name    string
+	paused  bool                   // by order
 	last    time.Duration          // of the newest frame, 0 before the first one
 	sides   map[bool]time.Duration // newest frame that left this host (true), or came in
 	seconds [presenceKept]heardSecond

@@ -3,6 +3,10 @@ package observe
 import (
 	"testing"
 	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/ha/replicated"
+	"bumpless/iec61850/ether"
 )
 
 // play frames of a guest at those times, in ms; own: they leave this host.
@@ -58,5 +62,23 @@ func TestAGuestThatSendsSeldomSaysNothingBySilence(t *testing.T) {
 	}
 	if m := (&heardGuest{}).since(0, time.Second); m.Copies != 0 || m.SilenceMs != nil {
 		t.Errorf("of an unheard guest since() = %+v; want no copy", m)
+	}
+}
+
+func TestAnOrderedPauseIsNoSilence(t *testing.T) {
+	ports := []config.Port{{Network: "process", MAC: "02:00:00:00:00:01"}, {Network: config.StationNetwork, MAC: "02:00:00:00:00:02"}}
+	for ordered, wantMs := range map[bool]float64{true: 10, false: 500} {
+		p := NewPresence(config.Site{Guests: []config.Guest{{Name: "g", Ports: ports}}}, config.Host{}, nil)
+		station := ether.Addr{2, 0, 0, 0, 0, 2}
+		p.guests[station].play(true, 100, 200, 10)
+		g := replicated.Guest{Wanted: true, Owner: "a", Copy: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Copy: 1, On: ordered}}
+		p.FollowPauses(replicated.State{Guests: map[string]replicated.Guest{"g": g}})
+		p.heard = 200 * time.Millisecond
+		p.hear(ether.Frame{Src: station, Received: time.Unix(0, 0)}) // its last one, behind the order
+		p.FollowPauses(replicated.State{})
+		p.guests[station].play(true, 700, 800, 10)
+		if m := p.guests[station].since(0, 800*time.Millisecond); m.GapMs != wantMs {
+			t.Errorf("ordered: %v: GapMs = %v; want %v", ordered, m.GapMs, wantMs)
+		}
 	}
 }

@@ -103,6 +103,7 @@ func FromLibvirt(text []byte, o Options) (Imported, error) {
 	i.processor(d.CPU)
 	if d.Devices != nil {
 		i.sort(reflect.ValueOf(*d.Devices), devices)
+		i.bootOrder(d.OS, d.Devices.Disks)
 		i.devices(*d.Devices)
 	}
 	return i.end()

@@ -102,7 +102,7 @@ func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by ap
 func defined(s replicated.State, r api.GuestRequest, g config.Guest, starts bool) string {
 	switch running := len(s.Guests[g.Name].MayRun) > 0; {
 	case r.Change == api.EditGuest && running:
-		return fmt.Sprintf("guest %s is changed; its hardware when it is started anew: `bumpless restart %s`", g.Name, g.Name)
+		return fmt.Sprintf("guest %s is changed; changes of its hardware wait for its next start: `bumpless restart %s`", g.Name, g.Name)
 	case r.Change == api.EditGuest:
 		return fmt.Sprintf("guest %s is changed", g.Name)
 	case starts:

@@ -23,7 +23,7 @@ func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by ap
 		return api.Accepted{}, err
 	}
 	if len(changes) == 0 {
-		return api.Accepted{Text: "guest " + g.Name + " has that size already"}, nil
+		return api.Accepted{Text: "the definition of guest " + g.Name + " has that size already; a running guest gets it at its next start"}, nil
 	}
 	if g.MemoryMiB > was.MemoryMiB {
 		if err := hasRoom(state, state.Guests[g.Name], g.MemoryMiB); err != nil {
@@ -40,7 +40,7 @@ func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by ap
 		}
 	}
 	a, err := b.defineGuest(ctx, state, by, api.GuestRequest{Change: api.EditGuest, Guest: g.Name, Definition: string(text),
-		File: "definition of " + g.Name, Was: state.Guests[g.Name].Defined, DryRun: r.DryRun})
+		File: g.Name, Was: state.Guests[g.Name].Defined, DryRun: r.DryRun})
 	a.Plan = append(changes, a.Plan...)
 	return a, err
 }

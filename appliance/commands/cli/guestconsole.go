@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,9 @@ const answerWait = 2 * time.Second
 
 // leaveKey ends a session at a guest's console: Ctrl-], as in telnet and virsh.
 const leaveKey = 0x1d
+
+// forTerminals are carriage returns and control sequences (ECMA-48, 5.4), which a file or a pipe does without.
+var forTerminals = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 
 func (v *verbs) consoleCommand(in io.Reader) *cobra.Command {
 	last := false
@@ -66,7 +70,7 @@ func (v *verbs) talk(ctx context.Context, b api.Backend, in io.Reader, r api.Con
 		case typed:
 			_, _ = v.Screen.Out.Write(l.Text) // its escape sequences are for this terminal
 		default:
-			v.Screen.Print(string(l.Text))
+			v.Screen.Print(forTerminals.ReplaceAllString(string(l.Text), ""))
 		}
 	})
 	if ctx.Err() == nil {

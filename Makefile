@@ -55,10 +55,10 @@ MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/ke
 
 # two servers and a witness from that one file, under emulation: they are set up at
 # their serial ports, a guest runs and moves: 2 to 4 minutes. out/boot-demo has the logs.
-# UPDATE=BUNDLE also updates the site while the guest runs: 10 minutes more
+# UPDATE=BUNDLE also updates the site while the guest runs: 10 minutes more. VHOST=1 gives its port vhost-net
 boot-demo: image guest build
 	@$(GO) build -o $(OUT)/bootdemo ./appliance/testbed/bootdemo
-	@$(OUT)/bootdemo -image $(OUT)/image/bumpless.img -binary $(OUT)/bumpless -cache $(CACHE) -out $(OUT)/boot-demo $(if $(UPDATE),-update $(UPDATE))
+	@$(OUT)/bootdemo -image $(OUT)/image/bumpless.img -binary $(OUT)/bumpless -cache $(CACHE) -out $(OUT)/boot-demo $(if $(UPDATE),-update $(UPDATE)) $(if $(VHOST),-vhost)
 
 # emulated Xen hosts out of Debian 12's packages (150 MB, fetched once): a guest moves, a move is rolled
 # back, and the guest is started on the other host when its own loses power. 10 minutes on two idle cores

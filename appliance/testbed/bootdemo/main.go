@@ -21,6 +21,7 @@ func main() {
 	cache := flag.String("cache", "out/cache", "folder with the guest")
 	out := flag.String("out", "out/boot-demo", "folder for disks and logs")
 	accel := flag.String("accel", "kvm", "how the guest runs inside the emulated servers: kvm or tcg")
+	vhost := flag.Bool("vhost", false, "the servers' kernels carry the guest's frames")
 	bundle := flag.String("update", "", "update the whole site with this bundle at the end, while the guest runs")
 	again := flag.Bool("again", false, "go on with the machines that the last run set up")
 	setUp := flag.Bool("set-up", false, "end when the machines are set up")
@@ -30,13 +31,13 @@ func main() {
 	say := func(format string, args ...any) {
 		fmt.Printf("%5.0f s  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
 	}
-	if err := demo(*image, *binary, *cache, *out, *accel, *bundle, *direct, *again, *setUp, say); err != nil {
+	if err := demo(*image, *binary, *cache, *out, *accel, *bundle, *direct, *vhost, *again, *setUp, say); err != nil {
 		fmt.Fprintln(os.Stderr, "boot-demo:", err)
 		os.Exit(1)
 	}
 }
 
-func demo(image, binary, cache, out, accel, bundle, direct string, again, setUp bool, say func(string, ...any)) error {
+func demo(image, binary, cache, out, accel, bundle, direct string, vhost, again, setUp bool, say func(string, ...any)) error {
 	out, err := filepath.Abs(out)
 	if err != nil {
 		return err
@@ -46,7 +47,7 @@ func demo(image, binary, cache, out, accel, bundle, direct string, again, setUp 
 			return err
 		}
 	}
-	site := &vm.Site{Dir: out, Image: image, Binary: binary, Cache: cache, Accel: accel, Direct: direct, Say: say}
+	site := &vm.Site{Dir: out, Image: image, Binary: binary, Cache: cache, Accel: accel, Vhost: vhost, Direct: direct, Say: say}
 	defer site.Stop()
 	if err := site.Start(again); err != nil {
 		return err

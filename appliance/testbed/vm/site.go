@@ -30,6 +30,7 @@ type Site struct {
 	Dir, Image string
 	Binary     string // bumpless, for the site's certificates
 	Cache      string // with the guest's kernel and initrd
+	Vhost      bool   // of the guest's port
 	LANs       []*LAN // LAN A, LAN B and the station bus
 	Direct     string // see Options
 	// Accel of the guests, kvm or tcg.
@@ -84,7 +85,7 @@ func (s *Site) siteFile() string {
 	for _, word := range strings.Fields(testbed.BootLine + " " + settings.CommandLine()) {
 		line("      %s", word)
 	}
-	line(`    ports: [{mac: "52:54:00:00:01:01", vhost: true}]`)
+	line(`    ports: [{mac: "52:54:00:00:01:01", vhost: %t}]`, s.Vhost)
 	line("    budget_ms: 15000")
 	line("    preferred_host: host-a")
 	return b.String()

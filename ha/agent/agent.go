@@ -58,6 +58,7 @@ type leaseView struct {
 	until   time.Duration // the lease holds while now < until
 	lastAsk time.Duration
 	nextAsk time.Duration
+	counted time.Duration // of the last lease that was granted
 	asked   bool
 	granted bool // at least once since this daemon began
 	// bootIndex is State.Index of the first grant: what the log decided up to

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -28,10 +29,11 @@ func (s *step) checkLease() {
 }
 
 // askLease asks at every askInterval of what it counts; a request that is not answered is repeated
-// on the next tick, since the leader may have died with it. A host that is the
+// after askAgain, since the leader may have died with it. A host that is the
 // leader as of now asks at once: its election may have taken most of its lease.
 func (s *step) askLease(elected bool) {
-	if s.lease.asked && s.now < s.lease.nextAsk && !elected {
+	again := s.lease.lastAsk + s.cfg.Timing.askAgain(cmp.Or(s.lease.counted, s.cfg.Timing.Lease))
+	if s.lease.asked && s.now < max(s.lease.nextAsk, again) && !elected {
 		return
 	}
 	s.lease.asked, s.lease.lastAsk, s.lease.nextAsk = true, s.now, s.now
@@ -56,6 +58,7 @@ func (s *step) leaseReply(e LeaseReply) {
 	if !s.lease.granted {
 		s.lease.granted, s.lease.bootIndex = true, e.Index
 	}
+	s.lease.counted = lease
 	s.lease.nextAsk = max(s.lease.nextAsk, e.AskedAt+askInterval(lease))
 	s.lease.needIndex = max(s.lease.needIndex, e.Index)
 	s.lease.until = max(s.lease.until, e.AskedAt+lease)

@@ -221,3 +221,34 @@ func TestAGuestKilledForALostLeaseIsStartedWithoutBackOff(t *testing.T) {
 		b.step(at+7*s, GuestsObserved{Asked: at + 7*s})
 	}
 }
+
+// A site has long leases where its hosts are slow. A request at each tick would keep a slow leader slow.
+func TestUnansweredRequestsDoNotPileUpUnderALongLease(t *testing.T) {
+	for _, lease := range []time.Duration{DefaultTiming().Lease, time.Minute} {
+		b := newBench(t, site(t), "a")
+		b.agent.cfg.Timing.Lease = lease
+		asked := 0
+		for at := time.Duration(0); at < lease/2; at += DefaultTiming().PetInterval / 2 { // a request is open for so long
+			for _, a := range b.step(10*s+at, Tick{}) {
+				if _, asks := a.(AskLease); asks {
+					asked++
+				}
+			}
+		}
+		if asked < 6 || asked > 7 {
+			t.Errorf("lease %v: %d requests are open at once; want 6 or 7", lease, asked)
+		}
+	}
+}
+
+func TestAHostThatCountsLessOfItsLeaseRepeatsItsRequestsByThat(t *testing.T) {
+	b := newBench(t, site(t), "a")
+	b.agent.cfg.Timing.Lease = time.Minute
+	b.step(1*s, Tick{})
+	b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Waits: DefaultTiming().WaitingPeriod()})
+	for _, at := range []time.Duration{2500 * time.Millisecond, 2750 * time.Millisecond} {
+		if len(find[AskLease](b.step(at, Tick{}))) == 0 {
+			t.Errorf("no request at %v, and the lease ends at %v", at, b.agent.lease.until)
+		}
+	}
+}

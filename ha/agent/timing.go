@@ -143,3 +143,8 @@ func (t Timing) backOff(tries int) time.Duration {
 	}
 	return min(d, t.RetryMax)
 }
+
+// askAgain is the pause before an unanswered request for a lease is repeated: the tick before a twelfth
+// of the lease is over. So six or seven are open at once, however long the lease: more of them keep a slow
+// leader slow.
+func (t Timing) askAgain(lease time.Duration) time.Duration { return max(0, lease/12-t.PetInterval/2) }

@@ -14,8 +14,9 @@ import (
 
 // emulatedCard is a QEMU that gives the guest an emulated card in the place of the host's: for QEMU,
 // and for the guest's system, it is unplugged before a move in the same way, and plugged in behind it. Its
-// frames are counted at an interface of its own, card*.
+// frames are counted at an interface of its own, card*, in the host's network.
 const emulatedCard = `#!/bin/bash
+[ /proc/$$/ns/net -ef /proc/$PPID/ns/net ] || exec nsenter --net=/proc/$PPID/ns/net "$0" "$@"
 words=() mac= folder=
 for word in "$@"; do
 	case $word in

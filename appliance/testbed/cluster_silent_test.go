@@ -31,9 +31,16 @@ func TestE2EAGuestThatNeverSpeaksMovesWithoutAnAlarm(t *testing.T) {
 			t.Fatalf("the guest's kernel does not end where it should: %s, %v", out, err)
 		}
 	}
+	time.Sleep(3 * time.Second) // it settles
 	// QEMU's emulation loses track of a page now and then that is written as the move begins, see MEASUREMENTS.md.
-	time.Sleep(3 * time.Second)
-	if out, err := run("move", "quiet", hostB); err != nil || !strings.Contains(out, "silent on the station bus, as before the move") {
+	// The digest finds it, and that move is rolled back.
+	out, err := run("move", "quiet", hostB)
+	for again := 2; again > 0 && err != nil && strings.Contains(err.Error(), "the digests differ"); again-- {
+		t.Log(err)
+		time.Sleep(3 * time.Second) // until the destination's copy is gone
+		out, err = run("move", "quiet", hostB)
+	}
+	if err != nil || !strings.Contains(out, "silent on the station bus, as before the move") {
 		t.Errorf("bumpless move quiet %s = %s, %v; want it to say that the guest is as silent as before", hostB, out, err)
 	}
 }

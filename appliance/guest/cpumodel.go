@@ -137,8 +137,9 @@ func (r *Runner) askCPUs(ctx context.Context, accel string, models []string) (c 
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var said bytes.Buffer
+	// wait=on: QEMU garbles about one in 150 connections that come while it sets its monitor up.
 	cmd := exec.CommandContext(ctx, r.Binary, "-M", "none", "-accel", accel, "-nodefaults", "-no-user-config", "-display", "none",
-		"-chardev", "socket,id=cpu,path="+filepath.Join(dir, daemonSocket)+",server=on,wait=off", "-mon", "chardev=cpu,mode=control")
+		"-chardev", "socket,id=cpu,path="+filepath.Join(dir, daemonSocket)+",server=on,wait=on", "-mon", "chardev=cpu,mode=control")
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &said, &said, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return c, err

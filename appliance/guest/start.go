@@ -59,10 +59,17 @@ func answers(ctx context.Context, dir string, gone <-chan error) error {
 	return q.Close()
 }
 
-// dialStarted connects to the monitor of a QEMU that was just started, as soon as it answers.
+// dialStarted connects to the monitor of a QEMU that was just started, as soon as it answers. QEMU 10
+// now and then never answers a client that connects during its start, so each attempt has a limit. That
+// doubles, for hosts that are only slow.
 func dialStarted(ctx context.Context, dir string, gone <-chan error) (*qmp.Client, error) {
-	for {
-		q, err := qmp.Dial(ctx, filepath.Join(dir, daemonSocket))
+	for limit := monitorWait; ; {
+		attempt, cancel := context.WithTimeout(ctx, limit)
+		q, err := qmp.Dial(attempt, filepath.Join(dir, daemonSocket))
+		if attempt.Err() != nil {
+			limit *= 2
+		}
+		cancel()
 		if err == nil {
 			return q, nil
 		}

@@ -2,12 +2,15 @@ package guest
 
 import (
 	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"bumpless/migrate/qmp/qmptest"
 )
 
 func TestArgumentsOfACopy(t *testing.T) {
@@ -84,5 +87,32 @@ func TestAQEMUThatEndsAtOnceLeavesNothingAndSaysWhy(t *testing.T) {
 	}
 	if err := r.Start(ctx, "nobody", 1, false); err == nil || !strings.Contains(err.Error(), "the site's log") {
 		t.Errorf("Start() of an unknown guest = %v; want it refused", err)
+	}
+}
+
+func TestAStartOutlivesAHandshakeThatQEMUDrops(t *testing.T) {
+	dir, err := os.MkdirTemp("", "g") // short: a socket's path has 108 bytes
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, daemonSocket)
+	deaf, err := net.Listen("unix", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	answered := make(chan error)
+	go func() { answered <- answers(ctx, dir, nil) }()
+	first, err := deaf.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	deaf.Close()
+	qmptest.Serve(t, path, func(qmptest.Command) (string, error) { return "", nil })
+	if err := <-answered; err != nil {
+		t.Errorf("answers() = %v; want a second connection to be answered", err)
 	}
 }

@@ -61,7 +61,7 @@ boot-demo: image guest build
 	@$(OUT)/bootdemo -image $(OUT)/image/bumpless.img -binary $(OUT)/bumpless -cache $(CACHE) -out $(OUT)/boot-demo $(if $(UPDATE),-update $(UPDATE)) $(if $(VHOST),-vhost)
 
 # emulated Xen hosts out of Debian 12's packages (150 MB, fetched once): a guest moves, a move is rolled
-# back, and the guest is started on the other host when its own loses power. 10 minutes on two idle cores
+# back, and the guest is started on the other host when its own loses power. 10 to 15 minutes on two idle cores
 test-xen: deps
 	$(GO) test -count 1 -p 1 -timeout 40m -v -run '^TestE2EXen' ./appliance/testbed/xen/...
 
@@ -181,10 +181,11 @@ check: deps
 	$(GO) test -skip '^TestE2E' ./...
 
 # all of that, and whole appliances: on real guests, and beside them, in a test bed of its own,
-# those whose guests are stand-ins, which mostly wait for leases to run out; at last on Xen
+# those whose guests are stand-ins, which mostly wait for leases to run out; at last with a stand-in for
+# Xen's xl. With `make test-xen` it would take more than 45 minutes
 test: check other-qemu
 	@$(MAKE) --no-print-directory -j 2 e2e-guests e2e-standins
-	@$(MAKE) --no-print-directory test-xen
+	$(GO) test -run '^TestE2E' ./appliance/testbed/xen/standin
 
 e2e-guests: ; BUMPLESS_TESTBED_HALF=guests $(GO) test -p 1 -timeout 60m -run '^TestE2E' -skip '^TestE2ELong' $(E2E)
 e2e-standins: ; BUMPLESS_TESTBED_HALF=standins $(GO) test -timeout 60m -run '^TestE2E' -skip '^TestE2ELong' ./appliance/testbed

@@ -107,7 +107,7 @@ type Port struct {
 	// os: windows.
 	Model string `yaml:"model"`
 	// Vhost has the host's kernel carry the frames of a virtio port (vhost-net), so that they do not
-	// wait for QEMU's main thread. Default false: it makes the stop of a move longer.
+	// wait for QEMU's main thread. Default false: what it adds to the stop of a move is not measured.
 	Vhost bool `yaml:"vhost"`
 	// StandsInFor is one of the guest's devices, a network card: the port takes its place while the
 	// guest moves, so that it can. The guest's system must join the two (Linux does: net_failover),

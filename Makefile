@@ -4,7 +4,7 @@ GO ?= go
 OUT := out
 CACHE := $(OUT)/cache
 STATICCHECK := $(GO) tool -modfile=tools.mod staticcheck
-E2E := ./appliance/systemd ./appliance/testbed ./appliance/testbed/faults ./appliance/testbed/bench ./appliance/testbed/wan
+E2E := ./appliance/system/systemd ./appliance/testbed ./appliance/testbed/faults ./appliance/testbed/bench ./appliance/testbed/wan
 PREFIX ?= /usr/local
 VERSION ?= 0.1.0-dev
 
@@ -17,9 +17,9 @@ build: ; @mkdir -p $(OUT) && $(GO) build -o $(OUT)/bumpless ./appliance
 # package or another machine
 install: build
 	install -D -m 755 $(OUT)/bumpless $(DESTDIR)$(PREFIX)/bin/bumpless
-	sed 's|/usr/local/bin/|$(PREFIX)/bin/|' appliance/systemd/bumpless.service | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless.service
-	install -D -m 644 appliance/systemd/bumpless.slice $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless.slice
-	sed 's|/usr/local/bin/|$(PREFIX)/bin/|' appliance/systemd/bumpless-relay.service | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless-relay.service
+	sed 's|/usr/local/bin/|$(PREFIX)/bin/|' appliance/system/systemd/bumpless.service | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless.service
+	install -D -m 644 appliance/system/systemd/bumpless.slice $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless.slice
+	sed 's|/usr/local/bin/|$(PREFIX)/bin/|' appliance/system/systemd/bumpless-relay.service | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless-relay.service
 	@$(call completion,bash,bash-completion/completions/bumpless)
 	@$(call completion,zsh,zsh/site-functions/_bumpless)
 	@$(call completion,fish,fish/vendor_completions.d/bumpless.fish)
@@ -165,13 +165,13 @@ disk-faults: guest build
 # all CPUs busy and memory tight for STARVED_S seconds: no partner is called late that is not, and no
 # healthy guest is restarted or moved
 starved: deps
-	STARVED_S=$(or $(STARVED_S),60) $(GO) test -count 1 -v -p 1 -run 'Starved|AllCPUsAreBusy' ./appliance/observe/streams ./appliance/testbed
+	STARVED_S=$(or $(STARVED_S),60) $(GO) test -count 1 -v -p 1 -run 'Starved|AllCPUsAreBusy' ./appliance/stationbus ./appliance/testbed
 
 # the leader divides guests by their load on real guests, a drill outlives the host that conducts
 # it, and guests come before other programs on an emulated Debian: some 11 minutes
 unattended: guest
 	@./appliance/testbed/debian.sh $(CACHE)
-	$(GO) test -count 1 -v -p 1 -timeout 30m -run '^TestE2ELong' -skip WhatDevicesCost ./appliance/limits ./appliance/testbed
+	$(GO) test -count 1 -v -p 1 -timeout 30m -run '^TestE2ELong' -skip WhatDevicesCost ./appliance/host/cgroup ./appliance/testbed
 
 # format, vet, staticcheck, architecture, unit tests
 check: deps

@@ -38,7 +38,7 @@ var rules = []rule{
 	{"migrate/trace", noHypervisor, noHypervisorWhy},
 	{"migrate/send", noHypervisor, noHypervisorWhy},
 	{"migrate/receive", noHypervisor, noHypervisorWhy},
-	{"appliance/console", []string{"bumpless/appliance/commands/cli"}, "whoever types at a serial port reads and writes no files of the host"},
+	{"appliance/cli/console", []string{"bumpless/appliance/cli"}, "whoever types at a serial port reads and writes no files of the host"},
 	{"ha/agent", pureNot, pureWhy},
 	{"ha/replicated", pureNot, pureWhy},
 	{"ha/replicated", []string{"bumpless/ha/agent"}, "what all hosts agree about does not depend on one host's clock"},
@@ -58,23 +58,23 @@ var home = map[string]string{
 	"github.com/hashicorp/raft-boltdb/v2": "ha/raftlog",
 	"github.com/hashicorp/go-hclog":       "ha/raftlog", // raft takes its logger as this type
 	"go.etcd.io/bbolt":                    "ha/raftlog", // raft-boltdb's store, for its lock's time limit
-	"go.bug.st/serial":                    "appliance/console",
+	"go.bug.st/serial":                    "appliance/cli/console",
 	"github.com/goccy/go-yaml":            "appliance/config",
-	"libvirt.org/go/libvirtxml":           "appliance/definition",
-	"github.com/spf13/cobra":              "appliance/commands",
-	"github.com/spf13/pflag":              "appliance/commands",
+	"libvirt.org/go/libvirtxml":           "appliance/vm/importer",
+	"github.com/spf13/cobra":              "appliance/cli/commands",
+	"github.com/spf13/pflag":              "appliance/cli/commands",
 	"github.com/klauspost/compress":       "migrate/link",
 	"github.com/DataDog/zstd":             "migrate/link", // libzstd, where there is cgo: twice as fast on guest RAM
 	"github.com/google/gopacket":          "iec61850/ether",
 	"github.com/bougou/go-ipmi":           "watchdog/fence",
 	"github.com/stmcginnis/gofish":        "watchdog/fence",
 	"github.com/mdlayher/ethtool":         "watchdog/fence",   // Wake-on-LAN of a port
-	"golang.org/x/net":                    "appliance/doctor", // ICMP echo
+	"golang.org/x/net":                    "appliance/cli/doctor", // ICMP echo
 	"github.com/prometheus/procfs":        "watchdog/sensors",
-	"github.com/jsimonetti/rtnetlink":     "appliance/bridge",
+	"github.com/jsimonetti/rtnetlink":     "appliance/host/bridge",
 	"github.com/mdlayher/genetlink":       "watchdog/sensors", // PRP's nodes
-	"github.com/mdlayher/netlink":         "appliance/bridge", // rtnetlink's socket, for its events
-	"github.com/google/nftables":          "appliance/bridge",
+	"github.com/mdlayher/netlink":         "appliance/host/bridge", // rtnetlink's socket, for its events
+	"github.com/google/nftables":          "appliance/host/bridge",
 	"github.com/diskfs/go-diskfs":         "image/disk", // GPT
 	"github.com/foxboron/go-uefi":         "image",      // Secure Boot signatures: made in build, checked in secureboot
 	"github.com/CycloneDX/cyclonedx-go":   "image/build",

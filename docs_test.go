@@ -15,11 +15,11 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/commands"
-	"bumpless/appliance/commands/cli"
+	"bumpless/appliance/cli"
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/doctor"
 	"bumpless/appliance/config"
-	"bumpless/appliance/doctor"
-	"bumpless/appliance/node"
+	"bumpless/appliance/daemon"
 	"bumpless/migrate/policy"
 	"bumpless/watchdog/health"
 )
@@ -172,7 +172,7 @@ func TestTheWaitingPeriodThatIsWrittenDownIsTheExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, err := node.WaitingPeriod(site)
+	want, err := daemon.WaitingPeriod(site)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -192,10 +192,10 @@ func TestTheQuickerTimesThatAreWrittenDownHold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := node.WaitingPeriod(site); err != nil {
+	if _, err := daemon.WaitingPeriod(site); err != nil {
 		t.Error(err)
 	}
-	if want := fmt.Sprintf("| **%.2f s** |", node.WaitingPeriodS(site)); !strings.Contains(read(t, operating), want) {
+	if want := fmt.Sprintf("| **%.2f s** |", daemon.WaitingPeriodS(site)); !strings.Contains(read(t, operating), want) {
 		t.Errorf("%s does not hold %q", operating, want)
 	}
 }

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"bumpless/appliance/fencing"
-	"bumpless/watchdog/dev"
+	"bumpless/appliance/daemon/fencing"
+	"bumpless/watchdog/device"
 )
 
 // asProgram in the environment makes the test binary the program itself.
@@ -108,7 +108,7 @@ func TestTheHolderIsWiredAndIsNotEndedBySIGTERM(t *testing.T) {
 		t.Fatal(err)
 	}
 	var holder *exec.Cmd
-	h := dev.Holder{Socket: dir + "/s", Device: device, Timeout: time.Second, Start: func() error {
+	h := device.Holder{Socket: dir + "/s", Device: device, Timeout: time.Second, Start: func() error {
 		holder = program(fencing.HolderVerb, dir+"/s", device)
 		return holder.Start()
 	}}

@@ -1,6 +1,8 @@
 package main
 
-import "runtime/debug"
+import (
+	"runtime/debug"
+)
 
 // release is what this program is a version of; a release's build may set it by
 // the linker (-X main.release=…).

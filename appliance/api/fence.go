@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // Fence is what the answering host reads at another host's fence device.
 type Fence struct {
 	Host string `json:"host"`
@@ -21,19 +19,4 @@ type Fence struct {
 type ConfirmOffRequest struct {
 	By Caller `json:"by"` // as the asking host has identified him
 	HostRequest
-}
-
-// ConfirmOff says that a host is switched off or unplugged.
-func (c *Client) ConfirmOff(ctx context.Context, _ Caller, r HostRequest) (Accepted, error) {
-	return call[Accepted](ctx, c, "confirm-off", r)
-}
-
-// Fences reads each host's fence device, from the host that is asked.
-func (c *Client) Fences(ctx context.Context) ([]Fence, error) {
-	return call[[]Fence](ctx, c, "fence", Nothing{})
-}
-
-// LeaderConfirmOff implements HostBackend at the leader.
-func (c *Client) LeaderConfirmOff(ctx context.Context, r ConfirmOffRequest) (Accepted, error) {
-	return call[Accepted](ctx, c, "host/confirm-off", r)
 }

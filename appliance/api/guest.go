@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 )
 
 // GuestRequest changes which guests the site has.
@@ -145,36 +144,6 @@ type GuestBackend interface {
 	Type(ctx context.Context, by Caller, r TypeRequest) (Nothing, error)
 }
 
-// Guest changes which guests the site has.
-func (c *Client) Guest(ctx context.Context, _ Caller, r GuestRequest) (Accepted, error) {
-	return call[Accepted](ctx, c, "guest", r)
-}
-
-// Definition of a guest.
-func (c *Client) Definition(ctx context.Context, r GuestNameRequest) (GuestDefinition, error) {
-	return call[GuestDefinition](ctx, c, "definition", r)
-}
-
-// PowerGuest starts, stops or restarts a guest.
-func (c *Client) PowerGuest(ctx context.Context, _ Caller, r PowerRequest) (Accepted, error) {
-	return call[Accepted](ctx, c, "power", r)
-}
-
-// Console follows a guest's serial line.
-func (c *Client) Console(ctx context.Context, _ Caller, r ConsoleRequest, tell func(ConsoleLine)) error {
-	return eachLine(ctx, c, "console", r, tell, func(l ConsoleLine) (bool, string) { return l.Final, failure(l.Phase, l.Reason) })
-}
-
-// Type at a guest's serial line.
-func (c *Client) Type(ctx context.Context, _ Caller, r TypeRequest) (Nothing, error) {
-	return call[Nothing](ctx, c, "type", r)
-}
-
-// CheckGuest asks the called host whether it could run a guest.
-func (c *Client) CheckGuest(ctx context.Context, r CheckGuestRequest) (GuestCheck, error) {
-	return call[GuestCheck](ctx, c, "host/check-guest", r)
-}
-
 func (a as) Guest(ctx context.Context, _ Caller, r GuestRequest) (Accepted, error) {
 	return checked(a, "guest", r, func(r GuestRequest) (Accepted, error) { return a.b.Guest(ctx, a.c, r) })
 }
@@ -193,18 +162,4 @@ func (a as) Console(ctx context.Context, _ Caller, r ConsoleRequest, tell func(C
 
 func (a as) Type(ctx context.Context, _ Caller, r TypeRequest) (Nothing, error) {
 	return checked(a, "type", r, func(r TypeRequest) (Nothing, error) { return a.b.Type(ctx, a.c, r) })
-}
-
-// serveGuests answers what GuestBackend has.
-func serveGuests(s *Server, mux *http.ServeMux, people GuestBackend, peers HostBackend) {
-	serve(s, mux, "guest", people.Guest)
-	serve(s, mux, "definition", func(ctx context.Context, _ Caller, r GuestNameRequest) (GuestDefinition, error) {
-		return people.Definition(ctx, r)
-	})
-	serve(s, mux, "power", people.PowerGuest)
-	serve(s, mux, "type", people.Type)
-	follow(s, mux, "console", people.Console, func(text string) ConsoleLine { return ConsoleLine{Phase: "error", Reason: text, Final: true} })
-	serve(s, mux, "host/check-guest", func(ctx context.Context, _ Caller, r CheckGuestRequest) (GuestCheck, error) {
-		return peers.CheckGuest(ctx, r)
-	})
 }

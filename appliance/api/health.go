@@ -1,8 +1,6 @@
 package api
 
 import (
-	"context"
-
 	"bumpless/watchdog/health"
 )
 
@@ -19,9 +17,4 @@ type HostHealth struct {
 	AgeS float64 `json:"age_s"`
 	// Why nothing is known of the host; "" if something is.
 	Why string `json:"why,omitempty"`
-}
-
-// Health asks how the hosts' hardware is.
-func (c *Client) Health(ctx context.Context, r HealthRequest) ([]HostHealth, error) {
-	return call[[]HostHealth](ctx, c, "health", r)
 }

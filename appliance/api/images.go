@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"io"
-	"net/http"
 )
 
 // Image of a disk, of which guests' disks are made. Every server keeps it under its hash.
@@ -57,27 +56,4 @@ type ImageBackend interface {
 	ChangeImage(ctx context.Context, by Caller, r ImageRequest, tell func(ImageLine)) error
 	// TakeImage returns what reads the file, see package images.
 	TakeImage(ctx context.Context, by Caller, i Image) (func(io.ReadWriteCloser), error)
-}
-
-// Images adds the verbs of an ImageBackend. To be called before Serve.
-func (s *Server) Images(b ImageBackend) {
-	mux := s.http.Handler.(*http.ServeMux)
-	serve(s, mux, "images", func(ctx context.Context, _ Caller, r ImagesRequest) ([]Image, error) { return b.Images(ctx, r) })
-	follow(s, mux, "image", b.ChangeImage, func(text string) ImageLine { return ImageLine{Phase: "error", Reason: text, Final: true} })
-	stream(s, mux, "image/take", b.TakeImage)
-}
-
-// Images of the site.
-func (c *Client) Images(ctx context.Context, r ImagesRequest) ([]Image, error) {
-	return call[[]Image](ctx, c, "images", r)
-}
-
-// ChangeImage follows what is done with an image.
-func (c *Client) ChangeImage(ctx context.Context, _ Caller, r ImageRequest, tell func(ImageLine)) error {
-	return eachLine(ctx, c, "image", r, tell, func(l ImageLine) (bool, string) { return l.Final, failure(l.Phase, l.Reason) })
-}
-
-// SendImage opens the stream for a file, over one of the host's first lans addresses.
-func (c *Client) SendImage(ctx context.Context, i Image, lans int) (ByteStream, error) {
-	return c.openStream(ctx, "image/take", i, lans)
 }

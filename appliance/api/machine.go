@@ -2,10 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
-	"log/slog"
-	"net/http"
-	"os"
 )
 
 // MachineSocket is where an appliance's own process listens. On a host that was
@@ -73,64 +69,3 @@ type InstallRequest struct {
 
 // NoAppliance is the code of a refusal by a host that was installed by hand.
 const NoAppliance = "no-appliance"
-
-// appliance refuses where no machine's process can be there.
-func appliance(m Machine) error {
-	if c, ok := m.(*Client); ok {
-		if _, err := os.Stat(c.socket); errors.Is(err, os.ErrNotExist) {
-			return &Refusal{Code: "no-appliance", Text: "this host was installed by hand: update its program in the same way"}
-		}
-	}
-	return nil
-}
-
-// Machine adds an appliance's verbs. To be called before Serve.
-func (s *Server) Machine(m Machine) {
-	mux := s.http.Handler.(*http.ServeMux)
-	serve(s, mux, "machine/versions", onAppliance(m, func(ctx context.Context, _ Nothing) (Versions, error) { return m.Versions(ctx) }))
-	serve(s, mux, "machine/turn", onAppliance(m, func(ctx context.Context, r TurnRequest) (Nothing, error) { return m.Turn(ctx, r) }))
-	serve(s, mux, "machine/bundle", onAppliance(m, func(ctx context.Context, r BundlePart) (Nothing, error) { return m.WriteBundle(ctx, r) }))
-	serve(s, mux, "machine/install", onAppliance(m, func(ctx context.Context, r InstallRequest) (Nothing, error) { return m.Install(ctx, r) }))
-	serve(s, mux, "machine/restart", onAppliance(m, func(ctx context.Context, _ Nothing) (Nothing, error) { return m.Restart(ctx) }))
-}
-
-func onAppliance[In, Out any](m Machine, do func(context.Context, In) (Out, error)) func(context.Context, Caller, In) (Out, error) {
-	return func(ctx context.Context, _ Caller, in In) (out Out, err error) {
-		if err := appliance(m); err != nil {
-			return out, err
-		}
-		return do(ctx, in)
-	}
-}
-
-// NewMachineServer answers for an appliance's own process alone.
-func NewMachineServer(host string, m Machine, log *slog.Logger) *Server {
-	s := newServer(host, log)
-	s.Machine(m)
-	return s
-}
-
-// Versions implements Machine, as do the methods below.
-func (c *Client) Versions(ctx context.Context) (Versions, error) {
-	return call[Versions](ctx, c, "machine/versions", Nothing{})
-}
-
-// Turn notes whose turn it is.
-func (c *Client) Turn(ctx context.Context, r TurnRequest) (Nothing, error) {
-	return call[Nothing](ctx, c, "machine/turn", r)
-}
-
-// WriteBundle sends a part.
-func (c *Client) WriteBundle(ctx context.Context, r BundlePart) (Nothing, error) {
-	return call[Nothing](ctx, c, "machine/bundle", r)
-}
-
-// Install begins to install.
-func (c *Client) Install(ctx context.Context, r InstallRequest) (Nothing, error) {
-	return call[Nothing](ctx, c, "machine/install", r)
-}
-
-// Restart the host.
-func (c *Client) Restart(ctx context.Context) (Nothing, error) {
-	return call[Nothing](ctx, c, "machine/restart", Nothing{})
-}

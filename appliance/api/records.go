@@ -2,9 +2,8 @@ package api
 
 import (
 	"context"
-	"net/http"
 
-	"bumpless/appliance/record"
+	"bumpless/appliance/audit"
 )
 
 // RecordsRequest asks for signed records: one by its name, or the newest.
@@ -65,8 +64,8 @@ type MeasureRequest struct {
 
 // MeasureAnswer of one host. Measured is empty where it does not hear the bus.
 type MeasureAnswer struct {
-	Host     record.Host          `json:"host"`
-	Measured []record.Measurement `json:"measured"`
+	Host     audit.Host          `json:"host"`
+	Measured []audit.Measurement `json:"measured"`
 }
 
 // MissedRequest asks for records that are newer than those numbers, by chain.
@@ -84,7 +83,7 @@ type StrikeRequest struct {
 
 // RecordBackend has what people ask about records and drills; part of Backend.
 type RecordBackend interface {
-	Records(ctx context.Context, r RecordsRequest) ([]record.Envelope, error)
+	Records(ctx context.Context, r RecordsRequest) ([]audit.Envelope, error)
 	Note(ctx context.Context, by Caller, r NoteRequest) (Accepted, error)
 	// Drill calls tell for each line until the last one. It runs to its end when ctx ends.
 	Drill(ctx context.Context, by Caller, r DrillRequest, tell func(DrillLine)) error
@@ -95,93 +94,16 @@ type RecordBackend interface {
 type RecordHostBackend interface {
 	Measure(ctx context.Context, r MeasureRequest) (MeasureAnswer, error)
 	// Sign a record that the calling host has written.
-	Sign(ctx context.Context, host string, e record.Envelope) (record.Signature, error)
-	Keep(ctx context.Context, e record.Envelope) (Nothing, error)
-	Missed(ctx context.Context, r MissedRequest) ([]record.Envelope, error)
+	Sign(ctx context.Context, host string, e audit.Envelope) (audit.Signature, error)
+	Keep(ctx context.Context, e audit.Envelope) (Nothing, error)
+	Missed(ctx context.Context, r MissedRequest) ([]audit.Envelope, error)
 	Strike(ctx context.Context, host string, r StrikeRequest) (Nothing, error)
 	// ApproveHere approves a drill that waits on this host.
 	ApproveHere(ctx context.Context, r HostApproveRequest) (Accepted, error)
 }
 
-func serveRecords(s *Server, mux *http.ServeMux, people RecordBackend, peers RecordHostBackend) {
-	serve(s, mux, "records", func(ctx context.Context, _ Caller, r RecordsRequest) ([]record.Envelope, error) {
-		return people.Records(ctx, r)
-	})
-	serve(s, mux, "note", people.Note)
-	follow(s, mux, "drill", people.Drill, func(text string) DrillLine { return DrillLine{Phase: "error", Text: text, Final: true} })
-	serve(s, mux, "drill/approve", people.ApproveDrill)
-	serve(s, mux, "host/approve", func(ctx context.Context, _ Caller, r HostApproveRequest) (Accepted, error) {
-		return peers.ApproveHere(ctx, r)
-	})
-	serve(s, mux, "host/measure", func(ctx context.Context, _ Caller, r MeasureRequest) (MeasureAnswer, error) {
-		return peers.Measure(ctx, r)
-	})
-	serve(s, mux, "host/sign", func(ctx context.Context, c Caller, e record.Envelope) (record.Signature, error) {
-		return peers.Sign(ctx, c.Name, e)
-	})
-	serve(s, mux, "host/keep", func(ctx context.Context, _ Caller, e record.Envelope) (Nothing, error) { return peers.Keep(ctx, e) })
-	serve(s, mux, "host/missed", func(ctx context.Context, _ Caller, r MissedRequest) ([]record.Envelope, error) {
-		return peers.Missed(ctx, r)
-	})
-	serve(s, mux, "host/strike", func(ctx context.Context, c Caller, r StrikeRequest) (Nothing, error) {
-		return peers.Strike(ctx, c.Name, r)
-	})
-}
-
-// Records implements Backend, as do the methods below.
-func (c *Client) Records(ctx context.Context, r RecordsRequest) ([]record.Envelope, error) {
-	return call[[]record.Envelope](ctx, c, "records", r)
-}
-
-// Note appends a person's words to a record.
-func (c *Client) Note(ctx context.Context, _ Caller, r NoteRequest) (Accepted, error) {
-	return call[Accepted](ctx, c, "note", r)
-}
-
-// Drill orders a drill and follows it.
-func (c *Client) Drill(ctx context.Context, _ Caller, r DrillRequest, tell func(DrillLine)) error {
-	return eachLine(ctx, c, "drill", r, tell, func(l DrillLine) (bool, string) { return l.Final, failure(l.Phase, l.Text) })
-}
-
-// ApproveDrill lets another person's drill begin.
-func (c *Client) ApproveDrill(ctx context.Context, _ Caller, r ApproveRequest) (Accepted, error) {
-	return call[Accepted](ctx, c, "drill/approve", r)
-}
-
-// ApproveHere approves a drill that waits on the called host.
-func (c *Client) ApproveHere(ctx context.Context, r HostApproveRequest) (Accepted, error) {
-	return call[Accepted](ctx, c, "host/approve", r)
-}
-
-// Measure asks a host how the station bus heard guests.
-func (c *Client) Measure(ctx context.Context, r MeasureRequest) (MeasureAnswer, error) {
-	return call[MeasureAnswer](ctx, c, "host/measure", r)
-}
-
-// Sign asks a host to sign the calling one's record.
-func (c *Client) Sign(ctx context.Context, e record.Envelope) (record.Signature, error) {
-	return call[record.Signature](ctx, c, "host/sign", e)
-}
-
-// Keep gives a record to a host.
-func (c *Client) Keep(ctx context.Context, e record.Envelope) error {
-	_, err := call[Nothing](ctx, c, "host/keep", e)
-	return err
-}
-
-// Missed asks a host for records that the calling one does not have.
-func (c *Client) Missed(ctx context.Context, r MissedRequest) ([]record.Envelope, error) {
-	return call[[]record.Envelope](ctx, c, "host/missed", r)
-}
-
-// Strike has a drill's fault happen on a host.
-func (c *Client) Strike(ctx context.Context, r StrikeRequest) error {
-	_, err := call[Nothing](ctx, c, "host/strike", r)
-	return err
-}
-
-func (a as) Records(ctx context.Context, r RecordsRequest) ([]record.Envelope, error) {
-	return checked(a, "records", r, func(r RecordsRequest) ([]record.Envelope, error) { return a.b.Records(ctx, r) })
+func (a as) Records(ctx context.Context, r RecordsRequest) ([]audit.Envelope, error) {
+	return checked(a, "records", r, func(r RecordsRequest) ([]audit.Envelope, error) { return a.b.Records(ctx, r) })
 }
 
 func (a as) Note(ctx context.Context, _ Caller, r NoteRequest) (Accepted, error) {

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 )
 
 // SnapshotRequest does something with a snapshot of a guest's disks.
@@ -46,39 +45,4 @@ type SnapshotBackend interface {
 	// its disks.
 	SnapshotsHere(ctx context.Context, r GuestNameRequest) ([]Snapshot, error)
 	SnapshotHere(ctx context.Context, r SnapshotRequest) (SnapshotDone, error)
-}
-
-// Snapshots adds the verbs of a SnapshotBackend. To be called before Serve.
-func (s *Server) Snapshots(b SnapshotBackend) {
-	mux := s.http.Handler.(*http.ServeMux)
-	serve(s, mux, "snapshots", func(ctx context.Context, _ Caller, r GuestNameRequest) ([]Snapshot, error) {
-		return b.Snapshots(ctx, r)
-	})
-	serve(s, mux, "snapshot", b.Snapshot)
-	serve(s, mux, "host/snapshots", func(ctx context.Context, _ Caller, r GuestNameRequest) ([]Snapshot, error) {
-		return b.SnapshotsHere(ctx, r)
-	})
-	serve(s, mux, "host/snapshot", func(ctx context.Context, _ Caller, r SnapshotRequest) (SnapshotDone, error) {
-		return b.SnapshotHere(ctx, r)
-	})
-}
-
-// Snapshots of a guest's disks.
-func (c *Client) Snapshots(ctx context.Context, r GuestNameRequest) ([]Snapshot, error) {
-	return call[[]Snapshot](ctx, c, "snapshots", r)
-}
-
-// Snapshot takes, restores or removes one.
-func (c *Client) Snapshot(ctx context.Context, _ Caller, r SnapshotRequest) (SnapshotDone, error) {
-	return call[SnapshotDone](ctx, c, "snapshot", r)
-}
-
-// SnapshotsHere are those that the called host finds.
-func (c *Client) SnapshotsHere(ctx context.Context, r GuestNameRequest) ([]Snapshot, error) {
-	return call[[]Snapshot](ctx, c, "host/snapshots", r)
-}
-
-// SnapshotHere has the called host do it.
-func (c *Client) SnapshotHere(ctx context.Context, r SnapshotRequest) (SnapshotDone, error) {
-	return call[SnapshotDone](ctx, c, "host/snapshot", r)
 }

@@ -1,6 +1,8 @@
 package api
 
-import "encoding/json"
+import (
+	"encoding/json"
+)
 
 // Status of a host, and of the site as that host knows it.
 type Status struct {

@@ -1,7 +1,5 @@
 package api
 
-import "context"
-
 // StreamsRequest asks for one guest's streams, or for all.
 type StreamsRequest struct {
 	Guest string `json:"guest,omitempty"`
@@ -37,9 +35,4 @@ type Stream struct {
 	Missed     uint64  `json:"missed"`   // frames or samples
 	Late       uint64  `json:"late"`     // times that a deadline was exceeded
 	Restarts   uint64  `json:"restarts"` // of the publisher
-}
-
-// Streams as the asked host hears them.
-func (c *Client) Streams(ctx context.Context, r StreamsRequest) ([]GuestStreams, error) {
-	return call[[]GuestStreams](ctx, c, "streams", r)
 }

@@ -135,7 +135,7 @@ func (a as) checked(verb string, do func() error) error {
 		err = do()
 	}
 	if err != nil && !errors.Is(err, context.Canceled) { // who goes away is refused nothing
-		logRefusal(a.log, verb, a.c, err)
+		LogRefusal(a.log, verb, a.c, err)
 	}
 	return err
 }

@@ -3,9 +3,8 @@ package api
 import (
 	"context"
 	"io"
-	"net/http"
 
-	"bumpless/appliance/latency"
+	"bumpless/appliance/host/latency"
 )
 
 // LatencyRequest measures how late a host's CPUs wake up.
@@ -33,21 +32,4 @@ type ViewBackend interface {
 	// Screen returns what serves the stream, which speaks VNC (RFC 6143). It ends when the guest
 	// leaves its host.
 	Screen(ctx context.Context, by Caller, r GuestNameRequest) (func(io.ReadWriteCloser), error)
-}
-
-// Views adds the verbs of a ViewBackend. To be called before Serve.
-func (s *Server) Views(b ViewBackend) {
-	mux := s.http.Handler.(*http.ServeMux)
-	follow(s, mux, "latency", b.Latency, func(text string) LatencyLine { return LatencyLine{Phase: "error", Reason: text, Final: true} })
-	stream(s, mux, "screen", b.Screen)
-}
-
-// Latency of a host's CPUs.
-func (c *Client) Latency(ctx context.Context, _ Caller, r LatencyRequest, tell func(LatencyLine)) error {
-	return eachLine(ctx, c, "latency", r, tell, func(l LatencyLine) (bool, string) { return l.Final, failure(l.Phase, l.Reason) })
-}
-
-// Screen of a guest. lans is how many of the host's addresses may be used.
-func (c *Client) Screen(ctx context.Context, r GuestNameRequest, lans int) (ByteStream, error) {
-	return c.openStream(ctx, "screen", r, lans)
 }

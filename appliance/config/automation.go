@@ -1,6 +1,8 @@
 package config
 
-import "slices"
+import (
+	"slices"
+)
 
 // Automation is what the leader does by itself in each situation: off (nothing), advise (it
 // is shown by `bumpless advise`, and a person decides) or act.

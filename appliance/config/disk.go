@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"bumpless/appliance/guest/rbd"
+	"bumpless/appliance/host/rbd"
 )
 
 // Disk of a guest.

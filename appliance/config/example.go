@@ -1,6 +1,8 @@
 package config
 
-import _ "embed"
+import (
+	_ "embed"
+)
 
 // Example is a site file that loads, with a comment for each choice.
 //

@@ -1,6 +1,8 @@
 package config
 
-import "cmp"
+import (
+	"cmp"
+)
 
 // What a guest does on a host that reaches no quorum; see Guest.WhenIsolated.
 const (

@@ -1,6 +1,8 @@
 package config
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestAGuestRunsOnInIsolationWhereNoOtherServerCouldTakeIt(t *testing.T) {
 	server, witness := Host{Role: Server}, Host{Role: Witness}

@@ -28,8 +28,8 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/appliance/atomicfile"
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/atomicfile"
 )
 
 // HostRole is the role of a host's own daemon.

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"bumpless/appliance/atomicfile"
+	"bumpless/appliance/host/atomicfile"
 	"bumpless/migrate/link"
 )
 

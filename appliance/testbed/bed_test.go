@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/process"
-	"bumpless/watchdog/dev"
+	"bumpless/migrate/gateway"
+	"bumpless/watchdog/device"
 )
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "gateway" {
-		os.Exit(process.Main(os.Args[2], os.Stdin, os.Stdout))
+		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
 	}
 	Enter()
 	os.Exit(m.Run())
@@ -121,7 +121,7 @@ func TestKillingTheDaemonLeavesWhatItStarted(t *testing.T) {
 
 func TestAHostThatStopsPettingIsSwitchedOff(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a"}})
-	d, err := dev.OpenPowerStrip(b.StripSocket("host-a"), 500*time.Millisecond)
+	d, err := device.OpenPowerStrip(b.StripSocket("host-a"), 500*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed/mergingunit"
 	"bumpless/iec61850/ether"
@@ -207,8 +208,8 @@ func (c *Cluster) PowerOn(host string) error {
 
 // Client talks to a host's daemon as the host's root would, through the
 // host's own file system.
-func (c *Cluster) Client(host string) *api.Client {
-	return api.NewLocalClient(fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).pid(), RunDir))
+func (c *Cluster) Client(host string) *rpc.Client {
+	return rpc.NewLocalClient(fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).pid(), RunDir))
 }
 
 // Wait asks the hosts' daemons for their status until one says what ok wants.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/api"
-
 	"github.com/google/nftables"
+
+	"bumpless/appliance/api"
 )
 
 // network runs the ip command on a host, once for each line.

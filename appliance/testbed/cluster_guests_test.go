@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
 )
 
 // definitionOf stand-in number n.
@@ -20,7 +21,7 @@ func definitionOf(n int) string {
 }
 
 // order repeats one that a new site is not ready for yet.
-func (c *standinCluster) order(what string, give func(context.Context, *api.Client) (api.Accepted, error)) api.Accepted {
+func (c *standinCluster) order(what string, give func(context.Context, *rpc.Client) (api.Accepted, error)) api.Accepted {
 	c.t.Helper()
 	for {
 		a, err := give(within(c.t), c.Client(hostA))
@@ -38,14 +39,14 @@ func (c *standinCluster) order(what string, give func(context.Context, *api.Clie
 
 func (c *standinCluster) guest(request api.GuestRequest) api.Accepted {
 	c.t.Helper()
-	return c.order(request.Change, func(ctx context.Context, to *api.Client) (api.Accepted, error) {
+	return c.order(request.Change, func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
 		return to.Guest(ctx, api.Caller{}, request)
 	})
 }
 
 func (c *standinCluster) power(guest, to string) {
 	c.t.Helper()
-	c.order(to, func(ctx context.Context, client *api.Client) (api.Accepted, error) {
+	c.order(to, func(ctx context.Context, client *rpc.Client) (api.Accepted, error) {
 		return client.PowerGuest(ctx, api.Caller{}, api.PowerRequest{Guest: guest, To: to, GraceMs: 60_000})
 	})
 }

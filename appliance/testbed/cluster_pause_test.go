@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
 )
 
 // A paused guest stays silent when its daemon is restarted, and when its host is drained. Once it may
@@ -53,7 +54,7 @@ func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
 		return s.Host == hostB && len(s.Guests) == 2 && s.Guests[0].Owner == hostA && s.Guests[1].Here == "running"
 	})
 	must(t, err)
-	pause := func(ctx context.Context, to *api.Client) (api.Accepted, error) {
+	pause := func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
 		return to.PowerGuest(ctx, api.Caller{}, api.PowerRequest{Guest: guest1, To: api.Pause, DryRun: true})
 	}
 	c.order("pause beside a partner that runs", pause)

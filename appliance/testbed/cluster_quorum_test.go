@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // everyLink does something to a host's links.
@@ -70,7 +70,7 @@ func TestE2EWithoutAQuorumAGuestIsNotStoppedAndRunsOn(t *testing.T) {
 	last := c.move(hostB)
 	must(t, <-asked)
 	must(t, everyLink(hostA, c.Bed.Heal))
-	var result gateway.Result
+	var result gatewayapi.Result
 	must(t, json.Unmarshal(last.Result, &result))
 	here, other := hostA, hostB
 	switch {
@@ -169,7 +169,7 @@ func TestE2EAQuorumThatIsLostBehindTheStopCostsNeitherTheBudgetNorASecondCopy(t 
 // committed waits for the marker of a move that is not among the known ones: its
 // source has given up the right to run, and COMMIT is being written.
 func (c *testCluster) committed(ctx context.Context, source string, known map[string]bool) error {
-	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s", c.Bed.Host(source).pid(), RunDir, gateway.CommittedMarker)
+	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s", c.Bed.Host(source).pid(), RunDir, gatewayapi.CommittedMarker)
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Microsecond) {
 		found, err := filepath.Glob(pattern)
 		if err != nil {

@@ -14,8 +14,9 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 const (
@@ -118,7 +119,7 @@ func (c *testCluster) typed(host string, words ...string) {
 }
 
 // followed orders a move by order, follows it to its end and returns the last line.
-func (c *testCluster) followed(host string, order func(ctx context.Context, k *api.Client) (api.Accepted, error)) api.Progress {
+func (c *testCluster) followed(host string, order func(ctx context.Context, k *rpc.Client) (api.Accepted, error)) api.Progress {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -140,13 +141,13 @@ func (c *testCluster) followed(host string, order func(ctx context.Context, k *a
 
 func (c *testCluster) move(to string) api.Progress {
 	c.t.Helper()
-	return c.followed(to, func(ctx context.Context, k *api.Client) (api.Accepted, error) {
+	return c.followed(to, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: to})
 	})
 }
 
 // moved orders a move that has to succeed, and returns what its gateway measured.
-func (c *testCluster) moved(to string) (r gateway.Result) {
+func (c *testCluster) moved(to string) (r gatewayapi.Result) {
 	c.t.Helper()
 	last := c.move(to)
 	if last.Outcome != "moved" {
@@ -159,7 +160,7 @@ func (c *testCluster) moved(to string) (r gateway.Result) {
 func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	c := newTestCluster(t)
 	from := time.Now()
-	last := c.followed(hostA, func(ctx context.Context, k *api.Client) (api.Accepted, error) {
+	last := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return k.Drain(ctx, api.Caller{}, api.HostRequest{Host: hostA, Reason: "test"})
 	})
 	if last.Phase != "maintenance" {
@@ -361,7 +362,7 @@ func TestE2EOrdersThatCannotBeCarriedOutAreRefusedAndSayWhy(t *testing.T) {
 	refused("a move to a host in maintenance", "maintenance", err)
 	_, err = c.Client(WitnessHost).Drain(ctx, api.Caller{}, api.HostRequest{Host: WitnessHost})
 	refused("a drain that leaves one host of three", "with host-b out of service too, 1 of 3 hosts would be left in service and 2 are needed", err)
-	left := c.followed(hostA, func(ctx context.Context, k *api.Client) (api.Accepted, error) {
+	left := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return k.Drain(ctx, api.Caller{}, api.HostRequest{Host: hostA, Insist: true})
 	})
 	if left.Outcome != "refused" || !strings.Contains(left.Reason, "guest prot1 stays (no host can take guest prot1") {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/doctor"
+	"bumpless/appliance/cli/doctor"
 )
 
 // findings of `bumpless doctor` on a host, as "SEVERITY text". What is fine is left out,

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/record"
+	"bumpless/appliance/audit"
 )
 
 // Two people order a drill at the same moment, on two hosts: one of them takes place. Its conductor
@@ -57,7 +57,7 @@ func TestE2ELongADrillSurvivesItsConductor(t *testing.T) {
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Second) {
 		list, err := c.Client(hostB).Records(within(t), api.RecordsRequest{})
 		must(t, err)
-		i := slices.IndexFunc(list, func(e record.Envelope) bool {
+		i := slices.IndexFunc(list, func(e audit.Envelope) bool {
 			r, err := e.Record()
 			return err == nil && r.Drill == "power "+hostA
 		})

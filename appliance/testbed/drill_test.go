@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/record"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/audit"
 )
 
 // drilled runs a drill to its end.
-func drilled(t *testing.T, k *api.Client, r api.DrillRequest) (last api.DrillLine) {
+func drilled(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -29,13 +30,13 @@ func drilled(t *testing.T, k *api.Client, r api.DrillRequest) (last api.DrillLin
 func (c *testCluster) authority() string { return filepath.Join(c.options.Dir, "pki", "ca.crt") }
 
 // evidence is what a host's records are worth to somebody who has the authority's certificate.
-func (c *testCluster) evidence(host string) record.Report {
+func (c *testCluster) evidence(host string) audit.Report {
 	c.t.Helper()
 	list, err := c.Client(host).Records(within(c.t), api.RecordsRequest{})
 	must(c.t, err)
-	authority, err := record.Authority(c.authority())
+	authority, err := audit.Authority(c.authority())
 	must(c.t, err)
-	r, err := record.Verify(list, authority)
+	r, err := audit.Verify(list, authority)
 	must(c.t, err)
 	return r
 }
@@ -59,7 +60,7 @@ func TestE2EADrillMovesAGuestAndOneCutsAHostsPower(t *testing.T) {
 	}
 	c.since(from) // one copy
 	// The moves have records of their own, which the leader writes a little later.
-	var report record.Report
+	var report audit.Report
 	for end := time.Now().Add(30 * time.Second); len(report.Records) < 3 && time.Now().Before(end); time.Sleep(time.Second) {
 		report = c.evidence(WitnessHost)
 	}

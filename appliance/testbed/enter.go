@@ -8,9 +8,9 @@ import (
 	"os/signal"
 	"syscall"
 
-	"bumpless/iec61850/ether"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/iec61850/ether"
 )
 
 // What a process that was started from this binary is to be.

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/lan"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/host/lan"
 	"bumpless/appliance/pki"
 	"bumpless/migrate/link"
 )
@@ -24,7 +25,7 @@ func (desk) Lease(_ context.Context, _ string, r api.LeaseRequest) (api.LeaseAns
 
 // exchangeBed is a host with a control API, and a client of it in the fabric, which has
 // an address in each LAN.
-func exchangeBed(t *testing.T) (*Bed, *api.Client) {
+func exchangeBed(t *testing.T) (*Bed, *rpc.Client) {
 	t.Helper()
 	dir, bed := t.TempDir(), newBed(t, Options{Hosts: []string{hostA}})
 	must(t, ip("addr add", "10.77.1.200/24", "dev", LANA))
@@ -45,10 +46,10 @@ func exchangeBed(t *testing.T) (*Bed, *api.Client) {
 		listener, err = lan.Listen([]string{"10.77.1.1:7002", "10.77.2.1:7002"}, slog.New(slog.DiscardHandler))
 		return err
 	}))
-	server := api.NewServer(hostA, struct{ api.Backend }{}, desk{}, slog.New(slog.DiscardHandler))
+	server := rpc.NewServer(hostA, struct{ api.Backend }{}, desk{}, slog.New(slog.DiscardHandler))
 	go func() { _ = server.Serve(listener, served) }()
 	t.Cleanup(func() { server.Close() })
-	return bed, api.NewClient(hostA, []string{"10.77.1.1", "10.77.2.1"}, 7002, calling)
+	return bed, rpc.NewClient(hostA, []string{"10.77.1.1", "10.77.2.1"}, 7002, calling)
 }
 
 // A request goes over a LAN only while whole exchanges do: each fault of LAN A leaves
@@ -121,7 +122,7 @@ func TestRequestsAreAnsweredWhereLargeFramesAreDropped(t *testing.T) {
 
 // exchanges asks for so many leases with so many bytes, and returns how long the slowest
 // took.
-func exchanges(t *testing.T, c *api.Client, n, bytes int, rest time.Duration) (worst time.Duration) {
+func exchanges(t *testing.T, c *rpc.Client, n, bytes int, rest time.Duration) (worst time.Duration) {
 	t.Helper()
 	text := strings.Repeat("x", bytes)
 	for range n {

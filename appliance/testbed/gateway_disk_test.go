@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gateway"
+	"bumpless/appliance/vm"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/qmp"
 )
 
@@ -20,14 +20,14 @@ import (
 const diskMiB = 8
 
 // diskRig is a rig whose guest has one disk.
-func diskRig(t *testing.T, src, dst guest.Disk) *rig {
+func diskRig(t *testing.T, src, dst vm.Disk) *rig {
 	t.Helper()
 	r := newRig(t, 500)
 	r.settings.DiskMiB = diskMiB
-	for host, d := range map[string]guest.Disk{srcHost: src, dstHost: dst} {
+	for host, d := range map[string]vm.Disk{srcHost: src, dstHost: dst} {
 		spec := r.runners[host].Specs[rigGuest]
 		spec.Cmdline = BootLine + " " + r.settings.CommandLine()
-		spec.Disks = []guest.Disk{d}
+		spec.Disks = []vm.Disk{d}
 		r.runners[host].Specs[rigGuest] = spec
 	}
 	makeImage(t, src.Path)
@@ -125,7 +125,7 @@ func (r *rig) diskActive(host string, epoch uint64) bool {
 	}
 	must(r.t, q.Execute(r.within(10*time.Second), "query-named-block-nodes", map[string]bool{"flat": true}, &nodes))
 	for _, n := range nodes {
-		if n.Name == guest.Node(0) {
+		if n.Name == vm.Node(0) {
 			return n.Active
 		}
 	}
@@ -134,23 +134,23 @@ func (r *rig) diskActive(host string, epoch uint64) bool {
 }
 
 func TestE2EASharedDiskIsLockedWhereTheGuestRunsAndHandedOverOnlyAtCommit(t *testing.T) {
-	disk := guest.Disk{Path: filepath.Join(t.TempDir(), "shared.img"), Format: "raw"}
+	disk := vm.Disk{Path: filepath.Join(t.TempDir(), "shared.img"), Format: "raw"}
 	r := diskRig(t, disk, disk)
 	r.bootDisk()
 	if !lockedOut(t, disk.Path) {
 		t.Fatal("a third program opens the image of a running guest")
 	}
 
-	m := r.begin(func(s *gateway.SourceConfig, _ *gateway.DestinationConfig) {
-		s.PauseAt, s.BudgetMs = gateway.AtReady, killBudgetMs
+	m := r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) {
+		s.PauseAt, s.BudgetMs = gatewayapi.AtReady, killBudgetMs
 	})
-	if e := m.source.phase(gateway.AtReady); e == nil || e.Result != nil {
+	if e := m.source.phase(gatewayapi.AtReady); e == nil || e.Result != nil {
 		t.Fatalf("the source's gateway ended before READY: %+v", e)
 	}
 	if r.diskActive(m.to, m.incoming) {
 		t.Error("the destination has the disk before COMMIT")
 	}
-	if result := m.source.result(); result == nil || result.Outcome != gateway.RolledBack {
+	if result := m.source.result(); result == nil || result.Outcome != gatewayapi.RolledBack {
 		t.Fatalf("result = %+v; want rolled back", result)
 	}
 	r.mayNotRun(m.to, m.incoming)
@@ -165,10 +165,10 @@ func TestE2EASharedDiskIsLockedWhereTheGuestRunsAndHandedOverOnlyAtCommit(t *tes
 	for try := 1; r.at == from; try++ {
 		m = r.begin(nil)
 		result := m.source.result()
-		if result == nil || try > 3 || (result.Outcome != gateway.Moved && result.Outcome != gateway.RolledBack) {
+		if result == nil || try > 3 || (result.Outcome != gatewayapi.Moved && result.Outcome != gatewayapi.RolledBack) {
 			t.Fatalf("try %d: result = %+v; want moved", try, result)
 		}
-		if result.Outcome == gateway.Moved {
+		if result.Outcome == gatewayapi.Moved {
 			r.mayNotRun(from, epoch) // the second door to two copies
 		}
 		t.Logf("try %d: %+v", try, *result)
@@ -212,8 +212,8 @@ func localRig(t *testing.T) (r *rig, images map[string]string) {
 	t.Helper()
 	dir := t.TempDir()
 	images = map[string]string{srcHost: dir + "/src.img", dstHost: dir + "/dst.img"}
-	disk := func(host string) guest.Disk {
-		return guest.Disk{Path: images[host], Format: "raw", Local: true, SizeMiB: diskMiB}
+	disk := func(host string) vm.Disk {
+		return vm.Disk{Path: images[host], Format: "raw", Local: true, SizeMiB: diskMiB}
 	}
 	return diskRig(t, disk(srcHost), disk(dstHost)), images
 }
@@ -221,10 +221,10 @@ func localRig(t *testing.T) (r *rig, images map[string]string) {
 func TestE2EALocalDiskGoesAlongIsTakenBackAndGoesAgain(t *testing.T) {
 	r, images := localRig(t)
 	r.bootDisk()
-	m := r.begin(func(s *gateway.SourceConfig, _ *gateway.DestinationConfig) {
-		s.PauseAt, s.BudgetMs = gateway.AtReady, killBudgetMs
+	m := r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) {
+		s.PauseAt, s.BudgetMs = gatewayapi.AtReady, killBudgetMs
 	})
-	if e := m.source.phase(gateway.AtReady); e == nil || e.Result != nil {
+	if e := m.source.phase(gatewayapi.AtReady); e == nil || e.Result != nil {
 		t.Fatalf("the source's gateway ended before READY: %+v", e)
 	}
 	src, err := os.ReadFile(images[srcHost])
@@ -234,7 +234,7 @@ func TestE2EALocalDiskGoesAlongIsTakenBackAndGoesAgain(t *testing.T) {
 	if !bytes.Equal(src, dst) {
 		t.Error("at READY the two images differ")
 	}
-	if result, _ := m.settle(); result == nil || result.Outcome != gateway.RolledBack {
+	if result, _ := m.settle(); result == nil || result.Outcome != gatewayapi.RolledBack {
 		t.Fatalf("result = %+v; want rolled back", result)
 	}
 	m.runsOnlyOn(srcHost)
@@ -243,8 +243,8 @@ func TestE2EALocalDiskGoesAlongIsTakenBackAndGoesAgain(t *testing.T) {
 
 	// `stop` and the end of the mirror wait for a link that has stalled: the
 	// budget holds all the same.
-	m = r.begin(func(s *gateway.SourceConfig, _ *gateway.DestinationConfig) { s.AskToStop = true })
-	if e := m.source.phase(gateway.AskingStop); e == nil || e.Result != nil {
+	m = r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) { s.AskToStop = true })
+	if e := m.source.phase(gatewayapi.AskingStop); e == nil || e.Result != nil {
 		t.Fatalf("the source's gateway ended before the stop: %+v", e)
 	}
 	must(t, run("tc", "qdisc replace dev lo root blackhole"))
@@ -252,7 +252,7 @@ func TestE2EALocalDiskGoesAlongIsTakenBackAndGoesAgain(t *testing.T) {
 	m.source.say("go")
 	result := m.source.result()
 	must(t, run("tc", "qdisc del dev lo root"))
-	if result == nil || result.Outcome != gateway.RolledBack || result.StopMs > budgetMs {
+	if result == nil || result.Outcome != gatewayapi.RolledBack || result.StopMs > budgetMs {
 		t.Errorf("result = %+v; want rolled back within %d ms", result, budgetMs)
 	}
 	m.settle()
@@ -284,7 +284,7 @@ func TestE2EAMirrorThatBreaksCostsTheGuestNothing(t *testing.T) {
 			r.t = t
 			shapeLoopback(t, "20mbit") // 8 MiB take 3.4 s
 			m := r.begin(nil)
-			if e := m.source.phase(gateway.Mirroring); e == nil || e.Result != nil {
+			if e := m.source.phase(gatewayapi.Mirroring); e == nil || e.Result != nil {
 				t.Fatalf("the source's gateway ended before the mirror: %+v", e)
 			}
 			time.Sleep(500 * time.Millisecond)
@@ -295,7 +295,7 @@ func TestE2EAMirrorThatBreaksCostsTheGuestNothing(t *testing.T) {
 			must(t, run("tc", "qdisc del dev lo root"))
 			m.destination.stdin.Close() // as a daemon does when the move is over
 			m.settle()
-			if name != "source gateway killed" && (result == nil || result.Outcome != gateway.Failed) {
+			if name != "source gateway killed" && (result == nil || result.Outcome != gatewayapi.Failed) {
 				t.Errorf("result = %+v; want failed", result)
 			}
 			if took > 10*time.Second {

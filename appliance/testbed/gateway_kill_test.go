@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // killBudgetMs leaves time to kill something in a phase: the gateways wait
@@ -13,32 +13,32 @@ const killBudgetMs = 1500
 
 // fatality is a process that is killed in a phase of a move.
 type fatality struct {
-	victim  string        // what is killed
-	pausing string        // the gateway that waits in the phase
-	phase   gateway.Phase // in which it is killed
-	outcome gateway.Outcome
+	victim  string           // what is killed
+	pausing string           // the gateway that waits in the phase
+	phase   gatewayapi.Phase // in which it is killed
+	outcome gatewayapi.Outcome
 	to      bool // RUNNING was reached: the guest is at the destination
 }
 
 // Whoever dies before RUNNING leaves a copy at the destination that never ran,
 // and the guest goes on at the source.
 var fatalities = []fatality{
-	{"source gateway", "source", gateway.Streaming, "", false},
-	{"source gateway", "source", gateway.Stopped, "", false},
-	{"source gateway", "source", gateway.Draining, "", false},
-	{"source gateway", "source", gateway.AtReady, "", false},
-	{"source gateway", "source", gateway.Committed, "", false},
-	{"source's daemon", "source", gateway.Draining, "", false},
-	{"destination gateway", "destination", gateway.Streaming, gateway.Failed, false},
-	{"destination gateway", "source", gateway.Stopped, gateway.RolledBack, false},
-	{"destination gateway", "destination", gateway.Draining, gateway.RolledBack, false},
-	{"destination gateway", "destination", gateway.AtReady, gateway.RolledBack, false},
-	{"destination gateway", "destination", gateway.Committed, gateway.InDoubt, false},
-	{"destination QEMU", "source", gateway.Streaming, gateway.Failed, false},
-	{"destination QEMU", "destination", gateway.Draining, gateway.RolledBack, false},
-	{"destination QEMU", "source", gateway.AtReady, gateway.RolledBack, false},
-	{"destination QEMU", "destination", gateway.Committed, gateway.InDoubt, false},
-	{"source gateway", "source", gateway.Running, gateway.Moved, true},
+	{"source gateway", "source", gatewayapi.Streaming, "", false},
+	{"source gateway", "source", gatewayapi.Stopped, "", false},
+	{"source gateway", "source", gatewayapi.Draining, "", false},
+	{"source gateway", "source", gatewayapi.AtReady, "", false},
+	{"source gateway", "source", gatewayapi.Committed, "", false},
+	{"source's daemon", "source", gatewayapi.Draining, "", false},
+	{"destination gateway", "destination", gatewayapi.Streaming, gatewayapi.Failed, false},
+	{"destination gateway", "source", gatewayapi.Stopped, gatewayapi.RolledBack, false},
+	{"destination gateway", "destination", gatewayapi.Draining, gatewayapi.RolledBack, false},
+	{"destination gateway", "destination", gatewayapi.AtReady, gatewayapi.RolledBack, false},
+	{"destination gateway", "destination", gatewayapi.Committed, gatewayapi.InDoubt, false},
+	{"destination QEMU", "source", gatewayapi.Streaming, gatewayapi.Failed, false},
+	{"destination QEMU", "destination", gatewayapi.Draining, gatewayapi.RolledBack, false},
+	{"destination QEMU", "source", gatewayapi.AtReady, gatewayapi.RolledBack, false},
+	{"destination QEMU", "destination", gatewayapi.Committed, gatewayapi.InDoubt, false},
+	{"source gateway", "source", gatewayapi.Running, gatewayapi.Moved, true},
 }
 
 func TestE2EWhateverDiesTheGuestRunsInExactlyOnePlace(t *testing.T) {
@@ -47,7 +47,7 @@ func TestE2EWhateverDiesTheGuestRunsInExactlyOnePlace(t *testing.T) {
 	for _, f := range fatalities {
 		t.Run(f.victim+" in "+string(f.phase), func(t *testing.T) {
 			r.t = t
-			m := r.begin(func(s *gateway.SourceConfig, d *gateway.DestinationConfig) {
+			m := r.begin(func(s *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) {
 				s.BudgetMs = killBudgetMs
 				if f.pausing == "source" {
 					s.PauseAt = f.phase
@@ -61,7 +61,7 @@ func TestE2EWhateverDiesTheGuestRunsInExactlyOnePlace(t *testing.T) {
 			}
 			struck := time.Now()
 			source, _ := m.settle()
-			outcome := gateway.Outcome("")
+			outcome := gatewayapi.Outcome("")
 			if source != nil {
 				outcome = source.Outcome
 			}
@@ -89,7 +89,7 @@ func TestE2EWhateverDiesTheGuestRunsInExactlyOnePlace(t *testing.T) {
 func (m *move) strike(f fatality) bool {
 	m.t.Helper()
 	side := map[string]*side{"source": m.source, "destination": m.destination}[f.pausing]
-	e := side.until(string(f.phase), func(e gateway.Event) bool {
+	e := side.until(string(f.phase), func(e gatewayapi.Event) bool {
 		return e.Phase == f.phase || e.Result != nil
 	})
 	if e == nil || e.Result != nil {
@@ -106,7 +106,7 @@ func (m *move) strike(f fatality) bool {
 		m.source.stdin.Close()
 	case "destination QEMU":
 		m.kill(m.to, m.incoming)
-		if f.phase == gateway.Committed || f.pausing == "destination" {
+		if f.phase == gatewayapi.Committed || f.pausing == "destination" {
 			m.destination.stdin.Close() // ends the pause
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // What QEMU would lose, or die of, is refused while the guest runs.
@@ -23,7 +23,7 @@ func TestE2EAGuestThatQEMUCannotMoveWholeIsRefusedAndNeverStops(t *testing.T) {
 			result := m.source.result()
 			m.destination.kill() // as its daemon does: the source may not have connected
 			m.settle()
-			if result == nil || result.Outcome != gateway.Refused || !strings.Contains(result.Reason, c.want) || result.StopMs != 0 {
+			if result == nil || result.Outcome != gatewayapi.Refused || !strings.Contains(result.Reason, c.want) || result.StopMs != 0 {
 				t.Errorf("result = %+v; want it refused because of %q", result, c.want)
 			}
 			m.runsOnlyOn(m.from)

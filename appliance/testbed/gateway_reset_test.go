@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/appliance/vm"
 	"bumpless/iec61850/ether"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // systemReset is ordered at the monitor; the guest's own resets are in package protection.
@@ -48,7 +48,7 @@ func (r *rig) reset(order protection.Reset) {
 		console, _ := r.runners[r.at].Console(r.within(10*time.Second), rigGuest, r.epoch)
 		r.t.Fatalf("%s: the guest does not come back: %v; its copy is %q; console: %s", order, err, r.look(r.at, r.epoch), console[max(0, len(console)-1000):])
 	}
-	if state := r.look(r.at, r.epoch); state != guest.Running || back.Source != r.at || back.Report.CorruptPages != 0 {
+	if state := r.look(r.at, r.epoch); state != vm.Running || back.Source != r.at || back.Report.CorruptPages != 0 {
 		r.t.Fatalf("%s: the copy on %s is %q, heard from %s: %+v; want it running and heard there, its memory intact", order, r.at, state, back.Source, back.Report)
 	}
 	r.t.Logf("%s on %s: back after %v", order, r.at, back.At.Sub(from))
@@ -71,10 +71,10 @@ func TestE2EAGuestIsAnnouncedWhereItRunsAndOnlyAfterCommit(t *testing.T) {
 	r := newRig(t, 500)
 	r.boot()
 	heard := r.announcements()
-	m := r.begin(func(s *gateway.SourceConfig, _ *gateway.DestinationConfig) {
-		s.PauseAt, s.BudgetMs = gateway.AtReady, killBudgetMs
+	m := r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) {
+		s.PauseAt, s.BudgetMs = gatewayapi.AtReady, killBudgetMs
 	})
-	if result := m.source.result(); result == nil || result.Outcome != gateway.RolledBack || result.Parts.ReadyMs == 0 {
+	if result := m.source.result(); result == nil || result.Outcome != gatewayapi.RolledBack || result.Parts.ReadyMs == 0 {
 		t.Fatalf("result = %+v; want it rolled back behind READY", result)
 	}
 	m.settle()

@@ -13,10 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gateway"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/qemu"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 )
 
@@ -25,8 +26,8 @@ import (
 type rig struct {
 	t        *testing.T
 	dir      string
-	spec     guest.Spec
-	runners  map[string]*guest.Runner
+	spec     vm.Spec
+	runners  map[string]*qemu.Runner
 	observer *Observer
 	settings protection.Settings
 	site     *pki.Authority
@@ -56,8 +57,8 @@ func guestFile(t *testing.T, name string) string {
 	return path
 }
 
-func protectionSpec(t *testing.T, s protection.Settings) guest.Spec {
-	return guest.Spec{Name: rigGuest, MemoryMiB: 160, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
+func protectionSpec(t *testing.T, s protection.Settings) vm.Spec {
+	return vm.Spec{Name: rigGuest, MemoryMiB: 160, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
 		Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
 		Cmdline: BootLine + " " + s.CommandLine()}
 }
@@ -65,7 +66,7 @@ func protectionSpec(t *testing.T, s protection.Settings) guest.Spec {
 func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {
 	t.Helper()
 	belongsTo(t, realGuests)
-	r := &rig{t: t, dir: t.TempDir(), runners: map[string]*guest.Runner{}, settings: protection.Defaults(), at: srcHost, epoch: 1, last: 1}
+	r := &rig{t: t, dir: t.TempDir(), runners: map[string]*qemu.Runner{}, settings: protection.Defaults(), at: srcHost, epoch: 1, last: 1}
 	r.settings.VerifyPassMs = verifyPassMs
 	if dirty != nil {
 		r.settings.Dirty = dirty
@@ -81,11 +82,11 @@ func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {
 		must(t, ip("link set", "br-"+host, "up"))
 		t.Cleanup(func() { _ = ip("link del", "br-"+host) })
 		spec := r.spec
-		spec.Ports = []guest.Port{{MAC: "52:54:00:00:00:01", Bridge: "br-" + host}}
+		spec.Ports = []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: "br-" + host}}
 		runDir, err := os.MkdirTemp("", host) // short: a socket's path has 108 bytes
 		must(t, err)
 		t.Cleanup(func() { os.RemoveAll(runDir) })
-		r.runners[host] = &guest.Runner{Store: guest.Store{RunDir: runDir, Specs: map[string]guest.Spec{rigGuest: spec}}, Binary: "qemu-system-x86_64"}
+		r.runners[host] = &qemu.Runner{Store: vm.Store{RunDir: runDir, Specs: map[string]vm.Spec{rigGuest: spec}}, Binary: "qemu-system-x86_64"}
 		ports[host] = "br-" + host
 	}
 	r.observer, err = NewObserver(ports)
@@ -147,14 +148,14 @@ type side struct {
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
 	stdout io.Closer
-	events chan gateway.Event
-	ended  *gateway.Result // what the last line said
-	done   chan struct{}   // the process has ended
+	events chan gatewayapi.Event
+	ended  *gatewayapi.Result // what the last line said
+	done   chan struct{}      // the process has ended
 }
 
 func (r *rig) start(role string, config any) *side {
 	r.t.Helper()
-	s := &side{t: r.t, name: role, cmd: exec.Command("/proc/self/exe", "gateway", role), events: make(chan gateway.Event, 10_000), done: make(chan struct{})}
+	s := &side{t: r.t, name: role, cmd: exec.Command("/proc/self/exe", "gateway", role), events: make(chan gatewayapi.Event, 10_000), done: make(chan struct{})}
 	var err error
 	s.stdin, err = s.cmd.StdinPipe()
 	must(r.t, err)
@@ -174,7 +175,7 @@ func (r *rig) start(role string, config any) *side {
 		lines := bufio.NewScanner(out)
 		lines.Buffer(nil, 1<<20)
 		for lines.Scan() {
-			var e gateway.Event
+			var e gatewayapi.Event
 			if json.Unmarshal(lines.Bytes(), &e) == nil {
 				if e.Result != nil && e.Phase == "" {
 					s.ended = e.Result
@@ -190,7 +191,7 @@ func (r *rig) start(role string, config any) *side {
 }
 
 // until returns the first event that ok accepts; nil when the process ended.
-func (s *side) until(what string, ok func(gateway.Event) bool) *gateway.Event {
+func (s *side) until(what string, ok func(gatewayapi.Event) bool) *gatewayapi.Event {
 	s.t.Helper()
 	limit := time.After(2 * time.Minute)
 	for {
@@ -211,15 +212,15 @@ func (s *side) until(what string, ok func(gateway.Event) bool) *gateway.Event {
 	}
 }
 
-func (s *side) phase(p gateway.Phase) *gateway.Event {
+func (s *side) phase(p gatewayapi.Phase) *gatewayapi.Event {
 	s.t.Helper()
-	return s.until(string(p), func(e gateway.Event) bool { return e.Phase == p || e.Result != nil })
+	return s.until(string(p), func(e gatewayapi.Event) bool { return e.Phase == p || e.Result != nil })
 }
 
 // result waits for the end of the process; nil when it ended without a word.
-func (s *side) result() *gateway.Result {
+func (s *side) result() *gatewayapi.Result {
 	s.t.Helper()
-	s.until("its end", func(gateway.Event) bool { return false })
+	s.until("its end", func(gatewayapi.Event) bool { return false })
 	return s.ended
 }
 
@@ -250,7 +251,7 @@ func other(host string) string {
 }
 
 // begin begins to move the guest to the other host.
-func (r *rig) begin(change func(*gateway.SourceConfig, *gateway.DestinationConfig)) *move {
+func (r *rig) begin(change func(*gatewayapi.SourceConfig, *gatewayapi.DestinationConfig)) *move {
 	r.t.Helper()
 	m, s := r.prepare(change)
 	m.source = r.start("source", s)
@@ -258,24 +259,24 @@ func (r *rig) begin(change func(*gateway.SourceConfig, *gateway.DestinationConfi
 }
 
 // prepare does all but start the source's gateway.
-func (r *rig) prepare(change func(*gateway.SourceConfig, *gateway.DestinationConfig)) (*move, gateway.SourceConfig) {
+func (r *rig) prepare(change func(*gatewayapi.SourceConfig, *gatewayapi.DestinationConfig)) (*move, gatewayapi.SourceConfig) {
 	r.t.Helper()
 	r.last++
 	m := &move{rig: r, runDir: filepath.Join(r.dir, fmt.Sprint("move", r.last)), from: r.at, to: other(r.at), incoming: r.last, began: time.Now()}
 	must(r.t, os.Mkdir(m.runDir, 0o700))
 	must(r.t, r.runners[m.to].Start(r.within(60*time.Second), rigGuest, m.incoming, true))
 	id := fmt.Sprintf("%s-%d", rigGuest, m.incoming)
-	d := gateway.DestinationConfig{Move: id, Guest: rigGuest, QMP: r.runners[m.to].MoveSocket(rigGuest, m.incoming),
+	d := gatewayapi.DestinationConfig{Move: id, Guest: rigGuest, QMP: r.runners[m.to].MoveSocket(rigGuest, m.incoming),
 		TLS: r.tls(m.to), Peer: m.from, Listen: []string{"127.0.0.1:0"}, RAMBytes: 1 << 30,
 		LocalDisks: r.runners[m.to].Specs[rigGuest].LocalNodes()}
-	s := gateway.SourceConfig{Move: id, Guest: rigGuest, QMP: r.runners[m.from].MoveSocket(rigGuest, r.epoch), RunDir: m.runDir,
+	s := gatewayapi.SourceConfig{Move: id, Guest: rigGuest, QMP: r.runners[m.from].MoveSocket(rigGuest, r.epoch), RunDir: m.runDir,
 		Policy: "bumpless", TLS: r.tls(m.from), Peer: m.to, BudgetMs: budgetMs, MarginMs: 50, RAMBytes: 1 << 30,
 		LocalDisks: r.runners[m.from].Specs[rigGuest].LocalNodes()}
 	if change != nil {
 		change(&s, &d)
 	}
 	m.destination = r.start("destination", d)
-	e := m.destination.phase(gateway.Connecting)
+	e := m.destination.phase(gatewayapi.Connecting)
 	if e == nil || len(e.Addresses) == 0 {
 		r.t.Fatalf("the destination does not listen: %+v", e)
 	}
@@ -293,29 +294,29 @@ const resumeWait = 2 * time.Second
 // ended (ha/agent, moves.go): the source's copy goes on unless it committed; if
 // it did, the destination's copy decides, and one that does not run is killed
 // before the source's may go on.
-func (m *move) settle() (source, destination *gateway.Result) {
+func (m *move) settle() (source, destination *gatewayapi.Result) {
 	m.t.Helper()
 	source, destination = m.source.result(), m.destination.result()
-	_, err := os.Lstat(filepath.Join(m.runDir, gateway.CommittedMarker))
+	_, err := os.Lstat(filepath.Join(m.runDir, gatewayapi.CommittedMarker))
 	committed := !os.IsNotExist(err)
-	moved := source != nil && source.Outcome == gateway.Moved
+	moved := source != nil && source.Outcome == gatewayapi.Moved
 	if moved && !committed {
 		m.t.Fatal("the guest was moved without a commit marker")
 	}
-	if moved || (committed && m.look(m.to, m.incoming) == guest.Running) {
+	if moved || (committed && m.look(m.to, m.incoming) == vm.Running) {
 		_, err := m.runners[m.from].Kill(m.within(10*time.Second), rigGuest, m.rig.epoch)
 		must(m.t, err)
 		must(m.t, m.runners[m.to].MarkRan(rigGuest, m.incoming))
 		m.at, m.rig.epoch = m.to, m.incoming
 		return source, destination
 	}
-	if state := m.look(m.to, m.incoming); state == guest.Running {
+	if state := m.look(m.to, m.incoming); state == vm.Running {
 		m.t.Fatal("the destination's copy runs although the source did not commit")
 	}
 	if committed {
 		m.kill(m.to, m.incoming)
 	}
-	if m.look(m.from, m.rig.epoch) != guest.Running {
+	if m.look(m.from, m.rig.epoch) != vm.Running {
 		must(m.t, m.runners[m.from].Continue(m.within(resumeWait), rigGuest, m.rig.epoch))
 	}
 	m.kill(m.to, m.incoming)
@@ -329,7 +330,7 @@ func (m *move) kill(host string, epoch uint64) {
 }
 
 // look is the state of a copy; "" when there is none.
-func (r *rig) look(host string, epoch uint64) guest.State {
+func (r *rig) look(host string, epoch uint64) vm.State {
 	r.t.Helper()
 	copies, err := r.runners[host].Find()
 	must(r.t, err)

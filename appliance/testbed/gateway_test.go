@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/policy"
 )
 
@@ -39,22 +39,22 @@ func TestE2EABusyGuestMovesThereAndBackWithinItsBudget(t *testing.T) {
 
 // moveAway moves the guest to the other host. On a machine that others load a
 // roll-back is a lawful end, within the budget; then it is tried again.
-func (r *rig) moveAway(policy string) (*move, *gateway.Result) {
+func (r *rig) moveAway(policy string) (*move, *gatewayapi.Result) {
 	r.t.Helper()
 	for try := 1; ; try++ {
-		m := r.begin(func(s *gateway.SourceConfig, _ *gateway.DestinationConfig) { s.Policy = policy })
+		m := r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) { s.Policy = policy })
 		result, arrived := m.settle()
 		if result == nil || result.StopMs > budgetMs {
 			r.t.Fatalf("%s: result = %+v; want a stop of at most %d ms", policy, result, budgetMs)
 		}
-		if result.Outcome == gateway.Moved && arrived.WrittenBytes == 0 {
+		if result.Outcome == gatewayapi.Moved && arrived.WrittenBytes == 0 {
 			r.t.Errorf("%s: the guest's pages went through QEMU's stream; want them written to the memory that it shares", policy)
 		}
 		m.runsOnlyOn(r.at)
-		if result.Outcome == gateway.Moved && result.DigestEqual {
+		if result.Outcome == gatewayapi.Moved && result.DigestEqual {
 			return m, result
 		}
-		if result.Outcome != gateway.RolledBack || try == 3 {
+		if result.Outcome != gatewayapi.RolledBack || try == 3 {
 			r.t.Fatalf("%s, try %d: result = %+v; want moved, digests equal", policy, try, result)
 		}
 		r.t.Logf("%s, try %d: %+v", policy, try, *result)
@@ -64,8 +64,8 @@ func (r *rig) moveAway(policy string) (*move, *gateway.Result) {
 func TestE2EALinkThatStallsInTheStopPhaseCostsNoMoreThanTheBudget(t *testing.T) {
 	r := newRig(t, 1000)
 	r.boot()
-	m := r.begin(func(s *gateway.SourceConfig, _ *gateway.DestinationConfig) { s.AskToStop = true })
-	if m.source.phase(gateway.AskingStop) == nil {
+	m := r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) { s.AskToStop = true })
+	if m.source.phase(gatewayapi.AskingStop) == nil {
 		t.Fatal("the source's gateway ended early")
 	}
 	must(t, run("tc", "qdisc replace dev lo root blackhole"))
@@ -73,7 +73,7 @@ func TestE2EALinkThatStallsInTheStopPhaseCostsNoMoreThanTheBudget(t *testing.T) 
 	m.source.say("go")
 	result := m.source.result()
 	must(t, run("tc", "qdisc del dev lo root"))
-	if result == nil || result.Outcome != gateway.RolledBack || result.StopMs > budgetMs {
+	if result == nil || result.Outcome != gatewayapi.RolledBack || result.StopMs > budgetMs {
 		t.Fatalf("result = %+v; want rolled back within %d ms", result, budgetMs)
 	}
 	m.settle()
@@ -101,17 +101,17 @@ func TestE2EAHotSetThatIsTooLargeIsRefusedAndTheGuestNeverStops(t *testing.T) {
 	r.boot()
 	shapeLoopback(t, "100mbit")
 	m := r.begin(nil)
-	var phases []gateway.Phase
-	m.source.until("its end", func(e gateway.Event) bool { phases = append(phases, e.Phase); return false })
+	var phases []gatewayapi.Phase
+	m.source.until("its end", func(e gatewayapi.Event) bool { phases = append(phases, e.Phase); return false })
 	result, _ := m.settle()
-	if result == nil || result.Outcome != gateway.Refused {
+	if result == nil || result.Outcome != gatewayapi.Refused {
 		t.Fatalf("result = %+v; want refused", result)
 	}
 	// On a busy machine the destination may be what the move waits for.
 	if !regexp.MustCompile(`needs (.*x the link|a destination that keeps up).*, or a budget of .*hot set`).MatchString(result.Reason) {
 		t.Errorf("reason = %q; want it to say what would help", result.Reason)
 	}
-	if slices.Contains(phases, gateway.Stopped) {
+	if slices.Contains(phases, gatewayapi.Stopped) {
 		t.Errorf("phases %v; the guest must not be stopped", phases)
 	}
 	m.runsOnlyOn(m.from)
@@ -126,8 +126,8 @@ func TestE2EAWrongPeerAndAForeignGuestAreRefused(t *testing.T) {
 	r := newRig(t, 1000)
 	must(t, r.site.Host("host-c"))
 	r.boot()
-	small := r.begin(func(_ *gateway.SourceConfig, d *gateway.DestinationConfig) { d.RAMBytes = 64 << 20 })
-	if s, _ := small.settle(); s == nil || s.Outcome != gateway.Refused || !strings.Contains(s.Reason, "64 MiB are allowed") {
+	small := r.begin(func(_ *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) { d.RAMBytes = 64 << 20 })
+	if s, _ := small.settle(); s == nil || s.Outcome != gatewayapi.Refused || !strings.Contains(s.Reason, "64 MiB are allowed") {
 		t.Errorf("a destination of 64 MiB: %+v; want refused because of its RAM", s)
 	}
 	small.runsOnlyOn(small.from)
@@ -135,15 +135,15 @@ func TestE2EAWrongPeerAndAForeignGuestAreRefused(t *testing.T) {
 	m, config := r.prepare(nil)
 	wrong := config
 	wrong.TLS = r.tls("host-c")
-	if s := r.start("source", wrong).result(); s == nil || s.Outcome != gateway.Failed || !strings.Contains(s.Reason, "certificate") {
+	if s := r.start("source", wrong).result(); s == nil || s.Outcome != gatewayapi.Failed || !strings.Contains(s.Reason, "certificate") {
 		t.Errorf("a source with host-c's certificate: %+v; want failed because of it", s)
 	}
-	e := m.destination.until("the refusal", func(e gateway.Event) bool { return e.Result != nil })
-	if e == nil || e.Phase != gateway.Connecting || e.Result.Outcome != gateway.Refused || !strings.Contains(e.Result.Reason, "host-c") {
+	e := m.destination.until("the refusal", func(e gatewayapi.Event) bool { return e.Result != nil })
+	if e == nil || e.Phase != gatewayapi.Connecting || e.Result.Outcome != gatewayapi.Refused || !strings.Contains(e.Result.Reason, "host-c") {
 		t.Fatalf("the destination said %+v; want a refused connection of host-c", e)
 	}
 	m.source = r.start("source", config)
-	if s, _ := m.settle(); s == nil || (s.Outcome != gateway.Moved && s.Outcome != gateway.RolledBack) {
+	if s, _ := m.settle(); s == nil || (s.Outcome != gatewayapi.Moved && s.Outcome != gatewayapi.RolledBack) {
 		t.Fatalf("the right peer: %+v; want it served", s)
 	}
 	m.runsOnlyOn(r.at)

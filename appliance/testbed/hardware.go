@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"bumpless/appliance/atomicfile"
+	"bumpless/appliance/host/atomicfile"
 )
 
 // hardwareDir is what a host's daemon reads in the place of this machine's /sys, /proc and

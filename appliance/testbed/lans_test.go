@@ -4,15 +4,15 @@ import (
 	"testing"
 
 	"bumpless/migrate/bandwidth"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // over moves the guest over these LANs, a connection in each, and returns how
 // that ended and the phases that it went through. during is called at the first
 // pass.
-func (r *serviceRig) over(lans []string, during func()) (result *gateway.Result, stopped bool) {
+func (r *serviceRig) over(lans []string, during func()) (result *gatewayapi.Result, stopped bool) {
 	r.t.Helper()
-	m := r.begin(func(s *gateway.SourceConfig, d *gateway.DestinationConfig) {
+	m := r.begin(func(s *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) {
 		d.Listen = nil
 		for _, lan := range lans {
 			d.Listen = append(d.Listen, Address(r.bed.Host(other(r.at)).Number, lan)+":0")
@@ -20,9 +20,9 @@ func (r *serviceRig) over(lans []string, during func()) (result *gateway.Result,
 		}
 		s.Policy = "precopy" // the link is all that it waits for
 	})
-	m.source.until("its end", func(e gateway.Event) bool {
-		stopped = stopped || e.Phase == gateway.Stopped
-		if e.Phase == gateway.Streaming && e.Pass == nil && during != nil {
+	m.source.until("its end", func(e gatewayapi.Event) bool {
+		stopped = stopped || e.Phase == gatewayapi.Stopped
+		if e.Phase == gatewayapi.Streaming && e.Pass == nil && during != nil {
 			during()
 		}
 		return false
@@ -38,10 +38,10 @@ func (r *serviceRig) over(lans []string, during func()) (result *gateway.Result,
 }
 
 // moves tries again what was rolled back: the machine is shared.
-func (r *serviceRig) moves(lans ...string) *gateway.Result {
+func (r *serviceRig) moves(lans ...string) *gatewayapi.Result {
 	r.t.Helper()
 	for range 3 {
-		if result, _ := r.over(lans, nil); result.Outcome == gateway.Moved {
+		if result, _ := r.over(lans, nil); result.Outcome == gatewayapi.Moved {
 			return result
 		}
 	}
@@ -68,7 +68,7 @@ func TestE2EALANThatDiesDoesNotStopTheGuest(t *testing.T) {
 	result, stopped := r.over([]string{LANA, LANB}, func() {
 		must(t, r.bed.Stall(dstHost, LANB))
 	})
-	if result.Outcome != gateway.Failed || stopped || r.at != from || !result.LinkBroke {
+	if result.Outcome != gatewayapi.Failed || stopped || r.at != from || !result.LinkBroke {
 		t.Fatalf("stopped: %v, %+v; want it failed by the link, and the guest never stopped", stopped, *result)
 	}
 	if result.TotalS > 15 { // it is 20 s where nobody looks

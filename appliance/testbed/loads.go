@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/appliance/atomicfile"
+	"bumpless/appliance/host/atomicfile"
 )
 
 // ShowOwnLoads gives each server so many CPUs, and has its daemon read what that host's own

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/appliance/vm"
 	"bumpless/migrate/bandwidth"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // serviceLink is the LAN of the tests below, in Mbit/s; a FIFO of 20 ms stands
@@ -70,25 +70,25 @@ func (r *serviceRig) serve(what string, f func()) (s served) {
 
 // moveOver moves the guest over LAN A and returns what the last pass said was
 // left to the service, in Mbit/s. capacity 0: the reserve is off.
-func (r *serviceRig) moveOver(policy string, capacity int) (result *gateway.Result, keptMbit float64) {
+func (r *serviceRig) moveOver(policy string, capacity int) (result *gatewayapi.Result, keptMbit float64) {
 	r.t.Helper()
 	for try := 1; try <= 3; try++ {
-		m := r.begin(func(s *gateway.SourceConfig, d *gateway.DestinationConfig) {
+		m := r.begin(func(s *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) {
 			d.Listen = []string{Address(r.bed.Host(other(r.at)).Number, LANA) + ":0"}
 			s.Policy, s.LANs = policy, []bandwidth.LAN{{CapacityMbitPerS: capacity, ReserveMbitPerS: serviceReserve}}
 		})
-		m.source.until("its end", func(e gateway.Event) bool {
+		m.source.until("its end", func(e gatewayapi.Event) bool {
 			if e.Pass != nil {
 				keptMbit = e.Pass.KeptBytesPerS * 8 / 1e6
 			}
 			return false
 		})
 		result, _ = m.settle()
-		if result == nil || (result.Outcome != gateway.Moved && result.Outcome != gateway.RolledBack) {
+		if result == nil || (result.Outcome != gatewayapi.Moved && result.Outcome != gatewayapi.RolledBack) {
 			r.t.Fatalf("%s, capacity %d: result = %+v; want moved", policy, capacity, result)
 		}
 		r.t.Logf("%s, capacity %d, %.1f Mbit/s kept: %+v", policy, capacity, keptMbit, *result)
-		if result.Outcome == gateway.Moved {
+		if result.Outcome == gatewayapi.Moved {
 			return result, keptMbit
 		}
 	}
@@ -192,7 +192,7 @@ func TestE2EAMirroredDiskLeavesTheServiceAloneToo(t *testing.T) {
 	const imageMiB = 64
 	for _, host := range []string{srcHost, dstHost} {
 		spec := r.runners[host].Specs[rigGuest]
-		spec.Disks = []guest.Disk{{Path: filepath.Join(t.TempDir(), host+".img"), Format: "raw", Local: true, SizeMiB: imageMiB}}
+		spec.Disks = []vm.Disk{{Path: filepath.Join(t.TempDir(), host+".img"), Format: "raw", Local: true, SizeMiB: imageMiB}}
 		r.runners[host].Specs[rigGuest] = spec
 	}
 	path := r.runners[srcHost].Specs[rigGuest].Disks[0].Path

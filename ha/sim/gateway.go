@@ -13,7 +13,7 @@ const (
 	destination = "destination"
 )
 
-// phase of a gateway, in the order of migrate/gateway.
+// phase of a gateway, in the order of migrate/gatewayapi.
 type phase string
 
 const (

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/link"
 	"bumpless/migrate/nbd"
+	"bumpless/migrate/timeout"
 )
 
 // Source is what mirroring needs of the hypervisor that runs the guest. Disks are named as
@@ -104,7 +104,7 @@ func (m *Mirrors) Copy(ctx context.Context, check func() error) error {
 			return err
 		}
 	}
-	return deadline.Poll(ctx, mirrorPoll, "the local disks were being mirrored", func() (bool, error) {
+	return timeout.Poll(ctx, mirrorPoll, "the local disks were being mirrored", func() (bool, error) {
 		if err := check(); err != nil {
 			return false, err
 		}
@@ -199,7 +199,7 @@ func (m *Mirrors) CatchUp(ctx context.Context, wait time.Duration, allowed int64
 	}
 	m.StopWatching()
 	end := time.Now().Add(wait)
-	return deadline.Poll(ctx, catchUpPoll, "the mirrors were catching up", func() (bool, error) {
+	return timeout.Poll(ctx, catchUpPoll, "the mirrors were catching up", func() (bool, error) {
 		all, left, err := m.guest.InStep(ctx, m.disks)
 		near := all && left <= allowed
 		if err == nil && !near && time.Now().After(end) {

@@ -9,10 +9,10 @@ import (
 	"net"
 	"time"
 
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/digest"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/timeout"
 )
 
 // peer is a connection that has introduced itself, or failed to.
@@ -46,7 +46,7 @@ func (d *destination) accept(ctx context.Context) error {
 		addresses = append(addresses, l.Addr().String())
 		go d.acceptOn(ctx, l, config, peers, handshakes)
 	}
-	d.daemon.Report(gateway.Event{Phase: gateway.Connecting, AtMs: gateway.Ms(time.Since(d.began)), Addresses: addresses})
+	d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(d.began)), Addresses: addresses})
 	for left := -1; left != 0; {
 		select {
 		case c := <-peers:
@@ -56,18 +56,18 @@ func (d *destination) accept(ctx context.Context) error {
 			if c.err != nil {
 				// A stranger, or a source of another move: refused, and said;
 				// the right one may still come.
-				d.daemon.Report(gateway.Event{Phase: gateway.Connecting, AtMs: gateway.Ms(time.Since(d.began)),
-					Result: &gateway.Result{Outcome: gateway.Refused, Reason: fmt.Sprintf("connection from %s refused: %v", c.raw.RemoteAddr(), c.err)}})
+				d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(d.began)),
+					Result: &gatewayapi.Result{Outcome: gatewayapi.Refused, Reason: fmt.Sprintf("connection from %s refused: %v", c.raw.RemoteAddr(), c.err)}})
 				c.raw.Close()
 				continue
 			}
 			left = d.source.missing() + d.exports.Missing()
 		case <-ctx.Done():
-			return deadline.Error(ctx, "waiting for the source's gateway")
+			return timeout.Error(ctx, "waiting for the source's gateway")
 		}
 	}
 	return writeHello(d.source.slots[0].conn, hello{Move: d.cfg.Move, Guest: d.cfg.Guest, Total: len(d.source.slots), Slots: d.source.kept, Kinds: int(link.LastKind), Pings: true,
-		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), gateway.MaxResumeLatencyMs)})
+		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), gatewayapi.MaxResumeLatencyMs)})
 }
 
 // listenWhere listens at each address that this machine has just now: a LAN may be away,

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link/linktest"
 	"bumpless/migrate/link/pairtest"
 	"bumpless/migrate/policy/policytest"
@@ -14,7 +14,7 @@ import (
 
 // A destination that has eight local disks is 150 ms away.
 func TestTheDisksConnectionsShakeHandsAtATime(t *testing.T) {
-	const delay, disks = 150 * time.Millisecond, gateway.MaxLocalDisks
+	const delay, disks = 150 * time.Millisecond, gatewayapi.MaxLocalDisks
 	site := linktest.NewSite(t)
 	here, err := pairtest.Files(site, "src").Load()
 	must(t, err)
@@ -23,7 +23,7 @@ func TestTheDisksConnectionsShakeHandsAtATime(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer l.Close()
-	d := &destination{cfg: gateway.DestinationConfig{Move: "m", Guest: "g", Peer: "src"}}
+	d := &destination{cfg: gatewayapi.DestinationConfig{Move: "m", Guest: "g", Peer: "src"}}
 	peers := make(chan peer, disks)
 	go func() {
 		for raw, err := l.Accept(); err == nil; raw, err = l.Accept() {
@@ -32,7 +32,7 @@ func TestTheDisksConnectionsShakeHandsAtATime(t *testing.T) {
 	}()
 	v := pairtest.NewValve(t)
 	v.Delay.Store(int64(delay))
-	s := newSource(gateway.SourceConfig{Move: "m", Guest: "g", Peer: "dst", Connections: 2, LocalDisks: make([]string, disks), Addresses: []string{v.To(l.Addr().String())}},
+	s := newSource(gatewayapi.SourceConfig{Move: "m", Guest: "g", Peer: "dst", Connections: 2, LocalDisks: make([]string, disks), Addresses: []string{v.To(l.Addr().String())}},
 		nil, Daemon{}, policytest.Rule{})
 	begun := time.Now()
 	must(t, s.connectDisks(within(t, 20*time.Second), here, s.cfg.Addresses))

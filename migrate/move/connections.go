@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/deadline"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/timeout"
 )
 
 // slot is the place of one of the source's connections.
@@ -59,7 +59,7 @@ func (c *connections) abort(why error) {
 	f.Body = []byte(text[:min(len(text), 1024)])
 	if link.IsBroken(why) {
 		f.Count = link.LinkBroke
-	} else if gateway.IsRefusal(why) {
+	} else if gatewayapi.IsRefusal(why) {
 		f.Count = link.Refusal
 	}
 	if c.send(f, lastFrameWait) == nil {
@@ -93,7 +93,7 @@ func (c *connections) awaitAll(ctx context.Context) error {
 			return err
 		}
 	case <-ctx.Done():
-		return deadline.Error(ctx, "memory was arriving")
+		return timeout.Error(ctx, "memory was arriving")
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (c *connections) expect(ctx context.Context, want link.Type) (f link.Frame,
 		}
 		return f, err
 	case <-ctx.Done():
-		return f, deadline.Error(ctx, "waiting for "+want.String())
+		return f, timeout.Error(ctx, "waiting for "+want.String())
 	}
 }
 

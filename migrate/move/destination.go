@@ -8,18 +8,18 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/disks"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/receive"
+	"bumpless/migrate/timeout"
 
 	"golang.org/x/sys/unix"
 )
 
 // destination is one move at its destination.
 type destination struct {
-	cfg    gateway.DestinationConfig
+	cfg    gatewayapi.DestinationConfig
 	guest  Destination
 	daemon Daemon
 	began  time.Time
@@ -48,24 +48,24 @@ type connections struct {
 	failed  chan error      // of each connection, and of the hypervisor
 }
 
-func newDestination(cfg gateway.DestinationConfig, guest Destination, daemon Daemon) *destination {
+func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon) *destination {
 	return &destination{cfg: cfg, guest: guest, daemon: daemon, began: time.Now(), started: make(chan struct{}), over: make(chan struct{}),
-		source: connections{all: make(chan struct{}), control: make(chan link.Frame, 4), failed: make(chan error, gateway.MaxConnections+2)}}
+		source: connections{all: make(chan struct{}), control: make(chan link.Frame, 4), failed: make(chan error, gatewayapi.MaxConnections+2)}}
 }
 
 // RunDestination takes a guest in. It runs here only after COMMIT; with any outcome but
 // Moved the caller must kill its hypervisor's process.
-func RunDestination(ctx context.Context, cfg gateway.DestinationConfig, guest Destination, daemon Daemon) (gateway.Result, error) {
+func RunDestination(ctx context.Context, cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon) (gatewayapi.Result, error) {
 	cfg.Defaults()
-	ctx, cancel := deadline.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the destination's time of %d s", cfg.TimeoutS)
+	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the destination's time of %d s", cfg.TimeoutS)
 	defer cancel()
 	d := newDestination(cfg, guest, daemon)
 	defer d.close()
-	result := gateway.Result{Outcome: gateway.Failed}
+	result := gatewayapi.Result{Outcome: gatewayapi.Failed}
 	err := d.run(ctx)
 	cancel() // a receiver that waits for QEMU holds what the rest of this needs
 	if err == nil {
-		result.Outcome = gateway.Moved
+		result.Outcome = gatewayapi.Moved
 	} else {
 		err = d.rootCause(err)
 		result.Reason = err.Error()
@@ -85,7 +85,7 @@ func (d *destination) run(ctx context.Context) error {
 	if err := d.accept(ctx); err != nil {
 		return err
 	}
-	d.phase(gateway.Streaming)
+	d.phase(gatewayapi.Streaming)
 	for i, s := range d.source.slots {
 		go d.receive(s.reader, i)
 	}
@@ -93,16 +93,16 @@ func (d *destination) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.phase(gateway.AtReady)
-	d.pause(ctx, gateway.AtReady)
+	d.phase(gatewayapi.AtReady)
+	d.pause(ctx, gatewayapi.AtReady)
 	if err := d.source.send(link.Frame{Type: link.Ready, Body: sum}, link.WriteWait); err != nil {
 		return err
 	}
 	if err := d.awaitCommit(ctx); err != nil {
 		return err
 	}
-	d.phase(gateway.Committed)
-	d.pause(ctx, gateway.Committed)
+	d.phase(gatewayapi.Committed)
+	d.pause(ctx, gatewayapi.Committed)
 	return d.commit()
 }
 
@@ -134,8 +134,8 @@ func (d *destination) load(ctx context.Context) (sum []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d.phase(gateway.Draining)
-	d.pause(ctx, gateway.Draining)
+	d.phase(gatewayapi.Draining)
+	d.pause(ctx, gatewayapi.Draining)
 	if err := d.source.awaitAll(ctx); err != nil {
 		return nil, err
 	}
@@ -147,8 +147,8 @@ func (d *destination) load(ctx context.Context) (sum []byte, err error) {
 	if !bytes.Equal(want.Body, have) {
 		return nil, fmt.Errorf("the digests differ: source %x, here %x", want.Body, have)
 	}
-	d.phase(gateway.Loading)
-	d.pause(ctx, gateway.Loading)
+	d.phase(gatewayapi.Loading)
+	d.pause(ctx, gatewayapi.Loading)
 	if err := d.exports.End(ctx); err != nil {
 		return nil, err
 	}
@@ -186,13 +186,13 @@ func (d *destination) commit() error {
 	if err := d.guest.Run(ctx); err != nil {
 		return err
 	}
-	d.phase(gateway.Running)
-	d.pause(ctx, gateway.Running)
+	d.phase(gatewayapi.Running)
+	d.pause(ctx, gatewayapi.Running)
 	// RUNNING may not arrive; the guest runs all the same.
 	_ = d.source.send(link.Frame{Type: link.Running}, runningWait)
 	if err := d.guest.Announce(ctx); err != nil {
-		d.daemon.Report(gateway.Event{Phase: gateway.Running, AtMs: gateway.Ms(time.Since(d.began)),
-			Result: &gateway.Result{Outcome: gateway.Moved, Reason: "announce the guest: " + err.Error()}})
+		d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Running, AtMs: gatewayapi.Ms(time.Since(d.began)),
+			Result: &gatewayapi.Result{Outcome: gatewayapi.Moved, Reason: "announce the guest: " + err.Error()}})
 	}
 	return nil
 }
@@ -214,12 +214,12 @@ func (d *destination) rootCause(err error) error {
 	}
 }
 
-func (d *destination) phase(p gateway.Phase) {
-	d.daemon.Report(gateway.Event{Phase: p, AtMs: gateway.Ms(time.Since(d.began))})
+func (d *destination) phase(p gatewayapi.Phase) {
+	d.daemon.Report(gatewayapi.Event{Phase: p, AtMs: gatewayapi.Ms(time.Since(d.began))})
 }
 
 // pause waits in a phase, for tests.
-func (d *destination) pause(ctx context.Context, p gateway.Phase) {
+func (d *destination) pause(ctx context.Context, p gatewayapi.Phase) {
 	d.daemon.pause(ctx, p, d.cfg.PauseAt)
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"bumpless/migrate/disks"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/receive"
 	"bumpless/migrate/stream"
@@ -19,7 +19,7 @@ import (
 
 // waiting is a destination that takes in what is sent over one connection.
 func waiting(c link.Conn, guest Destination, sink Sink) *destination {
-	d := newDestination(gateway.DestinationConfig{}, guest, Daemon{Report: func(gateway.Event) {}})
+	d := newDestination(gatewayapi.DestinationConfig{}, guest, Daemon{Report: func(gatewayapi.Event) {}})
 	d.source.slots, d.exports, d.sink = []slot{{conn: c}}, &disks.Exports{}, sink
 	d.memory = receive.Receiver{Out: stream.NewWriter(io.Discard, 4096)}
 	return d
@@ -98,7 +98,7 @@ func TestADestinationAnswersOnePINGAtATimeOfAConnection(t *testing.T) {
 
 func TestHostsWithDifferentDisksAreToldSo(t *testing.T) {
 	for _, c := range []struct{ source, destination []string }{{[]string{"d0"}, nil}, {nil, []string{"d0"}}, {[]string{"d0", "d1"}, []string{"d0"}}} {
-		d := &destination{cfg: gateway.DestinationConfig{LocalDisks: c.destination}}
+		d := &destination{cfg: gatewayapi.DestinationConfig{LocalDisks: c.destination}}
 		err := d.sameDisks(hello{Disks: len(c.source)})
 		if err == nil || !strings.Contains(err.Error(), "site files differ") {
 			t.Errorf("sameDisks(%d), here %d = %v; want a refusal", len(c.source), len(c.destination), err)

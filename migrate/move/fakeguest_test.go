@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/policy/policytest"
 	"bumpless/migrate/send"
 )
@@ -60,9 +60,9 @@ func (g *fakeGuest) Close()        {}
 // moving is a source with that guest, which is connected to nobody.
 func moving(guest *fakeGuest, daemon Daemon) *source {
 	if daemon.Report == nil {
-		daemon.Report = func(gateway.Event) {}
+		daemon.Report = func(gatewayapi.Event) {}
 	}
-	s := newSource(gateway.SourceConfig{LocalDisks: []string{"d0"}, Addresses: []string{"LAN A", "LAN B"}}, guest, daemon, policytest.Rule{})
+	s := newSource(gatewayapi.SourceConfig{LocalDisks: []string{"d0"}, Addresses: []string{"LAN A", "LAN B"}}, guest, daemon, policytest.Rule{})
 	s.remote.Sender = &send.Sender{}
 	return s
 }

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 )
 
@@ -15,7 +15,7 @@ type hello struct {
 	Move       string `json:"move"`
 	Guest      string `json:"guest"`
 	Connection int    `json:"connection"`  // 0 to Connections-1
-	Total      int    `json:"connections"` // 1 to gateway.MaxConnections
+	Total      int    `json:"connections"` // 1 to gatewayapi.MaxConnections
 	Key        []byte `json:"key,omitempty"`
 	// Disks is the number of local disks. Disk, from 1, makes this the connection
 	// for one of them, beside those that are counted: NBD follows the answer.
@@ -87,14 +87,14 @@ func readHello(r *link.Reader, move, guest string) (hello, error) {
 	if h.Move != move || h.Guest != guest {
 		return h, fmt.Errorf("read HELLO: the peer means move %q of guest %q, this is move %q of guest %q", h.Move, h.Guest, move, guest)
 	}
-	if h.Total < 1 || h.Total > gateway.MaxConnections || h.Connection < 0 || h.Connection >= h.Total || h.Slots < 0 {
-		return h, fmt.Errorf("read HELLO: connection %d of %d with %d slots, want at most %d", h.Connection, h.Total, h.Slots, gateway.MaxConnections)
+	if h.Total < 1 || h.Total > gatewayapi.MaxConnections || h.Connection < 0 || h.Connection >= h.Total || h.Slots < 0 {
+		return h, fmt.Errorf("read HELLO: connection %d of %d with %d slots, want at most %d", h.Connection, h.Total, h.Slots, gatewayapi.MaxConnections)
 	}
-	if h.Disks < 0 || h.Disks > gateway.MaxLocalDisks || h.Disk < 0 || h.Disk > h.Disks {
-		return h, fmt.Errorf("read HELLO: disk %d of %d, want at most %d", h.Disk, h.Disks, gateway.MaxLocalDisks)
+	if h.Disks < 0 || h.Disks > gatewayapi.MaxLocalDisks || h.Disk < 0 || h.Disk > h.Disks {
+		return h, fmt.Errorf("read HELLO: disk %d of %d, want at most %d", h.Disk, h.Disks, gatewayapi.MaxLocalDisks)
 	}
-	if h.ResumeLatencyMs < 0 || h.ResumeLatencyMs > gateway.MaxResumeLatencyMs {
-		return h, fmt.Errorf("read HELLO: a resume latency of %d ms, want 0 to %d", h.ResumeLatencyMs, gateway.MaxResumeLatencyMs)
+	if h.ResumeLatencyMs < 0 || h.ResumeLatencyMs > gatewayapi.MaxResumeLatencyMs {
+		return h, fmt.Errorf("read HELLO: a resume latency of %d ms, want 0 to %d", h.ResumeLatencyMs, gatewayapi.MaxResumeLatencyMs)
 	}
 	return h, nil
 }

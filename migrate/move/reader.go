@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/policy"
@@ -16,11 +16,11 @@ import (
 // reader takes the guest's stream into the table of pages, and asks the policy at the end of
 // each pass whether the guest can be stopped.
 type reader struct {
-	cfg    *gateway.SourceConfig
+	cfg    *gatewayapi.SourceConfig
 	policy policy.Policy
 	remote *remote
 	began  time.Time // the move
-	report func(gateway.Event)
+	report func(gatewayapi.Event)
 
 	stream  Stream
 	scanner *memory.Scanner // until RAM START; nil: the guest's memory cannot be read, or need not
@@ -53,7 +53,7 @@ type ending struct {
 	err              error
 }
 
-func newReader(cfg *gateway.SourceConfig, p policy.Policy, to *remote, began time.Time, report func(gateway.Event)) *reader {
+func newReader(cfg *gatewayapi.SourceConfig, p policy.Policy, to *remote, began time.Time, report func(gatewayapi.Event)) *reader {
 	return &reader{cfg: cfg, policy: p, remote: to, began: began, report: report,
 		decided: make(chan policy.Decision), another: make(chan struct{}), hurry: make(chan struct{}), ended: make(chan ending, 1)}
 }
@@ -127,7 +127,7 @@ func (r *reader) startTable(record stream.Record) error {
 	for _, b := range record.Blocks {
 		ram += b.Size
 	}
-	if err := gateway.CheckRAM(ram, r.cfg.RAMBytes); err != nil {
+	if err := gatewayapi.CheckRAM(ram, r.cfg.RAMBytes); err != nil {
 		return err
 	}
 	if err := r.remote.Control(link.Frame{Type: link.RAMStart, Body: record.Raw}); err != nil {
@@ -275,16 +275,16 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 	}
 	firstPassMs := 0.0
 	if !c.bulk.IsZero() {
-		situation.FirstPass, firstPassMs = c.bulk.Sub(c.first), gateway.Ms(c.bulk.Sub(r.began))
+		situation.FirstPass, firstPassMs = c.bulk.Sub(c.first), gatewayapi.Ms(c.bulk.Sub(r.began))
 	}
 	d := r.policy.Decide(situation)
 	if last {
 		d = situation.Final(d)
 	}
 	_, kept, _ := r.remote.pace.Limit()
-	r.report(gateway.Event{Phase: gateway.Streaming, AtMs: gateway.Ms(time.Since(r.began)), Pass: &gateway.Pass{
+	r.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(r.began)), Pass: &gatewayapi.Pass{
 		Number: n, AllSentOnce: arrived, FirstPassMs: firstPassMs, Pages: brought.Arrived, HeldBytes: l.HeldBytes, QueuedBytes: l.QueuedBytes(),
-		LinkBytes: r.remote.meter.Sent.Load(), LinkBytesPerS: situation.LinkBytesPerS, Ratio: r.remote.Ratio(), EstimateMs: gateway.Ms(d.Estimate),
+		LinkBytes: r.remote.meter.Sent.Load(), LinkBytesPerS: situation.LinkBytesPerS, Ratio: r.remote.Ratio(), EstimateMs: gatewayapi.Ms(d.Estimate),
 		KeptBytesPerS: kept,
 	}})
 	return d

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/stream"
 )
@@ -85,7 +85,7 @@ func (d *destination) start(f link.Frame) error {
 		for _, b := range blocks {
 			ram += b.Size
 		}
-		if err := gateway.CheckRAM(ram, d.cfg.RAMBytes); err != nil {
+		if err := gatewayapi.CheckRAM(ram, d.cfg.RAMBytes); err != nil {
 			return err
 		}
 		return d.guest.Admit(blocks)

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"bumpless/migrate/bandwidth"
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/digest"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/send"
+	"bumpless/migrate/timeout"
 )
 
 // remote is the destination's gateway, as its source sees it.
@@ -93,7 +93,7 @@ func (r *remote) expect(ctx context.Context, want link.Type) (link.Frame, error)
 		}
 		return link.Frame{}, err
 	case <-ctx.Done():
-		return link.Frame{}, deadline.Error(ctx, "waiting for "+want.String())
+		return link.Frame{}, timeout.Error(ctx, "waiting for "+want.String())
 	}
 }
 
@@ -114,7 +114,7 @@ func unexpected(f link.Frame) error {
 	case link.LinkBroke:
 		return link.Broken(err)
 	case link.Refusal:
-		return gateway.Refuse(err)
+		return gatewayapi.Refuse(err)
 	}
 	return err
 }
@@ -206,7 +206,7 @@ func (r *remote) bytesPerS() float64 {
 // and end in a roll-back.
 func (r *remote) responds(ctx context.Context, wait time.Duration, allowed int) error {
 	end := time.Now().Add(wait)
-	err := deadline.Poll(ctx, stallPoll, "the link was not answering", func() (bool, error) {
+	err := timeout.Poll(ctx, stallPoll, "the link was not answering", func() (bool, error) {
 		stalled := r.Stalled(allowed)
 		if stalled != "" && time.Now().After(end) {
 			return false, link.Broken(fmt.Errorf("the connection to %s does not get through: look at that LAN", stalled))

@@ -9,17 +9,17 @@ import (
 	"time"
 
 	"bumpless/migrate/bandwidth"
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/disks"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/policy"
+	"bumpless/migrate/timeout"
 )
 
 // source is one move at its source.
 type source struct {
-	cfg    gateway.SourceConfig
+	cfg    gatewayapi.SourceConfig
 	guest  Source
 	daemon Daemon
 	policy policy.Policy
@@ -30,7 +30,7 @@ type source struct {
 	reader  *reader
 	reading sync.WaitGroup
 	grant   stopGrant
-	result  gateway.Result
+	result  gatewayapi.Result
 }
 
 // Bounds on single steps, each far above what was seen.
@@ -43,21 +43,21 @@ const (
 // RunSource moves the guest away. It returns when the guest's place is decided;
 // the error is nil whenever Result.Outcome says how it ended. scanner has looked at the
 // guest's memory since before the move; nil: none has.
-func RunSource(ctx context.Context, cfg gateway.SourceConfig, guest Source, scanner *memory.Scanner, daemon Daemon) (gateway.Result, error) {
+func RunSource(ctx context.Context, cfg gatewayapi.SourceConfig, guest Source, scanner *memory.Scanner, daemon Daemon) (gatewayapi.Result, error) {
 	if err := cfg.Defaults(); err != nil {
-		return gateway.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
+		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
 	p, err := policy.New(cfg.Policy)
 	if err != nil {
-		return gateway.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
+		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
-	ctx, cancel := deadline.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the move's time of %d s (move.timeout_s)", cfg.TimeoutS)
+	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the move's time of %d s (move.timeout_s)", cfg.TimeoutS)
 	defer cancel()
 	s := newSource(cfg, guest, daemon, p)
 	s.reader.scanner = scanner
 	defer s.close()
 	if err := s.prepare(ctx); err != nil {
-		s.finish(gateway.Failed, err)
+		s.finish(gatewayapi.Failed, err)
 		return s.result, nil
 	}
 	if s.stream(ctx) {
@@ -66,10 +66,10 @@ func RunSource(ctx context.Context, cfg gateway.SourceConfig, guest Source, scan
 	return s.result, nil
 }
 
-func newSource(cfg gateway.SourceConfig, guest Source, daemon Daemon, p policy.Policy) *source {
+func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p policy.Policy) *source {
 	s := &source{cfg: cfg, guest: guest, daemon: daemon, policy: p, began: time.Now(), grant: stopGrant{answer: make(chan error, 1)},
 		remote: remote{frames: make(chan link.Frame, 16), broken: make(chan error, 1)},
-		result: gateway.Result{Policy: cfg.Policy, BudgetMs: cfg.BudgetMs, FixedMs: cfg.FixedMs, DevicesMs: cfg.DevicesMs}}
+		result: gatewayapi.Result{Policy: cfg.Policy, BudgetMs: cfg.BudgetMs, FixedMs: cfg.FixedMs, DevicesMs: cfg.DevicesMs}}
 	s.disks = disks.NewMirrors(guest, cfg.LocalDisks, s.remote.fail)
 	s.reader = newReader(&s.cfg, p, &s.remote, s.began, daemon.Report)
 	return s
@@ -78,8 +78,8 @@ func newSource(cfg gateway.SourceConfig, guest Source, daemon Daemon, p policy.P
 // prepare connects both ends, mirrors the local disks, and begins the guest's migration. The
 // guest is not touched before the destination has accepted.
 func (s *source) prepare(ctx context.Context) error {
-	s.phase(gateway.Connecting)
-	within, cancel := deadline.After(ctx, prepareWait, "the %s to prepare a move", prepareWait)
+	s.phase(gatewayapi.Connecting)
+	within, cancel := timeout.After(ctx, prepareWait, "the %s to prepare a move", prepareWait)
 	defer cancel()
 	if err := s.guest.Check(within); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (s *source) prepare(ctx context.Context) error {
 	if err := s.mirrorDisks(ctx); err != nil { // it may take long
 		return err
 	}
-	within, cancel = deadline.After(ctx, prepareWait, "the %s to prepare a move", prepareWait)
+	within, cancel = timeout.After(ctx, prepareWait, "the %s to prepare a move", prepareWait)
 	defer cancel()
 	var err error
 	s.reader.stream, err = s.guest.Begin(within)
@@ -120,7 +120,7 @@ func (s *source) mirrorDisks(ctx context.Context) error {
 	if len(s.cfg.LocalDisks) == 0 {
 		return nil
 	}
-	s.phase(gateway.Mirroring)
+	s.phase(gatewayapi.Mirroring)
 	if err := s.disks.Copy(ctx, s.remote.pendingError); err != nil {
 		return s.remote.rootCause(err)
 	}
@@ -130,7 +130,7 @@ func (s *source) mirrorDisks(ctx context.Context) error {
 // stream sends the guest's memory, pass after pass, until the guest may be stopped. stop is
 // false when the move has been given up.
 func (s *source) stream(ctx context.Context) (stop bool) {
-	s.phase(gateway.Streaming)
+	s.phase(gatewayapi.Streaming)
 	s.remote.pace.Enter(bandwidth.Together)
 	// The first window begins with the stream: a small guest over a fast link
 	// is through before a second one ends.
@@ -186,19 +186,19 @@ func (s *source) abandonOn(why error) {
 	if err := s.guest.Cancel(); err != nil {
 		why = fmt.Errorf("%w; %w", why, err)
 	}
-	s.finish(gateway.Failed, why)
+	s.finish(gatewayapi.Failed, why)
 }
 
 // finish says how the move ended; err is why it did not go as it should.
-func (s *source) finish(o gateway.Outcome, err error) {
-	if o == gateway.Failed && gateway.IsRefusal(err) {
-		o = gateway.Refused
+func (s *source) finish(o gatewayapi.Outcome, err error) {
+	if o == gatewayapi.Failed && gatewayapi.IsRefusal(err) {
+		o = gatewayapi.Refused
 	}
 	s.result.Outcome = o
 	if err != nil {
 		s.result.Reason = err.Error()
 	}
-	s.result.LinkBroke = o == gateway.Failed && len(s.cfg.Addresses) > 1 && link.IsBroken(err)
+	s.result.LinkBroke = o == gatewayapi.Failed && len(s.cfg.Addresses) > 1 && link.IsBroken(err)
 	s.result.TotalS = time.Since(s.began).Seconds()
 	s.result.DiskBytes = s.disks.Meter.Sent.Load() + s.disks.Meter.Received.Load()
 	s.result.LinkBytes = s.remote.meter.Sent.Load() + s.remote.meter.Received.Load()
@@ -207,8 +207,8 @@ func (s *source) finish(o gateway.Outcome, err error) {
 	}
 }
 
-func (s *source) phase(p gateway.Phase) {
-	s.daemon.Report(gateway.Event{Phase: p, AtMs: gateway.Ms(time.Since(s.began))})
+func (s *source) phase(p gatewayapi.Phase) {
+	s.daemon.Report(gatewayapi.Event{Phase: p, AtMs: gatewayapi.Ms(time.Since(s.began))})
 }
 
 // close ends all that works for the move. The guest's place is decided.
@@ -226,7 +226,7 @@ func (s *source) close() {
 	}
 	s.reading.Wait()
 	s.reader.scanner.Discard() // the reader has not taken it
-	if s.result.Outcome != gateway.Moved && s.result.Outcome != gateway.InDoubt {
+	if s.result.Outcome != gatewayapi.Moved && s.result.Outcome != gatewayapi.InDoubt {
 		s.disks.Remove()
 	}
 	s.guest.Close()

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/policy"
 )
 
@@ -40,9 +40,9 @@ const (
 // mayStop takes the policy's decision, asks the daemon, and checks disks and link. false
 // without an error: another pass is due first. An error ends the move.
 func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err error) {
-	s.result.EstimateMs = gateway.Ms(d.Estimate)
+	s.result.EstimateMs = gatewayapi.Ms(d.Estimate)
 	if d.Verdict == policy.Refuse {
-		return false, gateway.Refuse(errors.New(d.Reason))
+		return false, gatewayapi.Refuse(errors.New(d.Reason))
 	}
 	if granted, err := s.requestStop(ctx); !granted || err != nil {
 		return false, err
@@ -103,7 +103,7 @@ func (s *source) mirrorsCatchUp(ctx context.Context, wait time.Duration) error {
 
 func (s *source) ask(ctx context.Context) {
 	s.grant.asking = true
-	s.phase(gateway.AskingStop)
+	s.phase(gatewayapi.AskingStop)
 	if s.daemon.AllowStop == nil {
 		s.grant.answer <- nil
 		return
@@ -122,7 +122,7 @@ func (s *source) ask(ctx context.Context) {
 func (g *stopGrant) take(answer error) error {
 	g.asking = false
 	if answer != nil {
-		return gateway.Refuse(fmt.Errorf("the stop was not allowed: %w", answer))
+		return gatewayapi.Refuse(fmt.Errorf("the stop was not allowed: %w", answer))
 	}
 	g.granted = time.Now()
 	return nil

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // keepResumeLatency of the budget: what the destination says, or the source's own where the
@@ -14,10 +14,10 @@ func (s *source) keepResumeLatency(said int) error {
 		s.cfg.ResumeLatencyMs = said
 	}
 	s.result.ResumeLatencyMs = s.cfg.ResumeLatencyMs
-	if err := gateway.CheckResumeLatency(s.cfg.Peer, s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs); err != nil {
+	if err := gatewayapi.CheckResumeLatency(s.cfg.Peer, s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs); err != nil {
 		return err
 	}
-	return gateway.CheckFixed(s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs, s.cfg.FixedMs)
+	return gatewayapi.CheckFixed(s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs, s.cfg.FixedMs)
 }
 
 // stopLimit is how long the guest may be stopped until COMMIT; switchover.go enforces it.

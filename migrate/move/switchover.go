@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"bumpless/migrate/bandwidth"
-	"bumpless/migrate/deadline"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/timeout"
 )
 
 // stopAlone is for the hypervisor to stop the guest, before the stream is read beside it: it
@@ -24,9 +24,9 @@ const stopAlone = 10 * time.Millisecond
 func (s *source) switchover(ctx context.Context) {
 	t0 := time.Now()
 	limit := t0.Add(s.stopLimit())
-	stopped, cancel := deadline.At(ctx, limit, s.stopLimitText())
+	stopped, cancel := timeout.At(ctx, limit, s.stopLimitText())
 	defer cancel()
-	s.daemon.Report(gateway.Event{Phase: gateway.Stopped, AtMs: gateway.Ms(time.Since(s.began)), ResumeLatencyMs: s.cfg.ResumeLatencyMs})
+	s.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Stopped, AtMs: gatewayapi.Ms(time.Since(s.began)), ResumeLatencyMs: s.cfg.ResumeLatencyMs})
 	err := s.stopAndSend(stopped, t0)
 	if err == nil {
 		err = s.guest.Yield(stopped)
@@ -55,8 +55,8 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	if err := s.stop(ctx); err != nil {
 		return err
 	}
-	parts.StoppedMs = gateway.Ms(time.Since(t0))
-	s.pause(ctx, gateway.Stopped)
+	parts.StoppedMs = gatewayapi.Ms(time.Since(t0))
+	s.pause(ctx, gatewayapi.Stopped)
 	s.reader.readOn()
 	s.reader.table.ReleaseAll()
 	if err := s.disks.Finish(ctx); err != nil {
@@ -64,32 +64,32 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	}
 	s.remote.pace.Enter(bandwidth.MemoryOnly)
 	if len(s.cfg.LocalDisks) > 0 {
-		parts.MirrorMs = gateway.Ms(time.Since(t0))
+		parts.MirrorMs = gatewayapi.Ms(time.Since(t0))
 	}
 	end, err := s.streamEnd(ctx)
 	if err != nil {
 		return err
 	}
-	parts.RAMEndMs, parts.TailMs = gateway.Ms(end.ramEnd.Sub(t0)), gateway.Ms(end.tailDone.Sub(t0))
-	s.phase(gateway.Draining)
-	s.pause(ctx, gateway.Draining)
+	parts.RAMEndMs, parts.TailMs = gatewayapi.Ms(end.ramEnd.Sub(t0)), gatewayapi.Ms(end.tailDone.Sub(t0))
+	s.phase(gatewayapi.Draining)
+	s.pause(ctx, gatewayapi.Draining)
 	if err := s.drain(ctx, end.tail); err != nil {
 		return err
 	}
-	parts.DrainedMs = gateway.Ms(time.Since(t0))
+	parts.DrainedMs = gatewayapi.Ms(time.Since(t0))
 	ready, err := s.remote.expect(ctx, link.Ready)
 	if err != nil {
 		return err
 	}
-	parts.ReadyMs = gateway.Ms(time.Since(t0))
+	parts.ReadyMs = gatewayapi.Ms(time.Since(t0))
 	s.result.DigestEqual = bytes.Equal(ready.Body, s.reader.table.Digest().Bytes())
 	if !s.result.DigestEqual {
 		return errors.New("the digests differ: the destination's memory is not the source's")
 	}
-	s.phase(gateway.AtReady)
-	s.pause(ctx, gateway.AtReady)
+	s.phase(gatewayapi.AtReady)
+	s.pause(ctx, gatewayapi.AtReady)
 	if ctx.Err() != nil {
-		return deadline.Error(ctx, "the destination was ready")
+		return timeout.Error(ctx, "the destination was ready")
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func (s *source) stop(ctx context.Context) error {
 	err := s.guest.Pause(ctx)
 	reading.Stop()
 	if err != nil && ctx.Err() != nil {
-		return deadline.Error(ctx, "QEMU was asked to stop the guest")
+		return timeout.Error(ctx, "QEMU was asked to stop the guest")
 	}
 	return err
 }
@@ -120,7 +120,7 @@ func (s *source) streamEnd(ctx context.Context) (ending, error) {
 	case err := <-s.remote.Failure():
 		return ending{}, s.remote.linkError(err)
 	case <-ctx.Done():
-		return ending{}, deadline.Error(ctx, "the guest's memory was still being read")
+		return ending{}, timeout.Error(ctx, "the guest's memory was still being read")
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *source) drain(ctx context.Context, tail []byte) error {
 		case err := <-s.remote.Failure():
 			return s.remote.linkError(err)
 		case <-ctx.Done():
-			return deadline.Error(ctx, "memory was being sent")
+			return timeout.Error(ctx, "memory was being sent")
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (s *source) sendRest(tail []byte) error {
 // gateway's doing. A file system may take its time for that: past the deadline the
 // marker goes again, and COMMIT is not sent. One that cannot be taken back stands.
 func (s *source) mark(limit time.Time) error {
-	path := filepath.Join(s.cfg.RunDir, gateway.CommittedMarker)
+	path := filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("mark the move as committed: %w", err)
@@ -188,20 +188,20 @@ func (s *source) mark(limit time.Time) error {
 
 // commit sends COMMIT and waits for RUNNING. There is no way back.
 func (s *source) commit(t0 time.Time) {
-	ctx, cancel := deadline.After(context.Background(), runningWait, "the %s for RUNNING", runningWait)
+	ctx, cancel := timeout.After(context.Background(), runningWait, "the %s for RUNNING", runningWait)
 	defer cancel()
-	s.phase(gateway.Committed)
-	s.pause(ctx, gateway.Committed)
+	s.phase(gatewayapi.Committed)
+	s.pause(ctx, gatewayapi.Committed)
 	reason, err := s.awaitRunning(ctx, t0)
-	s.result.StopMs = gateway.Ms(time.Since(t0))
+	s.result.StopMs = gatewayapi.Ms(time.Since(t0))
 	if err != nil {
-		s.finish(gateway.InDoubt, err)
+		s.finish(gatewayapi.InDoubt, err)
 		return
 	}
 	s.result.Parts.RunningMs = s.result.StopMs
-	s.phase(gateway.Running)
+	s.phase(gatewayapi.Running)
 	s.guest.Release()
-	s.finish(gateway.Moved, nil)
+	s.finish(gatewayapi.Moved, nil)
 	s.result.Reason = reason
 }
 
@@ -217,7 +217,7 @@ func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string,
 				err = fmt.Errorf("COMMIT could not be sent: %w", err)
 				break
 			}
-			s.result.Parts.CommitMs = gateway.Ms(time.Since(t0))
+			s.result.Parts.CommitMs = gatewayapi.Ms(time.Since(t0))
 		case f := <-s.remote.frames:
 			if err = saidRunning(f); err == nil {
 				return "", nil
@@ -235,7 +235,7 @@ func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string,
 		case <-s.daemon.Runs:
 			return "RUNNING did not come, the daemons say that the guest runs", nil
 		case <-ctx.Done():
-			return "", fmt.Errorf("COMMIT was sent, RUNNING did not come: %w", deadline.Error(ctx, "waiting for RUNNING"))
+			return "", fmt.Errorf("COMMIT was sent, RUNNING did not come: %w", timeout.Error(ctx, "waiting for RUNNING"))
 		}
 	}
 	return s.awaitDaemon(ctx, err)
@@ -256,7 +256,7 @@ func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, e
 	if !s.cfg.CommitAgain {
 		return "", cause
 	}
-	s.phase(gateway.Unanswered)
+	s.phase(gatewayapi.Unanswered)
 	select {
 	case <-s.daemon.Runs:
 		return cause.Error() + "; the daemons say that the guest runs", nil
@@ -266,4 +266,6 @@ func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, e
 }
 
 // pause waits in a phase, for tests.
-func (s *source) pause(ctx context.Context, p gateway.Phase) { s.daemon.pause(ctx, p, s.cfg.PauseAt) }
+func (s *source) pause(ctx context.Context, p gatewayapi.Phase) {
+	s.daemon.pause(ctx, p, s.cfg.PauseAt)
+}

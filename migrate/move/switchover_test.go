@@ -8,16 +8,16 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/supervise"
 )
 
 func TestAMarkerThatIsMadeAfterTheDeadlineGoesAgain(t *testing.T) {
 	for late, wrong := range map[time.Duration]bool{-time.Hour: false, time.Hour: true} {
-		s := &source{cfg: gateway.SourceConfig{RunDir: t.TempDir()}}
+		s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
 		err := s.mark(time.Now().Add(-late))
-		_, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gateway.CommittedMarker))
+		_, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker))
 		if (err != nil) != wrong || errors.Is(missing, os.ErrNotExist) != wrong {
 			t.Errorf("mark(), late by %v, = %v, and the marker: %v; want it away: %v", late, err, missing, wrong)
 		}
@@ -26,10 +26,10 @@ func TestAMarkerThatIsMadeAfterTheDeadlineGoesAgain(t *testing.T) {
 
 // The marker of another move, or one's own that was made before, is nobody's to remove.
 func TestAMarkerThatIsThereStays(t *testing.T) {
-	s := &source{cfg: gateway.SourceConfig{RunDir: t.TempDir()}}
+	s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
 	for _, deadline := range []time.Time{time.Now().Add(time.Hour), {}} {
 		err := s.mark(deadline)
-		if _, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gateway.CommittedMarker)); missing != nil {
+		if _, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)); missing != nil {
 			t.Errorf("mark() = %v, and the marker: %v; want it there", err, missing)
 		}
 	}
@@ -43,18 +43,18 @@ func TestAStopTimerLeavesAGatewayAloneThatHasRolledBackAndRemovesItsMirrors(t *t
 	timer := supervise.NewStopTimer(budgetMs, marginMs, func() { killed <- time.Since(began) }, func() {})
 	s := moving(&fakeGuest{remove: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }}, Daemon{Report: timer.Saw})
 
-	s.phase(gateway.Stopped)
+	s.phase(gatewayapi.Stopped)
 	time.Sleep((budgetMs - marginMs) * time.Millisecond)
 	s.rollback(began, context.DeadlineExceeded)
 	s.close()
-	timer.Saw(gateway.Event{Result: &s.result})
+	timer.Saw(gatewayapi.Event{Result: &s.result})
 
 	select {
 	case after := <-killed:
 		t.Errorf("it was killed %v after STOP, the guest ran on %.0f ms after it; want its result", after, s.result.StopMs)
 	default:
 	}
-	if s.result.Outcome != gateway.RolledBack || s.result.StopMs > budgetMs {
+	if s.result.Outcome != gatewayapi.RolledBack || s.result.StopMs > budgetMs {
 		t.Errorf("%+v; want rolled back", s.result)
 	}
 }
@@ -84,7 +84,7 @@ func TestAMoveIsTriedAgainForALANOnly(t *testing.T) {
 		if c.broken != nil {
 			s.remote.fail(c.broken)
 		}
-		if s.abandonOn(s.remote.rootCause(c.why)); s.result.LinkBroke != c.want || s.result.Outcome != gateway.Failed {
+		if s.abandonOn(s.remote.rootCause(c.why)); s.result.LinkBroke != c.want || s.result.Outcome != gatewayapi.Failed {
 			t.Errorf("%s: %+v; want failed, by a LAN: %v", name, s.result, c.want)
 		}
 	}

@@ -9,11 +9,11 @@ import (
 	"net"
 	"time"
 
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/move"
 	"bumpless/migrate/qmp"
 	"bumpless/migrate/stream"
+	"bumpless/migrate/timeout"
 )
 
 // errGone: the process has ended, or has closed the monitor.
@@ -138,7 +138,7 @@ func (d *Destination) event(ctx context.Context, step string, match func(qmp.Eve
 				return err
 			}
 		case <-ctx.Done():
-			return deadline.Error(ctx, step)
+			return timeout.Error(ctx, step)
 		}
 	}
 }

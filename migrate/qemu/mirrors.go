@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/qmp"
+	"bumpless/migrate/timeout"
 )
 
 const (
@@ -156,7 +156,7 @@ func (s *Source) FinishMirrors(ctx context.Context, nodes []string) error {
 			return err
 		}
 	}
-	err := deadline.Poll(ctx, finishPoll, "QEMU was on its way to the switchover", func() (bool, error) {
+	err := timeout.Poll(ctx, finishPoll, "QEMU was on its way to the switchover", func() (bool, error) {
 		status, err := statusOf(ctx, s.monitor, "query-migrate")
 		if err == nil && (status == "failed" || status == "cancelled") {
 			err = errors.New("QEMU's migration has " + status)
@@ -171,7 +171,7 @@ func (s *Source) FinishMirrors(ctx context.Context, nodes []string) error {
 
 // endMirror waits for the end of one mirror, which must be a good one.
 func (s *Source) endMirror(ctx context.Context, node string) error {
-	err := deadline.Poll(ctx, finishPoll, "the mirror of disk "+node+" was being ended", func() (bool, error) {
+	err := timeout.Poll(ctx, finishPoll, "the mirror of disk "+node+" was being ended", func() (bool, error) {
 		jobs, err := s.jobs(ctx)
 		if err != nil {
 			return false, err
@@ -211,7 +211,7 @@ func (s *Source) removeMirrors(ctx context.Context) error {
 
 // remove the jobs, and then their targets, whose names begin so.
 func (s *Source) remove(ctx context.Context, job, target string) error {
-	err := deadline.Poll(ctx, removePoll, "old mirrors were being removed", func() (bool, error) {
+	err := timeout.Poll(ctx, removePoll, "old mirrors were being removed", func() (bool, error) {
 		jobs, err := s.jobs(ctx)
 		if err != nil {
 			return false, err

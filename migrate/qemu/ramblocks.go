@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/qmp"
 	"bumpless/migrate/stream"
 )
@@ -88,9 +88,9 @@ func fits(here map[string]ramBlock, source []stream.Block) error {
 		have, is := here[b.Name]
 		switch {
 		case !is:
-			return gateway.Refuse(fmt.Errorf("the guest has memory %s at its source, and none of that name here: give it the same devices on both hosts", b.Name))
+			return gatewayapi.Refuse(fmt.Errorf("the guest has memory %s at its source, and none of that name here: give it the same devices on both hosts", b.Name))
 		case b.Size != have.size && (have.size == have.most || b.Size > have.most):
-			return gateway.Refuse(fmt.Errorf("the guest's memory %s has %d KiB at its source and %d KiB here: for firmware and ROMs install the same packages on both hosts (seabios, ovmf, ipxe-qemu), then start the guest anew where it is older",
+			return gatewayapi.Refuse(fmt.Errorf("the guest's memory %s has %d KiB at its source and %d KiB here: for firmware and ROMs install the same packages on both hosts (seabios, ovmf, ipxe-qemu), then start the guest anew where it is older",
 				b.Name, b.Size>>10, have.size>>10))
 		}
 	}

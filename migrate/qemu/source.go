@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/move"
 	"bumpless/migrate/qmp"
@@ -85,7 +85,7 @@ func (s *Source) checkDirtyLog(ctx context.Context) error {
 		return err
 	}
 	if len(backends) > 1 {
-		return gateway.Refuse(fmt.Errorf("the guest's RAM has %d memory backends, and without KVM QEMU misses what is written to all but the first: start the guest with one memory backend, or with KVM", len(backends)))
+		return gatewayapi.Refuse(fmt.Errorf("the guest's RAM has %d memory backends, and without KVM QEMU misses what is written to all but the first: start the guest with one memory backend, or with KVM", len(backends)))
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (s *Source) unplugged(ctx context.Context) error {
 			return err
 		}
 		if time.Now().After(end) {
-			return gateway.Refuse(fmt.Errorf("the guest has not let its network card go within %v: does its system join the card with the port that stands in for it (net_failover)? It runs on with its card", s.unplugWait))
+			return gatewayapi.Refuse(fmt.Errorf("the guest has not let its network card go within %v: does its system join the card with the port that stands in for it (net_failover)? It runs on with its card", s.unplugWait))
 		}
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // withCard is the transcript of a QEMU whose guest has a card that it must let go before a
@@ -51,7 +51,7 @@ func TestAGuestThatKeepsItsCardIsNotMovedAndRunsOn(t *testing.T) {
 	s.unplugWait = 50 * time.Millisecond
 	began := time.Now()
 	_, err := s.Begin(within(t, time.Minute))
-	if !gateway.IsRefusal(err) || !strings.Contains(err.Error(), "net_failover") || strings.Contains(err.Error(), "cancel") {
+	if !gatewayapi.IsRefusal(err) || !strings.Contains(err.Error(), "net_failover") || strings.Contains(err.Error(), "cancel") {
 		t.Errorf("Begin() = %v; want a refusal that names net_failover, and nothing else", err)
 	}
 	if took := time.Since(began); took > endWait/2 {

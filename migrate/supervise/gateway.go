@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // maxLine bounds one line of a gateway's output, in bytes. One that says more is killed.
@@ -27,12 +27,12 @@ type Gateway struct {
 	Done chan struct{} // closed when it has ended, and its last line was handed on
 
 	// Once Done is closed.
-	Result  *gateway.Result // what its last line said; nil: it ended without a word
-	Garbled error           // of its first line that was not understood; nil: all were
+	Result  *gatewayapi.Result // what its last line said; nil: it ended without a word
+	Garbled error              // of its first line that was not understood; nil: all were
 
 	role  string
 	stdin io.WriteCloser
-	saw   atomic.Pointer[func(gateway.Event)] // from Begin on
+	saw   atomic.Pointer[func(gatewayapi.Event)] // from Begin on
 }
 
 // Start a gateway: source, destination or trace. What it logs is appended to ROLE.log
@@ -89,8 +89,8 @@ func (g *Gateway) follow(stdout io.Reader) {
 }
 
 // read a line.
-func (g *Gateway) read(line []byte, saw func(gateway.Event)) {
-	var e gateway.Event
+func (g *Gateway) read(line []byte, saw func(gatewayapi.Event)) {
+	var e gatewayapi.Event
 	if err := json.Unmarshal(line, &e); err != nil {
 		if g.Garbled == nil {
 			g.Garbled = fmt.Errorf("a line of the %s gateway is not understood: %w", g.role, err)
@@ -104,11 +104,11 @@ func (g *Gateway) read(line []byte, saw func(gateway.Event)) {
 }
 
 // Prestart tells a source's gateway of a move whose destination is being prepared.
-func (g *Gateway) Prestart(p gateway.Prestart) error { return g.hand(p) }
+func (g *Gateway) Prestart(p gatewayapi.Prestart) error { return g.hand(p) }
 
 // Begin hands it its configuration. saw is called with each event that it tells from now
 // on, in order, from one goroutine, which has returned before Done is closed.
-func (g *Gateway) Begin(config any, saw func(gateway.Event)) error {
+func (g *Gateway) Begin(config any, saw func(gatewayapi.Event)) error {
 	g.saw.Store(&saw)
 	return g.hand(config)
 }
@@ -133,7 +133,7 @@ func (g *Gateway) Say(word string) { g.command(word, "") }
 func (g *Gateway) Refuse(why string) { g.command("no", why) }
 
 func (g *Gateway) command(word, reason string) {
-	if line, err := json.Marshal(gateway.Command{Command: word, Reason: reason}); err == nil { // strings always can
+	if line, err := json.Marshal(gatewayapi.Command{Command: word, Reason: reason}); err == nil { // strings always can
 		_, _ = g.stdin.Write(append(line, '\n'))
 	}
 }

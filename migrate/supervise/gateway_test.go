@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 const patience = 20 * time.Second
@@ -37,7 +37,7 @@ type heard struct {
 	phases []string
 }
 
-func (h *heard) saw(e gateway.Event) {
+func (h *heard) saw(e gatewayapi.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.phases = append(h.phases, string(e.Phase))
@@ -76,7 +76,7 @@ func TestAGatewayIsGivenLinesAndTellsEvents(t *testing.T) {
 while read line; do echo "$line" >>"$given"; echo '{"phase":"stream"}'; done
 echo '{"result":{"outcome":"moved","stop_ms":7}}'`)
 	var h heard
-	if err := g.Prestart(gateway.Prestart{PID: 7}); err != nil {
+	if err := g.Prestart(gatewayapi.Prestart{PID: 7}); err != nil {
 		t.Fatal(err)
 	}
 	if err := g.Begin(map[string]int{"budget_ms": 300}, h.saw); err != nil {
@@ -96,7 +96,7 @@ echo '{"result":{"outcome":"moved","stop_ms":7}}'`)
 	if got := h.all(); !strings.HasSuffix(got, "stream|stream|stream|") {
 		t.Errorf("it told %q; want three phases and its result", got)
 	}
-	if g.Result == nil || g.Result.Outcome != gateway.Moved || g.Result.StopMs != 7 || g.Garbled != nil {
+	if g.Result == nil || g.Result.Outcome != gatewayapi.Moved || g.Result.StopMs != 7 || g.Garbled != nil {
 		t.Errorf("it ended with %+v, %v; want its result", g.Result, g.Garbled)
 	}
 	if log, err := os.ReadFile(filepath.Join(dir, "source.log")); err != nil || string(log) != "gateway source\n" {
@@ -128,7 +128,7 @@ echo '{"phase":"stop"}'`)
 
 func TestAGatewayThatSaysNoEndOfALineIsKilled(t *testing.T) {
 	g, _ := started(t, `read line; head -c 2000000 /dev/zero; sleep 600`)
-	if err := g.Begin(struct{}{}, func(gateway.Event) {}); err != nil {
+	if err := g.Begin(struct{}{}, func(gatewayapi.Event) {}); err != nil {
 		t.Fatal(err)
 	}
 	ends(t, g)
@@ -166,7 +166,7 @@ func TestAGatewayThatCannotBeStartedIsAnError(t *testing.T) {
 func TestAGatewayThatDiedBeforeItBeganIsAnError(t *testing.T) {
 	g, _ := started(t, `exit 0`)
 	ends(t, g)
-	if err := g.Begin(struct{}{}, func(gateway.Event) {}); err == nil || !strings.Contains(err.Error(), "hand it its configuration") {
+	if err := g.Begin(struct{}{}, func(gatewayapi.Event) {}); err == nil || !strings.Contains(err.Error(), "hand it its configuration") {
 		t.Errorf("Begin() = %v; want an error", err)
 	}
 	g.Say("go") // harmless

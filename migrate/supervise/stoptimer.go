@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // StopTimer is the daemon's own limit on the time that a guest is stopped for its move. The
@@ -58,21 +58,21 @@ func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 func (t *StopTimer) LetRollBack(more time.Duration) { t.toResume = t.toRun + more }
 
 // Saw takes in the gateway's events, in order.
-func (t *StopTimer) Saw(e gateway.Event) {
+func (t *StopTimer) Saw(e gatewayapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case e.Phase == gateway.Stopped && t.timer == nil:
+	case e.Phase == gatewayapi.Stopped && t.timer == nil:
 		t.stopped, t.latency = time.Now(), time.Duration(e.ResumeLatencyMs)*time.Millisecond
 		t.timer = time.AfterFunc(t.toRollBack-t.latency, t.kill)
-	case e.Phase == gateway.Rollback:
+	case e.Phase == gatewayapi.Rollback:
 		t.extend(t.toResume - t.latency)
-	case e.Phase == gateway.Committed && t.unanswered == nil:
+	case e.Phase == gatewayapi.Committed && t.unanswered == nil:
 		t.extend(t.toRun - t.latency)
 		t.unanswered = time.AfterFunc(t.margin, t.retry)
-	case e.Phase == gateway.Unanswered && t.unanswered != nil && t.unanswered.Stop():
+	case e.Phase == gatewayapi.Unanswered && t.unanswered != nil && t.unanswered.Stop():
 		go t.retry()
-	case e.Phase == gateway.Running || e.Phase == gateway.Resumed || e.Phase == "" && e.Result != nil:
+	case e.Phase == gatewayapi.Running || e.Phase == gatewayapi.Resumed || e.Phase == "" && e.Result != nil:
 		stopTimers(t.timer, t.unanswered, t.ending)
 		t.ending = time.AfterFunc(t.toEnd, t.kill)
 	}

@@ -5,27 +5,27 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 func TestAStopTimerKillsAGatewayThatKeepsItsGuestStopped(t *testing.T) {
 	const budgetMs, marginMs = 240, 120 // 132 ms after STOP, 180 after ROLLBACK, 240 after COMMIT
 	for _, c := range []struct {
 		name   string
-		events []gateway.Event // one after the other
+		events []gatewayapi.Event // one after the other
 		least  time.Duration
 		killed bool
 	}{
-		{"it never stopped the guest", []gateway.Event{{Phase: gateway.Streaming}, {Phase: gateway.AskingStop}}, 0, false},
-		{"silent after STOP", []gateway.Event{{Phase: gateway.Stopped}}, 132 * time.Millisecond, true},
-		{"silent in its roll-back", []gateway.Event{{Phase: gateway.Stopped}, {Phase: gateway.Rollback}}, 180 * time.Millisecond, true},
-		{"silent after STOP, with a resume latency of 40 ms", []gateway.Event{{Phase: gateway.Stopped, ResumeLatencyMs: 40}}, 92 * time.Millisecond, true},
-		{"silent in its roll-back, with a resume latency of 40 ms", []gateway.Event{{Phase: gateway.Stopped, ResumeLatencyMs: 40}, {Phase: gateway.Rollback}}, 140 * time.Millisecond, true},
-		{"silent after COMMIT", []gateway.Event{{Phase: gateway.Stopped}, {Phase: gateway.AtReady}, {Phase: gateway.Committed}}, 240 * time.Millisecond, true},
-		{"silent after COMMIT, with a resume latency of 40 ms", []gateway.Event{{Phase: gateway.Stopped, ResumeLatencyMs: 40}, {Phase: gateway.AtReady}, {Phase: gateway.Committed}}, 200 * time.Millisecond, true},
-		{"the guest runs", []gateway.Event{{Phase: gateway.Stopped}, {Phase: gateway.Committed}, {Phase: gateway.Running}}, 0, false},
-		{"rolled back", []gateway.Event{{Phase: gateway.Stopped}, {Phase: gateway.Rollback}, {Result: &gateway.Result{Outcome: gateway.RolledBack}}}, 0, false},
-		{"refused", []gateway.Event{{Result: &gateway.Result{Outcome: gateway.Refused}}}, 0, false},
+		{"it never stopped the guest", []gatewayapi.Event{{Phase: gatewayapi.Streaming}, {Phase: gatewayapi.AskingStop}}, 0, false},
+		{"silent after STOP", []gatewayapi.Event{{Phase: gatewayapi.Stopped}}, 132 * time.Millisecond, true},
+		{"silent in its roll-back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}}, 180 * time.Millisecond, true},
+		{"silent after STOP, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}}, 92 * time.Millisecond, true},
+		{"silent in its roll-back, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}, {Phase: gatewayapi.Rollback}}, 140 * time.Millisecond, true},
+		{"silent after COMMIT", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.AtReady}, {Phase: gatewayapi.Committed}}, 240 * time.Millisecond, true},
+		{"silent after COMMIT, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}, {Phase: gatewayapi.AtReady}, {Phase: gatewayapi.Committed}}, 200 * time.Millisecond, true},
+		{"the guest runs", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}, {Phase: gatewayapi.Running}}, 0, false},
+		{"rolled back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}, {Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}}, 0, false},
+		{"refused", []gatewayapi.Event{{Result: &gatewayapi.Result{Outcome: gatewayapi.Refused}}}, 0, false},
 	} {
 		var after atomic.Int64
 		began := time.Now()
@@ -46,8 +46,8 @@ func TestAStopTimerLetsXLResumeTheGuest(t *testing.T) {
 	g := NewStopTimer(100, 50, func() { killed <- time.Now() }, func() {})
 	g.LetRollBack(100 * time.Millisecond)
 	began := time.Now()
-	g.Saw(gateway.Event{Phase: gateway.Stopped})
-	g.Saw(gateway.Event{Phase: gateway.Rollback})
+	g.Saw(gatewayapi.Event{Phase: gatewayapi.Stopped})
+	g.Saw(gatewayapi.Event{Phase: gatewayapi.Rollback})
 	if took := (<-killed).Sub(began); took < 200*time.Millisecond {
 		t.Errorf("killed %v after STOP; want not before 200 ms", took)
 	}
@@ -56,12 +56,12 @@ func TestAStopTimerLetsXLResumeTheGuest(t *testing.T) {
 // The guest is not held up any more, but the move is over only when its gateway has
 // ended; what freezes that may come behind its last word.
 func TestAStopTimerKillsAGatewayThatDoesNotEnd(t *testing.T) {
-	moved := gateway.Event{Result: &gateway.Result{Outcome: gateway.Moved}}
-	for name, said := range map[string][]gateway.Event{
-		"after RUNNING":        {{Phase: gateway.Stopped}, {Phase: gateway.Committed}, {Phase: gateway.Running}},
-		"after its result":     {{Phase: gateway.Stopped}, {Phase: gateway.Committed}, {Phase: gateway.Running}, moved},
-		"after it was refused": {{Phase: gateway.Streaming}, {Result: &gateway.Result{Outcome: gateway.Refused}}},
-		"after it rolled back": {{Phase: gateway.Stopped}, {Phase: gateway.Rollback}, {Phase: gateway.Resumed}, {Result: &gateway.Result{Outcome: gateway.RolledBack}}},
+	moved := gatewayapi.Event{Result: &gatewayapi.Result{Outcome: gatewayapi.Moved}}
+	for name, said := range map[string][]gatewayapi.Event{
+		"after RUNNING":        {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}, {Phase: gatewayapi.Running}},
+		"after its result":     {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}, {Phase: gatewayapi.Running}, moved},
+		"after it was refused": {{Phase: gatewayapi.Streaming}, {Result: &gatewayapi.Result{Outcome: gatewayapi.Refused}}},
+		"after it rolled back": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}, {Phase: gatewayapi.Resumed}, {Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}},
 	} {
 		killed := make(chan time.Time, 10)
 		g := NewStopTimer(240, 120, func() { killed <- time.Now() }, func() {})
@@ -86,8 +86,8 @@ func TestAStopTimerLeavesAGatewayThatHasEndedAlone(t *testing.T) {
 	var kills atomic.Int64
 	g := NewStopTimer(100, 20, func() { kills.Add(1) }, func() {})
 	g.toEnd = 50 * time.Millisecond
-	g.Saw(gateway.Event{Phase: gateway.Stopped})
-	g.Saw(gateway.Event{Phase: gateway.Running})
+	g.Saw(gatewayapi.Event{Phase: gatewayapi.Stopped})
+	g.Saw(gatewayapi.Event{Phase: gatewayapi.Running})
 	g.Ended()
 	time.Sleep(200 * time.Millisecond)
 	if n := kills.Load(); n != 0 {
@@ -98,14 +98,14 @@ func TestAStopTimerLeavesAGatewayThatHasEndedAlone(t *testing.T) {
 func TestAStopTimerHasCOMMITSentAgainWhereRUNNINGDoesNotFollowIt(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		then  []gateway.Event // after COMMIT
+		then  []gatewayapi.Event // after COMMIT
 		again int64
 	}{
 		{"silent", nil, 1},
-		{"the phase is reported twice", []gateway.Event{{Phase: gateway.Committed}}, 1},
-		{"the guest runs", []gateway.Event{{Phase: gateway.Running}}, 0},
-		{"the link broke later", []gateway.Event{{Phase: "none yet"}, {Phase: gateway.Unanswered}}, 1},
-		{"in doubt, and the gateway has ended", []gateway.Event{{Result: &gateway.Result{Outcome: gateway.InDoubt}}}, 0},
+		{"the phase is reported twice", []gatewayapi.Event{{Phase: gatewayapi.Committed}}, 1},
+		{"the guest runs", []gatewayapi.Event{{Phase: gatewayapi.Running}}, 0},
+		{"the link broke later", []gatewayapi.Event{{Phase: "none yet"}, {Phase: gatewayapi.Unanswered}}, 1},
+		{"in doubt, and the gateway has ended", []gatewayapi.Event{{Result: &gatewayapi.Result{Outcome: gatewayapi.InDoubt}}}, 0},
 	} {
 		var asked, early atomic.Int64
 		began := time.Now()
@@ -115,7 +115,7 @@ func TestAStopTimerHasCOMMITSentAgainWhereRUNNINGDoesNotFollowIt(t *testing.T) {
 				early.Add(1)
 			}
 		})
-		for _, e := range append([]gateway.Event{{Phase: gateway.Stopped}, {Phase: gateway.Committed}}, c.then...) {
+		for _, e := range append([]gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}}, c.then...) {
 			g.Saw(e)
 		}
 		time.Sleep(250 * time.Millisecond)

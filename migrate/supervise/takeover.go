@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // Takeover is the daemon's part in the end of a move at its destination: it decides whether
@@ -35,14 +35,14 @@ func NewTakeover() *Takeover {
 }
 
 // Saw takes in the gateway's events, in order.
-func (t *Takeover) Saw(e gateway.Event) {
+func (t *Takeover) Saw(e gatewayapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.loaded = t.loaded || e.Phase == gateway.AtReady
+	t.loaded = t.loaded || e.Phase == gatewayapi.AtReady
 	switch e.Phase {
-	case gateway.Committed: // the gateway has COMMIT from the source's own
+	case gatewayapi.Committed: // the gateway has COMMIT from the source's own
 		t.commits()
-	case gateway.Running:
+	case gatewayapi.Running:
 		t.runs()
 	}
 }

@@ -5,16 +5,16 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // A gateway that has COMMIT, and ends before the guest runs, has said that the source
 // has given it up: nobody else need be heard.
 func TestAGuestRunsInPlaceOfAGatewayThatHadCOMMIT(t *testing.T) {
-	for name, said := range map[string][]gateway.Phase{"loaded": {gateway.AtReady}, "committed": {gateway.AtReady, gateway.Committed}} {
+	for name, said := range map[string][]gatewayapi.Phase{"loaded": {gatewayapi.AtReady}, "committed": {gatewayapi.AtReady, gatewayapi.Committed}} {
 		a := NewTakeover()
 		for _, p := range said {
-			a.Saw(gateway.Event{Phase: p})
+			a.Saw(gatewayapi.Event{Phase: p})
 		}
 		began := time.Now()
 		runs, why := a.End(context.Background(), false, func() error { return nil })

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"time"
 
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/digest"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/move"
 	"bumpless/migrate/stream"
+	"bumpless/migrate/timeout"
 )
 
 // connectWait is for all before the guest's first page.
@@ -20,9 +20,9 @@ const connectWait = 60 * time.Second
 // hypervisor's switchover is never released, and at the end the migration is cancelled. The
 // guest is not stopped, and nothing is committed.
 type tracer struct {
-	cfg      gateway.TraceConfig
+	cfg      gatewayapi.TraceConfig
 	guest    move.Source
-	report   func(gateway.Event)
+	report   func(gatewayapi.Event)
 	began    time.Time
 	stream   move.Stream
 	hasher   *digest.Hasher
@@ -39,32 +39,32 @@ type tracer struct {
 
 // Run records a running guest. However it ends the guest runs on; if this
 // process is killed the stream closes, and the hypervisor lets the migration fail.
-func Run(ctx context.Context, cfg gateway.TraceConfig, guest move.Source, report func(gateway.Event)) (gateway.Result, error) {
+func Run(ctx context.Context, cfg gatewayapi.TraceConfig, guest move.Source, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
 	if err := cfg.Defaults(); err != nil {
-		return gateway.Result{}, err
+		return gatewayapi.Result{}, err
 	}
-	ctx, cancel := deadline.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the recording's time of %d s", cfg.TimeoutS)
+	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the recording's time of %d s", cfg.TimeoutS)
 	defer cancel()
 	t := &tracer{cfg: cfg, guest: guest, report: report, began: time.Now()}
 	err := t.run(ctx)
 	guest.Close()
-	result := gateway.Result{Outcome: gateway.Recorded, TotalS: time.Since(t.began).Seconds(), Passes: t.looks, RAMBytes: t.ram}
+	result := gatewayapi.Result{Outcome: gatewayapi.Recorded, TotalS: time.Since(t.began).Seconds(), Passes: t.looks, RAMBytes: t.ram}
 	if err != nil {
-		result.Outcome, result.Reason = gateway.Failed, err.Error()
+		result.Outcome, result.Reason = gatewayapi.Failed, err.Error()
 	}
 	return result, nil
 }
 
 func (t *tracer) run(ctx context.Context) error {
-	t.report(gateway.Event{Phase: gateway.Connecting, AtMs: gateway.Ms(time.Since(t.began))})
+	t.report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(t.began))})
 	if err := t.begin(ctx); err != nil {
 		return err
 	}
-	t.report(gateway.Event{Phase: gateway.Streaming, AtMs: gateway.Ms(time.Since(t.began))})
+	t.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(t.began))})
 	ended := context.AfterFunc(ctx, t.stream.Close) // ends the reading, too
 	err := t.read(ctx)
 	if ctx.Err() != nil && err != nil {
-		err = deadline.Error(ctx, "the guest was being traced")
+		err = timeout.Error(ctx, "the guest was being traced")
 	}
 	ended()
 	return errors.Join(err, t.guest.Cancel())
@@ -126,7 +126,7 @@ func (t *tracer) start(blocks []stream.Block) (err error) {
 		pages += int(b.Pages())
 		t.ram += b.Size
 	}
-	if err := gateway.CheckRAM(t.ram, t.cfg.RAMBytes); err != nil {
+	if err := gatewayapi.CheckRAM(t.ram, t.cfg.RAMBytes); err != nil {
 		return err
 	}
 	t.recorder, err = newRecorder(t.cfg.Path, time.Duration(t.cfg.Ms)*time.Millisecond, t.hasher, pages)
@@ -145,7 +145,7 @@ func (t *tracer) endPass(ctx context.Context, stale bool) (complete bool, err er
 		return complete, err
 	}
 	t.looks++
-	t.report(gateway.Event{Phase: gateway.Streaming, AtMs: gateway.Ms(time.Since(t.began)), Pass: &gateway.Pass{Number: t.looks, Pages: t.pages}})
+	t.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(t.began)), Pass: &gatewayapi.Pass{Number: t.looks, Pages: t.pages}})
 	t.pages = 0
 	if stale {
 		return false, nil

@@ -9,10 +9,10 @@ import (
 	"os/exec"
 	"time"
 
-	"bumpless/migrate/deadline"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/move"
 	"bumpless/migrate/stream"
+	"bumpless/migrate/timeout"
 )
 
 // Destination is an xl that takes a guest in. It destroys the guest if it is not told to run it,
@@ -70,7 +70,7 @@ func (d *Destination) expect(ctx context.Context, want, doing string) error {
 	_, err := io.ReadFull(d.out, b)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return deadline.Error(ctx, "xl was busy: "+doing)
+		return timeout.Error(ctx, "xl was busy: "+doing)
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return d.xl.ended(doing)
 	case err != nil:

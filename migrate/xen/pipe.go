@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 
 	"golang.org/x/sys/unix"
 )
@@ -111,7 +111,7 @@ func (h *holder) take(t told) bool {
 // hasCommitted tells whether the gateway may have sent COMMIT: its marker is there, or cannot be
 // looked for.
 func hasCommitted() bool {
-	_, err := os.Lstat(gateway.CommittedMarker)
+	_, err := os.Lstat(gatewayapi.CommittedMarker)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/migrate/deadline"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/move"
+	"bumpless/migrate/timeout"
 
 	"golang.org/x/sys/unix"
 )
@@ -60,7 +60,7 @@ func (s *Source) Memory(started *memory.Scanner) (*memory.Scanner, error) {
 // Configure refuses a guest with disks of its own.
 func (s *Source) Configure(_ context.Context, withDisks bool) error {
 	if withDisks {
-		return gateway.Refuse(errNoDisks)
+		return gatewayapi.Refuse(errNoDisks)
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 
 // findHolder connects to the process that xl has started to carry its stream.
 func (s *Source) findHolder(ctx context.Context) error {
-	return deadline.Poll(ctx, holderPoll, "xl was starting a migration", func() (bool, error) {
+	return timeout.Poll(ctx, holderPoll, "xl was starting a migration", func() (bool, error) {
 		select {
 		case <-s.xl.gone:
 			return false, s.xl.ended("it was starting a migration")

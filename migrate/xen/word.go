@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"bumpless/migrate/deadline"
+	"bumpless/migrate/timeout"
 
 	"golang.org/x/sys/unix"
 )
@@ -44,7 +44,7 @@ func say(ctx context.Context, c net.Conn, w Word) error {
 		_, err = io.ReadFull(c, make([]byte, len("ok\n")))
 	}
 	if err != nil && ctx.Err() != nil {
-		return deadline.Error(ctx, fmt.Sprintf("xl was told %q", w))
+		return timeout.Error(ctx, fmt.Sprintf("xl was told %q", w))
 	}
 	if err != nil {
 		return fmt.Errorf("tell xl %q: %w", w, err)

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"bumpless/migrate/deadline"
+	"bumpless/migrate/timeout"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,7 +23,7 @@ const writesPoll = time.Millisecond
 // A guest that was moved sends again what had not been answered. If the old request came later, it
 // would undo what the guest has written since.
 func AwaitWrites(ctx context.Context, devices []string) error {
-	return deadline.Poll(ctx, writesPoll, "the guest's last writes were on their way to its disks", func() (bool, error) {
+	return timeout.Poll(ctx, writesPoll, "the guest's last writes were on their way to its disks", func() (bool, error) {
 		writing, err := Writing(devices)
 		return !writing, err
 	})

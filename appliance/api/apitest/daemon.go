@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/record"
+	"bumpless/appliance/audit"
 )
 
 // Daemon notes what it is asked, and plays progress that was written down.
@@ -254,7 +254,7 @@ func EndedMove(outcome, reason, result string) []api.Progress {
 	return p
 }
 
-func (f *Daemon) Records(_ context.Context, r api.RecordsRequest) ([]record.Envelope, error) {
+func (f *Daemon) Records(_ context.Context, r api.RecordsRequest) ([]audit.Envelope, error) {
 	return nil, f.note("records", api.Caller{}, r)
 }
 

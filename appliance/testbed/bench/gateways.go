@@ -9,7 +9,7 @@ import (
 
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/pair"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // marginMs and connections are the site file's defaults, resumeLatencyMs that of an emulated site.
@@ -41,7 +41,7 @@ func (g *rig) expectMove() (*end, string, error) {
 }
 
 // saw one of a source's lines.
-func (e *end) saw(event gateway.Event) {
+func (e *end) saw(event gatewayapi.Event) {
 	if event.Pass != nil {
 		e.firstPass = time.Duration(event.Pass.FirstPassMs * float64(time.Millisecond))
 	}
@@ -55,9 +55,9 @@ func (g *rig) ramBytes() uint64 { return uint64(g.load.memoryMiB()+64) << 20 }
 func (g *rig) migrateOurs(ctx context.Context, policy string, budgetMs int, source *end, dir string, m *measurement) error {
 	id := fmt.Sprintf("%s-%d", guestName, m.epoch)
 	ram := g.ramBytes()
-	there, err := g.StartGateway(m.to, "destination", dir, gateway.DestinationConfig{Move: id, Guest: guestName,
+	there, err := g.StartGateway(m.to, "destination", dir, gatewayapi.DestinationConfig{Move: id, Guest: guestName,
 		QMP: g.Runners[m.to].MoveSocket(guestName, m.epoch), TLS: g.TLS(m.to), Peer: m.from, Listen: []string{g.address(m.to) + ":0"},
-		RAMBytes: ram, TimeoutS: ourLimitS * 2}, func(gateway.Event) {})
+		RAMBytes: ram, TimeoutS: ourLimitS * 2}, func(gatewayapi.Event) {})
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (g *rig) migrateOurs(ctx context.Context, policy string, budgetMs int, sour
 	if err := m.begin(); err != nil {
 		return err
 	}
-	if err := source.Begin(gateway.SourceConfig{Move: id, Guest: guestName,
+	if err := source.Begin(gatewayapi.SourceConfig{Move: id, Guest: guestName,
 		QMP: g.Runners[m.from].MoveSocket(guestName, g.Epoch), RunDir: dir, Policy: policy, TLS: g.TLS(m.from), Peer: m.to, Addresses: addresses,
 		BudgetMs: budgetMs, MarginMs: marginMs, ResumeLatencyMs: resumeLatencyMs, Connections: connections, RAMBytes: ram, TimeoutS: ourLimitS}, source.saw); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (g *rig) migrateOurs(ctx context.Context, policy string, budgetMs int, sour
 		return err
 	}
 	m.note(source, destination)
-	_, err = os.Lstat(filepath.Join(dir, gateway.CommittedMarker))
+	_, err = os.Lstat(filepath.Join(dir, gatewayapi.CommittedMarker))
 	m.committed = err == nil
 	return nil
 }
@@ -106,7 +106,7 @@ func (m *measurement) note(source, destination *end) {
 		if r.StopMs > 0 {
 			m.row.Parts = &r.Parts
 		}
-		if r.Outcome == gateway.Moved && !r.DigestEqual {
+		if r.Outcome == gatewayapi.Moved && !r.DigestEqual {
 			m.row.Outcome, m.row.Reason = failed, "moved with unequal digests"
 		}
 	}

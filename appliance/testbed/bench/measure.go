@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/testbed/pair"
+	"bumpless/appliance/vm"
 )
 
 // measurement of one run, while it runs.
@@ -123,7 +123,7 @@ func (g *rig) settle(ctx context.Context, m *measurement) error {
 	if err != nil {
 		return err
 	}
-	if there == guest.Running {
+	if there == vm.Running {
 		if err := rest(ctx, pair.Afterglow); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (g *rig) settle(ctx context.Context, m *measurement) error {
 		return err
 	}
 	here, err := g.State(ctx, m.from, g.Epoch)
-	if err != nil || here == guest.Running {
+	if err != nil || here == vm.Running {
 		return err
 	}
 	return g.Runners[m.from].Continue(ctx, guestName, g.Epoch)

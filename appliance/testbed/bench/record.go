@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // Traces of the loads for migrate/replay/testdata are short and coarse: a trace
@@ -46,22 +46,22 @@ func (g *rig) record(ctx context.Context, s selection, dir string) error {
 }
 
 // trace records the guest, and packs the trace into path.
-func (g *rig) trace(ctx context.Context, path string) (gateway.Result, error) {
+func (g *rig) trace(ctx context.Context, path string) (gatewayapi.Result, error) {
 	dir, err := os.MkdirTemp(g.Dir, "trace")
 	if err != nil {
-		return gateway.Result{}, err
+		return gatewayapi.Result{}, err
 	}
-	e, err := g.StartGateway(g.At, "trace", dir, gateway.TraceConfig{Guest: guestName, QMP: g.Runners[g.At].MoveSocket(guestName, g.Epoch), Path: filepath.Join(dir, "trace"),
-		Ms: recordMs, IntervalMs: recordIntervalMs, RAMBytes: g.ramBytes()}, func(gateway.Event) {})
+	e, err := g.StartGateway(g.At, "trace", dir, gatewayapi.TraceConfig{Guest: guestName, QMP: g.Runners[g.At].MoveSocket(guestName, g.Epoch), Path: filepath.Join(dir, "trace"),
+		Ms: recordMs, IntervalMs: recordIntervalMs, RAMBytes: g.ramBytes()}, func(gatewayapi.Event) {})
 	if err != nil {
-		return gateway.Result{}, err
+		return gatewayapi.Result{}, err
 	}
 	defer e.End()
 	if err := await(ctx, e); err != nil {
-		return gateway.Result{}, err
+		return gatewayapi.Result{}, err
 	}
-	if e.Result == nil || e.Result.Outcome != gateway.Recorded {
-		return gateway.Result{}, fmt.Errorf("the gateway ended with %+v", e.Result)
+	if e.Result == nil || e.Result.Outcome != gatewayapi.Recorded {
+		return gatewayapi.Result{}, fmt.Errorf("the gateway ended with %+v", e.Result)
 	}
 	return *e.Result, pack(filepath.Join(dir, "trace"), path)
 }

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/pair"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/appliance/vm"
 )
 
 const guestName = pair.Guest
@@ -35,12 +35,12 @@ func newRig(dir, binary, cache string) (*rig, error) {
 func (g *rig) close() error { return errors.Join(g.setDelay(0), g.Close()) }
 
 // spec of the load's guest.
-func (l load) spec(cache string, settings protection.Settings) guest.Spec {
-	s := guest.Spec{Name: guestName, MemoryMiB: l.memoryMiB(), VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
+func (l load) spec(cache string, settings protection.Settings) vm.Spec {
+	s := vm.Spec{Name: guestName, MemoryMiB: l.memoryMiB(), VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
 		Kernel: filepath.Join(cache, "guest-vmlinuz"), Initrd: filepath.Join(cache, "guest-initrd"),
-		Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []guest.Port{{MAC: "52:54:00:00:00:01", Bridge: testbed.BusBridge}}}
+		Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: testbed.BusBridge}}}
 	if l.program != "" {
-		s.Disks = []guest.Disk{{Path: userland(cache), Format: "raw", ReadOnly: true}}
+		s.Disks = []vm.Disk{{Path: userland(cache), Format: "raw", ReadOnly: true}}
 	}
 	return s
 }
@@ -57,7 +57,7 @@ func (g *rig) boot(ctx context.Context, l load) error {
 	if _, err := os.Stat(userland(g.cache)); err != nil && l.program != "" {
 		return fmt.Errorf("boot the guest for %s: %w: run `make guest-userland`", l.name, err)
 	}
-	if err := g.Boot(ctx, settings, func(string) guest.Spec { return l.spec(g.cache, settings) }); err != nil {
+	if err := g.Boot(ctx, settings, func(string) vm.Spec { return l.spec(g.cache, settings) }); err != nil {
 		return fmt.Errorf("%s: %w", l.name, err)
 	}
 	return nil

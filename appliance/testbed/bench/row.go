@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"bumpless/appliance/testbed/rows"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // Row is one run, and an element of out/bench/migrate.json.
@@ -35,9 +35,9 @@ type Row struct {
 	CorruptPages uint64  `json:"corrupt_pages"` // as the guest found them afterwards
 	// Of ours only: how long it took until every page had been sent once, or was held,
 	// how many passes there were, and where the pause went.
-	FirstPassS float64            `json:"first_pass_s,omitempty"`
-	Passes     uint32             `json:"passes,omitempty"`
-	Parts      *gateway.StopParts `json:"parts,omitempty"`
+	FirstPassS float64               `json:"first_pass_s,omitempty"`
+	Passes     uint32                `json:"passes,omitempty"`
+	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`
 }
 
 // outcomes of QEMU's own migrations; ours are those of package gateway.

@@ -12,10 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/appliance/guest"
-	"bumpless/appliance/passthrough"
+	"bumpless/appliance/host/passthrough"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/testbed/serverinit"
+	"bumpless/appliance/vm"
+	vmqemu "bumpless/appliance/vm/qemu"
 	"bumpless/image/drivers"
 	"bumpless/migrate/qemu"
 )
@@ -47,7 +48,7 @@ func run() error {
 			return err
 		}
 	}
-	h := &host{runner: &guest.Runner{Store: guest.Store{RunDir: "/run", Specs: map[string]guest.Spec{relay.Name: relay}}, Binary: "/qemu-system-x86_64"}}
+	h := &host{runner: &vmqemu.Runner{Store: vm.Store{RunDir: "/run", Specs: map[string]vm.Spec{relay.Name: relay}}, Binary: "/qemu-system-x86_64"}}
 	fmt.Println("cardhost: READY")
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
@@ -77,14 +78,14 @@ func ip(words string) error {
 
 // host runs the guest.
 type host struct {
-	runner *guest.Runner
+	runner *vmqemu.Runner
 	source *qemu.Source // of a move that was begun, to be called off
 }
 
 // relay has a port that stands in for its card.
-var relay = guest.Spec{Name: "relay", MemoryMiB: 192, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "host,-xsaves,-xsavec", Accel: "kvm",
+var relay = vm.Spec{Name: "relay", MemoryMiB: 192, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "host,-xsaves,-xsavec", Accel: "kvm",
 	Kernel: "/guest/vmlinuz", Initrd: "/guest/initrd", Cmdline: "console=ttyS0 quiet mitigations=off panic=1 tsc=reliable no_timer_check random.trust_cpu=on " + calm().CommandLine(),
-	Devices: []string{function}, Ports: []guest.Port{{MAC: mac, Bridge: bus, StandsIn: function}}}
+	Devices: []string{function}, Ports: []vm.Port{{MAC: mac, Bridge: bus, StandsIn: function}}}
 
 // calm is a guest that leaves its CPU, emulated twice, time for its cards: with the default load its system
 // took 5 to 60 s to let one go, and a move is refused after 15 s.

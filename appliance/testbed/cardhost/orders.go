@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/appliance/guest"
-	"bumpless/appliance/passthrough"
+	"bumpless/appliance/host/passthrough"
+	"bumpless/appliance/vm"
 	"bumpless/migrate/qemu"
 )
 
@@ -23,7 +23,7 @@ var orders = map[string]func(h *host, words []string) error{
 		}
 		spec := relay
 		spec.Ports = nil
-		h.runner.SetSpecs(map[string]guest.Spec{spec.Name: spec})
+		h.runner.SetSpecs(map[string]vm.Spec{spec.Name: spec})
 		if err := passthrough.Assign(function, mac, vlan); err != nil {
 			return err
 		}

@@ -8,18 +8,19 @@ import (
 	"regexp"
 	"strconv"
 
-	"bumpless/appliance/guest"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/qemu"
 )
 
 // startRealtime starts the guest on the second CPU and in huge pages, with a port by vhost in VLAN 9.
 func (h *host) startRealtime() error {
 	spec := relay
-	spec.Devices, spec.Ports = nil, []guest.Port{{MAC: mac, Bridge: bus, VLAN: 9, Vhost: true}}
-	spec.CPUs, spec.Processors, spec.HugePages = []int{1}, guest.Realtime, "2M"
-	h.runner.SetSpecs(map[string]guest.Spec{spec.Name: spec})
-	err := errors.Join(guest.KeepOff(spec.CPUs), ip("link set "+bus+" type bridge vlan_filtering 1"),
+	spec.Devices, spec.Ports = nil, []vm.Port{{MAC: mac, Bridge: bus, VLAN: 9, Vhost: true}}
+	spec.CPUs, spec.Processors, spec.HugePages = []int{1}, vm.Realtime, "2M"
+	h.runner.SetSpecs(map[string]vm.Spec{spec.Name: spec})
+	err := errors.Join(qemu.KeepOff(spec.CPUs), ip("link set "+bus+" type bridge vlan_filtering 1"),
 		os.WriteFile("/proc/sys/vm/nr_hugepages", []byte(strconv.Itoa(spec.MemoryMiB/2)), 0))
 	if err != nil {
 		return err

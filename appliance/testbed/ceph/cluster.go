@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"bumpless/appliance/testbed"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/testbed"
 )
 
 const (

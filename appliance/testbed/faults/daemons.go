@@ -12,7 +12,7 @@ import (
 
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/pair"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/qemu"
 )
 
@@ -123,7 +123,7 @@ type answered struct {
 
 // sendCommitAgain is the source's daemon: only behind the marker.
 func (s *switchover) sendCommitAgain() (runs bool) {
-	if _, err := os.Lstat(filepath.Join(s.dir, gateway.CommittedMarker)); err != nil {
+	if _, err := os.Lstat(filepath.Join(s.dir, gatewayapi.CommittedMarker)); err != nil {
 		return false
 	}
 	began := time.Now()
@@ -159,7 +159,7 @@ func (s *switchover) settleCommit() string {
 func (s *switchover) destinationEnds() {
 	<-s.destination.Done
 	r := s.destination.Result
-	moved := r != nil && r.Outcome == gateway.Moved
+	moved := r != nil && r.Outcome == gatewayapi.Moved
 	s.arrival.End(context.Background(), moved, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), againWait)
 		defer cancel()

@@ -10,12 +10,12 @@ import (
 
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/rows"
-	"bumpless/migrate/process"
+	"bumpless/migrate/gateway"
 )
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "gateway" {
-		os.Exit(process.Main(os.Args[2], os.Stdin, os.Stdout))
+		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
 	}
 	testbed.Enter()
 	os.Exit(m.Run())

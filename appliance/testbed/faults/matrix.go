@@ -3,13 +3,13 @@ package main
 import (
 	"math/rand/v2"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // fault is something that goes wrong in a move.
 type fault struct {
 	name   string
-	phases []gateway.Phase // in which it is tried
+	phases []gatewayapi.Phase // in which it is tried
 	// relayed: the gateways' connections go through relays of ours.
 	relayed bool
 	strike  func(s *switchover) error
@@ -17,7 +17,7 @@ type fault struct {
 
 // Phases in the order of a move.
 var (
-	allPhases    = []gateway.Phase{gateway.Streaming, gateway.AskingStop, gateway.Stopped, gateway.Draining, gateway.Loading, gateway.AtReady, gateway.Committed, gateway.Running}
+	allPhases    = []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.AskingStop, gatewayapi.Stopped, gatewayapi.Draining, gatewayapi.Loading, gatewayapi.AtReady, gatewayapi.Committed, gatewayapi.Running}
 	beforeItRuns = allPhases[:len(allPhases)-1]
 )
 
@@ -35,10 +35,10 @@ var faults = []fault{
 	{"source-gateway-frozen", allPhases, false, (*switchover).freezeSourceGateway},
 	{"destination-gateway-killed", allPhases, false, (*switchover).killDestinationGateway},
 	{"destination-gateway-frozen", allPhases, false, (*switchover).freezeDestinationGateway},
-	{"cont-refused", []gateway.Phase{gateway.Committed}, false, (*switchover).takeDisk},
-	{"ready-lost", []gateway.Phase{gateway.AtReady}, true, (*switchover).loseAnswers},
-	{"commit-lost", []gateway.Phase{gateway.Committed}, true, (*switchover).loseOrders},
-	{"running-lost", []gateway.Phase{gateway.Running}, true, (*switchover).loseAnswers},
+	{"cont-refused", []gatewayapi.Phase{gatewayapi.Committed}, false, (*switchover).takeDisk},
+	{"ready-lost", []gatewayapi.Phase{gatewayapi.AtReady}, true, (*switchover).loseAnswers},
+	{"commit-lost", []gatewayapi.Phase{gatewayapi.Committed}, true, (*switchover).loseOrders},
+	{"running-lost", []gatewayapi.Phase{gatewayapi.Running}, true, (*switchover).loseAnswers},
 }
 
 // onTheLink begins the names of the faults that strike what lies between the two hosts,
@@ -48,7 +48,7 @@ const onTheLink = "link-"
 // trial is what is tried in one switchover; without a fault it is a plain one.
 type trial struct {
 	fault *fault
-	phase gateway.Phase
+	phase gatewayapi.Phase
 }
 
 func (t trial) name() string {
@@ -69,7 +69,7 @@ func deck(seed uint64, quick bool) (all []trial) {
 		f := &faults[i]
 		phases := f.phases
 		if quick {
-			phases = []gateway.Phase{phases[random.IntN(len(phases))]}
+			phases = []gatewayapi.Phase{phases[random.IntN(len(phases))]}
 		}
 		for _, p := range phases {
 			all = append(all, trial{f, p})
@@ -138,15 +138,15 @@ func (t trial) waits() string {
 		return ""
 	}
 	switch t.phase {
-	case gateway.Streaming, gateway.AskingStop:
+	case gatewayapi.Streaming, gatewayapi.AskingStop:
 		return "" // it lasts; the daemon's answer is waited for
-	case gateway.Loading, gateway.Running:
+	case gatewayapi.Loading, gatewayapi.Running:
 		return destination
-	case gateway.AtReady:
+	case gatewayapi.AtReady:
 		if t.fault.name == "ready-lost" {
 			return destination // which has not sent it yet
 		}
-	case gateway.Committed:
+	case gatewayapi.Committed:
 		switch t.fault.name {
 		case "destination-qemu-killed", "destination-memory-exhausted", "destination-gateway-killed", "destination-gateway-frozen", "cont-refused":
 			return destination // COMMIT came, `cont` was not said

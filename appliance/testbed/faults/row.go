@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // Row is one switchover, and an element of out/faults/faults.json.
@@ -47,10 +47,10 @@ type Row struct {
 	// for none, "others" when anybody else has one.
 	LockedAt string `json:"locked_at"`
 	// Exception names why an overrun is not a broken promise.
-	Exception  string             `json:"exception,omitempty"`
-	Violations []string           `json:"violations,omitempty"`
-	Parts      *gateway.StopParts `json:"parts,omitempty"`
-	Load       string             `json:"load,omitempty"` // /proc/loadavg
+	Exception  string                `json:"exception,omitempty"`
+	Violations []string              `json:"violations,omitempty"`
+	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`
+	Load       string                `json:"load,omitempty"` // /proc/loadavg
 }
 
 // noWord is the outcome of a gateway that died.

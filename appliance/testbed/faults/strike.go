@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/appliance/testbed/pair"
-	"bumpless/migrate/gateway"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/testbed/pair"
+	"bumpless/migrate/gatewayapi"
 )
 
 // onBothLANs does something to the destination's links, and heals it later.
@@ -110,7 +110,7 @@ func (s *switchover) freeze(g *pair.Gateway) error {
 // move's: a QEMU that was limited at READY ran the guest, and then aborted.
 func (s *switchover) exhaustMemory() error {
 	err := limitMemory(s.destination.Cmd.Process.Pid, almostNothing)
-	if p := s.trial.phase; p == gateway.AtReady || p == gateway.Committed {
+	if p := s.trial.phase; p == gatewayapi.AtReady || p == gatewayapi.Committed {
 		return err
 	}
 	pid, perr := s.h.PID(s.to, s.incoming)

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/testbed/pair"
-	"bumpless/migrate/gateway"
+	"bumpless/appliance/vm"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/supervise"
 )
 
@@ -45,7 +45,7 @@ type switchover struct {
 // said is a line of one of the gateways.
 type said struct {
 	side string
-	gateway.Event
+	gatewayapi.Event
 }
 
 // Bounds of what is waited for.
@@ -106,7 +106,7 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 		}
 	}
 	sc, dc := s.configs()
-	if s.destination, err = h.StartGateway(s.to, destination, s.dir, dc, func(e gateway.Event) {
+	if s.destination, err = h.StartGateway(s.to, destination, s.dir, dc, func(e gatewayapi.Event) {
 		s.arrival.Saw(e)
 		s.events <- said{destination, e}
 	}); err != nil {
@@ -126,7 +126,7 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 		s.source.Kill()
 	}, func() { <-started; go s.commitUnheard() })
 	s.began = time.Now()
-	err = s.source.Begin(sc, func(e gateway.Event) {
+	err = s.source.Begin(sc, func(e gatewayapi.Event) {
 		guard.Saw(e)
 		s.events <- said{source, e}
 	})
@@ -138,17 +138,17 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 	return nil
 }
 
-func (s *switchover) configs() (gateway.SourceConfig, gateway.DestinationConfig) {
+func (s *switchover) configs() (gatewayapi.SourceConfig, gatewayapi.DestinationConfig) {
 	h, id := s.h, fmt.Sprintf("%s-%d", pair.Guest, s.incoming)
 	ram := uint64(guestMiB+64) << 20 // with video, firmware and ROMs
 	var listen []string
 	for _, lan := range lans {
 		listen = append(listen, h.Address(s.to, lan)+":0")
 	}
-	sc := gateway.SourceConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.from].MoveSocket(pair.Guest, h.Epoch), RunDir: s.dir,
+	sc := gatewayapi.SourceConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.from].MoveSocket(pair.Guest, h.Epoch), RunDir: s.dir,
 		Policy: "bumpless", TLS: h.TLS(s.from), Peer: s.to, BudgetMs: h.budgetMs, MarginMs: h.marginMs, ResumeLatencyMs: h.resumeLatencyMs, Connections: len(lans), RAMBytes: ram,
 		TimeoutS: int(moveWait.Seconds()), AskToStop: true, CommitAgain: true}
-	dc := gateway.DestinationConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.to].MoveSocket(pair.Guest, s.incoming),
+	dc := gatewayapi.DestinationConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.to].MoveSocket(pair.Guest, s.incoming),
 		TLS: h.TLS(s.to), Peer: s.from, Listen: listen, RAMBytes: ram, TimeoutS: int(moveWait.Seconds())}
 	switch s.trial.waits() {
 	case source:
@@ -205,10 +205,10 @@ func (s *switchover) hear(e said) error {
 			time.AfterFunc(passing, s.undo) // cleanUp does it again
 		}
 	}
-	if s.loaded != nil && e.side == destination && e.Phase == gateway.AtReady {
+	if s.loaded != nil && e.side == destination && e.Phase == gatewayapi.AtReady {
 		s.loaded()
 	}
-	if e.side == source && e.Phase == gateway.AskingStop {
+	if e.side == source && e.Phase == gatewayapi.AskingStop {
 		s.source.Say("go")
 	}
 	if s.row.Struck && s.waitsIn(e) {
@@ -230,9 +230,9 @@ func (s *switchover) isNow(e said) bool {
 	switch {
 	case s.trial.fault == nil || s.row.Struck || e.Phase != s.trial.phase || e.Result != nil:
 		return false
-	case s.trial.phase == gateway.Streaming:
+	case s.trial.phase == gatewayapi.Streaming:
 		return e.side == source && e.Pass != nil
-	case s.trial.phase == gateway.AskingStop:
+	case s.trial.phase == gatewayapi.AskingStop:
 		return e.side == source
 	}
 	return s.waitsIn(e)
@@ -244,7 +244,7 @@ func (s *switchover) waitsIn(e said) bool {
 
 // passes: no deadline ends this phase, so that the fault has to pass by itself.
 func (s *switchover) passes() bool {
-	return s.trial.phase == gateway.Streaming || s.trial.phase == gateway.AskingStop
+	return s.trial.phase == gatewayapi.Streaming || s.trial.phase == gatewayapi.AskingStop
 }
 
 // settle does what the daemons and the log do when the source's gateway has
@@ -257,7 +257,7 @@ func (s *switchover) settle(ctx context.Context) error {
 	heard := map[string][2]time.Time{}
 	heard[s.from] = s.hearOut(s.from)
 	ended := time.Now()
-	if !s.row.Committed && s.row.Outcome != string(gateway.Refused) {
+	if !s.row.Committed && s.row.Outcome != string(gatewayapi.Refused) {
 		if err := s.goOn(ctx); err != nil {
 			return err
 		}
@@ -291,7 +291,7 @@ func (s *switchover) settle(ctx context.Context) error {
 // commitLate: a move that committed and did not end well is in doubt, unless the
 // destination's daemon says that the guest runs.
 func (s *switchover) commitLate() {
-	if !s.row.Committed || s.row.Outcome == string(gateway.Moved) {
+	if !s.row.Committed || s.row.Outcome == string(gatewayapi.Moved) {
 		return
 	}
 	runs := s.again.Soon()
@@ -313,7 +313,7 @@ func (s *switchover) decide(ctx context.Context, there bool, heard map[string][2
 	case there:
 		s.row.RunsAt = destination
 		return errors.Join(s.h.Kill(ctx, s.from, s.h.Epoch), s.h.Arrived(s.to, s.incoming))
-	case s.row.Outcome == string(gateway.Moved):
+	case s.row.Outcome == string(gatewayapi.Moved):
 		return errors.New("moved, and the destination's copy does not run")
 	}
 	s.row.RunsAt = source
@@ -327,20 +327,20 @@ func (s *switchover) decide(ctx context.Context, there bool, heard map[string][2
 
 func (s *switchover) noteResult() {
 	s.row.Outcome, s.row.Reason = noWord, "the source's gateway died"
-	_, err := os.Lstat(filepath.Join(s.dir, gateway.CommittedMarker))
+	_, err := os.Lstat(filepath.Join(s.dir, gatewayapi.CommittedMarker))
 	s.row.Committed = err == nil
 	r := s.source.Result
 	if r == nil {
 		return
 	}
 	s.row.Outcome, s.row.Reason = string(r.Outcome), r.Reason
-	if r.Outcome != gateway.InDoubt {
+	if r.Outcome != gatewayapi.InDoubt {
 		s.row.StopMs = r.StopMs
 	}
 	if r.StopMs > 0 {
 		s.row.Parts = &r.Parts
 	}
-	if r.Outcome == gateway.Moved && (!r.DigestEqual || !s.row.Committed) {
+	if r.Outcome == gatewayapi.Moved && (!r.DigestEqual || !s.row.Committed) {
 		s.row.Violations = append(s.row.Violations, "moved without equal digests, or without a marker")
 	}
 }
@@ -366,7 +366,7 @@ func (s *switchover) goOn(ctx context.Context) error {
 // endDestination ends the destination's gateway as its daemon would: asked, and
 // killed a second later.
 func (s *switchover) endDestination() {
-	if s.row.Outcome == string(gateway.Moved) {
+	if s.row.Outcome == string(gatewayapi.Moved) {
 		wait(s.destination.Done, endWait)
 	}
 	s.destination.LetGo()
@@ -408,7 +408,7 @@ func (s *switchover) running(ctx context.Context) (n int, there bool, err error)
 			return 0, false, err
 		}
 		for _, c := range copies {
-			if runner.Look(ctx, c) == guest.Running {
+			if runner.Look(ctx, c) == vm.Running {
 				n++
 				there = there || (host == s.to && c.Epoch == s.incoming)
 			}

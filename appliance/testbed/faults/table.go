@@ -6,7 +6,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // tally of one fault's switchovers.
@@ -85,7 +85,7 @@ func print(out io.Writer, rows []Row) (broken int) {
 // said lists the outcomes, those of the protocol in their order.
 func (t *tally) said() string {
 	var parts []string
-	for _, o := range []string{string(gateway.Moved), string(gateway.RolledBack), string(gateway.Refused), string(gateway.Failed), string(gateway.InDoubt), noWord} {
+	for _, o := range []string{string(gatewayapi.Moved), string(gatewayapi.RolledBack), string(gatewayapi.Refused), string(gatewayapi.Failed), string(gatewayapi.InDoubt), noWord} {
 		if n := t.outcomes[o]; n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n, o))
 		}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"bumpless/image/build"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/image/build"
 )
 
 // releases of Debian with a QEMU 10.0, of different point releases.

@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/supervise"
 )
 
@@ -20,7 +20,7 @@ type Gateway struct {
 
 // StartGateway starts a gateway in the host's network; dir takes its log. saw is
 // called with each of its lines, in order, and must not wait.
-func (p *Pair) StartGateway(host, role, dir string, config any, saw func(gateway.Event)) (*Gateway, error) {
+func (p *Pair) StartGateway(host, role, dir string, config any, saw func(gatewayapi.Event)) (*Gateway, error) {
 	g, err := p.spawn(host, role, dir)
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func (p *Pair) ExpectMove(host, dir string) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g, g.Prestart(gateway.Prestart{PID: pid})
+	return g, g.Prestart(gatewayapi.Prestart{PID: pid})
 }
 
 func (p *Pair) spawn(host, role, dir string) (*Gateway, error) {
@@ -51,8 +51,8 @@ func (p *Pair) spawn(host, role, dir string) (*Gateway, error) {
 }
 
 // Begin hands a gateway its configuration. It is killed if that does not work.
-func (g *Gateway) Begin(config any, saw func(gateway.Event)) error {
-	return g.Gateway.Begin(config, func(e gateway.Event) {
+func (g *Gateway) Begin(config any, saw func(gatewayapi.Event)) error {
+	return g.Gateway.Begin(config, func(e gatewayapi.Event) {
 		if len(e.Addresses) > 0 {
 			select {
 			case g.addresses <- e.Addresses:

@@ -13,10 +13,11 @@ import (
 	"slices"
 	"time"
 
-	"bumpless/appliance/guest"
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/qemu"
 	"bumpless/migrate/link"
 )
 
@@ -42,7 +43,7 @@ type Pair struct {
 	Observer *testbed.Observer
 
 	Settings protection.Settings // of the guest
-	Runners  map[string]*guest.Runner
+	Runners  map[string]*qemu.Runner
 	At       string // host of the guest; "" before the first boot
 	Epoch    uint64 // of the copy that runs
 	BootID   uint32
@@ -55,7 +56,7 @@ type Pair struct {
 
 // New builds the bed. Enter must have been called (package testbed).
 func New(dir, binary string) (*Pair, error) {
-	p := &Pair{Dir: dir, Binary: binary, Runners: map[string]*guest.Runner{}}
+	p := &Pair{Dir: dir, Binary: binary, Runners: map[string]*qemu.Runner{}}
 	var err error
 	if p.Bed, err = testbed.New(testbed.Options{Hosts: Hosts, Dir: dir}); err != nil {
 		return nil, err
@@ -132,15 +133,15 @@ func (p *Pair) Kill(ctx context.Context, host string, upTo uint64) error {
 // memory and verified it, and its disk if it has one to write to. A load of
 // programs has then ended its first round: its servers run, its files are read,
 // its data is there. specs are the guest's on each host; they must fit settings.
-func (p *Pair) Boot(ctx context.Context, settings protection.Settings, specs func(host string) guest.Spec) error {
+func (p *Pair) Boot(ctx context.Context, settings protection.Settings, specs func(host string) vm.Spec) error {
 	if err := p.ShutDown(ctx); err != nil {
 		return err
 	}
 	p.Settings = settings
 	for _, host := range Hosts {
 		spec := specs(host)
-		p.writesDisk = slices.ContainsFunc(spec.Disks, func(d guest.Disk) bool { return !d.ReadOnly })
-		p.Runners[host] = &guest.Runner{Store: guest.Store{RunDir: filepath.Join(p.Dir, host), Specs: map[string]guest.Spec{Guest: spec}}, Binary: "qemu-system-x86_64", HostNamespaces: true}
+		p.writesDisk = slices.ContainsFunc(spec.Disks, func(d vm.Disk) bool { return !d.ReadOnly })
+		p.Runners[host] = &qemu.Runner{Store: vm.Store{RunDir: filepath.Join(p.Dir, host), Specs: map[string]vm.Spec{Guest: spec}}, Binary: "qemu-system-x86_64", HostNamespaces: true}
 	}
 	began := time.Now()
 	epoch, err := p.Start(ctx, Hosts[0], false)
@@ -200,7 +201,7 @@ func (p *Pair) PID(host string, epoch uint64) (int, error) {
 }
 
 // State of a copy; "" when there is none.
-func (p *Pair) State(ctx context.Context, host string, epoch uint64) (guest.State, error) {
+func (p *Pair) State(ctx context.Context, host string, epoch uint64) (vm.State, error) {
 	c, found, err := p.copy(host, epoch)
 	if err != nil || !found {
 		return "", err
@@ -208,17 +209,17 @@ func (p *Pair) State(ctx context.Context, host string, epoch uint64) (guest.Stat
 	return p.Runners[host].Look(ctx, c), nil
 }
 
-func (p *Pair) copy(host string, epoch uint64) (guest.Copy, bool, error) {
+func (p *Pair) copy(host string, epoch uint64) (vm.Copy, bool, error) {
 	copies, err := p.Runners[host].Find()
 	if err != nil {
-		return guest.Copy{}, false, err
+		return vm.Copy{}, false, err
 	}
 	for _, c := range copies {
 		if c.Epoch == epoch {
 			return c, true, nil
 		}
 	}
-	return guest.Copy{}, false, nil
+	return vm.Copy{}, false, nil
 }
 
 // Arrived notes that the guest runs on the other host, as that copy.

@@ -13,15 +13,15 @@ import (
 	"strings"
 	"syscall"
 
-	"bumpless/appliance/guest/pointrelease"
-	"bumpless/appliance/guest/pointrelease/trial"
 	"bumpless/appliance/testbed/otherqemu"
+	"bumpless/appliance/vm/compat"
+	"bumpless/appliance/vm/qemu/compattest"
 	"bumpless/image/build"
 )
 
 func main() {
-	if len(os.Args) == 2 && os.Args[1] == trial.GuestVerb {
-		trial.Guest()
+	if len(os.Args) == 2 && os.Args[1] == compattest.GuestVerb {
+		compattest.Guest()
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -37,7 +37,7 @@ func run(ctx context.Context) (err error) {
 	cache := flag.String("cache", "out/cache", "folder for what is fetched")
 	records := flag.String("records", "appliance/guest/pointrelease/published.json", "file to add the records to")
 	machines := flag.String("machines", "pc-q35-10.0", "machine types, with commas between them")
-	o := trial.Options{Moves: trial.Moves, Progress: say}
+	o := compattest.Options{Moves: compattest.Moves, Progress: say}
 	flag.StringVar(&o.Accel, "accel", "kvm", "kvm, or tcg")
 	flag.StringVar(&o.Release, "release", "", "version of Bumpless")
 	flag.Parse()
@@ -54,11 +54,11 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	for _, o.Machine = range strings.Split(*machines, ",") {
-		list, err := trial.Run(ctx, o)
+		list, err := compattest.Run(ctx, o)
 		if err != nil {
 			return err
 		}
-		if err := pointrelease.Add(*records, list); err != nil {
+		if err := compat.Add(*records, list); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,8 @@
 package protection
 
-import "bumpless/iec61850/goose"
+import (
+	"bumpless/iec61850/goose"
+)
 
 // Mode is how the guest publishes. A frame of ResetEtherType orders it, as it does a Reset.
 type Mode string

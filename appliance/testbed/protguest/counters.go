@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"bumpless/appliance/testbed/protection"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/testbed/protection"
 )
 
 // counters are what the data set reports. They lie in memory that the

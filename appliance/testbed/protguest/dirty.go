@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"bumpless/appliance/testbed/protection"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/testbed/protection"
 )
 
 // slice is how often the writers and the verifiers wake up.

@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"bumpless/appliance/testbed/protection"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/testbed/protection"
 )
 
 // diskDevice is the first virtio disk, or the one behind the userland.

@@ -26,10 +26,10 @@ import (
 	"time"
 	"unsafe"
 
+	"golang.org/x/sys/unix"
+
 	"bumpless/appliance/testbed/protection"
 	"bumpless/image/drivers"
-
-	"golang.org/x/sys/unix"
 )
 
 func main() {

@@ -7,11 +7,11 @@ import (
 	"runtime"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"bumpless/appliance/testbed/protection"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
-
-	"golang.org/x/sys/unix"
 )
 
 // publisherRole is the argument that makes this program the publisher.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"bumpless/appliance/testbed/protection"
 	"bumpless/iec61850/ether"
-
-	"golang.org/x/sys/unix"
 )
 
 // obey waits for an order to reset, or to publish in another way, and carries it out.

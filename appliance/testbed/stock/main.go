@@ -24,7 +24,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // limit of the whole run: Debian alone boots in 40 s on two quiet cores.
@@ -288,7 +288,7 @@ func (s *story) move(ctx context.Context, name, to string) error {
 	if end.Outcome != "moved" {
 		return fmt.Errorf("the move of %s ended in %s: %s", name, end.Outcome, end.Reason)
 	}
-	var r gateway.Result
+	var r gatewayapi.Result
 	if err := json.Unmarshal(end.Result, &r); err != nil {
 		return err
 	}

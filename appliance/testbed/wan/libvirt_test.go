@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/commands/cli"
+	"bumpless/appliance/cli"
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 )
 
@@ -59,9 +59,9 @@ func (h *Host) StartGateway(ctx context.Context, role, dir string, config any) (
 }
 
 // Await an event, or the end. told is called for each; nil is allowed.
-func (g *Gateway) Await(told func(gateway.Event), match func(gateway.Event) bool) (gateway.Event, error) {
+func (g *Gateway) Await(told func(gatewayapi.Event), match func(gatewayapi.Event) bool) (gatewayapi.Event, error) {
 	for {
-		var e gateway.Event
+		var e gatewayapi.Event
 		if err := g.events.Decode(&e); err != nil {
 			return e, fmt.Errorf("host %s: read the gateway's events: %w", g.host.Name, err)
 		}
@@ -78,10 +78,10 @@ func (g *Gateway) Await(told func(gateway.Event), match func(gateway.Event) bool
 }
 
 // Result of the gateway.
-func (g *Gateway) Result(told func(gateway.Event)) (gateway.Result, error) {
-	e, err := g.Await(told, func(e gateway.Event) bool { return e.Result != nil && e.Phase == "" })
+func (g *Gateway) Result(told func(gatewayapi.Event)) (gatewayapi.Result, error) {
+	e, err := g.Await(told, func(e gatewayapi.Event) bool { return e.Result != nil && e.Phase == "" })
 	if err != nil {
-		return gateway.Result{}, err
+		return gatewayapi.Result{}, err
 	}
 	return *e.Result, nil
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/link/linktest"
 )
@@ -66,26 +66,26 @@ type mover struct {
 }
 
 // killed in place of an outcome: the source's gateway was, when the destination was ready.
-const killed gateway.Outcome = "killed"
+const killed gatewayapi.Outcome = "killed"
 
-func (m *mover) move(from, to *Host, guest string, change func(*gateway.SourceConfig), want gateway.Outcome) gateway.Result {
+func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.SourceConfig), want gatewayapi.Outcome) gatewayapi.Result {
 	m.t.Helper()
 	m.n++
 	id := "m" + string(rune('0'+m.n))
 	dir := "/run/move/" + id
 	ctx, cancel := context.WithTimeout(m.t.Context(), 4*time.Minute)
 	defer cancel()
-	destination, err := to.StartGateway(ctx, "destination", dir, gateway.DestinationConfig{Move: id, Guest: guest, Domain: guest,
+	destination, err := to.StartGateway(ctx, "destination", dir, gatewayapi.DestinationConfig{Move: id, Guest: guest, Domain: guest,
 		TLS: m.files[to], Peer: m.peers[from], Listen: []string{m.lans[to] + ":0"}})
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	defer destination.Close()
-	listens, err := destination.Await(nil, func(e gateway.Event) bool { return len(e.Addresses) > 0 })
+	listens, err := destination.Await(nil, func(e gatewayapi.Event) bool { return len(e.Addresses) > 0 })
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	c := gateway.SourceConfig{Move: id, Guest: guest, Domain: guest, RunDir: dir, Policy: "bumpless", TLS: m.files[from], Peer: m.peers[to],
+	c := gatewayapi.SourceConfig{Move: id, Guest: guest, Domain: guest, RunDir: dir, Policy: "bumpless", TLS: m.files[from], Peer: m.peers[to],
 		Addresses: listens.Addresses, BudgetMs: 10_000, MarginMs: 1000, WrittenDisks: []string{SharedDevice}}
 	change(&c)
 	source, err := from.StartGateway(ctx, "source", dir, c)
@@ -94,13 +94,13 @@ func (m *mover) move(from, to *Host, guest string, change func(*gateway.SourceCo
 	}
 	defer source.Close()
 	began := time.Now()
-	tell := func(e gateway.Event) {
+	tell := func(e gatewayapi.Event) {
 		if e.Pass == nil {
 			m.t.Logf("%6.2f s  %s", time.Since(began).Seconds(), e.Phase)
 		}
 	}
 	if want == killed {
-		if _, err := source.Await(tell, func(e gateway.Event) bool { return e.Phase == gateway.AtReady }); err != nil {
+		if _, err := source.Await(tell, func(e gatewayapi.Event) bool { return e.Phase == gatewayapi.AtReady }); err != nil {
 			m.t.Fatal(err)
 		}
 		if _, err := from.Run(m.t.Context(), `for p in /proc/[0-9]*; do busybox tr '\0' ' ' < $p/cmdline | busybox grep -q 'gateway[ ]source' && kill -9 ${p#/proc/}; done; true`); err != nil {
@@ -108,7 +108,7 @@ func (m *mover) move(from, to *Host, guest string, change func(*gateway.SourceCo
 		}
 		there, err := destination.Result(nil)
 		m.t.Logf("the source's gateway was killed; destination %s, %s, %v", there.Outcome, there.Reason, err)
-		return gateway.Result{Outcome: killed, TotalS: time.Since(began).Seconds()}
+		return gatewayapi.Result{Outcome: killed, TotalS: time.Since(began).Seconds()}
 	}
 	r, err := source.Result(tell)
 	if err != nil {
@@ -195,12 +195,12 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 		what     string
 		from, to *Host
 		runs     *Host
-		change   func(*gateway.SourceConfig)
-		want     gateway.Outcome
+		change   func(*gatewayapi.SourceConfig)
+		want     gatewayapi.Outcome
 	}{
-		{"moved", a, b, b, func(*gateway.SourceConfig) {}, gateway.Moved},
-		{"late at READY", b, a, b, func(c *gateway.SourceConfig) { c.PauseAt, c.BudgetMs = gateway.AtReady, 4000 }, gateway.RolledBack},
-		{"killed at READY", b, a, b, func(c *gateway.SourceConfig) { c.PauseAt, c.BudgetMs = gateway.AtReady, 60_000 }, killed},
+		{"moved", a, b, b, func(*gatewayapi.SourceConfig) {}, gatewayapi.Moved},
+		{"late at READY", b, a, b, func(c *gatewayapi.SourceConfig) { c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 4000 }, gatewayapi.RolledBack},
+		{"killed at READY", b, a, b, func(c *gatewayapi.SourceConfig) { c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 60_000 }, killed},
 	} {
 		began := time.Now()
 		r := m.move(c.from, c.to, "g1", c.change, c.want)
@@ -216,7 +216,7 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 		last = after
 		runsOnlyOn(t, c.runs, "g1", a, b)
 		gap, at := heard.gap(began)
-		t.Logf("%s: %s in %.1f s, not heard for %.0f ms at %.1f s; stopped for %.0f ms; its disk has taken %d writes", c.what, r.Outcome, r.TotalS, gateway.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
+		t.Logf("%s: %s in %.1f s, not heard for %.0f ms at %.1f s; stopped for %.0f ms; its disk has taken %d writes", c.what, r.Outcome, r.TotalS, gatewayapi.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
 	}
 	return last
 }

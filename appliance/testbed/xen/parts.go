@@ -11,9 +11,9 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"bumpless/image/build"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/image/build"
 )
 
 // release of Debian that has QEMU 7.2.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 // policyLoad has a region that is written all the time, one that is written in turn, and 100 MiB
@@ -33,8 +33,8 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 		if policy == "xl" {
 			m.byXL(from, to, "g1")
 		} else {
-			r := m.move(from, to, "g1", func(c *gateway.SourceConfig) { c.Policy, c.BudgetMs = policy, 60_000 }, gateway.Moved)
-			if r.Outcome != gateway.Moved {
+			r := m.move(from, to, "g1", func(c *gatewayapi.SourceConfig) { c.Policy, c.BudgetMs = policy, 60_000 }, gatewayapi.Moved)
+			if r.Outcome != gatewayapi.Moved {
 				t.Fatalf("%s: %s, %s", policy, r.Outcome, r.Reason)
 			}
 			passes = fmt.Sprint(r.Passes)
@@ -45,7 +45,7 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 			t.Errorf("%s: the guest says %+v; want boot %s and no corrupt page", policy, after, last.Boot)
 		}
 		gap, _ := heard.gap(began)
-		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | %.0f | %s |", policy, float64(bytes)/1e6, took.Seconds(), gateway.Ms(gap), passes))
+		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | %.0f | %s |", policy, float64(bytes)/1e6, took.Seconds(), gatewayapi.Ms(gap), passes))
 		t.Log(rows[len(rows)-1])
 		runsOnlyOn(t, to, "g1", from, to)
 		from, to, last = to, from, after

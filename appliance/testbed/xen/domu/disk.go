@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"bumpless/appliance/testbed/protection"
-
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/testbed/protection"
 )
 
 // The first diskBlocks of a disk are used. One is written in each diskCycle, and diskBatch are looked

@@ -17,10 +17,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"bumpless/appliance/testbed/protection"
 	"bumpless/image/drivers"
-
-	"golang.org/x/sys/unix"
 )
 
 func main() {

@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 	"time"
 
-	"bumpless/migrate/process"
+	"bumpless/migrate/gateway"
 )
 
 func main() {
 	if len(os.Args) == 3 && os.Args[1] == "gateway" {
-		os.Exit(process.Main(os.Args[2], os.Stdin, os.Stdout))
+		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
 	}
 	if len(os.Args) != 3 || os.Args[1] != "watch" {
 		fmt.Fprintln(os.Stderr, "mover: want gateway ROLE, or watch PREFIX")

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/migrate/gateway"
+	"bumpless/migrate/gatewayapi"
 )
 
 const (
@@ -154,7 +154,7 @@ func (s *site) moveAndKill(from, to string, d death) {
 			defer s.must(to, signal(destination, "CONT")+" || true") // its daemon may have ended it
 		}
 		s.must(xl, "rm "+heldFile+" "+holdFile)
-		s.must(from, "until [ -e "+lastMove+"/"+gateway.CommittedMarker+" ]; do sleep 0.01; done")
+		s.must(from, "until [ -e "+lastMove+"/"+gatewayapi.CommittedMarker+" ]; do sleep 0.01; done")
 	}
 	s.must(hosts[d.of], signal(d.of, "KILL"))
 	s.must(xl, "rm -f "+heldFile+" "+holdFile)

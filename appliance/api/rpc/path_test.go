@@ -1,0 +1,127 @@
+package rpc
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+)
+
+// People who follow moves through a host keep connections to the other one busy. A lease that
+// waits for one of those costs the host its guests.
+func TestALeaseIsAskedForWhateverElseIsOnTheWay(t *testing.T) {
+	s := newSite(t)
+	host := s.client("host-b")
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	lines := make(chan struct{}, 2*connsPerPath)
+	for range 2 * connsPerPath {
+		go func() {
+			_ = host.LocalProgress(ctx, api.ProgressRequest{Move: "endless"}, func(api.Progress) { lines <- struct{}{} }) // ends with the test
+		}()
+	}
+	for range 2 * connsPerPath {
+		select {
+		case <-lines:
+		case <-ctx.Done():
+			t.Fatal("not everybody can follow the move")
+		}
+	}
+	asking, stop := context.WithTimeout(ctx, 2*time.Second)
+	defer stop()
+	if a, err := host.Lease(asking, api.LeaseRequest{}); err != nil || !a.Granted {
+		t.Errorf("Lease() while %d people follow a move = %+v, %v; want it granted", 2*connsPerPath, a, err)
+	}
+	if _, err := host.Ping(asking); err != nil {
+		t.Errorf("Ping() = %v; want an answer", err)
+	}
+}
+
+// A host whose CPUs are taken answers late. Each new connection costs it a handshake, and it would
+// answer later still.
+func TestAHostThatAnswersLateKeepsItsConnections(t *testing.T) {
+	t.Parallel()
+	var connections atomic.Int32
+	host := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		time.Sleep(5 * hedgeAfter / 2)
+		_, _ = w.Write([]byte(`{"granted":true}`)) // the test sees what came
+	}))
+	host.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			connections.Add(1)
+		}
+	}
+	host.StartTLS()
+	defer host.Close()
+	client := &Client{name: "host-b", paths: []*path{newPath(host.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true})}}
+	const requests = 14
+	for i := range requests {
+		patience := 10 * time.Second
+		if i%2 == 1 {
+			patience = hedgeAfter // whoever asked gives up
+		}
+		asking, stop := context.WithTimeout(t.Context(), patience)
+		a, err := client.Lease(asking, api.LeaseRequest{})
+		stop()
+		if i%2 == 0 && (err != nil || !a.Granted) {
+			t.Fatalf("Lease() = %+v, %v; want it granted", a, err)
+		}
+	}
+	if n := connections.Load(); n > requests/2 {
+		t.Errorf("%d requests took %d connections; want at most %d", requests, n, requests/2)
+	}
+}
+
+func TestARequestThatFailsSaysWhyOfEachPath(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed.Close()
+	client := &Client{name: "host-b", paths: []*path{newPath(silent.Addr().String(), &tls.Config{}), newPath(closed.Addr().String(), &tls.Config{})}}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*hedgeAfter)
+	defer cancel()
+	_, err = client.Lease(ctx, api.LeaseRequest{})
+	if err == nil || !strings.Contains(err.Error(), silent.Addr().String()+": no answer within") || !strings.Contains(err.Error(), "connection refused") {
+		t.Errorf("Lease() = %v; want the silent path and the closed one named", err)
+	}
+}
+
+func TestALANThatAnswersLateIsNotPreferred(t *testing.T) {
+	t.Parallel()
+	answers := func(after time.Duration) *path {
+		host := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(after)
+			_, _ = w.Write([]byte(`{"granted":true}`)) // the test sees what came
+		}))
+		t.Cleanup(host.Close)
+		return newPath(host.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true})
+	}
+	client := &Client{name: "host-b", paths: []*path{answers(4 * hedgeAfter), answers(0)}}
+	late := 0
+	for range 5 {
+		began := time.Now()
+		if a, err := client.Lease(t.Context(), api.LeaseRequest{}); err != nil || !a.Granted {
+			t.Fatalf("Lease() = %+v, %v; want it granted", a, err)
+		}
+		if time.Since(began) >= hedgeAfter {
+			late++
+		}
+		time.Sleep(5 * hedgeAfter) // the late answer comes
+	}
+	if late > 1 {
+		t.Errorf("%d of 5 requests waited for the slow LAN; want the first one only", late)
+	}
+}

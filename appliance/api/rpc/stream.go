@@ -1,0 +1,161 @@
+package rpc
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+
+	"bumpless/appliance/api"
+	"bumpless/migrate/link"
+)
+
+// Some of what hosts send each other is no answer but a stream of bytes both ways: a guest's
+// disk, an image. It begins as any other request, with the same rights, and the connection
+// then is the stream's (RFC 9110, 7.8: Upgrade).
+
+const streamProtocol = "bumpless-stream"
+
+// ByteStream between two daemons.
+type ByteStream struct {
+	io.ReadWriteCloser
+	// Socket under it, for its pace. The zero value where there is none, as in tests.
+	Socket link.Conn
+}
+
+// stream answers a request by taking over its connection. accept may refuse; what it returns
+// runs until the stream ends.
+func stream[In any](s *Server, mux *http.ServeMux, verb string, accept func(context.Context, api.Caller, In) (func(io.ReadWriteCloser), error)) {
+	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
+		c, in, ok := prepare[In](s, w, r, verb)
+		if !ok {
+			return
+		}
+		if r.Header.Get("Upgrade") != streamProtocol {
+			fail(w, &api.Refusal{Code: "malformed", Text: verb + " is a stream: ask for an upgrade to " + streamProtocol})
+			return
+		}
+		serve, err := accept(r.Context(), c, in)
+		if err != nil {
+			s.refused(r, verb, c, err)
+			fail(w, err)
+			return
+		}
+		conn, buffered, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			s.refused(r, verb, c, err)
+			fail(w, err)
+			serve(closed{})
+			return
+		}
+		defer conn.Close()
+		_, err = conn.Write([]byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + streamProtocol + "\r\n\r\n"))
+		if err != nil {
+			serve(closed{})
+			return
+		}
+		serve(taken{Conn: conn, in: buffered})
+	})
+}
+
+// taken is a connection whose first bytes the HTTP server may have read.
+type taken struct {
+	net.Conn
+	in io.Reader
+}
+
+func (t taken) Read(b []byte) (int, error) { return t.in.Read(b) }
+
+// closed is a stream that never began.
+type closed struct{}
+
+func (closed) Read([]byte) (int, error)  { return 0, io.EOF }
+func (closed) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+func (closed) Close() error              { return nil }
+
+// openStream over one of the LANs, never over the station bus: those whose last exchange
+// completed come first. ctx bounds the beginning only.
+func (c *Client) openStream(ctx context.Context, verb string, in any, lans int) (ByteStream, error) {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return ByteStream{}, fmt.Errorf("%s on %s: %w", verb, c.name, err)
+	}
+	var errs []error
+	for _, p := range c.inOrder() {
+		if c.indexOf(p) >= lans && c.socket == "" {
+			continue
+		}
+		s, err := c.openStreamOver(ctx, p, verb, body)
+		var refusal *api.Refusal
+		if err == nil || errors.As(err, &refusal) {
+			return s, err
+		}
+		errs = append(errs, err)
+	}
+	if len(errs) == 0 {
+		errs = append(errs, errors.New("it has no address in a LAN"))
+	}
+	return ByteStream{}, c.unreached(verb, errors.Join(errs...))
+}
+
+// indexOf a path among the host's addresses: LAN A, LAN B, station bus.
+func (c *Client) indexOf(p *path) int {
+	for i, one := range c.paths {
+		if one == p {
+			return i
+		}
+	}
+	return len(c.paths)
+}
+
+func (c *Client) openStreamOver(ctx context.Context, p *path, verb string, body []byte) (ByteStream, error) {
+	var under net.Conn
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { under = i.Conn }})
+	response, err := p.upgrade(ctx, verb, rand.Text(), body)
+	if err != nil {
+		return ByteStream{}, err
+	}
+	if response.StatusCode != http.StatusSwitchingProtocols {
+		defer response.Body.Close()
+		text, err := io.ReadAll(io.LimitReader(response.Body, maxBody))
+		if err != nil {
+			return ByteStream{}, err
+		}
+		return ByteStream{}, c.refused(verb, answer{status: response.StatusCode, text: response.Status, body: text})
+	}
+	both, ok := response.Body.(io.ReadWriteCloser)
+	if !ok {
+		response.Body.Close()
+		return ByteStream{}, errors.New("the connection cannot be written to")
+	}
+	s := ByteStream{ReadWriteCloser: both}
+	if t, is := under.(*tls.Conn); is {
+		if raw, is := t.NetConn().(*net.TCPConn); is {
+			if s.Socket, err = link.Bulk(raw); err != nil {
+				both.Close()
+				return ByteStream{}, err
+			}
+		}
+	}
+	return s, nil
+}
+
+// Join passes bytes both ways until one side ends, and closes both.
+func Join(a, b io.ReadWriteCloser) {
+	ended := make(chan struct{}, 2)
+	pass := func(to, from io.ReadWriteCloser) {
+		_, _ = io.Copy(to, from) // either side may end at any time
+		ended <- struct{}{}
+	}
+	go pass(a, b)
+	go pass(b, a)
+	<-ended
+	_, _ = a.Close(), b.Close()
+	<-ended
+}

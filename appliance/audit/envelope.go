@@ -1,0 +1,225 @@
+package audit
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+)
+
+// Types of the payload (in-toto attestation framework, v1).
+const (
+	payloadType   = "application/vnd.in-toto+json"
+	statementType = "https://in-toto.io/Statement/v1"
+	predicateType = "urn:x-bumpless:record:1"
+)
+
+// Envelope is a signed record: DSSE, v1 (github.com/secure-systems-lab/dsse), with each
+// signer's certificate beside its signature, so that the site's authority is all that a
+// reader needs. Bytes are written in base64.
+type Envelope struct {
+	PayloadType string      `json:"payloadType"`
+	Payload     []byte      `json:"payload"`
+	Signatures  []Signature `json:"signatures"`
+}
+
+// Signature of one host.
+type Signature struct {
+	KeyID string `json:"keyid"` // serial number of the certificate
+	Sig   []byte `json:"sig"`   // ECDSA over SHA-256, ASN.1
+	// Certificate in DER.
+	Certificate []byte `json:"certificate"`
+}
+
+// maxSignatures of an envelope: every host may sign.
+const maxSignatures = 16
+
+// statement is the payload.
+type statement struct {
+	Type          string    `json:"_type"`
+	Subject       []subject `json:"subject"`
+	PredicateType string    `json:"predicateType"`
+	Predicate     Record    `json:"predicate"`
+}
+
+type subject struct {
+	Name   string            `json:"name"`
+	Digest map[string]string `json:"digest"`
+}
+
+// seal encodes a record that nobody has signed yet.
+func seal(r Record) (Envelope, error) {
+	payload, err := json.Marshal(statement{statementType, subjects(r), predicateType, r})
+	if err != nil {
+		return Envelope{}, fmt.Errorf("encode record %s: %w", r.ID, err)
+	}
+	if len(payload) > MaxBytes {
+		return Envelope{}, fmt.Errorf("encode record %s: %d bytes, at most %d", r.ID, len(payload), MaxBytes)
+	}
+	return Envelope{PayloadType: payloadType, Payload: payload}, nil
+}
+
+// subjects are what the record says something of: the programs and site files that ran.
+func subjects(r Record) []subject {
+	list := []subject{}
+	add := func(name, digest string) {
+		s := subject{name, map[string]string{"sha256": digest}}
+		if digest != "" && !slices.ContainsFunc(list, func(x subject) bool { return x.Digest["sha256"] == digest }) {
+			list = append(list, s)
+		}
+	}
+	for _, h := range r.Hosts {
+		add("bumpless of "+h.Name, h.Program)
+		add("site file of "+h.Name, h.SiteFile)
+	}
+	return list
+}
+
+// Record that the envelope holds. Signatures are not looked at.
+func (e Envelope) Record() (Record, error) {
+	var s statement
+	switch {
+	case e.PayloadType != payloadType:
+		return Record{}, fmt.Errorf("read a record: payload type %.80q, want %q", e.PayloadType, payloadType)
+	case len(e.Payload) > MaxBytes:
+		return Record{}, fmt.Errorf("read a record: %d bytes, at most %d", len(e.Payload), MaxBytes)
+	case len(e.Signatures) > maxSignatures:
+		return Record{}, fmt.Errorf("read a record: %d signatures, at most %d", len(e.Signatures), maxSignatures)
+	}
+	if err := json.Unmarshal(e.Payload, &s); err != nil {
+		return Record{}, fmt.Errorf("read a record: %w", err)
+	}
+	if s.Type != statementType || s.PredicateType != predicateType {
+		return Record{}, fmt.Errorf("read a record: a %.80q about %.80q", s.Type, s.PredicateType)
+	}
+	if err := s.Predicate.check(); err != nil {
+		return Record{}, fmt.Errorf("read a record: %w", err)
+	}
+	return s.Predicate, nil
+}
+
+// Digest is the SHA-256 of the payload, in hexadecimal.
+func (e Envelope) Digest() string {
+	sum := sha256.Sum256(e.Payload)
+	return hex.EncodeToString(sum[:])
+}
+
+// signed is what a signature covers: DSSE's pre-authentication encoding.
+func (e Envelope) signed() []byte {
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "DSSEv1 %d %s %d ", len(e.PayloadType), e.PayloadType, len(e.Payload))
+	b.Write(e.Payload)
+	return b.Bytes()
+}
+
+// Signer is a host's certificate with its key.
+type Signer struct {
+	certificate *x509.Certificate
+	key         crypto.Signer
+}
+
+// LoadSigner reads a host's certificate and key, the ones that it uses for TLS.
+func LoadSigner(cert, key string) (*Signer, error) {
+	pair, err := tls.LoadX509KeyPair(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("load the key that signs records: %w", err)
+	}
+	signer, ok := pair.PrivateKey.(crypto.Signer)
+	if !ok {
+		return nil, fmt.Errorf("load the key that signs records: %s cannot sign", key)
+	}
+	leaf, err := x509.ParseCertificate(pair.Certificate[0])
+	return &Signer{leaf, signer}, err
+}
+
+// Sign what the envelope holds.
+func (s *Signer) Sign(e Envelope) (Signature, error) {
+	sum := sha256.Sum256(e.signed())
+	sig, err := s.key.Sign(rand.Reader, sum[:], crypto.SHA256)
+	if err != nil {
+		return Signature{}, fmt.Errorf("sign a record: %w", err)
+	}
+	return Signature{KeyID: s.certificate.SerialNumber.Text(16), Sig: sig, Certificate: s.certificate.Raw}, nil
+}
+
+// hostRole is the organisational unit in a host's certificate.
+const hostRole = "HOST"
+
+// Signers names the hosts of the site that have signed the envelope. A signature that does
+// not hold is an error.
+func (e Envelope) Signers(authority *x509.CertPool) (hosts []string, err error) {
+	sum := sha256.Sum256(e.signed())
+	for i, s := range e.Signatures {
+		host, err := s.by(sum[:], authority)
+		if err != nil {
+			return nil, fmt.Errorf("signature %d: %w", i+1, err)
+		}
+		if !slices.Contains(hosts, host) {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts, nil
+}
+
+// always is a time at which a certificate without dates is looked at.
+var always = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// dateless: a record outlives the certificates under it, and a host's clock may be wrong.
+func dateless(c *x509.Certificate) *x509.Certificate {
+	copied := *c
+	copied.NotBefore, copied.NotAfter = always, always
+	return &copied
+}
+
+// Authority reads the certificate of the site's authority, by which signatures count.
+func Authority(file string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read the certificate: %w", err)
+	}
+	block, _ := pem.Decode(text)
+	if block == nil || block.Type != "CERTIFICATE" {
+		return nil, fmt.Errorf("read the certificate: %s holds none", file)
+	}
+	c, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, fmt.Errorf("read the certificate %s: %w", file, err)
+	}
+	pool := x509.NewCertPool()
+	pool.AddCert(dateless(c))
+	return pool, nil
+}
+
+// by whom it is.
+func (s Signature) by(sum []byte, authority *x509.CertPool) (string, error) {
+	c, err := x509.ParseCertificate(s.Certificate)
+	if err != nil {
+		return "", fmt.Errorf("its certificate: %w", err)
+	}
+	name := c.Subject.CommonName
+	if _, err := dateless(c).Verify(x509.VerifyOptions{Roots: authority, CurrentTime: always, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+		return "", fmt.Errorf("the certificate of %.80q is not of this site: %w", name, err)
+	}
+	if !slices.Equal(c.Subject.OrganizationalUnit, []string{hostRole}) {
+		return "", fmt.Errorf("%.80q is not a host", name)
+	}
+	key, ok := c.PublicKey.(*ecdsa.PublicKey)
+	if !ok {
+		return "", errors.New("its key is not one of an elliptic curve")
+	}
+	if !ecdsa.VerifyASN1(key, sum, s.Sig) {
+		return "", fmt.Errorf("it is not the one of host %s for this content: the record was changed", name)
+	}
+	return name, nil
+}

@@ -1,0 +1,293 @@
+package audit
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/json"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"bumpless/appliance/pki"
+)
+
+// site has an authority and the signers of two hosts and a person.
+type site struct {
+	t         *testing.T
+	authority *x509.CertPool
+	a, b, eva *Signer
+}
+
+func newSite(t *testing.T) site {
+	t.Helper()
+	dir := t.TempDir()
+	ca, err := pki.Init(dir, "north")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := site{t: t}
+	if err := ca.Operator("eva", "ENGINEER"); err != nil {
+		t.Fatal(err)
+	}
+	for _, host := range []string{"host-a", "host-b"} {
+		if err := ca.Host(host); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if s.authority, err = Authority(filepath.Join(dir, "ca.crt")); err != nil {
+		t.Fatal(err)
+	}
+	load := func(name string) *Signer {
+		signer, err := LoadSigner(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return signer
+	}
+	s.a, s.b, s.eva = load("host-a"), load("host-b"), load("eva")
+	return s
+}
+
+// by has an envelope signed.
+func (s site) by(signers ...*Signer) func(Envelope) []Signature {
+	return func(e Envelope) (list []Signature) {
+		for _, signer := range signers {
+			sig, err := signer.Sign(e)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			list = append(list, sig)
+		}
+		return list
+	}
+}
+
+func (s site) write(store *Store, at int64, text string) Envelope {
+	s.t.Helper()
+	e, err := store.Write(Record{Site: "north", Writer: "host-a", Kind: Move, BeganMs: at, EndedMs: at, Text: text, Event: text}, s.by(s.a, s.b))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return e
+}
+
+func open(t *testing.T, dir string) *Store {
+	t.Helper()
+	s, err := Open(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestRecordsOfAStoreAreSoundUntilOneIsMissingOrChanged(t *testing.T) {
+	s := newSite(t)
+	store := open(t, t.TempDir())
+	var list []Envelope
+	for i, text := range []string{"one", "two", "three", "four"} {
+		list = append(list, s.write(store, int64(i+1), text))
+	}
+	report := func(list ...Envelope) string {
+		r, err := Verify(list, s.authority)
+		if err != nil {
+			return err.Error()
+		}
+		var said []string
+		for _, c := range r.Records {
+			if c.Problem != "" {
+				said = append(said, c.Problem)
+			}
+		}
+		said = append(said, r.Missing...)
+		if r.Sound() != (len(said) == 0) {
+			t.Errorf("Sound() = %v with %q", r.Sound(), said)
+		}
+		return strings.Join(said, "; ")
+	}
+	changed := list[1]
+	changed.Payload = bytes.ReplaceAll(changed.Payload, []byte("two"), []byte("2.0"))
+	alone, byPerson := list[1], list[1]
+	alone.Signatures = alone.Signatures[:1]
+	byPerson.Signatures = s.by(s.a, s.eva)(byPerson)
+	for _, c := range []struct {
+		name  string
+		given []Envelope
+		want  string // "" for nothing
+	}{
+		{"all", list, ""},
+		{"all, in another order and twice", []Envelope{list[3], list[1], list[0], list[2], list[1]}, ""},
+		{"without the oldest", list[1:], ""},
+		{"without one", []Envelope{list[0], list[2], list[3]}, "-2 is missing"},
+		{"without two", []Envelope{list[0], list[3]}, "are missing"},
+		{"a changed one", []Envelope{list[0], changed, list[2]}, "the record was changed"},
+		{"signed by one host", []Envelope{alone}, "only host host-a has signed it"},
+		{"signed by a person", []Envelope{byPerson}, "is not a host"},
+		{"of another site", []Envelope{newSite(t).write(open(t, t.TempDir()), 1, "x")}, "is not of this site"},
+	} {
+		if got := report(c.given...); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: Verify() says %q; want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// Root on one host could otherwise write any figure into another one's mouth.
+func TestAMeasurementCountsOnlyWithTheSignatureOfItsHost(t *testing.T) {
+	s := newSite(t)
+	value := 42.0
+	measured := func(by string) Record {
+		return Record{Site: "north", Writer: "host-a", Kind: Move, Measured: []Measurement{{Host: by, Guest: "g", SilenceMs: &value}},
+			Limits: []Limit{{What: Silence, Guest: "g", Most: 300, Measured: &value, By: by}}}
+	}
+	invented := measured("host-b")
+	invented.Measured = nil
+	for _, c := range []struct {
+		name, want string
+		record     Record
+	}{
+		{"by one that signed", "", measured("host-b")},
+		{"by one that did not", "host host-c, which measured silence of guest g, has not signed it", measured("host-c")},
+		{"without its measurement", "it has no measurement of host host-b for silence of guest g", invented},
+	} {
+		e, err := open(t, t.TempDir()).Write(c.record, s.by(s.a, s.b))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := Verify([]Envelope{e}, s.authority)
+		if err != nil || (r.Records[0].Problem == "") != (c.want == "") || !strings.Contains(r.Records[0].Problem, c.want) {
+			t.Errorf("%s: Verify() says %q, %v; want %q", c.name, r.Records[0].Problem, err, c.want)
+		}
+	}
+}
+
+func TestAStoreGoesOnAfterDamageAndGivesNoNumberTwice(t *testing.T) {
+	s := newSite(t)
+	dir := t.TempDir()
+	store := open(t, dir)
+	first := s.write(store, 1, "one")
+	second := s.write(store, 2, "two")
+	r, err := second.Record()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, r.ID+".json"), []byte("{torn"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "x.json.new"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_ = open(t, dir)
+	store = open(t, dir) // what was set aside counts at the next start too
+	if list := store.List(); len(list) != 1 || len(store.Damaged()) != 1 || !store.Of("one") || store.Of("two") {
+		t.Errorf("after damage: %d records, set aside %q; want the first one, and the second one set aside", len(list), store.Damaged())
+	}
+	third := s.write(store, 3, "three")
+	report, err := Verify([]Envelope{first, third}, s.authority)
+	if err != nil || len(report.Missing) != 1 || !strings.Contains(report.Missing[0], r.ID) {
+		t.Errorf("Verify() = %q, %v; want %s to be missed", report.Missing, err, r.ID)
+	}
+}
+
+func TestNothingIsReplacedAndTheOldestGoFirst(t *testing.T) {
+	s := newSite(t)
+	store := open(t, t.TempDir())
+	first := s.write(store, 1, "one")
+	if err := store.Add(first); err != nil {
+		t.Errorf("Add() of the same = %v; want nil", err)
+	}
+	forged := first
+	forged.Payload = bytes.ReplaceAll(forged.Payload, []byte("one"), []byte("1.0"))
+	if err := store.Add(forged); err == nil {
+		t.Error("Add() of another content under the same name = nil; want an error")
+	}
+	s.write(store, 2, "two")
+	store.bytes += maxStored
+	s.write(store, 3, "three")
+	if list := store.List(); len(list) != 1 || list[0].Text != "three" {
+		t.Errorf("a full store holds %d records; want the newest one", len(list))
+	}
+}
+
+func TestALimitThatNobodyMeasuredIsNotKept(t *testing.T) {
+	value := 12.5
+	r := Record{Limits: []Limit{{What: "silence", Most: 300, Unit: "ms", Measured: &value}, {What: "copies", Most: 1}, {What: "silence", Most: 12, Unit: "ms", Measured: &value}}}
+	if got := r.Broken(); len(got) != 2 || !strings.Contains(got[0], "not measured") || !strings.Contains(got[1], "12.5 ms, at most 12 ms") {
+		t.Errorf("Broken() = %q; want the second and the third", got)
+	}
+}
+
+func TestTheHostThatIsNotUnderTestIsBelievedFirst(t *testing.T) {
+	ms := func(f float64) *float64 { return &f }
+	hosts := []Host{{Name: "host-a", UnderTest: true}, {Name: "host-b", UnderTest: true}, {Name: "witness"}}
+	measured := []Measurement{{Host: "host-a", Guest: "g", SilenceMs: ms(90), Copies: 1}, {Host: "witness", Guest: "g", SilenceMs: ms(110)},
+		{Host: "host-b", Guest: "g", SilenceMs: ms(95), Copies: 2}, {Host: "witness", Guest: "other", SilenceMs: ms(999), Copies: 9}}
+	l := OnBus("g", 300)
+	for i := range l {
+		l[i].Fill(hosts, measured)
+	}
+	if *l[0].Measured != 110 || l[0].By != "witness" || !l[0].Kept() {
+		t.Errorf("silence = %v; want 110 ms by the witness", l[0])
+	}
+	if *l[1].Measured != 2 || l[1].By != "host-b" || l[1].Kept() {
+		t.Errorf("copies = %v; want the 2 that host-b heard", l[1])
+	}
+}
+
+func TestTheAuditorsPageShowsWhatIsWrongAndObeysNoText(t *testing.T) {
+	value := 412.0
+	r := Report{Missing: []string{"record x is missing"}, Records: []Checked{{SignedBy: []string{"host-a", "witness"}, Record: Record{ID: "host-a-abcd-1", Text: "<script>x</script>",
+		Limits: []Limit{{What: Silence, Guest: "g", Most: 300, Unit: "ms", Measured: &value, By: "witness"}}, Measured: []Measurement{{Host: "witness", Guest: "g", GapMs: 412.5}}}}}}
+	var page bytes.Buffer
+	if err := Page(&page, r, "Checked today."); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"record x is missing", "not whole evidence", "412 ms", "not kept", "Signed by host-a, witness", "&lt;script&gt;", "sends too seldom"} {
+		if !strings.Contains(page.String(), want) {
+			t.Errorf("the page does not hold %q", want)
+		}
+	}
+}
+
+func TestARecordWithoutEndIsRefusedAtTheBound(t *testing.T) {
+	endless := &zeros{}
+	_, err := Read(io.MultiReader(strings.NewReader(`{"payload":"`), endless))
+	if err == nil || !strings.Contains(err.Error(), "record 1: more than") || endless.read > 4*maxFile {
+		t.Errorf("Read() = %v after %d bytes; want it refused at %d", err, endless.read, maxFile)
+	}
+}
+
+// zeros are the character 0, up to 100 MB.
+type zeros struct{ read int }
+
+func (z *zeros) Read(b []byte) (int, error) {
+	if z.read > 100<<20 {
+		return 0, io.EOF
+	}
+	z.read += len(b)
+	return copy(b, bytes.Repeat([]byte("0"), len(b))), nil
+}
+
+// FuzzRead: any bytes are read or refused without a panic.
+func FuzzRead(f *testing.F) {
+	r := Record{Version: 1, ID: "host-a-abcd-1", Chain: "host-a-abcd", Number: 1, Writer: "host-a", Kind: Note, About: "host-a-abcd-1"}
+	e, err := seal(r)
+	if err != nil {
+		f.Fatal(err)
+	}
+	e.Signatures = []Signature{{Sig: []byte("x"), Certificate: []byte("y")}}
+	b, err := json.Marshal(e)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(b)
+	f.Add(append(b, b[:20]...))
+	f.Add([]byte(`{"payloadType":"application/vnd.in-toto+json","payload":"e30="}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		list, err := Read(bytes.NewReader(b))
+		if err != nil {
+			return
+		}
+		_, _ = Verify(list, x509.NewCertPool()) // only panics count
+	})
+}

@@ -1,0 +1,168 @@
+package audit
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Checked is a record with what is known of its signatures.
+type Checked struct {
+	Record
+	SignedBy []string `json:"signed_by"`
+	// Problem with the record as evidence, "" for none. What it says of the site is another
+	// matter, see Broken.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Report of a check.
+type Report struct {
+	Records []Checked `json:"records"` // in the order of time
+	// Missing says where the chains have holes. The records before the first one that was
+	// given are not missed: a store lets the oldest go.
+	Missing []string `json:"missing"`
+}
+
+// Sound tells whether nothing is wrong with the records as evidence.
+func (r Report) Sound() bool {
+	return len(r.Missing) == 0 && !slices.ContainsFunc(r.Records, func(c Checked) bool { return c.Problem != "" })
+}
+
+// signersWanted: the host that wrote it, and a second one.
+const signersWanted = 2
+
+// Verify envelopes against the site's authority. It needs nothing else.
+func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
+	report := Report{Records: []Checked{}, Missing: []string{}}
+	digests := map[string]string{}
+	for i, e := range list {
+		r, err := e.Record()
+		if err != nil {
+			return report, fmt.Errorf("record %d of those given: %w", i+1, err)
+		}
+		digest := e.Digest()
+		if known, twice := digests[r.ID]; twice && known == digest {
+			continue // the same, from two files
+		} else if twice {
+			report.Records = append(report.Records, Checked{Record: r, Problem: "there is another record of this name, with another content"})
+			continue
+		}
+		digests[r.ID] = digest
+		report.Records = append(report.Records, inspect(e, r, authority))
+	}
+	slices.SortStableFunc(report.Records, func(a, b Checked) int { return cmp.Compare(a.EndedMs, b.EndedMs) })
+	report.Missing = append(report.Missing, holes(report.Records, digests)...)
+	return report, nil
+}
+
+func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
+	c := Checked{Record: r}
+	var err error
+	c.SignedBy, err = e.Signers(authority)
+	switch {
+	case err != nil:
+		c.Problem = err.Error()
+	case !slices.Contains(c.SignedBy, r.Writer):
+		c.Problem = "host " + r.Writer + ", which wrote it, has not signed it"
+	case len(c.SignedBy) < signersWanted:
+		c.Problem = "only host " + r.Writer + " has signed it: no second host has seen it"
+	default:
+		c.Problem = unfounded(r, c.SignedBy)
+	}
+	return c
+}
+
+// unfounded finds a limit whose value no signer stands for, "" for none.
+func unfounded(r Record, signedBy []string) string {
+	for _, l := range r.Limits {
+		switch {
+		case !r.Founded(l):
+			return fmt.Sprintf("it has no measurement of host %s for %s of guest %s", l.By, l.What, l.Guest)
+		case l.Measured != nil && !slices.Contains(signedBy, l.By):
+			return fmt.Sprintf("host %s, which measured %s of guest %s, has not signed it", l.By, l.What, l.Guest)
+		}
+	}
+	return ""
+}
+
+// holes of the chains.
+func holes(list []Checked, digests map[string]string) (missing []string) {
+	chains := map[string]map[int]Record{}
+	for _, c := range list {
+		if chains[c.Chain] == nil {
+			chains[c.Chain] = map[int]Record{}
+		}
+		chains[c.Chain][c.Number] = c.Record
+	}
+	for _, chain := range slices.Sorted(maps.Keys(chains)) {
+		numbers := slices.Sorted(maps.Keys(chains[chain]))
+		for i, n := range numbers[1:] {
+			before := numbers[i]
+			switch {
+			case n == before+2:
+				missing = append(missing, "record "+idOf(chain, before+1)+" is missing")
+			case n > before+1:
+				missing = append(missing, fmt.Sprintf("records %s to %s are missing", idOf(chain, before+1), idOf(chain, n-1)))
+			case chains[chain][n].Previous != digests[idOf(chain, before)]:
+				missing = append(missing, fmt.Sprintf("record %s does not follow %s: one of them was exchanged", idOf(chain, n), idOf(chain, before)))
+			}
+		}
+	}
+	return missing
+}
+
+// maxGiven bounds what Read takes, in envelopes.
+const maxGiven = 100_000
+
+// Read envelopes, one after the other, as `bumpless records export` writes them.
+func Read(in io.Reader) (list []Envelope, err error) {
+	one := &bounded{in: in}
+	d := json.NewDecoder(one)
+	for {
+		var e Envelope
+		one.left = maxFile // beside what the decoder has read ahead
+		err := d.Decode(&e)
+		switch {
+		case errors.Is(err, io.EOF):
+			return list, nil
+		case err != nil:
+			return list, fmt.Errorf("record %d: %w", len(list)+1, err)
+		case len(list) == maxGiven:
+			return list, fmt.Errorf("more than %d records", maxGiven)
+		}
+		list = append(list, e)
+	}
+}
+
+// bounded is what the decoder may read for one envelope: it keeps all of it in memory.
+type bounded struct {
+	in   io.Reader
+	left int
+}
+
+func (b *bounded) Read(p []byte) (int, error) {
+	if b.left <= 0 {
+		return 0, fmt.Errorf("more than %d bytes", maxFile)
+	}
+	n, err := b.in.Read(p[:min(len(p), b.left)])
+	b.left -= n
+	return n, err
+}
+
+// Summary of a record in one line.
+func (r Record) Summary() string {
+	text := r.Text
+	if r.Outcome != "" {
+		text += ": " + r.Outcome
+	}
+	if broken := r.Broken(); len(broken) > 0 {
+		text += " (" + strings.Join(broken, "; ") + ")"
+	}
+	return text
+}

@@ -1,0 +1,58 @@
+package commands
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/apitest"
+	"bumpless/appliance/cli/output"
+)
+
+func TestFenceShowsWhatCannotBeUsed(t *testing.T) {
+	out, errs, status := enterLine(&apitest.Daemon{}, "fence", "--status")
+	if status != Done || errs != "" || !strings.Contains(out, "host-a  ipmi    on       yes     4 ms     -\n") ||
+		!strings.Contains(out, "host-b  none    unknown  NO      0 ms     no device\n") {
+		t.Errorf("fence --status = %d\n%s%s", status, out, errs)
+	}
+}
+
+// answering runs `confirm-off` where a person gives that answer.
+func answering(f *apitest.Daemon, answer string, words ...string) (out string, status int) {
+	var o bytes.Buffer
+	v := &Verbs{Screen: &output.Screen{Out: &o, Now: time.Now}, Prefix: "bumpless ", Open: func() (api.Backend, error) { return f, nil },
+		Ask: func(_ context.Context, question string) (string, error) { o.WriteString(question); return answer, nil }}
+	status = v.Execute(context.Background(), v.Root("test"), append([]string{"confirm-off"}, words...), v.Screen)
+	return o.String(), status
+}
+
+func TestConfirmOffAsksBack(t *testing.T) {
+	f := &apitest.Daemon{}
+	out, status := answering(f, "host-b", "host-b", "--reason", "unplugged")
+	if asked := f.All(); status != Done || len(asked) != 2 || !strings.Contains(asked[0], `"dry_run":true`) || strings.Contains(asked[1], "dry_run") || !strings.Contains(asked[1], "unplugged") {
+		t.Errorf("confirm-off with the right answer = %d, asked %q; want a dry run and the order\n%s", status, f.All(), out)
+	}
+	if !strings.Contains(out, "would count host host-b as switched off") || !strings.Contains(out, "run twice") {
+		t.Errorf("the question does not say what is at stake: %s", out)
+	}
+	f = &apitest.Daemon{}
+	if out, status := answering(f, "yes", "host-b"); status != Misused || len(f.All()) != 1 || !strings.Contains(out, "nothing was done") {
+		t.Errorf("confirm-off with another answer = %d, asked %q; want no order\n%s", status, f.All(), out)
+	}
+}
+
+func TestConfirmOffWithoutATerminalWantsYes(t *testing.T) {
+	f := &apitest.Daemon{}
+	if _, errs, status := enterLine(f, "confirm-off", "host-b"); status != Misused || len(f.All()) != 0 || !strings.Contains(errs, "--yes") {
+		t.Errorf("confirm-off = %d, %s, asked %q; want it refused with --yes named", status, errs, f.All())
+	}
+	if out, _, status := enterLine(f, "confirm-off", "host-b", "--yes"); status != Done || len(f.All()) != 1 || !strings.Contains(out, "counts as switched off") {
+		t.Errorf("confirm-off --yes = %d, %s, asked %q; want the order alone", status, out, f.All())
+	}
+	if _, _, status := enterLine(f, "confirm-off", "host-b", "--dry-run"); status != Done || !strings.Contains(f.Last(), `"dry_run":true`) {
+		t.Errorf("confirm-off --dry-run = %d, asked %q; want a dry run", status, f.Last())
+	}
+}

@@ -1,0 +1,103 @@
+package commands
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/cli/output"
+)
+
+func topicNames() (list []string) {
+	for name := range output.Topics {
+		list = append(list, name)
+	}
+	slices.Sort(list)
+	return list
+}
+
+func (v *Verbs) helpCommand(root *cobra.Command) *cobra.Command {
+	return &cobra.Command{Use: "help [TOPIC]", Short: "about a command or a topic",
+		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+			list := topicNames()
+			for _, c := range root.Commands() {
+				if !c.Hidden {
+					list = append(list, c.Name())
+				}
+			}
+			return list, cobra.ShellCompDirectiveNoFileComp
+		},
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return v.page(v.help(root))
+			}
+			if topic, ok := output.Topics[args[0]]; ok {
+				return v.page(topic())
+			}
+			c, rest, err := root.Find(args)
+			if err == nil && c != root && c.HasSubCommands() && len(rest) > 0 {
+				return unknown(c, rest[0], v.Prefix)
+			}
+			if err != nil || c == root || len(rest) > 0 {
+				return unknown(root, strings.Join(args, " "), v.Prefix)
+			}
+			return v.page(v.help(c))
+		}}
+}
+
+// page shows a page of help.
+func (v *Verbs) page(text string) error {
+	return v.Answer("help", "help", text, func() { v.Screen.Print(text) })
+}
+
+// help is a command's own page, or the overview.
+func (v *Verbs) help(c *cobra.Command) string {
+	text := c.Short + "\n\n"
+	if c.Long != "" {
+		text += c.Long + "\n\n"
+	}
+	if !c.HasParent() {
+		text = c.Short + "\n\n" + v.overview(c)
+	} else {
+		text += "usage: " + v.Prefix + usage(c) + "\n"
+		for _, sub := range c.Commands() {
+			text += fmt.Sprintf("  %-28s %s\n", sub.Use, sub.Short)
+		}
+	}
+	if f := c.LocalFlags().FlagUsages(); f != "" {
+		text += "\n" + f
+	}
+	if f := c.InheritedFlags().FlagUsages(); f != "" {
+		text += "\n" + f
+	}
+	return text
+}
+
+// usage of a command, below others too.
+func usage(c *cobra.Command) string {
+	return strings.TrimPrefix(c.CommandPath()+strings.TrimPrefix(c.Use, c.Name()), "bumpless ")
+}
+
+func (v *Verbs) overview(root *cobra.Command) string {
+	var text strings.Builder
+	for _, c := range root.Commands() {
+		if c.IsAvailableCommand() {
+			fmt.Fprintf(&text, "  %-18s %s\n", c.Use, c.Short)
+		}
+	}
+	if v.Prefix == "" { // the serial console, whose session ends by a word
+		fmt.Fprintf(&text, "  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "about a command or a topic", "exit", "end the session; so does Ctrl-D")
+	}
+	fmt.Fprintf(&text, "\n`%shelp COMMAND` says more; there is help on %s too\n", v.Prefix, strings.Join(topicNames(), ", "))
+	return text.String()
+}
+
+// HelpOn is the command line that helps with c.
+func HelpOn(c *cobra.Command, prefix string) string {
+	if !c.HasParent() {
+		return prefix + "help"
+	}
+	return prefix + "help " + strings.TrimPrefix(c.CommandPath(), "bumpless ")
+}

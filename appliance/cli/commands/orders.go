@@ -1,0 +1,230 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/output"
+	"bumpless/ha/replicated"
+)
+
+// OrderFlags are common to orders.
+type OrderFlags struct {
+	Reason         string
+	DryRun, noWait bool
+}
+
+// Add the flags to a command; follows: the order can be followed to its end.
+func (o *OrderFlags) Add(c *cobra.Command, follows bool) {
+	c.Flags().StringVar(&o.Reason, "reason", "", fmt.Sprintf("why, for the log; a `text` of at most %d bytes", replicated.MaxText))
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say what would happen, and do nothing")
+	if follows {
+		c.Flags().BoolVar(&o.noWait, "no-wait", false, "do not follow the order to its end")
+	}
+}
+
+func (v *Verbs) moveCommand() *cobra.Command {
+	var o OrderFlags
+	var insist bool
+	c := &cobra.Command{Use: "move GUEST HOST", Short: "move a guest to a host within its downtime budget", Args: AtMost("GUEST", "HOST"),
+		ValidArgsFunction: v.Complete(GuestNames, ServerNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.Need(c, args, AGuest, AServer); err != nil {
+				return err
+			}
+			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Insist: insist, DryRun: o.DryRun}
+			return v.Order(c.Context(), "move", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
+				a, err := b.Move(ctx, api.Caller{}, r)
+				return a, api.ProgressRequest{Move: a.Move}, err
+			})
+		}}
+	o.Add(c, true)
+	c.Flags().BoolVar(&insist, "insist", false, "although its partner is not able to trip (role ENGINEER); never onto its partner's host")
+	return c
+}
+
+func (v *Verbs) drainCommand() *cobra.Command {
+	var o OrderFlags
+	var insist bool
+	c := &cobra.Command{Use: "drain HOST", Short: "take a host out of service: its guests are moved away", Args: AtMost("HOST"),
+		ValidArgsFunction: v.Complete(hostNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
+				return err
+			}
+			r := api.HostRequest{Host: args[0], Reason: o.Reason, Insist: insist, DryRun: o.DryRun}
+			return v.Order(c.Context(), "drain", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
+				a, err := b.Drain(ctx, api.Caller{}, r)
+				return a, api.ProgressRequest{Host: r.Host}, err
+			})
+		}}
+	o.Add(c, true)
+	c.Flags().BoolVar(&insist, "insist", false, "although fewer hosts than a quorum are left in service (role ENGINEER)")
+	return c
+}
+
+func (v *Verbs) resumeCommand() *cobra.Command {
+	var o OrderFlags
+	c := &cobra.Command{Use: "resume HOST", Short: "take a host back into service", Args: AtMost("HOST"),
+		ValidArgsFunction: v.Complete(hostNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
+				return err
+			}
+			r := api.HostRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
+			return v.Order(c.Context(), "resume", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
+				a, err := b.Resume(ctx, api.Caller{}, r)
+				return a, api.ProgressRequest{}, err
+			})
+		}}
+	o.Add(c, false)
+	return c
+}
+
+// Order gives one, shows the answer, and follows it when there is something to
+// follow.
+func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give func(context.Context, api.Backend) (api.Accepted, api.ProgressRequest, error)) error {
+	b, err := v.Open()
+	if err != nil {
+		return err
+	}
+	giving, cancel := context.WithTimeout(ctx, CallWait)
+	defer cancel()
+	a, follow, err := give(giving, b)
+	if err != nil {
+		return err
+	}
+	err = v.Answer(command, "accepted", a, func() {
+		v.Screen.Printf("%s\n", a.Text)
+		for _, line := range a.Plan {
+			v.Screen.Printf("  %s\n", line)
+		}
+	})
+	if err == nil && o.DryRun && a.Stays > 0 {
+		return &Ended{Refused} // it would not come to its end
+	}
+	if err != nil || o.DryRun || o.noWait || follow == (api.ProgressRequest{}) {
+		return err
+	}
+	return v.follow(ctx, b, command, follow)
+}
+
+// Argument of a command, with the names that it can be.
+type Argument struct {
+	name  string
+	names func(api.Status) []string
+}
+
+// Arguments of many commands.
+var AGuest, AServer = Argument{"GUEST", GuestNames}, Argument{"HOST", ServerNames}
+
+// Need refuses a command with arguments missing, and lists what they could be
+// where the daemon answers.
+func (v *Verbs) Need(c *cobra.Command, args []string, all ...Argument) error {
+	for i, w := range all {
+		if i < len(args) && args[i] != "" {
+			continue
+		}
+		text := fmt.Sprintf("%s: %s is missing; say `%s%s`", c.Name(), w.name, v.Prefix, usage(c))
+		if b, err := v.Open(); err == nil {
+			if s, err := v.Status(c.Context(), b); err == nil {
+				text += fmt.Sprintf(", %s is one of: %s", w.name, cmp.Or(strings.Join(w.names(s), ", "), "none is known"))
+			}
+		}
+		return &misuse{text}
+	}
+	return nil
+}
+
+// GuestNames of a site.
+func GuestNames(s api.Status) (list []string) {
+	for _, g := range s.Guests {
+		list = append(list, g.Name)
+	}
+	return list
+}
+
+func hostNames(s api.Status) (list []string) {
+	for _, h := range s.Hosts {
+		list = append(list, h.Name)
+	}
+	return list
+}
+
+// ServerNames are the hosts that run guests.
+func ServerNames(s api.Status) (list []string) {
+	for _, h := range s.Hosts {
+		if h.Role == "server" {
+			list = append(list, h.Name)
+		}
+	}
+	return list
+}
+
+// follow shows the order's progress until its end. The order goes on when the
+// follower is interrupted.
+func (v *Verbs) follow(ctx context.Context, b api.Backend, command string, r api.ProgressRequest) error {
+	budgets := map[string]int{}
+	f := output.NewFollower(v.Screen, v.JSON, command, budgets)
+	if s, err := v.Status(ctx, b); err == nil {
+		for _, g := range s.Guests {
+			budgets[g.Name] = g.BudgetMs
+		}
+	}
+	var told error
+	err := b.Progress(ctx, r, func(p api.Progress) { told = errors.Join(told, f.Tell(p)) })
+	v.Screen.Settle()
+	if ctx.Err() != nil {
+		return errors.New(v.stands(r))
+	}
+	if err = errors.Join(err, told); err != nil {
+		return fmt.Errorf("the order stands, but cannot be followed (see `%sevents`): %w", v.Prefix, err)
+	}
+	outcome, err := f.End()
+	switch {
+	case err != nil:
+		return err
+	case outcome == "moved", outcome == "maintenance":
+		return nil
+	case outcome == "refused":
+		return &Ended{Refused}
+	}
+	return &Ended{Failed}
+}
+
+// stands: whoever stops watching has not stopped the order.
+func (v *Verbs) stands(r api.ProgressRequest) string {
+	text := fmt.Sprintf("no longer followed; the order stands, see `%sevents`", v.Prefix)
+	if r.Host != "" {
+		text += fmt.Sprintf("; `%sresume %s` takes it back", v.Prefix, r.Host)
+	}
+	return text
+}
+
+// askBack shows what an order would do, and returns nil when the person has typed the name of its object.
+func (v *Verbs) askBack(ctx context.Context, command, question, name string, dryRun func(context.Context, api.Backend) (api.Accepted, error)) error {
+	err := v.Call(ctx, func(ctx context.Context, b api.Backend) error {
+		a, err := dryRun(ctx, b)
+		if err == nil {
+			v.Screen.Printf("%s\n", a.Text)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	answer, err := v.Ask(ctx, question+" Type its name: ")
+	if err != nil {
+		return err
+	}
+	if answer != name {
+		return Misuse("%s: nothing was done: %q is not %s", command, answer, name)
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package commands
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/cli/output"
+)
+
+func (v *Verbs) recordsCommand() *cobra.Command {
+	newest := 20
+	list := func(c *cobra.Command, _ []string) error {
+		return v.withRecords(c.Context(), api.RecordsRequest{Newest: newest}, func(_ []audit.Envelope, list []audit.Record) error {
+			return v.Answer("records", "records", list, func() { output.PrintRecords(v.Screen, list) })
+		})
+	}
+	c := &cobra.Command{Use: "records", Short: "signed records of moves, drains, failovers and drills", Args: NothingMore, RunE: list}
+	c.Flags().IntVar(&newest, "newest", newest, "so many of them; 0: all that fit into an answer")
+	c.AddCommand(
+		&cobra.Command{Use: "show [ID]", Short: "what a record says; without ID the newest one", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
+			return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {
+				if len(list) == 0 {
+					return &api.Refusal{Code: "unknown", Text: "there is no record yet"}
+				}
+				return v.Answer("records", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
+			})
+		}},
+		&cobra.Command{Use: "export [ID]", Short: "the signed records as they are, for `drill verify`; without ID all", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
+			r := api.RecordsRequest{}
+			if len(args) == 1 {
+				r.ID = args[0]
+			}
+			return v.withRecords(c.Context(), r, func(list []audit.Envelope, _ []audit.Record) error {
+				for _, e := range list {
+					b, err := json.Marshal(e)
+					if err != nil {
+						return err
+					}
+					if _, err := fmt.Fprintf(v.Screen.Out, "%s\n", b); err != nil {
+						return fmt.Errorf("export records: %w", err)
+					}
+				}
+				return nil
+			})
+		}})
+	return c
+}
+
+func oneRecord(args []string) api.RecordsRequest {
+	if len(args) == 1 {
+		return api.RecordsRequest{ID: args[0]}
+	}
+	return api.RecordsRequest{Newest: 1}
+}
+
+func (v *Verbs) withRecords(ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error) error {
+	return v.Call(ctx, func(ctx context.Context, b api.Backend) error {
+		envelopes, err := b.Records(ctx, r)
+		if err != nil {
+			return err
+		}
+		list := []audit.Record{}
+		for _, e := range envelopes {
+			rec, err := e.Record()
+			if err != nil {
+				return err
+			}
+			list = append(list, rec)
+		}
+		return do(envelopes, list)
+	})
+}
+
+// noteCommand appends words to a record.
+func (v *Verbs) noteCommand() *cobra.Command {
+	return &cobra.Command{Use: "note ID TEXT", Short: "add what was learnt to a record, which itself stays as it is", Args: cobra.ArbitraryArgs,
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return Misuse("drill note: say `%sdrill note ID TEXT`; `%srecords` lists them", v.Prefix, v.Prefix)
+			}
+			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
+				a, err := b.Note(ctx, api.Caller{}, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
+				if err != nil {
+					return err
+				}
+				return v.Answer("drill", "accepted", a, func() { v.Screen.Printf("%s\n", a.Text) })
+			})
+		}}
+}

@@ -1,0 +1,164 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/output"
+)
+
+// Root makes the tree of commands: the verbs, and more where there are more.
+func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
+	root := &cobra.Command{Use: "bumpless", Short: about, SilenceErrors: true, SilenceUsage: true, Args: cobra.ArbitraryArgs, RunE: v.Family,
+		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
+	root.PersistentFlags().BoolVar(&v.JSON, "json", false, "print JSON, one object on a line")
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		return Misuse("%s; see `%s`", flagProblem(err), HelpOn(c, v.Prefix))
+	})
+	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
+		_ = v.page(v.help(c)) // cobra has no way to hand it on
+	})
+	root.AddCommand(v.commands()...)
+	root.AddCommand(more...)
+	root.SetHelpCommand(v.helpCommand(root))
+	root.SetOut(v.Screen)
+	root.SetErr(v.Screen)
+	return root
+}
+
+// Family is a command that only has others below it.
+func (v *Verbs) Family(c *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return unknown(c, args[0], v.Prefix)
+	}
+	return c.Help()
+}
+
+// parsing is Go's own account of a flag's value that is not of the flag's kind.
+var parsing = regexp.MustCompile(`(?s)strconv\.(\w+): parsing .*`)
+
+// wants of values, by the function that reads them.
+var wants = map[string]string{"ParseUint": "want a whole number of 0 or more", "ParseInt": "want a whole number", "ParseBool": "want true or false"}
+
+// flagProblem says what is wrong with a flag in the operator's terms.
+func flagProblem(err error) string {
+	m := parsing.FindStringSubmatch(err.Error())
+	if m == nil {
+		return err.Error()
+	}
+	return strings.Replace(err.Error(), m[0], cmp.Or(wants[m[1]], "not of its kind"), 1)
+}
+
+// unknown verb: the nearest ones are offered.
+func unknown(root *cobra.Command, verb, prefix string) error {
+	root.SuggestionsMinimumDistance = 2
+	near := root.SuggestionsFor(verb)
+	if len(near) > 0 {
+		return Misuse("no command %q; did you mean %s?", verb, strings.Join(near, " or "))
+	}
+	var names []string
+	for _, c := range root.Commands() {
+		if c.IsAvailableCommand() {
+			names = append(names, c.Name())
+		}
+	}
+	return Misuse("no command %q; there are %s (see `%s`)", verb, strings.Join(names, ", "), HelpOn(root, prefix))
+}
+
+// Execute runs one command and returns its exit status. Errors go to errs, with
+// --json to the screen.
+func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string, errs *output.Screen) int {
+	guard(root)
+	root.SetArgs(args)
+	c, err := root.ExecuteContextC(ctx)
+	if err == nil {
+		return Done
+	}
+	// A flag that is not understood may stand before --json.
+	v.JSON = v.JSON || slices.Contains(args, "--json")
+	return v.Report(c.Name(), err, errs)
+}
+
+// Run carries out one line of the serial console, and returns its exit status. It answers
+// no more once ctx has ended.
+func Run(ctx context.Context, backend api.Backend, out io.Writer, words []string) int {
+	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
+	v := &Verbs{Screen: screen, Open: func() (api.Backend, error) { return backend, nil }}
+	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words, &output.Screen{Out: out, Now: time.Now})
+}
+
+// untilCancelled drops what a cancelled command still writes.
+type untilCancelled struct {
+	ctx context.Context
+	out io.Writer
+}
+
+func (u untilCancelled) Write(p []byte) (int, error) {
+	if u.ctx.Err() != nil {
+		return len(p), nil
+	}
+	return u.out.Write(p)
+}
+
+// flagLike is what was meant as a flag, typographic dashes of a copied text too.
+var flagLike = regexp.MustCompile(`^[-‐‑‒–—−]+[a-zA-Z][^\s]*$`)
+
+// guarded is a flag's value that refuses what was not meant as one: the parser
+// takes the next word whatever it is, and `drain host-a --reason --dry-run` would
+// drain the host. A flag that is there twice and says two things is refused too, unless
+// it takes a list, or pairs.
+type guarded struct {
+	pflag.Value
+	form  string // of the value, as help has it
+	given bool
+}
+
+// takesMany: each time that the flag is there adds to it.
+func (g *guarded) takesMany() bool {
+	_, list := g.Value.(pflag.SliceValue)
+	return list || strings.HasPrefix(g.Type(), "stringTo")
+}
+
+func (g *guarded) Set(text string) error {
+	if g.Type() == "string" && flagLike.MatchString(text) {
+		return fmt.Errorf("%s is a flag, not a value", text)
+	}
+	before := g.String()
+	if err := g.Value.Set(text); err != nil {
+		if strings.HasPrefix(g.Type(), "stringTo") {
+			return fmt.Errorf("want %s", g.form)
+		}
+		return err
+	}
+	if g.given && g.String() != before && !g.takesMany() {
+		return fmt.Errorf("it was %s before", before)
+	}
+	g.given = true
+	return nil
+}
+
+// guard the flags of c and of all commands below it.
+func guard(c *cobra.Command) {
+	one := func(f *pflag.Flag) {
+		if _, done := f.Value.(*guarded); !done {
+			form, _ := pflag.UnquoteUsage(f)
+			f.Value = &guarded{Value: f.Value, form: form}
+			f.DefValue = strings.TrimPrefix(f.DefValue, "[]") // help does not say that a list is empty at first
+		}
+	}
+	c.PersistentFlags().VisitAll(one)
+	c.Flags().VisitAll(one)
+	for _, sub := range c.Commands() {
+		guard(sub)
+	}
+}

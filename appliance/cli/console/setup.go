@@ -1,0 +1,155 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/config"
+)
+
+// grammar is what a session's lines are made of.
+type grammar interface {
+	// run carries out one command and returns its exit status.
+	run(ctx context.Context, out io.Writer, words []string) int
+	// completions of the last word of a line.
+	completions(ctx context.Context, line string) (last string, list []string)
+	// pastes returns where the lines behind this command go; nil when it takes none.
+	pastes(words []string) *pasted
+}
+
+// operator is the grammar of a host that belongs to a site.
+type operator struct{ backend api.Backend }
+
+func (o operator) run(ctx context.Context, out io.Writer, words []string) int {
+	return commands.Run(ctx, o.backend, out, words)
+}
+
+func (o operator) completions(ctx context.Context, line string) (string, []string) {
+	return completions(ctx, o.backend, line)
+}
+
+func (operator) pastes([]string) *pasted { return nil }
+
+// pasted collects the lines of a text, such as a certificate.
+type pasted struct {
+	words []string
+	text  strings.Builder
+}
+
+// maxPasted bounds a text, in bytes: the site file's own bound.
+const maxPasted = 256 << 10
+
+// add takes one line. Behind the last one it returns the command with the text as
+// its last word.
+func (p *pasted) add(line string, err error) ([]string, error) {
+	switch {
+	case err != nil:
+		return nil, err
+	case line == ".":
+		return append(p.words, p.text.String()), nil
+	case p.text.Len()+len(line) > maxPasted:
+		return nil, fmt.Errorf("the text has more than %d bytes and is dropped", maxPasted)
+	}
+	p.text.WriteString(line + "\n")
+	return nil, nil
+}
+
+// Command of an appliance itself, beside those of its site.
+type Command struct {
+	Use   string // the verb, then its arguments
+	Short string
+	// Text: the lines behind the command belong to it. Run gets them as its last word.
+	Text bool
+	Run  func(out io.Writer, args []string) error
+}
+
+func (c Command) verb() string { return strings.Fields(c.Use)[0] }
+
+// Appliance is the grammar of a host whose only system is Bumpless. It has the
+// machine's commands, and the operator's too once there is a daemon.
+type Appliance struct {
+	Greeting, Prompt string
+	Commands         []Command
+	Backend          api.Backend // nil before the host belongs to a site
+}
+
+// ServeAppliance is the console on a serial device, as Serve. open says what a person who
+// has logged in finds there; where nobody does (login is nil), it gets config.Person{}.
+func ServeAppliance(ctx context.Context, device string, baud int, login *Login, open func(config.Person) Appliance, log *slog.Logger) {
+	serveAgain(ctx, device, log, func(ctx context.Context) error {
+		port, err := openSerial(device, baud)
+		if err != nil {
+			return fmt.Errorf("open %s: %w", device, err)
+		}
+		defer port.Close()
+		return serveEntrance(ctx, port, entrance{login: login, warning: func() string { return "" }, offers: func(who config.Person) offer {
+			a := open(who)
+			return offer{a.Greeting, a.Prompt, a}
+		}})
+	})
+}
+
+func (a Appliance) find(verb string) (Command, bool) {
+	i := slices.IndexFunc(a.Commands, func(c Command) bool { return c.verb() == verb })
+	if i < 0 {
+		return Command{}, false
+	}
+	return a.Commands[i], true
+}
+
+func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
+	c, ok := a.find(words[0])
+	switch {
+	case ok:
+		if err := c.Run(out, words[1:]); err != nil {
+			fmt.Fprintf(out, "not done: %v\n", err)
+			return commands.Failed
+		}
+		return commands.Done
+	case words[0] == "help" && (len(words) == 1 || a.Backend == nil):
+		a.help(ctx, out)
+		return commands.Done
+	case a.Backend != nil:
+		return commands.Run(ctx, a.Backend, out, words)
+	}
+	fmt.Fprintf(out, "no command %q; `help` lists them\n", words[0])
+	return commands.Misused
+}
+
+func (a Appliance) help(ctx context.Context, out io.Writer) {
+	if a.Backend != nil {
+		commands.Run(ctx, a.Backend, out, []string{"help"})
+		fmt.Fprint(out, "\nof this machine:\n")
+	}
+	for _, c := range a.Commands {
+		fmt.Fprintf(out, "  %-26s %s\n", c.Use, c.Short)
+	}
+}
+
+func (a Appliance) pastes(words []string) *pasted {
+	if c, ok := a.find(words[0]); ok && c.Text {
+		return &pasted{words: words}
+	}
+	return nil
+}
+
+func (a Appliance) completions(ctx context.Context, line string) (last string, list []string) {
+	if a.Backend != nil {
+		last, list = completions(ctx, a.Backend, line)
+	}
+	if strings.Contains(line, " ") {
+		return last, list
+	}
+	for _, c := range append(a.Commands, Command{Use: "help"}) {
+		if strings.HasPrefix(c.verb(), line) && !slices.Contains(list, c.verb()) {
+			list = append(list, c.verb())
+		}
+	}
+	return line, list
+}

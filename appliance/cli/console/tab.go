@@ -1,0 +1,56 @@
+package console
+
+import (
+	"context"
+	"strings"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/commands"
+)
+
+// complete the word that is typed as far as it is certain. What cannot be
+// completed gets a blank, so that columns can be pasted; where there is a choice
+// it is shown.
+func (s *session) complete(ctx context.Context) {
+	last, list := s.grammar.completions(ctx, string(s.edit.line))
+	more := " "
+	if len(list) > 0 {
+		more = strings.TrimPrefix(common(list), last)
+	}
+	switch {
+	case len(list) > 1 && more == "":
+		s.say("\n%s", strings.Join(list, "  "))
+		s.redraw()
+		return
+	case len(list) == 1:
+		more += " "
+	}
+	for _, b := range []byte(more) {
+		s.echoed = append(s.echoed, s.edit.add(b)...)
+	}
+}
+
+// completions of the last word of a line that is being typed: commands, flags
+// and the names that the daemon knows.
+func completions(ctx context.Context, backend api.Backend, line string) (last string, list []string) {
+	words, err := split(line)
+	if err != nil {
+		return "", nil
+	}
+	if line == "" || strings.HasSuffix(line, " ") {
+		words = append(words, "")
+	}
+	last = words[len(words)-1]
+	return last, commands.Completions(ctx, backend, words)
+}
+
+// common is the longest text that all of them begin with.
+func common(list []string) string {
+	prefix := list[0]
+	for _, s := range list {
+		for !strings.HasPrefix(s, prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+	}
+	return prefix
+}

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/doctor"
+)
+
+// doctorStatus of a report by its worst finding. What was not checked is not fine.
+var doctorStatus = map[doctor.Severity]int{doctor.Fine: commands.Done, doctor.NotChecked: commands.Warned, doctor.Warning: commands.Warned, doctor.CostsAGuest: commands.Failed}
+
+func (p Program) doctorCommand(v *verbs, t *target) *cobra.Command {
+	c := &cobra.Command{Use: "doctor", Short: "check this machine against the site file", Args: commands.NothingMore,
+		Long: `It looks at addresses, LANs, station bus, watchdog, QEMU, guests' files, CPUs, clock,
+certificates and disks, before the first start or at any time, and changes nothing.
+Run it as root on each host. Without --host it finds the machine in the site file by
+its certificate, its addresses or its name.
+
+Exit status: 0 all is fine; 1 something costs a guest; 4 there are warnings, or
+something could not be checked.`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			site, err := t.load()
+			if err != nil {
+				return err
+			}
+			host := t.host
+			if host == "" {
+				if host, err = doctor.Identify(site); err != nil {
+					return commands.Misuse("%v", err)
+				}
+			}
+			if _, ok := site.Host(host); !ok {
+				return commands.Misuse("no host %q in %s, there are %s", host, t.sitePath(), strings.Join(named(site), ", "))
+			}
+			r, err := doctor.Run(c.Context(), doctor.Options{Site: site, Host: host, Socket: p.Socket(site)})
+			if err != nil {
+				return err
+			}
+			return v.showReport(r)
+		}}
+	return c
+}
+
+// showReport prints it, and ends with the status of its worst finding.
+func (v *verbs) showReport(r doctor.Report) error {
+	if err := v.Answer("doctor", "report", r, func() { PrintReport(v.Screen, r) }); err != nil {
+		return err
+	}
+	if status := doctorStatus[r.Worst()]; status != commands.Done {
+		return &commands.Ended{Status: status}
+	}
+	return nil
+}

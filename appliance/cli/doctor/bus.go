@@ -1,0 +1,40 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"bumpless/appliance/host/bridge"
+)
+
+func (m *machine) checkBus(context.Context) []Finding {
+	var found []Finding
+	if _, err := os.Stat("/dev/net/tun"); err != nil {
+		found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("guests have no network device: %v", err), Why: "no guest starts here", Do: "`modprobe tun`; the systemd unit loads it at boot"})
+	}
+	s, err := bridge.Inspect(m.self.BusBridge)
+	if err != nil {
+		return append(found, notChecked("bridge "+m.self.BusBridge, err, "run it as root"))
+	}
+	return append(found, judgeBridge(s)...)
+}
+
+// judgeBridge by package bridge's own rules.
+func judgeBridge(s bridge.State) (found []Finding) {
+	for _, p := range s.Problems() {
+		f := Finding{Severity: Warning, What: p.What, Why: p.Why, Do: p.Do}
+		switch {
+		case p.Severity >= bridge.Delays:
+			f.Severity = CostsAGuest
+		case p.Why == s.Firewall.NotChecked:
+			f = notChecked("the firewall", errors.New(p.Why), p.Do)
+		}
+		found = append(found, f)
+	}
+	if len(found) > 0 {
+		return found
+	}
+	return []Finding{fine("bridge %s passes the guests' frames to %s", s.Name, s.Uplinks()[0].Name)}
+}

@@ -1,0 +1,169 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/rbd"
+	"bumpless/appliance/stationbus"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/firmware"
+	"bumpless/appliance/vm/qemu"
+)
+
+// image is a disk's image file or device on this host.
+type image struct {
+	guest   string
+	disk    config.Disk
+	err     error // of opening it
+	direct  error // of opening it past the page cache
+	locked  bool  // by another process
+	lock    error // of asking for that
+	sizeMiB int64
+	here    bool  // the guest has a copy on this host
+	room    error // a move that makes the image here has no room
+	first   bool  // the guest may be started here before it is moved here
+}
+
+func (m *machine) checkGuests(ctx context.Context) []Finding {
+	runner := qemu.Runner{Store: vm.Store{RunDir: m.site.RunDir}}
+	copies, err := runner.Find()
+	if err != nil {
+		return []Finding{notChecked("the guests' files", err, "run it as root")}
+	}
+	here := map[string]bool{}
+	for _, c := range copies {
+		here[c.Guest] = true
+	}
+	var found []Finding
+	for _, g := range m.site.Guests {
+		if g.Kernel == "" && g.Firmware != config.FirmwareBIOS {
+			if _, _, err := firmware.Find(firmware.Kind(g.Firmware)); err != nil {
+				found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("guest %s: %v", g.Name, err), Why: "it does not start on this host", Do: "`apt install ovmf`"})
+			}
+		}
+		for _, path := range filesOf(g) {
+			if err := readable(path); err != nil {
+				found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("guest %s: %v", g.Name, err), Why: "it does not start on this host", Do: "copy the file from another server: `scp -p HOST:" + path + " " + path + "`"})
+			}
+		}
+		if err := stationbus.Check(g); err != nil {
+			found = append(found, Finding{Severity: Warning, What: err.Error(), Why: "the guest is not proved able to trip, so that its partners are not moved", Do: "correct the file, or guests[].streams in the site file"})
+		}
+		found = append(found, judgeUser(g)...)
+		for _, d := range g.Disks {
+			if d.Kind == config.DiskCD {
+				continue // one of its files
+			}
+			if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
+				found = append(found, judgeCeph(g.Name, image, image.Look(ctx, vm.ImageTool(m.site.QEMU.Binary)))...)
+				continue
+			}
+			i := image{guest: g.Name, disk: d, here: here[g.Name], first: g.PreferredHost == "" || g.PreferredHost == m.self.Name}
+			i.look()
+			found = append(found, judgeImage(i)...)
+		}
+	}
+	if hook := m.site.Move.BeforeStop; hook != "" && unix.Access(hook, unix.X_OK) != nil {
+		found = append(found, Finding{Severity: Warning, What: "move.before_stop names " + hook + ", which cannot be run", Why: "every move from this host is refused", Do: "copy it from another server, with mode 755"})
+	}
+	return ifNone(found, fine("the files of all guests are there (%d)", len(m.site.Guests)))
+}
+
+// judgeUser names a guest whose QEMU cannot have a user of its own (package guest, user.go).
+func judgeUser(g config.Guest) []Finding {
+	if !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandsInFor != "" }) {
+		return nil
+	}
+	return []Finding{{Severity: Warning, What: fmt.Sprintf("guest %s: its QEMU runs as root", g.Name), Why: "it opens the guest's network card anew after a move: who breaks out of this guest is root on its host",
+		Do: "run trusted software in it only, or take stands_in_for out: the guest then does not move while it runs"}}
+}
+
+// filesOf a guest that only have to be read.
+func filesOf(g config.Guest) (paths []string) {
+	if g.Kernel != "" {
+		paths = append(paths, g.Kernel, g.Initrd)
+	}
+	for _, d := range g.Disks {
+		if d.Kind == config.DiskCD {
+			paths = append(paths, d.Path)
+		}
+	}
+	return paths
+}
+
+func readable(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err == nil && (!info.Mode().IsRegular() || info.Size() == 0) {
+		err = fmt.Errorf("%s is empty, or no file", path)
+	}
+	return err
+}
+
+func (i *image) look() {
+	if i.disk.Kind == config.DiskLocal {
+		i.room = vm.Fits(vm.Disk{Path: i.disk.Path, SizeMiB: i.disk.SizeMiB})
+	}
+	f, err := os.Open(i.disk.Path)
+	if i.err = err; err != nil {
+		return
+	}
+	defer f.Close()
+	if end, err := f.Seek(0, 2); err == nil {
+		i.sizeMiB = end >> 20
+	}
+	i.locked, i.lock = vm.InUse(f)
+	direct, err := os.OpenFile(i.disk.Path, os.O_RDONLY|unix.O_DIRECT, 0)
+	if i.direct = err; err == nil {
+		direct.Close()
+	}
+}
+
+// judgeCeph has what opening the image said.
+func judgeCeph(guest string, image rbd.Image, err error) []Finding {
+	if err == nil {
+		return nil
+	}
+	return []Finding{{Severity: CostsAGuest, What: fmt.Sprintf("disk %s%s of guest %s: %v", rbd.Prefix, image, guest, err), Why: "the guest does not start on this host, and cannot be moved to it",
+		Do: "mend that; \"Disks in Ceph\" in OPERATING.md has all that a server needs"}}
+}
+
+func judgeImage(i image) []Finding {
+	name := fmt.Sprintf("disk %s of guest %s", i.disk.Path, i.guest)
+	local := i.disk.Kind == config.DiskLocal
+	costs := Finding{Severity: CostsAGuest, Why: "the guest does not start on this host"}
+	switch {
+	case local && errors.Is(i.err, fs.ErrNotExist) && i.room == nil:
+		if !i.first {
+			return nil // a move makes it
+		}
+		return []Finding{{Severity: Warning, What: name + " does not exist", Why: "a move makes it, a first start does not", Do: "make it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format + fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB)}}
+	case local && !i.here && i.room != nil:
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", name, i.room), Why: "the guest cannot be moved to this host", Do: "make room"}}
+	case i.err != nil:
+		costs.What, costs.Do = fmt.Sprintf("%s: %v", name, i.err), "mount the storage that holds it, or correct the path in the site file"
+	case i.lock != nil:
+		costs.What, costs.Do = fmt.Sprintf("%s: its file system has no locks: %v", name, i.lock), "put it on one that has: they keep a second copy of the guest from the disk"
+	case i.direct != nil:
+		costs.What, costs.Do = fmt.Sprintf("%s: its file system has no direct I/O: %v", name, i.direct), "put it on one that has"
+	case local && i.locked && !i.here:
+		costs.What, costs.Do = name+" is locked by another program", "end that program: `lsof "+i.disk.Path+"`"
+	case i.disk.SizeMiB > 0 && i.disk.Format == config.FormatRaw && i.sizeMiB < int64(i.disk.SizeMiB):
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("%s has %d MiB; the site file says %d", name, i.sizeMiB, i.disk.SizeMiB), Why: "the other hosts make it with another size, and its moves fail", Do: "correct size_mib in the site file"}}
+	default:
+		return nil
+	}
+	return []Finding{costs}
+}

@@ -1,0 +1,336 @@
+package doctor
+
+import (
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jsimonetti/rtnetlink/v2/driver"
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/bridge"
+	"bumpless/appliance/host/devusers"
+	"bumpless/appliance/host/rbd"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/compat"
+	"bumpless/watchdog/device"
+	"bumpless/watchdog/fence"
+)
+
+// expect compares findings with what is wanted of them: "SEVERITY text", in any order.
+func expect(t *testing.T, got []Finding, want ...string) {
+	t.Helper()
+	var texts []string
+	for _, f := range got {
+		texts = append(texts, string(f.Severity)+" "+f.What)
+		if bad := f.Severity == CostsAGuest || f.Severity == Warning; bad && (f.Why == "" || f.Do == "") {
+			t.Errorf("%q does not say why it matters, or what to do", f.What)
+		}
+	}
+	for _, w := range want {
+		severity, text, _ := strings.Cut(w, " ")
+		if !slices.ContainsFunc(texts, func(t string) bool { return strings.HasPrefix(t, severity+" ") && strings.Contains(t, text) }) {
+			t.Errorf("findings are %q; want %q among them", texts, w)
+		}
+	}
+	if len(got) != len(want) {
+		t.Errorf("findings are %q; want %d", texts, len(want))
+	}
+}
+
+func TestAddressesAreJudged(t *testing.T) {
+	self := config.Host{Name: "host-a", LanA: "10.1.0.1", LanB: "10.2.0.1", BusBridge: "br-bus"}
+	port := func(name, address string) nic {
+		return nic{name: name, up: true, carrier: true, mtu: 1500, addresses: []net.IP{net.ParseIP(address)}}
+	}
+	a, b := port("eth0", "10.1.0.1"), port("eth1", "10.2.0.1")
+	down, unplugged := b, b
+	down.up, unplugged.carrier = false, false
+	both := a
+	both.addresses = append(both.addresses, b.addresses...)
+	for _, c := range []struct {
+		name string
+		self config.Host
+		nics []nic
+		want []string
+	}{
+		{"all is well", self, []nic{a, b}, []string{"fine LAN A 10.1.0.1 on eth0"}},
+		{"one is missing", self, []nic{a}, []string{"warning no interface has the address 10.2.0.1 (LAN B)"}},
+		{"both are missing", self, nil, []string{"costs-a-guest 10.1.0.1", "costs-a-guest 10.2.0.1"}},
+		{"down", self, []nic{a, down}, []string{"warning interface eth1 (LAN B) is down"}},
+		{"no cable", self, []nic{a, unplugged}, []string{"warning interface eth1 (LAN B) has no link"}},
+		{"one port for both", self, []nic{both}, []string{"warning both on interface eth0"}},
+		{"on the station bus", self, []nic{a, port("br-bus", "10.2.0.1")}, []string{"warning LAN B is on the station bus", "fine LAN A"}},
+		{"one LAN", config.Host{LanA: "10.1.0.1"}, []nic{a}, []string{"warning one LAN"}},
+	} {
+		t.Run(c.name, func(t *testing.T) { expect(t, judgeAddresses(c.self, c.nics), c.want...) })
+	}
+}
+
+func TestPathsToOtherHostsAreJudged(t *testing.T) {
+	refused := errors.New("connection refused")
+	over := func(host, lan string, change func(*path)) *path {
+		p := &path{host: host, lan: lan, to: "10.0.0.2", sizes: []int{64, 1400, 1500}, answered: []int{echoRounds, echoRounds, echoRounds}}
+		if change != nil {
+			change(p)
+		}
+		return p
+	}
+	dead := func(p *path) { p.answered, p.api = []int{0, 0, 0}, refused }
+	small := func(p *path) { p.answered = []int{echoRounds, echoRounds, 0} }
+	for _, c := range []struct {
+		name  string
+		paths []*path
+		want  []string
+	}{
+		{"all is well", []*path{over("b", "LAN A", nil), over("b", "LAN B", nil)}, []string{"fine LAN A", "fine LAN B"}},
+		{"one LAN is dead", []*path{over("b", "LAN A", dead), over("b", "LAN B", nil)}, []string{"warning no answer from host b over LAN A", "fine LAN B"}},
+		{"one host is off", []*path{over("b", "LAN A", dead), over("c", "LAN A", nil)}, []string{"warning host b does not answer over any LAN", "fine host c"}},
+		{"no host answers", []*path{over("b", "LAN A", dead), over("c", "LAN A", dead)}, []string{"costs-a-guest host b", "costs-a-guest host c"}},
+		{"large frames are lost on one LAN", []*path{over("b", "LAN A", small), over("b", "LAN B", nil)}, []string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; those of 1400 bytes pass", "fine LAN B"}},
+		{"large frames are lost on both", []*path{over("b", "LAN A", small), over("b", "LAN B", small)}, []string{"costs-a-guest LAN A", "costs-a-guest LAN B"}},
+		{"ICMP is blocked", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{0, 0, 0} })}, []string{"not-checked the size of frames"}},
+		{"the API is blocked on one LAN", []*path{over("b", "LAN A", func(p *path) { p.api = refused }), over("b", "LAN B", nil)}, []string{"warning the port of the control API", "fine LAN B"}},
+		{"the log's port is blocked", []*path{over("b", "LAN A", func(p *path) { p.raft = refused })}, []string{"warning the port of the replicated log"}},
+		{"packets are lost", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{5, 6, 7} })}, []string{"warning 3 of 8 small packets"}},
+		{"the daemon does not run", []*path{over("b", "LAN A", func(p *path) { p.api = refused })}, []string{"fine LAN A", "not-checked the daemon of host b"}},
+	} {
+		t.Run(c.name, func(t *testing.T) { expect(t, judgeLANs(c.paths), c.want...) })
+	}
+}
+
+func TestClocksAreJudged(t *testing.T) {
+	expect(t, judgeClocks(clocks{true, map[string]time.Duration{"b": -time.Second, "c": time.Second}}), "fine agrees with 2 other hosts")
+	expect(t, judgeClocks(clocks{false, map[string]time.Duration{"b": -1024 * 7 * 24 * time.Hour}}), "warning not synchronised", "warning b by -172032h")
+}
+
+func TestStateDirIsJudged(t *testing.T) {
+	const ext4 = unix.EXT4_SUPER_MAGIC
+	quickly := []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond}
+	slowly := []time.Duration{time.Millisecond, 80 * time.Millisecond, time.Second}
+	for _, c := range []struct {
+		name string
+		v    volume
+		want string
+	}{
+		{"a disk", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: quickly}, "fine 9999 MiB free"},
+		{"not made yet", volume{dir: "/s", kind: ext4, freeMiB: 9999}, "fine will be made"},
+		{"tmpfs", volume{dir: "/s", exists: true, kind: unix.TMPFS_MAGIC, freeMiB: 9999, syncs: quickly}, "costs-a-guest (tmpfs)"},
+		{"live system", volume{dir: "/s", kind: unix.OVERLAYFS_SUPER_MAGIC, freeMiB: 9999}, "costs-a-guest (overlay)"},
+		{"read-only", volume{dir: "/s", exists: true, kind: ext4, readOnly: true, freeMiB: 9999}, "costs-a-guest read-only"},
+		{"broken", volume{dir: "/s", exists: true, kind: ext4, failed: unix.EIO, freeMiB: 9999}, "costs-a-guest input/output error"},
+		{"full", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 12, syncs: quickly}, "warning 12 MiB free"},
+		{"slow", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: slowly}, "warning takes 80ms"},
+	} {
+		t.Run(c.name, func(t *testing.T) { expect(t, judgeState(c.v), c.want) })
+	}
+	expect(t, judgeRun(volume{dir: "/r", kind: ext4}), "costs-a-guest not on a tmpfs")
+	expect(t, judgeRun(volume{dir: "/r", kind: unix.TMPFS_MAGIC}), "fine tmpfs")
+}
+
+func TestPeersThatCouldNotBeAskedAreNotBlamed(t *testing.T) {
+	for _, c := range []struct {
+		unasked bool
+		want    string
+	}{{true, "give this host its certificate"}, {false, "where a daemon does not run, start it"}} {
+		found := silentPeers("the dates", map[string]peer{"host-b": {err: unix.ENOENT, unasked: c.unasked}})
+		if len(found) != 1 || !strings.HasPrefix(found[0].Do, c.want) {
+			t.Errorf("silentPeers(unasked %v) = %+v; want the advice to begin with %q", c.unasked, found, c.want)
+		}
+	}
+}
+
+func TestConsolePortIsJudged(t *testing.T) {
+	getty := []devusers.Process{{ID: 12, Words: []string{"/sbin/agetty", "ttyS0"}}}
+	expect(t, judgeConsole(port{name: "/dev/ttyS0"}), "fine free")
+	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true, masked: true}), "fine free")
+	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true}), "warning login prompt on /dev/ttyS0 at each boot")
+	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true, usedBy: getty}), "warning used by agetty (process 12)")
+	expect(t, judgeConsole(port{name: "/dev/ttyS9", err: unix.EIO}), "warning cannot be used")
+}
+
+func TestWatchdogIsJudged(t *testing.T) {
+	good := device.Description{Device: "/dev/watchdog", Known: true, Identity: "iTCO_wdt", Timeout: 30 * time.Second, Min: 4 * time.Second, Max: 613 * time.Second}
+	with := func(change func(*device.Description)) device.Description { d := good; change(&d); return d }
+	ours, systemd := []devusers.Process{{ID: 7, Words: []string{"/usr/local/bin/bumpless", "watchdog-holder", "/run/x"}}}, []devusers.Process{{ID: 1, Words: []string{"/sbin/init"}}}
+	for _, c := range []struct {
+		name  string
+		d     device.Description
+		users []devusers.Process
+		want  []string
+	}{
+		{"free", good, nil, []string{"fine iTCO_wdt"}},
+		{"held by us", good, ours, []string{"fine iTCO_wdt"}},
+		{"held by systemd", good, systemd, []string{"costs-a-guest used by init (process 1)"}},
+		{"disarms when closed", with(func(d *device.Description) { d.Disarms = errors.New("stops the countdown") }), nil, []string{"costs-a-guest stops the countdown"}},
+		{"too slow", with(func(d *device.Description) { d.Min = 10 * time.Second }), nil, []string{"costs-a-guest waits for 10s at least"}},
+		{"too quick", with(func(d *device.Description) { d.Min, d.Max = 0, 2*time.Second }), nil, []string{"warning waits for 2s at most"}},
+		{"of the kernel", with(func(d *device.Description) { d.Identity = "Software Watchdog" }), nil, []string{"warning softdog"}},
+		{"not known", device.Description{Device: "/dev/watchdog"}, nil, []string{"not-checked nowayout"}},
+	} {
+		t.Run(c.name, func(t *testing.T) { expect(t, judgeWatchdog(c.d, 4*time.Second, c.users), c.want...) })
+	}
+}
+
+func TestMemoryAndKVMAreJudged(t *testing.T) {
+	expect(t, judgeMemory(1024, 4096), "fine 1024 of 4096 MiB")
+	expect(t, judgeMemory(4000, 4096), "costs-a-guest memory_for_guests_mib is 4000")
+	expect(t, judgeKVM(nil), "fine KVM")
+	expect(t, judgeKVM(fs.ErrNotExist), "costs-a-guest KVM cannot be used")
+}
+
+func TestCPUsAreJudged(t *testing.T) {
+	all := []int{0, 1, 2, 3}
+	for _, c := range []struct {
+		name   string
+		guests []int
+		cpus   cpus
+		want   []string
+	}{
+		{"shared", nil, cpus{online: all, services: all}, []string{"fine share all 4"}},
+		{"their own", []int{2, 3}, cpus{online: all, services: []int{0, 1}}, []string{"fine the guests' alone"}},
+		{"not there", []int{3, 4}, cpus{online: all, services: all}, []string{"costs-a-guest CPUs [4]"}},
+		{"with services", []int{2, 3}, cpus{online: all, services: all}, []string{"warning services of this host run on the guests' CPUs [2 3]"}},
+		{"none left", all, cpus{online: all, services: all}, []string{"warning names all CPUs"}},
+	} {
+		t.Run(c.name, func(t *testing.T) { expect(t, judgeCPUs(c.guests, c.cpus), c.want...) })
+	}
+}
+
+func TestVersionsOfQEMUAreJudged(t *testing.T) {
+	with := func(version string, tested ...compat.Record) vm.Capabilities {
+		return vm.Capabilities{QEMUVersion: version, Tested: tested}
+	}
+	guests := []compat.Pair{{Machine: "pc-q35-10.0", Accel: "kvm"}}
+	there := compat.Record{Pair: compat.Pair{From: "10.0.2", To: "10.0.3", Machine: "pc-q35-10.0", Accel: "kvm"}}
+	back := there
+	back.From, back.To = there.To, there.From
+	judge := func(here vm.Capabilities, b peer) []Finding {
+		return judgeVersions(here, guests, map[string]peer{"b": b})
+	}
+	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.0.2")}), "fine QEMU 10.0.2 here, and on b")
+	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.1.0")}), "warning QEMU is 10.0.2 here, and 10.1.0 on host b", "fine QEMU 10.0.2 here")
+	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3")}), "warning QEMU is 10.0.2 here, and 10.0.3 on host b", "fine QEMU 10.0.2 here")
+	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3", back)}), "fine QEMU is 10.0.2 here, and 10.0.3 on host b: moves between them were tested", "fine QEMU 10.0.2 here")
+	expect(t, judge(with("10.0.2"), peer{unable: errors.New("no QEMU")}), "not-checked the QEMU of host b", "fine QEMU 10.0.2 here")
+}
+
+func TestDisksAreJudged(t *testing.T) {
+	local := config.Disk{Path: "/d", Kind: config.DiskLocal, Format: config.FormatRaw, SizeMiB: 10}
+	shared := config.Disk{Path: "/d", Kind: config.DiskShared, Format: config.FormatRaw}
+	for _, c := range []struct {
+		name string
+		i    image
+		want []string
+	}{
+		{"a local one", image{disk: local, sizeMiB: 10}, nil},
+		{"a move makes it", image{disk: local, err: fs.ErrNotExist}, nil},
+		{"the first start needs it", image{disk: local, err: fs.ErrNotExist, first: true}, []string{"warning does not exist"}},
+		{"no room for a move", image{disk: local, err: fs.ErrNotExist, room: errors.New("3 MiB are free")}, []string{"warning 3 MiB are free"}},
+		{"another size", image{disk: local, sizeMiB: 9}, []string{"warning has 9 MiB"}},
+		{"in use", image{disk: local, sizeMiB: 10, locked: true}, []string{"costs-a-guest locked by another program"}},
+		{"in use by the guest", image{disk: local, sizeMiB: 10, locked: true, here: true}, nil},
+		{"in use by the guest on another host", image{disk: shared, locked: true}, nil},
+		{"not mounted", image{disk: shared, err: fs.ErrNotExist}, []string{"costs-a-guest does not exist"}},
+		{"no locks", image{disk: shared, lock: unix.ENOLCK}, []string{"costs-a-guest no locks"}},
+		{"no direct I/O", image{disk: shared, direct: unix.EINVAL}, []string{"costs-a-guest no direct I/O"}},
+	} {
+		t.Run(c.name, func(t *testing.T) { expect(t, judgeImage(c.i), c.want...) })
+	}
+}
+
+func TestAGuestWhoseQEMUIsRootIsNamed(t *testing.T) {
+	expect(t, judgeUser(config.Guest{Name: "scada", Ports: []config.Port{{}}}))
+	expect(t, judgeUser(config.Guest{Name: "scada", Ports: []config.Port{{}, {StandsInFor: "card"}}}), "warning guest scada: its QEMU runs as root")
+}
+
+func TestADiskInCephThatCannotBeOpenedCostsAGuest(t *testing.T) {
+	image := rbd.Image{Pool: "vms", Name: "scada"}
+	expect(t, judgeCeph("scada", image, nil))
+	expect(t, judgeCeph("scada", image, errors.New("no driver")), "costs-a-guest disk rbd:vms/scada of guest scada: no driver")
+}
+
+func TestBridgeIsJudgedByItsOwnRules(t *testing.T) {
+	good := bridge.State{Name: "br-bus", Exists: true, IsBridge: true, Up: true, GroupForwardMask: 0x4000,
+		Ports: []bridge.Port{{Name: "eth2", Up: true, Carrier: true, State: driver.BridgePortStateForwarding}}}
+	expect(t, judgeBridge(good), "fine br-bus passes the guests' frames to eth2")
+	expect(t, judgeBridge(bridge.State{Name: "br-bus"}), "costs-a-guest does not exist")
+	bad := good
+	bad.STP, bad.ForwardDelay, bad.GroupForwardMask, bad.Firewall.NotChecked = true, 15*time.Second, 0, "permission denied"
+	expect(t, judgeBridge(bad), "costs-a-guest speaks STP", "warning PTP", "not-checked the firewall")
+}
+
+func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
+	stp, drift := Finding{Check: "bus", What: "bridge br-bus speaks STP"}, Finding{Check: daemonCheck, What: "the daemon warns: site files differ"}
+	got := dropRepeated([]Finding{{Check: daemonCheck, What: "the daemon warns: bridge br-bus speaks STP: guests are not heard"}, stp, drift})
+	if want := []Finding{stp, drift}; !slices.Equal(got, want) {
+		t.Errorf("dropRepeated() = %+v; want %+v", got, want)
+	}
+}
+
+func TestTheDaemonsOwnWordIsJudged(t *testing.T) {
+	expect(t, judgeStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "fine b leads")
+	expect(t, judgeStatus(config.Witness, api.Status{Leader: "b"}), "fine b leads")
+	expect(t, judgeStatus(config.Server, api.Status{WatchdogWithheld: "no lease"}), "costs-a-guest no leader", "costs-a-guest not petted: no lease", "costs-a-guest no lease")
+}
+
+func TestWhatDelaysGuestsIsJudged(t *testing.T) {
+	good := timing{governors: map[string][]int{"performance": {2, 3}}, slowest: wake{2, "C1"}, clock: "tsc", throttled: -1}
+	expect(t, judgeTiming(good), "fine nothing is known")
+	expect(t, judgeTiming(timing{governors: map[string][]int{"performance": {2}, "powersave": {3}}, slowest: wake{133, "C6"}, siblings: []int{6}, clock: "hpet", throttled: 950000, virtual: true}),
+		"warning CPUs [3] is powersave", "warning C6, and need 133 µs", "warning CPUs [6] share cores", "warning clocksource is hpet", "warning 950000 µs", "warning virtual machine")
+}
+
+func TestTheTimingOfCPUsIsRead(t *testing.T) {
+	root := t.TempDir()
+	for path, text := range map[string]string{
+		"sys/devices/system/cpu/cpu2/cpufreq/scaling_governor":            "schedutil\n",
+		"sys/devices/system/cpu/cpu2/cpuidle/state0/latency":              "2\n",
+		"sys/devices/system/cpu/cpu2/cpuidle/state1/latency":              "170\n",
+		"sys/devices/system/cpu/cpu2/cpuidle/state1/name":                 "C6\n",
+		"sys/devices/system/cpu/cpu2/cpuidle/state2/latency":              "900\n",
+		"sys/devices/system/cpu/cpu2/cpuidle/state2/disable":              "1\n",
+		"sys/devices/system/cpu/cpu2/topology/thread_siblings_list":       "2,6\n",
+		"sys/devices/system/clocksource/clocksource0/current_clocksource": "tsc\n",
+		"proc/sys/kernel/sched_rt_runtime_us":                             "-1\n",
+	} {
+		file := filepath.Join(root, path)
+		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := readTiming(root, []int{2})
+	want := timing{governors: map[string][]int{"schedutil": {2}}, slowest: wake{170, "C6"}, siblings: []int{6}, clock: "tsc", throttled: -1}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("readTiming() = %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestThePortThatWakesTheHostIsJudged(t *testing.T) {
+	const mac = "52:54:00:00:0f:01"
+	for _, c := range []struct {
+		port fence.WakePort
+		err  error
+		want string
+	}{
+		{fence.WakePort{}, os.ErrNotExist, "warning no port of this host has the address " + mac},
+		{fence.WakePort{Name: "eth0"}, errors.New("not permitted"), "not-checked whether a magic packet wakes this host"},
+		{fence.WakePort{Name: "eth0"}, nil, "not-checked whether a magic packet wakes this host"},
+		{fence.WakePort{Name: "eth0", Known: true}, nil, "warning port eth0 does not listen for magic packets"},
+		{fence.WakePort{Name: "eth0", Known: true, Armed: true}, nil, "fine port eth0 wakes this host"},
+	} {
+		expect(t, []Finding{judgeWake(mac, c.port, c.err)}, c.want)
+	}
+}

@@ -1,0 +1,185 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/config"
+)
+
+// path to another host over one LAN, and what passed over it.
+type path struct {
+	host, lan string
+	from, to  string // addresses
+
+	// echo requests of these sizes in bytes, the smallest and the largest that the
+	// interface takes among them; how many of each were answered.
+	sizes, answered []int
+	unsent          error // they could not be sent
+	api, raft       error // of the other daemon's ports; nil when it answered
+}
+
+const (
+	maxPacket  = 1<<16 - 1 // bytes, of IP
+	echoRounds = 8
+	portWait   = 3 * time.Second
+)
+
+func (m *machine) checkLANs(ctx context.Context) []Finding {
+	list, err := nics()
+	if err != nil {
+		return []Finding{notChecked("the LANs", err, "run it as root")}
+	}
+	var paths []*path
+	var wait sync.WaitGroup
+	for _, h := range m.site.Hosts {
+		for i, to := range h.Addresses() {
+			if h.Name == m.self.Name || i >= len(m.self.Addresses()) {
+				continue
+			}
+			p := &path{host: h.Name, lan: lanNames[i], from: m.self.Addresses()[i], to: to}
+			n, ok := nicWith(list, p.from)
+			if !ok {
+				continue // the check of addresses says so
+			}
+			paths = append(paths, p)
+			wait.Add(2)
+			go func() { defer wait.Done(); p.sizes = echoSizes(n.mtu); p.sendEchoes(ctx) }()
+			go func() { defer wait.Done(); m.tryPorts(ctx, h, p) }()
+		}
+	}
+	wait.Wait()
+	return judgeLANs(paths)
+}
+
+// echoSizes end with the interface's MTU. Between are those that tunnels and VLANs leave
+// of an Ethernet frame, so that the finding can say what passes.
+func echoSizes(mtu int) (sizes []int) {
+	mtu = min(mtu, maxPacket) // the loopback interface takes more
+	for _, size := range []int{64, 576, 1280, 1400, 1450, 1492, 1496, 1500, 4000} {
+		if size < mtu {
+			sizes = append(sizes, size)
+		}
+	}
+	return append(sizes, mtu)
+}
+
+func (p *path) sendEchoes(ctx context.Context) {
+	p.answered, p.unsent = echo(ctx, p.from, p.to, p.sizes, echoRounds)
+	if p.unsent != nil {
+		p.answered = make([]int, len(p.sizes))
+	}
+}
+
+// tryPorts asks the daemon over this LAN alone.
+func (m *machine) tryPorts(ctx context.Context, h config.Host, p *path) {
+	ctx, cancel := context.WithTimeout(ctx, portWait)
+	defer cancel()
+	tls, err := m.tls()
+	if err != nil {
+		p.api = err
+		return
+	}
+	_, p.api = rpc.NewClient(h.Name, []string{p.to}, h.APIPort, tls).Status(ctx)
+	var d net.Dialer
+	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(p.to, strconv.Itoa(h.RaftPort)))
+	if p.raft = err; err == nil {
+		c.Close()
+	}
+}
+
+// largest packet that was answered, in bytes; 0 for none.
+func (p *path) largest() int {
+	for i := len(p.sizes) - 1; i >= 0; i-- {
+		if p.answered[i] > 0 {
+			return p.sizes[i]
+		}
+	}
+	return 0
+}
+
+func (p *path) mtu() int { return p.sizes[len(p.sizes)-1] }
+
+// dead: nothing came back. whole: all sizes did.
+func (p *path) dead() bool  { return p.largest() == 0 && p.api != nil }
+func (p *path) whole() bool { return p.largest() == p.mtu() }
+
+func judgeLANs(paths []*path) (found []Finding) {
+	byHost := map[string][]*path{}
+	var hosts []string
+	for _, p := range paths {
+		if byHost[p.host] == nil {
+			hosts = append(hosts, p.host)
+		}
+		byHost[p.host] = append(byHost[p.host], p)
+	}
+	unreached := 0
+	for _, host := range hosts {
+		list := byHost[host]
+		if !slices.ContainsFunc(list, func(p *path) bool { return !p.dead() }) {
+			unreached++
+			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("host %s does not answer over any LAN", host),
+				Why: "while it is away no other host may fail", Do: "check that it is switched on, then its addresses and cables"})
+			continue
+		}
+		for _, p := range list {
+			found = append(found, p.judge(list)...)
+		}
+	}
+	if unreached > 0 && unreached == len(hosts) {
+		for i := range found {
+			found[i].Severity, found[i].Why = CostsAGuest, "a host that reaches no other one gets no lease, and runs no guest"
+		}
+	}
+	return found
+}
+
+// judge one path to a host that answers over one of them at least.
+func (p *path) judge(all []*path) []Finding {
+	at := fmt.Sprintf("host %s over %s (%s)", p.host, p.lan, p.to)
+	answers := slices.ContainsFunc(all, func(p *path) bool { return p.api == nil })
+	switch {
+	case p.dead():
+		return []Finding{{Severity: Warning, What: "no answer from " + at, Why: "the loss of the other LAN separates the hosts", Do: "check the cable, the switch and the address at both ends"}}
+	case p.unsent != nil:
+		return []Finding{notChecked("the size of frames to "+at, p.unsent, "run it as root")}
+	case p.largest() == 0:
+		return []Finding{notChecked("the size of frames to "+at, errors.New("no ICMP echo request is answered"), "let ICMP pass between the hosts")}
+	case !p.whole():
+		return []Finding{p.tooSmall(all, at)}
+	case answers && p.api != nil:
+		return []Finding{p.blocked("control API", p.api, at)}
+	case answers && p.raft != nil:
+		return []Finding{p.blocked("replicated log", p.raft, at)}
+	case p.answered[0] < echoRounds:
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
+			Why: "moves are slow or refused, and leases come late", Do: "check the cable, and the counters of errors: `ip -s link`"}}
+	}
+	list := []Finding{fine("%s: packets of %d bytes pass both ways", at, p.mtu())}
+	if !answers && p == all[0] {
+		list = append(list, notChecked("the daemon of host "+p.host, p.api, "start it: `systemctl start bumpless` there"))
+	}
+	return list
+}
+
+func (p *path) tooSmall(all []*path, at string) Finding {
+	f := Finding{Severity: CostsAGuest, What: fmt.Sprintf("packets of %d bytes to %s are lost; those of %d bytes pass", p.mtu(), at, p.largest()),
+		Why: "small messages pass and large ones do not: the replicated log and moves hang",
+		Do:  fmt.Sprintf("set the same MTU on both hosts and all switches between them; until then `ip link set INTERFACE mtu %d` on both hosts", p.largest())}
+	if slices.ContainsFunc(all, func(p *path) bool { return p.api == nil && p.whole() }) {
+		f.Severity = Warning
+	}
+	return f
+}
+
+func (p *path) blocked(what string, err error, at string) Finding {
+	return Finding{Severity: Warning, What: fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
+		Why: "the hosts have one LAN less than they seem to have", Do: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`"}
+}

@@ -1,0 +1,127 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/compat"
+	"bumpless/appliance/vm/qemu"
+)
+
+// kvmGetAPIVersion is KVM_GET_API_VERSION, whose answer is 12 for good (kernel,
+// Documentation/virt/kvm/api.rst, 4.1).
+const kvmGetAPIVersion, kvmAPIVersion = 0xae00, 12
+
+func (m *machine) checkQEMU(ctx context.Context) []Finding {
+	var found []Finding
+	if m.site.QEMU.Accel == "kvm" {
+		found = judgeKVM(kvm())
+	} else {
+		found = []Finding{{Severity: Warning, What: "qemu.accel is " + m.site.QEMU.Accel, Why: "guests are emulated, many times slower than on KVM: for trials only", Do: "set it to kvm"}}
+	}
+	here, err := (&qemu.Runner{Binary: m.site.QEMU.Binary}).Program(ctx)
+	if err != nil {
+		return append(found, Finding{Severity: CostsAGuest, What: err.Error(), Why: "no guest starts here", Do: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), or correct qemu.binary in the site file"})
+	}
+	for _, g := range m.site.Guests {
+		if g.Hypervisor == config.QEMUHypervisor && !slices.Contains(here.Machines, g.Machine) {
+			found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion, g.Machine, g.Name),
+				Why: "it does not start here", Do: "install the QEMU of the other servers, or name a type that all have: `" + m.site.QEMU.Binary + " -M help`"})
+		}
+	}
+	here.Tested, err = compat.Known(compat.FileIn(m.site.StateDir))
+	if err != nil {
+		found = append(found, notChecked("moves between QEMU's point releases", err, "try them again: `bumpless qemu test PROGRAM`"))
+	}
+	var guests []compat.Pair
+	for _, machine := range m.site.QEMUMachines() {
+		guests = append(guests, compat.Pair{Machine: machine, Accel: m.site.QEMU.Accel})
+	}
+	peers := m.serverPeers()
+	return append(append(found, judgeVersions(here, guests, peers)...), silentPeers("the QEMU", peers)...)
+}
+
+// serverPeers are the other hosts that run guests.
+func (m *machine) serverPeers() map[string]peer {
+	servers := map[string]peer{}
+	for name, p := range m.peers() {
+		if h, _ := m.site.Host(name); h.Role == config.Server {
+			servers[name] = p
+		}
+	}
+	return servers
+}
+
+// kvm opens it and asks for its version.
+func kvm() error {
+	f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	version, err := unix.IoctlRetInt(int(f.Fd()), kvmGetAPIVersion)
+	if err == nil && version != kvmAPIVersion {
+		err = fmt.Errorf("/dev/kvm: version %d, want %d", version, kvmAPIVersion)
+	}
+	return err
+}
+
+func judgeKVM(err error) []Finding {
+	if err != nil {
+		return []Finding{{Severity: CostsAGuest, What: "KVM cannot be used: " + err.Error(), Why: "no guest starts here", Do: "switch on VT-x or AMD-V in the firmware, then `modprobe kvm_intel` or `modprobe kvm_amd`"}}
+	}
+	return []Finding{fine("KVM can be used")}
+}
+
+// judgeVersions of this host and of the others. guests has their machine types, and how they run.
+func judgeVersions(here vm.Capabilities, guests []compat.Pair, peers map[string]peer) (found []Finding) {
+	var same []string
+	for name, p := range peers {
+		switch {
+		case p.err != nil: // silentPeers says so
+		case p.unable != nil:
+			found = append(found, notChecked("the QEMU of host "+name, p.unable, "run `bumpless doctor` there"))
+		case p.capabilities.XenVersion != "": // it has no QEMU to compare
+		case p.capabilities.QEMUVersion != here.QEMUVersion:
+			found = append(found, judgeDifference(here, guests, name, p.capabilities))
+		default:
+			same = append(same, name)
+		}
+	}
+	slices.Sort(same)
+	if len(same) == 0 {
+		return append(found, fine("QEMU %s here", here.QEMUVersion))
+	}
+	return append(found, fine("QEMU %s here, and on %s", here.QEMUVersion, strings.Join(same, ", ")))
+}
+
+// judgeDifference: guests move between point releases where that was tested, in both directions.
+func judgeDifference(here vm.Capabilities, guests []compat.Pair, host string, there vm.Capabilities) Finding {
+	differ := fmt.Sprintf("QEMU is %s here, and %s on host %s", here.QEMUVersion, there.QEMUVersion, host)
+	const install = "install the same version on all servers, then `apt-mark hold qemu-system-x86`"
+	if !compat.Comparable(here.QEMUVersion, there.QEMUVersion) {
+		return Finding{Severity: Warning, What: differ, Why: "no guest moves between them while it runs", Do: install}
+	}
+	tested := slices.Concat(here.Tested, there.Tested)
+	for _, p := range guests {
+		p.From, p.To = here.QEMUVersion, there.QEMUVersion
+		back := compat.Pair{From: p.To, To: p.From, Machine: p.Machine, Accel: p.Accel}
+		for _, p := range []compat.Pair{p, back} {
+			switch test, tried := compat.Newest(tested, p); {
+			case !tried:
+				return Finding{Severity: Warning, What: differ, Why: fmt.Sprintf("moves of a running %s from %s to %s were not tested, and are refused", p.Machine, p.From, p.To),
+					Do: "`" + compat.Command(p.Machine) + "`, with the other host's QEMU; or " + install}
+			case test.Failed != "":
+				return Finding{Severity: Warning, What: differ, Why: fmt.Sprintf("a move of a running %s from %s to %s has failed when it was tested: %s", p.Machine, p.From, p.To, test.Failed), Do: install}
+			}
+		}
+	}
+	return fine("%s: moves between them were tested, guests move", differ)
+}

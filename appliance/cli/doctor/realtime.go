@@ -1,0 +1,116 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"bumpless/appliance/host/latency"
+)
+
+// timing of the guests' CPUs: what of the host makes a vCPU late, although it has its CPU for
+// itself.
+type timing struct {
+	governors map[string][]int // CPUs by their frequency governor
+	slowest   wake             // way out of an idle state that the guests' CPUs may enter
+	siblings  []int            // CPUs that share a core with a guest's CPU, and are not the guests'
+	clock     string           // clocksource
+	throttled int              // µs of each second that realtime threads may have; -1: all
+	virtual   bool             // this host is a virtual machine itself
+}
+
+// wake is a time in µs, and the state's name.
+type wake struct {
+	us    int
+	state string
+}
+
+const cpuDir = "/sys/devices/system/cpu"
+
+func (m *machine) checkRealtime(context.Context) []Finding {
+	guests := m.self.GuestCPUs
+	if len(guests) == 0 {
+		return []Finding{fine("guests have no CPUs of their own here (no guest_cpus): nothing is promised about their timing")}
+	}
+	t, err := readTiming("/", guests)
+	if err != nil {
+		return []Finding{notChecked("the timing of the guests' CPUs", err, "")}
+	}
+	return judgeTiming(t)
+}
+
+// readTiming of the CPUs, from the files below root. What a machine does not have does not count.
+func readTiming(root string, cpus []int) (timing, error) {
+	t := timing{governors: map[string][]int{}}
+	var failed []error
+	read := func(path string) string {
+		b, err := os.ReadFile(filepath.Join(root, path))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			failed = append(failed, err)
+		}
+		return strings.TrimSpace(string(b))
+	}
+	for _, c := range cpus {
+		dir := fmt.Sprintf("%s/cpu%d", cpuDir, c)
+		if g := read(dir + "/cpufreq/scaling_governor"); g != "" {
+			t.governors[g] = append(t.governors[g], c)
+		}
+		states, _ := filepath.Glob(filepath.Join(root, dir, "cpuidle/state*")) // the pattern is well formed
+		for _, state := range states {
+			state = strings.TrimPrefix(state, strings.TrimSuffix(root, "/"))
+			us, _ := strconv.Atoi(read(state + "/latency"))
+			if read(state+"/disable") != "1" && us > t.slowest.us {
+				t.slowest = wake{us, read(state + "/name")}
+			}
+		}
+		siblings, err := parseCPUs(read(dir + "/topology/thread_siblings_list"))
+		failed = append(failed, err)
+		for _, s := range siblings {
+			if !slices.Contains(cpus, s) && !slices.Contains(t.siblings, s) {
+				t.siblings = append(t.siblings, s)
+			}
+		}
+	}
+	t.clock = read("/sys/devices/system/clocksource/clocksource0/current_clocksource")
+	t.throttled, _ = strconv.Atoi(read("/proc/sys/kernel/sched_rt_runtime_us"))
+	t.virtual = strings.Contains(read("/proc/cpuinfo"), " hypervisor")
+	return t, errors.Join(failed...)
+}
+
+func judgeTiming(t timing) (found []Finding) {
+	warn := func(what, why, do string) {
+		found = append(found, Finding{Severity: Warning, What: what, Why: why, Do: do})
+	}
+	for _, governor := range slices.Sorted(maps.Keys(t.governors)) {
+		if governor != "performance" {
+			warn(fmt.Sprintf("the frequency governor of CPUs %v is %s", t.governors[governor], governor), "a guest that wakes up runs slowly at first",
+				"`cpupower frequency-set -g performance`, and the same at each boot, as by tuned's profile realtime-virtual-host")
+		}
+	}
+	if t.slowest.us > latency.VendorsUs {
+		warn(fmt.Sprintf("the guests' CPUs sleep as deeply as %s, and need %d µs to wake up", t.slowest.state, t.slowest.us), "each interrupt and each timer of a guest is late by that",
+			fmt.Sprintf("`cpupower idle-set -D %d`, and the same at each boot", latency.VendorsUs))
+	}
+	if len(t.siblings) > 0 {
+		warn(fmt.Sprintf("CPUs %v share cores with the guests' CPUs (SMT)", t.siblings), "what runs there slows guests down",
+			"name them in guest_cpus, too, or switch them off: `echo off > /sys/devices/system/cpu/smt/control`")
+	}
+	if slices.Contains([]string{"hpet", "acpi_pm", "jiffies"}, t.clock) {
+		warn("the host's clocksource is "+t.clock, "each look at the clock takes a microsecond and more", "see why the kernel gave up the TSC: `dmesg | grep -i tsc`; look for a new firmware")
+	}
+	if t.throttled >= 0 {
+		warn(fmt.Sprintf("realtime threads may have %d µs of each second", t.throttled), "a realtime guest that is always busy is stopped for the rest of it",
+			"`sysctl kernel.sched_rt_runtime_us=-1`, and the same in /etc/sysctl.d")
+	}
+	if t.virtual {
+		warn("this host is a virtual machine", "its own host decides when guests run", "run guests that protect on a real server")
+	}
+	return ifNone(found, fine("nothing is known that would delay guests on their CPUs; `bumpless latency HOST` measures it"))
+}

@@ -1,0 +1,62 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/devusers"
+	"bumpless/watchdog/device"
+)
+
+func (m *machine) checkWatchdog(context.Context) []Finding {
+	w, timeout := m.self.Watchdog, config.Ms(m.site.Timing.WatchdogTimeoutMs)
+	if w.Kind == config.WatchdogPowerStrip {
+		strip, err := device.OpenPowerStrip(w.Path, timeout) // to connect pets nothing
+		if err != nil {
+			return []Finding{noWatchdog(err, "check hosts[].watchdog in the site file")}
+		}
+		strip.Close()
+		return []Finding{fine("the power strip %s answers", w.Path)}
+	}
+	d, err := device.Describe(w.Path)
+	if err != nil {
+		return []Finding{noWatchdog(err, "load its driver, for example `modprobe iTCO_wdt` (`wdctl` lists devices), and name it in /etc/modules-load.d")}
+	}
+	return judgeWatchdog(d, timeout, devusers.Users(w.Path, d.Numbered))
+}
+
+func noWatchdog(err error, do string) Finding {
+	return Finding{Severity: CostsAGuest, What: err.Error(), Why: "nothing would reset this host when it hangs, so that it may run no guest", Do: do}
+}
+
+func judgeWatchdog(d device.Description, timeout time.Duration, users []devusers.Process) (found []Finding) {
+	for _, p := range users {
+		if !slices.Contains(p.Words, "watchdog-holder") {
+			found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("watchdog %s is used by %v", d.Device, p), Why: "the daemon cannot open it, and does not start",
+				Do: "set RuntimeWatchdogSec=off in /etc/systemd/system.conf, or remove the package that pets it; then reboot"})
+		}
+	}
+	if !d.Known {
+		return append(found, notChecked("timeouts and nowayout of watchdog "+d.Device, errors.New("the kernel has no attributes of it"), "see them with `wdctl "+d.Device+"` while no guest runs here: that arms it"))
+	}
+	if d.Disarms != nil {
+		found = append(found, noWatchdog(d.Disarms, "`echo 'options DRIVER nowayout=1' >/etc/modprobe.d/watchdog.conf`, then reboot"))
+	}
+	switch {
+	case d.Min > timeout:
+		found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("watchdog %s (%s) waits for %v at least; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Min, timeout),
+			Why: "guests would be started elsewhere before this host is reset; the daemon does not start", Do: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Min.Milliseconds())})
+	case d.Max > 0 && d.Max < timeout:
+		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("watchdog %s (%s) waits for %v at most; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Max, timeout),
+			Why: "it resets the host earlier than the site file says", Do: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Max.Milliseconds())})
+	}
+	if strings.Contains(d.Identity, "Software Watchdog") {
+		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("watchdog %s is the kernel's own (softdog)", d.Device), Why: "it does not reset a host whose kernel hangs, and guests may then run twice", Do: "use a hardware watchdog"})
+	}
+	return ifNone(found, fine("watchdog %s: %s, now %v; %v to %v are possible", d.Device, d.Identity, d.Timeout, d.Min, d.Max))
+}

@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/doctor"
+	"bumpless/appliance/cli/output"
+)
+
+func TestADoctorsReportIsShownAndEndsWithItsWorstFinding(t *testing.T) {
+	found := []doctor.Finding{
+		{Check: "watchdog", Severity: doctor.CostsAGuest, What: "it does not exist", Why: "no reset", Do: "load its driver"},
+		{Check: "clock", Severity: doctor.NotChecked, What: "dates", Why: "no answer"},
+		{Check: "memory", Severity: doctor.Fine, What: "enough"},
+	}
+	const want = `host-a of north: COSTS A GUEST 1, warning 0, not checked 1, fine 1
+
+COSTS A GUEST  watchdog: it does not exist
+               why: no reset
+               do:  load its driver
+not checked    clock: dates
+               why: no answer
+fine           memory: enough
+`
+	for i, status := range []int{commands.Failed, commands.Warned, commands.Done} {
+		var out bytes.Buffer
+		err := (&verbs{&commands.Verbs{Screen: &output.Screen{Out: &out}}}).showReport(doctor.Report{Site: "north", Host: "host-a", Findings: found[i:]})
+		var e *commands.Ended
+		if got := errors.As(err, &e); got != (status != commands.Done) || got && e.Status != status {
+			t.Errorf("the status of %s = %v; want %d", found[i].Severity, err, status)
+		}
+		if i == 0 && out.String() != want {
+			t.Errorf("the report is\n%s\nwant\n%s", &out, want)
+		}
+	}
+}

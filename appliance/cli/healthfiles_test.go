@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"bumpless/appliance/cli/commands"
+)
+
+func TestHealthOfAFolderWithoutAMachinesFilesIsRefused(t *testing.T) {
+	var out strings.Builder
+	p := Program{Out: &out, Err: &out}
+	if status := p.Main(t.Context(), []string{"health", "--root", t.TempDir()}); status != commands.Misused || !strings.Contains(out.String(), "none of sys, proc and dev") {
+		t.Errorf("health --root of an empty folder = status %d, %s; want it to name the missing folders", status, &out)
+	}
+}
+
+// No daemon, no site file, not even this machine.
+func TestHealthOfACopyOfAMachinesFiles(t *testing.T) {
+	root := t.TempDir()
+	page := make([]byte, 512)
+	page[0] = 8 // read-only
+	if err := os.MkdirAll(filepath.Join(root, "dev"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(root, "dev/nvme0"), page, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	p := Program{Out: &out, Err: &out}
+	if status := p.Main(t.Context(), []string{"health", "--root", root}); status != commands.Failed || !strings.Contains(out.String(), "failing   nvme0: it can only be read") {
+		t.Errorf("health --root = status %d, %s; want the disk's damage", status, &out)
+	}
+}

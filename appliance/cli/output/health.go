@@ -1,0 +1,66 @@
+package output
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/watchdog/health"
+)
+
+// PrintHealth of a host: what is wrong; with all what is fine too, with details what was read.
+func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
+	fmt.Fprintf(w, "%s: %s", h.Host, strings.ToUpper(string(h.State)))
+	if h.AgeS > 0 {
+		fmt.Fprintf(w, " as of %.0f s ago", h.AgeS)
+	}
+	if h.Why != "" {
+		fmt.Fprintf(w, ": %s\n", h.Why)
+		return
+	}
+	fmt.Fprintf(w, "; values that are fine: %d\n", len(h.Fine))
+	for _, f := range h.Findings {
+		printFinding(w, f)
+	}
+	if all {
+		rows := [][]string{}
+		for _, f := range h.Fine {
+			rows = append(rows, []string{"  ok", f.Source, f.Component, strings.ReplaceAll(f.Rule, "_", " "), f.Shown})
+		}
+		Table(w, rows)
+	}
+	if details {
+		printSources(w, h.Sources)
+	}
+}
+
+func printFinding(w io.Writer, f health.Finding) {
+	fmt.Fprintf(w, "  %-9s %s: %s", f.State, f.Component, f.What)
+	if f.Shown != "" && f.Shown != f.What {
+		fmt.Fprintf(w, " (now %s)", f.Shown)
+	}
+	if since := time.Since(f.Since); since >= time.Second {
+		fmt.Fprintf(w, ", for %v", since.Round(time.Second))
+	}
+	fmt.Fprintln(w)
+	if f.Advice != "" {
+		fmt.Fprintf(w, "  %-9s do: %s\n", "", f.Advice)
+	}
+}
+
+// printSources that say nothing, and what a look at the others costs.
+func printSources(w io.Writer, list []health.SourceStatus) {
+	tookMs, read := 0.0, []string{}
+	for _, s := range list {
+		if s.Absent != "" {
+			fmt.Fprintf(w, "  %-9s %s: %s\n", "-", s.Name, s.Absent)
+			continue
+		}
+		tookMs = max(tookMs, s.TookMs)
+		read = append(read, s.Name)
+	}
+	fmt.Fprintf(w, "  read: %s; in %.0f ms\n", cmp.Or(strings.Join(read, ", "), "nothing"), tookMs)
+}

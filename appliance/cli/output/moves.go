@@ -1,0 +1,155 @@
+package output
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"bumpless/appliance/api"
+)
+
+// Moved is one move that ended. The figures are the source gateway's own; they
+// are null when it did not tell them.
+type Moved struct {
+	Move    string `json:"move"`
+	Guest   string `json:"guest"`
+	From    string `json:"from"`
+	To      string `json:"to"`
+	Outcome string `json:"outcome"`
+	Reason  string `json:"reason,omitempty"`
+
+	BudgetMs int      `json:"budget_ms"`
+	Figures  *Figures `json:"figures"`
+	// Heard on the station bus from the new host; null when it was not measured.
+	Heard *api.Heard `json:"heard,omitempty"`
+
+	compared bool // the digests: VERIFY was reached
+}
+
+// Figures of a move, as the source's gateway measured them.
+type Figures struct {
+	Policy      string  `json:"policy"`
+	StopMs      float64 `json:"stop_ms"`
+	EstimateMs  float64 `json:"estimate_ms"`
+	TotalS      float64 `json:"total_s"`
+	LinkBytes   int64   `json:"link_bytes"`
+	RAMBytes    uint64  `json:"ram_bytes"`
+	DigestEqual bool    `json:"digest_equal"`
+	Passes      uint32  `json:"passes"`
+}
+
+// phases in a person's words.
+var phases = map[string]string{
+	"preparing": "destination makes room", "in-doubt": "COMMIT was sent and not answered: the log decides",
+	"connect": "connecting the gateways", "mirror": "mirroring the local disks, the guest runs", "stream": "sending memory, the guest runs", "about-to-stop": "asking whether the guest may be stopped",
+	"stop": "guest stopped", "drain": "sending what is left", "load": "destination loads the guest", "ready": "destination is ready, digests compared",
+	"commit": "committed: the source has given the guest up", "running": "guest runs at the destination", "rollback": "rolling back", "resumed": "rolled back: guest runs on at the source",
+}
+
+// newMoved makes it of the line that ends the move; budget is the guest's, in ms.
+func newMoved(p api.Progress, budget int) Moved {
+	m := Moved{Move: p.Move, Guest: p.Guest, From: p.From, To: p.To, Outcome: p.Outcome, Reason: p.Reason, BudgetMs: budget, Heard: p.Heard}
+	var told struct {
+		Figures
+		BudgetMs int `json:"budget_ms"`
+		Parts    struct {
+			ReadyMs float64 `json:"ready_ms"`
+		} `json:"parts"`
+	}
+	if p.Result != nil && json.Unmarshal(p.Result, &told) == nil {
+		m.Figures, m.compared = &told.Figures, told.DigestEqual || told.Parts.ReadyMs > 0
+		if told.BudgetMs > 0 {
+			m.BudgetMs = told.BudgetMs // the one that the move was held to
+		}
+	}
+	return m
+}
+
+func passLine(p api.Progress, budget int) string {
+	return fmt.Sprintf("%s: pass %d  %d pages  held %s  queued %s  link %s at %s/s  estimate %.0f ms%s", p.Guest, p.Pass.Number, p.Pass.Pages,
+		Size(p.Pass.HeldBytes), Size(p.Pass.QueuedBytes), Size(p.Pass.LinkBytes), Size(int64(p.Pass.LinkBytesPerS)), p.Pass.EstimateMs, of(budget))
+}
+
+// of is the budget that a pause is compared with, if it is known.
+func of(budgetMs int) string {
+	if budgetMs == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" of %d ms", budgetMs)
+}
+
+// Size in MB, of 10^6 bytes.
+func Size(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) }
+
+// sentence about a move that ended.
+func sentence(m Moved) string {
+	text := fmt.Sprintf("guest %s %s from %s to %s", m.Guest, m.Outcome, m.From, m.To)
+	if m.Outcome != "moved" {
+		text = fmt.Sprintf("guest %s: move from %s to %s %s", m.Guest, m.From, m.To, m.Outcome)
+	}
+	if m.Reason != "" {
+		text += ": " + m.Reason
+	}
+	if m.Figures == nil {
+		return text
+	}
+	return text + "\n           " + strings.Join(m.figures(), ", ")
+}
+
+// figures of a move, in words: only those of what was reached.
+func (m Moved) figures() []string {
+	stopped := "never stopped"
+	if m.Figures.StopMs > 0 {
+		stopped = fmt.Sprintf("stopped %.1f ms%s", m.Figures.StopMs, of(m.BudgetMs))
+	}
+	list := []string{stopped}
+	if m.Figures.EstimateMs > 0 {
+		list = append(list, fmt.Sprintf("estimate %.1f ms", m.Figures.EstimateMs))
+	}
+	list = append(list, Size(m.Figures.LinkBytes)+" over the link", fmt.Sprintf("%.1f s in all", m.Figures.TotalS))
+	if m.compared {
+		list = append(list, "digests "+m.digests())
+	}
+	if m.Heard != nil {
+		list = append(list, m.heard())
+	}
+	return list
+}
+
+func (m Moved) heard() string {
+	switch {
+	case m.Heard.Heard:
+		return fmt.Sprintf("heard on the station bus %d ms after COMMIT", m.Heard.AfterMs)
+	case m.Heard.SilentBefore:
+		return "silent on the station bus, as before the move"
+	}
+	return fmt.Sprintf("NOT HEARD on the station bus within %d ms: see `status` on %s", m.Heard.AfterMs, m.To)
+}
+
+func (m Moved) digests() string {
+	switch {
+	case !m.compared:
+		return "-"
+	case m.Figures.DigestEqual:
+		return "equal"
+	}
+	return "differ"
+}
+
+func printMoves(w *Screen, moves []Moved) {
+	rows := [][]string{strings.Split("GUEST FROM TO OUTCOME STOP BUDGET ESTIMATE LINK TOTAL DIGESTS", " ")}
+	for _, m := range moves {
+		row := []string{m.Guest, m.From, m.To, m.Outcome, "-", fmt.Sprintf("%d ms", m.BudgetMs), "-", "-", "-", "-"}
+		if g := m.Figures; g != nil {
+			row[7], row[8], row[9] = Size(g.LinkBytes), fmt.Sprintf("%.1f s", g.TotalS), m.digests()
+			if row[4] = "never"; g.StopMs > 0 {
+				row[4] = fmt.Sprintf("%.1f ms", g.StopMs)
+			}
+			if g.EstimateMs > 0 {
+				row[6] = fmt.Sprintf("%.1f ms", g.EstimateMs)
+			}
+		}
+		rows = append(rows, row)
+	}
+	Table(w, rows)
+}

@@ -1,0 +1,100 @@
+package output
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/audit"
+)
+
+func clock(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04:05") }
+
+// PrintRecords, one on each line.
+func PrintRecords(w io.Writer, list []audit.Record) {
+	rows := [][]string{{"TIME", "RECORD", "WHAT", "LIMITS"}}
+	for _, r := range list {
+		kept := "kept"
+		if len(r.Limits) == 0 {
+			kept = "-"
+		} else if slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Measured != nil && !l.Kept() }) {
+			kept = "NOT KEPT"
+		} else if len(r.Broken()) > 0 {
+			kept = "not measured"
+		}
+		what := r.Text
+		if r.Outcome != "" {
+			what += ": " + r.Outcome
+		}
+		if r.Kind == audit.Note {
+			what = "note about " + r.About + ": " + r.Text
+		}
+		rows = append(rows, []string{clock(r.EndedMs), r.ID, what, kept})
+	}
+	Table(w, rows)
+}
+
+// PrintRecord whole.
+func PrintRecord(s *Screen, r audit.Record) {
+	s.Printf("%s  %s\n%s\n", r.ID, clock(r.EndedMs), r.Text)
+	line := func(name, text string) {
+		if text != "" {
+			s.Printf("%-10s %s\n", name, text)
+		}
+	}
+	line("outcome", strings.TrimSuffix(r.Outcome+": "+r.Why, ": "))
+	line("by", strings.TrimSpace(r.OrderedBy.Name+" "+r.OrderedBy.Role))
+	if a := r.ApprovedBy; a != nil {
+		line("approved", a.Name+" "+a.Role)
+	}
+	line("reason", r.Reason)
+	line("claim", r.Claim)
+	for _, l := range r.Limits {
+		text := l.String()
+		if l.By != "" {
+			text += ", measured by " + l.By
+		}
+		if l.Measured != nil && !l.Kept() {
+			text += ": NOT KEPT"
+		}
+		line("limit", text)
+	}
+	for _, m := range r.Measured {
+		line("heard", fmt.Sprintf("guest %s by %s: %d frames, longest gap %.1f ms, usual %.1f ms; lost: %d GOOSE, %d samples", m.Guest, m.Host, m.Frames, m.GapMs, m.IntervalMs, m.LostGOOSE, m.LostSV))
+	}
+	for _, h := range r.Hosts {
+		tested := ""
+		if h.UnderTest {
+			tested = ", under test"
+		}
+		line("host", fmt.Sprintf("%s%s: release %s, site file %.12s", h.Name, tested, orNone(h.Release), orNone(h.SiteFile)))
+	}
+	for _, p := range r.Steps {
+		line("step", time.UnixMilli(p.AtMs).Format("15:04:05.000")+"  "+p.Text)
+	}
+}
+
+func orNone(text string) string {
+	if text == "" {
+		return "unknown"
+	}
+	return text
+}
+
+// PrintEvidence of a check, the problems last.
+func PrintEvidence(s *Screen, r audit.Report) {
+	for _, c := range r.Records {
+		state := "signed by " + strings.Join(c.SignedBy, " and ")
+		if c.Problem != "" {
+			state = "NOT SOUND: " + c.Problem
+		}
+		s.Printf("%s  %s\n    %s\n", c.ID, c.Summary(), state)
+	}
+	for _, m := range r.Missing {
+		s.Printf("NOT SOUND: %s\n", m)
+	}
+	sound := slices.DeleteFunc(slices.Clone(r.Records), func(c audit.Checked) bool { return c.Problem != "" })
+	s.Printf("%d of %d records are sound, %d gaps between them\n", len(sound), len(r.Records), len(r.Missing))
+}

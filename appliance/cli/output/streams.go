@@ -1,0 +1,40 @@
+package output
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"bumpless/appliance/api"
+)
+
+// PrintStreams of guests, and whether they are on time.
+func PrintStreams(w io.Writer, list []api.GuestStreams) {
+	rows := [][]string{{"GUEST", "STREAM", "STATE", "SILENT", "DUE AFTER", "LAST INTERVAL", "MISSED", "LATE", "WHY"}}
+	for _, g := range list {
+		if len(g.Streams) == 0 {
+			rows = append(rows, []string{g.Guest, "-", "-", "-", "-", "-", "-", "-", "the site file names no streams of it"})
+		}
+		for _, s := range g.Streams {
+			publisher := g.Guest
+			if s.OfPartner {
+				publisher = "(partner of " + g.Guest + ")"
+			}
+			rows = append(rows, []string{publisher, cmp.Or(s.Ref, "-"), s.State, msText(s.SilentMs), msText(s.DeadlineMs), msText(s.IntervalMs),
+				fmt.Sprint(s.Missed), fmt.Sprint(s.Late), cmp.Or(s.Why, "-")})
+		}
+	}
+	Table(w, rows)
+	for _, g := range list {
+		if g.VCPUWaitPercent != nil {
+			fmt.Fprintf(w, "guest %s runs here: its virtual CPUs waited for a CPU in %.1f %% of the time\n", g.Guest, *g.VCPUWaitPercent)
+		}
+	}
+}
+
+func msText(ms float64) string {
+	if ms >= 10 {
+		return fmt.Sprintf("%.0f ms", ms)
+	}
+	return fmt.Sprintf("%.2g ms", ms)
+}

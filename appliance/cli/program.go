@@ -1,0 +1,205 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/output"
+	"bumpless/appliance/cli/terminal"
+	"bumpless/appliance/config"
+)
+
+// DefaultSite is where the site file lies, unless --site or BUMPLESS_SITE says
+// otherwise.
+const DefaultSite = "/etc/bumpless/site.yaml"
+
+// Program is `bumpless`, with what its parts bring.
+type Program struct {
+	Version string
+	// Run is a host's daemon; it returns when ctx ends. file is where site was read from.
+	Run func(ctx context.Context, file string, site config.Site, host string, log *slog.Logger) error
+	// Gateway is one end of a move; it returns the exit status.
+	Gateway func(role string, in io.Reader, out io.Writer) int
+	// WaitingPeriod says what the site's waiting period consists of, or which
+	// inequality of its times does not hold.
+	WaitingPeriod func(config.Site) (string, error)
+	// WaitingPeriodS is its length, in seconds.
+	WaitingPeriodS func(config.Site) float64
+	// Socket of the daemon of this host.
+	Socket func(config.Site) string
+
+	In       io.Reader
+	Out, Err io.Writer
+}
+
+// verbs are the grammar's, and those of the command line alone.
+type verbs struct{ *commands.Verbs }
+
+// Main runs one command line, without the program's name, and returns the exit
+// status. ctx ends when the user or the system wants the program to end.
+func (p Program) Main(ctx context.Context, args []string) int {
+	t := &target{program: p, ctx: ctx}
+	v := &verbs{&commands.Verbs{Screen: screenOn(p.Out), Prefix: "bumpless ", Open: t.open, Machine: true}}
+	if v.Screen.Rewrite {
+		v.Ask = terminal.Asker(p.In, v.Screen.Print)
+	}
+	root := v.Root("moves virtual machines between a substation's servers within a hard downtime budget", p.commands(v, t)...)
+	if c, _, err := root.Find([]string{"drill"}); err == nil {
+		c.AddCommand(v.verifyCommand(t)) // a serial console reads no files
+	}
+	errs := screenOn(p.Err)
+	if err := t.addFlags(root); err != nil {
+		return v.Report("bumpless", err, errs)
+	}
+	return v.Execute(ctx, root, args, errs)
+}
+
+// screenOn finds out whether w is a terminal.
+func screenOn(w io.Writer) *output.Screen {
+	columns, is := terminal.Columns(w)
+	return &output.Screen{Out: w, Now: time.Now, Rewrite: is, Columns: columns}
+}
+
+// commands that the command line has and the serial console has not.
+func (p Program) commands(v *verbs, t *target) []*cobra.Command {
+	return []*cobra.Command{v.guestCommand(t), v.imageCommand(), v.consoleCommand(p.In), v.screenCommand(), v.latencyCommand(), v.traceCommand(), p.runCommand(t), p.gatewayCommand(), p.checkCommand(v, t), p.doctorCommand(v, t), p.qemuCommand(v, t), p.pkiCommand(v, t), p.relayCommand(v, t), p.updateCommand(v, t), p.versionCommand(v), p.completionCommand()}
+}
+
+func (p Program) runCommand(t *target) *cobra.Command {
+	level, format, silent := "info", "text", false
+	c := &cobra.Command{Use: "run --host NAME", Short: "be the daemon of a host; guests live on when it ends", Args: commands.NothingMore,
+		Long: "--host NAME is required here: the name that this machine has in the site file.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			site, err := t.load()
+			if err != nil {
+				return err
+			}
+			if _, ok := site.Host(t.host); !ok {
+				return commands.Misuse("run: say --host NAME, one of %s", strings.Join(named(site), ", "))
+			}
+			handler, err := p.logTo(level, format)
+			if err != nil {
+				return err
+			}
+			if silent {
+				for i := range site.Hosts {
+					site.Hosts[i].Console.Device = ""
+				}
+			}
+			return p.Run(c.Context(), t.sitePath(), site, t.host, slog.New(handler))
+		}}
+	c.Flags().StringVar(&level, "log-level", level, "debug, info, warn or error")
+	c.Flags().StringVar(&format, "log-format", format, "text or json")
+	c.Flags().BoolVar(&silent, "no-console", silent, "leave the serial console of the site file alone: an appliance serves it itself")
+	return c
+}
+
+func (p Program) logTo(level, format string) (slog.Handler, error) {
+	o := &slog.HandlerOptions{}
+	var l slog.Level
+	if err := l.UnmarshalText([]byte(level)); err != nil {
+		return nil, commands.Misuse("--log-level %q, want debug, info, warn or error", level)
+	}
+	o.Level = l
+	switch format {
+	case "text":
+		return slog.NewTextHandler(p.Err, o), nil
+	case "json":
+		return slog.NewJSONHandler(p.Err, o), nil
+	}
+	return nil, commands.Misuse("--log-format %q, want text or json", format)
+}
+
+func (p Program) gatewayCommand() *cobra.Command {
+	return &cobra.Command{Use: "gateway source|destination|trace", Short: "one end of a move, or a recording (started by the daemon)", Hidden: true, // xen-pipe is started by xl
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 || !slices.Contains([]string{"source", "destination", "trace", "xen-pipe"}, args[0]) {
+				return commands.Misuse("gateway: say `bumpless gateway source`, `bumpless gateway destination` or `bumpless gateway trace`")
+			}
+			if status := p.Gateway(args[0], p.In, p.Out); status != 0 {
+				return &commands.Ended{Status: status}
+			}
+			return nil
+		}}
+}
+
+func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
+	return &cobra.Command{Use: "check", Short: "check the site file, and print the waiting period",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return commands.Misuse("check takes no argument: say `bumpless check --site %s`", args[0])
+			}
+			return nil
+		},
+		Long: "It reads the file, and nothing else. `bumpless doctor` checks whether this machine has\nwhat the file names.",
+		RunE: func(*cobra.Command, []string) error {
+			site, err := t.load()
+			if err != nil {
+				return err
+			}
+			period, err := p.WaitingPeriod(site)
+			if err != nil {
+				return fmt.Errorf("site file %s: %w", t.sitePath(), err)
+			}
+			notes := stranded(site)
+			checked := map[string]any{"notes": notes, "file": t.sitePath(), "site": site.Site, "hosts": len(site.Hosts), "guests": len(site.Guests), "waiting_period": period, "waiting_period_s": p.WaitingPeriodS(site)}
+			return v.Answer("check", "check", checked, func() {
+				v.Screen.Printf("%s: site %s, %d hosts, %d guests\n%s\n", t.sitePath(), site.Site, len(site.Hosts), len(site.Guests), period)
+				for _, w := range notes {
+					v.Screen.Printf("note: %s\n", w)
+				}
+			})
+		}}
+}
+
+// stranded warns of guests that could not be moved away from a failing host.
+func stranded(site config.Site) []string {
+	list := []string{}
+	for _, group := range slices.Sorted(maps.Keys(site.Stranded())) {
+		list = append(list, fmt.Sprintf("guests %s of group %s hold every server that could run them: they have nowhere to go when a host is drained or fails; a further server would take them, or automation.partners_may_share: true",
+			strings.Join(site.Stranded()[group], " and "), group))
+	}
+	for _, host := range slices.Sorted(maps.Keys(site.OnOneServer())) {
+		server, _ := site.Host(host)
+		list = append(list, fmt.Sprintf("host %s is the only server with hypervisor: %s: when it is drained or fails, no other takes %s; a further such server would",
+			host, server.Hypervisor, strings.Join(site.OnOneServer()[host], " and ")))
+	}
+	return list
+}
+
+func (p Program) versionCommand(v *verbs) *cobra.Command {
+	return &cobra.Command{Use: "version", Short: "the version of this program", Args: commands.NothingMore,
+		RunE: func(*cobra.Command, []string) error {
+			return v.Answer("version", "release", p.Version, func() { v.Screen.Printf("bumpless %s\n", p.Version) })
+		}}
+}
+
+func (p Program) completionCommand() *cobra.Command {
+	return &cobra.Command{Use: "completion SHELL", Short: "a script that completes commands and names in bash, zsh or fish", ValidArgs: []string{"bash", "zsh", "fish"},
+		Long: "`make install` installs it for all three. For this shell only: `source <(bumpless completion bash)`.\nNames of guests and hosts come from the daemon: as root, while it runs.",
+		RunE: func(c *cobra.Command, args []string) error {
+			shell := ""
+			if len(args) == 1 {
+				shell = args[0]
+			}
+			// The scripts hold tabs and are not for a person: past the Screen.
+			switch out := p.Out; shell {
+			case "bash":
+				return c.Root().GenBashCompletionV2(out, true)
+			case "zsh":
+				return c.Root().GenZshCompletion(out)
+			case "fish":
+				return c.Root().GenFishCompletion(out, true)
+			}
+			return commands.Misuse("completion: say bash, zsh or fish")
+		}}
+}

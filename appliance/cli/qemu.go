@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/doctor"
+	"bumpless/appliance/config"
+	"bumpless/appliance/vm/compat"
+	"bumpless/appliance/vm/qemu"
+	"bumpless/appliance/vm/qemu/compattest"
+)
+
+func (p Program) qemuCommand(v *verbs, t *target) *cobra.Command {
+	c := &cobra.Command{Use: "qemu", Short: "between which point releases of QEMU running guests move", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c.AddCommand(p.qemuTestCommand(v, t), v.qemuListCommand(t))
+	return c
+}
+
+func (v *verbs) qemuListCommand(t *target) *cobra.Command {
+	return &cobra.Command{Use: "list", Short: "the moves that were tested: on this host, or before the release", Args: commands.NothingMore,
+		RunE: func(*cobra.Command, []string) error {
+			site, err := t.load()
+			if err != nil {
+				return err
+			}
+			list, err := compat.Known(compat.FileIn(site.StateDir))
+			if err != nil {
+				return err
+			}
+			return v.Answer("qemu", "tested", list, func() { PrintPointReleases(v.Screen, list) })
+		}}
+}
+
+func (p Program) qemuTestCommand(v *verbs, t *target) *cobra.Command {
+	var machines []string
+	var kernel compattest.Kernel
+	c := &cobra.Command{Use: "test PROGRAM", Short: "move a test guest between this host's QEMU and another point release", Args: commands.AtMost("PROGRAM"),
+		Long: `PROGRAM is the other QEMU: its qemu-system-x86_64, or Debian's package of it, as
+` + "`apt-get download qemu-system-x86=VERSION`" + ` fetches it. Nothing is installed. The test guest
+is moved to and fro three times, for each machine type, in about a minute. If all goes well,
+running guests may move between hosts with the two from now on.
+It needs root and 800 MiB of free memory, and touches no guest.
+
+Exit status: 0 running guests may move in both directions; 1 they may not.`,
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return commands.Misuse("qemu test: say which PROGRAM is the other QEMU; see `%s`", commands.HelpOn(c, v.Prefix))
+			}
+			site, err := t.load()
+			if err != nil {
+				return err
+			}
+			if len(machines) == 0 {
+				machines = site.QEMUMachines()
+			}
+			o := compattest.Options{Installed: site.QEMU.Binary, Accel: site.QEMU.Accel, Kernel: kernel, Dir: filepath.Join(site.StateDir, "qemu-test"), Moves: compattest.Moves, Release: p.Version,
+				Progress: func(step string) {
+					if !v.JSON {
+						v.Screen.Printf("%s\n", step)
+					}
+				}}
+			if o.Other, err = filepath.Abs(args[0]); err != nil {
+				return err
+			}
+			keepOffGuests(site)
+			return v.testQEMU(c.Context(), o, machines, compat.FileIn(site.StateDir))
+		}}
+	c.Flags().StringSliceVar(&machines, "machine", nil, "machine `type` of guests; can be repeated; default: those of the site file's guests")
+	c.Flags().StringVar(&kernel.Image, "kernel", "", "a Linux kernel's `file` for the test guest; default: this host's, in /boot")
+	c.Flags().StringVar(&kernel.Modules, "modules", "", "the `folder` of its modules; default: this host's, in /lib/modules")
+	return c
+}
+
+// keepOffGuests' own CPUs. Without them, or where this host is not known, the kernel shares the CPUs.
+func keepOffGuests(site config.Site) {
+	if name, err := doctor.Identify(site); err == nil {
+		self, _ := site.Host(name)
+		_ = qemu.KeepOff(self.GuestCPUs)
+	}
+}
+
+// testQEMU with each machine type, and keep the records.
+func (v *verbs) testQEMU(ctx context.Context, o compattest.Options, machines []string, file string) error {
+	here, err := compattest.HostKernel()
+	if err != nil {
+		return err
+	}
+	if o.Kernel.Image == "" {
+		o.Kernel.Image = here.Image
+	}
+	if o.Kernel.Modules == "" {
+		o.Kernel.Modules = here.Modules
+	}
+	_, noImage := os.Stat(o.Kernel.Image)
+	_, noModules := os.Stat(o.Kernel.Modules)
+	if err := cmp.Or(noImage, noModules); err != nil {
+		return commands.Misuse("the test guest wants a Linux kernel (%v): say --kernel FILE and --modules FOLDER", err)
+	}
+	tested, failed := []compat.Record{}, error(nil)
+	for _, o.Machine = range machines {
+		list, err := compattest.Run(ctx, o)
+		tested, failed = append(tested, list...), errors.Join(failed, err)
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	if len(tested) == 0 {
+		return failed
+	}
+	failed = errors.Join(failed, compat.Add(file, tested))
+	return errors.Join(failed, v.Answer("qemu", "tested", tested, func() { PrintPointReleases(v.Screen, tested) }))
+}

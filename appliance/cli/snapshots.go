@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/commands"
+)
+
+// snapshotCommands keep a guest's disks as they are, and go back to that.
+func (v *verbs) snapshotCommands() []*cobra.Command {
+	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]", "keep a guest's disks as they are now, also while it runs")
+	take.Long = "Its disks must be `shared` and `qcow2`. A guest with `agent: true` has its file systems held\nstill for the moment, for no longer than its budget; the answer says whether they were.\nWithout NAME it is named by the time."
+	restore := v.snapshotCommand(api.RestoreSnapshot, "restore GUEST NAME", "go back to a snapshot of a stopped guest's disks (ENGINEER)")
+	restore.Long = "What was written since is gone: take another snapshot before, if you may want it back.\nUEFI variables and the TPM stay as they are."
+	remove := v.snapshotCommand(api.RemoveSnapshot, "remove-snapshot GUEST NAME", "remove a snapshot, and what only it needed of the disks (ENGINEER)")
+	return []*cobra.Command{take, v.listSnapshotsCommand(), restore, remove}
+}
+
+func (v *verbs) snapshotCommand(change, use, short string) *cobra.Command {
+	dryRun := false
+	c := &cobra.Command{Use: use, Short: short, Args: commands.AtMost("GUEST", "NAME"), ValidArgsFunction: v.Complete(commands.GuestNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.Need(c, args, commands.AGuest); err != nil {
+				return err
+			}
+			r := api.SnapshotRequest{Guest: args[0], Change: change, DryRun: dryRun}
+			switch {
+			case len(args) > 1:
+				r.Name = args[1]
+			case change != api.TakeSnapshot:
+				return commands.Misuse("%s: NAME is missing; see `%sguest snapshots %s`", c.Name(), v.Prefix, args[0])
+			default:
+				r.Name = v.Screen.Now().Format("at-20060102-150405")
+			}
+			b, err := v.client()
+			if err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
+			defer cancel()
+			done, err := b.Snapshot(ctx, api.Caller{}, r)
+			if err != nil {
+				return err
+			}
+			return v.Answer("guest", "snapshot", done, func() { v.Screen.Printf("%s\n", done.Text) })
+		}}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "say whether it could be done, and do nothing")
+	return c
+}
+
+func (v *verbs) listSnapshotsCommand() *cobra.Command {
+	return &cobra.Command{Use: "snapshots GUEST", Short: "the snapshots of a guest's disks", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.Need(c, args, commands.AGuest); err != nil {
+				return err
+			}
+			b, err := v.client()
+			if err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
+			defer cancel()
+			list, err := b.Snapshots(ctx, api.GuestNameRequest{Guest: args[0]})
+			if err != nil {
+				return err
+			}
+			return v.Answer("guest", "snapshots", list, func() {
+				if len(list) == 0 {
+					v.Screen.Printf("guest %s has no snapshot: `%sguest snapshot %s` takes one\n", args[0], v.Prefix, args[0])
+				}
+				for _, s := range list {
+					v.Screen.Printf("%s  %s%s\n", time.UnixMilli(s.AtMs).Format(time.DateTime), s.Name, lacks(s))
+				}
+			})
+		}}
+}
+
+func lacks(s api.Snapshot) string {
+	if len(s.Missing) == 0 {
+		return ""
+	}
+	return "  (cannot be restored: " + strings.Join(s.Missing, " and ") + " has none)"
+}

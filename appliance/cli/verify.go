@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/audit"
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/output"
+	"bumpless/appliance/cli/terminal"
+)
+
+// verifyCommand needs no daemon: an auditor has the records and the authority's certificate.
+func (v *verbs) verifyCommand(t *target) *cobra.Command {
+	page := ""
+	c := &cobra.Command{Use: "verify FILE..", Short: "check exported records offline: signatures, and that none is missing", Args: cobra.ArbitraryArgs,
+		Long: "The site's authority is --ca, or ca.crt in the site's pki_dir. `-` is standard input.\nStatus 1 when a record was changed, is missing, or was signed by one host only.",
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return commands.Misuse("drill verify: FILE is missing; `%srecords export > FILE` makes one", v.Prefix)
+			}
+			return v.verify(t, args, page)
+		}}
+	c.Flags().StringVar(&page, "html", "", "write a page for an auditor into this `file`, too")
+	return c
+}
+
+func (v *verbs) verify(t *target, files []string, page string) error {
+	ca := t.ca
+	if ca == "" {
+		site, err := t.load()
+		if err != nil {
+			return fmt.Errorf("the site's authority is not known, say --ca FILE: %w", err)
+		}
+		ca = filepath.Join(site.PKIDir, "ca.crt")
+	}
+	authority, err := audit.Authority(ca)
+	if err != nil {
+		return err
+	}
+	var all []audit.Envelope
+	for _, name := range files {
+		list, err := readRecords(t, name)
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		all = append(all, list...)
+	}
+	report, err := audit.Verify(all, authority)
+	if err != nil {
+		return err
+	}
+	if page != "" {
+		if err := writePage(page, report, ca); err != nil {
+			return err
+		}
+	}
+	if err := v.Answer("drill", "report", report, func() { output.PrintEvidence(v.Screen, report) }); err != nil {
+		return err
+	}
+	if !report.Sound() {
+		return &commands.Ended{Status: commands.Failed}
+	}
+	return nil
+}
+
+func readRecords(t *target, name string) ([]audit.Envelope, error) {
+	return terminal.Interruptible(t.ctx, func() ([]audit.Envelope, error) {
+		if name == "-" {
+			return audit.Read(t.program.In)
+		}
+		f, err := os.Open(name)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		return audit.Read(f)
+	})
+}
+
+func writePage(path string, r audit.Report, ca string) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return fmt.Errorf("write the page: %w", err)
+	}
+	checked := fmt.Sprintf("Checked on %s against the authority in %s.", time.Now().Format("2006-01-02 15:04 MST"), filepath.Base(ca))
+	if err := errors.Join(audit.Page(f, r, checked), f.Close()); err != nil {
+		return fmt.Errorf("write the page: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,21 @@
+package cluster
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+const patience = 5 * time.Second
+
+// newTestMember has no log and no peers.
+func newTestMember(t *testing.T) *Member {
+	timing := agent.DefaultTiming()
+	return &Member{Options: Options{Ctx: t.Context(), Log: slog.New(slog.DiscardHandler), Self: "host-a", Role: replicated.Server, Timing: timing,
+		Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing}, clock.Now())), WatchdogTrouble: func() error { return nil }}}
+}

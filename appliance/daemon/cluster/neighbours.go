@@ -1,0 +1,154 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// neighbours is what the other hosts said last.
+type neighbours struct {
+	mu      sync.Mutex
+	said    map[string]agent.Neighbour
+	decided time.Duration // when this host asked for a lease that a leader decided about
+}
+
+// answered notes that a leader has decided about the request of that moment.
+func (n *neighbours) answered(askedAt time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.decided = max(n.decided, askedAt)
+}
+
+// unanswered is for how long this host has asked in vain.
+func (n *neighbours) unanswered(now, interval time.Duration) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return max(0, now-n.decided-interval)
+}
+
+func (n *neighbours) heard(host string, at time.Duration, p api.Pong) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.said == nil {
+		n.said = map[string]agent.Neighbour{}
+	}
+	n.said[host] = agent.Neighbour{HeardAt: at, Asks: p.Asks, Unanswered: p.Unanswered, Reaches: p.Reaches}
+}
+
+func (n *neighbours) all() map[string]agent.Neighbour {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	list := make(map[string]agent.Neighbour, len(n.said))
+	for host, s := range n.said {
+		list[host] = s
+	}
+	return list
+}
+
+// watchNeighbour pings a host over each LAN again and again: the next request to it then
+// goes over one that works. The answer tells how long it would wait for this host, if it
+// led: their site files may differ.
+func (m *Member) watchNeighbour(ctx context.Context, host string) {
+	said, began, loadAt := m.Timing.WaitingPeriod(), clock.Now(), int64(0)
+	for {
+		if pong, err := m.ping(ctx, host); err == nil {
+			m.neighbours.heard(host, clock.Now(), pong)
+			if pong.WaitingPeriod > 0 {
+				m.Loop.Post(ctx, agent.HostWaits{Host: host, Waits: pong.WaitingPeriod})
+			}
+			if pong.Load != nil && pong.LoadAtMs != loadAt {
+				loadAt = pong.LoadAtMs
+				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
+			}
+			if pong.WaitingPeriod != said {
+				said = pong.WaitingPeriod
+				m.tellWaits(host, said)
+			}
+		}
+		m.Warn("paths to "+host, deadPaths(host, m.Raft.Votes()[host], m.Peer(host).Paths(), clock.Now()-began)...)
+		if !clock.Pause(ctx, m.Timing.PetInterval) {
+			return
+		}
+	}
+}
+
+// pathIsDead is how long a path must have been silent before people are told: a switch
+// that restarts takes longer, one that drops some frames does not.
+const pathIsDead = 10 * time.Second
+
+// deadPaths names the LANs over which a host has not answered for long. Where it answers over
+// none, the host itself is missing: people are told if its vote is.
+func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (texts []string) {
+	for _, p := range paths {
+		if p.SilentS == nil && watched > pathIsDead || p.SilentS != nil && *p.SilentS > pathIsDead.Seconds() {
+			texts = append(texts, "no answer from "+p.Address+": look at the cable, the switch and the addresses of that LAN")
+		}
+	}
+	switch {
+	case len(texts) < len(paths):
+		return texts
+	case votes && len(paths) > 0:
+		return []string{"no answer from host " + host + " over any LAN: is it switched on, and does its daemon run? Until it is back, the site bears one failure less"}
+	}
+	return nil
+}
+
+func (m *Member) ping(ctx context.Context, host string) (api.Pong, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.Timing.Lease/3)
+	defer cancel()
+	return m.Peer(host).Ping(ctx)
+}
+
+// Answers tells whether the host's daemon lives right now.
+func (m *Member) Answers(ctx context.Context, host string) bool {
+	if host == m.Self {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.Timing.Lease/2)
+	defer cancel()
+	_, err := m.Peer(host).Ping(ctx)
+	return err == nil
+}
+
+// Ping implements api.HostBackend.
+func (m *Member) Ping(context.Context, string) (api.Pong, error) {
+	pong := api.Pong{WaitingPeriod: m.Timing.WaitingPeriod(), Reaches: []string{}}
+	if l := m.load.Load(); l != nil {
+		pong.Load, pong.LoadAtMs = &l.HostLoad, l.atMs
+	}
+	for _, p := range m.Paths() {
+		if slices.ContainsFunc(p.Paths, func(s api.PathStatus) bool { return s.Works }) {
+			pong.Reaches = append(pong.Reaches, p.Host)
+		}
+	}
+	if pong.Asks = m.Role == replicated.Server && m.WatchdogTrouble() == nil; pong.Asks {
+		pong.Unanswered = m.neighbours.unanswered(clock.Now(), m.Timing.AskInterval())
+	}
+	return pong, nil
+}
+
+// Paths to each other host.
+func (m *Member) Paths() []api.HostPaths {
+	list := []api.HostPaths{}
+	for _, host := range m.Others() {
+		list = append(list, api.HostPaths{Host: host, Paths: m.Peer(host).Paths()})
+	}
+	return list
+}
+
+func (m *Member) tellWaits(host string, waits time.Duration) {
+	own := m.Timing.WaitingPeriod()
+	if waits == own {
+		m.Log.Info("the site files agree on the waiting period again", "host", host)
+		return
+	}
+	m.Log.Warn("the site files differ in their times: put the same one on every host and restart their daemons; until then the shorter waiting period counts",
+		"host", host, "its_waiting_period", waits, "own_waiting_period", own)
+}

@@ -1,0 +1,86 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/watchdog/fence"
+)
+
+// ConfirmOff implements api.Backend: a person is the fence. Only the leader knows what it
+// granted to the host, so that it decides.
+func (b *Backend) ConfirmOff(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
+	request := api.ConfirmOffRequest{By: by, HostRequest: r}
+	if leader := b.Cluster.AwaitLeader(ctx); leader != "" && leader != b.Self {
+		return b.Cluster.Peer(leader).LeaderConfirmOff(ctx, request)
+	}
+	return b.LeaderConfirmOff(ctx, request)
+}
+
+// LeaderConfirmOff implements api.HostBackend.
+func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest) (api.Accepted, error) {
+	if err := api.Allow(r.By, "confirm-off"); err != nil {
+		return api.Accepted{}, err
+	}
+	if r.Insist {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "nobody can insist that a host is off: leave it out"}
+	}
+	guests, refused := b.Loop.Snapshot().CheckConfirmOff(clock.Now(), r.Host)
+	if refused != nil {
+		return api.Accepted{}, cluster.Refusal(refused)
+	}
+	if power, has := b.Power.Power(ctx, r.Host); has && power == fence.On {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.MayStillRun), Text: fmt.Sprintf("the fence device of host %s reads \"on\": is it the right host that is off?", r.Host)}
+	}
+	names := strings.Join(guests, ", ")
+	if r.DryRun {
+		return api.Accepted{Text: fmt.Sprintf("would count host %s as switched off; its guests are then started elsewhere, where they can be: %s", r.Host, names)}, nil
+	}
+	detail := fmt.Sprintf("%s (%s)", r.By.Name, r.By.Role)
+	if r.Reason != "" {
+		detail += ": " + r.Reason
+	}
+	b.Loop.Post(ctx, agent.OffConfirmed{Host: r.Host, AskedAt: clock.Now(), Detail: detail})
+	if err := b.awaitGone(ctx, r.Host); err != nil {
+		return api.Accepted{}, err
+	}
+	return api.Accepted{Text: fmt.Sprintf("host %s counts as switched off, and may be switched on again; its guests are started elsewhere, where they can be: %s", r.Host, names)}, nil
+}
+
+// goneEvery is how often the state is looked at meanwhile.
+const goneEvery = 5 * time.Millisecond
+
+// awaitGone waits until the log holds no copy on the host any more.
+func (b *Backend) awaitGone(ctx context.Context, host string) error {
+	ctx, cancel := context.WithTimeout(ctx, b.Site.Timing.Patience(cluster.ProposeTimeout))
+	defer cancel()
+	for {
+		if !mayRunOn(b.Loop.State(), host) {
+			return nil
+		}
+		select {
+		case <-time.After(goneEvery):
+		case <-ctx.Done():
+			return fmt.Errorf("it may or may not be taken in, see `bumpless events`; keep host %s off meanwhile: %w", host, ctx.Err())
+		}
+	}
+}
+
+func mayRunOn(s replicated.State, host string) bool {
+	for _, g := range s.Guests {
+		if _, may := g.MayRun[host]; may {
+			return true
+		}
+	}
+	return false
+}
+
+// Fences implements api.Backend.
+func (b *Backend) Fences(ctx context.Context) ([]api.Fence, error) { return b.Power.List(ctx), nil }

@@ -1,0 +1,117 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+)
+
+const (
+	consolePause = 60 * time.Millisecond
+	// ownerWait: between two owners of a moving guest, and while one is started.
+	ownerWait = 200 * time.Millisecond
+)
+
+// Console implements api.Backend. It follows the guest from host to host.
+func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
+	if r.Here {
+		return b.consoleHere(ctx, r, tell)
+	}
+	// The newest: a guest that was added through another host a moment ago is there.
+	if _, known := b.Cluster.NewestState(ctx).Guests[r.Guest]; !known {
+		return refuse(replicated.Unknown, "no guest is named %q: see `bumpless guests`", r.Guest)
+	}
+	b.Log.Info("console", "guest", r.Guest, "by", by.Name, "role", by.Role)
+	told := ""
+	for ctx.Err() == nil {
+		owner := b.Loop.State().Guests[r.Guest].Owner
+		if owner != "" && owner != told {
+			told = owner
+			tell(api.ConsoleLine{Host: owner})
+		}
+		if owner == "" && r.Last {
+			return refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
+		}
+		if owner != "" {
+			here := api.ConsoleRequest{Guest: r.Guest, Last: r.Last, Here: true}
+			pass := func(l api.ConsoleLine) {
+				if len(l.Text) > 0 {
+					tell(api.ConsoleLine{Text: l.Text})
+				}
+			}
+			var err error
+			if owner == b.Self {
+				err = b.consoleHere(ctx, here, pass)
+			} else {
+				err = b.Cluster.Peer(owner).Console(ctx, api.Caller{}, here, pass)
+			}
+			if r.Last {
+				if err == nil {
+					tell(api.ConsoleLine{Final: true})
+				}
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(ownerWait):
+		}
+	}
+	return nil
+}
+
+// consoleHere ends when the guest's copy on this host does, or is no longer the one that runs.
+func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
+	epoch := b.Loop.State().Guests[r.Guest].Copy
+	line, err := b.Copies.Serial(r.Guest, epoch)
+	if err != nil {
+		return err
+	}
+	from := int64(0)
+	for ctx.Err() == nil {
+		text, next, err := line.Since(ctx, from)
+		if len(text) > 0 {
+			tell(api.ConsoleLine{Text: text})
+		}
+		from = next
+		g := b.Loop.State().Guests[r.Guest]
+		if r.Last && errors.Is(err, fs.ErrNotExist) {
+			return refuse(replicated.NotRunning, "guest %s is being started on %s: ask again in a moment", r.Guest, b.Self)
+		}
+		if err != nil && r.Last {
+			return err
+		}
+		if err != nil || r.Last || g.Owner != b.Self || g.Copy != epoch {
+			tell(api.ConsoleLine{Final: true})
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(consolePause):
+		}
+	}
+	return nil
+}
+
+// Type implements api.Backend.
+func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (api.Nothing, error) {
+	g := b.Loop.State().Guests[r.Guest]
+	switch g.Owner {
+	case "":
+		return api.Nothing{}, refuse(replicated.NotRunning, "guest %s does not run", r.Guest)
+	case b.Self:
+		line, err := b.Copies.Serial(r.Guest, g.Copy)
+		if err != nil {
+			return api.Nothing{}, err
+		}
+		return api.Nothing{}, line.Type(r.Text)
+	}
+	if by.Role == api.HostRole {
+		return api.Nothing{}, refuse("elsewhere", "guest %s runs on host %s", r.Guest, g.Owner)
+	}
+	return b.Cluster.Peer(g.Owner).Type(ctx, by, r)
+}

@@ -1,0 +1,82 @@
+package control
+
+import (
+	"context"
+	"fmt"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/ha/replicated"
+)
+
+// Drain implements api.Backend. What the log would refuse is refused here, before anything is
+// planned.
+func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Insist: r.Insist}}
+	if refused := replicated.Check(state, c).Err(); refused != nil {
+		return api.Accepted{}, cluster.Refusal(refused)
+	}
+	// The leader asks the same when the order comes, unless it is of an earlier release.
+	if refused := replicated.Admit(state, b.Cluster.SilentServers(ctx, b.Raft.Leader()), c); refused != nil {
+		return api.Accepted{}, cluster.Refusal(refused)
+	}
+	moves, stay, err := b.drainPlan(ctx, state, r.Host)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	a := api.Accepted{Plan: append(moves, stay...), Stays: len(stay)}
+	if r.DryRun {
+		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(moves), len(stay))
+		return a, nil
+	}
+	if err := b.Cluster.Order(ctx, c); err != nil {
+		return api.Accepted{}, err
+	}
+	a.Text = "host " + r.Host + " is taken out of service; " + drainText(len(moves), len(stay))
+	return a, nil
+}
+
+// Resume implements api.Backend.
+func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
+	if r.Insist {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "to take a host back into service nobody has to insist: leave it out"}
+	}
+	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, Reason: r.Reason}}
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	if refused := replicated.Check(state, c).Err(); refused != nil {
+		return api.Accepted{}, cluster.Refusal(refused)
+	}
+	if r.DryRun {
+		return api.Accepted{Text: "would take host " + r.Host + " back into service"}, nil
+	}
+	if err := b.Cluster.Order(ctx, c); err != nil {
+		return api.Accepted{}, err
+	}
+	return api.Accepted{Text: "host " + r.Host + " is in service"}, nil
+}
+
+// drainText says how many guests move, and how many stay.
+func drainText(moving, staying int) string {
+	guests := func(n int, verb string) string {
+		if n == 1 {
+			return "1 guest " + verb + "s"
+		}
+		return fmt.Sprintf("%d guests %s", n, verb)
+	}
+	switch {
+	case moving+staying == 0:
+		return "no guest is on it"
+	case staying == 0:
+		return guests(moving, "move")
+	case moving == 0:
+		return guests(staying, "stay")
+	}
+	return guests(moving, "move") + ", " + fmt.Sprintf("%d %s", staying, map[bool]string{true: "stays", false: "stay"}[staying == 1])
+}

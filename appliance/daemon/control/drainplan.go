@@ -1,0 +1,49 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
+)
+
+// drainPlan says, a line a guest, what draining the host would do.
+func (b *Backend) drainPlan(ctx context.Context, state replicated.State, host string) (moves, stay []string, err error) {
+	preflight := b.newPreflight(ctx)
+	for _, name := range slices.Sorted(maps.Keys(state.Guests)) {
+		g := state.Guests[name]
+		if g.Owner != host {
+			continue
+		}
+		list, err := b.explain(ctx, g.Name)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, e := range list {
+			if why := staysBehind(g, e, preflight); why != "" {
+				stay = append(stay, fmt.Sprintf("guest %s stays: %s", g.Name, why))
+			} else {
+				moves = append(moves, fmt.Sprintf("guest %s moves to %s: %s", g.Name, e.To, e.Why))
+			}
+		}
+	}
+	return moves, stay, nil
+}
+
+// staysBehind says why the guest would not leave its host, the hosts' own reasons included.
+func staysBehind(g replicated.Guest, e plan.Explanation, a *preflight) string {
+	why, passes := e.Stays(true)
+	if passes {
+		return ""
+	}
+	if why != "" {
+		return why
+	}
+	if _, err := a.move(g, e.To); err != nil {
+		return err.Error()
+	}
+	return ""
+}

@@ -1,0 +1,39 @@
+package control
+
+import (
+	"strings"
+	"testing"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+)
+
+func TestOnlyAnEngineerGivesAGuestFilesOfTheHosts(t *testing.T) {
+	disk := config.Disk{Path: "/srv/g.img", Kind: config.DiskShared, Format: config.FormatRaw}
+	asQcow2, key := disk, disk
+	asQcow2.Format, key.Path = config.FormatQcow2, "/etc/bumpless/pki/ca.key"
+	inCeph := config.Disk{Path: "rbd:vms/g", Kind: config.DiskShared, Format: config.FormatRaw, CephUser: "libvirt"}
+	asAdmin := inCeph
+	asAdmin.CephUser = "admin"
+	had := config.Guest{Name: "g", MemoryMiB: 64, Disks: []config.Disk{disk}}
+	with := func(disks ...config.Disk) config.Guest { return config.Guest{Name: "g", MemoryMiB: 128, Disks: disks} }
+	for _, c := range []struct {
+		name, role string
+		was, g     config.Guest
+		want       string // in the refusal; "" for none
+	}{
+		{"an operator changes the memory", api.Operator, had, with(disk), ""},
+		{"an operator takes the disk out", api.Operator, had, with(), ""},
+		{"an operator adds a guest", api.Operator, config.Guest{}, with(disk), "shared raw disk /srv/g.img"},
+		{"an operator adds a host's key", api.Operator, had, with(disk, key), "(shared raw disk /etc/bumpless/pki/ca.key)"},
+		{"an operator changes the format", api.Operator, had, with(asQcow2), "shared qcow2 disk /srv/g.img"},
+		{"an operator takes a key for the initrd", api.Operator, had, config.Guest{Kernel: "/k", Initrd: key.Path}, "initrd /etc/bumpless/pki/ca.key"},
+		{"an operator takes another user's key to Ceph", api.Operator, with(inCeph), with(asAdmin), `rbd:vms/g (user "admin"`},
+		{"an engineer adds a guest", api.Engineer, config.Guest{}, with(disk), ""},
+	} {
+		err := mayGive(api.Caller{Name: "jo", Role: c.role}, c.was, c.g)
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: mayGive() = %v; want %q", c.name, err, c.want)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+	"bumpless/watchdog/health"
+)
+
+// healthWait for another host's answer.
+const healthWait = 3 * time.Second
+
+// Health implements api.Backend: each host knows its own hardware, and is asked.
+func (b *Backend) Health(ctx context.Context, r api.HealthRequest) ([]api.HostHealth, error) {
+	hosts := append(b.Cluster.Others(), b.Self)
+	if r.Host != "" {
+		if !slices.Contains(hosts, r.Host) {
+			return nil, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no host %q: there are %s", r.Host, strings.Join(hosts, ", "))}
+		}
+		hosts = []string{r.Host}
+	}
+	slices.Sort(hosts)
+	list := make([]api.HostHealth, len(hosts))
+	var wait sync.WaitGroup
+	for i, host := range hosts {
+		wait.Go(func() { list[i] = b.healthOf(ctx, host) })
+	}
+	wait.Wait()
+	return list, nil
+}
+
+func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
+	if host == b.Self {
+		r, age, known := b.Hardware.Last()
+		if !known {
+			return unknownHealth(host, "its first look at its hardware is not over yet")
+		}
+		return api.HostHealth{Host: host, Report: r, AgeS: age.Seconds()}
+	}
+	ctx, cancel := context.WithTimeout(ctx, healthWait)
+	defer cancel()
+	list, err := b.Cluster.Peer(host).Health(ctx, api.HealthRequest{Host: host})
+	switch {
+	case err != nil:
+		return unknownHealth(host, strings.ReplaceAll(err.Error(), "\n", "; "))
+	case len(list) != 1:
+		return unknownHealth(host, "its daemon says nothing of its hardware")
+	}
+	return list[0]
+}
+
+func unknownHealth(host, why string) api.HostHealth {
+	return api.HostHealth{Host: host, Why: why, Report: health.Report{State: health.Unknown, Findings: []health.Finding{}, Fine: []health.Finding{}, Sources: []health.SourceStatus{}}}
+}

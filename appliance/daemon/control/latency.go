@@ -1,0 +1,55 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/host/latency"
+	"bumpless/ha/replicated"
+)
+
+// Latency implements api.ViewBackend: each host measures its own CPUs.
+func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, tell func(api.LatencyLine)) error {
+	if r.Seconds < 1 || r.Seconds > api.MaxLatencySeconds {
+		return refuse(replicated.Malformed, "%d seconds, want 1 to %d", r.Seconds, api.MaxLatencySeconds)
+	}
+	if hosts := append(b.Cluster.Others(), b.Self); !slices.Contains(hosts, r.Host) {
+		return refuse(replicated.Unknown, "no host %q: there are %s", r.Host, strings.Join(hosts, ", "))
+	}
+	if r.Host != b.Self {
+		return b.Cluster.Peer(r.Host).Latency(ctx, api.Caller{}, r, tell)
+	}
+	b.Log.Info("latency", "seconds", r.Seconds, "by", by.Name, "role", by.Role)
+	tell(api.LatencyLine{Phase: "measure"})
+	self, _ := b.Site.Host(b.Self) // the daemon's own
+	cpus, err := b.measureLatency(ctx, self.GuestCPUs, r.Seconds)
+	if err == nil {
+		tell(api.LatencyLine{Phase: "done", CPUs: cpus, Final: true})
+	}
+	return err
+}
+
+// measureLatency in a process of its own: the daemon's garbage collector would disturb it, and it
+// the daemon.
+func (b *Backend) measureLatency(ctx context.Context, cpus []int, seconds int) ([]latency.CPU, error) {
+	args := []string{"--json", "latency", "--local", "--seconds", strconv.Itoa(seconds)}
+	for _, cpu := range cpus {
+		args = append(args, "--cpu", strconv.Itoa(cpu))
+	}
+	out, err := exec.CommandContext(ctx, b.Binary, args...).Output()
+	var answer struct{ Latency []latency.CPU }
+	if ended := (*exec.ExitError)(nil); err != nil && !errors.As(err, &ended) { // a CPU that is late is no failure
+		return nil, fmt.Errorf("measure the latency of this host's CPUs: %w", err)
+	}
+	if err := json.Unmarshal(out, &answer); err != nil || len(answer.Latency) == 0 {
+		return nil, fmt.Errorf("measure the latency of this host's CPUs: %q is no answer", out)
+	}
+	return answer.Latency, nil
+}

@@ -1,0 +1,77 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+)
+
+func order(by api.Caller) replicated.Order {
+	return replicated.Order{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}
+}
+
+// Move implements api.Backend.
+func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	g, ok := state.Guests[r.Guest]
+	if !ok {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no guest %q: see `bumpless guests`", r.Guest)}
+	}
+	if r.To == "" {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "no destination: say `move GUEST HOST`, or `drain HOST` to let the leader choose"}
+	}
+	if r.Reason == "" {
+		r.Reason = "operator"
+	}
+	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
+		Guest: g.Name, To: r.To, Epoch: g.Epoch, Reason: r.Reason, Insist: r.Insist}}
+	if refused := replicated.Check(state, c); !refused.OK() {
+		return api.Accepted{}, &api.Refusal{Code: string(refused.Code), Text: refused.Text + b.alsoBlocked(ctx, r, refused.Code)}
+	}
+	if err := b.lacks(ctx, r.To, g); err != nil {
+		return api.Accepted{}, err
+	}
+	latency, err := b.newPreflight(ctx).move(g, r.To)
+	if _, is := err.(*unanswered); is {
+		return api.Accepted{}, &api.Refusal{Code: "unanswered", Text: err.Error()}
+	}
+	if _, is := err.(*unable); is && !r.Insist {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; mend it first (`bumpless streams`), or an ENGINEER may insist (--insist)", g.Name, err)}
+	} else if is {
+		err = nil
+	}
+	if err != nil {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.NoRoom), Text: err.Error()}
+	}
+	if r.DryRun {
+		return api.Accepted{Text: fmt.Sprintf("would move guest %s from %s to %s within %s", g.Name, g.Owner, r.To, budgetText(g.BudgetMs, latency))}, nil
+	}
+	if err := b.Cluster.Order(ctx, c); err != nil {
+		return api.Accepted{}, err
+	}
+	return api.Accepted{Move: c.BeginMove.ID, Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To)}, nil
+}
+
+// alsoBlocked names what else keeps the guest from going there, and what would help: whoever
+// mends one thing should not meet the next one then.
+func (b *Backend) alsoBlocked(ctx context.Context, r api.MoveRequest, told replicated.Code) (text string) {
+	if told == replicated.NotRunning {
+		return "" // what else there is would be of a start there, not of a move
+	}
+	list, err := b.explain(ctx, r.Guest)
+	if err != nil || len(list) != 1 {
+		return "" // the refusal stands without it
+	}
+	for _, reason := range list[0].Against(r.To) {
+		if reason.Name != string(told) && !reason.Overruled {
+			text += "; besides, " + reason.String()
+		}
+	}
+	return text
+}

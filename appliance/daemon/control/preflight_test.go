@@ -1,0 +1,158 @@
+package control
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/host/bridge"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
+)
+
+// twoHosts answer for themselves: host-b has room for one of the guests.
+func twoHosts() map[string]instances.Capabilities {
+	started := map[string]string{"prot1": "max", "prot2": "max"}
+	cpus := vm.CPUs{Started: started, Flags: map[string][]string{"max": {"avx", "sse2"}}, Models: map[string]int{"Penryn": 50, "Haswell": 90}}
+	can := vm.Capabilities{CPUs: cpus, QEMUVersion: "10.0.2", Machines: []string{"q35"}, FreeMiB: 1000, Runs: map[string]string{"prot1": "10.0.2", "prot2": "10.0.2"}}
+	return map[string]instances.Capabilities{"host-a": {Capabilities: can}, "host-b": {Capabilities: can, ResumeLatencyMs: map[string]int{"prot1": 90}}}
+}
+
+func asked(hosts map[string]instances.Capabilities) *preflight {
+	spec := func(name string) vm.Spec {
+		return vm.Spec{Name: name, Machine: "q35", CPU: "max", MemoryMiB: 600}
+	}
+	return &preflight{specs: map[string]vm.Spec{"prot1": spec("prot1"), "prot2": spec("prot2")}, servers: []string{"host-a", "host-b"}, marginMs: 30, fixedMs: func(string, vm.Capabilities) int { return 25 }, timing: agent.DefaultTiming(), answers: map[string]answer{},
+		ask: func(host string) (instances.Capabilities, error) {
+			a, ok := hosts[host]
+			if !ok {
+				return a, errors.New("no route")
+			}
+			return a, nil
+		}}
+}
+
+func TestADrainSaysWhatTheDestinationWouldRefuse(t *testing.T) {
+	prot := func(name string, budgetMs int) replicated.Guest {
+		return replicated.Guest{GuestSpec: replicated.GuestSpec{Name: name, BudgetMs: budgetMs}, Owner: "host-a"}
+	}
+	for name, c := range map[string]struct {
+		budgetMs int
+		change   func(map[string]instances.Capabilities)
+		want     string
+	}{
+		"nothing":    {300, func(map[string]instances.Capabilities) {}, ""},
+		"the budget": {120, func(map[string]instances.Capabilities) {}, "leaves nothing of the budget of 120 ms"},
+		"the lease":  {2500, func(map[string]instances.Capabilities) {}, "timing.lease_ms: 3100 on every host, or a budget_ms of at most 2400"},
+		"memory": {300, func(h map[string]instances.Capabilities) {
+			b := h["host-b"]
+			b.PromisedMiB = 600
+			h["host-b"] = b
+		}, "host host-b: guest prot1 needs"},
+		"the CPU": {300, func(h map[string]instances.Capabilities) {
+			b := h["host-b"]
+			b.CPUs = vm.CPUs{Flags: map[string][]string{"max": {"sse2"}}, Models: map[string]int{"Penryn": 50}}
+			h["host-b"] = b
+		}, "host host-b: guest prot1 was started with CPU flags that it would lose here (avx), and would crash: set guests[].cpu to Penryn"},
+		"the CPU in the site file": {300, func(h map[string]instances.Capabilities) {
+			for _, host := range []string{"host-a", "host-b"} {
+				a := h[host]
+				a.CPUs.Started = map[string]string{"prot1": "host"}
+				a.CPUs.Flags = map[string][]string{"host": {"avx", "sse2"}, "max": {"sse2"}}
+				h[host] = a
+			}
+		}, "it runs with cpu host, and the site file says max now"},
+		"the station bus": {300, func(h map[string]instances.Capabilities) {
+			b := h["host-b"]
+			b.Bridge = bridge.State{Name: "br-bus"}.Problems()
+			h["host-b"] = b
+		}, "host host-b: bridge br-bus does not exist"},
+		"another QEMU": {300, func(h map[string]instances.Capabilities) {
+			b := h["host-b"]
+			b.QEMUVersion = "10.1.0"
+			h["host-b"] = b
+		}, "runs under QEMU 10.0.2, here is 10.1.0"},
+		"no answer":      {300, func(h map[string]instances.Capabilities) { delete(h, "host-b") }, "host host-b does not say what it can take: no route"},
+		"no answer here": {300, func(h map[string]instances.Capabilities) { delete(h, "host-a") }, "host host-a does not say what it runs: no route"},
+	} {
+		hosts := twoHosts()
+		c.change(hosts)
+		latency, err := asked(hosts).move(prot("prot1", c.budgetMs), "host-b")
+		if c.want == "" && (err != nil || latency != 90) {
+			t.Errorf("%s: %d ms are kept, %v; want 90", name, latency, err)
+		}
+		if c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%s: %v; want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestGuestsThatOnlyTogetherDoNotFitAreNotBothPromised(t *testing.T) {
+	a := asked(twoHosts())
+	for _, c := range []struct{ guest, want string }{{"prot1", ""}, {"prot2", "1000 MiB are free here, of which the guests that are here may still take 664 MiB"}} {
+		_, err := a.move(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: c.guest, BudgetMs: 300}, Owner: "host-a"}, "host-b")
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v; want %q", c.guest, err, c.want)
+		}
+	}
+}
+
+func TestADryRunSaysWhatIsKeptUntilTheGuestIsHeard(t *testing.T) {
+	if got, want := budgetText(300, 90)+"; "+budgetText(300, 0), "300 ms, 90 of them kept for its resume latency; 300 ms"; got != want {
+		t.Errorf("budgetText() = %q; want %q", got, want)
+	}
+}
+
+// Partners that are unable to trip now are the gate's concern, and a host that does not answer has refused nothing.
+func TestTheLeaderKnowsWhatWouldBeRefused(t *testing.T) {
+	hosts := twoHosts()
+	a, b := hosts["host-a"], hosts["host-b"]
+	b.QEMUVersion = "10.1.0"
+	a.PartnersUnable = map[string]string{"prot1": "prot2 is in test"}
+	hosts["host-a"], hosts["host-b"], hosts["host-c"] = a, b, twoHosts()["host-a"]
+	server := func(name string) replicated.Host {
+		return replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
+	}
+	state := replicated.State{
+		Hosts:  map[string]replicated.Host{"host-a": server("host-a"), "host-b": server("host-b"), "host-c": server("host-c"), "host-d": server("host-d")},
+		Guests: map[string]replicated.Guest{"prot1": {GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 300}, Owner: "host-a"}, "prot2": {GuestSpec: replicated.GuestSpec{Name: "prot2"}}}}
+	list := asked(hosts).refused(state)
+	if why := list[plan.Route{Guest: "prot1", From: "host-a", To: "host-b"}]; len(list) != 1 || !strings.Contains(why, "here is 10.1.0") {
+		t.Errorf("refused() = %v; want host-b's QEMU alone", list)
+	}
+}
+
+func TestAMoveUnderXenWhoseBudgetXlExceedsIsRefusedBeforeIt(t *testing.T) {
+	hosts := map[string]instances.Capabilities{}
+	for name, ms := range map[string]int{"host-a": 400, "host-b": 600} {
+		hosts[name] = instances.Capabilities{Capabilities: vm.Capabilities{XenVersion: "4.17.7", SwitchoverMs: ms, FreeMiB: 1000}}
+	}
+	a := asked(hosts)
+	a.fixedMs = func(name string, at vm.Capabilities) int { return at.DevicesMs(a.specs[name]) }
+	g := replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 500, Hypervisor: "xen"}, Owner: "host-a"}
+	if _, err := a.check(g, "host-b"); err == nil || !strings.Contains(err.Error(), "the guest's stop takes 600 ms") || !strings.Contains(err.Error(), "needs a budget of 630 ms") {
+		t.Errorf("a budget of 500 ms: %v; want a refusal that names the budget", err)
+	}
+	if text := xenBudget(g, a); !strings.Contains(text, "a move to host-b needs 630 ms of its budget of 500 ms") {
+		t.Errorf("explain says %q; want the budget that the refusal names", text)
+	}
+	g.BudgetMs = 700
+	if _, err := a.check(g, "host-b"); err != nil {
+		t.Errorf("a budget of 700 ms: %v", err)
+	}
+}
+
+func TestAGuestIsPausedOnlyWhileItsPartnersAreHeardToTrip(t *testing.T) {
+	hosts := twoHosts()
+	a := hosts["host-a"]
+	a.PartnersUnable = map[string]string{"prot1": "prot2 is in test"}
+	hosts["host-a"] = a
+	for host, want := range map[string]bool{"host-a": false, "host-b": true, "silent": false} {
+		if err := asked(hosts).pause(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1"}, Owner: host}); (err == nil) != want {
+			t.Errorf("pause() on %s = %v; want it allowed: %v", host, err, want)
+		}
+	}
+}

@@ -1,0 +1,219 @@
+package control
+
+import (
+	"context"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/stationbus"
+	"bumpless/ha/replicated"
+)
+
+const (
+	pollEvery = 50 * time.Millisecond
+	// lineBacklog of the gateway: a slow reader holds up its connection, not the gateway.
+	lineBacklog = 256
+	// resultWait: the gateway's own figures come from the source host, the
+	// outcome from the log; the figures are waited for that long.
+	resultWait = time.Second
+)
+
+// Progress implements api.Backend.
+func (b *Backend) Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
+	if r.Host != "" {
+		return b.followDrain(ctx, r.Host, tell)
+	}
+	m, err := b.awaitMove(ctx, r.Move)
+	if err != nil {
+		return err
+	}
+	last, err := b.followMove(ctx, m, tell)
+	if err != nil {
+		return err
+	}
+	last.Final = true
+	tell(last)
+	return nil
+}
+
+// awaitMove waits until the log knows the move: the order may have been entered
+// through another host.
+func (b *Backend) awaitMove(ctx context.Context, id string) (replicated.Move, error) {
+	for end := time.Now().Add(5 * time.Second); ; {
+		if m, ok := b.Loop.State().FindMove(id); ok {
+			return m, nil
+		}
+		if time.Now().After(end) {
+			return replicated.Move{}, &api.Refusal{Code: "unknown", Text: "no move " + id + " is known: see `bumpless events`"}
+		}
+		select {
+		case <-time.After(pollEvery):
+		case <-ctx.Done():
+			return replicated.Move{}, ctx.Err()
+		}
+	}
+}
+
+// followMove tells of a move until the log has finished it, and returns the
+// last line without telling it.
+func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(api.Progress)) (api.Progress, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	lines := make(chan api.Progress, lineBacklog)
+	go b.sourceLines(ctx, m, lines)
+	line := func(phase string) api.Progress {
+		return api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: phase}
+	}
+	var result *api.Progress
+	phase, ended := replicated.Phase(""), time.Time{}
+	poll := time.NewTicker(pollEvery)
+	defer poll.Stop()
+	for {
+		select {
+		case p := <-lines:
+			p.Final = false
+			if p.Result != nil {
+				result = &p
+				continue
+			}
+			tell(p)
+		case <-poll.C:
+			is, ok := b.Loop.State().FindMove(m.ID)
+			if ok && is.Phase != phase {
+				phase = is.Phase
+				// Ready says only that the source's gateway may begin: it tells
+				// of itself next.
+				if phase == replicated.Preparing || phase == replicated.InDoubt {
+					tell(line(string(phase)))
+				}
+			}
+			if ok && is.Phase == replicated.Finished {
+				if ended.IsZero() {
+					ended = time.Now()
+				}
+				if result == nil && time.Since(ended) < resultWait {
+					continue
+				}
+				last := line("finished")
+				last.Outcome, last.Reason = string(is.Outcome), is.Why
+				if result != nil {
+					last.Result = result.Result
+				}
+				if is.Outcome == replicated.Moved {
+					last.Heard = b.heardAt(ctx, m)
+				}
+				return last, nil
+			}
+		case <-ctx.Done():
+			return api.Progress{}, ctx.Err()
+		}
+	}
+}
+
+// heardAt is what the destination hears of a guest that runs there; nil when it does
+// not say.
+func (b *Backend) heardAt(ctx context.Context, m replicated.Move) (heard *api.Heard) {
+	ctx, cancel := context.WithTimeout(ctx, stationbus.FirstFrameWait+resultWait)
+	defer cancel()
+	// The end of ctx is how this ends.
+	_ = b.linesOf(m.To)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
+		if p.Heard != nil {
+			heard = p.Heard
+			cancel()
+		}
+	})
+	return heard
+}
+
+// linesOf the gateways of a host.
+func (b *Backend) linesOf(host string) func(context.Context, api.ProgressRequest, func(api.Progress)) error {
+	if host == b.Self {
+		return b.Moves.LocalProgress
+	}
+	return b.Cluster.Peer(host).LocalProgress
+}
+
+// sourceLines brings the lines of the source's gateway, wherever it is.
+func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan<- api.Progress) {
+	err := b.linesOf(m.From)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
+		select {
+		case lines <- p:
+		case <-ctx.Done():
+		}
+	})
+	if err != nil && ctx.Err() == nil {
+		b.Log.Warn("follow a move", "move", m.ID, "source", m.From, "error", err)
+	}
+}
+
+// followDrain tells of every move off the host until it is empty, or until for the
+// length of a lease nothing has moved and nothing will without an order.
+func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Progress)) error {
+	told := map[string]bool{}
+	for _, m := range b.Loop.State().Past {
+		told[m.ID] = true
+	}
+	var still lasting
+	asked := time.Time{}
+	for {
+		state := b.Loop.State()
+		h, known := state.Hosts[host]
+		if !known {
+			return &api.Refusal{Code: "unknown", Text: "no host " + host}
+		}
+		followed := false
+		for _, m := range append(movesOf(state), state.Past...) {
+			if m.From != host || told[m.ID] {
+				continue
+			}
+			told[m.ID], followed = true, true
+			last, err := b.followMove(ctx, m, tell)
+			if err != nil {
+				return err
+			}
+			tell(last)
+		}
+		if followed {
+			still = lasting{}
+			continue
+		}
+		if h.Service != replicated.Draining {
+			tell(api.Progress{AtMs: time.Now().UnixMilli(), From: host, Phase: string(h.Service), Final: true, Reason: drained(state, h)})
+			return nil
+		}
+		if at := time.Now(); at.Sub(asked) >= outlookEvery {
+			why := stalled(state, host, b.outlook(ctx))
+			if asked = time.Now(); still.is(why != "", at, b.Timing.Lease) {
+				tell(api.Progress{AtMs: at.UnixMilli(), From: host, Phase: string(h.Service), Outcome: "refused", Reason: why, Final: true})
+				return nil
+			}
+		}
+		select {
+		case <-time.After(pollEvery):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// drained is the last line of a drain that is over.
+func drained(s replicated.State, h replicated.Host) string {
+	if h.Service != replicated.Maintenance {
+		return "host " + h.Name + " is in service"
+	}
+	caution, enough := s.Without(h.Name)
+	switch {
+	case !enough:
+		return "host " + h.Name + " runs no guest; " + caution
+	case caution != "":
+		return "host " + h.Name + " runs no guest and can be switched off; " + caution
+	}
+	return "host " + h.Name + " runs no guest and can be switched off"
+}
+
+func movesOf(s replicated.State) (list []replicated.Move) {
+	for _, m := range s.Moves {
+		list = append(list, m)
+	}
+	return list
+}

@@ -1,0 +1,40 @@
+package control
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/moves"
+	"bumpless/ha/replicated"
+)
+
+func TestAMovesEndSaysWhetherTheGuestIsHeard(t *testing.T) {
+	b := &Backend{Self: "host-a", Moves: &moves.Host{}}
+	b.Moves.Progress.Publish(api.Progress{Move: "main1-4", Phase: "heard", Heard: &api.Heard{Heard: true, AfterMs: 23}})
+	if got := b.heardAt(context.Background(), replicated.Move{ID: "main1-4", To: "host-a"}); got == nil || got.AfterMs != 23 {
+		t.Errorf("heardAt() = %+v; want 23 ms", got)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	if got := b.heardAt(ctx, replicated.Move{ID: "main1-5", To: "host-a"}); got != nil {
+		t.Errorf("heardAt() of a move of which nothing is known = %+v; want nil", got)
+	}
+}
+
+func TestADrainsLastLineSaysWhatMayFailMeanwhile(t *testing.T) {
+	s := stateOf("host-a", "host-b", "witness")
+	out := func(name string) {
+		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.Maintenance}
+	}
+	out("host-a")
+	if got, want := drained(s, s.Hosts["host-a"]), "host host-a runs no guest and can be switched off; no other host may fail until it is back"; got != want {
+		t.Errorf("drained() = %q; want %q", got, want)
+	}
+	out("witness")
+	got := drained(s, s.Hosts["witness"])
+	if strings.Contains(got, "can be switched off") || !strings.Contains(got, "with host-a out of service too, 1 of 3 hosts would be left in service and 2 are needed") {
+		t.Errorf("drained() beside host-a = %q; want no go-ahead, and why", got)
+	}
+}

@@ -1,0 +1,53 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/ha/replicated"
+)
+
+// Records implements api.Backend.
+func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Envelope, error) {
+	if r.ID != "" {
+		e, err := b.Recorder.Store.Get(r.ID)
+		if err != nil {
+			return nil, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID)}
+		}
+		return []audit.Envelope{e}, nil
+	}
+	list, bytes := []audit.Envelope{}, 0
+	for _, known := range slices.Backward(b.Recorder.Store.List()) {
+		e, err := b.Recorder.Store.Get(known.ID)
+		if err != nil {
+			continue // it has just made room
+		}
+		if bytes += len(e.Payload); bytes > api.MaxRecordsBytes || r.Newest > 0 && len(list) == r.Newest {
+			break
+		}
+		list = append(list, e)
+	}
+	slices.Reverse(list)
+	return list, nil
+}
+
+// Note implements api.Backend: the record itself stays as it is.
+func (b *Backend) Note(ctx context.Context, by api.Caller, r api.NoteRequest) (api.Accepted, error) {
+	text := strings.TrimSpace(r.Text)
+	if text == "" || len(text) > audit.MaxNote {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: fmt.Sprintf("a note of %d bytes, want 1 to %d", len(text), audit.MaxNote)}
+	}
+	if _, err := b.Recorder.Store.Get(r.ID); err != nil {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID)}
+	}
+	written, err := b.Recorder.Write(ctx, audit.Draft{Record: audit.Record{Kind: audit.Note, About: r.ID, Text: text,
+		OrderedBy: audit.Person{Name: by.Name, Role: by.Role}}})
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	return api.Accepted{Text: fmt.Sprintf("noted as %s about %s", written.ID, r.ID)}, nil
+}

@@ -1,0 +1,113 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/ha/replicated"
+)
+
+// resizeGuest edits the sizes in a guest's definition.
+func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+	was := b.known(state, r.Guest)
+	if was.Name == "" {
+		return api.Accepted{}, cluster.Refusal(replicated.UnknownGuest(r.Guest))
+	}
+	g, changes, err := resized(was, r.Size)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	if len(changes) == 0 {
+		return api.Accepted{Text: "the definition of guest " + g.Name + " has that size already; a running guest gets it at its next start"}, nil
+	}
+	if g.MemoryMiB > was.MemoryMiB {
+		if err := hasRoom(state, state.Guests[g.Name], g.MemoryMiB); err != nil {
+			return api.Accepted{}, err
+		}
+	}
+	text, err := g.Definition()
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	for _, host := range neededHosts(state.Guests[g.Name]) {
+		if err := b.lacks(ctx, host, replicated.Guest{GuestSpec: replicated.GuestSpec{Name: g.Name}, Definition: string(text)}); err != nil {
+			return api.Accepted{}, err
+		}
+	}
+	a, err := b.defineGuest(ctx, state, by, api.GuestRequest{Change: api.EditGuest, Guest: g.Name, Definition: string(text),
+		File: g.Name, Was: state.Guests[g.Name].Defined, DryRun: r.DryRun})
+	a.Plan = append(changes, a.Plan...)
+	return a, err
+}
+
+// resized returns the guest with that size, and a line for each change.
+func resized(g config.Guest, size api.GuestSize) (_ config.Guest, changes []string, _ error) {
+	set := func(field string, value *int, to int) {
+		if to != 0 && to != *value {
+			changes = append(changes, fmt.Sprintf("%s: from %d to %d", field, *value, to))
+			*value = to
+		}
+	}
+	set("memory_mib", &g.MemoryMiB, size.MemoryMiB)
+	set("vcpus", &g.VCPUs, size.VCPUs)
+	g.Disks = slices.Clone(g.Disks)
+	for _, path := range slices.Sorted(maps.Keys(size.DisksMiB)) {
+		i := slices.IndexFunc(g.Disks, func(d config.Disk) bool { return d.Path == path })
+		switch {
+		case i < 0:
+			return g, nil, refuse(replicated.Unknown, "guest %s has no disk %.200q: `bumpless guest export %s` shows their paths", g.Name, path, g.Name)
+		case g.Disks[i].Kind != config.DiskLocal:
+			return g, nil, refuse(replicated.Malformed, "disk %s is not local: stop the guest, and use the storage's own tool, such as `qemu-img resize`", path)
+		case size.DisksMiB[path] < g.Disks[i].SizeMiB:
+			return g, nil, refuse(replicated.Malformed, "disk %s has %d MiB, and is not made smaller: that would lose data", path, g.Disks[i].SizeMiB)
+		}
+		set("size_mib of "+path, &g.Disks[i].SizeMiB, size.DisksMiB[path])
+	}
+	return g, changes, nil
+}
+
+// neededHosts are those without which the guest could not be started again, or not be taken over: where
+// it runs, and where its local disks are.
+func neededHosts(g replicated.Guest) []string {
+	hosts := slices.DeleteFunc([]string{g.Owner, g.DiskHost, g.Replica.Host}, func(h string) bool { return h == "" })
+	return slices.Compact(hosts)
+}
+
+// hasRoom refuses memory that a needed host lacks, or that would leave the guest without a second server.
+// Moves and takeovers count with the new size at once.
+func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
+	for _, host := range neededHosts(g) {
+		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
+			return refuse(replicated.NoRoom, "%s: move this guest or another one first", lacks)
+		}
+	}
+	left, lost := 0, ""
+	for _, host := range slices.Sorted(maps.Keys(s.Hosts)) {
+		h := s.Hosts[host]
+		if h.Role != replicated.Server || h.Service == replicated.Removed || h.Hypervisor != g.Hypervisor || lacksMemory(s, host, g.Name, g.MemoryMiB) != "" {
+			continue
+		}
+		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
+			lost = lacks
+		} else {
+			left++
+		}
+	}
+	if lost != "" && left < 2 {
+		return refuse(replicated.NoRoom, "%s: the guest could neither be moved nor taken over; make room there, or accept that by `bumpless guest edit %s`", lost, g.Name)
+	}
+	return nil
+}
+
+// lacksMemory says that a host has no room for the guest with so much; "" where it has.
+func lacksMemory(s replicated.State, host, guest string, memoryMiB int) string {
+	if free := s.FreeMiB(host, guest); s.Hosts[host].MemoryMiB > 0 && free < memoryMiB {
+		return fmt.Sprintf("host %s has %d MiB free for guest %s, not %d", host, free, guest, memoryMiB)
+	}
+	return ""
+}

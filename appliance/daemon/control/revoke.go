@@ -1,0 +1,49 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/pki"
+	"bumpless/ha/replicated"
+)
+
+// Revoke implements api.Backend.
+func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest) (api.Accepted, error) {
+	serial := strings.TrimLeft(strings.ToLower(strings.ReplaceAll(r.Serial, ":", "")), "0")
+	if host := b.userOf(serial); host != "" && !r.Insist {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are stopped. "+
+			"Give it a new one first (`bumpless pki host`) and restart its daemon; or say --insist, when somebody else has its key and that is worse", host)}
+	}
+	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason}}
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	if refused := replicated.Check(state, c).Err(); refused != nil {
+		return api.Accepted{}, cluster.Refusal(refused)
+	}
+	if r.DryRun {
+		return api.Accepted{Text: "would revoke the certificate " + serial + " for good"}, nil
+	}
+	if err := b.Cluster.Order(ctx, c); err != nil {
+		return api.Accepted{}, err
+	}
+	return api.Accepted{Text: "the certificate " + serial + " is revoked for good"}, nil
+}
+
+// userOf names the host whose daemon uses the certificate, "" for none that is known.
+func (b *Backend) userOf(serial string) string {
+	if own, err := pki.SerialOf(b.Cert); err == nil && own == serial {
+		return b.Self
+	}
+	for _, host := range b.Cluster.Others() {
+		if b.Cluster.Peer(host).Uses(serial) {
+			return host
+		}
+	}
+	return ""
+}

@@ -1,0 +1,43 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/ha/replicated"
+)
+
+// Screen implements api.ViewBackend: the guest's host has the screen, any other passes it on.
+func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequest) (func(io.ReadWriteCloser), error) {
+	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
+	switch {
+	case !known:
+		return nil, refuse(replicated.Unknown, "no guest is named %q: see `bumpless guests`", r.Guest)
+	case g.Owner == "":
+		return nil, refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
+	case g.Owner != b.Self && by.Role == api.HostRole:
+		return nil, refuse("elsewhere", "guest %s runs on host %s", r.Guest, g.Owner)
+	}
+	screen, err := b.screenAt(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	b.Log.Info("screen", "guest", r.Guest, "by", by.Name, "role", by.Role)
+	return func(viewer io.ReadWriteCloser) { rpc.Join(viewer, screen) }, nil
+}
+
+func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWriteCloser, error) {
+	if g.Owner != b.Self {
+		host, _ := b.Site.Host(g.Owner) // one that this site file lacks has no addresses
+		return b.Cluster.Peer(g.Owner).Screen(ctx, api.GuestNameRequest{Guest: g.Name}, len(host.Addresses()))
+	}
+	screen, err := b.Copies.Screen(g.Name, g.Copy)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, refuse(replicated.NotAllowed, "guest %s has no screen: write `display: true` into its definition (`bumpless guest edit %s`), then `bumpless restart %s`", g.Name, g.Name, g.Name)
+	}
+	return screen, err
+}

@@ -1,0 +1,252 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
+)
+
+// Status implements api.Backend.
+func (b *Backend) Status(ctx context.Context) (api.Status, error) {
+	leader := b.Raft.Leader()
+	silences := b.Cluster.Silences(ctx, leader)
+	agent := b.Loop.Snapshot() // afterwards: a leader that does not answer costs time
+	view, state := agent.View(clock.Now()), agent.State()
+	hosts, guests := statusLists(state, view, silences)
+	for i, g := range guests {
+		if g.Wanted && g.Owner == b.Self && g.Here == "" {
+			guests[i].DoesNotStart = b.Copies.DoesNotStart(g.Name, g.Epoch)
+		}
+	}
+	votes := b.Raft.Votes()
+	for i := range hosts {
+		hosts[i].Votes = votes[hosts[i].Name]
+	}
+	return api.Status{Site: b.Site.Site, Host: b.Self, Leader: leader, AtMs: time.Now().UnixMilli(), Index: state.Index, LeaseLeftS: view.LeaseLeft.Seconds(),
+		LeaseShort: view.LeaseShort, WatchdogWithheld: view.Withheld, WaitingPeriodS: b.Timing.WaitingPeriod().Seconds(), WaitingPeriod: b.Timing.ExplainWaitingPeriod(),
+		Warnings: slices.Concat(b.Warnings.List(), leaseWarnings(view), b.logTrouble(), sickHosts(state), pausedGuests(state)), Notes: slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)), Hosts: hosts, Paths: b.Cluster.Paths(), Guests: guests}, nil
+}
+
+// machineNotes of an appliance; on other hosts there is no such file.
+func machineNotes(path string) []string {
+	b, _ := os.ReadFile(path)
+	return strings.FieldsFunc(string(b), func(c rune) bool { return c == '\n' })
+}
+
+// leaseWarnings says why the host has no lease, where the leader has said so.
+func leaseWarnings(view agent.View) []string {
+	if view.Leased || view.LeaseRefused == "" {
+		return nil
+	}
+	return []string{"no lease: " + view.LeaseRefused}
+}
+
+// statusLists are sorted by name, and empty rather than nil: in JSON a list is
+// never null, also before the log has named the first host.
+func statusLists(state replicated.State, view agent.View, silences map[string]float64) ([]api.HostStatus, []api.Guest) {
+	hosts, guests := []api.HostStatus{}, []api.Guest{}
+	for _, h := range state.Hosts {
+		line := api.HostStatus{Name: h.Name, Role: string(h.Role), Service: cmp.Or(string(h.Sleep), string(h.Service)), MemoryMiB: h.MemoryMiB}
+		if h.Role == replicated.Server {
+			line.FreeMemoryMiB = state.FreeMiB(h.Name, "")
+			line.Health = string(cmp.Or(h.Health.State, plan.Unknown))
+		}
+		if s, known := silences[h.Name]; known {
+			line.SilentS = &s
+		}
+		hosts = append(hosts, line)
+	}
+	sort.Slice(hosts, func(i, j int) bool { return hosts[i].Name < hosts[j].Name })
+	for _, g := range state.Guests {
+		guests = append(guests, guestLine(state, view, g))
+	}
+	sort.Slice(guests, func(i, j int) bool { return guests[i].Name < guests[j].Name })
+	return hosts, guests
+}
+
+func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.Guest {
+	line := api.Guest{Name: g.Name, Wanted: g.Wanted, Paused: g.Paused(), Owner: g.Owner, Epoch: g.Copy, MemoryMiB: g.MemoryMiB, BudgetMs: g.BudgetMs, Group: g.Group, MayRun: []string{}}
+	if r := g.Replica; r.Host != "" {
+		line.DiskCopy = &api.DiskCopy{Host: r.Host, InSync: r.InSync, SinceMs: r.AtMs}
+	}
+	for host := range g.MayRun {
+		line.MayRun = append(line.MayRun, host)
+	}
+	slices.Sort(line.MayRun)
+	for _, c := range view.Copies {
+		if c.Guest == g.Name {
+			line.Here = string(c.Status)
+		}
+	}
+	if m, moving := state.Moves[g.Name]; moving {
+		line.Move, line.MoveTo, line.MovePhase = m.ID, m.To, string(m.Phase)
+	}
+	return line
+}
+
+// Explain implements api.Backend. The leader knows best who is in contact.
+func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
+	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
+		if list, err := b.Cluster.Peer(leader).Explain(ctx, r); err == nil {
+			return list, nil
+		}
+	}
+	agent := b.Loop.Snapshot()
+	names := []string{r.Guest}
+	if r.Guest == "" {
+		names = nil
+		for name := range agent.State().Guests {
+			names = append(names, name)
+		}
+		slices.Sort(names)
+	}
+	list := []api.Explanation{}
+	for _, name := range names {
+		e, err := agent.Explain(clock.Now(), name)
+		if err != nil {
+			return nil, &api.Refusal{Code: string(replicated.Unknown), Text: err.Error()}
+		}
+		detail, err := json.Marshal(e)
+		if err != nil {
+			return nil, err
+		}
+		text := e.Text()
+		if differ := b.CPUs.Of(name); differ != "" {
+			text += "; " + differ
+		}
+		if why := b.whyNotStarted(ctx, r, agent.State().Guests[name]); why != "" {
+			text = "it does not start on " + agent.State().Guests[name].Owner + ": " + why + "; " + text
+		}
+		if g := agent.State().Guests[name]; g.Hypervisor == config.XenHypervisor {
+			text += "; " + xenBudget(g, b.checked.Load())
+		}
+		list = append(list, api.Explanation{Guest: name, Text: text, Detail: detail})
+	}
+	return list, nil
+}
+
+// whyNotStarted asks the host of the one guest that was asked for; "" where it runs, or where that
+// host does not answer at once.
+func (b *Backend) whyNotStarted(ctx context.Context, r api.ExplainRequest, g replicated.Guest) string {
+	switch {
+	case r.Guest == "" || !g.Wanted || g.Owner == "":
+		return ""
+	case g.Owner == b.Self:
+		return b.Copies.DoesNotStart(g.Name, g.Copy)
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	s, _ := b.Cluster.Peer(g.Owner).Status(ctx) // without an answer there are no guests
+	for _, there := range s.Guests {
+		if there.Name == g.Name {
+			return there.DoesNotStart
+		}
+	}
+	return ""
+}
+
+// xenBudget says what of a budget is hard for a guest under Xen, and what xl needs of it. last is
+// what the hosts said last, or nil.
+func xenBudget(g replicated.Guest, last *preflight) string {
+	text := "in a move under Xen its memory is proved and COMMIT sent within the budget, or it is rolled back; the time that xl then takes to run it is not bounded"
+	if last == nil {
+		return text
+	}
+	for _, host := range slices.Sorted(maps.Keys(last.answers)) {
+		if there := last.answers[host]; host != g.Owner && there.err == nil && there.XenVersion != "" {
+			text += fmt.Sprintf("; beside its memory a move to %s needs %d ms of its budget of %d ms", host, last.needMs(g.Name, there), g.BudgetMs)
+		}
+	}
+	return text
+}
+
+// explain is Explain with the explanations themselves.
+func (b *Backend) explain(ctx context.Context, guest string) (list []plan.Explanation, err error) {
+	lines, err := b.Explain(ctx, api.ExplainRequest{Guest: guest})
+	for _, l := range lines {
+		var e plan.Explanation
+		if err := json.Unmarshal(l.Detail, &e); err != nil {
+			return nil, fmt.Errorf("explain guest %s: %w", l.Guest, err)
+		}
+		list = append(list, e)
+	}
+	return list, err
+}
+
+// Advise implements api.Backend. The leader knows best.
+func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
+	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
+		if a, err := b.Cluster.Peer(leader).Advise(ctx); err == nil {
+			return a, nil
+		}
+	}
+	a := plan.AdviceFor(b.Loop.Snapshot().Facts(clock.Now()))
+	detail, err := json.Marshal(a)
+	text := a.Lines()
+	if !b.Loop.View().Leader {
+		text = append(text, "host "+b.Self+" does not lead: which hosts are in contact, and how busy they are, is known to the leader only")
+	}
+	return api.Advice{Situation: string(a.Situation), Text: text, Detail: detail}, err
+}
+
+// Events implements api.Backend.
+func (b *Backend) Events(_ context.Context, r api.EventsRequest) ([]api.Event, error) {
+	list := []api.Event{}
+	for _, e := range b.Loop.State().Records {
+		if e.Index > r.After {
+			list = append(list, api.Event{Index: e.Index, AtMs: e.By.AtMs, By: e.By.Name, Role: e.By.Role, What: e.What, Guest: e.Guest, Host: e.Host, Move: e.Move})
+		}
+	}
+	return list, nil
+}
+
+// logTrouble is what is wrong with this host's part in the log, for status.
+func (b *Backend) logTrouble() (list []string) {
+	h := b.Raft.Health()
+	for _, text := range []string{h.Waiting, h.Disk, h.SetAside, h.OtherSite, h.Release} {
+		if text != "" {
+			list = append(list, text)
+		}
+	}
+	return list
+}
+
+// sickHosts are degraded or failing, by their own word.
+func sickHosts(s replicated.State) (list []string) {
+	for _, name := range slices.Sorted(maps.Keys(s.Hosts)) {
+		if h := s.Hosts[name].Health; h.Bad() {
+			list = append(list, fmt.Sprintf("host %s is %s", name, h))
+		}
+	}
+	return list
+}
+
+// stranded guests have nowhere to go when their host is drained or fails.
+func stranded(a agent.Agent) (list []string) {
+	for _, s := range plan.Stranded(a.Facts(clock.Now())) {
+		list = append(list, s.Warning())
+	}
+	return list
+}
+
+// drillOn names the drill that has the site.
+func drillOn(s replicated.State) []string {
+	if d := s.Drill; d.On() {
+		return []string{fmt.Sprintf("drill %s is on: host %s conducts it, ordered by %s", d, d.Conductor, d.Person.Name)}
+	}
+	return nil
+}

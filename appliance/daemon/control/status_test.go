@@ -1,0 +1,60 @@
+package control
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// stateOf a site with these servers, all in service.
+func stateOf(hosts ...string) replicated.State {
+	s := replicated.NewState()
+	for _, name := range hosts {
+		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
+	}
+	return s
+}
+
+func TestAStatusNeverHasNullForAList(t *testing.T) {
+	hosts, guests := statusLists(replicated.NewState(), agent.View{}, nil)
+	b, err := json.Marshal(api.Status{Hosts: hosts, Guests: guests})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var fields map[string]any
+	if err := json.Unmarshal(b, &fields); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"hosts", "guests"} {
+		if list, ok := fields[name].([]any); !ok || len(list) != 0 {
+			t.Errorf("%s of the status before the first host is known = %v; want []", name, fields[name])
+		}
+	}
+}
+
+func TestAStatusSaysWhatTheLeaderSaidOfSilence(t *testing.T) {
+	s := stateOf("host-a", "host-b")
+	hosts, _ := statusLists(s, agent.View{}, map[string]float64{"host-a": 42})
+	if hosts[0].SilentS == nil || *hosts[0].SilentS != 42 || hosts[1].SilentS != nil {
+		t.Errorf("hosts = %+v; want host-a silent for 42 s, and nothing of host-b", hosts)
+	}
+}
+
+func TestStatusHasTheNotesOfAnAppliance(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "notes")
+	if got := machineNotes(path); len(got) != 0 {
+		t.Errorf("machineNotes() of a host that is no appliance = %q", got)
+	}
+	if err := os.WriteFile(path, []byte("one\ntwo\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := machineNotes(path), []string{"one", "two"}; !slices.Equal(got, want) {
+		t.Errorf("machineNotes() = %q; want %q", got, want)
+	}
+}

@@ -1,0 +1,51 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/ha/replicated"
+	"bumpless/watchdog/deadline"
+)
+
+// unable: a partner of the guest is not proved able to trip.
+type unable struct{ error }
+
+// Streams implements api.Backend.
+func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
+	if host, _ := b.Site.Host(b.Self); host.Role == config.Witness {
+		return nil, &api.Refusal{Code: "elsewhere", Text: "host " + b.Self + " is a witness and does not hear the station bus: ask a server"}
+	}
+	list := []api.GuestStreams{}
+	for _, g := range b.Site.Guests {
+		if r.Guest != "" && g.Name != r.Guest {
+			continue
+		}
+		heard := b.Heard.Guest(g.Name)
+		line := api.GuestStreams{Guest: g.Name, Able: deadline.Able(g.Name, heard) == "", Streams: []api.Stream{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
+		if beat, here := b.Beats.Of(g.Name); here {
+			heard = append(heard, beat)
+		}
+		for _, s := range heard {
+			line.Streams = append(line.Streams, streamLine(s, false))
+		}
+		for _, s := range b.Heard.PartnerOutside(g.Name) {
+			line.Streams = append(line.Streams, streamLine(s, true))
+		}
+		list = append(list, line)
+	}
+	if r.Guest != "" && len(list) == 0 {
+		return nil, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no guest %q in the site file: see `bumpless guests`", r.Guest)}
+	}
+	return list, nil
+}
+
+func streamLine(s deadline.Result, ofPartner bool) api.Stream {
+	return api.Stream{Kind: string(s.Kind), Ref: s.Ref, OfPartner: ofPartner, State: string(s.State), Why: s.Why,
+		SilentMs: ms(s.Silence), IntervalMs: ms(s.Between), DeadlineMs: ms(s.Deadline), Frames: s.Frames, Missed: s.Missed, Late: s.Lates, Restarts: s.Restarts}
+}
+
+func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -1,0 +1,192 @@
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
+)
+
+func fresh() *float64 { s := 0.1; return &s }
+
+// fakeSite moves its guests at once, and measures what it is told to.
+type fakeSite struct {
+	api.Status
+	silenceMs float64
+	outcome   string
+	trouble   string
+	busy      error // another drill has the site
+	moves     []string
+	written   []audit.Draft
+}
+
+// paths to a host, by how long ago each LAN had an answer from it.
+func paths(host string, silentS ...float64) api.HostPaths {
+	p := api.HostPaths{Host: host}
+	for i := range silentS {
+		p.Paths = append(p.Paths, api.PathStatus{Address: fmt.Sprintf("lan-%d", i), SilentS: &silentS[i]})
+	}
+	return p
+}
+
+func newFakeSite() *fakeSite {
+	server := func(name string) api.HostStatus {
+		return api.HostStatus{Name: name, Role: "server", Service: "in-service", Votes: true, SilentS: fresh()}
+	}
+	return &fakeSite{silenceMs: 90, outcome: "moved", Status: api.Status{Host: "w", Leader: "w", WaitingPeriodS: 10,
+		Hosts:  []api.HostStatus{server("a"), server("b"), {Name: "w", Role: "witness", Service: "in-service", Votes: true}},
+		Guests: []api.Guest{{Name: "g", Wanted: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}}}}
+}
+
+// site is what a drill sees of it.
+type site struct{ *fakeSite }
+
+func (s site) Status(context.Context) (api.Status, error) { return s.fakeSite.Status, nil }
+func (s site) Hold(ctx context.Context, _ api.Caller, _ api.DrillRequest) (context.Context, func(), error) {
+	return ctx, func() {}, s.busy
+}
+func (s site) PartnerTrouble(context.Context, string) string             { return s.trouble }
+func (s site) Fences(context.Context) ([]api.Fence, error)               { return nil, nil }
+func (s site) SwitchPower(context.Context, string, bool) error           { return nil }
+func (s site) StrikeAt(context.Context, string, api.StrikeRequest) error { return nil }
+
+func (s site) Move(_ context.Context, _ api.Caller, r api.MoveRequest) (api.Accepted, error) {
+	if !r.DryRun {
+		s.moves = append(s.moves, r.To)
+		if s.outcome == "moved" {
+			s.Guests = []api.Guest{{Name: "g", Wanted: true, Owner: r.To, MayRun: []string{r.To}, BudgetMs: 300}}
+		}
+	}
+	return api.Accepted{Move: fmt.Sprintf("g-%d", len(s.moves))}, nil
+}
+
+func (s site) Progress(_ context.Context, _ api.ProgressRequest, tell func(api.Progress)) error {
+	tell(api.Progress{Outcome: s.outcome, Final: true})
+	return nil
+}
+
+func (s site) Measurements(context.Context, time.Duration, []string) ([]audit.Host, []audit.Measurement) {
+	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", SilenceMs: &s.silenceMs, Copies: 1, Frames: 100}}
+}
+
+func (s site) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
+	s.written = append(s.written, d)
+	hosts, measured := s.Measurements(ctx, 0, nil)
+	for i := range d.Limits {
+		d.Limits[i].Fill(hosts, measured)
+	}
+	d.ID = "w-abcd-1"
+	return d.Record, nil
+}
+
+func run(t *testing.T, f *fakeSite, role string, r api.DrillRequest) (last api.DrillLine, err error) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // no pause lasts
+	err = Run(ctx, site{f}, api.Caller{Name: "eva", Role: role}, r, func(l api.DrillLine) { last = l })
+	return last, err
+}
+
+func TestADrilledMoveGoesThereAndBackUnlessSomethingSurprises(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		change  func(*fakeSite)
+		outcome string
+		moves   string
+		why     string
+	}{
+		{"as promised", func(*fakeSite) {}, "passed", "b a", ""},
+		{"too long a silence", func(f *fakeSite) { f.silenceMs = 301 }, "aborted", "b", "301 ms, at most 300 ms"},
+		{"rolled back", func(f *fakeSite) { f.outcome = "rolled-back" }, "aborted", "b", "rolled-back"},
+	} {
+		f := newFakeSite()
+		c.change(f)
+		last, err := run(t, f, api.Operator, api.DrillRequest{Kind: "move", Target: "g"})
+		if err != nil || last.Outcome != c.outcome || strings.Join(f.moves, " ") != c.moves || !strings.Contains(last.Text, c.why) || last.Record == "" {
+			t.Errorf("%s: %+v, %v, moves to %v; want %s after moves to %s, and a record", c.name, last, err, f.moves, c.outcome, c.moves)
+		}
+		if len(f.written) != 1 || f.written[0].Outcome != c.outcome && c.outcome != "failed" {
+			t.Errorf("%s: %d records; want one of what happened", c.name, len(f.written))
+		}
+	}
+}
+
+func TestADrillIsRefusedWhenItCouldCostMoreThanItShows(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(*fakeSite)
+		role   string
+		r      api.DrillRequest
+		code   string
+	}{
+		{"a host is out of service", func(f *fakeSite) { f.Hosts[1].Service = "maintenance" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-whole"},
+		{"a host is silent", func(f *fakeSite) { f.Hosts[1].SilentS = nil }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-whole"},
+		{"the witness is off: one host less is no quorum", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("b", 0, 0), paths("w", 60, 60)} }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a", Insist: true}, "not-whole"},
+		{"the host's other LAN is dead", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0, 60)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-whole"},
+		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-whole"},
+		{"no host has another LAN", func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-whole"},
+		{"a partner is not heard", func(f *fakeSite) { f.trouble = "not heard" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
+		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "unknown"},
+		{"no such drill", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "flood", Target: "g"}, "malformed"},
+		{"a reason that no record can hold", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
+		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"}, "role"},
+		{"nobody does its work", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "failover", Target: "g"}, "partner-down"},
+		{"a host conducts its own loss", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a"}, "elsewhere"},
+		{"another drill has the site", func(f *fakeSite) { f.busy = &api.Refusal{Code: "busy"} }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "busy"},
+		{"no fence device", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "power", Target: "a", Insist: true}, "not-whole"},
+	} {
+		f := newFakeSite()
+		c.change(f)
+		_, err := run(t, f, c.role, c.r)
+		var r *api.Refusal
+		if !errors.As(err, &r) || r.Code != c.code || len(f.moves)+len(f.written) > 0 {
+			t.Errorf("%s: %v; want the refusal %s, and nothing done", c.name, err, c.code)
+		}
+	}
+}
+
+func TestAScheduledDrillIsDueInItsWindowOnly(t *testing.T) {
+	list := []config.Drill{{Kind: "move", Target: "g", EveryDays: 7, Window: "sun 02:00-04:00"}}
+	sunday := time.Date(2026, 12, 20, 2, 30, 0, 0, time.UTC)
+	done := func(ago time.Duration) []audit.Record {
+		return []audit.Record{{Kind: audit.Drill, Drill: "move g", EndedMs: sunday.Add(-ago).UnixMilli()}}
+	}
+	for _, c := range []struct {
+		name string
+		done []audit.Record
+		now  time.Time
+		want bool
+	}{
+		{"never done", nil, sunday, true},
+		{"outside the window", nil, sunday.Add(3 * time.Hour), false},
+		{"done last week, a little later in the night", done(7*24*time.Hour - time.Hour), sunday, true},
+		{"done yesterday", done(24 * time.Hour), sunday, false},
+	} {
+		if _, got := Due(list, c.done, c.now); got != c.want {
+			t.Errorf("%s: Due() = %v; want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestALANIsNotTakenFromAHostThatNeedsIt(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		to   []api.HostPaths
+		want bool
+	}{
+		{"both LANs work", []api.HostPaths{paths("b", 0, 0), paths("w", 0, 0)}, true},
+		{"the witness has one LAN", []api.HostPaths{paths("b", 0, 0), paths("w", 0)}, true},
+		{"another drill has LAN B", []api.HostPaths{paths("b", 0, 9), paths("w", 0, 9)}, false},
+		{"two hosts only, one LAN", []api.HostPaths{paths("b", 0)}, false},
+	} {
+		if got := LANMayFail(0, c.to); got != c.want {
+			t.Errorf("%s: LANMayFail() = %v; want %v", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+)
+
+func planFailover(_ context.Context, d *drill) (plan, error) {
+	g, err := runs(d.status, d.order.Target)
+	if err != nil {
+		return plan{}, err
+	}
+	return plan{text: fmt.Sprintf("the copy of guest %s on %s is killed", g.Name, g.Owner), claim: "a guest that dies is started anew within the bound, and never runs twice",
+		hosts: []string{g.Owner}, guests: []string{g.Name}, down: []string{g.Name}, limits: audit.OnBus(g.Name, int(bootLimit.Milliseconds())),
+		steps: []string{"it is started anew where it was"},
+		run: func(ctx context.Context, d *drill) error {
+			if err := d.StrikeAt(ctx, g.Owner, api.StrikeRequest{By: d.by, What: "failover", Guest: g.Name}); err != nil {
+				return err
+			}
+			d.step("the copy on %s was killed", g.Owner)
+			return d.await(ctx, 2*bootLimit, func(s api.Status) string {
+				now, _ := guest(s, g.Name)
+				if now.Owner == "" || now.Epoch == g.Epoch {
+					return "guest " + g.Name + " is not started anew"
+				}
+				_, measured := d.Measurements(ctx, settle, []string{g.Name})
+				for _, m := range measured {
+					if m.Frames > 0 {
+						return ""
+					}
+				}
+				return "the station bus does not hear guest " + g.Name
+			})
+		},
+		restore: func(ctx context.Context, d *drill) error { return d.isAt(ctx, g.Name, g.Owner) }}, nil
+}

@@ -1,0 +1,181 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/host/clock"
+)
+
+const (
+	// bootLimit is what a guest may take to boot, beyond the waiting period.
+	bootLimit = time.Minute
+	// returnWait is what a server may take until it takes part again: some test their memory.
+	returnWait = 15 * time.Minute
+	lookEvery  = 500 * time.Millisecond
+)
+
+func planPower(ctx context.Context, d *drill) (plan, error) {
+	host := d.order.Target
+	fences, err := d.Fences(ctx)
+	if err != nil {
+		return plan{}, err
+	}
+	if !slices.ContainsFunc(fences, func(f api.Fence) bool { return f.Host == host && f.Usable }) {
+		return plan{}, refuse("not-whole", "host %.80s has no fence device that can be used (`bumpless fence`): `bumpless drill hang` has its watchdog reset it", host)
+	}
+	p, err := planLoss(d, "its fence device switches host "+host+" off, and on again")
+	p.run = func(ctx context.Context, d *drill) error {
+		d.step("host %s is switched off", host)
+		if err := d.SwitchPower(ctx, host, false); err != nil {
+			return err
+		}
+		return d.taken(ctx, host)
+	}
+	p.restore = func(ctx context.Context, d *drill) error {
+		if err := d.SwitchPower(ctx, host, true); err != nil {
+			return err
+		}
+		return d.whole(ctx, host)
+	}
+	return p, err
+}
+
+func planHang(_ context.Context, d *drill) (plan, error) {
+	host := d.order.Target
+	p, err := planLoss(d, "the watchdog of host "+host+" is not petted any more, and resets it")
+	p.run = func(ctx context.Context, d *drill) error {
+		d.step("host %s pets its watchdog no longer", host)
+		if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, What: "hang"}); err != nil {
+			return err
+		}
+		return d.taken(ctx, host)
+	}
+	p.restore = func(ctx context.Context, d *drill) error { return d.whole(ctx, host) }
+	return p, err
+}
+
+// planLoss of a whole host.
+func planLoss(d *drill, text string) (plan, error) {
+	host := d.order.Target
+	guests, err := on(d.status, host)
+	if err != nil {
+		return plan{}, err
+	}
+	if d.status.Host == host {
+		return plan{}, refuse("elsewhere", "host %s cannot conduct its own loss: order the drill on another host, there or with --host", host)
+	}
+	p := plan{text: text, hosts: []string{host}, claim: "guests of a host that is lost run again elsewhere within the bound, and never twice"}
+	for _, g := range guests {
+		p.down = append(p.down, g.Name)
+		p.guests = append(p.guests, g.Name)
+		most := int(d.status.WaitingPeriodS*1000) + int(bootLimit.Milliseconds())
+		if !takeable(d.status, g) { // it starts when its host is back
+			most += int(returnWait.Milliseconds())
+			p.steps = append(p.steps, fmt.Sprintf("guest %s is down until host %s is back: its partner runs on the only other server", g.Name, host))
+		} else {
+			p.steps = append(p.steps, fmt.Sprintf("guest %s is started elsewhere, and moved back afterwards", g.Name))
+		}
+		p.limits = append(p.limits, audit.OnBus(g.Name, most)...)
+	}
+	return p, nil
+}
+
+// takeable: some other server runs no partner of the guest.
+func takeable(s api.Status, g api.Guest) bool {
+	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
+		return h.Role == "server" && h.Name != g.Owner && h.Service == "in-service" &&
+			!slices.ContainsFunc(s.Guests, func(x api.Guest) bool { return g.Group != "" && x.Group == g.Group && x.Owner == h.Name })
+	})
+}
+
+// await looks at the site until nothing is missing any more.
+func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api.Status) string) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	last := "the site does not answer"
+	for {
+		if s, err := d.Status(ctx); err == nil {
+			if last = missing(s); last == "" {
+				return nil
+			}
+		}
+		if !clock.Pause(ctx, lookEvery) {
+			return fmt.Errorf("after %v %s", limit, last)
+		}
+	}
+}
+
+// taken waits until the host is missed, other hosts run what it did, and the station bus hears
+// that.
+func (d *drill) taken(ctx context.Context, host string) error {
+	limit := time.Duration(d.status.WaitingPeriodS*float64(time.Second)) + bootLimit
+	err := d.await(ctx, limit, func(s api.Status) string {
+		if slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.SilentS != nil && *h.SilentS < freshS }) {
+			return "host " + host + " still takes part"
+		}
+		return ""
+	})
+	if err != nil {
+		return err
+	}
+	d.step("host %s is silent", host)
+	guests, _ := on(d.status, host)
+	for _, g := range guests {
+		if !takeable(d.status, g) {
+			continue
+		}
+		err := d.await(ctx, limit, func(s api.Status) string {
+			if now, _ := guest(s, g.Name); now.Owner == "" || now.Owner == host {
+				return "guest " + g.Name + " is not taken over"
+			}
+			_, measured := d.Measurements(ctx, time.Second, []string{g.Name})
+			if !slices.ContainsFunc(measured, func(m audit.Measurement) bool { return m.Frames > 0 }) {
+				return "the station bus does not hear guest " + g.Name
+			}
+			return ""
+		})
+		if err != nil {
+			return err
+		}
+		d.step("guest %s runs on another host", g.Name)
+	}
+	return nil
+}
+
+// whole waits until the host takes part again, and moves its guests back.
+func (d *drill) whole(ctx context.Context, host string) error {
+	if err := d.await(ctx, returnWait, func(s api.Status) string { return strings.Join(notWhole(s), "; ") }); err != nil {
+		return err
+	}
+	d.step("host %s takes part again", host)
+	s, err := d.Status(ctx)
+	if err != nil {
+		return err
+	}
+	guests, _ := on(d.status, host)
+	for _, g := range guests {
+		if now, _ := guest(s, g.Name); now.Owner == host {
+			continue
+		}
+		back := api.MoveRequest{Guest: g.Name, To: host, DryRun: true}
+		err := d.await(ctx, time.Minute, func(api.Status) string { // the host has only just begun
+			if _, err := d.Move(ctx, d.by, back); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
+		if err == nil {
+			err = d.move(ctx, g, host)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/host/clock"
+)
+
+// linkDown is longer than any lease lasts by default, so that a host that lost its way to the
+// others would lose its guests.
+const linkDown = 10 * time.Second
+
+func planLink(_ context.Context, d *drill) (plan, error) {
+	host := d.order.Target
+	guests, err := on(d.status, host)
+	if err != nil {
+		return plan{}, err
+	}
+	if oneLAN(d.status, host) {
+		return plan{}, refuse("not-whole", "host %s has one LAN only: without it, it would lose its guests", host)
+	}
+	p := plan{text: fmt.Sprintf("each LAN of host %s is down for %v, one at a time", host, linkDown), claim: "guests run on undisturbed when a LAN fails", hosts: []string{host}}
+	for _, g := range guests {
+		p.guests = append(p.guests, g.Name)
+		p.limits = append(p.limits, audit.OnBus(g.Name, g.BudgetMs)...)
+	}
+	p.run = func(ctx context.Context, d *drill) error {
+		for _, lan := range []string{"lan_a", "lan_b"} {
+			if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, What: lan, Seconds: int(linkDown.Seconds())}); err != nil {
+				return err
+			}
+			d.step("%s of host %s is down", lan, host)
+			clock.Pause(ctx, linkDown+settle)
+			for _, g := range guests {
+				if err := d.isAt(ctx, g.Name, host); err != nil {
+					return err
+				}
+			}
+			if err := d.await(ctx, time.Minute, func(s api.Status) string {
+				for _, missing := range notWhole(s) {
+					return missing
+				}
+				return ""
+			}); err != nil {
+				return err
+			}
+			d.step("%s of host %s is up again", lan, host)
+		}
+		return nil
+	}
+	// The interface comes back by itself, also when this host or its daemon is gone.
+	p.restore = func(context.Context, *drill) error { return nil }
+	return p, nil
+}

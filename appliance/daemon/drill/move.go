@@ -1,0 +1,94 @@
+package drill
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/host/clock"
+)
+
+func planMove(ctx context.Context, d *drill) (plan, error) {
+	g, err := runs(d.status, d.order.Target)
+	if err != nil {
+		return plan{}, err
+	}
+	to, err := d.destination(ctx, g)
+	if err != nil {
+		return plan{}, err
+	}
+	return plan{text: fmt.Sprintf("guest %s moves from %s to %s and back", g.Name, g.Owner, to),
+		claim: fmt.Sprintf("a planned move never silences guest %s for longer than its budget, and one copy runs", g.Name),
+		hosts: []string{g.Owner, to}, guests: []string{g.Name}, limits: audit.OnBus(g.Name, g.BudgetMs),
+		steps: []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
+		run: func(ctx context.Context, d *drill) error {
+			if err := d.move(ctx, g, to); err != nil {
+				return err
+			}
+			return d.move(ctx, g, g.Owner)
+		},
+		// A guest that was silent for too long, or that does not come back, is not interrupted
+		// once more: people look first.
+		restore: func(ctx context.Context, d *drill) error { return d.isAt(ctx, g.Name, g.Owner) }}, nil
+}
+
+// destination is the first server to which the guest may move. Both hosts are asked, as for
+// an order.
+func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
+	err := refuse("not-in-service", "no other server could take guest %s", g.Name)
+	for _, h := range d.status.Hosts {
+		if h.Role != "server" || h.Name == g.Owner {
+			continue
+		}
+		if _, err = d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: h.Name, DryRun: true}); err == nil {
+			return h.Name, nil
+		}
+	}
+	return "", err
+}
+
+// moveWait bounds a move of a drill, beyond what the site allows for one.
+const moveWait = 15 * time.Minute
+
+// move the guest, and measure. What is not as promised is an error.
+func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	began := clock.Now()
+	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Reason: "drill"})
+	if err != nil {
+		return err
+	}
+	var last api.Progress
+	if err := d.Progress(ctx, api.ProgressRequest{Move: a.Move}, func(p api.Progress) { last = p }); err != nil {
+		return fmt.Errorf("follow move %s: %w", a.Move, err)
+	}
+	if last.Outcome != "moved" {
+		return fmt.Errorf("move %s of guest %s to %s: %s: %s", a.Move, g.Name, to, last.Outcome, last.Reason)
+	}
+	clock.Pause(ctx, settle)
+	limits := audit.OnBus(g.Name, g.BudgetMs)
+	hosts, measured := d.Measurements(ctx, clock.Now()-began+listenBefore, []string{g.Name})
+	for i := range limits {
+		limits[i].Fill(hosts, measured)
+		if limits[i].Measured != nil && !limits[i].Kept() {
+			return fmt.Errorf("move %s: %s", a.Move, limits[i])
+		}
+	}
+	d.step("guest %s runs on %s; %s", g.Name, to, limits[0])
+	return nil
+}
+
+// isAt says why the guest is not where it was.
+func (d *drill) isAt(ctx context.Context, name, host string) error {
+	s, err := d.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if g, _ := guest(s, name); g.Owner != host {
+		return fmt.Errorf("guest %s is left on %q: `bumpless move %s %s` when the cause is known", name, g.Owner, name, host)
+	}
+	return nil
+}

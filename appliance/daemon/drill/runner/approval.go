@@ -1,0 +1,88 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/drill"
+	"bumpless/ha/replicated"
+)
+
+// Where the site file demands it (drill_approval_s), a drill that a person orders waits on the asked
+// host until another person approves it, on any host. One that is scheduled has the approval of who
+// wrote the site file, whose hash is in the record.
+
+// secondPerson waits for the approval of a drill, if it needs one. Whoever ordered it withdraws it by
+// going away.
+func (c *Conductor) secondPerson(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) (approved replicated.Order, err error) {
+	if c.Site.DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
+		return approved, nil
+	}
+	if err := c.rehearse(ctx, by, r, tell); err != nil {
+		return approved, err
+	}
+	w := c.approvals.Ask(by, r)
+	defer c.approvals.End(w)
+	limit := time.Duration(c.Site.DrillApprovalS) * time.Second
+	text := fmt.Sprintf("drill %s, ordered by %s, waits until %s for another person: `bumpless drill approve %s@%s`",
+		drill.Name(r.Kind, r.Target), by.Name, time.Now().Add(limit).Format(time.TimeOnly), w.ID, c.Self)
+	c.Warn("approval "+w.ID, text)
+	defer c.Warn("approval " + w.ID)
+	tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "waiting", Text: text, Approve: w.ID + "@" + c.Self})
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case p := <-w.Approved:
+		tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "step", Text: fmt.Sprintf("%s (%s) approves it", p.Name, p.Role)})
+		return replicated.Order{Name: p.Name, Role: p.Role, AtMs: time.Now().UnixMilli()}, nil
+	case <-timer.C:
+		return approved, &api.Refusal{Code: "not-approved", Text: fmt.Sprintf("nobody has approved the drill within %v (drill_approval_s): nothing was done", limit)}
+	case <-ctx.Done():
+		return approved, ctx.Err()
+	}
+}
+
+// rehearse tells a drill's plan. The error is why that person may not have it done now.
+func (c *Conductor) rehearse(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
+	r.DryRun = true
+	return drill.Run(ctx, conducted{Conductor: c, Orders: c.Orders}, by, r, func(l api.DrillLine) {
+		if !l.Final {
+			tell(l)
+		}
+	})
+}
+
+// ApproveDrill implements api.Backend: the host on which the drill waits decides.
+func (c *Conductor) ApproveDrill(ctx context.Context, by api.Caller, r api.ApproveRequest) (api.Accepted, error) {
+	id, host, _ := strings.Cut(r.ID, "@")
+	request := api.HostApproveRequest{By: by, ApproveRequest: api.ApproveRequest{ID: id, DryRun: r.DryRun}}
+	if host != "" && host != c.Self {
+		return c.Cluster.Peer(host).ApproveHere(ctx, request)
+	}
+	return c.ApproveHere(ctx, request)
+}
+
+// ApproveHere implements api.HostBackend. Who approves a drill must be allowed to order it.
+func (c *Conductor) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a api.Accepted, err error) {
+	if err := api.Allow(r.By, "drill"); err != nil {
+		return a, err
+	}
+	w, err := c.approvals.Look(r.ID, r.By)
+	if err != nil {
+		return a, err
+	}
+	err = c.rehearse(ctx, r.By, w.Order, func(l api.DrillLine) { a.Plan = append(a.Plan, l.Text) })
+	if err != nil {
+		return a, err
+	}
+	what := fmt.Sprintf("drill %s, ordered by %s (%s)", drill.Name(w.Order.Kind, w.Order.Target), w.By.Name, w.By.Role)
+	if r.DryRun {
+		a.Text = what + ", would begin"
+		return a, nil
+	}
+	a.Text = what + ", begins"
+	return a, c.approvals.Approve(w, r.By)
+}

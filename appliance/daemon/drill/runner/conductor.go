@@ -1,0 +1,225 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/drill"
+	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/recorder"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/raftlog"
+	"bumpless/ha/replicated"
+)
+
+// Orders are what a drill does as people do it; an api.Backend has them.
+type Orders interface {
+	Status(ctx context.Context) (api.Status, error)
+	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
+	Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
+	Fences(ctx context.Context) ([]api.Fence, error)
+}
+
+// Conductor of the drills that are ordered on this host. It also has the faults happen here of
+// drills that other hosts conduct.
+type Conductor struct {
+	Ctx    context.Context // ends with the daemon
+	Log    *slog.Logger
+	Loop   *loop.Loop
+	Raft   *raftlog.Log
+	Site   config.Site
+	Self   string // this host
+	Binary string // this program, which puts a LAN up again when the daemon cannot
+
+	Orders   Orders
+	Cluster  *cluster.Member
+	Copies   *instances.Host
+	Power    *fencing.Fences
+	Recorder *recorder.Recorder
+	// Warn replaces the warnings of one source; none: all is well there.
+	Warn func(source string, texts ...string)
+	// Hang: this host's watchdog is not petted any more.
+	Hang func(why string)
+
+	approvals drill.Approvals
+	drilling  sync.Mutex // this host conducts one drill at a time; guards concluded
+	concluded uint64     // number of the last drill that it conducted to its end
+}
+
+// lineBacklog of a drill: a slow reader does not hold it up.
+const lineBacklog = 256
+
+// Drill implements api.Backend. A drill that has begun goes on when nobody follows it.
+func (c *Conductor) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
+	approved, err := c.secondPerson(ctx, by, r, tell)
+	if err != nil {
+		return err
+	}
+	if !c.drilling.TryLock() {
+		return &api.Refusal{Code: "busy", Text: "another drill runs on this host: wait for its end"}
+	}
+	lines, ended := make(chan api.DrillLine, lineBacklog), make(chan error, 1)
+	go func() {
+		defer c.drilling.Unlock()
+		ended <- drill.Run(c.Ctx, conducted{c, c.Orders, approved}, by, r, func(l api.DrillLine) {
+			select {
+			case lines <- l:
+			default: // nobody reads
+			}
+		})
+	}()
+	for {
+		select {
+		case l := <-lines:
+			if !l.Final {
+				tell(l)
+				continue
+			}
+			select { // whoever reads it may order the next one at once
+			case <-ended:
+			case <-ctx.Done():
+			}
+			tell(l)
+			return nil
+		case err := <-ended:
+			for len(lines) > 0 {
+				tell(<-lines)
+			}
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// conducted is the site as one drill works with it.
+type conducted struct {
+	*Conductor
+	Orders
+	approved replicated.Order // by the second person, where the site demands one
+}
+
+var _ drill.Site = conducted{}
+
+// partnerHeard is how lately a partner must have been heard on the station bus.
+const partnerHeard = 3 * time.Second
+
+// PartnerTrouble asks the guest's host, as a move does: it judges the partners' streams. Of a
+// partner whose streams the site file does not name, it is enough to be heard.
+func (c conducted) PartnerTrouble(ctx context.Context, guest string) string {
+	s := c.Loop.State()
+	asking, cancel := context.WithTimeout(ctx, instances.AskWait)
+	defer cancel()
+	can, err := c.Copies.CapabilitiesOf(asking, s.Guests[guest].Owner)
+	if err != nil {
+		return "its host does not say how its partners do: " + err.Error()
+	}
+	if why := can.PartnersUnable[guest]; why != "" {
+		return why
+	}
+	group := s.Guests[guest].Group
+	for _, p := range s.Guests {
+		if group == "" || p.Group != group || p.Name == guest || !p.Wanted {
+			continue
+		}
+		if p.Owner == "" {
+			return "its partner " + p.Name + " does not run"
+		}
+		heard := 0
+		_, measured := c.Recorder.Measurements(ctx, partnerHeard, []string{p.Name})
+		for _, m := range measured {
+			heard += m.Frames
+		}
+		if heard == 0 {
+			return "the station bus does not hear its partner " + p.Name
+		}
+	}
+	return ""
+}
+
+// Status as new as the leader's: a guest may have been started a moment ago.
+func (c conducted) Status(ctx context.Context) (api.Status, error) {
+	c.Cluster.NewestState(ctx)
+	return c.Orders.Status(ctx)
+}
+
+func (c conducted) SwitchPower(ctx context.Context, host string, on bool) error {
+	return c.Power.Switch(ctx, host, on)
+}
+
+func (c conducted) StrikeAt(ctx context.Context, host string, r api.StrikeRequest) error {
+	if host == c.Self {
+		_, err := c.Strike(ctx, c.Self, r)
+		return err
+	}
+	return c.Cluster.Peer(host).Strike(ctx, r)
+}
+
+func (c conducted) Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement) {
+	return c.Recorder.Measurements(ctx, ago, guests)
+}
+
+func (c conducted) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
+	if a := c.approved; a.Name != "" {
+		d.Record.ApprovedBy = &audit.Person{Name: a.Name, Role: a.Role}
+	}
+	return c.Recorder.Write(ctx, d)
+}
+
+// Strike implements api.HostBackend: a drill's fault on this host. A host may order scheduled
+// drills itself, which stop no guest.
+func (c *Conductor) Strike(_ context.Context, host string, r api.StrikeRequest) (api.Nothing, error) {
+	if err := api.Allow(r.By, "drill"); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
+		return api.Nothing{}, err
+	}
+	c.Log.Warn("a drill's fault", "what", r.What, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
+	self, _ := c.Site.Host(c.Self)
+	switch r.What {
+	case "lan_a":
+		return api.Nothing{}, c.takeLANDown(0, self.LanA, r.Seconds)
+	case "lan_b":
+		return api.Nothing{}, c.takeLANDown(1, self.LanB, r.Seconds)
+	}
+	if r.By.Role != api.Engineer {
+		return api.Nothing{}, &api.Refusal{Code: "role", Text: fmt.Sprintf("%s has the role %s: a drill that stops guests needs the role %s", r.By.Name, r.By.Role, api.Engineer)}
+	}
+	switch r.What {
+	case "hang":
+		c.Hang("a drill by " + r.By.Name)
+		return api.Nothing{}, nil
+	case "failover":
+		g := c.Loop.State().Guests[r.Guest]
+		if g.Owner != c.Self {
+			return api.Nothing{}, &api.Refusal{Code: string(replicated.NotRunning), Text: fmt.Sprintf("guest %.80q does not run on host %s", r.Guest, c.Self)}
+		}
+		c.Copies.KillGuest(agent.KillGuest{Guest: g.Name, Epoch: g.Copy, Why: "a drill by " + r.By.Name})
+		return api.Nothing{}, nil
+	}
+	return api.Nothing{}, errors.New("no fault is called " + r.What)
+}
+
+// takeLANDown waits for the other LAN, which may have been the last to be taken down.
+func (c *Conductor) takeLANDown(lan int, address string, seconds int) error {
+	hosts := c.Loop.State().Hosts
+	mayFail := func() bool {
+		return drill.LANMayFail(lan, slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool { return !hosts[to.Host].HasVote() }))
+	}
+	for end := clock.Now() + drill.ComesBack; !mayFail() && clock.Now() < end && clock.Pause(c.Ctx, 100*time.Millisecond); {
+	}
+	if !mayFail() {
+		return &api.Refusal{Code: "not-whole", Text: fmt.Sprintf("without that LAN host %s would not reach most hosts: does another drill run?", c.Self)}
+	}
+	return drill.TakeLinkDown(c.Binary, address, seconds)
+}

@@ -1,0 +1,38 @@
+package runner
+
+import (
+	"context"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/drill"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/replicated"
+)
+
+const (
+	scheduleEvery = time.Minute
+	// drillAgain after one that was refused: what was missing may be back within the window.
+	drillAgain = 10 * time.Minute
+)
+
+// RunSchedule runs the site file's drills at the host that leads, until ctx ends.
+func (c *Conductor) RunSchedule(ctx context.Context) {
+	for pause := scheduleEvery; len(c.Site.Drills) > 0 && clock.Pause(ctx, pause); {
+		pause = scheduleEvery
+		d, due := drill.Due(c.Site.Drills, c.Recorder.Store.List(), time.Now())
+		if !due || c.Raft.Leader() != c.Self {
+			continue
+		}
+		by := api.Caller{Name: c.Self, Role: replicated.RoleHost}
+		err := c.Drill(ctx, by, api.DrillRequest{Kind: d.Kind, Target: d.Target, Reason: "schedule"}, func(l api.DrillLine) {
+			c.Log.Info("drill", "name", drill.Name(d.Kind, d.Target), "text", l.Text)
+		})
+		if err != nil {
+			c.Warn("drill "+drill.Name(d.Kind, d.Target), "the scheduled drill "+drill.Name(d.Kind, d.Target)+" was not done: "+err.Error())
+			pause = drillAgain
+			continue
+		}
+		c.Warn("drill " + drill.Name(d.Kind, d.Target))
+	}
+}

@@ -1,0 +1,302 @@
+package fencing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/ha/agent"
+	"bumpless/watchdog/fence"
+)
+
+// Fences are the devices that switch the hosts' power.
+type Fences struct {
+	Ctx      context.Context // ends with the daemon
+	Log      *slog.Logger
+	Loop     *loop.Loop
+	Hosts    []config.Host // of the site
+	Self     string        // this host
+	StateDir string
+	// Warn replaces the warnings of one source.
+	Warn func(source string, texts ...string)
+	// Answers tells whether a host's daemon lives right now.
+	Answers func(ctx context.Context, host string) bool
+	// Confirm has a quorum confirm that this host leads.
+	Confirm func(context.Context) (uint64, error)
+	Term    func() uint64 // in which this host leads, 0: it does not
+	// Members that a host has among the voters of the log.
+	Members func(host string) []string
+	// SleepAt has a host switch itself off that nobody needs.
+	SleepAt func(ctx context.Context, host string) error
+
+	devices map[string]*fenceDevice // by host
+}
+
+// fenceDevice is one host's, with what this daemon knows of it.
+type fenceDevice struct {
+	host   config.Host
+	device fence.Device
+
+	mu     sync.Mutex
+	record fence.Record
+}
+
+// Bounds of one action at a device: it has some calls with retries of their own.
+const (
+	readPowerWait = 4 * time.Second
+	fenceWait     = 15 * time.Second
+)
+
+// A device is tried again and again, so that people hear of a broken one before it is
+// needed: often until it is usable, then to keep its session.
+const (
+	tryFenceOften = 5 * time.Second
+	tryFenceEvery = time.Minute
+)
+
+// mostSessions that the hosts keep at each device: many BMCs have four, and one is for people and for
+// sensors. Where there are more hosts, only the leader keeps its session.
+const mostSessions = 3
+
+// Open the devices of the site file. One that cannot be used as it is written is left
+// out: the waiting period holds for its host.
+func (fs *Fences) Open() {
+	fs.devices = map[string]*fenceDevice{}
+	for _, h := range fs.Hosts {
+		if h.Fence.Kind == "" {
+			continue
+		}
+		d, err := fence.Open(fence.Config{Host: h.Name, Kind: h.Fence.Kind, Address: h.Fence.Address, User: h.Fence.User,
+			PasswordFile: h.Fence.PasswordFile, CAFile: h.Fence.CAFile, Insecure: h.Fence.Insecure, Program: h.Fence.Program})
+		if err != nil {
+			fs.Warn("fence of "+h.Name, err.Error())
+			continue
+		}
+		fs.devices[h.Name] = &fenceDevice{host: h, device: d}
+	}
+}
+
+// Any device there is.
+func (fs *Fences) Any() bool { return len(fs.devices) > 0 }
+
+// Run reads the devices until ctx ends, and takes up what a former daemon of this host
+// left switched off.
+func (fs *Fences) Run(ctx context.Context) {
+	fs.restore()
+	var all sync.WaitGroup
+	for _, d := range fs.devices {
+		all.Go(func() { fs.try(ctx, d) })
+	}
+	all.Wait()
+}
+
+// read the power state, and say whether "off" would be a proof.
+func (d *fenceDevice) read(ctx context.Context) api.Fence {
+	ctx, cancel := context.WithTimeout(ctx, readPowerWait)
+	defer cancel()
+	began := time.Now()
+	power, err := d.device.Power(ctx)
+	f := api.Fence{Host: d.host.Name, Kind: d.host.Fence.Kind, Power: string(power), TookMs: float64(time.Since(began).Microseconds()) / 1000}
+	switch {
+	case err != nil:
+		f.Why = strings.ReplaceAll(err.Error(), "\n", "; ")
+	case !d.proves():
+		f.Why = "it has not read \"on\" yet while the host answered: when this stays, it may be another machine's device"
+	default:
+		f.Usable = true
+	}
+	return f
+}
+
+func (d *fenceDevice) proves() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.record.Proves()
+}
+
+// try reads a device for as long as the daemon lives, and warns while it is not usable.
+func (fs *Fences) try(ctx context.Context, d *fenceDevice) {
+	defer d.device.Close()
+	for ctx.Err() == nil {
+		f := d.read(ctx)
+		if fs.Answers(ctx, d.host.Name) {
+			d.mu.Lock()
+			d.record.Note(fence.Power(f.Power))
+			d.mu.Unlock()
+			f.Usable = f.Power != string(fence.Unknown) && d.proves()
+		}
+		fs.warn(ctx, f)
+		if len(fs.Hosts) > mostSessions && fs.Term() == 0 {
+			d.device.Close()
+		}
+		fs.pause(ctx, d, f.Usable)
+	}
+}
+
+// pause until the device is to be read again: soon when it proves nothing, as after its host was
+// switched off.
+func (fs *Fences) pause(ctx context.Context, d *fenceDevice, usable bool) {
+	for waited := time.Duration(0); ctx.Err() == nil && waited < tryFenceEvery; waited += tryFenceOften {
+		select {
+		case <-time.After(tryFenceOften):
+		case <-ctx.Done():
+		}
+		if !usable || !d.proves() {
+			return
+		}
+	}
+}
+
+func (fs *Fences) warn(ctx context.Context, f api.Fence) {
+	source := "fence of " + f.Host
+	switch {
+	case ctx.Err() != nil:
+	case f.Usable:
+		fs.Warn(source)
+	case f.Power == string(fence.Off):
+		fs.Warn(source, fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\": is its address that of another machine? Until it agrees, a dead %s is taken over after the waiting period only", f.Host, f.Host))
+	default:
+		fs.Warn(source, fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, its guests are started elsewhere after the waiting period only; `bumpless fence --status` says why", f.Host))
+	}
+}
+
+// ReadPower answers a question of the agent. What is no proof is no answer worth having.
+func (fs *Fences) ReadPower(a agent.ReadPower) {
+	d, ok := fs.devices[a.Host]
+	if !ok {
+		return
+	}
+	f := d.read(fs.Ctx)
+	off := f.Usable && f.Power == string(fence.Off)
+	if !off {
+		fs.Log.Info("the host is silent, and not proved off", "host", a.Host, "power", f.Power, "why", f.Why)
+	}
+	fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
+}
+
+func (d *fenceDevice) reads(tookMs float64) string {
+	return fmt.Sprintf("its %s device %s reads \"off\" (in %.0f ms)", d.host.Fence.Kind, d.host.Fence.Address, tookMs)
+}
+
+// Fence switches a host off. A device that may be another machine's is not touched.
+func (fs *Fences) Fence(a agent.Fence) {
+	d, ok := fs.devices[a.Host]
+	if !ok || !d.proves() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(fs.Ctx, fenceWait)
+	defer cancel()
+	began := time.Now()
+	was, err := fence.TurnOff(ctx, d.device, func() error { return fs.mayStillFence(ctx, a) })
+	if err != nil {
+		fs.Log.Warn("the host is not proved off", "host", a.Host, "error", err)
+	}
+	restore := was == fence.On && !d.host.Fence.StayOff
+	fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Restore: restore, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
+}
+
+// fencedMark exists from before a host is switched off until it is on again, so that this
+// daemon's next life, or this host's next boot, still switches it on.
+func (fs *Fences) fencedMark(host string) string {
+	return filepath.Join(fs.StateDir, "fenced-"+host)
+}
+
+func (fs *Fences) forgetFenced(host string) {
+	if err := os.Remove(fs.fencedMark(host)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		fs.Log.Warn("forget that a host was switched off", "host", host, "error", err)
+	}
+}
+
+// restore takes up what a former daemon of this host left switched off.
+func (fs *Fences) restore() {
+	for host := range fs.devices {
+		if _, err := os.Stat(fs.fencedMark(host)); err == nil {
+			fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: host, Restore: true})
+		}
+	}
+}
+
+// mayStillFence is the last look before a host loses its power: a former leader that does
+// not know it yet, or a slow one, must not switch off a host that runs guests.
+func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence) error {
+	if _, err := fs.Confirm(ctx); err != nil {
+		return fmt.Errorf("it keeps its power: this host may not lead any more: %w", err)
+	}
+	if term := fs.Term(); term != a.Term {
+		return fmt.Errorf("it keeps its power: it was judged in term %d, and the term is %d", a.Term, term)
+	}
+	if !fs.Loop.Snapshot().StillFenced(a) {
+		return errors.New("it keeps its power: it has come back")
+	}
+	fs.Log.Warn("switch a silent host off at its fence device", "host", a.Host)
+	if fs.devices[a.Host].host.Fence.StayOff {
+		return nil
+	}
+	if err := os.WriteFile(fs.fencedMark(a.Host), nil, 0o600); err != nil {
+		fs.Log.Warn("the host stays off if this daemon ends before it is switched on again", "host", a.Host, "error", err)
+	}
+	return nil
+}
+
+// SwitchOn switches a host on that was fenced, once it is proved off, or one that sleeps.
+func (fs *Fences) SwitchOn(a agent.SwitchOn) {
+	fs.wake(a.Host)
+	d, ok := fs.devices[a.Host]
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(fs.Ctx, fenceWait)
+	defer cancel()
+	if err := fence.TurnOn(ctx, d.device); err != nil {
+		fs.Log.Warn("switch the host on again", "host", a.Host, "error", err)
+		return // the agent asks again
+	}
+	fs.Log.Info("the host is switched on again", "host", a.Host)
+	fs.forgetFenced(a.Host)
+	fs.Loop.Post(fs.Ctx, agent.SwitchedOn(a))
+}
+
+// Power of a host as its device reads it now; false: it has none.
+func (fs *Fences) Power(ctx context.Context, host string) (fence.Power, bool) {
+	d, ok := fs.devices[host]
+	if !ok {
+		return "", false
+	}
+	return fence.Power(d.read(ctx).Power), true
+}
+
+// List each server's device, read now, by host.
+func (fs *Fences) List(ctx context.Context) []api.Fence {
+	list := make([]api.Fence, 0, len(fs.Hosts))
+	var mu sync.Mutex
+	var wait sync.WaitGroup
+	for _, h := range fs.Hosts {
+		if h.Role == config.Witness {
+			continue
+		}
+		wait.Add(1)
+		go func() {
+			defer wait.Done()
+			f := api.Fence{Host: h.Name, Kind: h.Fence.Kind, Power: string(fence.Unknown), Why: "the site file names no device that can be used"}
+			if d, ok := fs.devices[h.Name]; ok {
+				f = d.read(ctx)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			list = append(list, f)
+		}()
+	}
+	wait.Wait()
+	slices.SortFunc(list, func(a, b api.Fence) int { return strings.Compare(a.Host, b.Host) })
+	return list
+}

@@ -1,0 +1,201 @@
+package fencing
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/watchdog/fence"
+)
+
+// fakeFence reads what the test says, and counts orders.
+type fakeFence struct {
+	mu     sync.Mutex
+	power  fence.Power
+	err    error
+	orders int
+	closed chan struct{} // nil: nobody counts
+}
+
+func (f *fakeFence) says(p fence.Power, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.power, f.err = p, err
+}
+
+func (f *fakeFence) Power(context.Context) (fence.Power, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.power, f.err
+}
+
+func (f *fakeFence) order() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.orders++
+	return nil
+}
+
+func (f *fakeFence) SwitchOff(context.Context) error { return f.order() }
+func (f *fakeFence) SwitchOn(context.Context) error  { return f.order() }
+func (f *fakeFence) Close() {
+	if f.closed != nil {
+		f.closed <- struct{}{}
+	}
+}
+
+const patience = 5 * time.Second
+
+func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
+	log := slog.New(slog.DiscardHandler)
+	d := &fenceDevice{host: config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}}, device: f}
+	return &Fences{Ctx: t.Context(), Log: log, Self: "host-a", devices: map[string]*fenceDevice{"host-b": d},
+		Loop:    loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
+		Hosts:   []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}},
+		Answers: func(context.Context, string) bool { return true }}, d
+}
+
+// told is what the agent was told since the last call.
+func (fs *Fences) told() (list []agent.Event) {
+	fs.Loop.Post(fs.Ctx, agent.Tick{})
+	for {
+		e := fs.Loop.Next(fs.Ctx, nil)
+		if _, end := e.(agent.Tick); end || e == nil {
+			return list
+		}
+		list = append(list, e)
+	}
+}
+
+func TestOnlyADeviceThatAgreedWithItsHostProvesAnything(t *testing.T) {
+	f := &fakeFence{power: fence.Off}
+	fs, d := newTestFences(t, f)
+	ask := func() agent.FenceResult {
+		fs.ReadPower(agent.ReadPower{Host: "host-b", AskedAt: 7})
+		return fs.told()[0].(agent.FenceResult)
+	}
+	if r := ask(); r.Off || r.AskedAt != 7 {
+		t.Errorf("a device that never read \"on\" gives %+v; want no proof", r)
+	}
+	fs.Fence(agent.Fence{Host: "host-b"})
+	if f.orders != 0 || len(fs.told()) != 0 {
+		t.Errorf("%d orders to a device that may be another machine's; want none", f.orders)
+	}
+	d.record.Note(fence.On)
+	if r := ask(); !r.Off || !strings.Contains(r.Detail, "10.9.0.2") {
+		t.Errorf("a device that agreed gives %+v; want a proof that names it", r)
+	}
+	f.says(fence.Unknown, errors.New("no answer"))
+	if r := ask(); r.Off {
+		t.Errorf("a device that does not answer gives %+v; want no proof", r)
+	}
+	fs.ReadPower(agent.ReadPower{Host: "host-c"}) // has none
+}
+
+func TestABrokenFenceIsWarnedOfBeforeItIsNeeded(t *testing.T) {
+	f := &fakeFence{power: fence.Unknown, err: errors.New("no answer")}
+	fs, d := newTestFences(t, f)
+	warnings := alarm.NewWarnings(fs.Log)
+	fs.Warn = warnings.Set
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	try := func() {
+		go func() { defer close(done); fs.try(ctx, d) }()
+	}
+	try()
+	for end := time.Now().Add(patience); len(warnings.List()) == 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	}
+	cancel()
+	<-done
+	if list := warnings.List(); len(list) != 1 || !strings.Contains(list[0], "cannot be used") {
+		t.Errorf("warnings: %q; want the device that does not answer", list)
+	}
+	f.says(fence.On, nil)
+	ctx, cancel = context.WithCancel(t.Context())
+	done = make(chan struct{})
+	try()
+	for end := time.Now().Add(patience); len(warnings.List()) > 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	}
+	cancel()
+	<-done
+	if list := warnings.List(); len(list) != 0 {
+		t.Errorf("warnings: %q; want none once it reads \"on\"", list)
+	}
+}
+
+// The daemon that switched a host off may end before it switches the host on again.
+func TestAHostThatWasFencedIsSwitchedOnByTheNextDaemonToo(t *testing.T) {
+	f := &fakeFence{power: fence.On}
+	fs, _ := newTestFences(t, f)
+	fs.StateDir = t.TempDir()
+	if fs.restore(); len(fs.told()) != 0 {
+		t.Error("a host is to be switched on that nobody switched off")
+	}
+	if err := os.WriteFile(fs.fencedMark("host-b"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	fs.restore()
+	if r, ok := fs.told()[0].(agent.FenceResult); !ok || !r.Restore || r.Off || r.Host != "host-b" {
+		t.Errorf("the next daemon tells the agent %+v; want host-b to be restored, and nothing proved", r)
+	}
+	fs.SwitchOn(agent.SwitchOn{Host: "host-b"})
+	if fs.restore(); len(fs.told()) != 1 {
+		t.Errorf("the agent is not told once that host-b is on, and nothing else")
+	}
+}
+
+func TestFencesAreListedByHostWithTheMissingOnes(t *testing.T) {
+	fs, d := newTestFences(t, &fakeFence{power: fence.On})
+	d.record.Note(fence.On)
+	list := fs.List(t.Context())
+	if len(list) != 2 || list[0].Host != "host-a" || list[0].Usable || list[0].Why == "" || !list[1].Usable || list[1].Power != "on" {
+		t.Errorf("List() = %+v; want host-a without a device, and host-b's", list)
+	}
+}
+
+// This host led in term 2, was replaced without noticing, and leads again in term 4. Whoever
+// led in between may have granted leases.
+func TestNoHostIsSwitchedOffForWhatAFormerLeadershipJudged(t *testing.T) {
+	fences, _ := newTestFences(t, &fakeFence{})
+	fences.Confirm = func(context.Context) (uint64, error) { return 9, nil }
+	fences.Term = func() uint64 { return 4 }
+	if err := fences.mayStillFence(t.Context(), agent.Fence{Host: "host-b", Term: 2}); err == nil || !strings.Contains(err.Error(), "term 2") {
+		t.Errorf("mayStillFence = %v; want it refused for its term", err)
+	}
+}
+
+// Many BMCs have four sessions. Five hosts that keep one each would lock one another out.
+func TestOfManyHostsOnlyTheLeaderKeepsItsSession(t *testing.T) {
+	for _, c := range []struct {
+		hosts int
+		term  uint64
+		keeps bool
+	}{{3, 0, true}, {5, 0, false}, {5, 7, true}} {
+		f := &fakeFence{power: fence.On, closed: make(chan struct{}, 2)}
+		fs, d := newTestFences(t, f)
+		fs.Hosts = make([]config.Host, c.hosts)
+		fs.Term = func() uint64 { return c.term }
+		read := make(chan struct{})
+		fs.Warn = func(string, ...string) { close(read) }
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() { defer close(done); fs.try(ctx, d) }()
+		<-read
+		cancel()
+		<-done // which closes it once more
+		if keeps := len(f.closed) == 1; keeps != c.keeps {
+			t.Errorf("%d hosts, term %d: the session is kept: %v; want %v", c.hosts, c.term, keeps, c.keeps)
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package instances
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/bridge"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/compat"
+	"bumpless/appliance/vm/qemu"
+	"bumpless/ha/agent"
+)
+
+// checkIncoming says why a guest cannot come here from the host, or nil.
+func (h *Host) checkIncoming(ctx context.Context, name, from string) error {
+	here, err := h.capabilities(ctx)
+	if err != nil {
+		return err
+	}
+	spec, ok := h.Hypervisor.Spec(name)
+	if !ok {
+		return fmt.Errorf("guest %s is not in the site file of host %s", name, h.Self.Name)
+	}
+	if missing, _ := h.Hypervisor.Missing(spec); len(missing) > 0 {
+		return fmt.Errorf("host %s cannot run guest %s: %s", h.Self.Name, name, strings.Join(missing, "; "))
+	}
+	there, err := h.CapabilitiesOf(ctx, from)
+	if err != nil {
+		return err
+	}
+	version, err := there.Version(name)
+	if err != nil {
+		return fmt.Errorf("host %s: %w", from, err)
+	}
+	if err := KeepsCPU(spec, there, here, func() string { return CommonCPU([]vm.CPUs{there.CPUs, here.CPUs}) }); err != nil {
+		return err
+	}
+	if err := bridge.Refusal(there.Bridge, here.Bridge); err != nil {
+		return err
+	}
+	return here.CheckIncoming(spec, version, there.Tested)
+}
+
+// Capabilities of a host: its QEMU's, and what its daemon has measured.
+type Capabilities struct {
+	vm.Capabilities
+	// ResumeLatencyMs is, by guest, how much of its budget is kept for its resume here. A
+	// daemon of an earlier release keeps nothing.
+	ResumeLatencyMs map[string]int `json:"resume_latency_ms,omitempty"`
+	// Bridge has what is wrong with the one to the station bus.
+	Bridge []bridge.Problem `json:"bridge,omitempty"`
+	// PartnersUnable says, by guest that runs there, which partner is not proved able to trip.
+	PartnersUnable map[string]string `json:"partners_unable,omitempty"`
+}
+
+// AskWait is how long a host may take to say what it can.
+const AskWait = 5 * time.Second
+
+// CapabilitiesOf asks a host, this one or another.
+func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities, err error) {
+	if host == h.Self.Name {
+		return h.capabilities(ctx)
+	}
+	raw, err := h.Peer(host).Capabilities(ctx)
+	if err != nil {
+		return a, err
+	}
+	if err := json.Unmarshal(raw, &a); err != nil {
+		return a, fmt.Errorf("capabilities of host %s: %w", host, err)
+	}
+	if err := compat.Learn(compat.FileIn(h.Site.StateDir), a.Tested); err != nil {
+		h.Log.Warn("a host knows more than this one", "host", host, "error", err)
+	}
+	return a, nil
+}
+
+func (h *Host) capabilities(ctx context.Context) (Capabilities, error) {
+	a, err := h.Hypervisor.Probe(ctx)
+	latency := map[string]int{}
+	for name := range h.Hypervisor.AllSpecs() {
+		latency[name] = h.ResumeLatencyMs(name)
+	}
+	bus, unknown := bridge.Inspect(h.Self.BusBridge)
+	if unknown != nil {
+		h.Log.Warn("a move is judged without the station bus's bridge", "error", unknown)
+		return Capabilities{Capabilities: a, ResumeLatencyMs: latency, PartnersUnable: h.PartnersUnable(ctx, h.running())}, err
+	}
+	return Capabilities{a, latency, bus.Problems(), h.PartnersUnable(ctx, h.running())}, err
+}
+
+// Capabilities implements api.HostBackend.
+func (h *Host) Capabilities(ctx context.Context) (json.RawMessage, error) {
+	a, err := h.capabilities(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(a)
+}
+
+// CheckGuest implements api.HostBackend.
+func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.GuestCheck, error) {
+	g, err := h.Site.ParseGuest("definition", []byte(r.Definition), nil)
+	if err != nil {
+		return api.GuestCheck{Missing: []string{err.Error()}}, nil
+	}
+	asked := g
+	if r.DisksLater {
+		asked = foldersOfLater(g)
+	}
+	missing, hasDisks := h.CheckSpec(asked)
+	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, SpecOf(h.Site, h.Self, g)
+	if q, ok := h.Hypervisor.(*qemu.Runner); ok {
+		if can, err := q.Program(ctx); err != nil {
+			check.Missing = append(check.Missing, err.Error())
+		} else if err := can.LacksMachine(spec.Machine); err != nil {
+			check.Missing = append(check.Missing, err.Error())
+		}
+	}
+	check.SharedDevices = sharedBlockDevices(spec)
+	if r.New {
+		disks := vm.LookAtNewDisks(spec)
+		check.DisksInUse, check.DisksMistaken, check.DisksAtMs = disks.InUse, disks.Format, disks.WrittenMs
+	}
+	return check, nil
+}
+
+// foldersOfLater has the folder in the place of each shared disk that is yet to be made of an image:
+// its storage must be mounted. Of a local one there is no more than room.
+func foldersOfLater(g config.Guest) config.Guest {
+	g.Disks = slices.Clone(g.Disks)
+	for i, d := range g.Disks {
+		if d.Image != "" && d.Kind == config.DiskShared {
+			g.Disks[i].Path = filepath.Dir(d.Path)
+		}
+	}
+	return g
+}
+
+// running are the guests that run here.
+func (h *Host) running() (names []string) {
+	for _, c := range h.Loop.View().Copies {
+		if c.Status == agent.Running {
+			names = append(names, c.Guest)
+		}
+	}
+	return names
+}

@@ -1,0 +1,45 @@
+package instances
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"bumpless/appliance/vm/qemu/nicfailover"
+	"bumpless/ha/agent"
+	"bumpless/migrate/qmp/qmptest"
+)
+
+// A guest that a move has brought gets its card when it has run for a while, and once. What QEMU refuses
+// is tried again, but not all the time.
+func TestAGuestThatHasMovedGetsItsCard(t *testing.T) {
+	h := newTestHost(t)
+	monitor, asked := h.Hypervisor.DaemonSocket("main1", 7), 0
+	qmptest.Serve(t, monitor, func(c qmptest.Command) (string, error) {
+		if c.Execute == "qom-list" {
+			return "[]", nil
+		}
+		if asked++; asked == 1 {
+			return "", errors.New("device_add not allowed while migrating")
+		}
+		return "", nil
+	})
+	if err := nicfailover.Keep(filepath.Dir(monitor), []nicfailover.Card{{Address: "0000:07:10.0", Device: map[string]string{"id": "host0"}}}); err != nil {
+		t.Fatal(err)
+	}
+	running := []agent.Observed{{Guest: "main1", Epoch: 7, Status: agent.Running}, {Guest: "other", Epoch: 1, Status: agent.Incoming}}
+	due, began := map[copyID]time.Time{}, time.Now()
+	for _, step := range []struct {
+		after time.Duration
+		want  int // times that QEMU was asked
+	}{{0, 0}, {cardWait - 1, 0}, {cardWait, 1}, {cardWait + cardAgain - 1, 1}, {cardWait + cardAgain, 2}, {time.Hour, 2}} {
+		due = h.plugIn(running, due, began.Add(step.after))
+		if asked != step.want {
+			t.Fatalf("%v after the guest was first seen QEMU was asked %d times; want %d", step.after, asked, step.want)
+		}
+	}
+	if len(due) != 1 {
+		t.Errorf("%d copies are followed; want the one that runs", len(due))
+	}
+}

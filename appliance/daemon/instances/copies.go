@@ -1,0 +1,247 @@
+package instances
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/bridge"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// Bounds of what a hypervisor is given; each is far above what was seen.
+const (
+	StartTimeout  = 30 * time.Second
+	killTimeout   = 10 * time.Second
+	resumeTimeout = 5 * time.Second
+)
+
+// within such a bound, or three leases: a site has long ones where its hosts are slow.
+func (h *Host) within(bound time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(h.Ctx, max(bound, 3*h.LeaseTime))
+}
+
+// StartGuest carries out agent.StartGuest.
+func (h *Host) StartGuest(a agent.StartGuest) {
+	err := h.start(a.Guest, a.Epoch, a.NotAfter, false)
+	if err != nil {
+		h.Log.Error("start guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
+	} else {
+		h.Log.Info("guest started", "guest", a.Guest, "epoch", a.Epoch)
+	}
+	h.failed.set(a.Guest, a.Epoch, err)
+	h.Loop.Post(h.Ctx, agent.GuestStarted{Guest: a.Guest, Epoch: a.Epoch, Err: errorText(err)})
+	h.Observe()
+}
+
+// StartIncoming creates the copy that a move comes to. What this host cannot take is
+// refused here, before anything is sent.
+func (h *Host) StartIncoming(m replicated.Move, notAfter time.Duration) error {
+	ctx, cancel := h.within(StartTimeout)
+	defer cancel()
+	err := h.checkIncoming(ctx, m.Guest, m.From)
+	if err == nil {
+		err = h.start(m.Guest, m.Epoch, notAfter, true)
+	}
+	h.Loop.Post(h.Ctx, agent.GuestStarted{Guest: m.Guest, Epoch: m.Epoch, Err: errorText(err)})
+	if err == nil {
+		h.Observe()
+	}
+	return err
+}
+
+// start creates a copy, unless another process of the guest exists here.
+func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, incoming bool) error {
+	ctx, cancel := h.within(StartTimeout)
+	defer cancel()
+	copies, err := h.Hypervisor.Find()
+	if err != nil {
+		return err
+	}
+	for _, c := range copies {
+		if c.Guest == guest {
+			return fmt.Errorf("start guest %s: process %d of epoch %d still exists here", guest, c.PID, c.Epoch)
+		}
+	}
+	if said, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only what dead copies left
+		return err
+	} else if said != "" {
+		h.Log.Info("the last copy's QEMU had said", "guest", guest, "text", said)
+	}
+	if err := h.MayStart(ctx); err != nil {
+		return fmt.Errorf("start guest %s: %w", guest, err)
+	}
+	if err := h.ReleaseDisks(guest); err != nil {
+		return fmt.Errorf("start guest %s: %w", guest, err)
+	}
+	if !incoming {
+		h.growDisks(ctx, guest)
+	}
+	if clock.Now() > notAfter {
+		return fmt.Errorf("start guest %s: the lease ran out while it was prepared", guest)
+	}
+	if !incoming {
+		if err := h.restoreVariables(guest); err != nil {
+			h.Log.Warn("the guest is started with the UEFI variables of its last stay here", "guest", guest, "error", err)
+		}
+	}
+	return h.Hypervisor.Start(ctx, guest, epoch, incoming)
+}
+
+// growDisks of a guest that was resized. Where that fails it is started with the disks that it has.
+func (h *Host) growDisks(ctx context.Context, name string) {
+	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has none
+	for _, d := range spec.Disks {
+		if err := vm.Grow(ctx, d, vm.ImageTool(h.Site.QEMU.Binary)); err != nil {
+			h.Log.Error("a disk is smaller than its size_mib, and its guest cannot be moved", "guest", name, "disk", d.Path, "error", err)
+		}
+	}
+}
+
+// KillGuest carries out agent.KillGuest.
+func (h *Host) KillGuest(a agent.KillGuest) {
+	ctx, cancel := h.within(killTimeout)
+	defer cancel()
+	_, err := h.Hypervisor.Kill(ctx, a.Guest, a.Epoch)
+	h.Log.Info("kill guest", "guest", a.Guest, "epoch", a.Epoch, "why", a.Why)
+	if err != nil {
+		h.Log.Error("kill guest", "guest", a.Guest, "error", err)
+	}
+	h.Observe()
+}
+
+// ShutDownGuest carries out agent.ShutDownGuest.
+func (h *Host) ShutDownGuest(a agent.ShutDownGuest) {
+	ctx, cancel := h.within(killTimeout)
+	defer cancel()
+	h.Log.Info("ask the guest to shut down", "guest", a.Guest, "epoch", a.Epoch)
+	if err := h.Hypervisor.ShutDown(ctx, a.Guest, a.Epoch); err != nil {
+		h.Log.Warn("the guest is killed when its time to shut down is over", "guest", a.Guest, "error", err)
+	}
+}
+
+// PauseGuest carries out agent.PauseGuest.
+func (h *Host) PauseGuest(a agent.PauseGuest) {
+	ctx, cancel := context.WithTimeout(h.Ctx, a.NotAfter-clock.Now())
+	defer cancel()
+	h.Log.Info("pause the guest", "guest", a.Guest, "epoch", a.Epoch)
+	if err := h.Hypervisor.Pause(ctx, a.Guest, a.Epoch); err != nil {
+		h.Log.Error("pause the guest", "guest", a.Guest, "error", err)
+	}
+	h.Observe()
+}
+
+// ResumeSource continues a guest whose move has failed, or whose pause is lifted.
+func (h *Host) ResumeSource(a agent.ResumeSource) {
+	if a.Move == "" {
+		h.dropMissedFrames(a.Guest, a.Epoch)
+	}
+	// Every attempt within: afterwards the copy may be on its way to another
+	// host again, and `cont` would restart a source that has committed.
+	left := min(resumeTimeout, a.NotAfter-clock.Now())
+	if left <= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(h.Ctx, left)
+	defer cancel()
+	err := h.Hypervisor.Continue(ctx, a.Guest, a.Epoch)
+	h.Log.Info("continue the guest", "guest", a.Guest, "epoch", a.Epoch, "move", a.Move)
+	if err != nil {
+		h.Log.Error("continue the guest", "guest", a.Guest, "error", err)
+	}
+	h.Observe()
+}
+
+// dropMissedFrames of a guest that was paused. It would take them for new ones, and might trip on a
+// fault that is long over. Xen's ports are no taps: they drop what has waited for 10 s.
+func (h *Host) dropMissedFrames(name string, epoch uint64) {
+	if h.Self.Hypervisor == config.XenHypervisor {
+		return
+	}
+	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has no ports
+	for i := range spec.Ports {
+		if err := bridge.DropQueued(h.Hypervisor.Tap(name, epoch, i)); err != nil {
+			h.Log.Warn("the guest may get frames of the time of its pause", "guest", name, "error", err)
+		}
+	}
+}
+
+// MarkIsolation notes whether a copy may run on without a lease.
+func (h *Host) MarkIsolation(a agent.MarkIsolation) {
+	if err := h.Hypervisor.MarkIsolation(a.Guest, a.Epoch, a.Run); err != nil {
+		h.Log.Error("mark the guest", "error", err)
+	}
+	h.Loop.Post(h.Ctx, agent.IsolationMarked{Guest: a.Guest})
+	h.Observe()
+}
+
+// Observe looks at the processes once and tells the agent.
+func (h *Host) Observe() {
+	h.observing.Lock()
+	defer h.observing.Unlock()
+	asked := clock.Now()
+	ctx, cancel := context.WithTimeout(h.Ctx, h.LeaseTime)
+	defer cancel()
+	copies, err := h.look(ctx)
+	if err != nil {
+		h.Log.Error("look for guests", "error", err)
+		return
+	}
+	h.Loop.Post(h.Ctx, agent.GuestsObserved{Asked: asked, Copies: copies})
+}
+
+// ObserveRegularly until the daemon ends.
+func (h *Host) ObserveRegularly() {
+	ticker := time.NewTicker(h.LeaseTime / 8)
+	defer ticker.Stop()
+	for {
+		h.Observe()
+		select {
+		case <-h.Ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+var statuses = map[vm.State]agent.Status{
+	vm.Running: agent.Running, vm.Paused: agent.Paused, vm.Incoming: agent.Incoming, vm.Unclear: agent.Unclear,
+}
+
+// look lists every live copy, found by looking at processes.
+func (h *Host) look(ctx context.Context) ([]agent.Observed, error) {
+	copies, err := h.Hypervisor.Find()
+	if err != nil {
+		return nil, err
+	}
+	list := make([]agent.Observed, len(copies))
+	var wait sync.WaitGroup
+	for i, c := range copies {
+		wait.Go(func() {
+			list[i] = agent.Observed{Guest: c.Guest, Epoch: c.Epoch, PID: c.PID, Status: statuses[h.Hypervisor.Look(ctx, c)], RunsIsolated: c.RunsIsolated}
+		})
+	}
+	wait.Wait()
+	return list, nil
+}
+
+// Alive names the guests of which a process lives here.
+func Alive(h vm.Hypervisor) (list []string, err error) {
+	copies, err := h.Find()
+	for _, c := range copies {
+		list = append(list, c.Guest)
+	}
+	return list, err
+}

@@ -1,0 +1,108 @@
+package instances
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/vm"
+)
+
+// CPUComparison observes what differs between the CPUs of the servers with QEMU, for guests
+// that are started now: people hear of it before somebody has to move them. It implements
+// observe.Source.
+type CPUComparison struct {
+	Host    *Host
+	Servers []string // of the site file
+
+	mu       sync.Mutex
+	differ   map[string]string // by guest; none: it has the same CPU everywhere
+	compared time.Time
+}
+
+// compareCPUsEvery: a server may come back with another CPU.
+const compareCPUsEvery = 10 * time.Minute
+
+// Name implements observe.Source.
+func (c *CPUComparison) Name() string { return "CPU models" }
+
+// Read implements observe.Source. While a server does not answer, the last comparison
+// stands, and each call tries again.
+func (c *CPUComparison) Read(ctx context.Context) (list []alarm.Observation, err error) {
+	if time.Since(c.compared) > compareCPUsEvery {
+		if servers, err := c.ask(ctx); err == nil {
+			specs := maps.Clone(c.Host.Hypervisor.AllSpecs())
+			maps.DeleteFunc(specs, func(name string, _ vm.Spec) bool {
+				return c.Host.Loop.State().Guests[name].Hypervisor != LogName(config.QEMUHypervisor)
+			})
+			c.set(differingCPUs(specs, servers))
+			c.compared = time.Now()
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.differ)) {
+		list = append(list, alarm.Observation{About: "guest " + name, State: alarm.Degraded, Text: c.differ[name]})
+	}
+	return list, nil
+}
+
+func (c *CPUComparison) set(differ map[string]string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.differ = differ
+}
+
+// Of a guest: between which servers it could not move, "" for none.
+func (c *CPUComparison) Of(guest string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.differ[guest]
+}
+
+// ask all servers with QEMU; an error when one does not say.
+func (c *CPUComparison) ask(ctx context.Context) (map[string]vm.CPUs, error) {
+	servers := map[string]vm.CPUs{}
+	for _, host := range c.Servers {
+		if h, known := c.Host.Site.Host(host); known && h.Hypervisor != config.QEMUHypervisor {
+			continue
+		}
+		within, cancel := context.WithTimeout(ctx, AskWait)
+		a, err := c.Host.CapabilitiesOf(within, host)
+		cancel()
+		if err == nil && a.CPUs.Problem != "" {
+			err = errors.New(a.CPUs.Problem)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("host %s: %w", host, err)
+		}
+		servers[host] = a.CPUs
+	}
+	return servers, nil
+}
+
+// differingCPUs says, by guest, between which servers it could not move.
+func differingCPUs(specs map[string]vm.Spec, servers map[string]vm.CPUs) map[string]string {
+	differ := map[string]string{}
+	hosts := slices.Sorted(maps.Keys(servers))
+	for name, spec := range specs {
+		var pairs []string
+		for _, from := range hosts {
+			for _, to := range hosts {
+				if lost := vm.Without(servers[from].Flags[spec.CPU], servers[to].Flags[spec.CPU]); len(lost) > 0 {
+					pairs = append(pairs, fmt.Sprintf("from %s to %s (%s)", from, to, flagList(lost)))
+				}
+			}
+		}
+		if len(pairs) > 0 {
+			differ[name] = fmt.Sprintf("guest %s with cpu %s cannot move %s, since it would lose CPU flags: %s",
+				name, spec.CPU, strings.Join(pairs, ", nor "), CommonCPU(slices.Collect(maps.Values(servers))))
+		}
+	}
+	return differ
+}

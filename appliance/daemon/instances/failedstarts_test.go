@@ -1,0 +1,30 @@
+package instances
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestWhyAGuestDoesNotStartIsKnownUntilItIsTriedAgain(t *testing.T) {
+	h := &Host{}
+	h.failed.set("scada", 4, errors.New("start guest scada: QEMU ended: exit status 1: qemu-system-x86_64: -blockdev {...}: Failed to get \"write\" lock\nIs another process using the image [/srv/scada.qcow2]?"))
+	if got := h.DoesNotStart("scada", 4); !strings.Contains(got, "in use by another virtual machine") {
+		t.Errorf("DoesNotStart() of a locked disk = %q; want that it is in use", got)
+	}
+	if got := h.DoesNotStart("scada", 5); got != "" {
+		t.Errorf("DoesNotStart() of a copy that is being started = %q; want nothing", got)
+	}
+	h.failed.set("scada", 5, errors.New("start guest scada: -device "+strings.Repeat("x", 1000)+":\n  no such bridge"))
+	if got := h.DoesNotStart("scada", 5); len(got) > longestReason+4 || !strings.HasSuffix(got, ": no such bridge") {
+		t.Errorf("DoesNotStart() = %q; want the end of what QEMU says, in one line", got)
+	}
+	h.failed.set("scada", 5, errors.New("start guest scada: no such disk"))
+	if got := h.DoesNotStart("scada", 5); got != "no such disk" {
+		t.Errorf("DoesNotStart() = %q; want the reason alone", got)
+	}
+	h.failed.set("scada", 5, nil)
+	if got := h.DoesNotStart("scada", 5); got != "" {
+		t.Errorf("DoesNotStart() of a guest that runs = %q; want nothing", got)
+	}
+}

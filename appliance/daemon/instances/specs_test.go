@@ -1,0 +1,45 @@
+package instances
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/rbd"
+	"bumpless/appliance/vm"
+)
+
+func TestAGuestsDisksReachTheHypervisor(t *testing.T) {
+	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"},
+		{Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64},
+		{Path: "rbd:vms/c", Kind: config.DiskShared, Format: "raw", CephUser: "libvirt", CephMonitors: []string{"10.1.0.9:6789"}}}}
+	hypervisor := NewHypervisor(config.Site{RunDir: "/run/b", Guests: []config.Guest{g}}, config.Host{}, nil)
+	want := []vm.Disk{{Path: "/srv/a", Format: "qcow2"}, {Path: "/var/b", Format: "raw", Local: true, SizeMiB: 64},
+		{Path: "rbd:vms/c", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "c", User: "libvirt", Monitors: []string{"10.1.0.9:6789"}}}}
+	if got := hypervisor.AllSpecs()["g"].Disks; !reflect.DeepEqual(got, want) {
+		t.Errorf("disks = %+v; want %+v", got, want)
+	}
+	if !HasLocalDisk(g) || HasLocalDisk(config.Guest{Disks: g.Disks[:1]}) {
+		t.Error("a guest is tied to its host by a local disk, and by nothing else")
+	}
+}
+
+func TestOfASharedDiskToBeMadeItsFolderMustBeThere(t *testing.T) {
+	g := config.Guest{Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared}, {Path: "/srv/b", Kind: config.DiskShared, Image: "debian"}, {Path: "/var/c", Kind: config.DiskLocal, Image: "debian"}}}
+	var paths []string
+	for _, d := range foldersOfLater(g).Disks {
+		paths = append(paths, d.Path)
+	}
+	if want := []string{"/srv/a", "/srv", "/var/c"}; !slices.Equal(paths, want) || g.Disks[1].Path != "/srv/b" {
+		t.Errorf("foldersOfLater() = %q, want %q, and the guest %+v unchanged", paths, want, g)
+	}
+}
+
+func TestAHostLacksTheOtherHypervisor(t *testing.T) {
+	h := Host{Self: config.Host{Hypervisor: config.QEMUHypervisor}}
+	missing, hasDisks := h.CheckSpec(config.Guest{Name: "g", Hypervisor: config.XenHypervisor})
+	if hasDisks || len(missing) != 1 || missing[0] != "it runs QEMU, and the guest is made for Xen" {
+		t.Errorf("CheckSpec() of a guest for Xen on a host with QEMU = %q, %v; want that it runs QEMU", missing, hasDisks)
+	}
+}

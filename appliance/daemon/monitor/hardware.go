@@ -1,0 +1,102 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/host/lan"
+	"bumpless/watchdog/fence"
+	"bumpless/watchdog/health"
+	"bumpless/watchdog/sensors"
+)
+
+// Hardware watches this host's own hardware.
+type Hardware struct {
+	// Tell is given the report of each look; nil: nobody.
+	Tell func(health.Report)
+
+	looking sync.Mutex // guards poller and tracker: one look at a time
+	poller  *sensors.Poller
+	tracker *health.Tracker
+
+	memory healthMemory // guarded by looking
+
+	mu     sync.Mutex
+	report health.Report
+	at     time.Time // of the last look; zero before the first
+}
+
+// NewHardware reads what the site file says of this host, and what a former daemon of the same
+// boot knew.
+func NewHardware(site config.Site, self config.Host, boot string) *Hardware {
+	o := sensors.Options{Root: self.HealthFixture, StateDir: site.StateDir, Links: linksOf(self), Watch: true,
+		BMC: fence.Config{Host: self.Name, Kind: self.Fence.Kind, Address: self.Fence.Address, User: self.Fence.User,
+			PasswordFile: self.Fence.PasswordFile, CAFile: self.Fence.CAFile, Insecure: self.Fence.Insecure}}
+	h := &Hardware{poller: sensors.NewPoller(sensors.All(o), 0), memory: healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
+		tracker: health.NewTracker(site.Health.Rules(), time.Duration(site.Health.WellAfterS)*time.Second)}
+	h.memory.recall(h.tracker)
+	return h
+}
+
+// Name implements Source.
+func (h *Hardware) Name() string { return "hardware" }
+
+// Read implements Source.
+func (h *Hardware) Read(ctx context.Context) (list []alarm.Observation, _ error) {
+	r := h.look(ctx)
+	if h.Tell != nil {
+		h.Tell(r)
+	}
+	for _, f := range r.Findings {
+		text := fmt.Sprintf("the hardware is %s: %s: %s; see `bumpless health`", f.State, f.Component, f.What)
+		list = append(list, alarm.Observation{About: f.Component + " " + f.Rule, State: alarm.State(f.State), Text: text, Value: f.Value, Unit: f.Unit})
+	}
+	return list, nil
+}
+
+// look at all sensors now. It takes sensors.Limit at most.
+func (h *Hardware) look(ctx context.Context) health.Report {
+	h.looking.Lock()
+	defer h.looking.Unlock()
+	readings := h.poller.Poll(ctx)
+	now := time.Now()
+	r := h.tracker.Judge(readings, now)
+	h.memory.keep(h.tracker, r.State, now)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.report, h.at = r, now
+	return r
+}
+
+// Last report, and how old it is; known is false before the first look.
+func (h *Hardware) Last() (r health.Report, age time.Duration, known bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.report, time.Since(h.at), !h.at.IsZero()
+}
+
+// linksOf a host are the interfaces that have its addresses, asked anew each time: they may
+// come late. One that has lost its address is still meant.
+func linksOf(self config.Host) func() []sensors.Link {
+	known := map[string]string{} // interface by use
+	return func() (list []sensors.Link) {
+		for i, address := range self.Addresses() {
+			use := []string{"LAN A", "LAN B"}[i]
+			if name := lan.Interface(address); name != "" {
+				known[use] = name
+			}
+			if known[use] != "" {
+				list = append(list, sensors.Link{Use: use, Interface: known[use]})
+			}
+		}
+		if self.BusBridge != "" {
+			list = append(list, sensors.Link{Use: "station bus", Interface: self.BusBridge, Bus: true})
+		}
+		return list
+	}
+}

@@ -1,0 +1,185 @@
+package monitor
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"bumpless/appliance/host/lan"
+	"bumpless/appliance/vm"
+	"bumpless/ha/plan"
+)
+
+// ticksPerSecond of the times in /proc, whatever the kernel's own clock (proc(5)).
+const ticksPerSecond = 100
+
+// Load measures what this host and its guests use. The leader asks for it.
+type Load struct {
+	// Root of /proc and /sys; "" for the machine's own.
+	Root string
+	// Every is the time between two samples; the leader smooths them over minutes.
+	Every time.Duration
+	// Addresses of the host in the LANs that moves use, by which their interfaces are found.
+	Addresses []string
+	// Guests are the process and the tap of each copy that runs here.
+	Guests func() map[string]vm.GuestProcess
+	// Tell is given each sample.
+	Tell func(plan.HostLoad)
+}
+
+// Run measures until ctx ends.
+func (l *Load) Run(ctx context.Context) {
+	tick := time.NewTicker(l.Every)
+	defer tick.Stop()
+	var before usage
+	for {
+		now, err := l.read(time.Now())
+		if err == nil && !before.at.IsZero() { // otherwise it is not known, which the leader sees
+			l.Tell(now.since(before))
+		}
+		before = now
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// usage is what the kernel has counted so far.
+type usage struct {
+	at     time.Time
+	cpus   int
+	mbit   float64 // of the slowest link, in Mbit/s; 0 is unknown
+	ticks  uint64  // of all CPUs, busy
+	bytes  uint64  // through the links
+	guests map[string]guestUsage
+}
+
+type guestUsage struct {
+	pid   int
+	ticks uint64
+	bytes uint64
+}
+
+func (u usage) since(before usage) plan.HostLoad {
+	seconds := u.at.Sub(before.at).Seconds()
+	load := func(ticks, ticksBefore, bytes, bytesBefore uint64) plan.Load {
+		return plan.Load{CPUs: rate(ticks, ticksBefore, seconds) / ticksPerSecond, MbitPerSec: rate(bytes, bytesBefore, seconds) * 8 / 1e6}
+	}
+	h := plan.HostLoad{Capacity: plan.Load{CPUs: float64(u.cpus), MbitPerSec: u.mbit}, All: load(u.ticks, before.ticks, u.bytes, before.bytes), Guests: map[string]plan.Load{}}
+	for name, g := range u.guests {
+		if was, there := before.guests[name]; there && was.pid == g.pid {
+			h.Guests[name] = load(g.ticks, was.ticks, g.bytes, was.bytes)
+		}
+	}
+	return h
+}
+
+// rate per second; 0 where a counter began anew.
+func rate(now, before uint64, seconds float64) float64 {
+	if now < before || seconds <= 0 {
+		return 0
+	}
+	return float64(now-before) / seconds
+}
+
+func (l *Load) read(at time.Time) (usage, error) {
+	u := usage{at: at, guests: map[string]guestUsage{}}
+	stat, err := os.ReadFile(filepath.Join(l.Root, "/proc/stat"))
+	if err != nil {
+		return usage{}, err
+	}
+	if u.ticks, u.cpus, err = busyTicks(stat); err != nil {
+		return usage{}, err
+	}
+	for _, address := range l.Addresses {
+		name := lan.Interface(address)
+		u.bytes += l.transferred(name)
+		if speed := float64(l.number(name, "speed")); speed > 0 && speed < math.MaxInt32 && (u.mbit == 0 || speed < u.mbit) {
+			u.mbit = speed
+		}
+	}
+	for name, g := range l.Guests() {
+		stat, err := os.ReadFile(filepath.Join(l.Root, "/proc", strconv.Itoa(g.PID), "stat"))
+		if err != nil {
+			continue // it has ended
+		}
+		if ticks, err := processTicks(stat); err == nil {
+			u.guests[name] = guestUsage{pid: g.PID, ticks: ticks, bytes: l.transferred(g.Tap)}
+		}
+	}
+	return u, nil
+}
+
+// busyTicks of all CPUs together, and their number, from /proc/stat (proc(5)): user, nice,
+// system, idle, iowait, irq, softirq, steal. Time of guests is part of user.
+func busyTicks(stat []byte) (ticks uint64, cpus int, err error) {
+	for line := range bytes.Lines(stat) {
+		fields := strings.Fields(string(line))
+		switch {
+		case len(fields) > 8 && fields[0] == "cpu":
+			for i, f := range fields[1:9] {
+				n, err := strconv.ParseUint(f, 10, 64)
+				if err != nil {
+					return 0, 0, fmt.Errorf("/proc/stat: field %d of the line cpu: %w", i+1, err)
+				}
+				if i != 3 && i != 4 {
+					ticks += n
+				}
+			}
+		case len(fields) > 0 && strings.HasPrefix(fields[0], "cpu"):
+			cpus++
+		}
+	}
+	if cpus == 0 {
+		return 0, 0, fmt.Errorf("/proc/stat names no CPU")
+	}
+	return ticks, cpus, nil
+}
+
+// processTicks are utime and stime, the fields 14 and 15 of /proc/PID/stat. The second field is
+// the program's name in brackets, which may have spaces and brackets itself.
+func processTicks(stat []byte) (uint64, error) {
+	end := bytes.LastIndexByte(stat, ')')
+	fields := strings.Fields(string(stat[end+1:]))
+	if end < 0 || len(fields) < 13 {
+		return 0, fmt.Errorf("/proc/PID/stat has %d fields behind the name, want 13 at least", len(fields))
+	}
+	user, err := strconv.ParseUint(fields[11], 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("/proc/PID/stat: utime: %w", err)
+	}
+	system, err := strconv.ParseUint(fields[12], 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("/proc/PID/stat: stime: %w", err)
+	}
+	return user + system, nil
+}
+
+// transferred bytes, both ways.
+func (l *Load) transferred(iface string) uint64 {
+	return uint64(max(0, l.number(iface, "statistics/rx_bytes")) + max(0, l.number(iface, "statistics/tx_bytes")))
+}
+
+// number that the kernel says of an interface; -1 for none.
+func (l *Load) number(iface, what string) int64 {
+	if iface == "" {
+		return -1
+	}
+	b, err := os.ReadFile(filepath.Join(l.Root, "/sys/class/net", iface, what))
+	if err != nil {
+		return -1 // a link that is down has no speed
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
+	if err != nil {
+		return -1
+	}
+	return n
+}

@@ -1,0 +1,66 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/ha/agent"
+)
+
+// VCPUWait is how long the virtual CPUs of this host's guests wait for a CPU of the host, in
+// percent of the time between two readings. A protection that waits is late, whatever it does.
+type VCPUWait struct {
+	Copies func() []agent.Observed // of this host
+
+	mu      sync.Mutex
+	last    map[int]vcpuReading // by process
+	percent map[string]float64  // by guest
+}
+
+type vcpuReading struct {
+	at   time.Time
+	time VCPUTime
+}
+
+// Name implements Source.
+func (*VCPUWait) Name() string { return "virtual CPUs" }
+
+// Read implements Source. How much waiting is too much only the guest's own deadlines say, so
+// that none of it is a warning.
+func (w *VCPUWait) Read(context.Context) (list []alarm.Observation, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before := w.last
+	w.last, w.percent = map[int]vcpuReading{}, map[string]float64{}
+	for _, c := range w.Copies() {
+		if c.Status != agent.Running || c.PID == 0 { // Xen schedules its domains itself
+			continue
+		}
+		t, failed := ReadVCPUTime("/proc", c.PID)
+		if failed != nil {
+			err = errors.Join(err, fmt.Errorf("guest %s: %w", c.Guest, failed))
+			continue
+		}
+		now := vcpuReading{time.Now(), t}
+		w.last[c.PID] = now
+		if earlier, known := before[c.PID]; known {
+			w.percent[c.Guest] = t.WaitedPercent(earlier.time, now.at.Sub(earlier.at))
+			list = append(list, alarm.Observation{About: "guest " + c.Guest, State: alarm.OK, Value: w.percent[c.Guest], Unit: "%"})
+		}
+	}
+	return list, err
+}
+
+// Percent of a guest at the last reading; nil: it does not run here, or was read once only.
+func (w *VCPUWait) Percent(guest string) *float64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if p, known := w.percent[guest]; known {
+		return &p
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package moves
+
+import (
+	"sync"
+)
+
+// gateways that this daemon runs.
+type gateways struct {
+	mu   sync.Mutex
+	live map[string]*gatewayProcess // by move
+}
+
+func (r *gateways) add(id string, g *gatewayProcess) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.live == nil {
+		r.live = map[string]*gatewayProcess{}
+	}
+	r.live[id] = g
+}
+
+func (r *gateways) get(id string) *gatewayProcess {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.live[id]
+}
+
+func (r *gateways) remove(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.live, id)
+}
+
+// abandon lets go of all gateways: one that has not committed rolls back when
+// its standard input closes.
+func (r *gateways) abandon() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, g := range r.live {
+		g.LetGo()
+	}
+}

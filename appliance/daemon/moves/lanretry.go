@@ -1,0 +1,52 @@
+package moves
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+)
+
+// again marks a move that this host ordered once more.
+const again = "again over the LAN that is left: "
+
+// retryPoll is how often the log is looked at meanwhile.
+const retryPoll = 5 * time.Millisecond
+
+// againWithin bounds the wait for the log to close the move that failed.
+const againWithin = 30 * time.Second
+
+// retryOverOtherLAN of a move that a person ordered, and that one of two LANs ended: at
+// most one, in that person's name. What a drain moves is moved again anyway. The
+// connections of a new move leave out a LAN that does not answer.
+func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Result) (replicated.Command, bool) {
+	if !r.LinkBroke || r.Outcome != gatewayapi.Failed || m.By.Role == replicated.RoleHost || strings.HasPrefix(m.Reason, again) {
+		return replicated.Command{}, false
+	}
+	g, ended := s.Guests[m.Guest], false
+	if past, known := s.FindMove(m.ID); known {
+		ended = past.Phase == replicated.Finished && past.Outcome == replicated.Failed
+	}
+	c := replicated.Command{Version: replicated.CommandVersion, By: m.By, BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
+		To: m.To, Epoch: g.Epoch, Reason: again + m.Reason}}
+	// Whoever ordered something else meanwhile is not overruled.
+	return c, ended && g.LastMove == m.ID && g.Owner == m.From && g.Wanted
+}
+
+// tryAgain waits until the log has closed the move, and orders it once more.
+func (h *Host) tryAgain(m replicated.Move, r gatewayapi.Result) {
+	ctx, cancel := context.WithTimeout(h.Ctx, againWithin)
+	defer cancel()
+	for ctx.Err() == nil {
+		if c, ok := retryOverOtherLAN(h.Loop.State(), m, r); ok {
+			h.Log.Info("a LAN ended the move: it is tried once more", "move", m.ID, "as", c.BeginMove.ID, "why", r.Reason)
+			if err := h.Order(ctx, c); err != nil {
+				h.Log.Warn("try a move once more", "move", m.ID, "error", err)
+			}
+			return
+		}
+		time.Sleep(retryPoll)
+	}
+}

@@ -1,0 +1,92 @@
+package moves
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/link"
+)
+
+// asStranger in the environment makes the test binary a process that does
+// nothing until its standard input ends.
+const asStranger = "BUMPLESS_MOVES_TEST_STRANGER"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asStranger) != "" {
+		_, _ = os.Stdout.WriteString("here\n") // the test waits for it
+		_, _ = io.Copy(io.Discard, os.Stdin)   // its end is what counts
+		os.Exit(0)
+	}
+	os.Exit(m.Run())
+}
+
+// stranger starts a harmless process with these arguments. Its end closes ended.
+func stranger(t *testing.T, args ...string) (pid int, ended <-chan struct{}) {
+	c := exec.Command("/proc/self/exe", args...)
+	c.Env = append(os.Environ(), asStranger+"=1")
+	in, err := c.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := c.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadFull(out, make([]byte, len("here\n"))); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() { defer close(done); _ = c.Wait() }() // killed or not, it is gone
+	t.Cleanup(func() { in.Close(); <-done })
+	return c.Process.Pid, done
+}
+
+// newTestHost has no peers and no log; its guests are those of the site, its gateways
+// the given script.
+func newTestHost(t *testing.T) *Host {
+	ctx, cancel := context.WithCancel(context.Background())
+	t.Cleanup(cancel)
+	dir, err := os.MkdirTemp("", "mv") // short: a socket's path has 108 bytes
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	log, self, timing := slog.New(slog.DiscardHandler), config.Host{Name: "host-a"}, agent.DefaultTiming()
+	l := loop.New(agent.New(agent.Config{Self: self.Name, Role: replicated.Server, Timing: timing}, clock.Now()))
+	return &Host{Ctx: ctx, Log: log, Loop: l, Self: self, Site: config.Site{RunDir: dir}, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
+		LastMoves:  func(func(string) bool, int) []gatewayapi.Result { return nil },
+		EndReplica: func(context.Context, string) error { return nil },
+		Copies:     &instances.Host{ReleaseDisks: func(string) error { return nil }, Ctx: ctx, Log: log, Loop: l, Self: self, Hypervisor: instances.NewHypervisor(config.Site{RunDir: dir}, self, nil), LeaseTime: timing.Lease}}
+}
+
+// runs the script as its gateways.
+func (h *Host) runs(t *testing.T, script string) {
+	t.Helper()
+	h.Binary = filepath.Join(t.TempDir(), "gateway")
+	if err := os.WriteFile(h.Binary, []byte("#!/bin/sh\n"+script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// logSays that there is this move, and nothing else.
+func (h *Host) logSays(m replicated.Move) {
+	h.Loop.Step(agent.StateChanged{State: replicated.State{Index: h.Loop.State().Index + 1, Moves: map[string]replicated.Move{m.Guest: m}, Guests: map[string]replicated.Guest{}}})
+}
+
+const patience = 5 * time.Second

@@ -1,0 +1,135 @@
+package moves
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+)
+
+func TestAFormerDaemonsGatewayIsGoneWhenEndStrayReturns(t *testing.T) {
+	d := moveDir(t.TempDir())
+	pid, ended := stranger(t, "gateway", "source")
+	if err := writePID(filepath.Join(string(d), "source.pid"), pid); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.endStray(context.Background(), source); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-ended:
+	case <-time.After(patience):
+		t.Error("the gateway lives after endStray()")
+	}
+	if err := d.endStray(context.Background(), source); err != nil {
+		t.Errorf("endStray() again = %v; want nil, it is gone", err)
+	}
+}
+
+func TestAProcessThatGotAGatewaysNumberIsLeftAlone(t *testing.T) {
+	d := moveDir(t.TempDir())
+	pid, ended := stranger(t, "something", "else")
+	if err := writePID(filepath.Join(string(d), "source.pid"), pid); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.endStray(context.Background(), source); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-ended:
+		t.Error("a process that is no gateway was killed")
+	case <-time.After(50 * time.Millisecond):
+	}
+}
+
+func TestANoteOfAGatewayThatIsNoNumberIsAnError(t *testing.T) {
+	for _, text := range []string{"", "x", "0", "1", "-1"} {
+		d := moveDir(t.TempDir())
+		if err := os.WriteFile(filepath.Join(string(d), "source.pid"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if d.endStray(context.Background(), source) == nil {
+			t.Errorf("endStray() with %q as process = nil; want an error", text)
+		}
+	}
+	if err := moveDir(t.TempDir()).endStray(context.Background(), source); err != nil {
+		t.Errorf("endStray() without a note = %v; want nil", err)
+	}
+}
+
+func TestACommitMarkerThatCannotBeLookedForCountsAsThere(t *testing.T) {
+	dir := t.TempDir()
+	if moveDir(dir).committed(gatewayapi.CommittedMarker) {
+		t.Error("committed() in an empty directory = true; want false")
+	}
+	file := filepath.Join(dir, gatewayapi.CommittedMarker)
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if !moveDir(dir).committed(gatewayapi.CommittedMarker) {
+		t.Error("committed() with the marker = false; want true")
+	}
+	if !moveDir(file).committed(gatewayapi.CommittedMarker) { // not a directory
+		t.Error("committed() that cannot look = false; want true")
+	}
+}
+
+func TestASourceRunsTheCopyOfItsOrderAndBoundsItsMemory(t *testing.T) {
+	h := newTestHost(t)
+	h.Copies.Hypervisor = instances.NewHypervisor(config.Site{RunDir: h.Site.RunDir, Guests: []config.Guest{{Name: "g", MemoryMiB: 100}}}, h.Self, nil)
+	h.Site.Move.ResumeLatencyMs, h.Copies.ResumeLatencyMs = 40, func(string) int { return 70 }
+	m := replicated.Move{ID: "g-9", Guest: "g", From: "host-a", To: "host-b", Epoch: 9}
+	c := h.sourceConfig(agent.RunMove{Move: m, Epoch: 7}, vm.Capabilities{})
+	if want := h.Copies.Hypervisor.MoveSocket("g", 7); c.QMP != want {
+		t.Errorf("QMP = %s; want %s, the order's epoch", c.QMP, want)
+	}
+	if d := h.destinationConfig(m); c.ResumeLatencyMs != 40 || d.ResumeLatencyMs != 70 {
+		t.Errorf("ResumeLatencyMs = %d at the source, %d at the destination; want the site's 40, and 70 that were measured", c.ResumeLatencyMs, d.ResumeLatencyMs)
+	}
+	if want := uint64(100+512+64) << 20; c.RAMBytes != want || h.destinationConfig(m).RAMBytes != want {
+		t.Errorf("RAMBytes = %d at the source, %d at the destination; want %d at both", c.RAMBytes, h.destinationConfig(m).RAMBytes, want)
+	}
+}
+
+func TestAGuestsLocalDiskReachesBothGateways(t *testing.T) {
+	h := newTestHost(t)
+	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"}, {Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64}}}
+	h.Copies.Hypervisor = instances.NewHypervisor(config.Site{RunDir: h.Site.RunDir, Guests: []config.Guest{g}}, h.Self, nil)
+	h.Copies.ResumeLatencyMs = func(string) int { return 0 }
+	m := replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Epoch: 2}
+	source, destination := h.sourceConfig(agent.RunMove{Move: m, Epoch: 1}, vm.Capabilities{}).LocalDisks, h.destinationConfig(m).LocalDisks
+	if want := []string{"d1"}; !slices.Equal(source, want) || !slices.Equal(destination, want) {
+		t.Errorf("the gateways get %v and %v; want the local disk, %v", source, destination, want)
+	}
+}
+
+func TestTheRunDirectoriesOfOldMovesAreRemovedOnceTheLogDoesNotListThem(t *testing.T) {
+	h := newTestHost(t)
+	h.logSays(replicated.Move{ID: "listed", Guest: "g"})
+	now := time.Now()
+	for id, age := range map[string]time.Duration{"listed": 2 * oldMove, "old": 2 * oldMove, "new": 0} {
+		if err := h.moveDir(id).create(); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chtimes(string(h.moveDir(id)), now, now.Add(-age)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.removeOldMoves(now)
+	left, err := filepath.Glob(string(h.moveDir("*")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := []string{string(h.moveDir("listed")), string(h.moveDir("new"))}; !slices.Equal(left, want) {
+		t.Errorf("%q are left; want %q", left, want)
+	}
+}

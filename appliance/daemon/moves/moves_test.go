@@ -1,0 +1,125 @@
+package moves
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+)
+
+// hangs is a gateway that stops the guest and says nothing more.
+const hangs = `read config
+echo '{"phase":"stop","at_ms":1}'
+exec sleep 60
+`
+
+func TestAGatewayThatHangsWithItsGuestStoppedEndsWithinTheBudget(t *testing.T) {
+	h := newTestHost(t)
+	h.Site.Move.MarginMs = 200
+	h.runs(t, hangs)
+	began := time.Now()
+	if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000}, source, gatewayapi.SourceConfig{}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if g := h.gateways.get("m"); g != nil {
+			g.Kill()
+		}
+	})
+	ctx, cancel := context.WithTimeout(h.Ctx, 10*time.Second)
+	defer cancel()
+	for e := h.Loop.Next(ctx, nil); e != nil; e = h.Loop.Next(ctx, nil) {
+		if r, ok := e.(agent.MoveResult); ok {
+			took := time.Since(began)
+			if r.Outcome != replicated.Failed || r.Committed || took < 800*time.Millisecond {
+				t.Errorf("result = %+v after %v; want failed, not committed, and not before the gateway's own deadline", r, took)
+			}
+			return
+		}
+	}
+	t.Fatal("the gateway still keeps its guest stopped")
+}
+
+// A guest whose gateway died while it was stopped was continued only after the daemon had
+// looked at all copies of the host, one of which does not answer.
+func TestAStoppedGuestDoesNotWaitForAnotherOnesMonitor(t *testing.T) {
+	h := newTestHost(t)
+	monitor := filepath.Join(h.Site.RunDir, "g", "h.1", "qmp.sock")
+	if err := os.MkdirAll(filepath.Dir(monitor), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	silent, err := net.Listen("unix", monitor)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	stranger(t, "socket,id=qmp,path="+monitor+",server=on")
+	if copies, err := h.Copies.Hypervisor.Find(); err != nil || len(copies) != 1 {
+		t.Fatalf("Find() = %v, %v; want the copy that does not answer", copies, err)
+	}
+	h.runs(t, "read config\necho '{\"phase\":\"stop\",\"at_ms\":1}'\n")
+	if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 60_000}, source, gatewayapi.SourceConfig{}); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(h.Ctx, patience)
+	defer cancel()
+	for e := h.Loop.Next(ctx, nil); e != nil; e = h.Loop.Next(ctx, nil) {
+		switch e.(type) {
+		case agent.MoveResult:
+			return
+		case agent.GuestsObserved:
+			t.Fatal("the daemon looked at the other copy before it told the agent of the gateway's end")
+		}
+	}
+	t.Fatal("no word of the gateway's end")
+}
+
+func TestWhatTheSitesOwnCheckSaysIsAReasonOnOneLine(t *testing.T) {
+	h := newTestHost(t)
+	h.Site.Move.BeforeStop = filepath.Join(t.TempDir(), "check")
+	h.Site.Move.BeforeStopMs = 300
+	for script, want := range map[string]string{
+		"#!/bin/sh\necho 'main2 is not healthy'\nexit 1\n": "move.before_stop: exit status 1: main2 is not healthy",
+		"#!/bin/sh\nexec sleep 60\n":                       "move.before_stop: it did not end within 300 ms (move.before_stop_ms)",
+	} {
+		if err := os.WriteFile(h.Site.Move.BeforeStop, []byte(script), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := h.beforeStop(replicated.Move{Guest: "g"}); err == nil || err.Error() != want {
+			t.Errorf("beforeStop() with %q = %v; want %q", script, err, want)
+		}
+	}
+}
+
+// A drain goes on when the partner is back. What a person ordered is over, and says why.
+func TestAMoveThatAPartnerIsInTheWayOfIsRepeatedWhenNobodyOrderedIt(t *testing.T) {
+	for role, want := range map[string]replicated.Outcome{replicated.RoleHost: replicated.Failed, "ENGINEER": replicated.Refused} {
+		h := newTestHost(t)
+		h.MayStop = func(context.Context, replicated.Move) error { return errors.New("its partner main2 is in test") }
+		h.runs(t, `read config
+sleep 0.1
+echo '{"phase":"about-to-stop"}'
+read answer
+echo '{"result":{"outcome":"refused","reason":"its partner main2 is in test"}}'
+`)
+		if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000, By: replicated.Order{Role: role}}, source, gatewayapi.SourceConfig{}); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(h.Ctx, patience)
+		defer cancel()
+		var result agent.MoveResult
+		for e := h.Loop.Next(ctx, nil); e != nil && result.Move == ""; e = h.Loop.Next(ctx, nil) {
+			result, _ = e.(agent.MoveResult)
+		}
+		if result.Outcome != want || result.Why != "its partner main2 is in test" {
+			t.Errorf("ordered by %s: %+v; want %s, with the partner's name", role, result, want)
+		}
+	}
+}

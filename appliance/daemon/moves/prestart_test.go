@@ -1,0 +1,123 @@
+package moves
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+)
+
+// notes is a gateway that writes down what it is told, until that ends.
+const notes = `echo $$ >>%[1]s/pids
+while read line; do echo "$$ $line" >>%[1]s/lines; done
+`
+
+var coming = replicated.Move{ID: "m", Guest: "g", From: "host-a", To: "host-b", Epoch: 3, Phase: replicated.Preparing, BudgetMs: 300}
+
+// expecting is a node with a copy of g, which has the process id, whose log knows the
+// move; its gateways write to dir.
+func expecting(t *testing.T) (h *Host, dir string, pid int) {
+	t.Helper()
+	h, dir = newTestHost(t), t.TempDir()
+	h.runs(t, fmt.Sprintf(notes, dir))
+	socket := h.Copies.Hypervisor.MoveSocket("g", 2)
+	pid, _ = stranger(t, "socket,id=qmp,path="+filepath.Join(filepath.Dir(socket), "qmp"))
+	h.logSays(coming)
+	t.Cleanup(h.Abandon)
+	return h, dir, pid
+}
+
+// within patience the file has so many lines.
+func linesOf(t *testing.T, path string, want int) []string {
+	t.Helper()
+	for limit := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+		text, _ := os.ReadFile(path) // it may not be there yet
+		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+		if len(lines) == want && lines[0] != "" {
+			return lines
+		}
+		if time.Now().After(limit) {
+			t.Fatalf("%s: %q; want %d lines", filepath.Base(path), text, want)
+		}
+	}
+}
+
+func TestAMoveBeginsWithTheGatewayThatExpectsIt(t *testing.T) {
+	h, dir, pid := expecting(t)
+	done := make(chan struct{})
+	go func() { defer close(done); h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) }()
+	defer func() { <-done }()
+	first := linesOf(t, filepath.Join(dir, "lines"), 1)[0]
+	if want := fmt.Sprintf(`{"expected_pid":%d}`, pid); !strings.HasSuffix(first, want) {
+		t.Errorf("the gateway is told %s; want %s", first, want)
+	}
+	if err := h.runGateway(coming, source, gatewayapi.SourceConfig{Move: "m"}); err != nil {
+		t.Fatal(err)
+	}
+	lines := linesOf(t, filepath.Join(dir, "lines"), 2)
+	if !strings.Contains(lines[1], `"move":"m"`) {
+		t.Errorf("then it is told %s; want its configuration", lines[1])
+	}
+	linesOf(t, filepath.Join(dir, "pids"), 1)
+}
+
+func TestAGatewayThatExpectsAMoveEndsWithIt(t *testing.T) {
+	h, dir, _ := expecting(t)
+	done := make(chan struct{})
+	go func() { defer close(done); h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) }()
+	linesOf(t, filepath.Join(dir, "lines"), 1)
+	over := coming
+	over.Phase = replicated.Finished
+	h.logSays(over)
+	ends(t, done)
+	if g := h.expected.begin("m"); g != nil {
+		t.Error("a gateway that was ended would be handed the next move")
+	}
+}
+
+// The log may say nothing for long, as on a host that is cut off.
+func TestAGatewayThatExpectsAMoveEndsWhenTheDestinationTakesTooLong(t *testing.T) {
+	h, dir, _ := expecting(t)
+	h.PrepareTimeout = time.Second
+	done := make(chan struct{})
+	go func() { defer close(done); h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) }()
+	linesOf(t, filepath.Join(dir, "lines"), 1)
+	ends(t, done)
+}
+
+func ends(t *testing.T, done <-chan struct{}) {
+	t.Helper()
+	select {
+	case <-done:
+	case <-time.After(patience):
+		t.Fatal("the gateway still waits")
+	}
+}
+
+// A gateway that has died, or an order that comes late, costs a move nothing.
+func TestAMoveBeginsWithoutAGatewayThatExpectsIt(t *testing.T) {
+	h, dir, _ := expecting(t)
+	dead, err := spawnGateway("/bin/true", source, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-dead.Done
+	if _, err := h.expected.start("m", func() (*gatewayProcess, error) { return dead, nil }); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.moveDir("m").create(); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.runGateway(coming, source, gatewayapi.SourceConfig{Move: "m"}); err != nil {
+		t.Fatal(err)
+	}
+	linesOf(t, filepath.Join(dir, "lines"), 1)
+	h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) // returns at once
+	linesOf(t, filepath.Join(dir, "pids"), 1)
+}

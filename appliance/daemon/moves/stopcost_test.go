@@ -1,0 +1,46 @@
+package moves
+
+import (
+	"testing"
+
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+)
+
+// A guest under Xen learns from others under Xen only: what devices cost QEMU says nothing of xl.
+func TestAFirstMoveIsExpectedToTakeWhatOthersTookUnderItsHypervisor(t *testing.T) {
+	h := newTestHost(t)
+	guests := map[string]replicated.Guest{}
+	for name, hypervisor := range map[string]string{"q1": "", "q2": "", "x1": "xen", "x2": "xen"} {
+		guests[name] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: name, Hypervisor: hypervisor}}
+	}
+	h.Loop.Step(agent.StateChanged{State: replicated.State{Index: 1, Guests: guests}})
+	took := func(times float64) gatewayapi.Result {
+		return gatewayapi.Result{Outcome: gatewayapi.Moved, DevicesMs: 100, StopMs: 100 * times}
+	}
+	moved := map[string]gatewayapi.Result{"q1": took(3), "x1": took(2)}
+	h.LastMoves = func(of func(string) bool, _ int) (list []gatewayapi.Result) {
+		for name, r := range moved {
+			if of(name) {
+				list = append(list, r)
+			}
+		}
+		return list
+	}
+	underXen := vm.Capabilities{XenVersion: "4.17.7", SwitchoverMs: 400}
+	qemu := vm.Spec{}.DevicesMs()
+	for name, c := range map[string]struct {
+		at   vm.Capabilities
+		want int
+	}{"q2": {vm.Capabilities{}, 3 * qemu}, "x1": {underXen, 800}, "x2": {underXen, 800}} {
+		if got := h.FixedMs(name, c.at); got != c.want {
+			t.Errorf("FixedMs(%s) = %d; want %d", name, got, c.want)
+		}
+	}
+	delete(moved, "x1")
+	if got := h.FixedMs("x2", underXen); got != 400 {
+		t.Errorf("FixedMs(x2) where no guest under Xen was moved = %d; want 400, as xl is quick here", got)
+	}
+}

@@ -1,0 +1,76 @@
+package recorder
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"bumpless/appliance/audit"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
+)
+
+const (
+	costsEvery = 10 * time.Second
+	// costsOf so many moves of each guest, the latest ones: it may do other work than last year.
+	costsOf = 5
+)
+
+// TellCosts of the guests' latest moves to the HA core, which weighs further ones by them, until
+// ctx ends.
+func (r *Recorder) TellCosts(ctx context.Context) {
+	newest := ""
+	for clock.Pause(ctx, costsEvery) {
+		list := r.Store.List()
+		if len(list) > 0 && list[len(list)-1].ID != newest {
+			newest = list[len(list)-1].ID
+			r.Loop.Post(ctx, agent.MovesMeasured{Costs: costs(list, r.whole)})
+		}
+	}
+}
+
+// whole record of which the list has the head.
+func (r *Recorder) whole(id string) (audit.Record, error) {
+	e, err := r.Store.Get(id)
+	if err != nil {
+		return audit.Record{}, err
+	}
+	return e.Record()
+}
+
+// costs by guest: the median of each figure.
+func costs(list []audit.Record, whole func(id string) (audit.Record, error)) map[string]plan.MoveCost {
+	pauses, sizes := map[string][]int{}, map[string][]int{}
+	list = slices.SortedFunc(slices.Values(list), func(a, b audit.Record) int { return int(b.BeganMs - a.BeganMs) })
+	for _, head := range list {
+		if head.Outcome != string(replicated.Moved) || len(head.Limits) == 0 || len(pauses[head.Limits[0].Guest]) == costsOf {
+			continue
+		}
+		r, err := whole(head.ID)
+		var figures struct {
+			LinkBytes int64 `json:"link_bytes"`
+		}
+		if err != nil || json.Unmarshal(r.Figures, &figures) != nil || figures.LinkBytes == 0 {
+			continue // it has just made room, or its gateway told nothing
+		}
+		for _, l := range r.Limits {
+			if l.What == audit.Silence && l.Measured != nil {
+				pauses[l.Guest] = append(pauses[l.Guest], int(*l.Measured+0.5))
+				sizes[l.Guest] = append(sizes[l.Guest], int(figures.LinkBytes>>20))
+			}
+		}
+	}
+	result := map[string]plan.MoveCost{}
+	for guest, p := range pauses {
+		result[guest] = plan.MoveCost{PauseMs: median(p), MiB: median(sizes[guest]), Moves: len(p)}
+	}
+	return result
+}
+
+func median(list []int) int {
+	slices.Sort(list)
+	return list[len(list)/2]
+}

@@ -1,0 +1,33 @@
+package recorder
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+
+	"bumpless/appliance/audit"
+	"bumpless/ha/plan"
+)
+
+func TestAGuestsMovesTellWhatTheNextOneCosts(t *testing.T) {
+	var list []audit.Record
+	add := func(guest, outcome string, silence float64, bytes int) {
+		l := audit.OnBus(guest, 300)
+		l[0].Measured = &silence
+		list = append(list, audit.Record{ID: fmt.Sprint(len(list)), Kind: audit.Move, BeganMs: int64(len(list)), Outcome: outcome, Limits: l,
+			Figures: json.RawMessage(fmt.Sprintf(`{"link_bytes":%d}`, bytes))})
+	}
+	add("scada", "moved", 290, 900<<20) // it was busier then
+	for i := range 5 {
+		add("scada", "moved", float64(100+i), (40+i)<<20)
+	}
+	add("scada", "rolled-back", 250, 1<<20)
+	add("main1", "refused", 0, 7<<20)
+	got := costs(list, func(id string) (audit.Record, error) {
+		return list[slices.IndexFunc(list, func(r audit.Record) bool { return r.ID == id })], nil
+	})
+	if want := (plan.MoveCost{PauseMs: 102, MiB: 42, Moves: 5}); len(got) != 1 || got["scada"] != want {
+		t.Errorf("costs() = %+v; want %+v of scada alone", got, want)
+	}
+}

@@ -1,0 +1,137 @@
+package recorder
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/audit"
+	"bumpless/ha/replicated"
+)
+
+// event that a record is written of. Times are those of loop.Now.
+type event struct {
+	key       string // the same on every host
+	kind      audit.Kind
+	began     time.Duration
+	ended     time.Duration
+	by        replicated.Order
+	reason    string
+	guests    []string // that were touched
+	hosts     []string // that were under test
+	before    []audit.Place
+	from      uint64          // index of the log from which on its entries tell of it
+	move      replicated.Move // of a move
+	to, taken string          // of a failover: the guest's new host, and the one that it was lost on
+}
+
+// watch finds events in successive states of the log.
+type watch struct {
+	begun bool
+	past  map[string]bool             // moves that had ended
+	moves map[string]beginning        // by move
+	empty map[string]beginning        // hosts that are being drained
+	runs  map[string]replicated.Guest // where each guest ran last
+}
+
+type beginning struct {
+	at     time.Duration
+	index  uint64
+	before []audit.Place
+	guests []string // on a host that is drained
+}
+
+// see the newest state. Of what was before the first one nothing is said.
+func (w *watch) see(s replicated.State, now time.Duration) (list []event) {
+	if !w.begun {
+		w.past, w.moves, w.empty, w.runs = map[string]bool{}, map[string]beginning{}, map[string]beginning{}, map[string]replicated.Guest{}
+	}
+	for _, m := range s.Moves {
+		if _, known := w.moves[m.ID]; !known {
+			w.moves[m.ID] = beginning{at: now, index: m.Index, before: places(s)}
+		}
+	}
+	list = slices.Concat(w.ended(s, now), w.drained(s, now), w.restarted(s, now))
+	if !w.begun {
+		list = nil
+	}
+	w.begun = s.Index > 0
+	return list
+}
+
+func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
+	past := map[string]bool{}
+	for _, m := range s.Past {
+		past[m.ID] = true
+		if w.past[m.ID] {
+			continue
+		}
+		b, seen := w.moves[m.ID]
+		if !seen { // it began and ended between two looks
+			b = beginning{at: now, index: m.Index, before: places(s)}
+		}
+		kind := audit.Move
+		if strings.HasPrefix(m.Reason, "evacuate") {
+			kind = audit.Evacuation
+		}
+		list = append(list, event{key: "move " + m.ID, kind: kind, began: b.at, ended: now, by: m.By, reason: m.Reason, guests: []string{m.Guest},
+			hosts: []string{m.From, m.To}, before: b.before, from: b.index, move: m})
+		delete(w.moves, m.ID)
+	}
+	w.past = past
+	return list
+}
+
+func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
+	for name, h := range s.Hosts {
+		b, draining := w.empty[name]
+		switch {
+		case h.Service == replicated.Draining && !draining:
+			b = beginning{at: now, index: s.Index, before: places(s)}
+			for _, g := range s.Guests {
+				if g.Owner == name {
+					b.guests = append(b.guests, g.Name)
+				}
+			}
+			slices.Sort(b.guests)
+			w.empty[name] = b
+		case h.Service != replicated.Draining && draining:
+			delete(w.empty, name)
+			list = append(list, event{key: fmt.Sprintf("drain %s %d", name, h.By.AtMs), kind: audit.Drain, began: b.at, ended: now, by: h.By,
+				guests: b.guests, hosts: []string{name}, before: b.before, from: b.index, to: string(h.Service)})
+		}
+	}
+	return list
+}
+
+// restarted finds guests whose copy was lost, and that were started anew. One that was
+// ordered to stop is none of them.
+func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) {
+	for name, g := range s.Guests {
+		was, ran := w.runs[name]
+		switch {
+		case !g.Wanted:
+			delete(w.runs, name)
+		case g.Owner == "": // lost, and not started yet
+		default:
+			w.runs[name] = g
+			if ran && g.Copy != was.Copy && g.LastMove == "" {
+				list = append(list, event{key: fmt.Sprintf("start %s %d", name, g.Copy), kind: audit.Failover, began: now, ended: now, guests: []string{name},
+					hosts: []string{was.Owner}, before: []audit.Place{{Guest: name, Host: was.Owner}}, from: g.CopyIndex, taken: was.Owner, to: g.Owner})
+			}
+		}
+	}
+	return list
+}
+
+// places of all guests that should run.
+func places(s replicated.State) (list []audit.Place) {
+	for _, g := range s.Guests {
+		if g.Wanted {
+			list = append(list, audit.Place{Guest: g.Name, Host: g.Owner})
+		}
+	}
+	slices.SortFunc(list, func(a, b audit.Place) int { return strings.Compare(a.Guest, b.Guest) })
+	return list
+}

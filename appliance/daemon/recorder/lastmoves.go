@@ -1,0 +1,40 @@
+package recorder
+
+import (
+	"encoding/json"
+	"slices"
+
+	"bumpless/appliance/audit"
+	"bumpless/migrate/gatewayapi"
+)
+
+// forgetMoves after so many ms: hosts and guests change, and a guest that is refused would never
+// be measured again.
+const forgetMoves = 30 * 24 * 3600 * 1000
+
+// LastMoves are the figures of the newest moves of some guests, at most n. Every host has them.
+func (r *Recorder) LastMoves(of func(guest string) bool, n int, nowMs int64) (list []gatewayapi.Result) {
+	all := r.Store.List()
+	slices.Reverse(all)
+	for _, known := range all {
+		if len(list) == n || nowMs-known.EndedMs > forgetMoves {
+			break
+		}
+		if known.Kind != audit.Move && known.Kind != audit.Evacuation || !about(known, of) {
+			continue
+		}
+		e, err := r.Store.Get(known.ID)
+		if err != nil {
+			continue // it has just made room
+		}
+		var figures gatewayapi.Result
+		if whole, err := e.Record(); err == nil && len(whole.Figures) > 0 && json.Unmarshal(whole.Figures, &figures) == nil {
+			list = append(list, figures)
+		}
+	}
+	return list
+}
+
+func about(r audit.Record, guests func(string) bool) bool {
+	return slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Guest != "" && guests(l.Guest) })
+}

@@ -1,0 +1,154 @@
+package recorder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/host/clock"
+)
+
+// given are the measurements that this host has told lately: it signs for no others.
+type given struct {
+	mu   sync.Mutex
+	list []audit.Measurement
+}
+
+// maxGiven is enough for some questions about all guests of a site.
+const maxGiven = 1024
+
+func (g *given) note(list []audit.Measurement) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.list = append(g.list, list...)
+	g.list = slices.Clone(g.list[max(0, len(g.list)-maxGiven):])
+}
+
+func (g *given) has(m audit.Measurement) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.list, func(x audit.Measurement) bool { return reflect.DeepEqual(x, m) })
+}
+
+// Measure implements api.HostBackend.
+func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
+	a := api.MeasureAnswer{Host: r.Facts(), Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, q.Guests)}
+	r.given.note(a.Measured)
+	return a, nil
+}
+
+// Sign implements api.HostBackend: a second host vouches that the record is of its site, by the
+// host that says so, and that its own measurements are in it as it told them.
+func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
+	rec, err := e.Record()
+	refuse := func(format string, args ...any) (audit.Signature, error) {
+		return audit.Signature{}, &api.Refusal{Code: "malformed", Text: fmt.Sprintf(format, args...)}
+	}
+	switch {
+	case err != nil:
+		return refuse("%v", err)
+	case r.Signer == nil:
+		return refuse("host %s has no key to sign records with", r.Self)
+	case rec.Writer != host || rec.Site != r.Site.Site:
+		return refuse("record %s of site %.80q was written by %s: host %s cannot have it signed", rec.ID, rec.Site, rec.Writer, host)
+	}
+	for _, m := range rec.Measured {
+		if m.Host == r.Self && !r.given.has(m) {
+			return refuse("record %s has a measurement of guest %s that host %s has not made", rec.ID, m.Guest, r.Self)
+		}
+	}
+	for _, l := range rec.Limits {
+		if l.By == r.Self && !rec.Founded(l) {
+			return refuse("record %s has a value for %s of guest %s that host %s has not made", rec.ID, l.What, l.Guest, r.Self)
+		}
+	}
+	return r.Signer.Sign(e)
+}
+
+// Keep implements api.HostBackend.
+func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error) {
+	rec, err := e.Record()
+	if err == nil {
+		var by []string
+		if by, err = e.Signers(r.Authority); err == nil && !slices.Contains(by, rec.Writer) {
+			err = fmt.Errorf("host %s has not signed record %s", rec.Writer, rec.ID)
+		}
+	}
+	if err != nil {
+		return api.Nothing{}, &api.Refusal{Code: "malformed", Text: err.Error()}
+	}
+	return api.Nothing{}, r.Store.Add(e)
+}
+
+// maxAtOnce bounds the records that a host is given at a time; each has 4 to 10 KB.
+const maxAtOnce = 64
+
+// Missed implements api.HostBackend.
+func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envelope, error) {
+	list, bytes := []audit.Envelope{}, 0
+	for _, id := range r.Store.After(q.Newest) {
+		e, err := r.Store.Get(id)
+		if err != nil {
+			continue // it has just made room
+		}
+		if bytes += len(e.Payload); len(list) == maxAtOnce || bytes > api.MaxRecordsBytes {
+			break
+		}
+		list = append(list, e)
+	}
+	return list, nil
+}
+
+const (
+	catchUpEvery = 20 * time.Second
+	// wholeEvery so many times records are looked for that are missing between others.
+	wholeEvery = 180
+)
+
+// CatchUp asks the other hosts in turn for records that this one does not have, until ctx ends.
+func (r *Recorder) CatchUp(ctx context.Context) {
+	c := catcher{r, map[string]int{}}
+	for n := 0; clock.Pause(ctx, catchUpEvery); n++ {
+		if others := r.Others(); len(others) > 0 {
+			c.ask(ctx, others[n%len(others)], n%wholeEvery < len(others))
+		}
+	}
+}
+
+// catcher gets records of the past. refused is the newest number of each chain that could not be
+// kept: it is not asked for again, since it would hide all later ones.
+type catcher struct {
+	*Recorder
+	refused map[string]int
+}
+
+// ask a host for what is newer than the newest records here; with whole, than the first hole.
+func (c catcher) ask(ctx context.Context, host string, whole bool) {
+	newest := c.Store.Newest(whole)
+	for chain, n := range c.refused {
+		newest[chain] = max(newest[chain], n)
+	}
+	asking, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	list, err := c.Peer(host).Missed(asking, api.MissedRequest{Newest: newest})
+	if err != nil {
+		return // it is away, or of an earlier release
+	}
+	for _, e := range list {
+		_, err := c.Keep(ctx, e)
+		if err == nil {
+			continue
+		}
+		c.Log.Warn("a record of another host is not kept", "error", err)
+		bad := (*api.Refusal)(nil) // and not a full disk of this host
+		if r, unread := e.Record(); unread == nil && errors.As(err, &bad) {
+			c.refused[r.Chain] = max(c.refused[r.Chain], r.Number)
+		}
+	}
+}

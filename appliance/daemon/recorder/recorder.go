@@ -1,0 +1,188 @@
+package recorder
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/stationbus"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// Recorder of one host. Every host follows what happens; the one that leads writes.
+type Recorder struct {
+	Ctx       context.Context // ends with the daemon
+	Log       *slog.Logger
+	Site      config.Site
+	Self      string // this host
+	Loop      *loop.Loop
+	Timing    agent.Timing
+	Leader    func() string
+	Others    func() []string // the other hosts
+	Peer      func(host string) *rpc.Client
+	Facts     func() audit.Host // this host's release and files
+	Presence  *stationbus.Presence
+	Store     *audit.Store
+	Signer    *audit.Signer
+	Authority *x509.CertPool
+	// Progress tells of a move that has ended, as api.Backend does.
+	Progress func(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
+
+	writing sync.Mutex // one record at a time: each has the hash of the one before
+	given   given
+}
+
+const (
+	lookEvery = 250 * time.Millisecond
+	// settle is how long after a move a silence still counts as its own: the guest's caches
+	// are cold.
+	settle = 3 * time.Second
+	// heardWait bounds how long a guest that was started anew is waited for on the bus.
+	heardWait = 3 * time.Minute
+	// forget what no leader has written a record of.
+	forget = 10 * time.Minute
+	// before a move so much is listened to, to know how often the guest sends.
+	listenBefore = 3 * time.Second
+)
+
+// Run until ctx ends.
+func (r *Recorder) Run(ctx context.Context) {
+	var w watch
+	var pending []event
+	r.Facts() // as they are when the daemon starts
+	for clock.Pause(ctx, lookEvery) {
+		now := clock.Now()
+		pending = append(pending, w.see(r.Loop.State(), now)...)
+		pending = slices.DeleteFunc(pending, func(e event) bool { return now-e.ended > forget || r.Store.Of(e.key) })
+		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settle {
+			go r.record(ctx, pending[0]) // some wait for a guest to boot
+			pending = pending[1:]
+		}
+	}
+}
+
+func (r *Recorder) record(ctx context.Context, e event) {
+	if _, err := r.Write(ctx, r.draft(ctx, e)); err != nil {
+		r.Log.Warn("no record is written", "of", e.key, "error", err)
+	}
+}
+
+// draft of an event's record.
+func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
+	s := r.Loop.State()
+	began := time.Now().Add(e.began - clock.Now())
+	d := audit.Draft{Since: e.began - listenBefore, Guests: e.guests, UnderTest: e.hosts, Record: audit.Record{Kind: e.kind, BeganMs: began.UnixMilli(), Event: e.key,
+		OrderedBy: audit.Person{Name: e.by.Name, Role: e.by.Role}, Reason: e.reason, Before: e.before, Steps: steps(s, e)}}
+	for _, g := range e.guests {
+		d.Limits = append(d.Limits, audit.OnBus(g, s.Guests[g].BudgetMs)...)
+	}
+	switch e.kind {
+	case audit.Drain:
+		r.drainDraft(&d, e)
+	case audit.Failover:
+		r.failoverDraft(ctx, &d, e)
+	default:
+		r.moveDraft(ctx, &d, e)
+	}
+	d.EndedMs, d.After = time.Now().UnixMilli(), places(r.Loop.State())
+	return d
+}
+
+func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
+	m := e.move
+	d.Text = fmt.Sprintf("guest %s moves from %s to %s", m.Guest, m.From, m.To)
+	d.Claim = "a planned move silences the guest for no longer than its budget, and one copy runs"
+	d.Outcome, d.Why = string(m.Outcome), m.Why
+	ctx, cancel := context.WithTimeout(ctx, followWait)
+	defer cancel()
+	err := r.Progress(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
+		if len(p.Result) > 0 {
+			d.Figures = json.RawMessage(p.Result)
+		}
+		if p.Pass == nil && !p.Final {
+			d.Steps = append(d.Steps, audit.Step{AtMs: p.AtMs, Text: p.Phase})
+		}
+	})
+	if err != nil {
+		r.Log.Info("the record of a move has no figures of its gateway", "move", m.ID, "error", err)
+	}
+	slices.SortStableFunc(d.Steps, func(a, b audit.Step) int { return int(a.AtMs - b.AtMs) })
+}
+
+// followWait is for the gateways' own account of a move that has ended.
+const followWait = 10 * time.Second
+
+func (r *Recorder) drainDraft(d *audit.Draft, e event) {
+	d.Text = "host " + e.hosts[0] + " is taken out of service"
+	for _, p := range places(r.Loop.State()) { // where its guests are now
+		if slices.Contains(e.guests, p.Guest) && !slices.Contains(d.UnderTest, p.Host) {
+			d.UnderTest = append(d.UnderTest, p.Host)
+		}
+	}
+	d.Claim = "a host is taken out of service without silencing a guest for longer than its budget"
+	if d.Outcome = "emptied"; e.to != string(replicated.Maintenance) {
+		d.Outcome, d.Why = "taken-back", "the host is "+e.to+" again"
+	}
+}
+
+// failoverDraft waits until the guest is heard again: it has to boot.
+func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
+	guest := e.guests[0]
+	d.Text = fmt.Sprintf("guest %s is started anew on %s: its copy on %s was lost", guest, e.to, e.taken)
+	d.Claim = "a guest whose copy is lost runs again, and never twice"
+	// The host had been silent for up to the waiting period when the log was told.
+	d.Since = e.began - r.Timing.WaitingPeriod() - r.Timing.Lease - listenBefore
+	d.BeganMs -= (r.Timing.WaitingPeriod() + r.Timing.Lease).Milliseconds()
+	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.What == audit.Silence })
+	d.Outcome, d.Why = "lost", fmt.Sprintf("the station bus has not heard it within %v", heardWait)
+	if r.AwaitHeard(ctx, guest, heardWait) {
+		d.Outcome, d.Why = "restored", ""
+	}
+}
+
+// AwaitHeard waits until some host hears the guest on the station bus.
+func (r *Recorder) AwaitHeard(ctx context.Context, guest string, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		_, measured := r.Measurements(ctx, listenBefore, []string{guest})
+		for _, m := range measured {
+			if m.Frames > 0 && m.SilentForMs < float64(listenBefore.Milliseconds()) {
+				return true
+			}
+		}
+		if !clock.Pause(ctx, time.Second) {
+			return false
+		}
+	}
+}
+
+// steps are the log's own words about the event.
+func steps(s replicated.State, e event) (list []audit.Step) {
+	for _, line := range s.Records {
+		about := slices.Contains(e.guests, line.Guest) || slices.Contains(e.hosts, line.Host)
+		if e.move.ID != "" {
+			about = line.Move == e.move.ID
+		}
+		if line.Index >= e.from && about && len(list) < maxSteps {
+			list = append(list, audit.Step{AtMs: line.By.AtMs, Text: strings.TrimSpace(line.What)})
+		}
+	}
+	return list
+}
+
+// maxSteps keeps a record below record.MaxBytes: a line of the log has up to 1 KiB.
+const maxSteps = 64

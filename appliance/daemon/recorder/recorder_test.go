@@ -1,0 +1,218 @@
+package recorder
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/pki"
+	"bumpless/appliance/stationbus"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/link"
+)
+
+// hosts of a site on the loopback interface: each has a recorder, and answers the others.
+type hosts struct {
+	t    *testing.T
+	dir  string
+	all  map[string]*Recorder
+	port map[string]int
+}
+
+// backend answers for a recorder only.
+type backend struct {
+	api.HostBackend
+	r *Recorder
+}
+
+func (b backend) Measure(ctx context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
+	a, err := b.r.Measure(ctx, q)
+	if b.r.Self != "witness" {
+		return a, err
+	}
+	silence := 42.125 // it alone hears the station bus
+	for _, g := range q.Guests {
+		a.Measured = append(a.Measured, audit.Measurement{Host: "witness", Guest: g, Frames: 100, SilenceMs: &silence, Copies: 1})
+	}
+	b.r.given.note(a.Measured)
+	return a, err
+}
+
+func (b backend) Sign(ctx context.Context, host string, e audit.Envelope) (audit.Signature, error) {
+	return b.r.Sign(ctx, host, e)
+}
+
+func (b backend) Keep(ctx context.Context, e audit.Envelope) (api.Nothing, error) {
+	return b.r.Keep(ctx, e)
+}
+
+func (b backend) Missed(ctx context.Context, q api.MissedRequest) ([]audit.Envelope, error) {
+	return b.r.Missed(ctx, q)
+}
+
+func newHosts(t *testing.T) *hosts {
+	t.Helper()
+	h := &hosts{t: t, dir: t.TempDir(), all: map[string]*Recorder{}, port: map[string]int{}}
+	ca, err := pki.Init(h.dir, "north")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"host-a", "host-b", "witness"} {
+		if err := ca.Host(name, net.IPv4(127, 0, 0, 1)); err != nil {
+			t.Fatal(err)
+		}
+		h.start(name)
+	}
+	return h
+}
+
+func (h *hosts) start(name string) {
+	h.t.Helper()
+	files := link.Files{Cert: filepath.Join(h.dir, name+".crt"), Key: filepath.Join(h.dir, name+".key"), CA: filepath.Join(h.dir, "ca.crt")}
+	tls, err := files.Load()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	log, site := slog.New(slog.NewTextHandler(io.Discard, nil)), config.Site{Site: "north"}
+	r := &Recorder{Ctx: h.t.Context(), Log: log, Site: site, Self: name, Timing: agent.DefaultTiming(),
+		Loop: loop.New(agent.New(agent.Config{Self: name, Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
+		Peer: func(host string) *rpc.Client { return rpc.NewClient(host, []string{"127.0.0.1"}, h.port[host], tls) },
+		Others: func() (list []string) {
+			for other := range h.all {
+				if other != name {
+					list = append(list, other)
+				}
+			}
+			return list
+		},
+		Facts:    func() audit.Host { return audit.Host{Name: name, Release: "1", Program: strings.Repeat("0", 64)} },
+		Presence: stationbus.NewPresence(site, config.Host{Name: name}, log)}
+	if r.Store, err = audit.Open(filepath.Join(h.dir, "records-"+name)); err == nil {
+		r.Signer, err = audit.LoadSigner(files.Cert, files.Key)
+	}
+	if err == nil {
+		r.Authority, err = audit.Authority(files.CA)
+	}
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	h.all[name], h.port[name] = r, l.Addr().(*net.TCPAddr).Port
+	server := rpc.NewServer(name, struct{ api.Backend }{}, backend{r: r}, log)
+	go func() { _ = server.Serve(l, tls) }() // ends with the test
+	h.t.Cleanup(func() { server.Close() })
+}
+
+func (h *hosts) write(by string) audit.Record {
+	h.t.Helper()
+	r, err := h.all[by].Write(h.t.Context(), audit.Draft{Guests: []string{"g"}, UnderTest: []string{"host-a", "host-b"},
+		Record: audit.Record{Kind: audit.Move, Text: "guest g moves", EndedMs: time.Now().UnixMilli(), Limits: audit.OnBus("g", 300)}})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return r
+}
+
+// A record by a host under test is signed by the one that measured, and every host has it.
+func TestARecordIsMeasuredSignedAndHandedOut(t *testing.T) {
+	h := newHosts(t)
+	first, second := h.write("host-a"), h.write("host-a")
+	if l := second.Limits[0]; l.By != "witness" || *l.Measured != 42.125 || second.Number != 2 || first.Chain != second.Chain {
+		t.Errorf("the second record is %s, its silence %v by %s; want number 2, 42.125 ms by the witness", second.ID, l, l.By)
+	}
+	for name, r := range h.all {
+		var list []audit.Envelope
+		for _, known := range r.Store.List() {
+			e, err := r.Store.Get(known.ID)
+			if err != nil {
+				t.Fatal(err)
+			}
+			list = append(list, e)
+		}
+		report, err := audit.Verify(list, r.Authority)
+		if err != nil || !report.Sound() || len(report.Records) != 2 || fmt.Sprint(report.Records[0].SignedBy) != "[host-a witness]" {
+			t.Errorf("%s has %+v, %v; want both records, signed by host-a and the witness", name, report, err)
+		}
+	}
+}
+
+func TestAHostSignsOnlyWhatItHasMeasured(t *testing.T) {
+	h := newHosts(t)
+	h.write("host-a")
+	store := h.all["host-a"].Store
+	forged := audit.Record{Site: "north", Writer: "host-a", Kind: audit.Move, Measured: []audit.Measurement{{Host: "witness", Guest: "g", Frames: 100, Copies: 1}}}
+	ask := func(as string, r audit.Record) (err error) {
+		_, _ = store.Write(r, func(e audit.Envelope) []audit.Signature {
+			_, err = h.all[as].Peer("witness").Sign(t.Context(), e)
+			return nil
+		})
+		return err
+	}
+	if err := ask("host-a", forged); err == nil || !strings.Contains(err.Error(), "has not made") {
+		t.Errorf("Sign() of an invented measurement = %v; want a refusal", err)
+	}
+	forged.Measured = nil
+	value := 3.0
+	forged.Limits = []audit.Limit{{What: audit.Silence, Guest: "g", Most: 300, Unit: "ms", Measured: &value, By: "witness"}}
+	if err := ask("host-a", forged); err == nil || !strings.Contains(err.Error(), "has not made") {
+		t.Errorf("Sign() of a limit with an invented measurement = %v; want a refusal", err)
+	}
+	forged.Limits = nil
+	if err := ask("host-b", forged); err == nil || !strings.Contains(err.Error(), "host-b cannot have it signed") {
+		t.Errorf("Sign() of another host's record = %v; want a refusal", err)
+	}
+	if err := ask("host-a", forged); err != nil {
+		t.Errorf("Sign() = %v; want nil", err)
+	}
+}
+
+// Records of before a new authority, for example: a host that joins later must get what came
+// after them, and not be told of the same ones for ever.
+func TestRecordsThatCannotBeKeptDoNotHideLaterOnes(t *testing.T) {
+	h, other := newHosts(t), newHosts(t)
+	store := h.all["host-a"].Store
+	write := func(by *Recorder, at int64) audit.Envelope {
+		e, err := store.Write(audit.Record{Site: "north", Writer: by.Self, Kind: audit.Move, EndedMs: at}, func(e audit.Envelope) []audit.Signature {
+			s, err := by.Signer.Sign(e)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return []audit.Signature{s}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return e
+	}
+	for i := range maxAtOnce {
+		write(other.all["host-b"], int64(i+1))
+	}
+	last, err := write(h.all["host-a"], 1000).Record()
+	if err != nil {
+		t.Fatal(err)
+	}
+	witness := h.all["witness"]
+	c := catcher{witness, map[string]int{}}
+	for range 2 {
+		c.ask(t.Context(), "host-a", false)
+	}
+	if list := witness.Store.List(); len(list) != 1 || list[0].ID != last.ID {
+		t.Errorf("the witness has %d records; want %s alone", len(list), last.ID)
+	}
+}

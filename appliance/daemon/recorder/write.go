@@ -1,0 +1,127 @@
+package recorder
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/host/clock"
+)
+
+// askWait bounds a question to another host.
+const askWait = 3 * time.Second
+
+// Measurements asks every host how it heard the guests since so long ago. A host that does
+// not answer is there by its name only.
+func (r *Recorder) Measurements(ctx context.Context, ago time.Duration, guests []string) (hosts []audit.Host, measured []audit.Measurement) {
+	ctx, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	request := api.MeasureRequest{AgoMs: ago.Milliseconds(), Guests: guests}
+	for _, host := range append(r.Others(), r.Self) {
+		all.Go(func() {
+			ask := r.Measure
+			if host != r.Self {
+				ask = r.Peer(host).Measure
+			}
+			a, err := ask(ctx, request)
+			if err != nil || a.Host.Name != host {
+				a = api.MeasureAnswer{Host: audit.Host{Name: host}}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			hosts, measured = append(hosts, a.Host), append(measured, a.Measured...)
+		})
+	}
+	all.Wait()
+	slices.SortFunc(hosts, func(a, b audit.Host) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(measured, func(a, b audit.Measurement) int { return strings.Compare(a.Guest+" "+a.Host, b.Guest+" "+b.Host) })
+	return hosts, measured
+}
+
+// Write has the draft measured and signed, keeps it here, and gives it to the other hosts.
+func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
+	if r.Signer == nil {
+		return d.Record, errors.New("this host has no key to sign records with")
+	}
+	d.Site, d.Writer = r.Site.Site, r.Self
+	d.Hosts, d.Measured = r.Measurements(ctx, clock.Now()-d.Since, d.Guests)
+	for i, h := range d.Hosts {
+		d.Hosts[i].UnderTest = slices.Contains(d.UnderTest, h.Name)
+	}
+	for i := range d.Limits {
+		if d.Limits[i].Measured == nil {
+			d.Limits[i].Fill(d.Hosts, d.Measured)
+		}
+	}
+	r.writing.Lock()
+	e, err := r.Store.Write(d.Record, func(e audit.Envelope) []audit.Signature { return r.signatures(ctx, e, d.Record) })
+	r.writing.Unlock()
+	if err != nil {
+		return d.Record, err
+	}
+	written, err := e.Record()
+	r.Log.Info("record", "id", written.ID, "text", written.Summary())
+	r.handOut(ctx, e)
+	return written, err
+}
+
+// signatures of this host, of each one whose measurement counts, and of a second one in any case.
+func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.Record) (list []audit.Signature) {
+	own, err := r.Signer.Sign(e)
+	if err != nil {
+		r.Log.Warn("sign a record", "error", err)
+		return nil
+	}
+	list = append(list, own)
+	for _, host := range seconds(rec, r.Self) {
+		counts := slices.ContainsFunc(rec.Limits, func(l audit.Limit) bool { return l.By == host })
+		if len(list) > 1 && !counts {
+			break // those that measured come first
+		}
+		ctx, cancel := context.WithTimeout(ctx, askWait)
+		s, err := r.Peer(host).Sign(ctx, e)
+		cancel()
+		if err == nil {
+			list = append(list, s)
+			continue
+		}
+		r.Log.Info("another host does not sign a record", "host", host, "error", err)
+	}
+	return list
+}
+
+// seconds are the hosts that may sign beside self, the best first: those that measured, then
+// those that are not under test.
+func seconds(rec audit.Record, self string) (hosts []string) {
+	for _, l := range rec.Limits {
+		if l.By != "" && !slices.Contains(hosts, l.By) {
+			hosts = append(hosts, l.By)
+		}
+	}
+	for _, tested := range []bool{false, true} {
+		for _, h := range rec.Hosts {
+			if h.Release != "" && h.UnderTest == tested && !slices.Contains(hosts, h.Name) {
+				hosts = append(hosts, h.Name)
+			}
+		}
+	}
+	return slices.DeleteFunc(hosts, func(h string) bool { return h == self })
+}
+
+// handOut a record. A host that does not get it asks for it later.
+func (r *Recorder) handOut(ctx context.Context, e audit.Envelope) {
+	ctx, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, host := range r.Others() {
+		all.Go(func() { _ = r.Peer(host).Keep(ctx, e) })
+	}
+	all.Wait()
+}

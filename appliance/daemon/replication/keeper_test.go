@@ -1,0 +1,46 @@
+package replication
+
+import (
+	"testing"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+func TestTheCopyStaysWhereItIsIfThatHostCanTakeTheGuest(t *testing.T) {
+	server := func(service replicated.Service) replicated.Host {
+		return replicated.Host{Role: replicated.Server, Service: service}
+	}
+	s := replicated.State{Hosts: map[string]replicated.Host{"a": server(replicated.InService), "b": server(replicated.InService), "c": server(replicated.InService),
+		"d": server(replicated.Draining), "w": {Role: replicated.Witness, Service: replicated.InService}},
+		Guests: map[string]replicated.Guest{"partner": {GuestSpec: replicated.GuestSpec{Name: "partner", Group: "bay"}, MayRun: map[string]uint64{"b": 1}}}}
+	for _, c := range []struct {
+		name                          string
+		group, was, preferred, failed string
+		want                          string
+	}{
+		{"the first that can", "", "", "", "", "b"},
+		{"where it was", "", "c", "b", "", "c"},
+		{"where the guest would like to be", "", "", "c", "", "c"},
+		{"never on the guest's own host", "", "a", "a", "", "b"},
+		{"never where its partner is", "bay", "b", "", "", "c"},
+		{"not on a host that is drained", "", "d", "", "", "b"},
+		{"elsewhere after a failure", "", "b", "", "b", "c"},
+		{"there again if there is no other", "bay", "c", "", "c", "c"},
+	} {
+		g := replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "g", Group: c.group, Preferred: c.preferred}, Replica: replicated.Replica{Host: c.was}}
+		if got := place(s, "a", g, c.failed); got != c.want {
+			t.Errorf("%s: place() = %q; want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestTheDisksOfAGuestThatIsPausedByOrderAreCopied(t *testing.T) {
+	for _, ordered := range []bool{true, false} {
+		g := replicated.Guest{Wanted: true, Owner: "a", Copy: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Copy: 1, On: ordered}}
+		s := replicated.State{Level: replicated.MaxLevel, Guests: map[string]replicated.Guest{"g": g}}
+		if got := wants(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != ordered {
+			t.Errorf("wants() = %v for a guest that is paused, by order: %v", got, ordered)
+		}
+	}
+}

@@ -1,0 +1,295 @@
+package snapshots
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/qmp"
+)
+
+// Hypervisor of this host, as far as snapshots need it.
+type Hypervisor interface {
+	Spec(guest string) (vm.Spec, bool)
+	DaemonSocket(guest string, epoch uint64) string
+	AgentSocket(guest string, epoch uint64) string
+	Find() ([]vm.Copy, error)
+}
+
+// Service answers people and other hosts about snapshots.
+type Service struct {
+	Ctx        context.Context // ends with the daemon
+	Log        *slog.Logger
+	Self       string
+	Servers    []string // of the site
+	ImageTool  string   // qemu-img
+	Hypervisor Hypervisor
+	Cluster    *cluster.Member
+	State      func() replicated.State
+	Copies     func() []agent.Observed // of this host
+	// ClockIsRight: this host's is synchronised.
+	ClockIsRight func() bool
+
+	mu   sync.Mutex
+	held map[string]bool // guests of which a snapshot is being taken here
+}
+
+var _ api.SnapshotBackend = (*Service)(nil)
+
+// goodName: qemu-img takes a number for the snapshot's place in the image's table.
+var goodName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
+
+// Snapshot implements api.SnapshotBackend.
+func (s *Service) Snapshot(ctx context.Context, by api.Caller, r api.SnapshotRequest) (done api.SnapshotDone, err error) {
+	if !goodName.MatchString(r.Name) {
+		return done, refuse(replicated.Malformed, "snapshot %.80q: want a letter, and then up to 63 letters, digits, dots, dashes or underscores", r.Name)
+	}
+	state, err := s.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return done, err
+	}
+	order := replicated.Command{Version: replicated.CommandVersion, By: replicated.Order{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+		OrderSnapshot: &replicated.OrderSnapshot{Guest: r.Guest, Change: replicated.SnapshotChange(r.Change), Name: r.Name}}
+	if refused := replicated.Check(state, order).Err(); refused != nil {
+		return done, cluster.Refusal(refused)
+	}
+	host, err := s.place(state.Guests[r.Guest])
+	if err != nil {
+		return done, err
+	}
+	trial := r
+	trial.DryRun = true
+	if done, err = s.at(ctx, host, trial); err != nil || r.DryRun {
+		return done, err
+	}
+	if err := s.Cluster.Order(ctx, order); err != nil {
+		return api.SnapshotDone{}, err
+	}
+	return s.at(ctx, host, r)
+}
+
+// Snapshots implements api.SnapshotBackend.
+func (s *Service) Snapshots(ctx context.Context, r api.GuestNameRequest) ([]api.Snapshot, error) {
+	g, known := s.Cluster.NewestState(ctx).Guests[r.Guest]
+	if !known {
+		return nil, refuse(replicated.Unknown, "no guest is named %.80q: see `bumpless guests`", r.Guest)
+	}
+	host, err := s.place(g)
+	if err != nil {
+		return nil, err
+	}
+	if host == s.Self {
+		return s.SnapshotsHere(ctx, r)
+	}
+	return s.Cluster.Peer(host).SnapshotsHere(ctx, r)
+}
+
+// place where it is done: the guest's host, and any server while it does not run.
+func (s *Service) place(g replicated.Guest) (string, error) {
+	_, runs := g.MayRun[g.Owner]
+	switch {
+	case runs:
+		return g.Owner, nil
+	case len(g.MayRun) > 0:
+		return "", refuse(replicated.MayStillRun, "guest %s may still run on a host that does not answer: see `bumpless explain %s`", g.Name, g.Name)
+	case slices.Contains(s.Servers, s.Self):
+		return s.Self, nil
+	case slices.Contains(s.Servers, g.Preferred):
+		return g.Preferred, nil
+	}
+	return s.Servers[0], nil
+}
+
+func (s *Service) at(ctx context.Context, host string, r api.SnapshotRequest) (api.SnapshotDone, error) {
+	if host == s.Self {
+		return s.SnapshotHere(ctx, r)
+	}
+	return s.Cluster.Peer(host).SnapshotHere(ctx, r)
+}
+
+// reach the images: those of a copy that runs here by its QEMU. epoch is 0 when none does.
+func (s *Service) reach(ctx context.Context, name string) (list []disk, at images, epoch uint64, end func(), err error) {
+	end = func() {}
+	spec, _ := s.Hypervisor.Spec(name)
+	g := s.State().Guests[name]
+	if list, err = keeping(spec, g.Hypervisor); err != nil {
+		return nil, nil, 0, end, err
+	}
+	if len(g.MayRun) == 0 {
+		return list, closed(s.ImageTool), 0, end, nil
+	}
+	if g.Owner != s.Self || !s.runs(name, g.Copy) {
+		return nil, nil, 0, end, refuse(replicated.Stale, "guest %s does not run on host %s now: look again (`bumpless guests`)", name, s.Self)
+	}
+	monitor, err := qmp.Dial(ctx, s.Hypervisor.DaemonSocket(name, g.Copy))
+	if err != nil {
+		return nil, nil, 0, end, err
+	}
+	return list, open{monitor}, g.Copy, func() { monitor.Close() }, nil
+}
+
+// SnapshotsHere implements api.SnapshotBackend.
+func (s *Service) SnapshotsHere(ctx context.Context, r api.GuestNameRequest) ([]api.Snapshot, error) {
+	disks, at, _, end, err := s.reach(ctx, r.Guest)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	tables, err := at.list(ctx, disks)
+	if err != nil {
+		return nil, fmt.Errorf("list the snapshots of guest %s: %w", r.Guest, err)
+	}
+	return merge(disks, tables), nil
+}
+
+// SnapshotHere implements api.SnapshotBackend.
+func (s *Service) SnapshotHere(ctx context.Context, r api.SnapshotRequest) (done api.SnapshotDone, err error) {
+	if !s.hold(r.Guest) {
+		return done, refuse(replicated.Busy, "another snapshot of guest %s is under way", r.Guest)
+	}
+	defer s.letGo(r.Guest)
+	disks, at, epoch, end, err := s.reach(ctx, r.Guest)
+	if err != nil {
+		return done, err
+	}
+	defer end()
+	tables, err := at.list(ctx, disks)
+	if err != nil {
+		return done, err
+	}
+	if err := fits(r, merge(disks, tables)); err != nil {
+		return done, err
+	}
+	done.Text = says(r)
+	if r.DryRun {
+		done.Text = "would do so: " + done.Text
+		return done, nil
+	}
+	switch r.Change {
+	case api.TakeSnapshot:
+		err = s.take(ctx, r, disks, at, epoch, &done)
+	case api.RemoveSnapshot:
+		err = at.remove(ctx, having(disks, tables, r.Name), r.Name)
+	case api.RestoreSnapshot:
+		if epoch != 0 {
+			return done, refuse(replicated.MayStillRun, "guest %s runs: `bumpless stop %s` first", r.Guest, r.Guest)
+		}
+		err = closed(s.ImageTool).restore(ctx, disks, r.Name)
+	}
+	if err != nil {
+		return api.SnapshotDone{}, fmt.Errorf("%s snapshot %s of guest %s: %w", r.Change, r.Name, r.Guest, err)
+	}
+	return done, nil
+}
+
+// take a snapshot; of a guest that runs, with its file systems still where its agent can.
+func (s *Service) take(ctx context.Context, r api.SnapshotRequest, disks []disk, at images, epoch uint64, done *api.SnapshotDone) error {
+	do := func() error { return at.take(ctx, disks, r.Name) }
+	if epoch == 0 {
+		return do()
+	}
+	state := s.State()
+	if _, moving := state.Moves[r.Guest]; moving {
+		return refuse(replicated.Moving, "guest %s is being moved: order it when the move has ended", r.Guest)
+	}
+	why := fmt.Errorf("the guest has no agent's port: say `agent: true` (`bumpless guest edit %s`)", r.Guest)
+	var held time.Duration
+	var err error
+	if spec, _ := s.Hypervisor.Spec(r.Guest); spec.Agent {
+		held, why, err = s.still(ctx, r.Guest, epoch, config.Ms(state.Guests[r.Guest].BudgetMs), do)
+	} else {
+		err = do()
+	}
+	if why != nil {
+		done.NotFrozen = why.Error()
+		done.Text += fmt.Sprintf("; its file systems were not held still for it, and are as after a power cut: %v", why)
+	} else {
+		done.FrozenMs = float64(held.Microseconds()) / 1000
+		done.Text += fmt.Sprintf("; its file systems were held still for %v", held.Round(100*time.Microsecond))
+	}
+	return err
+}
+
+// fits says why the order cannot be carried out with what is there.
+func fits(r api.SnapshotRequest, all []api.Snapshot) error {
+	i := slices.IndexFunc(all, func(s api.Snapshot) bool { return s.Name == r.Name })
+	switch {
+	case i >= 0 && r.Change == api.TakeSnapshot:
+		return refuse(replicated.AlreadyThere, "guest %s has a snapshot %s already: take another name, or remove it", r.Guest, r.Name)
+	case r.Change == api.TakeSnapshot:
+		return nil
+	case i < 0:
+		return refuse(replicated.Unknown, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest, r.Name, r.Guest)
+	case len(all[i].Missing) > 0 && r.Change == api.RestoreSnapshot:
+		return refuse("lacks", "snapshot %s of guest %s lacks %s: it cannot be restored as a whole", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
+	}
+	return nil
+}
+
+func says(r api.SnapshotRequest) string {
+	switch r.Change {
+	case api.RestoreSnapshot:
+		return fmt.Sprintf("guest %s's disks are as in snapshot %s; what was written since is gone", r.Guest, r.Name)
+	case api.RemoveSnapshot:
+		return fmt.Sprintf("snapshot %s of guest %s is removed", r.Name, r.Guest)
+	}
+	return fmt.Sprintf("guest %s's disks as they are now are snapshot %s", r.Guest, r.Name)
+}
+
+func (s *Service) runs(guest string, epoch uint64) bool {
+	return slices.ContainsFunc(s.Copies(), func(c agent.Observed) bool {
+		return c.Guest == guest && c.Epoch == epoch && c.Status == agent.Running
+	})
+}
+
+// hold the guest for one snapshot.
+func (s *Service) hold(guest string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.held[guest] {
+		return false
+	}
+	if s.held == nil {
+		s.held = map[string]bool{}
+	}
+	s.held[guest] = true
+	return true
+}
+
+func (s *Service) letGo(guest string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.held, guest)
+}
+
+func (s *Service) isHeld(guest string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.held[guest]
+}
+
+// MayStop waits for the end of a snapshot: a guest whose file systems are held still is not
+// stopped for a move. A later one is refused, since the log shows the move.
+func (s *Service) MayStop(ctx context.Context, guest string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*thawWait)
+	defer cancel()
+	for s.isHeld(guest) {
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("a snapshot of guest %s is being taken", guest)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	return nil
+}

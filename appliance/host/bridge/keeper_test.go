@@ -1,0 +1,113 @@
+package bridge
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+
+	"bumpless/iec61850/ether"
+)
+
+// reports keeps what was reported last.
+type reports struct {
+	mu   sync.Mutex
+	last []Problem
+	n    int
+}
+
+func (r *reports) report(list []Problem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.last, r.n = list, r.n+1
+}
+
+// until the last report has a problem with that text, or, for "", none at all.
+func (r *reports) until(t *testing.T, text string, limit time.Duration) {
+	t.Helper()
+	for end := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
+		r.mu.Lock()
+		n, last := r.n, r.last
+		r.mu.Unlock()
+		is := slices.ContainsFunc(last, func(p Problem) bool { return strings.Contains(p.String(), text) })
+		if n > 0 && (text == "" && len(last) == 0 || text != "" && is) {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("after %v %v is reported; want %q", limit, last, text)
+		}
+	}
+}
+
+// newGuest is behind the port g0, and sends GOOSE until the test ends.
+func newGuest(t *testing.T) Guest {
+	t.Helper()
+	ip(t, `link add g0 type veth peer name guest0
+		link set g0 master br0 up
+		link set guest0 up`)
+	t.Cleanup(func() { ip(t, "link del g0") })
+	conn, err := ether.Open("guest0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, end := context.WithCancel(context.Background())
+	var ended sync.WaitGroup
+	ended.Go(func() {
+		for ctx.Err() == nil {
+			_ = conn.Send(ether.Frame{Dst: ether.Addr{1, 0x0c, 0xcd, 1, 0, 1}, EtherType: 0x88b8, Payload: make([]byte, 46)}) // its port may be down
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+	t.Cleanup(func() { end(); ended.Wait(); conn.Close() })
+	return Guest{Name: "prot1", Tap: "g0", Address: conn.Address(), Running: true}
+}
+
+// run until the test ends.
+func run(t *testing.T, f func(context.Context)) {
+	ctx, end := context.WithCancel(context.Background())
+	var ended sync.WaitGroup
+	ended.Go(func() { f(ctx) })
+	t.Cleanup(func() { end(); ended.Wait() })
+}
+
+func TestAGuestJoinsABridgeThatWasMadeAnew(t *testing.T) {
+	newBridge(t)
+	guest, said := newGuest(t), &reports{}
+	k := Keeper{Bridge: "br0", Guests: func() []Guest { return []Guest{guest} }, Report: said.report, Log: slog.New(slog.DiscardHandler)}
+	run(t, k.Run)
+	said.until(t, "", 5*time.Second)
+	ip(t, "link del br0")
+	said.until(t, "bridge br0 does not exist", time.Second)
+	ip(t, `link add br0 type bridge stp_state 0 forward_delay 0 group_fwd_mask 0x4000
+		link set up0 master br0
+		link set br0 up`)
+	back := time.Now()
+	for !inspect(t, "br0").hasPort("g0") {
+		if time.Since(back) > time.Second {
+			t.Fatal("the guest is not on the bridge after a second")
+		}
+		time.Sleep(time.Millisecond)
+	}
+	t.Logf("joined %v after the bridge was there", time.Since(back))
+	said.until(t, "", 5*time.Second)
+}
+
+func TestAGuestThatTheBridgeSwallowsIsReported(t *testing.T) {
+	newBridge(t)
+	guest, said := newGuest(t), &reports{}
+	h := Hearing{Bridge: "br0", Guests: func() []Guest { return []Guest{guest} }, Report: said.report, Log: slog.New(slog.DiscardHandler)}
+	run(t, h.Run)
+	said.until(t, "", 10*time.Second)
+	t.Run("firewall", func(t *testing.T) {
+		addFirewall(t, nftables.TableFamilyBridge, nftables.ChainPolicyDrop, nil, nil)
+		said.until(t, "guest prot1 runs, but is not heard on the station bus", 10*time.Second)
+	})
+	said.until(t, "", 10*time.Second)
+	ip(t, "link set up0 down")
+	said.until(t, "guest prot1 runs, but is not heard on the station bus", 10*time.Second)
+}

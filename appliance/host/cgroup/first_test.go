@@ -1,0 +1,177 @@
+package cgroup
+
+import (
+	"archive/tar"
+	"bytes"
+	_ "embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/testbed/vm"
+)
+
+// debian is a stock system on a disk image, which appliance/testbed/debian.sh builds.
+const debian = "../../../out/cache/debian-2.img"
+
+const (
+	prompt   = "root@debian:~# "
+	patience = 8 * time.Minute // an emulated machine on busy cores
+)
+
+var (
+	//go:embed testdata/guests.conf
+	loadUnit string
+	//go:embed testdata/guests.sh
+	loadScript string
+)
+
+// Two programs want all of a machine: one in the daemon's service, one in another. The kernel and
+// systemd are Debian's own, the units those that `make install` installs.
+func TestE2ELongGuestsComeFirstOnAStockDebian(t *testing.T) {
+	m := startDebian(t)
+	t.Run("CPU", func(t *testing.T) {
+		if guests, others := load(t, m, "cpu"); guests < 50*others {
+			t.Errorf("guests had the CPU for %d µs, others for %d; want some 100 to 1", guests, others)
+		}
+	})
+	t.Run("memory", func(t *testing.T) {
+		if guests, _ := load(t, m, "memory"); guests < 8<<20 {
+			t.Errorf("without a preference, %d bytes of the guests' idle memory were swapped out: others did not need it", guests)
+		}
+		for _, words := range preferences(96, nil, 1) {
+			command(t, m, "systemctl set-property --runtime "+strings.Join(words, " "))
+		}
+		if guests, others := load(t, m, "memory"); guests > 1<<20 || others < 16<<20 {
+			t.Errorf("%d bytes of the guests' memory were swapped out, and %d of others'; want others' only", guests, others)
+		}
+	})
+	t.Run("disk", func(t *testing.T) {
+		const weights = "default 1000\ndefault 100\n"
+		if got := command(t, m, "cat /sys/fs/cgroup/{bumpless,system}.slice/io.bfq.weight"); !strings.Contains(got, weights) {
+			t.Errorf("the disks' scheduler has the weights %q; want %q", got, weights)
+		}
+	})
+}
+
+// load runs one of guests.sh in the daemon's place, and returns what guests and others had.
+func load(t *testing.T, m *vm.Machine, kind string) (guests, others int) {
+	t.Helper()
+	command(t, m, "systemctl set-environment LOAD="+kind)
+	command(t, m, "systemctl start bumpless")
+	said := command(t, m, "cat said")
+	_, result, _ := strings.Cut(said, "guests=")
+	if _, err := fmt.Sscanf(result, "%d others=%d", &guests, &others); err != nil {
+		t.Fatalf("%s: %v: %q", kind, err, said)
+	}
+	t.Logf("%s: guests %d, others %d", kind, guests, others)
+	return guests, others
+}
+
+// command for the shell at the machine's serial port: shorter than its line.
+func command(t *testing.T, m *vm.Machine, line string) string {
+	t.Helper()
+	said, err := m.Command(prompt, line, patience)
+	if err != nil {
+		t.Fatalf("%s: %v", line, err)
+	}
+	return said
+}
+
+// startDebian boots it, with the units installed and space to swap.
+func startDebian(t *testing.T) *vm.Machine {
+	t.Helper()
+	image, err := os.Stat(debian)
+	if err != nil {
+		t.Fatalf("%v: `make unattended` builds it", err)
+	}
+	dir, err := os.MkdirTemp("", "bl") // a socket's path is short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	unpackKernel(t, dir)
+	const swap = 256 << 20
+	m, err := vm.Start(vm.Options{Name: "debian", Dir: dir, Direct: dir, Image: debian, DiskSize: image.Size() + swap, MemoryMiB: 256, Drive: files(t, dir), Steady: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(m.Kill)
+	if _, err := m.Expect(prompt, patience); err != nil {
+		t.Fatal(err)
+	}
+	const sector = 512
+	for _, line := range []string{"tar xf /dev/vdb -C /", "systemctl daemon-reload", "udevadm control --reload && udevadm trigger --settle /dev/vda",
+		fmt.Sprintf("addpart /dev/vda 3 %d %d", image.Size()/sector, swap/sector), "mkswap /dev/vda3 && swapon /dev/vda3"} {
+		command(t, m, line)
+	}
+	return m
+}
+
+// unpackKernel of the image into dir: without firmware, the machine starts in half of the time.
+func unpackKernel(t *testing.T, dir string) {
+	t.Helper()
+	const efiPartition = "@@1M"
+	if out, err := exec.Command("mcopy", "-i", debian+efiPartition, "::vmlinuz", "::initrd", dir).CombinedOutput(); err != nil {
+		t.Fatalf("unpack Debian's kernel: %v: %s", err, out)
+	}
+	// Without what systemd does at the first start after an installation.
+	const cmdline = "root=LABEL=root console=ttyS0 quiet mitigations=off systemd.condition_needs_update=0"
+	if err := os.WriteFile(filepath.Join(dir, "cmdline"), []byte(cmdline), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// files for the machine, as a disk that holds a tar archive.
+func files(t *testing.T, dir string) (disk string) {
+	t.Helper()
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	add := func(name, text string) {
+		err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(len(text))})
+		if err == nil {
+			_, err = w.Write([]byte(text))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, unit := range []string{Slice, "bumpless.service"} {
+		text, err := os.ReadFile(filepath.Join("../../system/systemd", unit))
+		if err != nil {
+			t.Fatal(err)
+		}
+		add("usr/local/lib/systemd/system/"+unit, string(text))
+	}
+	add("etc/systemd/system/bumpless.service.d/load.conf", loadUnit)
+	add("root/guests.sh", loadScript)
+	add("etc/udev/rules.d/60-guests-first.rules", diskRule(t))
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	disk = filepath.Join(dir, "files.tar")
+	if err := os.WriteFile(disk, b.Bytes(), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return disk
+}
+
+// diskRule is what OPERATING.md has people write for udev.
+func diskRule(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile("../../../OPERATING.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(page)) {
+		if strings.Contains(line, "ATTR{queue/scheduler}") {
+			return strings.TrimSpace(line) + "\n"
+		}
+	}
+	t.Fatal("OPERATING.md has no rule for the disks' scheduler")
+	return ""
+}

@@ -1,0 +1,120 @@
+package system
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/atomicfile"
+)
+
+// configFile is what the console writes: the host's name and its network ports.
+const configFile = configDir + "/machine.json"
+
+// configVersion of the file's format.
+const configVersion = 1
+
+// machineConfig is what differs between the hosts of a site. The site file, which
+// is the same on all of them, has the rest.
+type machineConfig struct {
+	Version int    `json:"version"`
+	Name    string `json:"name"`
+	LanA    port   `json:"lan_a"`
+	LanB    port   `json:"lan_b"`
+	Bus     bus    `json:"bus"`
+}
+
+// port is a network port, found by the address that its maker gave it, so that it
+// keeps its use when another card is added.
+type port struct {
+	MAC     string `json:"mac"`
+	Address string `json:"address,omitempty"` // with the length of the network's prefix: 10.1.0.1/24
+}
+
+// bus is the bridge to the station bus, with its port, or with two that are redundant by
+// PRP (IEC 62439-3).
+type bus struct {
+	port
+	Bridge string `json:"bridge"`
+	MACB   string `json:"mac_b,omitempty"` // of the second port; none: no PRP
+}
+
+// maxConfig bounds the file, in bytes.
+const maxConfig = 64 << 10
+
+func readConfig(path string) (c machineConfig, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return c, err
+	}
+	return parseConfig(b)
+}
+
+func parseConfig(b []byte) (c machineConfig, err error) {
+	if len(b) > maxConfig {
+		return c, fmt.Errorf("machine file: %d bytes, at most %d are allowed", len(b), maxConfig)
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&c); err != nil {
+		return c, fmt.Errorf("machine file: %w", err)
+	}
+	return c, c.check()
+}
+
+// check names the first field that is wrong.
+func (c machineConfig) check() error {
+	if c.Version != configVersion {
+		return fmt.Errorf("machine file: version %d, this release reads %d", c.Version, configVersion)
+	}
+	if err := config.HostName(c.Name); err != nil {
+		return fmt.Errorf("machine file: name: %w", err)
+	}
+	if c.LanA.MAC == "" {
+		return errors.New("machine file: lan_a: no port is set")
+	}
+	for _, p := range []struct {
+		field string
+		port  port
+	}{{"lan_a", c.LanA}, {"lan_b", c.LanB}, {"bus", c.Bus.port}, {"bus: second port", port{MAC: c.Bus.MACB}}} {
+		if err := p.port.check(); err != nil {
+			return fmt.Errorf("machine file: %s: %w", p.field, err)
+		}
+	}
+	if c.Bus.Bridge != "" {
+		if err := config.InterfaceName(c.Bus.Bridge); err != nil {
+			return fmt.Errorf("machine file: bus: bridge %w", err)
+		}
+	}
+	return nil
+}
+
+func (p port) check() error {
+	if p.MAC == "" {
+		return nil
+	}
+	if _, err := net.ParseMAC(p.MAC); err != nil {
+		return err
+	}
+	if p.Address == "" {
+		return nil
+	}
+	if _, err := netip.ParsePrefix(p.Address); err != nil {
+		return fmt.Errorf("address %.60q: want ADDRESS/LENGTH, such as 10.1.0.1/24", p.Address)
+	}
+	return nil
+}
+
+// writeConfig replaces the file in one step.
+func writeConfig(path string, c machineConfig) error {
+	b, err := json.MarshalIndent(c, "", "  ")
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(path, append(b, '\n'), 0o600)
+}

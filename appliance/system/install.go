@@ -1,0 +1,210 @@
+package system
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/image/bundle"
+	"bumpless/image/disk"
+	"bumpless/image/efivars"
+	"bumpless/image/secureboot"
+)
+
+// Folders of the boot partition, which is mounted only while it is written.
+const (
+	espDir     = "/esp"
+	kernelsDir = espDir + "/EFI/Linux"
+)
+
+// installing is held by the one install at a time: the console and the network can both ask.
+var installing sync.Mutex
+
+// install writes a bundle's version beside the running one, and asks the firmware to
+// start it once. The running version stays as it is, whenever the power is cut.
+func install(file io.ReaderAt, again bool) (version string, err error) {
+	if !installing.TryLock() {
+		return "", errors.New("another version is being installed: wait for its end")
+	}
+	defer installing.Unlock()
+	keys, err := trustedKeys()
+	if err != nil {
+		return "", err
+	}
+	b, err := bundle.Open(file, keys)
+	if err != nil {
+		return "", err
+	}
+	version = b.Manifest.Version
+	running := runningVersion()
+	if err := b.Manifest.Fits(bundle.Host{Version: running, Security: securityLevel()}); err != nil {
+		return version, err
+	}
+	state, err := efivars.Load(efivars.Dir)
+	if err != nil {
+		return version, err
+	}
+	if state.Good != running {
+		return version, fmt.Errorf("version %s is on trial itself: wait until it is good", running)
+	}
+	after, err := state.Install(version, again)
+	if err != nil {
+		return version, err
+	}
+	if err := b.Verify(); err != nil {
+		return version, err
+	}
+	if err := startable(b); err != nil {
+		return version, err
+	}
+	// The other slot's version is gone from here on: nothing may start it.
+	state.Trial, state.Before, after.Before = "", "", ""
+	if err := efivars.Save(efivars.Dir, state); err != nil {
+		return version, err
+	}
+	if err := writeVersion(b, running); err != nil {
+		return version, fmt.Errorf("install version %s: %w", version, err)
+	}
+	return version, efivars.Save(efivars.Dir, after)
+}
+
+// startable refuses a version that the firmware would not start: the host would stand
+// still until somebody switches it off and on.
+func startable(b *bundle.Bundle) error {
+	if !efivars.SecureBoot(efivars.Dir) {
+		return nil
+	}
+	list, err := efivars.Certificates(efivars.Dir)
+	if err != nil {
+		return fmt.Errorf("read the certificates of Secure Boot: %w", err)
+	}
+	r, _ := b.File(bundle.Kernel)
+	kernel, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	return secureboot.Accepts(list, kernel)
+}
+
+// writeVersion writes the kernel last: without it the root file system is nothing
+// that could be started.
+func writeVersion(b *bundle.Bundle, running string) (err error) {
+	esp := ownPartitions("/sys/class/block", disk.ESP)
+	if len(esp) == 0 {
+		return errors.New("the system's disk has no boot partition")
+	}
+	if err := unix.Mount(esp[0].Device(), espDir, "vfat", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "umask=077"); err != nil {
+		return fmt.Errorf("mount the boot partition: %w", err)
+	}
+	defer func() { err = errors.Join(err, unix.Unmount(espDir, 0)) }()
+	if err := removeKernels(running); err != nil {
+		return err
+	}
+	if err := writeRoot(b); err != nil {
+		return err
+	}
+	kernel, size := b.File(bundle.Kernel)
+	if err := roomFor(size); err != nil {
+		return err
+	}
+	return writeKernel(filepath.Join(kernelsDir, disk.KernelFile(b.Manifest.Version)), kernel)
+}
+
+// removeKernels leaves only the running version's kernel, and what a power cut left
+// half written goes too.
+func removeKernels(running string) error {
+	entries, err := os.ReadDir(kernelsDir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.Name() == disk.KernelFile(running) {
+			continue
+		}
+		if err := os.Remove(filepath.Join(kernelsDir, e.Name())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeRoot writes the slot that the running system is not on.
+func writeRoot(b *bundle.Bundle) error {
+	free, err := freeSlot("/sys/class/block")
+	if err != nil {
+		return err
+	}
+	root, size := b.File(bundle.Root)
+	if size > disk.RootSize {
+		return fmt.Errorf("the root file system has %d bytes, a slot %d", size, disk.RootSize)
+	}
+	f, err := os.OpenFile(free.Device(), os.O_RDWR|unix.O_EXCL, 0)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, root)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// freeSlot is the root partition beside the one that the running system is on.
+func freeSlot(sysfs string) (disk.Partition, error) {
+	all := ownPartitions(sysfs, disk.RootA, disk.RootB)
+	free := slices.DeleteFunc(slices.Clone(all), func(p disk.Partition) bool { return mapped(sysfs, p) })
+	switch {
+	case len(free) == len(all):
+		return disk.Partition{}, errors.New("the running system is on no slot")
+	case len(free) == 0:
+		return disk.Partition{}, errors.New("no slot is free")
+	}
+	return free[0], nil
+}
+
+// roomFor checks the boot partition before anything is written there.
+func roomFor(size int64) error {
+	free, err := freeBytes(espDir)
+	if err == nil && free < size {
+		err = fmt.Errorf("the boot partition has %d bytes free, the kernel needs %d", free, size)
+	}
+	return err
+}
+
+func writeKernel(path string, kernel io.Reader) error {
+	f, err := os.Create(path + ".new")
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, kernel)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path+".new"))
+	}
+	if err := os.Rename(path+".new", path); err != nil {
+		return err
+	}
+	unix.Sync()
+	return nil
+}
+
+// versions says what this host has, for people.
+func versions() string {
+	s, err := efivars.Load(efivars.Dir)
+	if err != nil {
+		return err.Error()
+	}
+	text := fmt.Sprintf("running %s, good %s", runningVersion(), s.Good)
+	for _, part := range [][2]string{{"before it", s.Before}, {"on trial", s.Trial}, {"given up", strings.Join(s.Refused, ", ")}, {"the last run ended by", string(s.Ended)}} {
+		if part[1] != "" {
+			text += ", " + part[0] + " " + part[1]
+		}
+	}
+	if efivars.SecureBoot(efivars.Dir) {
+		text += ", Secure Boot is on"
+	}
+	return text
+}

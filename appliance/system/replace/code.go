@@ -1,0 +1,100 @@
+package replace
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"math/big"
+	"strings"
+	"time"
+)
+
+// Code that a new machine shows, in groups such as ABCD-EFGH-JKLM-NPQR.
+type Code string
+
+const (
+	codeLength, groupLength = 16, 4
+	// codeAlphabet has no two characters that look alike in most fonts; each has 5 bits.
+	codeAlphabet = "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
+)
+
+// NewCode is random.
+func NewCode() Code {
+	random := make([]byte, codeLength)
+	_, _ = rand.Read(random) // never fails
+	for i, r := range random {
+		random[i] = codeAlphabet[int(r)%len(codeAlphabet)]
+	}
+	return grouped(string(random))
+}
+
+func grouped(characters string) Code {
+	var groups []string
+	for i := 0; i < len(characters); i += groupLength {
+		groups = append(groups, characters[i:i+groupLength])
+	}
+	return Code(strings.Join(groups, "-"))
+}
+
+// ParseCode takes what a person has typed: small letters, and groups that are divided otherwise.
+func ParseCode(typed string) (Code, error) {
+	characters := strings.NewReplacer("-", "", " ", "").Replace(strings.ToUpper(typed))
+	if len(characters) != codeLength {
+		return "", fmt.Errorf("a code has %d characters, such as ABCD-EFGH-JKLM-NPQR; this has %d", codeLength, len(characters))
+	}
+	if i := strings.IndexFunc(characters, func(r rune) bool { return !strings.ContainsRune(codeAlphabet, r) }); i >= 0 {
+		return "", fmt.Errorf("a code has no %q: only letters but I and O, and the digits 2 to 9", characters[i:i+1])
+	}
+	return grouped(characters), nil
+}
+
+// rounds make each guess at a code cost some 50 ms of a CPU.
+const rounds = 200_000
+
+// keys of both ends.
+type keys struct{ machine, partner ed25519.PrivateKey }
+
+func (c Code) keys() (k keys, err error) {
+	seeds, err := pbkdf2.Key(sha256.New, string(c), []byte("bumpless successor 1"), rounds, 2*ed25519.SeedSize)
+	if err != nil {
+		return k, err
+	}
+	return keys{ed25519.NewKeyFromSeed(seeds[:ed25519.SeedSize]), ed25519.NewKeyFromSeed(seeds[ed25519.SeedSize:])}, nil
+}
+
+// errOtherCode: the other end has another code.
+var errOtherCode = errors.New("it has another code")
+
+// tlsConfig of the end that has the key own, and speaks to nobody but the one that has other.
+func tlsConfig(own, other ed25519.PrivateKey) (*tls.Config, error) {
+	// Only the key counts; the certificate is what TLS carries it in.
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "successor"}, NotAfter: time.Unix(1<<32, 0)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, own.Public(), own)
+	if err != nil {
+		return nil, err
+	}
+	return &tls.Config{
+		MinVersion:             tls.VersionTLS13,
+		Certificates:           []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: own}},
+		ClientAuth:             tls.RequireAnyClientCert,
+		SessionTicketsDisabled: true,
+		InsecureSkipVerify:     true, // no authority: VerifyConnection wants that one key
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if len(s.PeerCertificates) == 0 {
+				return errOtherCode
+			}
+			key, ok := s.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
+			if !ok || !bytes.Equal(key, other.Public().(ed25519.PublicKey)) {
+				return errOtherCode
+			}
+			return nil
+		},
+	}, nil
+}

@@ -1,0 +1,151 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/host/atomicfile"
+	"bumpless/image/disk"
+	"bumpless/image/efivars"
+)
+
+// bundleFile collects a bundle that comes over the network.
+const bundleFile = dataDir + "/update.bundle"
+
+// turnFile has the version whose update has taken this host out of service.
+const turnFile = dataDir + "/update.turn"
+
+// maxBundle is what two full slots could hold, in bytes.
+const maxBundle = disk.RootSize + disk.ESPSize
+
+// answerWait lets the answer leave before the host restarts.
+const answerWait = time.Second
+
+// service is this machine for the daemon, which passes on what people ask of it
+// (api.Machine).
+type service struct {
+	machine *machine
+	boot    string
+
+	mu         sync.Mutex
+	installing bool
+	problem    string
+}
+
+func (m *machine) serve() error {
+	_ = os.Remove(bundleFile) // of a transfer that a restart has ended; mostly there is none
+	if err := os.Remove(api.MachineSocket); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	l, err := net.Listen("unix", api.MachineSocket)
+	if err != nil {
+		return err
+	}
+	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return err
+	}
+	return rpc.NewMachineServer("this machine", &service{machine: m, boot: string(id[:len(id)-1])}, m.log).Serve(l, nil)
+}
+
+func (s *service) Versions(context.Context) (api.Versions, error) {
+	state, err := efivars.Load(efivars.Dir)
+	if err != nil {
+		return api.Versions{}, err
+	}
+	turn, _ := os.ReadFile(turnFile) // mostly there is none
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return api.Versions{Turn: string(turn), Running: runningVersion(), Good: state.Good, Before: state.Before, Trial: state.Trial, Refused: state.Refused,
+		Ended: string(state.Ended), Installing: s.installing, Problem: s.problem, Boot: s.boot}, nil
+}
+
+func (s *service) Turn(_ context.Context, r api.TurnRequest) (none api.Nothing, err error) {
+	if r.Version != "" {
+		return none, atomicfile.Write(turnFile, []byte(r.Version), 0o600)
+	}
+	if err := os.Remove(turnFile); !errors.Is(err, os.ErrNotExist) {
+		return none, err
+	}
+	return none, nil
+}
+
+func (s *service) WriteBundle(_ context.Context, r api.BundlePart) (none api.Nothing, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.installing {
+		return none, errors.New("a version is being installed")
+	}
+	flags := os.O_CREATE | os.O_WRONLY
+	if r.Offset == 0 {
+		flags |= os.O_TRUNC
+	}
+	f, err := os.OpenFile(bundleFile, flags, 0o600)
+	if err != nil {
+		return none, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return none, err
+	}
+	if r.Offset < 0 || r.Offset > size || r.Offset+int64(len(r.Data)) > maxBundle {
+		return none, fmt.Errorf("a part at byte %d does not follow the %d bytes that are here", r.Offset, size)
+	}
+	_, err = f.WriteAt(r.Data, r.Offset)
+	return none, err
+}
+
+func (s *service) Install(_ context.Context, r api.InstallRequest) (none api.Nothing, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.installing {
+		return none, nil
+	}
+	f, err := os.Open(bundleFile)
+	if err != nil {
+		return none, err
+	}
+	s.installing, s.problem = true, ""
+	go func() {
+		version, err := install(f, r.Again)
+		s.machine.log.Info("versions: install", "version", version, "error", err)
+		err = errors.Join(err, f.Close(), os.Remove(bundleFile))
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.installing = false
+		if err != nil {
+			s.problem = err.Error()
+		}
+	}()
+	return none, nil
+}
+
+func (s *service) Restart(context.Context) (none api.Nothing, err error) {
+	if err := idle("/proc"); err != nil {
+		return none, &api.Refusal{Code: "busy", Text: err.Error()}
+	}
+	time.AfterFunc(answerWait, func() {
+		if err := s.machine.restartIdle(); err != nil {
+			s.machine.log.Error("restart", "error", err)
+		}
+	})
+	return none, nil
+}
+
+// freeBytes of a file system.
+func freeBytes(dir string) (int64, error) {
+	var s unix.Statfs_t
+	err := unix.Statfs(dir, &s)
+	return int64(s.Bavail) * s.Bsize, err
+}

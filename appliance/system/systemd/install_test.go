@@ -1,0 +1,83 @@
+// Package systemd holds the unit file of the daemon, and the tests that keep its
+// promises: guests outlive the daemon, and the daemon is started again for ever.
+package systemd
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// install runs `make install` into a new folder and returns it.
+func install(t *testing.T, variables ...string) (folder string) {
+	t.Helper()
+	folder = t.TempDir()
+	makeInstall(t, folder, variables...)
+	return folder
+}
+
+func makeInstall(t *testing.T, folder string, variables ...string) {
+	t.Helper()
+	out, err := exec.Command("make", append([]string{"--no-print-directory", "-C", "../../..", "install", "DESTDIR=" + folder}, variables...)...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("make install: %v: %s", err, out)
+	}
+}
+
+func read(t *testing.T, path ...string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(path...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+func TestInstallPutsEachFileInItsPlaceAndKeepsTheSiteFile(t *testing.T) {
+	folder := install(t, "PREFIX=/opt/bumpless")
+	for path, mode := range map[string]os.FileMode{
+		"opt/bumpless/bin/bumpless":                                  0o755,
+		"opt/bumpless/lib/systemd/system/bumpless.service":           0o644,
+		"opt/bumpless/lib/systemd/system/bumpless.slice":             0o644,
+		"opt/bumpless/lib/systemd/system/bumpless-relay.service":     0o644,
+		"opt/bumpless/share/bash-completion/completions/bumpless":    0o644,
+		"opt/bumpless/share/zsh/site-functions/_bumpless":            0o644,
+		"opt/bumpless/share/fish/vendor_completions.d/bumpless.fish": 0o644,
+		"etc/bumpless/site.yaml":                                     0o644,
+	} {
+		info, err := os.Stat(filepath.Join(folder, path))
+		if err != nil {
+			t.Error(err)
+		} else if info.Mode() != mode || info.Size() == 0 {
+			t.Errorf("%s has mode %v and %d bytes; want mode %v and some content", path, info.Mode(), info.Size(), mode)
+		}
+	}
+	unit := read(t, folder, "opt/bumpless/lib/systemd/system/bumpless.service")
+	if want := "ExecStart=/opt/bumpless/bin/bumpless run"; !strings.Contains(unit, want) {
+		t.Errorf("the unit has no %q:\n%s", want, unit)
+	}
+	site := filepath.Join(folder, "etc/bumpless/site.yaml")
+	if err := os.WriteFile(site, []byte("mine"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	makeInstall(t, folder)
+	if got := read(t, site); got != "mine" {
+		t.Errorf("a second make install replaced the site file by %q; want it kept", got)
+	}
+}
+
+func TestSystemdUnderstandsEachLineOfTheUnits(t *testing.T) {
+	folder := install(t)
+	for _, target := range []string{"sysinit", "basic", "shutdown", "network-online"} { // systemd's own
+		if err := os.WriteFile(filepath.Join(folder, "usr/local/lib/systemd/system", target+".target"), []byte("[Unit]\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// What is not understood is a warning with status 0.
+	out, err := exec.Command("systemd-analyze", "--root="+folder, "verify", "bumpless.service", "bumpless.slice", "bumpless-relay.service").CombinedOutput()
+	if err != nil || len(out) > 0 {
+		t.Errorf("systemd-analyze verify = %v: %s; want not a word", err, out)
+	}
+}

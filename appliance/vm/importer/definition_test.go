@@ -1,0 +1,158 @@
+package importer
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/vm"
+)
+
+var update = flag.Bool("update", false, "write the answers of testdata anew")
+
+// site has the station bus br0, the network process, and a card for one guest.
+func site(t testing.TB) config.Site {
+	s, err := config.Parse("site.yaml", []byte(`version: 1
+site: s
+hosts: [{name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 65536, bus_bridge: br0, networks: {process: br1}, devices: {card: "0000:07:00.0"}, watchdog: {kind: device}}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// answer is what becomes of a file: the definition, which the site must take, the notes, and
+// what is refused.
+func answer(t testing.TB, file, text string) string {
+	o := Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared}
+	var list []Imported
+	var err error
+	if strings.HasPrefix(text, "<") {
+		var one Imported
+		one, err = FromLibvirt([]byte(text), o)
+		list = []Imported{one}
+	} else {
+		list, err = FromInventory(file, []byte(text), "", "/srv", o)
+	}
+	if err != nil {
+		return "refused:\n" + err.Error() + "\n"
+	}
+	var out strings.Builder
+	for _, one := range list {
+		b, err := one.Guest.Definition()
+		if err == nil {
+			_, err = o.Site.ParseGuest(file, b, nil)
+		}
+		if err != nil {
+			fmt.Fprintf(&out, "the site does not take it: %v\n", err)
+		}
+		out.Write(b)
+		for _, n := range one.Notes {
+			fmt.Fprintf(&out, "# %s\n", n)
+		}
+	}
+	return out.String()
+}
+
+// testdata/*.txt are files as people have them, each with what becomes of it behind the line
+// =====. `go test ./appliance/definition -update` writes that anew; read the difference.
+func TestFilesAsPeopleHaveThem(t *testing.T) {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(files) < 40 {
+		t.Fatalf("%d files, %v; want 40 at least", len(files), err)
+	}
+	for _, file := range files {
+		b, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, want, _ := strings.Cut(string(b), "=====\n")
+		got := answer(t, filepath.Base(file), text)
+		if *update {
+			if err := os.WriteFile(file, []byte(text+"=====\n"+got), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		} else if got != want {
+			t.Errorf("%s becomes\n%s\nwant\n%s", file, got, want)
+		}
+		if strings.Contains(got, "the site does not take it") {
+			t.Errorf("%s: %s", file, got)
+		}
+	}
+}
+
+func TestAnImageTellsItsSize(t *testing.T) {
+	dir := t.TempDir()
+	raw, qcow2 := filepath.Join(dir, "raw"), filepath.Join(dir, "qcow2")
+	head := make([]byte, 104)
+	copy(head, "QFI\xfb\x00\x00\x00\x03")
+	head[28] = 0x40 // 1 GiB
+	if err := os.WriteFile(qcow2, head, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(raw, make([]byte, 3<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		path, format string
+		want         int
+	}{{raw, "raw", 3}, {qcow2, "qcow2", 1024}, {raw, "qcow2", 0}, {qcow2, "raw", 0}, {filepath.Join(dir, "none"), "raw", 0}} {
+		if got, err := vm.ImageMiB(c.path, c.format); got != c.want || (err == nil) != (c.want > 0) {
+			t.Errorf("ImageMiB(%s, %s) = %d, %v; want %d", filepath.Base(c.path), c.format, got, err, c.want)
+		}
+	}
+	if kind, size, err := imageKind(raw, "raw", ""); err != nil || kind != config.DiskLocal || size != 3 {
+		t.Errorf("imageKind() of a file of this machine = %q, %d, %v; want local, 3", kind, size, err)
+	}
+	if _, _, err := imageKind(qcow2, "raw", ""); err == nil || !strings.Contains(err.Error(), "it is qcow2, and is said to be raw") {
+		t.Errorf("imageKind() of a qcow2 said to be raw = %v; want a refusal", err)
+	}
+	if _, _, err := imageKind(filepath.Join(dir, "none"), "raw", ""); err == nil || !strings.Contains(err.Error(), "--disks shared") {
+		t.Errorf("imageKind() of a file that is not here = %v; want the advice", err)
+	}
+}
+
+// An image of a stranger could otherwise show its guest any file of the host.
+func TestAnImageThatReadsAnotherFileIsRefused(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "stranger.qcow2")
+	for what, change := range map[string]func(head []byte){
+		"/etc/shadow":   func(b []byte) { b[15], b[19] = 104, 11; copy(b[104:], "/etc/shadow") },
+		"external data": func(b []byte) { b[79] = 4 },
+	} {
+		head := make([]byte, 256)
+		copy(head, "QFI\xfb\x00\x00\x00\x03")
+		head[28] = 0x40 // 1 GiB
+		change(head)
+		if err := os.WriteFile(path, head, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, kind := range []string{"", config.DiskShared} {
+			if _, _, err := imageKind(path, config.FormatQcow2, kind); err == nil || !strings.Contains(err.Error(), what) {
+				t.Errorf("imageKind(%q) = %v; want a refusal that names %s", kind, err, what)
+			}
+		}
+	}
+}
+
+func FuzzFromLibvirt(f *testing.F) {
+	files, _ := filepath.Glob("testdata/*.txt")
+	for _, file := range files {
+		b, err := os.ReadFile(file)
+		if err != nil {
+			f.Fatal(err)
+		}
+		text, _, _ := strings.Cut(string(b), "=====\n")
+		f.Add(text)
+	}
+	s := site(f)
+	f.Fuzz(func(t *testing.T, text string) {
+		o := Options{Site: s, BudgetMs: 300, Disks: config.DiskShared}
+		_, _ = FromLibvirt([]byte(text), o)
+		_, _ = FromInventory("f", []byte(text), "", "/srv", o)
+	})
+}

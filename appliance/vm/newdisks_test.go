@@ -1,0 +1,89 @@
+package vm
+
+import (
+	"bufio"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// mebibyte makes a file that begins so, and is 1 MiB long.
+func mebibyte(t *testing.T, name, begins string) string {
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, append([]byte(begins), make([]byte, 1<<20-len(begins))...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestANewGuestIsKeptFromADiskThatAnotherProgramHas(t *testing.T) {
+	path := mebibyte(t, "scada.raw", "")
+	spec := Spec{Disks: []Disk{{Path: path, Format: "raw"}}}
+	if found := LookAtNewDisks(spec); len(found.InUse)+len(found.Format) > 0 {
+		t.Errorf("a disk that nobody uses: %+v; want nothing", found)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	// As QEMU locks an image that it writes to (block/file-posix.c): shared, byte for byte.
+	lock := unix.Flock_t{Type: unix.F_RDLCK, Start: lockFrom + 1, Len: 1}
+	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock); err != nil {
+		t.Fatal(err)
+	}
+	if found := LookAtNewDisks(spec); len(found.InUse) != 1 || !strings.Contains(found.InUse[0], path) {
+		t.Errorf("a disk that a QEMU has: %+v; want it in use", found)
+	}
+	spec.Disks[0].ReadOnly = true
+	if found := LookAtNewDisks(spec); len(found.InUse) > 0 {
+		t.Errorf("a CD that another guest reads, too: %+v; want nothing", found)
+	}
+}
+
+// Not as this package thinks that QEMU locks, but as it does.
+func TestQEMUsOwnLockIsSeen(t *testing.T) {
+	path := mebibyte(t, "scada.raw", "")
+	cmd := exec.Command("qemu-system-x86_64", "-M", "none", "-nodefaults", "-display", "none", "-drive", "if=none,id=d,format=raw,file="+path, "-qmp", "stdio")
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	greeting, err := bufio.NewReader(out).ReadString('\n') // with its disks open
+	if err != nil {
+		t.Fatalf("QEMU said %q: %v", greeting, err)
+	}
+	if found := LookAtNewDisks(Spec{Disks: []Disk{{Path: path, Format: "raw"}}}); len(found.InUse) != 1 {
+		t.Errorf("the disk of a QEMU that runs: %+v; want it in use", found)
+	}
+	in.Close()
+	_ = cmd.Process.Kill()
+	_ = cmd.Wait() // it was killed
+}
+
+func TestAnImageIsOfTheFormatThatItsGuestSays(t *testing.T) {
+	raw, qcow2 := mebibyte(t, "raw", ""), mebibyte(t, "qcow2", qcow2Magic)
+	for _, c := range []struct{ path, format, want string }{
+		{raw, "raw", ""},
+		{qcow2, "qcow2", ""},
+		{qcow2, "raw", "is qcow2, and said to be raw"},
+		{raw, "qcow2", "is raw, and said to be qcow2"},
+		{filepath.Join(t.TempDir(), "none"), "raw", ""},
+	} {
+		got := strings.Join(LookAtNewDisks(Spec{Disks: []Disk{{Path: c.path, Format: c.format}}}).Format, "; ")
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s said to be %s: %q; want %q", filepath.Base(c.path), c.format, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package compattest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/migrate/qmp"
+)
+
+const (
+	moveWait = time.Minute
+	// downtimeMs is long, so that a busy host can finish: this is no test of speed.
+	downtimeMs = 5000
+)
+
+// move the guest to the other side, and wait until it has found everything as it was.
+func (t *trial) move(ctx context.Context) error {
+	from, to := t.sides[t.at].runner, t.sides[1-t.at].runner
+	ctx, cancel := context.WithTimeout(ctx, moveWait+checkWait)
+	defer cancel()
+	if err := to.Start(ctx, name, t.epoch+1, true); err != nil {
+		return err
+	}
+	if err := migrate(ctx, from.MoveSocket(name, t.epoch), to.MoveSocket(name, t.epoch+1)); err != nil {
+		said, _ := to.Kill(context.WithoutCancel(ctx), name, t.epoch+1) // the destination's QEMU knows why
+		return fmt.Errorf("%w%s", err, said)
+	}
+	if _, err := from.Kill(ctx, name, t.epoch); err != nil {
+		return err
+	}
+	t.at, t.epoch = 1-t.at, t.epoch+1
+	if err := t.connect(); err != nil {
+		return err
+	}
+	if err := proveHealthy(ctx, to.AgentSocket(name, t.epoch), checkWait); err != nil {
+		return fmt.Errorf("after it was loaded: %w%s", err, t.lastWords())
+	}
+	return nil
+}
+
+// migrate a guest from the QEMU behind one monitor to that behind another one, by QEMU's own
+// migration, and let it run there.
+func migrate(ctx context.Context, source, destination string) error {
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	from, err := qmp.Dial(ctx, source)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := qmp.Dial(ctx, destination)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("connect the two QEMUs: %w", err)
+	}
+	for i, q := range []*qmp.Client{to, from} {
+		// By the return path the source learns whether the guest could be loaded.
+		back := map[string]any{"capability": "return-path", "state": true}
+		err := q.Execute(ctx, "migrate-set-capabilities", map[string]any{"capabilities": []any{back}}, nil)
+		if err == nil {
+			err = q.SendFD(ctx, "migration", ends[i])
+		}
+		unix.Close(ends[i]) // QEMU has its own
+		if err != nil {
+			return err
+		}
+	}
+	if err := from.Execute(ctx, "migrate-set-parameters", map[string]any{"max-bandwidth": int64(10e9), "downtime-limit": downtimeMs}, nil); err != nil {
+		return err
+	}
+	uri := map[string]string{"uri": "fd:migration"}
+	if err := to.Execute(ctx, "migrate-incoming", uri, nil); err != nil {
+		return err
+	}
+	if err := from.Execute(ctx, "migrate", uri, nil); err != nil {
+		return err
+	}
+	if err := completed(ctx, from); err != nil {
+		return err
+	}
+	return run(ctx, to)
+}
+
+// completed waits until the source's QEMU says so.
+func completed(ctx context.Context, q *qmp.Client) error {
+	for {
+		var m struct {
+			Status string `json:"status"`
+			Error  string `json:"error-desc"`
+		}
+		if err := q.Execute(ctx, "query-migrate", nil, &m); err != nil {
+			return err
+		}
+		switch m.Status {
+		case "completed":
+			return nil
+		case "failed", "cancelled":
+			return fmt.Errorf("QEMU's migration has %s: %s", m.Status, m.Error)
+		}
+		if sleep(ctx, pause); ctx.Err() != nil {
+			return fmt.Errorf("QEMU's migration is %q still after %v", m.Status, moveWait)
+		}
+	}
+}
+
+// run the guest that was loaded.
+func run(ctx context.Context, q *qmp.Client) error {
+	if err := q.Execute(ctx, "cont", nil, nil); err != nil {
+		return err
+	}
+	for {
+		var s struct {
+			Status string `json:"status"`
+		}
+		if err := q.Execute(ctx, "query-status", nil, &s); err != nil || s.Status == "running" {
+			return err
+		}
+		if sleep(ctx, pause); ctx.Err() != nil {
+			return errors.New("the guest was loaded and does not run: it is " + s.Status)
+		}
+	}
+}
+
+// lastWords of the guest on its serial line, for an error.
+func (t *trial) lastWords() string {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	q, err := qmp.Dial(ctx, t.sides[t.at].runner.DaemonSocket(name, t.epoch))
+	if err != nil {
+		return ""
+	}
+	defer q.Close()
+	text := ""
+	if err := q.Execute(ctx, "ringbuf-read", map[string]any{"device": "console", "size": 65536}, &text); err != nil || strings.TrimSpace(text) == "" {
+		return ""
+	}
+	text = strings.TrimSpace(text)
+	return "; its serial line ends: " + text[max(0, len(text)-300):]
+}

@@ -1,0 +1,33 @@
+package compattest
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// unpack QEMU's program out of a Debian package into dir. Any other path is the program itself.
+func unpack(ctx context.Context, path, dir string) (program string, err error) {
+	if !strings.HasSuffix(path, ".deb") {
+		return path, nil
+	}
+	if out, err := exec.CommandContext(ctx, "dpkg-deb", "-x", path, dir).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("unpack %s: %w: %.200s", path, err, strings.TrimSpace(string(out)))
+	}
+	found, err := filepath.Glob(filepath.Join(dir, "usr/bin/qemu-system-x86_64"))
+	if err != nil || len(found) != 1 {
+		return "", fmt.Errorf("%s has no qemu-system-x86_64: name the package qemu-system-x86", path)
+	}
+	return found[0], nil
+}
+
+// dataDirs of a QEMU, where it looks for its firmware; none if it does not tell them.
+func dataDirs(ctx context.Context, program string) []string {
+	out, err := exec.CommandContext(ctx, program, "-L", "help").Output()
+	if err != nil {
+		return nil
+	}
+	return strings.Fields(string(out))
+}

@@ -1,0 +1,106 @@
+package qemu
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/vm"
+	"bumpless/migrate/qmp"
+	"bumpless/migrate/qmp/qmptest"
+)
+
+func TestACPUModelIsTakenApartAsQEMUDoes(t *testing.T) {
+	for model, want := range map[string]map[string]bool{
+		"host":                                  {},
+		"max,-avx,+x2apic":                      {"avx": false, "x2apic": true},
+		"EPYC,sse4_1=off,pcid=on,hv-time,,+a_b": {"sse4-1": false, "pcid": true, "hv-time": true, "a-b": true},
+		"Westmere,model-id=x,phys-bits=40":      {},
+	} {
+		name, options := parseModel(model)
+		if before, _, _ := strings.Cut(model, ","); name != before || !maps.Equal(options, want) {
+			t.Errorf("parseModel(%q) = %q, %v; want %v", model, name, options, want)
+		}
+	}
+}
+
+// A host whose max has no AVX: Skylake has it all the same, until QEMU leaves it out.
+func TestAModelsFlagsAreThoseThatTheHostHas(t *testing.T) {
+	models := map[string]string{"max": `"sse2": true, "mds-no": true, "aes": true, "avx": false, "level": 13`, "Skylake": `"sse2": true, "mds-no": true, "avx": true, "aes": true`, "Penryn": `"sse2": true, "aes": false`}
+	path := filepath.Join(t.TempDir(), "q")
+	qmptest.Serve(t, path, func(c qmptest.Command) (string, error) {
+		if c.Execute == "query-cpu-definitions" {
+			return `[{"name": "max", "migration-safe": false, "unavailable-features": []}, {"name": "Penryn", "migration-safe": true, "unavailable-features": []}, ` +
+				`{"name": "Skylake", "migration-safe": true, "unavailable-features": ["avx"]}, {"name": "Odd", "migration-safe": true}]`, nil
+		}
+		name, _ := c.Arguments["model"].(map[string]any)["name"].(string)
+		if props, known := models[name]; known {
+			return `{"model": {"name": "x", "props": {` + props + `}}}`, nil
+		}
+		return "", errors.New("no such CPU model")
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	q, err := qmp.Dial(ctx, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	c, err := readCPUs(ctx, q, []string{"Skylake", "max", "nonsense"})
+	if err != nil || !slices.Equal(c.Flags["Skylake"], []string{"aes", "sse2"}) || len(c.Flags) != 2 {
+		t.Errorf("flags = %v, %v; want aes and sse2 of Skylake, and none of a model that does not exist", c.Flags, err)
+	}
+	if want := map[string]int{"Penryn": 1}; !maps.Equal(c.Models, want) {
+		t.Errorf("models = %v; want %v", c.Models, want)
+	}
+}
+
+// The QEMU of this machine, which the tests of `make check` install. It ends at once when it
+// is started for the first time.
+func TestQEMUSaysWhichFlagsAGuestHas(t *testing.T) {
+	dir, err := os.MkdirTemp("", "cpu") // short: a socket's path has 108 bytes
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	binary := filepath.Join(t.TempDir(), "qemu")
+	script := "#!/bin/sh\n[ -e $0.asked ] || { touch $0.asked; exit 1; }\nexec qemu-system-x86_64 \"$@\"\n"
+	if err := os.WriteFile(binary, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	r := &Runner{Store: vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Name: "main1", Accel: "tcg", CPU: "max"}}}, Binary: binary}
+	c := r.learnCPUs(t.Context(), "10", map[string]vm.Copy{"main1": {Guest: "main1", CPU: "max,-avx"}})
+	if c.Problem != "" {
+		t.Fatal(c.Problem)
+	}
+	lost, err := c.Lost(r.Specs["main1"], vm.CPUs{Started: map[string]string{"main1": "max"}, Flags: c.Flags})
+	if err != nil || len(lost) != 0 {
+		t.Errorf("Lost() = %v, %v; want none", lost, err)
+	}
+	if lost := vm.Without(c.Flags["max"], c.Flags["max,-avx"]); !slices.Contains(lost, "avx") {
+		t.Errorf("max has %v more than max,-avx; want avx among them", lost)
+	}
+	if c.Models["Westmere"] < 40 {
+		t.Errorf("models = %v; want Westmere with 40 flags or more", c.Models)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
+		t.Errorf("%v, %v are left of the QEMU that was asked; want nothing", left, err)
+	}
+}
+
+func TestWindowsFindsHyperVAndLocalTime(t *testing.T) {
+	s := vm.Spec{Name: "w", MemoryMiB: 64, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "Haswell-noTSX", Accel: "kvm", Kernel: "/k", Initrd: "/i", Windows: true}
+	words, err := arguments(s, "/d", false)
+	if line := strings.Join(words, " "); err != nil || !strings.Contains(line, "-cpu Haswell-noTSX,hv-relaxed=on,") || !strings.Contains(line, "-rtc base=localtime") {
+		t.Errorf("arguments() of a Windows guest = %s, %v; want Hyper-V's flags and local time", line, err)
+	}
+	if model := cpuModel(cpuArgument(s)); model != s.CPU {
+		t.Errorf("cpuModel() = %s; want %s, by which servers are compared", model, s.CPU)
+	}
+}

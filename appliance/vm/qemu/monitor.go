@@ -1,0 +1,87 @@
+package qemu
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"bumpless/appliance/vm"
+	"bumpless/migrate/qmp"
+)
+
+// monitorWait bounds one look: a monitor is silent while QEMU completes a
+// migration.
+const monitorWait = time.Second
+
+// Look asks the copy's monitor for its state.
+func (r *Runner) Look(ctx context.Context, c vm.Copy) vm.State {
+	ctx, cancel := context.WithTimeout(ctx, monitorWait)
+	defer cancel()
+	status, err := r.status(ctx, c)
+	switch {
+	case err != nil:
+		return vm.Unclear
+	case status == "running":
+		if c.Incoming && r.MarkRan(c.Guest, c.Epoch) != nil {
+			return vm.Unclear
+		}
+		return vm.Running
+	case c.Incoming:
+		return vm.Incoming
+	}
+	return vm.Paused
+}
+
+func (r *Runner) status(ctx context.Context, c vm.Copy) (string, error) {
+	q, err := qmp.Dial(ctx, filepath.Join(c.Dir, vm.DaemonSocket))
+	if err != nil {
+		return "", err
+	}
+	defer q.Close()
+	var answer struct {
+		Status string `json:"status"`
+	}
+	err = q.Execute(ctx, "query-status", nil, &answer)
+	return answer.Status, err
+}
+
+// command gives a copy's monitor one that has no arguments.
+func (r *Runner) command(ctx context.Context, guest string, epoch uint64, name string) error {
+	q, err := qmp.Dial(ctx, r.DaemonSocket(guest, epoch))
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	return q.Execute(ctx, name, nil, nil)
+}
+
+// Pause halts a copy's vCPUs. It keeps its memory and the locks of its disks.
+func (r *Runner) Pause(ctx context.Context, guest string, epoch uint64) error {
+	if err := r.command(ctx, guest, epoch, "stop"); err != nil {
+		return fmt.Errorf("pause guest %s: %w", guest, err)
+	}
+	return nil
+}
+
+// Continue lets a paused copy run on. A migration that was left unfinished is
+// cancelled first; QEMU refuses `cont` until that is done.
+func (r *Runner) Continue(ctx context.Context, guest string, epoch uint64) error {
+	q, err := qmp.Dial(ctx, filepath.Join(r.Dir(guest, epoch), vm.DaemonSocket))
+	if err != nil {
+		return fmt.Errorf("continue guest %s: %w", guest, err)
+	}
+	defer q.Close()
+	for {
+		if err = q.Execute(ctx, "migrate_cancel", nil, nil); err == nil {
+			if err = q.Execute(ctx, "cont", nil, nil); err == nil {
+				return nil
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("continue guest %s: %w", guest, err)
+		case <-time.After(2 * time.Millisecond):
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package qemu
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/vm"
+)
+
+// openFolder of a copy, for its QEMU.
+func openFolder(s vm.Spec, dir string) (*os.File, error) {
+	if user := s.User(); user != 0 && canChangeUser() {
+		if err := errors.Join(os.Chown(dir, -1, user), os.Chmod(dir, 0o710)); err != nil {
+			return nil, fmt.Errorf("let QEMU enter its folder: %w", err)
+		}
+	}
+	return os.OpenFile(dir, unix.O_PATH|unix.O_DIRECTORY, 0)
+}
+
+// userArguments. QEMU's sandbox would forbid the change itself. Afterwards there are no rights to
+// gain: the process is not root, and may start no program.
+func userArguments(s vm.Spec, canChange bool) []string {
+	const sandbox = "on,obsolete=deny,spawn=deny,resourcecontrol=deny,elevateprivileges="
+	user := s.User()
+	if user == 0 || !canChange {
+		return []string{"-sandbox", sandbox + "deny"}
+	}
+	return []string{"-sandbox", sandbox + "allow", "-run-with", fmt.Sprintf("user=%d:%d", user, user)}
+}
+
+// canChangeUser tells whether this process is root and has those users: in a user namespace it
+// may have one only.
+func canChangeUser() bool {
+	if os.Geteuid() != 0 {
+		return false
+	}
+	b, err := os.ReadFile("/proc/self/uid_map")
+	return err == nil && hasUsers(string(b))
+}
+
+// hasUsers of a /proc/self/uid_map: first number inside, first outside, how many
+// (user_namespaces(7)).
+func hasUsers(ids string) bool {
+	for line := range strings.Lines(ids) {
+		var inside, outside, count int
+		if _, err := fmt.Sscan(line, &inside, &outside, &count); err == nil && inside <= vm.FirstUser && inside+count >= vm.FirstUser+vm.Users {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,95 @@
+package xen
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"bumpless/appliance/vm"
+)
+
+// port of a domain: an interface of the host, on a bridge.
+type port struct{ mac, bridge, name string }
+
+// ports that the guest has on this host.
+func (r *Runner) ports(s vm.Spec, epoch uint64) (list []port) {
+	for _, p := range s.Ports {
+		if p.Bridge != "" {
+			list = append(list, port{p.MAC, p.Bridge, r.Tap(s.Name, epoch, len(list))})
+		}
+	}
+	return list
+}
+
+// cpuWeight of a domain (xl.cfg(5)). Dom0 has 256: where it shares a CPU with guests, the daemon's
+// leases and the watchdog come first.
+const cpuWeight = 64
+
+// fields of a guest's definition that xl calls otherwise.
+var fields = map[string]string{"ramdisk": "initrd", "extra": "cmdline"}
+
+// configuration file of a domain (xl.cfg(5)). It is of type PVH: that needs no QEMU, and can be moved
+// with Debian's Xen, which is built without shadow paging.
+func configuration(s vm.Spec, domain string, ports []port) (string, error) {
+	if s.Kernel == "" {
+		return "", fmt.Errorf("a guest under Xen needs a kernel: set guests[].kernel and initrd")
+	}
+	var b strings.Builder
+	var bad error
+	text := func(name, value string) {
+		q, err := quote(value)
+		if err != nil {
+			bad = fmt.Errorf("%s: %w", cmp.Or(fields[name], name), err)
+		}
+		fmt.Fprintf(&b, "%s = %s\n", name, q)
+	}
+	texts := func(name string, values []string) {
+		var list []string
+		for _, v := range values {
+			q, err := quote(v)
+			if err != nil {
+				bad = fmt.Errorf("%s: %w", name, err)
+			}
+			list = append(list, q)
+		}
+		fmt.Fprintf(&b, "%s = [%s]\n", name, strings.Join(list, ", "))
+	}
+	text("name", domain)
+	text("type", "pvh")
+	fmt.Fprintf(&b, "memory = %d\nvcpus = %d\ncpu_weight = %d\n", s.MemoryMiB, s.VCPUs, cpuWeight)
+	text("kernel", s.Kernel)
+	if s.Initrd != "" {
+		text("ramdisk", s.Initrd)
+	}
+	text("extra", s.Cmdline)
+	if len(s.CPUs) > 0 {
+		text("cpus", strings.Trim(strings.ReplaceAll(fmt.Sprint(s.CPUs), " ", ","), "[]"))
+	}
+	// Whatever ends the domain: nobody but the daemon starts the guest again.
+	for _, event := range []string{"on_poweroff", "on_reboot", "on_crash", "on_watchdog", "on_soft_reset"} {
+		text(event, "destroy")
+	}
+	var disks []string
+	for i, d := range s.Disks {
+		disks = append(disks, disk(i, d))
+	}
+	if len(disks) > 0 {
+		texts("disk", disks)
+	}
+	var vifs []string
+	for _, p := range ports {
+		vifs = append(vifs, fmt.Sprintf("mac=%s,bridge=%s,vifname=%s", p.mac, p.bridge, p.name))
+	}
+	texts("vif", vifs)
+	return b.String(), bad
+}
+
+// quote a text for xl: it knows no escapes that all versions read alike.
+func quote(text string) (string, error) {
+	for _, mark := range []string{`"`, "'"} {
+		if !strings.ContainsAny(text, mark+"\\\n\r") {
+			return mark + text + mark, nil
+		}
+	}
+	return `""`, fmt.Errorf("%.80q holds both kinds of quotation marks, a backslash or a line break, which xl does not take", text)
+}

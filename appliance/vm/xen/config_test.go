@@ -1,0 +1,15 @@
+package xen
+
+import (
+	"strings"
+	"testing"
+
+	"bumpless/appliance/vm"
+)
+
+func TestATextThatXlDoesNotTakeIsNamedAsItsField(t *testing.T) {
+	_, err := configuration(vm.Spec{Name: "g", Kernel: "/k", Cmdline: `a\b`}, "x", nil)
+	if err == nil || !strings.HasPrefix(err.Error(), "cmdline: ") {
+		t.Errorf("configuration() = %v; want the field cmdline", err)
+	}
+}

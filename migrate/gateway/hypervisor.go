@@ -1,0 +1,40 @@
+package gateway
+
+import (
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/move"
+	"bumpless/migrate/qemu"
+	"bumpless/migrate/xen"
+)
+
+func sourceOf(c gatewayapi.SourceConfig) move.Source {
+	if c.Domain != "" {
+		lowerPriority(dom0Nice)
+		return xen.NewSource(c.Domain, c.RunDir, c.WrittenDisks)
+	}
+	return qemu.NewSource(c.QMP)
+}
+
+func destinationOf(c gatewayapi.DestinationConfig) move.Destination {
+	if c.Domain != "" {
+		lowerPriority(dom0Nice)
+		return xen.NewDestination(xen.Identity{Domain: c.Domain, Interfaces: c.Interfaces})
+	}
+	return qemu.NewDestination(c.QMP)
+}
+
+// xenPipe between xl, whose pipes are standard input and output, and a gateway.
+func xenPipe(in io.Reader, out io.Writer) int {
+	signal.Ignore(syscall.SIGPIPE)
+	xlIn, isFile := in.(*os.File)
+	xlOut, too := out.(*os.File)
+	if !isFile || !too {
+		return 1
+	}
+	return xen.Pipe(xlIn, xlOut)
+}

@@ -1,0 +1,52 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/migrate/gatewayapi"
+)
+
+// atWork is the stacks of goroutines that still work for a move.
+func atWork() (list []string) {
+	b := make([]byte, 4<<20)
+	for _, stack := range strings.Split(string(b[:runtime.Stack(b, true)]), "\n\n") {
+		for _, worker := range []string{"move.(*source)", "move.(*reader)", "move.(*remote)", "move.(*destination)", "send.(*Sender)", "send.(*Table)"} {
+			if strings.Contains(stack, worker) {
+				list = append(list, stack)
+				break
+			}
+		}
+	}
+	return list
+}
+
+func TestAMoveLeavesNothingBehind(t *testing.T) {
+	for name, change := range map[string]func(b *bench){
+		"moved":       func(b *bench) {},
+		"rolled back": func(b *bench) { b.source.BudgetMs, b.source.PauseAt = 150, gatewayapi.Draining },
+		"stalled": func(b *bench) {
+			b.source.BudgetMs = 150
+			b.ask = func(context.Context) error { b.valve.Shut(); return nil }
+		},
+		"refused":      func(b *bench) { b.ask = func(context.Context) error { return errors.New("no") } },
+		"too much RAM": func(b *bench) { b.destination.RAMBytes = 1 << 20 },
+		"not loaded":   func(b *bench) { b.dst.failLoad = true },
+	} {
+		b := newBench(t)
+		change(b)
+		b.begin()
+		b.result(0)
+		b.valve.Open()
+		b.result(1)
+		for end := time.Now().Add(5 * time.Second); len(atWork()) > 0; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatalf("%s: goroutines are left:\n%s", name, strings.Join(atWork(), "\n\n"))
+			}
+		}
+	}
+}

@@ -1,0 +1,647 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/link"
+	"bumpless/migrate/link/linktest"
+	"bumpless/migrate/link/pairtest"
+	"bumpless/migrate/move"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// bench is a move between two fake QEMUs.
+type bench struct {
+	t           testing.TB
+	src, dst    *fakeQEMU
+	site        *linktest.Site
+	source      gatewayapi.SourceConfig
+	destination gatewayapi.DestinationConfig
+	ask         func(context.Context) error
+	on, runs    <-chan struct{} // the daemon says so
+	valve       *pairtest.Valve
+	lans        func(address string) []string // in place of the valve
+	onEvent     func(side string, e gatewayapi.Event)
+	strangers   func(address string) // come before the source
+
+	stopSource, stopDestination context.CancelCauseFunc
+	results                     [2]chan gatewayapi.Result
+	refused                     chan string // connections that the destination refused
+}
+
+// runSource as Main does.
+func runSource(ctx context.Context, c gatewayapi.SourceConfig, d move.Daemon) (gatewayapi.Result, error) {
+	return move.RunSource(ctx, c, sourceOf(c), nil, d)
+}
+
+func runDestination(ctx context.Context, c gatewayapi.DestinationConfig, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
+	return move.RunDestination(ctx, c, destinationOf(c), move.Daemon{Report: report})
+}
+
+func newBench(t testing.TB) *bench {
+	t.Helper()
+	b := &bench{t: t, src: newFake(t, "running"), dst: newFake(t, "inmigrate"), site: linktest.NewSite(t), valve: pairtest.NewValve(t), refused: make(chan string, 100)}
+	b.source = gatewayapi.SourceConfig{Move: "m", Guest: "g", QMP: b.src.Path, RunDir: t.TempDir(), Policy: "precopy", TLS: pairtest.Files(b.site, "src"), Peer: "dst",
+		BudgetMs: 2000, MarginMs: 50, PassIntervalMs: 20}
+	b.destination = gatewayapi.DestinationConfig{Move: "m", Guest: "g", QMP: b.dst.Path, TLS: pairtest.Files(b.site, "dst"), Peer: "src", Listen: []string{"127.0.0.1:0"}}
+	return b
+}
+
+// begin starts both gateways; the link goes through the valve.
+func (b *bench) begin() {
+	b.t.Helper()
+	b.src.run()
+	b.dst.run()
+	var ctx [2]context.Context
+	ctx[0], b.stopSource = context.WithCancelCause(context.Background())
+	ctx[1], b.stopDestination = context.WithCancelCause(context.Background())
+	var running sync.WaitGroup // they hold the memory file, and the next test's must be the only one
+	b.t.Cleanup(func() { b.stopSource(nil); b.stopDestination(nil); running.Wait() })
+	b.results = [2]chan gatewayapi.Result{make(chan gatewayapi.Result, 1), make(chan gatewayapi.Result, 1)}
+	addresses := make(chan []string, 1)
+	running.Go(func() {
+		r, err := runDestination(ctx[1], b.destination, func(e gatewayapi.Event) {
+			if len(e.Addresses) > 0 {
+				addresses <- e.Addresses
+			}
+			if e.Phase == gatewayapi.Connecting && e.Result != nil {
+				b.refused <- e.Result.Reason
+			}
+			b.tell("destination", e)
+		})
+		b.results[1] <- ended(r, err)
+	})
+	select {
+	case a := <-addresses:
+		if b.strangers != nil {
+			b.strangers(a[0])
+		}
+		if b.lans == nil {
+			b.lans = func(a string) []string { return []string{b.valve.To(a)} }
+		}
+		b.source.Addresses = b.lans(a[0])
+	case <-time.After(10 * time.Second):
+		b.t.Fatal("the destination does not listen")
+	}
+	running.Go(func() {
+		r, err := runSource(ctx[0], b.source, b.daemon())
+		b.results[0] <- ended(r, err)
+	})
+}
+
+// daemon of the source.
+func (b *bench) daemon() move.Daemon {
+	return move.Daemon{Report: func(e gatewayapi.Event) { b.tell("source", e) }, AllowStop: b.ask, GoOn: b.on, Runs: b.runs}
+}
+
+func ended(r gatewayapi.Result, err error) gatewayapi.Result {
+	if err != nil {
+		r.Outcome, r.Reason = gatewayapi.Failed, err.Error()
+	}
+	return r
+}
+
+func (b *bench) tell(side string, e gatewayapi.Event) {
+	if b.onEvent != nil {
+		b.onEvent(side, e)
+	}
+}
+
+func (b *bench) result(side int) gatewayapi.Result {
+	b.t.Helper()
+	select {
+	case r := <-b.results[side]:
+		return r
+	case <-time.After(30 * time.Second):
+		b.t.Fatalf("a gateway does not end; at work are:\n%s", strings.Join(atWork(), "\n\n"))
+		return gatewayapi.Result{}
+	}
+}
+
+func (b *bench) committed() bool {
+	_, err := os.Stat(filepath.Join(b.source.RunDir, gatewayapi.CommittedMarker))
+	return err == nil
+}
+
+// guest checks where the guest runs: "src", "dst", or "" for a source that is
+// paused for good.
+func (b *bench) guest(where string) {
+	b.t.Helper()
+	src, _ := b.src.is()
+	dst, _ := b.dst.is()
+	want := map[string][2]bool{"src": {true, false}, "dst": {false, true}, "": {false, false}}[where]
+	if have := [2]bool{src == "running", dst == "running"}; have != want {
+		b.t.Errorf("source %s, destination %s; want the guest to run at %q", src, dst, where)
+	}
+}
+
+// Over a long way a handshake takes as long as a pass.
+func TestAllConnectionsShakeHandsAtATime(t *testing.T) {
+	const delay, connections = 150 * time.Millisecond, 8
+	b := newBench(t)
+	b.source.Connections = connections
+	b.valve.Delay.Store(int64(delay))
+	streams := make(chan float64, 1)
+	b.onEvent = func(side string, e gatewayapi.Event) {
+		if side == "source" && e.Phase == gatewayapi.Streaming && b.valve.Delay.Swap(0) > 0 {
+			streams <- e.AtMs
+		}
+	}
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.Moved {
+		t.Fatalf("%+v; want moved", r)
+	}
+	if took := <-streams; took > 0.75*connections*gatewayapi.Ms(2*delay) {
+		t.Errorf("%d connections over %v there and as much back took %.0f ms; want about 2 times that, not %d", connections, delay, took, connections)
+	}
+}
+
+func TestAGuestMovesWithAllItsMemory(t *testing.T) {
+	for _, policy := range []string{"precopy", "delayed", "bumpless"} {
+		for _, connections := range []int{1, 2, 5} {
+			b := newBench(t)
+			b.source.Policy, b.source.Connections, b.src.hot = policy, connections, 40
+			b.begin()
+			s, d := b.result(0), b.result(1)
+			if s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved || !s.DigestEqual || !b.committed() {
+				t.Fatalf("%s, %d connections: %+v, %+v; want moved", policy, connections, s, d)
+			}
+			b.guest("dst")
+			if s.RAMBytes != fakePages*4096 || s.LinkBytes == 0 || s.Passes < 2 || s.StopMs <= 0 || s.Parts.ReadyMs > s.Parts.RunningMs {
+				t.Errorf("%s: figures %+v", policy, s)
+			}
+			if !maps.Equal(b.src.image(), b.dst.image()) {
+				t.Errorf("%s: the destination's memory is not the source's", policy)
+			}
+		}
+	}
+}
+
+// image is a copy of the pages that are not zero.
+func (q *fakeQEMU) image() map[uint64]uint32 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	m := maps.Clone(q.memory)
+	maps.DeleteFunc(m, func(_ uint64, fill uint32) bool { return fill == 0 })
+	return m
+}
+
+// READY can be here before the end of DRAIN is known, and RUNNING together with
+// the end of the link: neither may look like a failure.
+func TestAnswersThatOvertakeAreNotFailures(t *testing.T) {
+	for i := range 15 {
+		b := newBench(t)
+		b.source.PassIntervalMs, b.source.Connections = 1, 1
+		b.begin()
+		if s, d := b.result(0), b.result(1); s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved {
+			t.Fatalf("move %d: source %s %q, destination %s %q; want moved", i, s.Outcome, s.Reason, d.Outcome, d.Reason)
+		}
+	}
+}
+
+func TestALinkThatStallsInTheStopPhaseIsRolledBackWithinTheBudget(t *testing.T) {
+	b := newBench(t)
+	b.source.BudgetMs = 300
+	b.src.hot = 20
+	b.ask = func(context.Context) error { b.valve.Shut(); return nil }
+	b.begin()
+	r := b.result(0)
+	if r.Outcome != gatewayapi.RolledBack || r.StopMs > 300 || r.StopMs < 200 || !strings.Contains(r.Reason, "the deadline passed") {
+		t.Errorf("%s after %.1f ms: %q; want rolled back between 200 and 300 ms", r.Outcome, r.StopMs, r.Reason)
+	}
+	b.guest("src")
+	if b.committed() {
+		t.Error("the move is marked as committed")
+	}
+	b.valve.Open()
+	if d := b.result(1); d.Outcome != gatewayapi.Failed {
+		t.Errorf("the destination says %s; want failed", d.Outcome)
+	}
+	b.guest("src")
+}
+
+func TestADaemonThatGoesAwayBeforeCommitGetsItsGuestBackAtOnce(t *testing.T) {
+	for phase, want := range map[gatewayapi.Phase]gatewayapi.Outcome{gatewayapi.Streaming: gatewayapi.Failed, gatewayapi.AskingStop: gatewayapi.Failed, gatewayapi.Stopped: gatewayapi.RolledBack, gatewayapi.Draining: gatewayapi.RolledBack, gatewayapi.AtReady: gatewayapi.RolledBack} {
+		b := newBench(t)
+		b.source.BudgetMs, b.source.PauseAt = 20_000, phase
+		b.source.PassIntervalMs = 100
+		var once sync.Once
+		b.onEvent = func(side string, e gatewayapi.Event) {
+			if side == "source" && e.Phase == phase {
+				once.Do(func() {
+					go func() {
+						time.Sleep(30 * time.Millisecond) // into the phase
+						b.stopSource(errors.New("the daemon is gone"))
+					}()
+				})
+			}
+		}
+		if phase == gatewayapi.AskingStop {
+			b.ask = func(ctx context.Context) error { <-ctx.Done(); return context.Cause(ctx) }
+		}
+		b.begin()
+		r := b.result(0)
+		if r.Outcome != want || r.StopMs > 1000 || !strings.Contains(r.Reason, "the daemon is gone") {
+			t.Errorf("%s: %s after %.1f ms: %q; want %s at once, and why", phase, r.Outcome, r.StopMs, r.Reason, want)
+		}
+		b.guest("src")
+		if d := b.result(1); d.Outcome != gatewayapi.Failed || b.committed() {
+			t.Errorf("%s: destination %s, committed %v; want failed, false", phase, d.Outcome, b.committed())
+		}
+	}
+}
+
+func TestADaemonThatGoesAwayAfterCommitChangesNothing(t *testing.T) {
+	b := newBench(t)
+	b.onEvent = func(side string, e gatewayapi.Event) {
+		if e.Phase == gatewayapi.Committed && side == "source" {
+			b.stopSource(errors.New("the daemon is gone"))
+		}
+		if e.Phase == gatewayapi.Committed && side == "destination" {
+			b.stopDestination(errors.New("the daemon is gone"))
+		}
+	}
+	b.begin()
+	if s, d := b.result(0), b.result(1); s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved {
+		t.Errorf("source %s %q, destination %s %q; want moved", s.Outcome, s.Reason, d.Outcome, d.Reason)
+	}
+	b.guest("dst")
+}
+
+func TestCommitWithoutAnAnswerLeavesTheSourcePaused(t *testing.T) {
+	b := newBench(t)
+	b.onEvent = func(side string, e gatewayapi.Event) {
+		if side == "destination" && e.Phase == gatewayapi.Committed {
+			b.valve.Shut()
+		}
+	}
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.InDoubt || !b.committed() {
+		t.Errorf("%s %q, committed %v; want in doubt and committed", r.Outcome, r.Reason, b.committed())
+	}
+	b.guest("dst")
+}
+
+func TestADestinationThatCannotRunTheGuestIsInDoubtForTheSource(t *testing.T) {
+	b := newBench(t)
+	b.dst.refuseGo = 1
+	b.begin()
+	s, d := b.result(0), b.result(1)
+	if s.Outcome != gatewayapi.InDoubt || d.Outcome != gatewayapi.Failed || !strings.Contains(s.Reason, "not finalized") {
+		t.Errorf("source %s %q, destination %s; want in doubt with QEMU's words, failed", s.Outcome, s.Reason, d.Outcome)
+	}
+	b.guest("")
+}
+
+func TestFailuresAtTheDestinationAreRolledBack(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		change  func(b *bench)
+		outcome gatewayapi.Outcome
+		why     string
+	}{
+		{"QEMU cannot load the guest", func(b *bench) { b.dst.failLoad = true }, gatewayapi.RolledBack, "could not load"},
+		{"QEMU dies while it streams", func(b *bench) {
+			b.onEvent = func(side string, e gatewayapi.Event) {
+				if side == "source" && e.Pass != nil {
+					b.dst.die()
+				}
+			}
+			b.source.Policy, b.source.BudgetMs, b.source.FixedMs, b.src.hot = "bumpless", 51, 1, 400 // it streams until it is refused
+			b.source.PassIntervalMs = 500                                                            // which takes long enough for the death to be noticed
+		}, gatewayapi.Failed, ""},
+		{"QEMU dies at READY", func(b *bench) {
+			b.source.PauseAt = gatewayapi.AtReady
+			b.source.BudgetMs = 300
+			b.onEvent = func(side string, e gatewayapi.Event) {
+				if side == "source" && e.Phase == gatewayapi.AtReady {
+					b.dst.die()
+				}
+			}
+		}, gatewayapi.RolledBack, ""},
+		{"it is aborted while it drains", func(b *bench) {
+			b.destination.PauseAt = gatewayapi.Draining
+			b.onEvent = func(side string, e gatewayapi.Event) {
+				if side == "destination" && e.Phase == gatewayapi.Draining {
+					b.stopDestination(errors.New("no more"))
+				}
+			}
+		}, gatewayapi.RolledBack, ""},
+		{"less RAM than the guest has", func(b *bench) {
+			b.destination.RAMBytes, b.source.PassIntervalMs = 1<<20, 1000 // it is refused well before the second look
+		}, gatewayapi.Refused, "1 MiB are allowed"},
+		{"another move", func(b *bench) { b.destination.Move = "x" }, gatewayapi.Failed, ""},
+	} {
+		b := newBench(t)
+		c.change(b)
+		b.begin()
+		r := b.result(0)
+		if r.Outcome != c.outcome || !strings.Contains(r.Reason, c.why) || b.committed() {
+			t.Errorf("%s: %s %q, committed %v; want %s because of %q", c.name, r.Outcome, r.Reason, b.committed(), c.outcome, c.why)
+		}
+		b.guest("src")
+	}
+}
+
+// QEMU refuses `cont` until it has finished failing.
+func TestARollBackInsists(t *testing.T) {
+	b := newBench(t)
+	b.source.BudgetMs, b.source.PauseAt, b.src.refuseGo = 200, gatewayapi.Draining, 20
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || r.StopMs > 2000 {
+		t.Errorf("%s after %.1f ms: %q; want rolled back, twenty refusals later", r.Outcome, r.StopMs, r.Reason)
+	}
+	b.guest("src")
+}
+
+// When the gateway does not read on, QEMU sits in a write under its big lock
+// and hears no command until somebody closes the pipe.
+func TestARollBackReleasesAQEMUThatIsBlockedInAWrite(t *testing.T) {
+	b := newBench(t)
+	b.src.garbled = true
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || r.StopMs > 2000 || !strings.Contains(r.Reason, "page header at offset") {
+		t.Errorf("%s after %.1f ms: %q; want rolled back at once because of the page header", r.Outcome, r.StopMs, r.Reason)
+	}
+	b.guest("src")
+}
+
+// A paused guest opens QEMU's gate: the stream ends without our stopping it.
+func TestAGuestThatAnOperatorPausesIsNotMovedAndStaysPaused(t *testing.T) {
+	b := newBench(t)
+	b.source.BudgetMs, b.source.FixedMs, b.src.hot, b.source.Policy = 51, 1, 400, "bumpless" // it streams until it is refused
+	var once sync.Once
+	b.onEvent = func(side string, e gatewayapi.Event) {
+		if e.Pass != nil {
+			once.Do(func() { _, _ = b.src.carryOut("stop", nil) }) // the fake never refuses it
+		}
+	}
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.Failed || b.committed() {
+		t.Errorf("%s %q, committed %v; want failed", r.Outcome, r.Reason, b.committed())
+	}
+	b.guest("")
+}
+
+func TestASourceQEMUThatDiesStartsNoSecondCopy(t *testing.T) {
+	for _, phase := range []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.Draining} {
+		b := newBench(t)
+		b.source.PauseAt, b.source.BudgetMs = phase, 300
+		b.onEvent = func(side string, e gatewayapi.Event) {
+			if side == "source" && e.Phase == phase {
+				b.src.die()
+			}
+		}
+		b.begin()
+		r := b.result(0)
+		if d := b.result(1); r.Outcome != gatewayapi.Failed || d.Outcome != gatewayapi.Failed || b.committed() {
+			t.Errorf("%s: source %s %q, destination %s; want failed both", phase, r.Outcome, r.Reason, d.Outcome)
+		}
+		b.guest("")
+	}
+}
+
+func TestASourceThatAnnouncedLessRAMIsNotRead(t *testing.T) {
+	b := newBench(t)
+	b.source.RAMBytes = 1 << 20
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.Refused || !strings.Contains(r.Reason, "1 MiB are allowed") {
+		t.Errorf("%s %q; want refused because of its RAM", r.Outcome, r.Reason)
+	}
+	b.guest("src")
+}
+
+func TestAnEmulatedGuestOfSeveralMemoryBackendsIsRefusedAndNeverStopped(t *testing.T) {
+	for _, c := range []struct {
+		kvm      bool
+		backends string
+		want     gatewayapi.Outcome
+	}{
+		{false, `[{"id": "node0"}, {"id": "node1"}]`, gatewayapi.Refused},
+		{true, `[{"id": "node0"}, {"id": "node1"}]`, gatewayapi.Moved},
+		{false, `[{"id": "pc.ram"}]`, gatewayapi.Moved},
+	} {
+		b := newBench(t)
+		b.src.kvm, b.src.backends = c.kvm, c.backends
+		b.begin()
+		r := b.result(0)
+		if r.Outcome != c.want || c.want == gatewayapi.Refused && !strings.Contains(r.Reason, "2 memory backends") {
+			t.Errorf("KVM %t, backends %s: %s %q; want %s", c.kvm, c.backends, r.Outcome, r.Reason, c.want)
+		}
+		if _, stops := b.src.is(); c.want == gatewayapi.Refused && stops != 0 {
+			t.Errorf("the guest was stopped %d times; want never", stops)
+		}
+	}
+}
+
+func TestAStopThatTakesTooLongIsRolledBack(t *testing.T) {
+	b := newBench(t)
+	b.source.BudgetMs, b.src.stopTakes = 200, 400*time.Millisecond
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.RolledBack {
+		t.Errorf("%s %q; want rolled back", r.Outcome, r.Reason)
+	}
+	b.guest("src")
+}
+
+// QEMU's migration thread looks at the guest's state without the lock that `stop`
+// holds and lends to the guest's processors while they halt.
+func TestAStopThatIsAnsweredBehindTheLastSectionIsNotWaitedForWithoutReading(t *testing.T) {
+	b := newBench(t)
+	b.source.BudgetMs, b.src.hot, b.src.stopLate = 1000, fakePages, true
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.Moved || r.StopMs > 500 {
+		t.Errorf("%s after a stop of %.0f ms: %q; want moved within 500 ms", r.Outcome, r.StopMs, r.Reason)
+	}
+	b.guest("dst")
+}
+
+func TestAHotSetThatIsTooLargeIsRefusedAndTheGuestNeverStops(t *testing.T) {
+	b := newBench(t)
+	b.source.Policy, b.source.BudgetMs, b.src.hot = "bumpless", 80, 300
+	b.source.FixedMs = 60
+	b.begin()
+	r := b.result(0)
+	_, stops := b.src.is()
+	if r.Outcome != gatewayapi.Refused || stops != 0 || !strings.Contains(r.Reason, "needs a budget of") {
+		t.Errorf("%s %q after %d stops; want refused with what would help, no stop", r.Outcome, r.Reason, stops)
+	}
+	b.guest("src")
+}
+
+func TestANoOfTheDaemonIsARefusal(t *testing.T) {
+	b := newBench(t)
+	b.ask = func(context.Context) error { return errors.New("its partner is not healthy") }
+	b.begin()
+	_, stops := b.src.is()
+	if r := b.result(0); r.Outcome != gatewayapi.Refused || stops != 0 || !strings.Contains(r.Reason, "partner") {
+		t.Errorf("%s %q; want refused because of the partner", r.Outcome, r.Reason)
+	}
+	b.guest("src")
+}
+
+func TestALinkThatBreaksWhileTheDaemonIsAskedNeverStopsTheGuest(t *testing.T) {
+	b := newBench(t)
+	b.ask = func(context.Context) error {
+		b.stopDestination(errors.New("no more"))
+		<-time.After(200 * time.Millisecond)
+		return nil
+	}
+	b.begin()
+	r := b.result(0)
+	if _, stops := b.src.is(); r.Outcome != gatewayapi.Failed || stops != 0 {
+		t.Errorf("%s %q after %d stops; want failed, no stop", r.Outcome, r.Reason, stops)
+	}
+}
+
+func TestStrangersAreRefusedAndTheRightPeerIsServed(t *testing.T) {
+	b := newBench(t)
+	b.strangers = func(address string) {
+		for range 8 { // they say nothing
+			c, err := net.Dial("tcp", address)
+			must(t, err)
+			t.Cleanup(func() { c.Close() })
+		}
+		for _, f := range []link.Files{pairtest.Files(linktest.NewSite(t), "src"), pairtest.Files(b.site, "host-c")} {
+			config, err := f.Load()
+			must(t, err)
+			config.InsecureSkipVerify = true
+			raw, err := net.Dial("tcp", address)
+			must(t, err)
+			c, err := link.Client(raw.(*net.TCPConn), config, "dst", new(link.Meter))
+			must(t, err)
+			_ = c.Handshake() // in TLS 1.3 the refusal comes after it
+			_, _ = io.Copy(io.Discard, c)
+			raw.Close()
+			select {
+			case why := <-b.refused:
+				if !strings.Contains(why, "refused") || !strings.Contains(why, "certificate") {
+					t.Errorf("refused because of %q; want the certificate", why)
+				}
+			case <-time.After(5 * time.Second):
+				t.Fatal("a stranger was not reported")
+			}
+		}
+	}
+	begun := time.Now()
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.Moved || time.Since(begun) > 5*time.Second {
+		t.Errorf("%s %q after %v; want moved without waiting for strangers", r.Outcome, r.Reason, time.Since(begun))
+	}
+}
+
+func TestConfigurationsAreChecked(t *testing.T) {
+	for name, change := range map[string]func(*gatewayapi.SourceConfig){
+		"an unknown policy":          func(c *gatewayapi.SourceConfig) { c.Policy = "fastest" },
+		"no budget":                  func(c *gatewayapi.SourceConfig) { c.BudgetMs = 0 },
+		"a margin above the budget":  func(c *gatewayapi.SourceConfig) { c.MarginMs = 5000 },
+		"too many connections":       func(c *gatewayapi.SourceConfig) { c.Connections = 17 },
+		"a negative resume latency":  func(c *gatewayapi.SourceConfig) { c.ResumeLatencyMs = -1 },
+		"a pass interval of a day":   func(c *gatewayapi.SourceConfig) { c.PassIntervalMs = 86_400_000 },
+		"a negative bound of memory": func(c *gatewayapi.SourceConfig) { c.HeldMiB = -1 },
+	} {
+		c := gatewayapi.SourceConfig{BudgetMs: 100, Policy: "precopy"}
+		change(&c)
+		if _, err := runSource(context.Background(), c, move.Daemon{Report: func(gatewayapi.Event) {}}); err == nil {
+			t.Errorf("%s: runSource() = nil; want an error", name)
+		}
+	}
+}
+
+func TestAGuestThatDoesNotRunIsNotMoved(t *testing.T) {
+	for _, c := range []struct{ status, migration string }{{"paused", ""}, {"running", "active"}, {"running", "cancelling"}} {
+		b := newBench(t)
+		b.src.mu.Lock()
+		b.src.status, b.src.migration = c.status, c.migration
+		b.src.mu.Unlock()
+		b.begin()
+		if r := b.result(0); r.Outcome != gatewayapi.Failed || !strings.Contains(r.Reason, fmt.Sprintf("%q", map[bool]string{true: c.migration, false: c.status}[c.status == "running"])) {
+			t.Errorf("%+v: %s %q; want failed with the state's name", c, r.Outcome, r.Reason)
+		}
+	}
+}
+
+// A release without deltas says nothing of slots in its HELLO.
+func TestADestinationThatKeepsNothingGetsTheGuestAllTheSame(t *testing.T) {
+	for _, c := range [][2]int{{-1, 0}, {0, -1}, {1, 1}} {
+		b := newBench(t)
+		b.source.Policy, b.src.hot = "bumpless", 40
+		b.source.DeltaCacheMiB, b.destination.DeltaCacheMiB = c[0], c[1]
+		b.begin()
+		if s, d := b.result(0), b.result(1); s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved || !s.DigestEqual {
+			t.Errorf("caches of %v MiB: %s %q, %s %q; want moved", c, s.Outcome, s.Reason, d.Outcome, d.Reason)
+		}
+		b.guest("dst")
+	}
+}
+
+// Between READY and COMMIT the link can break, and the destination give up. A
+// COMMIT that is sent nevertheless cannot be taken back: the guest would stay
+// paused until the log has decided.
+func TestADestinationThatIsLostBehindREADYIsNotCommittedTo(t *testing.T) {
+	b := newBench(t)
+	on := make(chan struct{})
+	b.source.PauseAt, b.on, b.source.BudgetMs = gatewayapi.AtReady, on, 20_000
+	b.onEvent = func(side string, e gatewayapi.Event) {
+		if side == "source" && e.Phase == gatewayapi.AtReady {
+			b.stopDestination(errors.New("its host goes down"))
+			time.AfterFunc(500*time.Millisecond, func() { close(on) }) // it has ended by then
+		}
+	}
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || r.StopMs > 5000 || b.committed() {
+		t.Errorf("%s after %.1f ms: %q, committed %v; want rolled back, not committed", r.Outcome, r.StopMs, r.Reason, b.committed())
+	}
+	b.guest("src")
+}
+
+// A destination whose QEMU takes pages slowly has acknowledged them long before:
+// the guest must not wait for that while it is stopped. Of a guest as small as this one
+// all may still be queued when the PING leaves that counts (pages.Table.BulkSent), on a
+// busy machine, and then it is rolled back: not twice in a row.
+func TestASlowDestinationIsWaitedForBeforeTheStop(t *testing.T) {
+	var r gatewayapi.Result
+	for try := 0; try < 3 && (try == 0 || r.Outcome == gatewayapi.RolledBack); try++ {
+		b := newBench(t)
+		b.source.Policy, b.source.BudgetMs, b.source.MarginMs = "bumpless", 1000, 300
+		b.dst.slow = 4 * time.Millisecond // for each page: 1.4 s in all
+		b.begin()
+		r = b.result(0)
+	}
+	if r.Outcome != gatewayapi.Moved || r.StopMs > 1000 {
+		t.Errorf("%s after a stop of %.0f ms: %q; want moved within 1000 ms", r.Outcome, r.StopMs, r.Reason)
+	}
+}
+
+func TestADestinationWithOtherFirmwareRefusesTheGuest(t *testing.T) {
+	b := newBench(t)
+	b.dst.table = "Block Name    PSize              Offset               Used              Total                HVA  RO\n" +
+		"pc.old    4 KiB  0x0000000000000000 0x000000000a000000 0x000000000a000000 0x00007f9025fff000  rw\n"
+	b.begin()
+	r := b.result(0)
+	if r.Outcome != gatewayapi.Refused || !strings.Contains(r.Reason, "memory pc.ram at its source, and none of that name here") {
+		t.Errorf("%s %q; want it refused by the destination", r.Outcome, r.Reason)
+	}
+	if _, stops := b.src.is(); stops != 0 {
+		t.Errorf("the guest was stopped %d times; want never", stops)
+	}
+	b.guest("src")
+}

@@ -1,0 +1,159 @@
+package gateway
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/xen"
+)
+
+// newXenBench is a bench whose guest runs under Xen.
+func newXenBench(t *testing.T) (*bench, fakeXL) {
+	t.Helper()
+	b, x := newBench(t), useFakeXL(t)
+	b.source.Domain, b.destination.Domain = "g", "g"
+	b.source.BudgetMs = 20_000 // many programs start on a busy machine
+	return b, x
+}
+
+func TestAGuestUnderXenMoves(t *testing.T) {
+	for _, policy := range []string{"precopy", "bumpless", "layered"} {
+		b, x := newXenBench(t)
+		b.source.Policy = policy
+		b.begin()
+		if r := b.result(0); r.Outcome != gatewayapi.Moved || !r.DigestEqual || r.Passes < 5 {
+			t.Fatalf("%s: %+v; want moved after 5 passes", policy, r)
+		}
+		x.runs(t, "destination")
+		x.sameMemory(t)
+		if x.get("source") != "destroyed" {
+			t.Errorf("%s: the source's copy is %s; want it destroyed", policy, x.get("source"))
+		}
+	}
+}
+
+func TestAGuestUnderXenIsRolledBack(t *testing.T) {
+	for phase, want := range map[gatewayapi.Phase]string{gatewayapi.Stopped: "deadline", gatewayapi.Draining: "deadline", gatewayapi.AtReady: "deadline"} {
+		b, x := newXenBench(t)
+		b.source.BudgetMs, b.source.PauseAt = 700, phase // until the deadline
+		b.begin()
+		if r := b.result(0); r.Outcome != gatewayapi.RolledBack || !strings.Contains(r.Reason, want) {
+			t.Errorf("late in %s: %+v; want rolled back because of the %s", phase, r, want)
+		}
+		x.runs(t, "source")
+	}
+}
+
+// xl gives the guest away only after the deadline: COMMIT is not sent, and xl takes it back.
+func TestAnXLThatYieldsTooLateKeepsTheGuest(t *testing.T) {
+	b, x := newXenBench(t)
+	x.set("slow", "yes")
+	b.source.BudgetMs = 600
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || b.committed() {
+		t.Errorf("%+v, committed: %v; want rolled back", r, b.committed())
+	}
+	x.runs(t, "source")
+}
+
+// Whenever the source's gateway dies, the guest runs on, or waits for the daemon's word.
+func TestAGuestUnderXenOutlivesItsGateway(t *testing.T) {
+	for _, phase := range []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.Stopped, gatewayapi.AtReady} {
+		b, x := newXenBench(t)
+		b.source.PauseAt = phase
+		b.destinationOnly()
+		cmd, _, lines, _ := b.sourceProcess()
+		phaseIn(t, lines, phase)
+		must(t, cmd.Process.Kill())
+		b.result(1)
+		x.runs(t, "source")
+	}
+}
+
+func TestAGuestUnderXenThatWasCommittedWaitsForTheDaemon(t *testing.T) {
+	for word, where := range map[xen.Word]string{xen.Resume: "source", xen.Runs: "nowhere"} {
+		b, x := newXenBench(t)
+		b.source.PauseAt = gatewayapi.Committed
+		b.destinationOnly()
+		cmd, _, lines, _ := b.sourceProcess()
+		phaseIn(t, lines, gatewayapi.Committed)
+		must(t, cmd.Process.Kill())
+		b.result(1) // COMMIT was not sent
+		time.Sleep(100 * time.Millisecond)
+		if got := x.get("source"); got != "suspended" {
+			t.Fatalf("behind COMMIT the source's copy is %s; want it suspended until somebody knows", got)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		must(t, xen.Tell(ctx, b.source.RunDir, word))
+		x.runs(t, where)
+	}
+}
+
+// Whenever the destination's gateway dies, its xl destroys a copy that was not to run, and one that
+// runs is left alone.
+func TestTheDestinationsGatewayDiesUnderXen(t *testing.T) {
+	for _, c := range []struct {
+		phase gatewayapi.Phase
+		want  gatewayapi.Outcome
+		word  xen.Word // of the daemon, behind COMMIT
+		runs  string
+	}{
+		{gatewayapi.Draining, gatewayapi.RolledBack, "", "source"},
+		{gatewayapi.Loading, gatewayapi.RolledBack, "", "source"},
+		{gatewayapi.AtReady, gatewayapi.RolledBack, "", "source"},
+		{gatewayapi.Committed, gatewayapi.InDoubt, xen.Resume, "source"},
+		{gatewayapi.Running, gatewayapi.InDoubt, xen.Runs, "destination"},
+	} {
+		b, x := newXenBench(t)
+		b.destination.PauseAt = c.phase
+		process, lines := b.destinationProcess()
+		result := make(chan gatewayapi.Result, 1)
+		go func() { result <- ended(runSource(t.Context(), b.source, b.daemon())) }()
+		phaseIn(t, lines, c.phase)
+		must(t, process.Kill())
+		if r := <-result; r.Outcome != c.want {
+			t.Errorf("killed in %s: %+v; want %s", c.phase, r, c.want)
+		}
+		if c.word != "" {
+			if x.get("source") == "running" {
+				t.Errorf("killed in %s: the source runs the guest before anybody knows", c.phase)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			must(t, xen.Tell(ctx, b.source.RunDir, c.word))
+			cancel()
+		}
+		x.runs(t, c.runs)
+	}
+}
+
+// destinationProcess starts the destination's gateway as a daemon does.
+func (b *bench) destinationProcess() (*os.Process, *bufio.Scanner) {
+	b.t.Helper()
+	cmd := exec.Command("/proc/self/exe", "gateway", "destination")
+	in, err := cmd.StdinPipe()
+	must(b.t, err)
+	out, err := cmd.StdoutPipe()
+	must(b.t, err)
+	must(b.t, cmd.Start())
+	b.t.Cleanup(func() { in.Close(); _ = cmd.Process.Kill(); _ = cmd.Wait() }) // it may have ended
+	must(b.t, json.NewEncoder(in).Encode(b.destination))
+	lines := bufio.NewScanner(out)
+	for lines.Scan() {
+		var e gatewayapi.Event
+		must(b.t, json.Unmarshal(lines.Bytes(), &e))
+		if len(e.Addresses) > 0 {
+			b.source.Addresses = e.Addresses
+			return cmd.Process, lines
+		}
+	}
+	b.t.Fatal("the destination's gateway does not listen")
+	return nil, nil
+}

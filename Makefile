@@ -5,6 +5,8 @@ OUT := out
 CACHE := $(OUT)/cache
 STATICCHECK := $(GO) tool -modfile=tools.mod staticcheck
 E2E := ./appliance/system/systemd ./appliance/testbed ./appliance/testbed/faults ./appliance/testbed/bench ./appliance/testbed/wan
+# -trimpath lets all checkouts on a machine share one build cache.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 PREFIX ?= /usr/local
 VERSION ?= 0.1.0-dev
 

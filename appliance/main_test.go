@@ -103,13 +103,13 @@ func TestTheHolderIsWiredAndIsNotEndedBySIGTERM(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	device := dir + "/device"
-	if err := os.WriteFile(device, nil, 0o600); err != nil {
+	path := dir + "/device"
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var holder *exec.Cmd
-	h := device.Holder{Socket: dir + "/s", Device: device, Timeout: time.Second, Start: func() error {
-		holder = program(fencing.HolderVerb, dir+"/s", device)
+	h := device.Holder{Socket: dir + "/s", Device: path, Timeout: time.Second, Start: func() error {
+		holder = program(fencing.HolderVerb, dir+"/s", path)
 		return holder.Start()
 	}}
 	const want = "is it a watchdog?"

@@ -101,7 +101,7 @@ func (s *switchover) freeze(g *pair.Gateway) error {
 
 // exhaustMemory is about what fails when it asks for memory. Where the kernel has
 // none left to give it kills (destination-qemu-killed, destination-gateway-killed),
-// and a host that has too little is refused at admission (appliance/guest).
+// and a host that has too little is refused at admission (appliance/vm).
 //
 // It lets the destination's gateway, and its QEMU until that has loaded
 // the guest, have no more memory than they have now (setrlimit(2), RLIMIT_DATA:

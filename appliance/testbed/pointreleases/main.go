@@ -35,7 +35,7 @@ func say(step string) { fmt.Println("pointreleases:", step) }
 
 func run(ctx context.Context) (err error) {
 	cache := flag.String("cache", "out/cache", "folder for what is fetched")
-	records := flag.String("records", "appliance/guest/pointrelease/published.json", "file to add the records to")
+	records := flag.String("records", "appliance/vm/compat/published.json", "file to add the records to")
 	machines := flag.String("machines", "pc-q35-10.0", "machine types, with commas between them")
 	o := compattest.Options{Moves: compattest.Moves, Progress: say}
 	flag.StringVar(&o.Accel, "accel", "kvm", "kvm, or tcg")

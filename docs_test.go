@@ -117,7 +117,7 @@ hosts: [{name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 64, bus_
   {name: b, role: server, lan_a: 10.0.0.2, memory_for_guests_mib: 64, bus_bridge: br, watchdog: {kind: device}}, {name: w, role: witness, lan_a: 10.0.0.3}]
 guests: [{name: g, memory_mib: 16, mac: "52:54:00:00:00:01", ports: [{mac: "52:54:00:00:00:02"}], budget_ms: 100, disks: [{path: /d, kind: shared}], streams: [{goose: r}]}]
 drills: [{kind: move, target: g, window: "sun 02:00-04:00"}]
-people: [{name: a, role: VIEWER, password: "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M"}]
+users: [{name: a, role: VIEWER, password: "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M"}]
 `
 
 func TestOperatingNamesEachSiteFieldWithItsDefault(t *testing.T) {

@@ -10,16 +10,16 @@ import (
 type DiskRequest struct {
 	Guest string `json:"guest"`
 	Disk  int    `json:"disk"` // from 0, as in the guest's definition
-	// Stage is DiskBegins (an empty image is made beside the old copy), DiskGoesOn with that
-	// one, or DiskWhole: it has taken the old one's place.
+	// Stage is DiskBegin (an empty image is made beside the old copy), DiskContinue with that
+	// one, or DiskComplete: it has taken the old one's place.
 	Stage string `json:"stage"`
 }
 
 // Stages of a DiskRequest.
 const (
-	DiskBegins = "begins"
-	DiskGoesOn = "goes-on"
-	DiskWhole  = "whole"
+	DiskBegin    = "begin"
+	DiskContinue = "continue"
+	DiskComplete = "complete"
 )
 
 // DiskBackend keeps copies of other hosts' guests' disks.

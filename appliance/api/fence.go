@@ -9,8 +9,8 @@ type Fence struct {
 	// Usable: a reading "off" would be taken for a proof, and the host's guests started
 	// elsewhere at once.
 	Usable bool `json:"usable"`
-	// Why it is not usable, and what to do.
-	Why string `json:"why,omitempty"`
+	// Reason it is not usable, and what to do.
+	Reason string `json:"reason,omitempty"`
 	// TookMs is how long the reading took.
 	TookMs float64 `json:"took_ms"`
 }

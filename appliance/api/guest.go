@@ -6,15 +6,15 @@ import (
 
 // GuestRequest changes which guests the site has.
 type GuestRequest struct {
-	// Change is one of AddGuest, EditGuest, ResizeGuest, RemoveGuest and UseCopy.
+	// Change is one of AddGuest, EditGuest, ResizeGuest, RemoveGuest and UseReplica.
 	Change string `json:"change"`
 	// Guest to edit or remove; a new one is named by its definition.
 	Guest string `json:"guest,omitempty"`
 	// Definition in YAML, and the name of its file, for errors.
 	Definition string `json:"definition,omitempty"`
 	File       string `json:"file,omitempty"`
-	// Was is GuestDefinition.Index of what was edited.
-	Was uint64 `json:"was,omitempty"`
+	// PrevIndex is GuestDefinition.Index of what was edited.
+	PrevIndex uint64 `json:"prev_index,omitempty"`
 	// Size that ResizeGuest gives it.
 	Size GuestSize `json:"size,omitzero"`
 	// Off: do not start a new guest.
@@ -28,7 +28,7 @@ const (
 	EditGuest   = "edit"
 	ResizeGuest = "resize"
 	RemoveGuest = "remove"
-	UseCopy     = "use-copy" // go on with the old copy of its disks; what was written since is given up
+	UseReplica  = "use-replica" // go on with the old copy of its disks; what was written since is given up
 )
 
 // GuestSize is what a guest has from its next start on. What is 0 or left out stays as it is.
@@ -50,8 +50,8 @@ type GuestDefinition struct {
 	Text  string `json:"text"` // YAML
 	// Index of the log at which it was entered; 0: it stands in the site file.
 	Index uint64 `json:"index"`
-	// Later: the guest runs with an earlier one, and changes when it is started anew.
-	Later bool `json:"later,omitempty"`
+	// PendingRestart: the guest runs with an earlier one, and changes when it is started anew.
+	PendingRestart bool `json:"pending_restart,omitempty"`
 	// DiskHost is the only host that has what the guest wrote to its local disks; "" where it has
 	// none, or has never run.
 	DiskHost string `json:"disk_host,omitempty"`
@@ -78,8 +78,8 @@ type CheckGuestRequest struct {
 	Definition string `json:"definition"`
 	// New: the guest does not run yet, and nobody else may have its disks open.
 	New bool `json:"new,omitempty"`
-	// DisksLater: those that are made of an image need not be there yet.
-	DisksLater bool `json:"disks_later,omitempty"`
+	// DisksPending: those that are made of an image need not be there yet.
+	DisksPending bool `json:"disks_pending,omitempty"`
 }
 
 // GuestCheck is its answer.
@@ -88,13 +88,13 @@ type GuestCheck struct {
 	Missing []string `json:"missing"`
 	// HasDisks: the images of all its local disks are there.
 	HasDisks bool `json:"has_disks"`
-	// DisksAtMs: when the newest of its local disks was written to last, in ms since 1970; 0 where
+	// DisksModifiedMs: when the newest of its local disks was written to last, in ms since 1970; 0 where
 	// there is none.
-	DisksAtMs int64 `json:"disks_at_ms,omitempty"`
-	// DisksInUse and DisksMistaken keep a new guest from its disks: another program has them open,
+	DisksModifiedMs int64 `json:"disks_modified_ms,omitempty"`
+	// DisksInUse and DisksWrongFormat keep a new guest from its disks: another program has them open,
 	// or they are of another format than the definition says.
-	DisksInUse    []string `json:"disks_in_use,omitempty"`
-	DisksMistaken []string `json:"disks_mistaken,omitempty"`
+	DisksInUse       []string `json:"disks_in_use,omitempty"`
+	DisksWrongFormat []string `json:"disks_wrong_format,omitempty"`
 	// SharedDevices by path: those of its shared disks that are block devices there.
 	SharedDevices map[string]BlockDevice `json:"shared_devices,omitempty"`
 }
@@ -110,10 +110,10 @@ type BlockDevice struct {
 // ConsoleRequest follows a guest's serial line.
 type ConsoleRequest struct {
 	Guest string `json:"guest"`
-	// Last: end after what the guest said so far, at most 64 KiB.
-	Last bool `json:"last,omitempty"`
-	// Here: end when the guest does not run on the asked host.
-	Here bool `json:"here,omitempty"`
+	// NoFollow: end after what the guest said so far, at most 64 KiB.
+	NoFollow bool `json:"no_follow,omitempty"`
+	// Local: end when the guest does not run on the asked host.
+	Local bool `json:"local,omitempty"`
 }
 
 // ConsoleLine is a part of what a guest says; the last one is Final.

@@ -15,6 +15,6 @@ type HostHealth struct {
 	health.Report
 	// AgeS since the host looked, in seconds.
 	AgeS float64 `json:"age_s"`
-	// Why nothing is known of the host; "" if something is.
-	Why string `json:"why,omitempty"`
+	// Reason nothing is known of the host; "" if something is.
+	Reason string `json:"reason,omitempty"`
 }

@@ -17,8 +17,8 @@ type Image struct {
 
 // ImagesRequest lists images.
 type ImagesRequest struct {
-	// Here: those of the asked host alone.
-	Here bool `json:"here,omitempty"`
+	// Local: those of the asked host alone.
+	Local bool `json:"local,omitempty"`
 }
 
 // Changes of an ImageRequest.
@@ -35,7 +35,7 @@ type ImageRequest struct {
 	Image  string `json:"image,omitempty"` // its name
 	// Definition of the guest whose disks are to be made.
 	Definition string `json:"definition,omitempty"`
-	Here       bool   `json:"here,omitempty"` // on the asked host alone
+	Local      bool   `json:"local,omitempty"` // on the asked host alone
 	DryRun     bool   `json:"dry_run,omitempty"`
 }
 

@@ -32,14 +32,14 @@ type Versions struct {
 	Running string `json:"running"`
 	// Good starts when nothing else is said, Before was good before it, Trial is
 	// installed and not proved yet, Refused were given up.
-	Good    string   `json:"good"`
-	Before  string   `json:"before,omitempty"`
-	Trial   string   `json:"trial,omitempty"`
-	Refused []string `json:"refused,omitempty"`
+	Good     string   `json:"good"`
+	Previous string   `json:"previous,omitempty"`
+	Trial    string   `json:"trial,omitempty"`
+	Refused  []string `json:"refused,omitempty"`
 	// Ended is how the last run ended: power, watchdog, unhealthy or ordered.
 	Ended string `json:"last_run_ended_by,omitempty"`
-	// Turn is the version whose update has taken this host out of service.
-	Turn string `json:"turn,omitempty"`
+	// UpdatingTo is the version whose update has taken this host out of service.
+	UpdatingTo string `json:"updating_to,omitempty"`
 	// Installing is true until Install has ended; Problem is then why it failed.
 	Installing bool   `json:"installing,omitempty"`
 	Problem    string `json:"problem,omitempty"`
@@ -63,9 +63,9 @@ const MaxBundlePart = 512 << 10
 
 // InstallRequest for the bundle that was written.
 type InstallRequest struct {
-	// Again installs a version that was given up on this host.
-	Again bool `json:"again,omitempty"`
+	// Retry installs a version that was given up on this host.
+	Retry bool `json:"retry,omitempty"`
 }
 
 // NoAppliance is the code of a refusal by a host that was installed by hand.
-const NoAppliance = "no-appliance"
+const NoAppliance = "not-appliance"

@@ -5,9 +5,9 @@ type MoveRequest struct {
 	Guest  string `json:"guest"`
 	To     string `json:"to"` // "" lets the leader choose
 	Reason string `json:"reason,omitempty"`
-	// Insist on it although the partner in the redundancy group is not able to trip:
+	// Force on it although the partner in the redundancy group is not able to trip:
 	// needs the role ENGINEER. Never onto the partner's host.
-	Insist bool `json:"insist,omitempty"`
+	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
@@ -15,8 +15,8 @@ type MoveRequest struct {
 type HostRequest struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
-	// Insist on a drain that leaves no quorum in service: needs the role ENGINEER.
-	Insist bool `json:"insist,omitempty"`
+	// Force on a drain that leaves no quorum in service: needs the role ENGINEER.
+	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
@@ -51,8 +51,8 @@ type RevokeRequest struct {
 	Serial string `json:"serial"`         // hexadecimal
 	Name   string `json:"name,omitempty"` // in the certificate, for the log
 	Reason string `json:"reason,omitempty"`
-	// Insist although a host of the site uses it just now, and would lose its guests.
-	Insist bool `json:"insist,omitempty"`
+	// Force although a host of the site uses it just now, and would lose its guests.
+	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
@@ -64,8 +64,8 @@ type Accepted struct {
 	Text string `json:"text"`
 	// Plan of a drain, a line for each guest; Stays counts those that do not move
 	// before something changes.
-	Plan  []string `json:"plan,omitempty"`
-	Stays int      `json:"stays,omitempty"`
+	Plan      []string `json:"plan,omitempty"`
+	Remaining int      `json:"remaining,omitempty"`
 }
 
 // Refusal is an order that is not carried out, with what would help. It is not

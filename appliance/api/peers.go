@@ -15,20 +15,20 @@ type LeaseRequest struct {
 	// machines may have one host's certificate.
 	Boot     string   `json:"boot"`
 	Hardware []string `json:"hardware,omitempty"`
-	// PassOn asks a host that does not lead to pass the request on to the one that does.
-	PassOn bool `json:"pass_on,omitempty"`
-	// For names the asker in a request that another host has passed on; "" means the caller.
-	For string `json:"for,omitempty"`
+	// Forward asks a host that does not lead to pass the request on to the one that does.
+	Forward bool `json:"forward,omitempty"`
+	// OnBehalfOf names the asker in a request that another host has passed on; "" means the caller.
+	OnBehalfOf string `json:"on_behalf_of,omitempty"`
 }
 
 // Pong answers a ping between hosts.
 type Pong struct {
-	// WaitingPeriod of the host, if it led, before it takes a silent one's guests for dead.
-	WaitingPeriod time.Duration `json:"waiting_period_ns"`
-	// Asks: it is a server that asks for leases, and Unanswered for how long no leader has
+	// FailoverDelay of the host, if it led, before it takes a silent one's guests for dead.
+	FailoverDelay time.Duration `json:"failover_delay_ns"`
+	// RequestsLeases: it is a server that asks for leases, and Unanswered for how long no leader has
 	// decided about its requests, beyond the usual time between two of them.
-	Asks       bool          `json:"asks"`
-	Unanswered time.Duration `json:"unanswered_ns"`
+	RequestsLeases bool          `json:"requests_leases"`
+	Unanswered     time.Duration `json:"unanswered_ns"`
 	// Reaches are the other hosts that it exchanges requests with.
 	Reaches []string `json:"reaches"`
 	// Load of the host and its guests, measured at LoadAtMs by its clock; null when it is not known.
@@ -42,10 +42,10 @@ type LeaseAnswer struct {
 	// Decided: a leader refused, or granted. Else there was none to ask.
 	Decided bool   `json:"decided"`
 	Index   uint64 `json:"index"`
-	Why     string `json:"why,omitempty"`
-	// WaitingPeriod of the leader: the asker counts no more of its lease than fits
+	Reason  string `json:"reason,omitempty"`
+	// FailoverDelay of the leader: the asker counts no more of its lease than fits
 	// into it.
-	WaitingPeriod time.Duration `json:"waiting_period_ns,omitempty"`
+	FailoverDelay time.Duration `json:"failover_delay_ns,omitempty"`
 }
 
 // ProposeRequest enters a command into the leader's log.
@@ -53,11 +53,11 @@ type ProposeRequest struct {
 	Command json.RawMessage `json:"command"`
 }
 
-// ProposeAnswer is its result. NotEntered: it certainly never entered the log.
+// ProposeAnswer is its result. NotAppended: it certainly never entered the log.
 type ProposeAnswer struct {
-	Result     json.RawMessage `json:"result,omitempty"`
-	NotEntered bool            `json:"not_entered,omitempty"`
-	Why        string          `json:"why,omitempty"`
+	Result      json.RawMessage `json:"result,omitempty"`
+	NotAppended bool            `json:"not_appended,omitempty"`
+	Reason      string          `json:"reason,omitempty"`
 }
 
 // CommitRequest of a move's source to its destination: it has committed, and
@@ -68,8 +68,8 @@ type CommitRequest struct {
 
 // CommitAnswer tells whether the guest runs at the destination.
 type CommitAnswer struct {
-	Runs bool   `json:"runs"`
-	Why  string `json:"why,omitempty"` // it does not
+	Runs   bool   `json:"runs"`
+	Reason string `json:"reason,omitempty"` // it does not
 }
 
 // HostBackend is what hosts' daemons ask of each other.

@@ -41,19 +41,19 @@ type Progress struct {
 	Outcome string          `json:"outcome,omitempty"`
 	Reason  string          `json:"reason,omitempty"`
 	Result  json.RawMessage `json:"result,omitempty"`
-	// Heard tells of a guest that has moved; nil when nobody could listen.
-	Heard *Heard `json:"heard,omitempty"`
-	Final bool   `json:"final,omitempty"` // nothing more comes
+	// FirstFrame tells of a guest that has moved; nil when nobody could listen.
+	FirstFrame *FirstFrame `json:"first_frame,omitempty"`
+	Final      bool        `json:"final,omitempty"` // nothing more comes
 }
 
-// Heard is whether the station bus hears a guest from its new host.
-type Heard struct {
-	Heard bool `json:"heard"`
+// FirstFrame is whether the station bus hears a guest from its new host.
+type FirstFrame struct {
+	Received bool `json:"received"`
 	// AfterMs until its first frame left that host, or without one, in ms from COMMIT.
 	AfterMs int `json:"after_ms"`
-	// SilentBefore: it sent nothing at its old host either, while the move was under way. Many guests
+	// IdleBefore: it sent nothing at its old host either, while the move was under way. Many guests
 	// have nothing to say on the station bus.
-	SilentBefore bool `json:"silent_before,omitempty"`
+	IdleBefore bool `json:"idle_before,omitempty"`
 }
 
 // Pass over a guest's memory.

@@ -26,8 +26,8 @@ type DrillRequest struct {
 	Kind   string `json:"kind"`   // move, failover: of a guest; power, hang, link: of a host
 	Target string `json:"target"` // the guest or the host
 	Reason string `json:"reason,omitempty"`
-	// Insist although guests have no partner that does their work meanwhile: needs the role ENGINEER.
-	Insist bool `json:"insist,omitempty"`
+	// Force although guests have no partner that does their work meanwhile: needs the role ENGINEER.
+	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
@@ -75,8 +75,8 @@ type MissedRequest struct {
 
 // StrikeRequest is a drill's fault on the called host.
 type StrikeRequest struct {
-	By      Caller `json:"by"`   // as the asking host has identified him
-	What    string `json:"what"` // hang; failover of Guest; lan_a or lan_b is down for Seconds
+	By      Caller `json:"by"`    // as the asking host has identified him
+	Fault   string `json:"fault"` // hang; failover of Guest; lan_a or lan_b is down for Seconds
 	Guest   string `json:"guest,omitempty"`
 	Seconds int    `json:"seconds,omitempty"`
 }

@@ -138,7 +138,7 @@ func (f *fake) Lease(_ context.Context, host string, _ LeaseRequest) (LeaseAnswe
 func (f *fake) Propose(context.Context, string, ProposeRequest) (ProposeAnswer, error) {
 	return ProposeAnswer{}, nil
 }
-func (f *fake) Ping(context.Context, string) (Pong, error) { return Pong{WaitingPeriod: 1}, nil }
+func (f *fake) Ping(context.Context, string) (Pong, error) { return Pong{FailoverDelay: 1}, nil }
 func (f *fake) Capabilities(context.Context) (json.RawMessage, error) {
 	return json.RawMessage(`{}`), nil
 }
@@ -201,7 +201,7 @@ func TestAsHoldsACallerToTheTable(t *testing.T) {
 	_, confirmed := b.ConfirmOff(ctx, Caller{}, HostRequest{})
 	for verb, err := range map[string]error{"move": moved, "drain": drained, "resume": resumed, "confirm-off": confirmed} {
 		var r *Refusal
-		if !errors.As(err, &r) || r.Code != "role" {
+		if !errors.As(err, &r) || r.Code != "permission-denied" {
 			t.Errorf("%s as VIEWER = %v; want refused", verb, err)
 		}
 	}

@@ -22,9 +22,9 @@ type Status struct {
 	WatchdogWithheld string `json:"watchdog_withheld,omitempty"`
 	// Warnings of the host: what people should mend although guests run.
 	Warnings []string `json:"warnings"`
-	// WaitingPeriodS before a silent host's guests are started elsewhere.
-	WaitingPeriodS float64      `json:"waiting_period_s"`
-	WaitingPeriod  string       `json:"waiting_period"`
+	// FailoverDelayS before a silent host's guests are started elsewhere.
+	FailoverDelayS float64      `json:"failover_delay_s"`
+	FailoverDelay  string       `json:"failover_delay"`
 	Hosts          []HostStatus `json:"hosts"`
 	// Notes are true of the site as it is built, and no fault: guests that have nowhere to go.
 	Notes []string `json:"notes,omitempty"`
@@ -40,9 +40,9 @@ type HostStatus struct {
 	Service string `json:"service"` // in-service, draining, maintenance, removed; emptying, asleep or waking to save power
 	// Votes: the host has a vote in the site's log. Most of those that vote must be there.
 	Votes bool `json:"votes"`
-	// SilentS since the leader last granted it a lease. Only the leader knows it: null
+	// LastContactS since the leader last granted it a lease. Only the leader knows it: null
 	// where that cannot be asked, and of a witness, which has no lease.
-	SilentS *float64 `json:"silent_s"`
+	LastContactS *float64 `json:"last_contact_s"`
 	// Health as the host reported it last: ok, degraded, failing or unknown; "" of a witness.
 	Health        string `json:"health,omitempty"`
 	MemoryMiB     int    `json:"memory_mib"`
@@ -58,41 +58,41 @@ type HostPaths struct {
 // PathStatus is how one LAN's way to a host does.
 type PathStatus struct {
 	Address string `json:"address"`
-	// Works: the last exchange completed. A connection alone does not count.
-	Works bool `json:"works"`
-	// SilentS since an exchange completed, in seconds; null when none ever has.
-	SilentS     *float64 `json:"silent_s"`
-	RoundTripMs float64  `json:"round_trip_ms"` // of the last exchange, the daemon's work included
-	Error       string   `json:"error,omitempty"`
+	// Up: the last exchange completed. A connection alone does not count.
+	Up bool `json:"up"`
+	// LastContactS since an exchange completed, in seconds; null when none ever has.
+	LastContactS *float64 `json:"last_contact_s"`
+	RoundTripMs  float64  `json:"round_trip_ms"` // of the last exchange, the daemon's work included
+	Error        string   `json:"error,omitempty"`
 }
 
 // Guest is one guest of the site.
 type Guest struct {
-	Name      string   `json:"name"`
-	Wanted    bool     `json:"wanted"`
-	Owner     string   `json:"owner"` // the host that runs it, "" for none
-	Epoch     uint64   `json:"epoch"`
-	MayRun    []string `json:"may_run_on"`
-	MemoryMiB int      `json:"memory_mib"`
-	BudgetMs  int      `json:"budget_ms"`
-	Group     string   `json:"redundancy_group,omitempty"`
+	Name        string   `json:"name"`
+	WantRunning bool     `json:"want_running"`
+	Owner       string   `json:"owner"` // the host that runs it, "" for none
+	Epoch       uint64   `json:"epoch"`
+	MayRun      []string `json:"may_run_on"`
+	MemoryMiB   int      `json:"memory_mib"`
+	BudgetMs    int      `json:"budget_ms"`
+	Group       string   `json:"redundancy_group,omitempty"`
 	// Paused: a person has ordered it to pause.
 	Paused bool `json:"paused,omitempty"`
-	// Here is the state of the copy on the answering host, "" for none.
-	Here string `json:"here,omitempty"`
-	// DoesNotStart says why the answering host, which is to run the guest, could not start it; it
+	// LocalState is the state of the copy on the answering host, "" for none.
+	LocalState string `json:"local_state,omitempty"`
+	// StartError says why the answering host, which is to run the guest, could not start it; it
 	// tries again.
-	DoesNotStart string `json:"does_not_start,omitempty"`
-	// DiskCopy is the second copy of the guest's local disks; null where there is none.
-	DiskCopy *DiskCopy `json:"disk_copy,omitempty"`
+	StartError string `json:"start_error,omitempty"`
+	// Replica is the second copy of the guest's local disks; null where there is none.
+	Replica *Replica `json:"replica,omitempty"`
 	// Move in progress, "" for none.
 	Move      string `json:"move,omitempty"`
 	MoveTo    string `json:"move_to,omitempty"`
 	MovePhase string `json:"move_phase,omitempty"`
 }
 
-// DiskCopy of a guest's local disks on another host.
-type DiskCopy struct {
+// Replica of a guest's local disks on another host.
+type Replica struct {
 	Host string `json:"host"`
 	// InSync: it has all that the guest wrote. Otherwise it is as old as SinceMs says, or is being
 	// made (0).

@@ -8,9 +8,9 @@ type StreamsRequest struct {
 // GuestStreams is what a guest publishes, as the answering host hears it on the station bus.
 type GuestStreams struct {
 	Guest string `json:"guest"`
-	// Able: the guest is proved able to trip, so that its partners may be moved.
-	Able    bool     `json:"able"`
-	Streams []Stream `json:"streams"`
+	// ReadyToTrip: the guest is proved able to trip, so that its partners may be moved.
+	ReadyToTrip bool     `json:"ready_to_trip"`
+	Streams     []Stream `json:"streams"`
 	// VCPUWaitPercent of the last seconds in which the guest's virtual CPUs wanted to run and
 	// had no CPU of the host; null on hosts where it does not run.
 	VCPUWaitPercent *float64 `json:"vcpu_wait_percent"`
@@ -24,15 +24,15 @@ type Stream struct {
 	OfPartner bool `json:"of_partner,omitempty"`
 	// State is on-time, late, lost, test, simulated, invalid or unknown, and Why says more of
 	// all but the first.
-	State string `json:"state"`
-	Why   string `json:"why,omitempty"`
-	// SilentMs since the last frame; one is due DeadlineMs after it. IntervalMs was between
+	State  string `json:"state"`
+	Reason string `json:"reason,omitempty"`
+	// LastFrameMs since the last frame; one is due DeadlineMs after it. IntervalMs was between
 	// the last two.
-	SilentMs   float64 `json:"silent_ms"`
-	IntervalMs float64 `json:"interval_ms"`
-	DeadlineMs float64 `json:"deadline_ms"`
-	Frames     uint64  `json:"frames"`
-	Missed     uint64  `json:"missed"`   // frames or samples
-	Late       uint64  `json:"late"`     // times that a deadline was exceeded
-	Restarts   uint64  `json:"restarts"` // of the publisher
+	LastFrameMs float64 `json:"last_frame_ms"`
+	IntervalMs  float64 `json:"interval_ms"`
+	DeadlineMs  float64 `json:"deadline_ms"`
+	Frames      uint64  `json:"frames"`
+	Missed      uint64  `json:"missed"`   // frames or samples
+	Late        uint64  `json:"late"`     // times that a deadline was exceeded
+	Restarts    uint64  `json:"restarts"` // of the publisher
 }

@@ -107,7 +107,7 @@ func Allow(c Caller, verb string) error {
 	if slices.Contains(roles, c.Role) {
 		return nil
 	}
-	return &Refusal{Code: "role", Text: fmt.Sprintf("%s has the role %s; %s needs one of %v", c.Name, c.Role, verb, roles)}
+	return &Refusal{Code: "permission-denied", Text: fmt.Sprintf("%s has the role %s; %s needs one of %v", c.Name, c.Role, verb, roles)}
 }
 
 // As is the backend as one caller sees it: every order is the caller's, is checked

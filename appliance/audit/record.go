@@ -65,11 +65,11 @@ type Record struct {
 	// Drill that it is of: kind and target.
 	Drill string `json:"drill,omitempty"`
 	// About is the record that a note is about.
-	About     string `json:"about,omitempty"`
-	OrderedBy Person `json:"ordered_by"`
+	About       string `json:"about,omitempty"`
+	RequestedBy User   `json:"requested_by"`
 	// ApprovedBy is the second person, where the site demands one.
-	ApprovedBy *Person `json:"approved_by,omitempty"`
-	Reason     string  `json:"reason,omitempty"`
+	ApprovedBy *User  `json:"approved_by,omitempty"`
+	Reason     string `json:"reason,omitempty"`
 
 	// Claim that was tested, and the limits that were fixed before the beginning.
 	Claim  string  `json:"claim,omitempty"`
@@ -85,22 +85,22 @@ type Record struct {
 
 	// Outcome: of a move its own (moved, rolled-back, refused, failed); of a failover restored or
 	// lost; of a drill passed, failed, aborted or refused. Why it was no better.
-	Outcome string `json:"outcome,omitempty"`
-	Why     string `json:"why,omitempty"`
+	Outcome       string `json:"outcome,omitempty"`
+	OutcomeReason string `json:"outcome_reason,omitempty"`
 }
 
-// Person who ordered something, or a host that decided it.
-type Person struct {
+// User who ordered something, or a host that decided it.
+type User struct {
 	Name string `json:"name,omitempty"`
 	Role string `json:"role,omitempty"`
 }
 
 // Limit on something that is measured.
 type Limit struct {
-	What  string  `json:"what"`            // Silence, Copies, or in words
-	Guest string  `json:"guest,omitempty"` // of which guest
-	Most  float64 `json:"most"`
-	Unit  string  `json:"unit,omitempty"`
+	Metric string  `json:"metric"`          // Silence, Copies, or in words
+	Guest  string  `json:"guest,omitempty"` // of which guest
+	Max    float64 `json:"max"`
+	Unit   string  `json:"unit,omitempty"`
 	// Measured is null when nobody could measure it; By is the host that did.
 	Measured *float64 `json:"measured"`
 	By       string   `json:"by,omitempty"`
@@ -108,13 +108,13 @@ type Limit struct {
 
 // Limits that are measured on the station bus, see Measurement.
 const (
-	Silence = "silence" // in ms
-	Copies  = "copies"  // at the same moment
+	Blackout  = "blackout"  // in ms
+	Instances = "instances" // at the same moment
 )
 
 // OnBus are the limits that hold for a guest whatever happens, and that on its silence.
 func OnBus(guest string, silenceMs int) []Limit {
-	return []Limit{{What: Silence, Guest: guest, Most: float64(silenceMs), Unit: "ms"}, {What: Copies, Guest: guest, Most: 1}}
+	return []Limit{{Metric: Blackout, Guest: guest, Max: float64(silenceMs), Unit: "ms"}, {Metric: Instances, Guest: guest, Max: 1}}
 }
 
 // Fill in what the hosts measured on the station bus. The word of a host that is not under
@@ -126,11 +126,11 @@ func (l *Limit) Fill(hosts []Host, measured []Measurement) {
 		tested := slices.ContainsFunc(hosts, func(h Host) bool { return h.Name == m.Host && h.UnderTest })
 		switch {
 		case m.Guest != l.Guest:
-		case l.What == Silence && m.SilenceMs != nil && (l.Measured == nil || !tested && !independent):
-			set(*m.SilenceMs, m.Host)
+		case l.Metric == Blackout && m.BlackoutMs != nil && (l.Measured == nil || !tested && !independent):
+			set(*m.BlackoutMs, m.Host)
 			independent = !tested
-		case l.What == Copies && m.Copies > 0 && (l.Measured == nil || float64(m.Copies) > *l.Measured):
-			set(float64(m.Copies), m.Host)
+		case l.Metric == Instances && m.Instances > 0 && (l.Measured == nil || float64(m.Instances) > *l.Measured):
+			set(float64(m.Instances), m.Host)
 		}
 	}
 }
@@ -141,26 +141,26 @@ func (r Record) Founded(l Limit) bool {
 		switch {
 		case m.Host != l.By || m.Guest != l.Guest:
 			return false
-		case l.What == Silence:
-			return m.SilenceMs != nil && *m.SilenceMs == *l.Measured
+		case l.Metric == Blackout:
+			return m.BlackoutMs != nil && *m.BlackoutMs == *l.Measured
 		}
-		return l.What == Copies && float64(m.Copies) == *l.Measured
+		return l.Metric == Instances && float64(m.Instances) == *l.Measured
 	})
 }
 
 // Kept tells whether it was measured and is not exceeded.
-func (l Limit) Kept() bool { return l.Measured != nil && *l.Measured <= l.Most }
+func (l Limit) Kept() bool { return l.Measured != nil && *l.Measured <= l.Max }
 
 func (l Limit) String() string {
 	measured := "not measured"
 	if l.Measured != nil {
 		measured = number(*l.Measured) + " " + l.Unit
 	}
-	what := l.What
+	what := l.Metric
 	if l.Guest != "" {
 		what += " of guest " + l.Guest
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s: %s, at most %s %s", what, strings.TrimSpace(measured), number(l.Most), l.Unit))
+	return strings.TrimSpace(fmt.Sprintf("%s: %s, at most %s %s", what, strings.TrimSpace(measured), number(l.Max), l.Unit))
 }
 
 func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
@@ -194,16 +194,16 @@ type Measurement struct {
 	Guest string `json:"guest"`
 	// Frames of the guest that the host heard in the time that the record is of.
 	Frames int `json:"frames"`
-	// GapMs is the longest time between two of them, IntervalMs the usual one. SilenceMs is the
+	// GapMs is the longest time between two of them, IntervalMs the usual one. BlackoutMs is the
 	// difference; null when the guest sends too seldom to tell.
 	GapMs      float64  `json:"gap_ms"`
 	IntervalMs float64  `json:"interval_ms"`
-	SilenceMs  *float64 `json:"silence_ms"`
-	// SilentForMs since the last frame, when it was measured.
-	SilentForMs float64 `json:"silent_for_ms"`
-	// Copies that were heard at the same moment, at most: 2 also stands for more. A host tells its
+	BlackoutMs *float64 `json:"blackout_ms"`
+	// LastFrameMs since the last frame, when it was measured.
+	LastFrameMs float64 `json:"last_frame_ms"`
+	// Instances that were heard at the same moment, at most: 2 also stands for more. A host tells its
 	// own copy from those of others, and not these from one another: 0 when it had none.
-	Copies int `json:"copies"`
+	Instances int `json:"instances"`
 	// LostGOOSE frames and LostSV samples: the guest has numbered them, and the host did not hear them.
 	LostGOOSE int `json:"lost_goose"`
 	LostSV    int `json:"lost_sv"`

@@ -137,8 +137,8 @@ func TestAMeasurementCountsOnlyWithTheSignatureOfItsHost(t *testing.T) {
 	s := newSite(t)
 	value := 42.0
 	measured := func(by string) Record {
-		return Record{Site: "north", Writer: "host-a", Kind: Move, Measured: []Measurement{{Host: by, Guest: "g", SilenceMs: &value}},
-			Limits: []Limit{{What: Silence, Guest: "g", Most: 300, Measured: &value, By: by}}}
+		return Record{Site: "north", Writer: "host-a", Kind: Move, Measured: []Measurement{{Host: by, Guest: "g", BlackoutMs: &value}},
+			Limits: []Limit{{Metric: Blackout, Guest: "g", Max: 300, Measured: &value, By: by}}}
 	}
 	invented := measured("host-b")
 	invented.Measured = nil
@@ -211,7 +211,7 @@ func TestNothingIsReplacedAndTheOldestGoFirst(t *testing.T) {
 
 func TestALimitThatNobodyMeasuredIsNotKept(t *testing.T) {
 	value := 12.5
-	r := Record{Limits: []Limit{{What: "silence", Most: 300, Unit: "ms", Measured: &value}, {What: "copies", Most: 1}, {What: "silence", Most: 12, Unit: "ms", Measured: &value}}}
+	r := Record{Limits: []Limit{{Metric: "silence", Max: 300, Unit: "ms", Measured: &value}, {Metric: "copies", Max: 1}, {Metric: "silence", Max: 12, Unit: "ms", Measured: &value}}}
 	if got := r.Broken(); len(got) != 2 || !strings.Contains(got[0], "not measured") || !strings.Contains(got[1], "12.5 ms, at most 12 ms") {
 		t.Errorf("Broken() = %q; want the second and the third", got)
 	}
@@ -220,8 +220,8 @@ func TestALimitThatNobodyMeasuredIsNotKept(t *testing.T) {
 func TestTheHostThatIsNotUnderTestIsBelievedFirst(t *testing.T) {
 	ms := func(f float64) *float64 { return &f }
 	hosts := []Host{{Name: "host-a", UnderTest: true}, {Name: "host-b", UnderTest: true}, {Name: "witness"}}
-	measured := []Measurement{{Host: "host-a", Guest: "g", SilenceMs: ms(90), Copies: 1}, {Host: "witness", Guest: "g", SilenceMs: ms(110)},
-		{Host: "host-b", Guest: "g", SilenceMs: ms(95), Copies: 2}, {Host: "witness", Guest: "other", SilenceMs: ms(999), Copies: 9}}
+	measured := []Measurement{{Host: "host-a", Guest: "g", BlackoutMs: ms(90), Instances: 1}, {Host: "witness", Guest: "g", BlackoutMs: ms(110)},
+		{Host: "host-b", Guest: "g", BlackoutMs: ms(95), Instances: 2}, {Host: "witness", Guest: "other", BlackoutMs: ms(999), Instances: 9}}
 	l := OnBus("g", 300)
 	for i := range l {
 		l[i].Fill(hosts, measured)
@@ -237,7 +237,7 @@ func TestTheHostThatIsNotUnderTestIsBelievedFirst(t *testing.T) {
 func TestTheAuditorsPageShowsWhatIsWrongAndObeysNoText(t *testing.T) {
 	value := 412.0
 	r := Report{Missing: []string{"record x is missing"}, Records: []Checked{{SignedBy: []string{"host-a", "witness"}, Record: Record{ID: "host-a-abcd-1", Text: "<script>x</script>",
-		Limits: []Limit{{What: Silence, Guest: "g", Most: 300, Unit: "ms", Measured: &value, By: "witness"}}, Measured: []Measurement{{Host: "witness", Guest: "g", GapMs: 412.5}}}}}}
+		Limits: []Limit{{Metric: Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"}}, Measured: []Measurement{{Host: "witness", Guest: "g", GapMs: 412.5}}}}}}
 	var page bytes.Buffer
 	if err := Page(&page, r, "Checked today."); err != nil {
 		t.Fatal(err)

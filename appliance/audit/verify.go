@@ -83,9 +83,9 @@ func unfounded(r Record, signedBy []string) string {
 	for _, l := range r.Limits {
 		switch {
 		case !r.Founded(l):
-			return fmt.Sprintf("it has no measurement of host %s for %s of guest %s", l.By, l.What, l.Guest)
+			return fmt.Sprintf("it has no measurement of host %s for %s of guest %s", l.By, l.Metric, l.Guest)
 		case l.Measured != nil && !slices.Contains(signedBy, l.By):
-			return fmt.Sprintf("host %s, which measured %s of guest %s, has not signed it", l.By, l.What, l.Guest)
+			return fmt.Sprintf("host %s, which measured %s of guest %s, has not signed it", l.By, l.Metric, l.Guest)
 		}
 	}
 	return ""

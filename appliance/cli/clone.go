@@ -96,8 +96,8 @@ func (v *verbs) mayClone(s api.Status, was api.GuestDefinition, as string) error
 	for _, g := range s.Guests {
 		switch {
 		case g.Name == as:
-			return commands.Refuse("already-there", "guest %s is there already: give the clone another name", as)
-		case g.Name == was.Guest && (g.Wanted || len(g.MayRun) > 0):
+			return commands.Refuse("already-exists", "guest %s is there already: give the clone another name", as)
+		case g.Name == was.Guest && (g.WantRunning || len(g.MayRun) > 0):
 			return commands.Refuse("busy", "guest %s is not off, and its disks change: say `%sstop %s` first", g.Name, v.Prefix, g.Name)
 		}
 	}
@@ -112,12 +112,12 @@ func copiable(c importer.Copy) error {
 	info, err := os.Stat(c.From)
 	switch {
 	case err != nil:
-		return commands.Refuse("lacks", "disk %s cannot be read here (%v): say it on the server that has it", c.From, err)
+		return commands.Refuse("missing-prerequisite", "disk %s cannot be read here (%v): say it on the server that has it", c.From, err)
 	case !info.Mode().IsRegular():
 		return commands.Refuse("malformed", "disk %s is a whole block device: copy it by `qemu-img convert`, and add the clone by a definition with that disk (`bumpless guest export`)", c.From)
 	}
 	if _, err := os.Stat(c.To); !errors.Is(err, fs.ErrNotExist) {
-		return commands.Refuse("already-there", "%s is there already, where the copy of disk %s would be: remove it if nothing needs it", c.To, c.From)
+		return commands.Refuse("already-exists", "%s is there already, where the copy of disk %s would be: remove it if nothing needs it", c.To, c.From)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
 		}
 		list, err := b.Images(ctx, api.ImagesRequest{})
 		if slices.ContainsFunc(list, func(i api.Image) bool { return i.Name == c.Image }) {
-			return commands.Refuse("already-there", "there is an image %s, as a clone that was broken off leaves it: say `%simage remove %s` first", c.Image, v.Prefix, c.Image)
+			return commands.Refuse("already-exists", "there is an image %s, as a clone that was broken off leaves it: say `%simage remove %s` first", c.Image, v.Prefix, c.Image)
 		}
 		return err
 	})

@@ -28,7 +28,7 @@ func TestAGuestIsClonedWhenItIsOffAndItsDisksAreHere(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	off, on := api.Guest{}, api.Guest{Wanted: true, Owner: "host-a", MayRun: []string{"host-a"}}
+	off, on := api.Guest{}, api.Guest{WantRunning: true, Owner: "host-a", MayRun: []string{"host-a"}}
 	for _, c := range []struct {
 		what   string
 		of     *apitest.Daemon

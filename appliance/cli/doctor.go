@@ -10,7 +10,7 @@ import (
 )
 
 // doctorStatus of a report by its worst finding. What was not checked is not fine.
-var doctorStatus = map[doctor.Severity]int{doctor.Fine: commands.Done, doctor.NotChecked: commands.Warned, doctor.Warning: commands.Warned, doctor.CostsAGuest: commands.Failed}
+var doctorStatus = map[doctor.Severity]int{doctor.OK: commands.Done, doctor.NotChecked: commands.Warned, doctor.Warning: commands.Warned, doctor.Critical: commands.Failed}
 
 func (p Program) doctorCommand(v *verbs, t *target) *cobra.Command {
 	c := &cobra.Command{Use: "doctor", Short: "check this machine against the site file", Args: commands.NothingMore,

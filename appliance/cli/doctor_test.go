@@ -12,9 +12,9 @@ import (
 
 func TestADoctorsReportIsShownAndEndsWithItsWorstFinding(t *testing.T) {
 	found := []doctor.Finding{
-		{Check: "watchdog", Severity: doctor.CostsAGuest, What: "it does not exist", Why: "no reset", Do: "load its driver"},
-		{Check: "clock", Severity: doctor.NotChecked, What: "dates", Why: "no answer"},
-		{Check: "memory", Severity: doctor.Fine, What: "enough"},
+		{Check: "watchdog", Severity: doctor.Critical, Summary: "it does not exist", Impact: "no reset", Remedy: "load its driver"},
+		{Check: "clock", Severity: doctor.NotChecked, Summary: "dates", Impact: "no answer"},
+		{Check: "memory", Severity: doctor.OK, Summary: "enough"},
 	}
 	const want = `host-a of north: COSTS A GUEST 1, warning 0, not checked 1, fine 1
 

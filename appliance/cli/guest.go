@@ -256,13 +256,13 @@ func (v *verbs) removeGuestCommand() *cobra.Command {
 
 func (v *verbs) useCopyCommand() *cobra.Command {
 	var o commands.OrderFlags
-	c := &cobra.Command{Use: "use-copy GUEST", Short: "start a guest, whose host is lost, with the old copy of its disks", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
+	c := &cobra.Command{Use: "use-replica GUEST", Short: "start a guest, whose host is lost, with the old copy of its disks", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
 		Long: "What the guest wrote since that copy was in sync is given up. `bumpless explain GUEST` says\nhow old it is. It needs the role ENGINEER.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, commands.AGuest); err != nil {
 				return err
 			}
-			return v.orderGuest(c.Context(), o, api.GuestRequest{Change: api.UseCopy, Guest: args[0], DryRun: o.DryRun})
+			return v.orderGuest(c.Context(), o, api.GuestRequest{Change: api.UseReplica, Guest: args[0], DryRun: o.DryRun})
 		}}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say how old the copy is, and do nothing")
 	return c
@@ -298,7 +298,7 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 			if text == was.Text {
 				return v.Answer("guest", "accepted", api.Accepted{Text: "nothing was changed"}, func() { v.Screen.Printf("nothing was changed\n") })
 			}
-			r := api.GuestRequest{Change: api.EditGuest, Guest: was.Guest, Definition: text, File: path, Was: was.Index, DryRun: o.DryRun}
+			r := api.GuestRequest{Change: api.EditGuest, Guest: was.Guest, Definition: text, File: path, PrevIndex: was.Index, DryRun: o.DryRun}
 			if err := v.orderGuest(c.Context(), o, r); err != nil {
 				return err
 			}

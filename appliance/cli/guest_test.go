@@ -64,7 +64,7 @@ func TestAGuestIsAddedFromWhatPeopleHave(t *testing.T) {
 		{"a missing file", "", "guest add /none.yaml", "", "no such file", commands.Misused},
 		{"export", "", "guest export main1", `definition`, "name: main1", commands.Done},
 		{"remove", "", "guest remove main1 --dry-run", `"change":"remove","guest":"main1","dry_run":true`, "", commands.Done},
-		{"what a guest said last", "", "console main1 --last", `"last":true`, "login: ", commands.Done},
+		{"what a guest said last", "", "console main1 --no-follow", `"no_follow":true`, "login: ", commands.Done},
 	} {
 		f := &apitest.Daemon{}
 		out, status := guestLine(t, f, c.in, strings.Fields(c.line)...)

@@ -36,9 +36,9 @@ func (v *verbs) consoleCommand(in io.Reader) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return v.talk(c.Context(), b, in, api.ConsoleRequest{Guest: args[0], Last: last})
+			return v.talk(c.Context(), b, in, api.ConsoleRequest{Guest: args[0], NoFollow: last})
 		}}
-	c.Flags().BoolVar(&last, "last", false, "end after what it said so far, 64 KiB at most")
+	c.Flags().BoolVar(&last, "no-follow", false, "end after what it said so far, 64 KiB at most")
 	return c
 }
 
@@ -49,7 +49,7 @@ func (v *verbs) talk(ctx context.Context, b api.Backend, in io.Reader, r api.Con
 	typed, restore := terminal.Raw(in)
 	defer restore()
 	failed := make(chan error, 1)
-	if !r.Last && in != nil {
+	if !r.NoFollow && in != nil {
 		go func() {
 			failed <- v.pass(ctx, b, in, r.Guest)
 			if !typed { // a file that has ended: the guest has yet to answer

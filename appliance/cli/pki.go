@@ -123,7 +123,7 @@ func (p Program) passwordCommand(v *verbs) *cobra.Command {
 			}
 			person := map[string]string{"name": name, "role": role, "password": hash}
 			return v.Answer("pki", "person", person, func() {
-				v.Screen.Printf("people:\n  - name: %s\n    role: %s\n    password: %s\n", name, role, hash)
+				v.Screen.Printf("users:\n  - name: %s\n    role: %s\n    password: %s\n", name, role, hash)
 			})
 		}}
 }
@@ -161,7 +161,7 @@ func (v *verbs) revokeCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r.Reason, r.Insist, r.DryRun = o.Reason, insist, o.DryRun
+			r.Reason, r.Force, r.DryRun = o.Reason, insist, o.DryRun
 			return v.Order(c.Context(), "pki", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
 				a, err := b.Revoke(ctx, api.Caller{}, r)
 				return a, api.ProgressRequest{}, err
@@ -169,7 +169,7 @@ func (v *verbs) revokeCommand(t *target) *cobra.Command {
 		}}
 	o.Add(c, false)
 	c.Flags().StringVar(&relays, "relays", "", "it is a relay's, whose authority is in this `folder`: only write the list there that relays read")
-	c.Flags().BoolVar(&insist, "insist", false, "although a host of the site uses it, and loses its guests")
+	c.Flags().BoolVar(&insist, "force", false, "although a host of the site uses it, and loses its guests")
 	return c
 }
 

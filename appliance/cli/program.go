@@ -29,10 +29,10 @@ type Program struct {
 	Run func(ctx context.Context, file string, site config.Site, host string, log *slog.Logger) error
 	// Gateway is one end of a move; it returns the exit status.
 	Gateway func(role string, in io.Reader, out io.Writer) int
-	// WaitingPeriod says what the site's waiting period consists of, or which
+	// FailoverDelay says what the site's waiting period consists of, or which
 	// inequality of its times does not hold.
-	WaitingPeriod func(config.Site) (string, error)
-	// WaitingPeriodS is its length, in seconds.
+	FailoverDelay func(config.Site) (string, error)
+	// FailoverDelayS is its length, in seconds.
 	WaitingPeriodS func(config.Site) float64
 	// Socket of the daemon of this host.
 	Socket func(config.Site) string
@@ -146,12 +146,12 @@ func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			period, err := p.WaitingPeriod(site)
+			period, err := p.FailoverDelay(site)
 			if err != nil {
 				return fmt.Errorf("site file %s: %w", t.sitePath(), err)
 			}
 			notes := stranded(site)
-			checked := map[string]any{"notes": notes, "file": t.sitePath(), "site": site.Site, "hosts": len(site.Hosts), "guests": len(site.Guests), "waiting_period": period, "waiting_period_s": p.WaitingPeriodS(site)}
+			checked := map[string]any{"notes": notes, "file": t.sitePath(), "site": site.Site, "hosts": len(site.Hosts), "guests": len(site.Guests), "failover_delay": period, "failover_delay_s": p.WaitingPeriodS(site)}
 			return v.Answer("check", "check", checked, func() {
 				v.Screen.Printf("%s: site %s, %d hosts, %d guests\n%s\n", t.sitePath(), site.Site, len(site.Hosts), len(site.Guests), period)
 				for _, w := range notes {

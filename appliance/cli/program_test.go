@@ -102,7 +102,7 @@ func (i *installed) enter(line string) (out, errs string, status int) {
 			fmt.Fprintf(out, "%s %s", role, b)
 			return 1
 		},
-		WaitingPeriod: func(s config.Site) (string, error) {
+		FailoverDelay: func(s config.Site) (string, error) {
 			if s.Timing.ResetTimeMs > 5000 {
 				return "", errors.New("reset time is too long")
 			}
@@ -261,7 +261,7 @@ func TestCheckTellsTheWaitingPeriodOrTheFault(t *testing.T) {
 	if out, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Done || !strings.Contains(out, "waiting period 10s") {
 		t.Errorf("check = %d %q %q; want the waiting period", status, out, errs)
 	}
-	if out, _, _ := i.enter("check --json --site $D/site.yaml"); !strings.Contains(out, `"waiting_period_s":10.01`) {
+	if out, _, _ := i.enter("check --json --site $D/site.yaml"); !strings.Contains(out, `"failover_delay_s":10.01`) {
 		t.Errorf("check --json = %q; want the waiting period as a number", out)
 	}
 	i.write("version: 1\nsite: north\ntiming: {reset_time_ms: 6000}\nhosts: [{name: a, role: witness, lan_a: 127.0.0.1}]\n")

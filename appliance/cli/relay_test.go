@@ -56,7 +56,7 @@ func TestWhatIsWrongWithARelaysOptionsIsNamed(t *testing.T) {
 func TestARelaysStatusIsATable(t *testing.T) {
 	var out bytes.Buffer
 	began := time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC)
-	output.PrintRelay(&out, relay.Status{Peer: "10.0.2.2:7071", Connections: 8, Wanted: 9, RoundTripMs: 50.1, Trouble: "connection refused", Takes: []string{"migrations to 10.0.2.2, ports 49152-49215"}, Migrations: []relay.Migration{
+	output.PrintRelay(&out, relay.Status{Peer: "10.0.2.2:7071", Connections: 8, WantConnections: 9, RoundTripMs: 50.1, ConnectError: "connection refused", Intercepts: []string{"migrations to 10.0.2.2, ports 49152-49215"}, Migrations: []relay.Migration{
 		{To: "10.0.2.2:49152", Kind: "QEMU", State: relay.Done, Seconds: 2.4, TakenBytes: 260e6, LinkBytes: 130e6, StopMs: 161, Began: began},
 		{To: "10.0.2.2:49153", Kind: "TLS", State: relay.Running, Note: "carried as bytes", Began: began.Add(time.Minute)},
 	}})

@@ -9,22 +9,22 @@ import (
 )
 
 // marks of the findings, in a column of their own.
-var marks = map[doctor.Severity]string{doctor.CostsAGuest: "COSTS A GUEST", doctor.Warning: "warning", doctor.NotChecked: "not checked", doctor.Fine: "fine"}
+var marks = map[doctor.Severity]string{doctor.Critical: "CRITICAL", doctor.Warning: "warning", doctor.NotChecked: "not checked", doctor.OK: "fine"}
 
 // PrintReport of the doctor: counts, then each finding.
 func PrintReport(w io.Writer, r doctor.Report) {
 	var counts []string
-	for _, s := range []doctor.Severity{doctor.CostsAGuest, doctor.Warning, doctor.NotChecked, doctor.Fine} {
+	for _, s := range []doctor.Severity{doctor.Critical, doctor.Warning, doctor.NotChecked, doctor.OK} {
 		counts = append(counts, fmt.Sprintf("%s %d", marks[s], r.Count(s)))
 	}
 	fmt.Fprintf(w, "%s of %s: %s\n\n", r.Host, r.Site, strings.Join(counts, ", "))
 	for _, f := range r.Findings {
-		fmt.Fprintf(w, "%-13s  %s: %s\n", marks[f.Severity], f.Check, f.What)
-		if f.Why != "" {
-			fmt.Fprintf(w, "%-13s  why: %s\n", "", f.Why)
+		fmt.Fprintf(w, "%-13s  %s: %s\n", marks[f.Severity], f.Check, f.Summary)
+		if f.Impact != "" {
+			fmt.Fprintf(w, "%-13s  why: %s\n", "", f.Impact)
 		}
-		if f.Do != "" {
-			fmt.Fprintf(w, "%-13s  do:  %s\n", "", f.Do)
+		if f.Remedy != "" {
+			fmt.Fprintf(w, "%-13s  do:  %s\n", "", f.Remedy)
 		}
 	}
 }

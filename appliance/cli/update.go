@@ -42,7 +42,7 @@ func (p Program) updateCommand(v *verbs, t *target) *cobra.Command {
 		}}
 	c.Flags().BoolVar(&status, "status", false, "say which versions the hosts have, and do nothing")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "say what would come next, and do nothing")
-	c.Flags().BoolVar(&again, "again", false, "also on hosts that have given this version up")
+	c.Flags().BoolVar(&again, "retry", false, "also on hosts that have given this version up")
 	return c
 }
 

@@ -24,9 +24,9 @@ type Automation struct {
 	// RestoreAfterS: how long a host must have been well before guests return, 1 to 604800.
 	// It doubles each time that a guest leaves the same host again. Default 600.
 	RestoreAfterS int `yaml:"restore_after_s"`
-	// LoadLastsS: how long a load must last before guests are moved for it (relieve, spread,
+	// SustainedLoadS: how long a load must last before guests are moved for it (relieve, spread,
 	// consolidate), 10 to 86400. Default 300.
-	LoadLastsS int `yaml:"load_lasts_s"`
+	SustainedLoadS int `yaml:"sustained_load_s"`
 	// PartnersMayShare: a guest may leave a failing host for the one that its partner is on,
 	// when no other can take it. On two servers it has nowhere else to go. Default false:
 	// both would be lost if that host died.
@@ -63,7 +63,7 @@ func (c *checker) automation(a Automation) {
 		c.must(slices.Contains(offered, mode), "$.automation."+situation, "%.60q, want one of %v", mode, offered)
 	}
 	c.between("$.automation.restore_after_s", a.RestoreAfterS, 1, 604_800)
-	c.between("$.automation.load_lasts_s", a.LoadLastsS, 10, 86_400)
+	c.between("$.automation.sustained_load_s", a.SustainedLoadS, 10, 86_400)
 }
 
 // Wakes tells whether the other hosts can switch this one on.

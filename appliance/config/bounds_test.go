@@ -91,7 +91,7 @@ guests:
         vlan: 7
         model: virtio
         vhost: false
-        stands_in_for: ""
+        standby_for: ""
     budget_ms: 300
     redundancy_group: bay-1
     preferred_host: host-a
@@ -142,7 +142,7 @@ drill_approval_s: 600
 drills:
   - kind: move
     target: main1
-    every_days: 30
+    interval_days: 30
     window: sun 02:00-04:00
 automation:
   evacuate: act
@@ -151,16 +151,16 @@ automation:
   spread: advise
   consolidate: advise
   restore_after_s: 600
-  load_lasts_s: 300
+  sustained_load_s: 300
   partners_may_share: false
 health:
   poll_s: 10
-  well_after_s: 120
+  healthy_after_s: 120
   thresholds:
     - rule: temperature
       degraded: 80
       failing: 95
-people:
+users:
   - name: alice
     role: ENGINEER
     password: pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M
@@ -250,7 +250,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.automation.spread", "on", "want one of [off advise act]"},
 	{"$.automation.consolidate", "on", "want one of [off advise act]"},
 	{"$.automation.restore_after_s", "0", "want 1 to 604800"},
-	{"$.automation.load_lasts_s", "9", "want 10 to 86400"},
+	{"$.automation.sustained_load_s", "9", "want 10 to 86400"},
 	{"$.automation.partners_may_share", "perhaps", "want true or false"},
 	{"$.links.lan_a.capacity_mbit_per_s", "-1", "want 0 to 1000000"},
 	{"$.links.lan_a.capacity_mbit_per_s", "1000001", "want 0 to 1000000"},
@@ -260,8 +260,8 @@ var bounds = []struct{ field, value, want string }{
 	{"$.links.lan_b.reserve_mbit_per_s", "1000001", "want 0 to 1000000"},
 	{"$.health.poll_s", "0", "want 1 to 3600"},
 	{"$.health.poll_s", "3601", "want 1 to 3600"},
-	{"$.health.well_after_s", "0", "want 1 to 86400"},
-	{"$.health.well_after_s", "86401", "want 1 to 86400"},
+	{"$.health.healthy_after_s", "0", "want 1 to 86400"},
+	{"$.health.healthy_after_s", "86401", "want 1 to 86400"},
 	{"$.health.thresholds[0].rule", "mood", `"mood", want one of [memory_uncorrected`},
 	{"$.health.thresholds[0].degraded", "-2", "want -1 to 1000000000"},
 	{"$.health.thresholds[0].failing", "5", "want failing to be the worse value"},
@@ -358,7 +358,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].ports[0].mac", "52:54:00:00:01:01", "is used by $.guests[0].mac already"},
 	{"$.guests[0].ports[0].vlan", "4095", "want 0 to 4094"},
 	{"$.guests[0].ports[0].model", "rtl8139", "want virtio or e1000e"},
-	{"$.guests[0].ports[0].stands_in_for", "card", "no device of the guest"},
+	{"$.guests[0].ports[0].standby_for", "card", "no device of the guest"},
 	{"$.guests[0].display", "vga", "want true or false"},
 	{"$.guests[0].agent", "1", "want true or false"},
 	{"$.guests[0].tpm", "2.0", "want true or false"},
@@ -372,7 +372,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.drill_approval_s", "86401", "86401, want 0 to 86400"},
 	{"$.drills[0].kind", "power", `"power", want move or link`},
 	{"$.drills[0].target", "host-a", `"host-a": want a guest`},
-	{"$.drills[0].every_days", "0", "0, want 1 to 3660"},
+	{"$.drills[0].interval_days", "0", "0, want 1 to 3660"},
 	{"$.drills[0].window", "sun", `"sun", want a day and two times`},
 	{"$.guests[0].heartbeat_ms", "9", "want 10 to 60000"},
 	{"$.guests[0].streams[0].goose", `""`, "want one of goose, sv and scd"},
@@ -523,8 +523,8 @@ func TestAFieldThatMayBeMissingHasItsDefault(t *testing.T) {
 		QEMU:       QEMU{Binary: "qemu-system-x86_64", Accel: "kvm"},
 		Move:       Move{Policy: "bumpless", MarginMs: 30, Connections: 2, TimeoutS: 600, DeltaCachePercent: 50, BeforeStopMs: 2000},
 		Links:      Links{LanA: Link{ReserveMbitPerS: 10}, LanB: Link{ReserveMbitPerS: 10}},
-		Automation: Automation{Evacuate: "act", Restore: "act", Relieve: "advise", Spread: "advise", Consolidate: "advise", RestoreAfterS: 600, LoadLastsS: 300},
-		Health:     Health{PollS: 10, WellAfterS: 120},
+		Automation: Automation{Evacuate: "act", Restore: "act", Relieve: "advise", Spread: "advise", Consolidate: "advise", RestoreAfterS: 600, SustainedLoadS: 300},
+		Health:     Health{PollS: 10, HealthyAfterS: 120},
 		Hosts: []Host{{Name: "h", Role: Witness, LanA: "10.0.0.1", RaftPort: 7001, APIPort: 7002, Hypervisor: "qemu",
 			Watchdog: Watchdog{Path: "/dev/watchdog"}, Console: Console{Baud: 115200, Role: "OPERATOR", LogoutS: 600}}}}
 	if !reflect.DeepEqual(s, want) {

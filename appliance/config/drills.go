@@ -15,8 +15,8 @@ type Drill struct {
 	Kind string `yaml:"kind"`
 	// Target: a guest for move, a server for link. Required.
 	Target string `yaml:"target"`
-	// EveryDays since the last drill of that kind and target, whoever ordered it. Default 30.
-	EveryDays int `yaml:"every_days"`
+	// IntervalDays since the last drill of that kind and target, whoever ordered it. Default 30.
+	IntervalDays int `yaml:"interval_days"`
 	// Window in which it may begin, by the clock and time zone of the host that leads: a day of
 	// the week or daily, and two times. Required, such as "sun 02:00-04:00".
 	Window string `yaml:"window"`
@@ -37,7 +37,7 @@ func (c *checker) drills(s Site) {
 		known := slices.ContainsFunc(s.Guests, func(g Guest) bool { return d.Kind == "move" && g.Name == d.Target }) ||
 			slices.ContainsFunc(s.Hosts, func(h Host) bool { return d.Kind == "link" && h.Name == d.Target && h.Role == Server })
 		c.must(known || !slices.Contains(scheduled, d.Kind), at+".target", "%.60q: want a guest of this site for move, a server for link", d.Target)
-		c.between(at+".every_days", d.EveryDays, 1, 3660)
+		c.between(at+".interval_days", d.IntervalDays, 1, 3660)
 		_, err := ParseWindow(d.Window)
 		c.must(err == nil, at+".window", "%v", err)
 	}

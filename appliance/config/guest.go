@@ -109,10 +109,10 @@ type Port struct {
 	// Vhost has the host's kernel carry the frames of a virtio port (vhost-net), so that they do not
 	// wait for QEMU's main thread. Default false: what it adds to the stop of a move is not measured.
 	Vhost bool `yaml:"vhost"`
-	// StandsInFor is one of the guest's devices, a network card: the port takes its place while the
+	// StandbyFor is one of the guest's devices, a network card: the port takes its place while the
 	// guest moves, so that it can. The guest's system must join the two (Linux does: net_failover),
 	// and the card must have the port's MAC. Default none.
-	StandsInFor string `yaml:"stands_in_for"`
+	StandbyFor string `yaml:"standby_for"`
 }
 
 // Words of a definition.
@@ -305,16 +305,16 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 
 // standIn of the guest's i-th port.
 func (c *checker) standIn(field string, i int, g Guest) {
-	device := g.Ports[i].StandsInFor
+	device := g.Ports[i].StandbyFor
 	if device == "" || g.Hypervisor == XenHypervisor { // which has no devices of the host
 		return
 	}
-	field += ".stands_in_for"
+	field += ".standby_for"
 	c.must(slices.Contains(g.Devices, device), field, "%.60q is no device of the guest: name it in its devices", device)
 	c.must(g.Ports[i].Model == ModelVirtio, field, "a port of the model %s cannot take a device's place: want virtio", g.Ports[i].Model)
 	c.must(strings.Contains(g.Machine, "q35"), field, "a machine %s cannot unplug a device: want a q35", g.Machine)
 	for _, other := range g.Ports[:i] {
-		c.must(other.StandsInFor != device, field, "another port stands in for %s already", device)
+		c.must(other.StandbyFor != device, field, "another port stands in for %s already", device)
 	}
 }
 

@@ -12,9 +12,9 @@ type Health struct {
 	// PollS between two looks at all sensors, 1 to 3600. Default 10: a look costs a few
 	// milliseconds. A BMC is asked once a minute.
 	PollS int `yaml:"poll_s"`
-	// WellAfterS: so long a value must be well before a host counts as better, 1 to 86400.
+	// HealthyAfterS: so long a value must be well before a host counts as better, 1 to 86400.
 	// Default 120: power supplies come back within minutes, and go again.
-	WellAfterS int `yaml:"well_after_s"`
+	HealthyAfterS int `yaml:"healthy_after_s"`
 	// Thresholds that are other than those of the rules. Default none.
 	Thresholds []Threshold `yaml:"thresholds"`
 }
@@ -42,7 +42,7 @@ const maxThreshold = 1_000_000_000
 
 func (c *checker) health(h Health) {
 	c.between("$.health.poll_s", h.PollS, 1, 3600)
-	c.between("$.health.well_after_s", h.WellAfterS, 1, 86_400)
+	c.between("$.health.healthy_after_s", h.HealthyAfterS, 1, 86_400)
 	seen := map[string]string{}
 	for i, t := range h.Thresholds {
 		at := fmt.Sprintf("$.health.thresholds[%d]", i)

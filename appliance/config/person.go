@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// Person who logs in at the hosts' serial consoles. Over the network a certificate
+// User who logs in at the hosts' serial consoles. Over the network a certificate
 // takes the place of the password.
-type Person struct {
+type User struct {
 	// Name, as in the person's certificate. Required.
 	Name string `yaml:"name"`
 	// Role of IEC 62351-8. Required.
@@ -23,13 +23,13 @@ type Person struct {
 	Password string `yaml:"password"`
 }
 
-// maxPeople bounds the list.
-const maxPeople = 64
+// maxUsers bounds the list.
+const maxUsers = 64
 
 func (c *checker) people(s Site) {
-	c.must(len(s.People) <= maxPeople, "$.people", "%d people, at most %d", len(s.People), maxPeople)
+	c.must(len(s.Users) <= maxUsers, "$.people", "%d people, at most %d", len(s.Users), maxUsers)
 	seen := map[string]string{}
-	for i, p := range s.People {
+	for i, p := range s.Users {
 		at := fmt.Sprintf("$.people[%d]", i)
 		c.must(name.MatchString(p.Name), at+".name", "%.60q: %s", p.Name, nameRule)
 		c.unique(at+".name", "person", p.Name, seen)
@@ -99,21 +99,21 @@ func hashPassword(password string, rounds int) (string, error) {
 
 // nobody has the password of a name that is not in the list: looking for it takes as
 // long as for one that is.
-var nobody = Person{Password: fmt.Sprintf("%s:%d:%s:%s", hashScheme, hashRounds, strings.Repeat("A", 22), strings.Repeat("A", 43))}
+var nobody = User{Password: fmt.Sprintf("%s:%d:%s:%s", hashScheme, hashRounds, strings.Repeat("A", 22), strings.Repeat("A", 43))}
 
 // LogIn finds the person with that name and password.
-func (s Site) LogIn(name, password string) (Person, bool) {
+func (s Site) LogIn(name, password string) (User, bool) {
 	who := nobody
-	if i := slices.IndexFunc(s.People, func(p Person) bool { return p.Name == name }); i >= 0 {
-		who = s.People[i]
+	if i := slices.IndexFunc(s.Users, func(p User) bool { return p.Name == name }); i >= 0 {
+		who = s.Users[i]
 	}
 	h, err := parseHash(who.Password)
 	if err != nil {
-		return Person{}, false // the site file was checked
+		return User{}, false // the site file was checked
 	}
 	key, err := pbkdf2.Key(sha256.New, password, h.salt, h.rounds, keySize)
 	if err != nil || subtle.ConstantTimeCompare(key, h.key) != 1 || who.Name == "" {
-		return Person{}, false
+		return User{}, false
 	}
 	return who, true
 }

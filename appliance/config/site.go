@@ -57,9 +57,9 @@ type Site struct {
 	Health     Health     `yaml:"health"`
 	Hosts      []Host     `yaml:"hosts"`
 	Guests     []Guest    `yaml:"guests"`
-	// People who log in at serial consoles. Default none: whoever sits at a port has its
+	// Users who log in at serial consoles. Default none: whoever sits at a port has its
 	// role, see Console.
-	People []Person `yaml:"people"`
+	Users []User `yaml:"users"`
 	// Drills that the site runs by itself; default none.
 	Drills []Drill `yaml:"drills"`
 	// DrillApprovalS: a drill that a person orders waits so long for the approval of another
@@ -335,9 +335,9 @@ func (s *Site) defaults(has func(field string) bool) {
 		text("$.automation."+situation, field, standardModes[situation])
 	}
 	number("$.automation.restore_after_s", &s.Automation.RestoreAfterS, 600)
-	number("$.automation.load_lasts_s", &s.Automation.LoadLastsS, 300)
+	number("$.automation.sustained_load_s", &s.Automation.SustainedLoadS, 300)
 	number("$.health.poll_s", &s.Health.PollS, 10)
-	number("$.health.well_after_s", &s.Health.WellAfterS, 120)
+	number("$.health.healthy_after_s", &s.Health.HealthyAfterS, 120)
 	for i := range s.Health.Thresholds {
 		t, at := &s.Health.Thresholds[i], fmt.Sprintf("$.health.thresholds[%d]", i)
 		number(at+".degraded", &t.Degraded, health.Keep)
@@ -354,7 +354,7 @@ func (s *Site) defaults(has func(field string) bool) {
 		number(at+".console.logout_s", &h.Console.LogoutS, 600)
 	}
 	for i := range s.Drills {
-		number(fmt.Sprintf("$.drills[%d].every_days", i), &s.Drills[i].EveryDays, 30)
+		number(fmt.Sprintf("$.drills[%d].interval_days", i), &s.Drills[i].IntervalDays, 30)
 	}
 	for i := range s.Guests {
 		s.guestDefaults(&s.Guests[i], fmt.Sprintf("$.guests[%d]", i), has)

@@ -23,7 +23,7 @@ func (c *checker) hypervisor(at string, g Guest, s Site) {
 		"watchdog": g.Watchdog != "", "devices": len(g.Devices) > 0,
 		"huge_pages": g.HugePages != "", "cpus": g.CPUs == CPUsRealtime}
 	for i, p := range g.Ports {
-		asked[fmt.Sprintf("ports[%d].stands_in_for", i)] = p.StandsInFor != ""
+		asked[fmt.Sprintf("ports[%d].standby_for", i)] = p.StandbyFor != ""
 		asked[fmt.Sprintf("ports[%d].vhost", i)] = p.Vhost
 		vlan, model := fmt.Sprintf("ports[%d].vlan", i), fmt.Sprintf("ports[%d].model", i)
 		asked[vlan], asked[model] = p.VLAN != 0, p.Model == ModelE1000e && c.has(at+"."+model) // the default of os: windows

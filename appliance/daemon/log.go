@@ -66,7 +66,7 @@ func (n *Node) followLog(ctx context.Context) {
 // register enters the site file's hosts and guests into the log, as far as the
 // log does not know them.
 func (n *Node) register(ctx context.Context) {
-	by := replicated.Order{Name: n.self.Name, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}
+	by := replicated.Requester{Name: n.self.Name, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}
 	for _, h := range n.site.Hosts {
 		c := replicated.RegisterHost{Name: h.Name, Role: replicated.Role(h.Role), MemoryMiB: h.MemoryForGuestsMiB, Hypervisor: instances.LogName(h.Hypervisor)}
 		if was, known := n.raft.State().Hosts[h.Name]; known && was.Role == c.Role && was.MemoryMiB == c.MemoryMiB && was.Hypervisor == c.Hypervisor {
@@ -75,7 +75,7 @@ func (n *Node) register(ctx context.Context) {
 		n.enterOwn(ctx, replicated.Command{Version: replicated.CommandVersion, By: by, RegisterHost: &c})
 	}
 	for _, g := range n.site.Guests {
-		c := replicated.RegisterGuest{Wanted: g.Starts(), GuestSpec: instances.Registration(g)}
+		c := replicated.RegisterGuest{WantRunning: g.Starts(), GuestSpec: instances.Registration(g)}
 		if was, known := n.raft.State().Guests[g.Name]; known && (was.Definition != "" || was.GuestSpec == c.GuestSpec) {
 			continue
 		}

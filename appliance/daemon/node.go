@@ -106,7 +106,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := fencing.LockMemory(); err != nil {
 		n.log.Warn("this host may be late when its memory is short", "error", err)
 	}
-	n.log.Info("start", "site", o.Site.Site, "timing", n.timing.ExplainWaitingPeriod())
+	n.log.Info("start", "site", o.Site.Site, "timing", n.timing.ExplainFailoverDelay())
 	for _, g := range n.site.Guests {
 		if err := n.timing.CoversStop(g.BudgetMs); err != nil {
 			n.log.Warn("this guest cannot be moved", "guest", g.Name, "why", err)
@@ -161,7 +161,7 @@ func (n *Node) build(o Options) error {
 			VCPUs: &monitor.VCPUWait{Copies: n.observed}, Beats: &monitor.Heartbeats{Copies: n.observed, Socket: hypervisor.HeartbeatSocket, Cycles: cycles(n.site),
 				Clock: func(ctx context.Context) string { return sensors.PTPState(ctx, n.self.HealthFixture) }}},
 		Recorder: n.recorder}
-	n.orders.Conductor = &runner.Conductor{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Site: n.site, Self: n.self.Name, Binary: binary, Orders: n.orders,
+	n.orders.Runner = &runner.Runner{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Site: n.site, Self: n.self.Name, Binary: binary, Orders: n.orders,
 		Cluster: n.cluster, Copies: n.copies, Power: n.fences, Recorder: n.recorder, Warn: n.warnings.Set, Hang: n.watchdog.Hang}
 	n.recorder.Progress = n.orders.Progress
 	return nil
@@ -181,7 +181,7 @@ func (n *Node) buildGuests(hypervisor vm.Hypervisor, binary string) {
 		Cluster: n.cluster, State: n.loop.State, Copies: n.observed, ClockIsRight: snapshots.ClockIsRight}
 	n.copies = &instances.Host{ReleaseDisks: n.partner.Release, Ctx: n.ctx, Log: n.log, Loop: n.loop, Site: n.site, Self: n.self, Hypervisor: hypervisor, LeaseTime: n.timing.Lease, MayStart: n.watchdog.MayStart,
 		ResumeLatencyMs: func(guest string) int { return resumeLatencies.Keep(guest, n.site.Move.ResumeLatencyMs) }, Peer: n.cluster.Peer, Say: n.say,
-		PartnersUnable: func(ctx context.Context, guests []string) map[string]string {
+		PartnersNotReady: func(ctx context.Context, guests []string) map[string]string {
 			return n.heard.UnableOf(ctx, n.loop.State(), guests)
 		}}
 	n.moves = &moves.Host{EndReplica: n.replicas.Suspend, Ctx: n.ctx, Log: n.log, Loop: n.loop, Self: n.self, Site: n.site, Binary: binary,
@@ -193,12 +193,12 @@ func (n *Node) buildGuests(hypervisor vm.Hypervisor, binary string) {
 			if err := n.snapshots.MayStop(ctx, m.Guest); err != nil {
 				return err
 			}
-			return n.heard.MayStop(ctx, m.Guest, stationbus.Partners(n.loop.State(), m.Guest), m.Insist, config.Ms(m.BudgetMs))
+			return n.heard.MayStop(ctx, m.Guest, stationbus.Partners(n.loop.State(), m.Guest), m.Force, config.Ms(m.BudgetMs))
 		}}
 }
 
 // observed are the copies of this host as it saw them last.
-func (n *Node) observed() []agent.Observed { return n.loop.View().Copies }
+func (n *Node) observed() []agent.Observed { return n.loop.View().Instances }
 
 // cycles of the guests that have a heartbeat.
 func cycles(s config.Site) map[string]time.Duration {
@@ -234,6 +234,6 @@ func (n *Node) armIdle() error {
 
 // say enters this host's own word into the log. What is refused or lost is said again.
 func (n *Node) say(key string, c replicated.Command) {
-	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Order{Name: n.self.Name, Role: replicated.RoleHost}, n.machine.boot
+	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: n.self.Name, Role: replicated.RoleHost}, n.machine.boot
 	n.cluster.CarryProposal(agent.Propose{ProposalKey: key, Command: c})
 }

@@ -60,7 +60,7 @@ func (n *Node) serve(ctx context.Context, frontends []Frontend) error {
 	go n.recorder.Run(ctx) // none of them is waited for: they may ask other hosts when the daemon ends
 	go n.recorder.CatchUp(ctx)
 	go n.orders.RunSchedule(ctx)
-	go n.orders.EndDesertedDrills(ctx)
+	go n.orders.EndOrphanedDrills(ctx)
 	go n.recorder.TellCosts(ctx)
 	go n.orders.CheckMoves(ctx)
 	wait.Go(func() { n.cluster.WatchNeighbours(ctx) })

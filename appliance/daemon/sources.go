@@ -43,5 +43,5 @@ func healthFacts(r health.Report) plan.Health {
 
 // loadEvery gives the leader some 30 samples before it may move a guest for a load.
 func loadEvery(a config.Automation) time.Duration {
-	return min(10*time.Second, time.Duration(a.LoadLastsS)*time.Second/30)
+	return min(10*time.Second, time.Duration(a.SustainedLoadS)*time.Second/30)
 }

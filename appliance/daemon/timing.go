@@ -8,15 +8,15 @@ import (
 	"bumpless/ha/plan"
 )
 
-// WaitingPeriod says what the site's waiting period consists of; the error
+// FailoverDelay says what the site's waiting period consists of; the error
 // lists each inequality of its times that does not hold. Run checks the same.
 func WaitingPeriod(s config.Site) (string, error) {
 	t := timing(s.Timing)
-	return t.ExplainWaitingPeriod(), t.Validate()
+	return t.ExplainFailoverDelay(), t.Validate()
 }
 
-// WaitingPeriodS is the waiting period in seconds.
-func WaitingPeriodS(s config.Site) float64 { return timing(s.Timing).WaitingPeriod().Seconds() }
+// FailoverDelayS is the waiting period in seconds.
+func WaitingPeriodS(s config.Site) float64 { return timing(s.Timing).FailoverDelay().Seconds() }
 
 // automation of the site file in the form of plan.
 func automation(a config.Automation) plan.Automation {
@@ -24,7 +24,7 @@ func automation(a config.Automation) plan.Automation {
 	for situation, mode := range a.Modes() {
 		modes[plan.Situation(situation)] = plan.Mode(mode)
 	}
-	return plan.Automation{Modes: modes, RestoreAfter: time.Duration(a.RestoreAfterS) * time.Second, LoadLasts: time.Duration(a.LoadLastsS) * time.Second, PartnersMayShare: a.PartnersMayShare}
+	return plan.Automation{Modes: modes, RestoreAfter: time.Duration(a.RestoreAfterS) * time.Second, LoadLasts: time.Duration(a.SustainedLoadS) * time.Second, PartnersMayShare: a.PartnersMayShare}
 }
 
 // timing of the site file in the form of ha/agent.

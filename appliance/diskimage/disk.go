@@ -28,10 +28,10 @@ func (s *Service) use(ctx context.Context, by api.Caller, r api.ImageRequest, te
 		host = s.Self
 	}
 	if host == "" {
-		return refuse("lacks", "host %s runs no guests: say preferred_host, or ask a server", s.Self)
+		return refuse("missing-prerequisite", "host %s runs no guests: say preferred_host, or ask a server", s.Self)
 	}
-	if host != s.Self && !r.Here {
-		r.Here = true
+	if host != s.Self && !r.Local {
+		r.Local = true
 		return s.Peer(host).ChangeImage(ctx, by, r, tell)
 	}
 	for _, d := range g.Disks {
@@ -57,10 +57,10 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, tell
 		return refuse("malformed", "image %s is %s, and said to be %s: %v", i.Name, format, i.Format, err)
 	}
 	if exists(d.Path) {
-		return refuse("already-there", "disk %s is there already on host %s: remove it, or leave `image` out to go on with it", d.Path, s.Self)
+		return refuse("already-exists", "disk %s is there already on host %s: remove it, or leave `image` out to go on with it", d.Path, s.Self)
 	}
 	if err := vm.Fits(vm.Disk{Path: d.Path, SizeMiB: max(d.SizeMiB, int(i.Bytes>>20))}); err != nil {
-		return refuse("full", "disk %s on host %s: %v", d.Path, s.Self, err)
+		return refuse("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)
 	}
 	line := api.ImageLine{Host: s.Self, Phase: "make", Total: i.Bytes}
 	if tell(line); dryRun {

@@ -36,7 +36,7 @@ func (s *Service) Images(ctx context.Context, r api.ImagesRequest) ([]api.Image,
 	for n := range list {
 		list[n].Hosts = []string{s.Self}
 	}
-	if err != nil || r.Here {
+	if err != nil || r.Local {
 		return list, err
 	}
 	for _, host := range s.Servers {
@@ -63,7 +63,7 @@ func (s *Service) Images(ctx context.Context, r api.ImagesRequest) ([]api.Image,
 func (s *Service) listOf(ctx context.Context, host string) ([]api.Image, error) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
-	return s.Peer(host).Images(ctx, api.ImagesRequest{Here: true})
+	return s.Peer(host).Images(ctx, api.ImagesRequest{Local: true})
 }
 
 // TakeImage implements api.ImageBackend.
@@ -90,7 +90,7 @@ func (s *Service) ChangeImage(ctx context.Context, by api.Caller, r api.ImageReq
 	default:
 		return refuse("malformed", "change %.20q of an image: want copy, verify, remove or use", r.Change)
 	}
-	if r.Here {
+	if r.Local {
 		err := here(ctx, r, tell)
 		if err == nil {
 			tell(api.ImageLine{Phase: "done", Final: true})
@@ -112,7 +112,7 @@ func (s *Service) ChangeImage(ctx context.Context, by api.Caller, r api.ImageReq
 			continue
 		}
 		there := r
-		there.Here = true
+		there.Local = true
 		if host == s.Self {
 			err = here(ctx, there, tell)
 		} else {

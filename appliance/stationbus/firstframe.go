@@ -16,9 +16,9 @@ import (
 // It listens behind the bridge. A copy that waits sends nothing.
 type FrameListener struct {
 	guest     *bridge.Listener
-	former    *bridge.Listener // the copy at the source: its first frames wait in the socket
-	tell      func(api.Heard)  // once, after COMMIT
-	committed chan time.Time   // one
+	former    *bridge.Listener     // the copy at the source: its first frames wait in the socket
+	tell      func(api.FirstFrame) // once, after COMMIT
+	committed chan time.Time       // one
 	closed    chan struct{}
 }
 
@@ -32,7 +32,7 @@ const (
 // ListenFor a copy that is coming, by its MAC address, behind the bridge to the station
 // bus. tell says once whether it is heard; measured how many ms longer than its own
 // period it was silent, where it sends often enough to tell.
-func ListenFor(ctx context.Context, bus, mac string, tell func(api.Heard), measured func(ms int)) (*FrameListener, error) {
+func ListenFor(ctx context.Context, bus, mac string, tell func(api.FirstFrame), measured func(ms int)) (*FrameListener, error) {
 	address, err := ether.ParseAddr(mac)
 	if err != nil {
 		return nil, err
@@ -96,13 +96,13 @@ func (l *FrameListener) listen(ctx context.Context) (ms int, ok bool) {
 		}
 		if frames.n == 0 {
 			until = sent.Add(streamWindow)
-			l.tell(api.Heard{Heard: true, AfterMs: int(max(0, sent.Sub(since)).Milliseconds())})
+			l.tell(api.FirstFrame{Received: true, AfterMs: int(max(0, sent.Sub(since)).Milliseconds())})
 		}
 		frames.add(sent)
 	}
 	if frames.n == 0 {
 		_, err := l.former.Receive(time.Now().Add(10 * time.Millisecond))
-		l.tell(api.Heard{AfterMs: int(time.Since(since).Milliseconds()), SilentBefore: errors.Is(err, os.ErrDeadlineExceeded)})
+		l.tell(api.FirstFrame{AfterMs: int(time.Since(since).Milliseconds()), IdleBefore: errors.Is(err, os.ErrDeadlineExceeded)})
 	}
 	return frames.resumeLatency(since)
 }

@@ -107,7 +107,7 @@ func (m *Monitor) MayStop(ctx context.Context, guest string, partners []string, 
 func Partners(s replicated.State, guest string) (names []string) {
 	group := s.Guests[guest].Group
 	for _, g := range s.Guests {
-		if group != "" && g.Group == group && g.Name != guest && g.Wanted {
+		if group != "" && g.Group == group && g.Name != guest && g.WantRunning {
 			names = append(names, g.Name)
 		}
 	}

@@ -101,7 +101,7 @@ func TestNothingIsProvedByAMonitorThatIsBehind(t *testing.T) {
 func TestPartnersAreThoseOfTheGroupThatShouldRun(t *testing.T) {
 	s := replicated.State{Guests: map[string]replicated.Guest{}}
 	for name, group := range map[string]string{"main1": "bay-1", "main2": "bay-1", "main3": "bay-1", "off": "bay-1", "other": "bay-2", "scada": "", "hmi": ""} {
-		s.Guests[name] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: name, Group: group}, Wanted: name != "off"}
+		s.Guests[name] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: name, Group: group}, WantRunning: name != "off"}
 	}
 	if got := Partners(s, "main1"); !slices.Equal(got, []string{"main2", "main3"}) {
 		t.Errorf("Partners(main1) = %q", got)

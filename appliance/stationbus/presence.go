@@ -272,9 +272,9 @@ func (g *heardGuest) since(from, now time.Duration) audit.Measurement {
 		}
 		switch {
 		case s.twice:
-			m.Copies = 2
+			m.Instances = 2
 		case s.own:
-			m.Copies = max(m.Copies, 1)
+			m.Instances = max(m.Instances, 1)
 		}
 	}
 	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -285,11 +285,11 @@ func (g *heardGuest) since(from, now time.Duration) audit.Measurement {
 			gap = max(gap, now-g.last)
 		}
 		silence := ms(max(0, gap-usual))
-		m.SilenceMs = &silence
+		m.BlackoutMs = &silence
 	}
 	m.GapMs = ms(gap)
 	if g.last > 0 {
-		m.SilentForMs = ms(now - g.last)
+		m.LastFrameMs = ms(now - g.last)
 	}
 	return m
 }

@@ -21,14 +21,14 @@ func TestASilenceIsTheLongestGapBeyondTheUsualOne(t *testing.T) {
 	g.play(true, 10_000, 13_000, 10)
 	g.play(false, 13_200, 16_000, 10) // it has moved away
 	m := g.since(11*time.Second, 16*time.Second)
-	if m.GapMs != 210 || m.IntervalMs < 9.5 || m.IntervalMs > 10.5 || m.SilenceMs == nil || *m.SilenceMs < 199 || *m.SilenceMs > 201 || m.Copies != 1 || m.Frames != 480 {
+	if m.GapMs != 210 || m.IntervalMs < 9.5 || m.IntervalMs > 10.5 || m.BlackoutMs == nil || *m.BlackoutMs < 199 || *m.BlackoutMs > 201 || m.Instances != 1 || m.Frames != 480 {
 		t.Errorf("since() = %+v; want a gap of 210 ms in 480 frames of one copy, 200 ms beyond the usual", m)
 	}
 	if m := g.since(14*time.Second, 16*time.Second); m.GapMs != 10 {
 		t.Errorf("afterwards GapMs = %v; want 10", m.GapMs)
 	}
-	if m := g.since(11*time.Second, 20*time.Second); m.GapMs < 4000 || m.SilentForMs < 4000 {
-		t.Errorf("of a guest that is silent GapMs = %v, SilentForMs = %v; want the 4 s that it lasts", m.GapMs, m.SilentForMs)
+	if m := g.since(11*time.Second, 20*time.Second); m.GapMs < 4000 || m.LastFrameMs < 4000 {
+		t.Errorf("of a guest that is silent GapMs = %v, SilentForMs = %v; want the 4 s that it lasts", m.GapMs, m.LastFrameMs)
 	}
 }
 
@@ -37,30 +37,30 @@ func TestTwoCopiesAreHeardWhenTheirFramesMix(t *testing.T) {
 	g.play(true, 1_000, 2_000, 10)
 	g.play(false, 2_000, 2_050, 10)
 	g.play(true, 2_050, 3_000, 10) // the first one never stopped
-	if m := g.since(0, 3*time.Second); m.Copies != 2 {
-		t.Errorf("Copies = %d; want 2", m.Copies)
+	if m := g.since(0, 3*time.Second); m.Instances != 2 {
+		t.Errorf("Copies = %d; want 2", m.Instances)
 	}
 	g = heardGuest{}
 	g.play(true, 1_000, 2_000, 10)
 	g.play(false, 2_100, 9_000, 10)
 	g.play(true, 9_100, 10_000, 10) // it came back
-	if m := g.since(0, 10*time.Second); m.Copies != 1 {
-		t.Errorf("of a guest that moved there and back Copies = %d; want 1", m.Copies)
+	if m := g.since(0, 10*time.Second); m.Instances != 1 {
+		t.Errorf("of a guest that moved there and back Copies = %d; want 1", m.Instances)
 	}
 }
 
 func TestAGuestThatSendsSeldomSaysNothingBySilence(t *testing.T) {
 	var g heardGuest
 	g.play(true, 1_000, 5_000, 1_000)
-	if m := g.since(0, 5*time.Second); m.SilenceMs != nil || m.Frames != 4 {
+	if m := g.since(0, 5*time.Second); m.BlackoutMs != nil || m.Frames != 4 {
 		t.Errorf("since() = %+v; want 4 frames and no silence", m)
 	}
 	g.play(true, 5_000, 60_000, 1_000)
 	g.play(false, 60_100, 64_000, 1_000)
-	if m := g.since(58*time.Second, 64*time.Second); m.SilenceMs == nil || *m.SilenceMs < 90 || *m.SilenceMs > 110 {
+	if m := g.since(58*time.Second, 64*time.Second); m.BlackoutMs == nil || *m.BlackoutMs < 90 || *m.BlackoutMs > 110 {
 		t.Errorf("of a guest that sends each second since() = %+v; want a silence of 100 ms, by what is known of it", m)
 	}
-	if m := (&heardGuest{}).since(0, time.Second); m.Copies != 0 || m.SilenceMs != nil {
+	if m := (&heardGuest{}).since(0, time.Second); m.Instances != 0 || m.BlackoutMs != nil {
 		t.Errorf("of an unheard guest since() = %+v; want no copy", m)
 	}
 }
@@ -71,7 +71,7 @@ func TestAnOrderedPauseIsNoSilence(t *testing.T) {
 		p := NewPresence(config.Site{Guests: []config.Guest{{Name: "g", Ports: ports}}}, config.Host{}, nil)
 		station := ether.Addr{2, 0, 0, 0, 0, 2}
 		p.guests[station].play(true, 100, 200, 10)
-		g := replicated.Guest{Wanted: true, Owner: "a", Copy: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Copy: 1, On: ordered}}
+		g := replicated.Guest{WantRunning: true, Owner: "a", Instance: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: ordered}}
 		p.FollowPauses(replicated.State{Guests: map[string]replicated.Guest{"g": g}})
 		p.heard = 200 * time.Millisecond
 		p.hear(ether.Frame{Src: station, Received: time.Unix(0, 0)}) // its last one, behind the order

@@ -28,7 +28,7 @@ func (w *whoAsks) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	return w.Daemon.Drain(ctx, by, r)
 }
 
-// The daemon decides about --insist and about drills that stop guests, and writes the events and
+// The daemon decides about --force and about drills that stop guests, and writes the events and
 // the signed records: it must know who has logged in at an appliance's console.
 func TestTheDaemonKnowsWhoSitsAtAnAppliancesConsole(t *testing.T) {
 	dir, err := os.MkdirTemp("", "bl-")
@@ -47,8 +47,8 @@ func TestTheDaemonKnowsWhoSitsAtAnAppliancesConsole(t *testing.T) {
 	defer server.Close()
 
 	m := &machine{log: log}
-	port := m.siteConsole(site, config.Host{Name: "host-a"}, config.Person{Name: "olga", Role: api.Operator}, nil)
-	commands.Run(t.Context(), port.Backend, io.Discard, []string{"drain", "host-a", "--insist", "--no-wait"})
+	port := m.siteConsole(site, config.Host{Name: "host-a"}, config.User{Name: "olga", Role: api.Operator}, nil)
+	commands.Run(t.Context(), port.Backend, io.Discard, []string{"drain", "host-a", "--force", "--no-wait"})
 	if want := (api.Caller{Name: "olga@host-a", Role: api.Operator}); daemon.by != want {
 		t.Errorf("the daemon takes the order for one of %+v; want %+v", daemon.by, want)
 	}

@@ -81,18 +81,18 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 	}()
 	site, host, err := belongs()
 	if err != nil {
-		console.ServeAppliance(ctx, p.device, consoleBaud, nil, func(config.Person) console.Appliance {
+		console.ServeAppliance(ctx, p.device, consoleBaud, nil, func(config.User) console.Appliance {
 			return m.warned(console.Appliance{Prompt: "setup", Greeting: "Bumpless: this host belongs to no site yet. `help` lists what to do, in order." + m.offer(),
 				Commands: m.setupCommands(p, "setup")})
 		}, m.log)
 		return
 	}
-	open := func(who config.Person) console.Appliance { return m.warned(m.siteConsole(site, host, who, p)) }
+	open := func(who config.User) console.Appliance { return m.warned(m.siteConsole(site, host, who, p)) }
 	console.ServeAppliance(ctx, p.device, host.Console.Baud, console.NewLogin(site, host, m.log), open, m.log)
 }
 
 // siteConsole of a host that belongs to a site, for a person or for whoever sits there.
-func (m *machine) siteConsole(site config.Site, host config.Host, who config.Person, p *consolePort) console.Appliance {
+func (m *machine) siteConsole(site config.Site, host config.Host, who config.User, p *consolePort) console.Appliance {
 	caller := console.Identity{Host: host.Name, Role: host.Console.Role}.Caller(who)
 	a := console.Appliance{Prompt: host.Name,
 		Greeting: fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", site.Site, host.Name, caller.Role),
@@ -165,8 +165,8 @@ func (m *machine) setupCommands(p *consolePort, who string) []console.Command {
 		{Use: "lan-b PORT ADDRESS/LENGTH", Short: "the port on LAN B", Run: setLAN(func(c *machineConfig) *port { return &c.LanB })},
 		{Use: "bus PORT [PORT] BRIDGE", Short: "the port on the station bus, two for PRP, and bus_bridge of the site file", Run: setBus},
 		{Use: "site", Short: "paste the site file", Text: true, Run: setSite},
-		{Use: "authority", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
-		{Use: "request", Short: "a request for this host's certificate, for `bumpless pki sign`", Run: makeRequest},
+		{Use: "ca", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
+		{Use: "csr", Short: "a request for this host's certificate, for `bumpless pki sign`", Run: makeRequest},
 		{Use: "certificate", Short: "paste the certificate that was made of it", Text: true, Run: m.setCertificate},
 		{Use: "start", Short: "check everything and start", Run: m.finish},
 		{Use: "factory-reset yes", Short: "forget the site, the keys, the log and all data of this host, and restart", Run: m.factoryReset},
@@ -175,9 +175,9 @@ func (m *machine) setupCommands(p *consolePort, who string) []console.Command {
 		{Use: "firmware-update", Short: "say this before one: it may change what the TPM goes by when it opens the data", Run: expectChange},
 		{Use: "secure-boot", Short: "let the firmware start nothing but signed releases from now on", Run: enrollKeys},
 		{Use: "reboot", Short: "restart this host", Run: m.whenIdle(func() error { return m.restart(slot.Ordered) })},
-		{Use: "off", Short: "switch this host off", Run: m.whenIdle(powerOff)},
+		{Use: "poweroff", Short: "switch this host off", Run: m.whenIdle(powerOff)},
 		{Use: "rescue", Short: "root's shell at this port, once the machine's power button is pressed", Run: m.rescue(p, who)},
-		{Use: "install FILE [again]", Short: "install a version from the guests' disk, and restart into it", Run: m.installFile},
+		{Use: "install FILE [retry]", Short: "install a version from the guests' disk, and restart into it", Run: m.installFile},
 	}, append(m.faultCommands(), m.plainCommands()...)...)
 }
 

@@ -111,7 +111,7 @@ func placeFor(ctx context.Context, partner *replace.Partner, host config.Host) (
 		return p, "", err
 	}
 	authority, err := os.ReadFile(configDir + "/pki/ca.crt")
-	p.Site, p.Authority = string(text), string(authority)
+	p.Site, p.CA = string(text), string(authority)
 	return p, found.lanA[0].Version, err
 }
 
@@ -226,11 +226,11 @@ func (n newcomer) Take(p replace.Place) (string, error) {
 	if _, ok := site.Host(c.Name); !ok {
 		return "", fmt.Errorf("the site file has no host %s", c.Name)
 	}
-	if err := pki.CheckCertificate(configDir+"/pki", "ca", []byte(p.Authority)); err != nil {
+	if err := pki.CheckCertificate(configDir+"/pki", "ca", []byte(p.CA)); err != nil {
 		return "", err
 	}
 	n.m.log.Warn("a partner gives this machine its place", "site", site.Site, "host", c.Name)
-	if err := errors.Join(atomicfile.Write(configDir+"/pki/ca.crt", []byte(p.Authority), 0o644), writeConfig(configFile, c),
+	if err := errors.Join(atomicfile.Write(configDir+"/pki/ca.crt", []byte(p.CA), 0o644), writeConfig(configFile, c),
 		atomicfile.Write(siteFile, []byte(p.Site), 0o644)); err != nil {
 		return "", err
 	}

@@ -66,7 +66,7 @@ func (s *service) Versions(context.Context) (api.Versions, error) {
 	turn, _ := os.ReadFile(turnFile) // mostly there is none
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return api.Versions{Turn: string(turn), Running: runningVersion(), Good: state.Good, Before: state.Before, Trial: state.Trial, Refused: state.Refused,
+	return api.Versions{UpdatingTo: string(turn), Running: runningVersion(), Good: state.Good, Previous: state.Before, Trial: state.Trial, Refused: state.Refused,
 		Ended: string(state.Ended), Installing: s.installing, Problem: s.problem, Boot: s.boot}, nil
 }
 
@@ -118,7 +118,7 @@ func (s *service) Install(_ context.Context, r api.InstallRequest) (none api.Not
 	}
 	s.installing, s.problem = true, ""
 	go func() {
-		version, err := install(f, r.Again)
+		version, err := install(f, r.Retry)
 		s.machine.log.Info("versions: install", "version", version, "error", err)
 		err = errors.Join(err, f.Close(), os.Remove(bundleFile))
 		s.mu.Lock()

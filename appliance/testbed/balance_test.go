@@ -42,7 +42,7 @@ func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 					if situation == "relieve" {
 						site = strings.ReplaceAll(site, "    budget_ms:", "    preferred_host: host-a\n    budget_ms:")
 					}
-					return strings.Replace(site, "{restore: off}", "{restore: off, consolidate: off, load_lasts_s: 10, "+c.modes+"}", 1)
+					return strings.Replace(site, "{restore: off}", "{restore: off, consolidate: off, sustained_load_s: 10, "+c.modes+"}", 1)
 				}})
 			defer site.ShowOwnLoads(c.cpus)()
 			if situation == "spread" { // a guest is not spread away from the host that it prefers

@@ -56,10 +56,10 @@ func TestE2EARevokedCertificateIsRefusedEverywhere(t *testing.T) {
 	for _, host := range c.options.Hosts {
 		c.refuses(host, person)
 	}
-	c.revoke(hostB, api.RevokeRequest{Insist: true})
+	c.revoke(hostB, api.RevokeRequest{Force: true})
 	_, err := c.Wait(time.Minute, "host-b is cut off", func(s api.Status) bool {
 		i := slices.IndexFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == hostB })
-		silent := s.Hosts[i].SilentS
+		silent := s.Hosts[i].LastContactS
 		return s.Host != hostB && silent != nil && *silent > ShippedTiming().Lease.Seconds()
 	})
 	must(t, err)

@@ -65,7 +65,9 @@ func TestE2EAGuestStartsBeforeItsBridgeIsThere(t *testing.T) {
 			return err
 		}
 	})
-	_, err := c.Wait(time.Minute, "the guest to run on host-a", func(s api.Status) bool { return s.Host == hostA && len(s.Guests) > 0 && s.Guests[0].Here == "running" })
+	_, err := c.Wait(time.Minute, "the guest to run on host-a", func(s api.Status) bool {
+		return s.Host == hostA && len(s.Guests) > 0 && s.Guests[0].LocalState == "running"
+	})
 	must(t, err)
 	c.network(hostA, `link add br-bus type bridge stp_state 0 mcast_snooping 0 forward_delay 0 group_fwd_mask 0x4000
 		link set bus0 master br-bus up
@@ -126,8 +128,8 @@ func TestE2EAMoveSaysWhetherTheStationBusHearsTheGuest(t *testing.T) {
 	}
 	lose("replace")
 	last := c.move(hostB)
-	if last.Outcome != "moved" || last.Heard == nil || last.Heard.Heard {
-		t.Errorf("a move to where nobody hears the guest = %+v, heard %+v; want moved, and not heard", last, last.Heard)
+	if last.Outcome != "moved" || last.FirstFrame == nil || last.FirstFrame.Received {
+		t.Errorf("a move to where nobody hears the guest = %+v, heard %+v; want moved, and not heard", last, last.FirstFrame)
 	}
 	_, err := c.Wait(20*time.Second, "a warning", func(s api.Status) bool {
 		return s.Host == hostB && strings.Contains(strings.Join(s.Warnings, "\n"), "guest prot1 runs, but is not heard on the station bus")
@@ -136,7 +138,7 @@ func TestE2EAMoveSaysWhetherTheStationBusHearsTheGuest(t *testing.T) {
 	lose("del")
 	c.verified(hostB)
 	last = c.move(hostA)
-	if last.Outcome != "moved" || last.Heard == nil || !last.Heard.Heard || last.Heard.AfterMs > int(testBudget.Milliseconds()) {
-		t.Errorf("the move back = %+v, heard %+v; want moved, and heard within the budget", last, last.Heard)
+	if last.Outcome != "moved" || last.FirstFrame == nil || !last.FirstFrame.Received || last.FirstFrame.AfterMs > int(testBudget.Milliseconds()) {
+		t.Errorf("the move back = %+v, heard %+v; want moved, and heard within the budget", last, last.FirstFrame)
 	}
 }

@@ -42,7 +42,7 @@ func newCardCluster(t *testing.T) *testCluster {
 		o.QEMU = qemu
 		o.EditSite = func(site string) string {
 			return strings.NewReplacer("    memory_for_guests_mib: 2048", "    memory_for_guests_mib: 2048\n    devices: {card: \"0000:07:00.0\"}",
-				"    mac: 52:54:00:00:01:01", "    devices: [card]\n    ports: [{mac: \"52:54:00:00:01:01\", stands_in_for: card}]").Replace(site)
+				"    mac: 52:54:00:00:01:01", "    devices: [card]\n    ports: [{mac: \"52:54:00:00:01:01\", standby_for: card}]").Replace(site)
 		}
 		o.BeforeStart = func(c *Cluster, host string) error { // this machine may have no PCI device at all
 			_, err := c.Bed.Host(host).Exec(within(t), "sh", "-c", "mount -t tmpfs pci /sys/bus/pci/devices && mkdir /sys/bus/pci/devices/0000:07:00.0 && ln -s /drivers/vfio-pci /sys/bus/pci/devices/0000:07:00.0/driver")

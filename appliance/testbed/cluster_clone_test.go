@@ -25,14 +25,14 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 	}
 	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir + "/prot2.img, kind: local, size_mib: 2}, {path: " + shared + ", kind: shared, format: qcow2}]\n"
 	c.guest(api.GuestRequest{Change: api.AddGuest, Definition: definition, File: "prot2.yaml"})
-	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA && g.Here == "running" })
+	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA && g.LocalState == "running" })
 	bumpless := c.options.Binary + " --site " + c.SiteFile() + " "
 	if said := c.shell(hostA, bumpless+"guest clone prot2 prot3 2>&1 || true"); !strings.Contains(said, "bumpless stop prot2") {
 		t.Errorf("of a guest that runs, guest clone says %s; want how to stop it", said)
 	}
 
 	c.shell(hostA, bumpless+"stop prot2 --now")
-	off := func(g api.Guest) bool { return !g.Wanted && len(g.MayRun) == 0 }
+	off := func(g api.Guest) bool { return !g.WantRunning && len(g.MayRun) == 0 }
 	c.waitFor("is off", "prot2", off)
 	c.shell(hostA, bumpless+"guest clone prot2 prot3")
 	edited := DiskDir + "/prot2.yaml"

@@ -26,7 +26,7 @@ func (c *standinCluster) order(what string, give func(context.Context, *rpc.Clie
 	for {
 		a, err := give(within(c.t), c.Client(hostA))
 		refused := (*api.Refusal)(nil)
-		if errors.As(err, &refused) && refused.Code == "too-early" {
+		if errors.As(err, &refused) && refused.Code == "update-required" {
 			time.Sleep(500 * time.Millisecond)
 			continue
 		}
@@ -130,7 +130,7 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 	for _, asked := range []string{hostA, WitnessHost} {
 		_, err := c.Client(asked).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB})
 		var refused *api.Refusal
-		if !errors.As(err, &refused) || refused.Code != "lacks" {
+		if !errors.As(err, &refused) || refused.Code != "missing-prerequisite" {
 			t.Fatalf("a move to host-b, asked on %s: %v; want it refused, as lacks", asked, err)
 		}
 		t.Log(refused.Text)

@@ -74,7 +74,7 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	first, err := c.Observer.Wait(s.GocbRef, 90*time.Second, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
 	must(t, err)
 	t.Logf("heard %.1f s after it was added", first.At.Sub(began).Seconds())
-	c.typed(hostA, "console", "prot2", "--last")
+	c.typed(hostA, "console", "prot2", "--no-follow")
 	c.seesScreen("prot2")
 
 	to := map[string]string{hostA: hostB, hostB: hostA}[first.Source]

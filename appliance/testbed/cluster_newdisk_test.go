@@ -32,7 +32,7 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 	f.Close()
 	unknown := add
 	unknown.Definition += "machine: pc-q35-99.0\n"
-	c.refusesGuest(unknown, "lacks", "has no machine type pc-q35-99.0")
+	c.refusesGuest(unknown, "missing-prerequisite", "has no machine type pc-q35-99.0")
 
 	add.Off = true
 	c.guest(add)
@@ -42,7 +42,7 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 		s, err := c.Client(hostA).Status(within(t))
 		must(t, err)
 		i := len(s.Guests) - 1 // sorted by name
-		if why := s.Guests[i].DoesNotStart; strings.Contains(why, "no such file") {
+		if why := s.Guests[i].StartError; strings.Contains(why, "no such file") {
 			t.Log(why)
 			break
 		}
@@ -51,7 +51,7 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 		}
 	}
 	must(t, os.Rename(image+".away", image))
-	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" && g.DoesNotStart == "" })
+	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" && g.StartError == "" })
 }
 
 // refusesGuest: an order is refused with a code, and the refusal says all of that.

@@ -20,7 +20,7 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
 	must(t, c.StartDaemon(hostA))
 	s, err := c.Wait(time.Minute, "the new daemon to find the guest", func(s api.Status) bool {
-		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].Here == "paused" && s.Guests[0].Paused
+		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].LocalState == "paused" && s.Guests[0].Paused
 	})
 	must(t, err)
 	if warnings := strings.Join(s.Warnings, "\n"); !strings.Contains(warnings, "guest prot1 was paused by root@host-a") {
@@ -51,7 +51,7 @@ func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
 		o.Guests[0].Group, o.Guests[1].Group = "bay", "bay"
 	})
 	_, err := c.Wait(time.Minute, "the partner to run", func(s api.Status) bool {
-		return s.Host == hostB && len(s.Guests) == 2 && s.Guests[0].Owner == hostA && s.Guests[1].Here == "running"
+		return s.Host == hostB && len(s.Guests) == 2 && s.Guests[0].Owner == hostA && s.Guests[1].LocalState == "running"
 	})
 	must(t, err)
 	pause := func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {

@@ -218,7 +218,7 @@ func TestE2EAQuorumThatIsLostBehindCOMMITLeavesOneGuestAndARecordThatFollows(t *
 		must(t, all(c.Bed.Heal))
 		cancel()
 		st, err := c.Wait(time.Minute, "the log to know where the guest is", func(s api.Status) bool {
-			return len(s.Guests) == 1 && s.Guests[0].Move == "" && len(s.Guests[0].MayRun) == 1 && s.Guests[0].Here == "running" && s.Host == s.Guests[0].Owner
+			return len(s.Guests) == 1 && s.Guests[0].Move == "" && len(s.Guests[0].MayRun) == 1 && s.Guests[0].LocalState == "running" && s.Host == s.Guests[0].Owner
 		})
 		must(t, err)
 		where = st.Guests[0].Owner

@@ -23,7 +23,7 @@ func TestE2EAGuestThatNeverSpeaksMovesWithoutAnAlarm(t *testing.T) {
 	_, err := run("guest", "add", definition)
 	must(t, err)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
-		out, err := run("console", "quiet", "--last") // refused until the guest runs
+		out, err := run("console", "quiet", "--no-follow") // refused until the guest runs
 		if strings.Contains(out, "Kernel panic") {
 			break
 		}

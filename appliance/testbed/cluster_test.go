@@ -233,8 +233,8 @@ func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
 // silentFor is how long a host has been silent, 0 when that is not known.
 func silentFor(s api.Status, host string) time.Duration {
 	for _, h := range s.Hosts {
-		if h.Name == host && h.SilentS != nil {
-			return time.Duration(*h.SilentS * float64(time.Second))
+		if h.Name == host && h.LastContactS != nil {
+			return time.Duration(*h.LastContactS * float64(time.Second))
 		}
 	}
 	return 0
@@ -242,7 +242,7 @@ func silentFor(s api.Status, host string) time.Duration {
 
 func TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore(t *testing.T) {
 	c := newTestCluster(t)
-	st, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return s.WaitingPeriodS > 0 })
+	st, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return s.FailoverDelayS > 0 })
 	must(t, err)
 	cut := time.Now()
 	must(t, c.Bed.PowerCut(hostA))
@@ -253,8 +253,8 @@ func TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore(t *testi
 	back, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool { return s.Source == hostB })
 	must(t, err)
 	// The last grant may be a third of a lease old when the power goes.
-	took, least := back.At.Sub(cut).Seconds(), st.WaitingPeriodS-DefaultTiming().Lease.Seconds()/3
-	t.Logf("back after %.1f s; waiting period %.1f s", took, st.WaitingPeriodS)
+	took, least := back.At.Sub(cut).Seconds(), st.FailoverDelayS-DefaultTiming().Lease.Seconds()/3
+	t.Logf("back after %.1f s; waiting period %.1f s", took, st.FailoverDelayS)
 	if took < least {
 		t.Errorf("the guest was back after %.1f s; it must not start before %.1f s", took, least)
 	}
@@ -286,7 +286,7 @@ func TestE2ERestartingTheDaemonLeavesItsGuestsRunning(t *testing.T) {
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
 	must(t, c.StartDaemon(hostA))
 	_, err := c.Wait(time.Minute, "the new daemon to find the guest", func(s api.Status) bool {
-		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].Here == "running"
+		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].LocalState == "running"
 	})
 	must(t, err)
 	after := c.verified(hostA)
@@ -363,7 +363,7 @@ func TestE2EOrdersThatCannotBeCarriedOutAreRefusedAndSayWhy(t *testing.T) {
 	_, err = c.Client(WitnessHost).Drain(ctx, api.Caller{}, api.HostRequest{Host: WitnessHost})
 	refused("a drain that leaves one host of three", "with host-b out of service too, 1 of 3 hosts would be left in service and 2 are needed", err)
 	left := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
-		return k.Drain(ctx, api.Caller{}, api.HostRequest{Host: hostA, Insist: true})
+		return k.Drain(ctx, api.Caller{}, api.HostRequest{Host: hostA, Force: true})
 	})
 	if left.Outcome != "refused" || !strings.Contains(left.Reason, "guest prot1 stays (no host can take guest prot1") {
 		t.Errorf("a drain with nowhere to go ended with %+v; want it to say why the guest stays", left)

@@ -28,10 +28,10 @@ func (c *standinCluster) findings(host string, mounts ...string) (list []string)
 		c.t.Fatalf("doctor on %s: %v: %s", host, err, out)
 	}
 	for _, f := range answer.Report.Findings {
-		usual := f.What == "the clock is not synchronised" || f.What == "qemu.accel is tcg" || strings.HasPrefix(f.What, "the key of the site's authority") ||
-			strings.HasPrefix(f.What, "the kernel has no control groups")
-		if f.Severity != doctor.Fine && !usual {
-			list = append(list, string(f.Severity)+" "+f.What)
+		usual := f.Summary == "the clock is not synchronised" || f.Summary == "qemu.accel is tcg" || strings.HasPrefix(f.Summary, "the key of the site's authority") ||
+			strings.HasPrefix(f.Summary, "the kernel has no control groups")
+		if f.Severity != doctor.OK && !usual {
+			list = append(list, string(f.Severity)+" "+f.Summary)
 		}
 	}
 	return list
@@ -73,10 +73,10 @@ func TestE2EDoctorFindsWhatIsWrongWithAHostAndNothingElse(t *testing.T) {
 
 	found := c.findings(hostA, "mount -t tmpfs none "+DiskDir+"/state")
 	want := []string{
-		"costs-a-guest guest prot1: open " + initrd,
-		"costs-a-guest packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; those of 1400 bytes pass",
-		"costs-a-guest state_dir " + DiskDir + "/state is on a file system that may forget at a reboot (tmpfs)",
-		"costs-a-guest bridge br-bus speaks STP with a forward delay of 15s",
+		"critical guest prot1: open " + initrd,
+		"critical packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; those of 1400 bytes pass",
+		"critical state_dir " + DiskDir + "/state is on a file system that may forget at a reboot (tmpfs)",
+		"critical bridge br-bus speaks STP with a forward delay of 15s",
 		"warning bridge br-bus keeps PTP's peer delay messages",
 		"warning no interface has the address 10.77.2.1 (LAN B)",
 		"warning " + c.pkiDir() + "/host-a.key can be read by others",

@@ -63,7 +63,7 @@ func TestE2ELongADrillSurvivesItsConductor(t *testing.T) {
 		})
 		if i >= 0 {
 			r, _ := list[i].Record()
-			t.Logf("%5.1f s  record %s: %s: %s; steps %v", time.Since(from).Seconds(), r.ID, r.Outcome, r.Why, r.Steps)
+			t.Logf("%5.1f s  record %s: %s: %s; steps %v", time.Since(from).Seconds(), r.ID, r.Outcome, r.OutcomeReason, r.Steps)
 			break
 		}
 		if time.Now().After(end) {

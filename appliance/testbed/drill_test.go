@@ -80,7 +80,7 @@ func TestE2EADrillMovesAGuestAndOneCutsAHostsPower(t *testing.T) {
 // losesPower: the guest's host, which comes back and gets its guest again.
 func (c *testCluster) losesPower() {
 	c.t.Helper()
-	order := api.DrillRequest{Kind: "power", Target: hostA, Insist: true, DryRun: true}
+	order := api.DrillRequest{Kind: "power", Target: hostA, Force: true, DryRun: true}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) { // until the fence device is known to be the host's
 		err := c.Client(WitnessHost).Drill(within(c.t), api.Caller{}, order, func(api.DrillLine) {})
 		if err == nil {
@@ -175,8 +175,8 @@ func TestE2EADrillWaitsForASecondPerson(t *testing.T) {
 	must(t, err)
 	signed, err := list[0].Record()
 	must(t, err)
-	if a := signed.ApprovedBy; signed.OrderedBy.Name != "root@"+hostA || a == nil || a.Name != "root@"+hostB {
-		t.Errorf("ordered by %+v, approved by %+v; want root of host-a and of host-b", signed.OrderedBy, a)
+	if a := signed.ApprovedBy; signed.RequestedBy.Name != "root@"+hostA || a == nil || a.Name != "root@"+hostB {
+		t.Errorf("ordered by %+v, approved by %+v; want root of host-a and of host-b", signed.RequestedBy, a)
 	}
 }
 

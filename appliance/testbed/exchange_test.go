@@ -20,7 +20,7 @@ import (
 type desk struct{ api.HostBackend }
 
 func (desk) Lease(_ context.Context, _ string, r api.LeaseRequest) (api.LeaseAnswer, error) {
-	return api.LeaseAnswer{Granted: true, Why: r.Boot}, nil
+	return api.LeaseAnswer{Granted: true, Reason: r.Boot}, nil
 }
 
 // exchangeBed is a host with a control API, and a client of it in the fabric, which has
@@ -130,8 +130,8 @@ func exchanges(t *testing.T, c *rpc.Client, n, bytes int, rest time.Duration) (w
 		began := time.Now()
 		a, err := c.Lease(ctx, api.LeaseRequest{Boot: text})
 		cancel()
-		if err != nil || a.Why != text {
-			t.Fatalf("after %v: %v, %d bytes; want an answer", time.Since(began), err, len(a.Why))
+		if err != nil || a.Reason != text {
+			t.Fatalf("after %v: %v, %d bytes; want an answer", time.Since(began), err, len(a.Reason))
 		}
 		worst = max(worst, time.Since(began))
 		time.Sleep(rest)

@@ -33,7 +33,7 @@ func (c *standinCluster) fencesUsable() {
 			}
 			for _, f := range list {
 				if !f.Usable {
-					bad += host + " says of " + f.Host + ": " + f.Why + "\n"
+					bad += host + " says of " + f.Host + ": " + f.Reason + "\n"
 				}
 			}
 		}
@@ -102,7 +102,7 @@ func TestE2EABMCThatLiesStartsNoGuest(t *testing.T) {
 	begun, proof := c.proved(hostB, hostA, st.Index)
 	t.Logf("the takeover began after %v, %d orders to the BMC; %s", begun.Sub(cut).Round(time.Millisecond), c.BMC(hostA).Orders(), proof)
 	// The last lease may have been granted up to a third of a lease before the cut.
-	if least := time.Duration(st.WaitingPeriodS*1e9) - 2*ShippedTiming().Lease/3; begun.Sub(cut) < least || !strings.Contains(proof, string(replicated.Waited)) {
+	if least := time.Duration(st.FailoverDelayS*1e9) - 2*ShippedTiming().Lease/3; begun.Sub(cut) < least || !strings.Contains(proof, string(replicated.DelayElapsed)) {
 		t.Errorf("the takeover began after %v by %s; want the waiting period, %v at least", begun.Sub(cut), proof, least)
 	}
 	c.heardFrom(hostB, 1)

@@ -126,7 +126,7 @@ func (c *pathCluster) tellPaths() {
 		text := fmt.Sprintf("%s: %v, leader %s, lease %.1f s", h, err, s.Leader, s.LeaseLeftS)
 		for _, p := range s.Paths {
 			for _, l := range p.Paths {
-				text += fmt.Sprintf("; %s %s works=%v %s", p.Host, l.Address, l.Works, l.Error)
+				text += fmt.Sprintf("; %s %s works=%v %s", p.Host, l.Address, l.Up, l.Error)
 			}
 		}
 		c.t.Log(text)

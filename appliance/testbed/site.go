@@ -56,7 +56,7 @@ func (c *Cluster) siteFile() string {
 		line("links: {lan_a: {capacity_mbit_per_s: %d}, lan_b: {capacity_mbit_per_s: %d}}", mbit, mbit)
 	}
 	// How quickly this machine's disk writes depends on what else runs here.
-	line("health: {poll_s: 2, well_after_s: 4, thresholds: [{rule: disk_write, degraded: 0}]}")
+	line("health: {poll_s: 2, healthy_after_s: 4, thresholds: [{rule: disk_write, degraded: 0}]}")
 	line("automation: {restore: off}") // guests return when a test orders it
 	line("hosts:")
 	for i, name := range c.options.Hosts {

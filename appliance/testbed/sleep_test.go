@@ -16,7 +16,7 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 	c := startCluster(t, ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
 		Hosts: []string{hostA, hostB, hostC, WitnessHost, "witness2"}, Timing: DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs,
 		Guests: busyGuests(3), Fences: true, EditSite: func(site string) string {
-			return strings.Replace(site, "{restore: off}", "{restore: off, relieve: off, spread: off, consolidate: act, load_lasts_s: 10}", 1)
+			return strings.Replace(site, "{restore: off}", "{restore: off, relieve: off, spread: off, consolidate: act, sustained_load_s: 10}", 1)
 		}})
 	idle := c.ShowOwnLoads(16)
 	defer idle()
@@ -69,7 +69,7 @@ func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 		o.Hosts = []string{hostA, hostB, hostC, WitnessHost, "witness2"}
 		o.WakeOnLAN = true
 		o.EditSite = func(site string) string {
-			return strings.Replace(site, "{restore: off}", "{restore: off, relieve: off, spread: off, consolidate: act, load_lasts_s: 10}", 1)
+			return strings.Replace(site, "{restore: off}", "{restore: off, relieve: off, spread: off, consolidate: act, sustained_load_s: 10}", 1)
 		}
 	})
 	defer c.ShowOwnLoads(16)()

@@ -68,13 +68,13 @@ func (c *standinCluster) undisturbed(number int, from time.Time) {
 func TestE2EWithTheShippedTimesADeadHostsGuestIsBackWithinTheBound(t *testing.T) {
 	c := newStandinCluster(t)
 	c.heardFrom(hostA, 1)
-	st, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return s.WaitingPeriodS > 0 })
+	st, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return s.FailoverDelayS > 0 })
 	must(t, err)
 	cut := time.Now()
 	must(t, c.Bed.PowerCut(hostA))
 	took := c.heardFrom(hostB, 1).At.Sub(cut)
-	t.Logf("back after %v; waiting period %.1f s", took, st.WaitingPeriodS)
-	if bound := time.Duration(st.WaitingPeriodS*float64(time.Second)) + 5*time.Second; took > bound {
+	t.Logf("back after %v; waiting period %.1f s", took, st.FailoverDelayS)
+	if bound := time.Duration(st.FailoverDelayS*float64(time.Second)) + 5*time.Second; took > bound {
 		t.Errorf("the guest was back after %v; the bound is %v", took, bound)
 	}
 	if n := c.Observer.Between(StandinRef(1), cut.Add(-5*time.Second), time.Now()).CopiesMax(); n != 1 {

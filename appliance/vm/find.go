@@ -1,7 +1,7 @@
 package vm
 
-// Copy is a live process of a guest, or a live domain.
-type Copy struct {
+// Instance is a live process of a guest, or a live domain.
+type Instance struct {
 	Guest string
 	Epoch uint64
 	PID   int // 0: no process of this system runs it

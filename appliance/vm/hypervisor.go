@@ -7,9 +7,9 @@ import (
 // Hypervisor runs the copies of guests on this host: QEMU in package guest, Xen in guest/xen.
 type Hypervisor interface {
 	// Find lists the copies that live. What cannot be looked at is an error: it may be a copy.
-	Find() ([]Copy, error)
+	Find() ([]Instance, error)
 	// Look says in which state one of them is.
-	Look(context.Context, Copy) State
+	Look(context.Context, Instance) State
 	// Start creates a copy. After an error none is left that runs, or will.
 	Start(ctx context.Context, guest string, epoch uint64, incoming bool) error
 	// Kill ends the copies up to an epoch, and returns when they are gone.

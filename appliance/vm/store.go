@@ -68,8 +68,8 @@ const (
 )
 
 // Copy as its marks describe it. Whether it lives its hypervisor says.
-func (s *Store) Copy(guest string, epoch uint64) Copy {
-	c := Copy{Guest: guest, Epoch: epoch, Dir: s.Dir(guest, epoch)}
+func (s *Store) Copy(guest string, epoch uint64) Instance {
+	c := Instance{Guest: guest, Epoch: epoch, Dir: s.Dir(guest, epoch)}
 	_, err := os.Lstat(filepath.Join(c.Dir, IncomingFlag))
 	c.Incoming = err == nil
 	_, err = os.Lstat(filepath.Join(c.Dir, isolatedFlag))

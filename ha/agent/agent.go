@@ -225,11 +225,11 @@ type View struct {
 	// Lapsed: the lease was lost and copies are still being killed.
 	Lapsed bool `json:"lapsed"`
 	// Withheld says why the watchdog is not petted; "" when it is.
-	Withheld string     `json:"withheld,omitempty"`
-	Copies   []Observed `json:"copies"`
-	// Silence (on the leader) is how long ago each server was granted a
+	Withheld  string     `json:"withheld,omitempty"`
+	Instances []Observed `json:"instances"`
+	// LastLeaseAge (on the leader) is how long ago each server was granted a
 	// lease, counted from the election where there was none.
-	Silence map[string]time.Duration `json:"silence_ns,omitempty"`
+	LastLeaseAge map[string]time.Duration `json:"last_lease_age_ns,omitempty"`
 	// Index of the state that this agent acts upon, and the one that it needs.
 	Index, NeedIndex uint64
 }
@@ -237,7 +237,7 @@ type View struct {
 // View returns what is known at now.
 func (a Agent) View(now time.Duration) View {
 	v := View{Host: a.cfg.Self, Leader: a.leader.leads, Leased: a.leased(now), LeaseShort: a.lease.short, LeaseRefused: a.lease.refused, Lapsed: a.lease.lapsed,
-		Copies: append([]Observed(nil), a.local.copies...), Index: a.state.Index, NeedIndex: a.lease.needIndex}
+		Instances: append([]Observed(nil), a.local.copies...), Index: a.state.Index, NeedIndex: a.lease.needIndex}
 	if v.Leased {
 		v.LeaseLeft = a.lease.until - now
 	}
@@ -245,10 +245,10 @@ func (a Agent) View(now time.Duration) View {
 		v.Withheld = why
 	}
 	if a.leader.leads {
-		v.Silence = map[string]time.Duration{}
+		v.LastLeaseAge = map[string]time.Duration{}
 		for name, h := range a.state.Hosts {
 			if h.Role == replicated.Server {
-				v.Silence[name] = a.silence(now, name)
+				v.LastLeaseAge[name] = a.silence(now, name)
 			}
 		}
 	}
@@ -311,6 +311,6 @@ func (a *Agent) burn(guest string, epoch uint64) {
 	a.local.used[guest] = max(a.local.used[guest], epoch)
 }
 
-func (a Agent) order() replicated.Order {
-	return replicated.Order{Name: a.cfg.Self, Role: replicated.RoleHost}
+func (a Agent) order() replicated.Requester {
+	return replicated.Requester{Name: a.cfg.Self, Role: replicated.RoleHost}
 }

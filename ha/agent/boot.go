@@ -22,9 +22,9 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 	if _, open := s.leader.booting[e.Host]; open {
 		return first + e.Host
 	}
-	former := slices.Contains(h.FormerBoots, e.Boot)
+	former := slices.Contains(h.PreviousBoots, e.Boot)
 	if h.Boot != "" && (former || !shares(h.Hardware, e.Hardware)) {
-		period := s.cfg.Timing.WaitingPeriod()
+		period := s.cfg.Timing.FailoverDelay()
 		silent := s.silence(s.now, e.Host) >= period
 		if !silent && former {
 			return fmt.Sprintf("another machine has taken the place of this one as host %s: switch one of them off; was a disk or its image copied?", e.Host)
@@ -36,7 +36,7 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 			return fmt.Sprintf("guest %s may still run on the machine that was host %s before: %s", guest, e.Host, s.confirmFormer(e.Host))
 		}
 	}
-	s.leader.booting[e.Host] = replicated.AdmitBoot{Host: e.Host, Boot: e.Boot, Hardware: slices.Clone(e.Hardware), Was: h.BootIndex}
+	s.leader.booting[e.Host] = replicated.AdmitBoot{Host: e.Host, Boot: e.Boot, Hardware: slices.Clone(e.Hardware), PrevIndex: h.BootIndex}
 	s.proposeBoots()
 	return first + e.Host
 }
@@ -56,7 +56,7 @@ func (s *step) confirmFormer(host string) string {
 func (s *step) proposeBoots() {
 	for _, host := range sortedKeys(s.leader.booting) {
 		c := s.leader.booting[host]
-		if s.state.Hosts[host].BootIndex != c.Was { // it is admitted, or another one is
+		if s.state.Hosts[host].BootIndex != c.PrevIndex { // it is admitted, or another one is
 			delete(s.leader.booting, host)
 			continue
 		}

@@ -17,7 +17,7 @@ func TestAHostIsNotLockedOutByALateRequestOfItsFormerBoot(t *testing.T) {
 		return b.step((&player{log: l}).duration(at), LeaseRequested{Host: "a", Verified: true, Boot: boot, Hardware: []string{"port"}})
 	}
 	l.do(hostOrder("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "third", Hardware: []string{"port"}}})
-	l.do(hostOrder("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "second", Hardware: []string{"port"}, Was: l.state.Hosts["a"].BootIndex}})
+	l.do(hostOrder("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "second", Hardware: []string{"port"}, PrevIndex: l.state.Hosts["a"].BootIndex}})
 	b.step(0, StateChanged{State: l.state})
 	if n := len(find[Propose](ask("1s", "third"))); n != 0 {
 		t.Errorf("%d proposals while the other boot may hold a lease; want none", n)

@@ -17,7 +17,7 @@ func TestAGuestIsNotStartedWithoutItsLocalDisk(t *testing.T) {
 	}
 	b := leading(t, l, "b", "c")
 	e, err := b.agent.Explain(2*s, "scada")
-	if err != nil || e.To != "" || !strings.Contains(e.Why, "local disk is on host a only") {
+	if err != nil || e.To != "" || !strings.Contains(e.Reason, "local disk is on host a only") {
 		t.Errorf("Explain() = %+v, %v; want no host, and why", e, err)
 	}
 	if r := assign("a"); !r.OK() {

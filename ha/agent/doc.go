@@ -21,7 +21,7 @@
 // counted from the moment at which it asked. Without one the watchdog is not petted;
 // after Timing.Grace every copy is killed (paused and incoming ones too), and no pet
 // comes while one is alive. So whatever happens no copy outlives the lease by more than
-// the watchdog's timeout and the reset. See Timing.WaitingPeriod. Where another host
+// the watchdog's timeout and the reset. See Timing.FailoverDelay. Where another host
 // has other times, and waits less, less of the lease is counted.
 //
 // # Isolation

@@ -16,7 +16,7 @@ type drillView struct {
 // and no other drill begins before it has ended.
 func (s *step) watchDrill() {
 	d := s.state.Drill
-	if !d.On() || d.Conductor == s.cfg.Self {
+	if !d.On() || d.Runner == s.cfg.Self {
 		return // a restarted daemon of this host finds its drill in the log
 	}
 	if v := s.leader.drill; v.number != d.Number || v.renewed != d.Renewed {
@@ -24,7 +24,7 @@ func (s *step) watchDrill() {
 		return
 	}
 	if s.now-s.leader.drill.at >= replicated.DrillSilence {
-		s.proposeHere(key("drill", d.Conductor, d.Number), replicated.Command{TakeDrill: &replicated.TakeDrill{Number: d.Number, From: d.Conductor}})
+		s.proposeHere(key("drill", d.Runner, d.Number), replicated.Command{TakeDrill: &replicated.TakeDrill{Number: d.Number, From: d.Runner}})
 	}
 }
 

@@ -44,13 +44,13 @@ type LeaseReply struct {
 	Granted bool
 	Index   uint64 // see GrantLease
 	Why     string // of a refusal
-	// Waits is the leader's Timing.WaitingPeriod; 0 when it does not say, as a
+	// Waits is the leader's Timing.FailoverDelay; 0 when it does not say, as a
 	// leader of an earlier release.
 	Waits time.Duration
 }
 
 // HostWaits says how long another host would wait, if it led, before it takes a
-// silent one's copies for dead: its Timing.WaitingPeriod. 0 is not known.
+// silent one's copies for dead: its Timing.FailoverDelay. 0 is not known.
 type HostWaits struct {
 	Host  string
 	Waits time.Duration

@@ -25,21 +25,21 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 		if a.leader.leads && host != a.cfg.Self && silent > a.cfg.Timing.AskInterval()*2 {
 			if g.OutlivesWaiting() {
 				e.Terms = append(e.Terms, plan.Term{Name: "proof", Value: 1,
-					Why: "host " + host + " is silent, and the guest may run on there in isolation: it is started elsewhere when a fence device reads that the host is off, or a person says so with `bumpless confirm-off " + host + "`"})
+					Reason: "host " + host + " is silent, and the guest may run on there in isolation: it is started elsewhere when a fence device reads that the host is off, or a person says so with `bumpless confirm-off " + host + "`"})
 				continue
 			}
-			left := (a.cfg.Timing.WaitingPeriod() - silent).Seconds()
-			e.Terms = append(e.Terms, plan.Term{Name: "waiting-period", Value: max(left, 0), Unit: "s",
-				Why: "host " + host + " is silent; its copy counts as alive until it is proved stopped"})
+			left := (a.cfg.Timing.FailoverDelay() - silent).Seconds()
+			e.Terms = append(e.Terms, plan.Term{Name: "failover-delay", Value: max(left, 0), Unit: "s",
+				Reason: "host " + host + " is silent; its copy counts as alive until it is proved stopped"})
 		}
 	}
 	for _, stay := range plan.Stranded(a.facts(now)) {
 		if stay.Guest == guest {
-			e.Terms = append(e.Terms, plan.Term{Name: "nowhere-to-go", Value: 1, Why: stay.Warning()})
+			e.Terms = append(e.Terms, plan.Term{Name: "nowhere-to-go", Value: 1, Reason: stay.Warning()})
 		}
 	}
 	if !a.leader.leads {
-		e.Terms = append(e.Terms, plan.Term{Name: NotLeader, Value: 1, Why: "host " + a.cfg.Self + " does not lead: which hosts are in contact is known to the leader only"})
+		e.Terms = append(e.Terms, plan.Term{Name: NotLeader, Value: 1, Reason: "host " + a.cfg.Self + " does not lead: which hosts are in contact is known to the leader only"})
 	}
 	return e, nil
 }

@@ -26,7 +26,7 @@ func leading(t *testing.T, l *log, contact ...string) *bench {
 func TestExplainSaysWhatAGuestWaitsFor(t *testing.T) {
 	refused := func(o replicated.Outcome) *log {
 		l := site(t).place("scada", "a").move("scada", "b").ready("scada")
-		l.do(hostOrder("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: o, Why: "needs 1.4x the link"}})
+		l.do(hostOrder("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: o, Reason: "needs 1.4x the link"}})
 		return l
 	}
 	tests := []struct {
@@ -39,13 +39,13 @@ func TestExplainSaysWhatAGuestWaitsFor(t *testing.T) {
 		{"a refused move", refused(replicated.Refused), []string{"a", "b"}, "refused", "needs 1.4x the link (not tried again until"},
 		{"a rolled-back move", refused(replicated.RolledBack), []string{"a", "b"}, "back-off", "try 2 comes after a pause"},
 		{"a move that is on", site(t).place("scada", "a").move("scada", "b"), []string{"a", "b"}, "moving", "move scada-2 to b is preparing"},
-		{"a silent host", site(t).place("scada", "a"), []string{"b"}, "waiting-period", "host a is silent"},
+		{"a silent host", site(t).place("scada", "a"), []string{"b"}, "failover-delay", "host a is silent"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			b := leading(t, tt.given, tt.contact...)
 			at := 2 * s
-			if tt.term == "waiting-period" {
+			if tt.term == "failover-delay" {
 				at = 5 * s
 			}
 			e, err := b.agent.Explain(at, "scada")
@@ -76,7 +76,7 @@ func TestExplainNeedsAGuestAndKnowsItsLimits(t *testing.T) {
 func TestViewShowsLeaseWatchdogAndSilence(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
-	if v := b.agent.View(0); v.Leased || v.Withheld == "" || v.Leader || v.Silence != nil {
+	if v := b.agent.View(0); v.Leased || v.Withheld == "" || v.Leader || v.LastLeaseAge != nil {
 		t.Errorf("View() = %+v at the start; want no lease, and the watchdog withheld", v)
 	}
 	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
@@ -84,11 +84,11 @@ func TestViewShowsLeaseWatchdogAndSilence(t *testing.T) {
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
 	b.step(1500*time.Millisecond, LeaseRequested{Host: "b", AskedAt: 9, Verified: true})
 	v := b.agent.View(2 * s)
-	if !v.Leased || v.LeaseLeft != 2*s || v.Withheld != "" || !v.Leader || len(v.Copies) != 1 || v.Index != l.state.Index || v.NeedIndex != l.state.Index {
+	if !v.Leased || v.LeaseLeft != 2*s || v.Withheld != "" || !v.Leader || len(v.Instances) != 1 || v.Index != l.state.Index || v.NeedIndex != l.state.Index {
 		t.Errorf("View() = %+v; want a lease for 2 s more and one copy", v)
 	}
-	if v.Silence["b"] != 500*time.Millisecond || v.Silence["c"] != s || len(v.Silence) != 3 {
-		t.Errorf("silence = %v; want b for 0.5 s, c for 1 s since the election", v.Silence)
+	if v.LastLeaseAge["b"] != 500*time.Millisecond || v.LastLeaseAge["c"] != s || len(v.LastLeaseAge) != 3 {
+		t.Errorf("silence = %v; want b for 0.5 s, c for 1 s since the election", v.LastLeaseAge)
 	}
 	if late := b.agent.View(4 * s); late.Leased || late.Withheld == "" {
 		t.Errorf("View() = %+v at the lease's end; want none", late)

@@ -9,9 +9,9 @@ import (
 
 // facts is what this leader knows, in plan's terms.
 func (a Agent) facts(now time.Duration) plan.Facts {
-	f := plan.Facts{Now: now, Generation: a.state.Landscape, LeaderFor: now - a.leader.since, Lease: a.cfg.Timing.Lease,
+	f := plan.Facts{Now: now, Generation: a.state.Generation, LeaderFor: now - a.leader.since, Lease: a.cfg.Timing.Lease,
 		RetryPause: a.cfg.Timing.backOff, Automation: a.cfg.Automation, Drill: a.state.Drill.On(), Preflight: a.refused,
-		Hosts: make([]plan.Host, 0, len(a.state.Hosts)), Guests: make([]plan.Guest, 0, len(a.state.Guests)), Past: make([]plan.Move, 0, len(a.state.Past))}
+		Hosts: make([]plan.Host, 0, len(a.state.Hosts)), Guests: make([]plan.Guest, 0, len(a.state.Guests)), Past: make([]plan.Move, 0, len(a.state.PastMoves))}
 	if a.leader.leads {
 		f.Leader = a.cfg.Self
 	}
@@ -26,7 +26,7 @@ func (a Agent) facts(now time.Duration) plan.Facts {
 	for _, name := range sortedKeys(a.state.Moves) {
 		f.Moves = append(f.Moves, a.moveFacts(a.state.Moves[name]))
 	}
-	for _, m := range a.state.Past {
+	for _, m := range a.state.PastMoves {
 		f.Past = append(f.Past, a.moveFacts(m))
 	}
 	return f
@@ -46,16 +46,16 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 }
 
 func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
-	p := plan.Guest{Name: g.Name, MemoryMiB: g.HoldsMiB(), Group: g.Group, Preferred: g.Preferred, Wanted: g.Wanted, Owner: g.Owner,
-		On: sortedKeys(g.MayRun), DiskHost: g.DiskHost, LastMove: g.LastMove, Tries: g.Tries, BudgetMs: g.BudgetMs, Cost: a.costs[g.Name],
-		Tied: g.Tied(), Restarting: g.Restarts(), Paused: g.Paused(), Unfit: g.Unfit, Hypervisor: g.Hypervisor}
+	p := plan.Guest{Name: g.Name, MemoryMiB: g.HoldsMiB(), Group: g.Group, Preferred: g.Preferred, WantRunning: g.WantRunning, Owner: g.Owner,
+		On: sortedKeys(g.MayRun), DiskHost: g.DiskHost, LastMove: g.LastMove, Tries: g.FailedMoves, BudgetMs: g.BudgetMs, Cost: a.costs[g.Name],
+		Tied: g.Tied(), Restarting: g.Restarts(), Paused: g.Paused(), Unfit: g.StartFailedOn, Hypervisor: g.Hypervisor}
 	if g.Replica.InSync {
-		p.DiskCopy = g.Replica.Host
-	} else if g.Replica.Whole {
-		p.OldDiskCopy, p.OldSinceMs = g.Replica.Host, g.Replica.AtMs
+		p.ReplicaHost = g.Replica.Host
+	} else if g.Replica.Consistent {
+		p.StaleReplicaHost, p.OldSinceMs = g.Replica.Host, g.Replica.AtMs
 	}
 	tag, there := g.MayRun[g.Owner]
-	p.Settled = there && tag == g.Copy && len(g.MayRun) == 1
+	p.Settled = there && tag == g.Instance && len(g.MayRun) == 1
 	if err := a.cfg.Timing.CoversStop(g.BudgetMs); err != nil {
 		p.Unmovable = err.Error()
 	}
@@ -63,8 +63,8 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 }
 
 func (a Agent) moveFacts(m replicated.Move) plan.Move {
-	p := plan.Move{ID: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: string(m.Phase), Outcome: plan.Outcome(m.Outcome), Why: m.Why,
-		Reason: m.Reason, Automatic: m.By.Role == replicated.RoleHost, Generation: m.Landscape}
+	p := plan.Move{ID: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: string(m.Phase), Outcome: plan.Outcome(m.Outcome), Why: m.OutcomeReason,
+		Reason: m.Reason, Automatic: m.By.Role == replicated.RoleHost, Generation: m.Generation}
 	p.Ended, p.EndSeen = a.leader.moveEnded[m.ID]
 	return p
 }

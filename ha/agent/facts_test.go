@@ -52,14 +52,14 @@ func wander(l *log, r *rand.Rand) {
 		g := l.state.Guests[guest]
 		switch r.IntN(14) {
 		case 13:
-			l.try(operator, replicated.Command{SetPause: &replicated.SetPause{Guest: guest, Copy: g.Copy, On: r.IntN(4) > 0}})
+			l.try(operator, replicated.Command{SetPause: &replicated.SetPause{Guest: guest, Instance: g.Instance, On: r.IntN(4) > 0}})
 		case 10: // the next copy has a device of its host, other memory or another hypervisor
 			spec := g.GuestSpec
 			if r.IntN(4) == 0 {
 				spec.Hypervisor = "xen"
 			}
 			spec.HostDevice, spec.MemoryMiB = r.IntN(3) == 0, 1024*(1+r.IntN(3))
-			l.try(operator, replicated.Command{DefineGuest: &replicated.DefineGuest{GuestSpec: spec, Definition: fmt.Sprint(l.state.Index), Former: "site file", Was: g.Defined}})
+			l.try(operator, replicated.Command{DefineGuest: &replicated.DefineGuest{GuestSpec: spec, Definition: fmt.Sprint(l.state.Index), Former: "site file", PrevIndex: g.Defined}})
 		case 11:
 			l.try(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: replicated.PowerRestart}})
 		case 12: // it is started anew in its place
@@ -70,16 +70,16 @@ func wander(l *log, r *rand.Rand) {
 		case 0, 1, 2:
 			l.try(hostOrder("w"), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: host, Epoch: g.Epoch}})
 		case 3, 4:
-			l.try(engineer, replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, g.Epoch+1), Guest: guest, To: host, Epoch: g.Epoch, Insist: true}})
+			l.try(engineer, replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, g.Epoch+1), Guest: guest, To: host, Epoch: g.Epoch, Force: true}})
 		case 5:
 			outcome := []replicated.Outcome{replicated.Moved, replicated.Moved, replicated.RolledBack, replicated.Refused}[r.IntN(4)]
 			if m, moving := l.state.Moves[guest]; moving {
-				l.try(hostOrder(m.From), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Why: "test"}})
+				l.try(hostOrder(m.From), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: "test"}})
 			}
 		case 6:
 			l.try(operator, replicated.Command{SetMaintenance: &replicated.SetMaintenance{Host: host, On: r.IntN(2) == 0}})
 		case 7:
-			l.try(operator, replicated.Command{SetWanted: &replicated.SetWanted{Guest: guest, Wanted: r.IntN(3) > 0}})
+			l.try(operator, replicated.Command{SetWanted: &replicated.SetWanted{Guest: guest, WantRunning: r.IntN(3) > 0}})
 		case 8:
 			l.try(hostOrder(host), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: host, Guest: guest, Epoch: g.Epoch}})
 		}

@@ -127,7 +127,7 @@ func (s *step) waitsForProof(g replicated.Guest) bool {
 		return true
 	}
 	g.Owner = "" // as it would be then
-	return g.Wanted && s.choose(s.now, g).To != ""
+	return g.WantRunning && s.choose(s.now, g).To != ""
 }
 
 func (s *step) fenceResult(e FenceResult) {
@@ -151,7 +151,7 @@ func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Durat
 	}
 	s.leader.off[host] = askedAt
 	if copies := s.copiesOn(host); len(copies) > 0 {
-		s.gone(replicated.HostGone{Host: host, Proof: proof, Copies: copies, Detail: detail})
+		s.gone(replicated.HostGone{Host: host, Proof: proof, Instances: copies, Detail: detail})
 	}
 }
 

@@ -60,6 +60,6 @@ func (s *step) isolationMarked(e IsolationMarked) {
 
 // mayContinue: a paused copy of this host that did not commit its move may run on now.
 func (s *step) mayContinue(g replicated.Guest) bool {
-	c, there := s.observed(g.Name, g.Copy)
+	c, there := s.observed(g.Name, g.Instance)
 	return s.leased(s.now) && !s.lease.lapsed || there && c.RunsIsolated
 }

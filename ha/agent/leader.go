@@ -71,9 +71,9 @@ func (s *step) watchHost(host string) {
 	}
 	silent := s.silence(s.now, host)
 	maps.DeleteFunc(copies, func(guest string, _ uint64) bool { return s.state.Guests[guest].OutlivesWaiting() })
-	if silent >= s.cfg.Timing.WaitingPeriod() && len(copies) > 0 {
-		s.gone(replicated.HostGone{Host: host, Proof: replicated.Waited, Copies: copies,
-			Detail: fmt.Sprintf("no lease was granted for %v, the waiting period is %v", silent.Round(time.Millisecond), s.cfg.Timing.WaitingPeriod())})
+	if silent >= s.cfg.Timing.FailoverDelay() && len(copies) > 0 {
+		s.gone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: copies,
+			Detail: fmt.Sprintf("no lease was granted for %v, the waiting period is %v", silent.Round(time.Millisecond), s.cfg.Timing.FailoverDelay())})
 		return
 	}
 	s.watchPower(host, silent)
@@ -109,9 +109,9 @@ func (s *step) proposeGone(host string) {
 func (s *step) settleGone() {
 	for host, gone := range s.leader.pendingGone {
 		open := false
-		for guest, tag := range gone.Copies {
+		for guest, tag := range gone.Instances {
 			g := s.state.Guests[guest]
-			if now, may := g.MayRun[host]; may && now <= tag && !(gone.Proof == replicated.Waited && g.OutlivesWaiting()) {
+			if now, may := g.MayRun[host]; may && now <= tag && !(gone.Proof == replicated.DelayElapsed && g.OutlivesWaiting()) {
 				open = true
 			}
 		}
@@ -124,7 +124,7 @@ func (s *step) settleGone() {
 // urgent: a guest runs nowhere, or a host has to be emptied. All else may wait for a tick.
 func (s *step) urgent() bool {
 	for _, g := range s.state.Guests {
-		if g.Wanted && len(g.MayRun) == 0 {
+		if g.WantRunning && len(g.MayRun) == 0 {
 			return true
 		}
 	}
@@ -149,9 +149,9 @@ func (s *step) wish() {
 		g := s.state.Guests[p.Guest]
 		if p.From != "" {
 			s.propose("begin/"+replicated.MoveID(g.Name, g.Epoch+1), replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name, To: p.To, Epoch: g.Epoch,
-				Reason: replicated.Clip(p.Why), BesidePartner: p.BesidePartner, Landscape: s.state.Landscape}})
+				Reason: replicated.Clip(p.Reason), BesidePartner: p.BesidePartner, Generation: s.state.Generation}})
 		} else if !s.beginsAnew() {
-			s.propose(key("place", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{Guest: g.Name, To: p.To, Epoch: g.Epoch, Reason: replicated.Clip(p.Why)}})
+			s.propose(key("place", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{Guest: g.Name, To: p.To, Epoch: g.Epoch, Reason: replicated.Clip(p.Reason)}})
 		}
 	}
 }
@@ -162,7 +162,7 @@ func (s *step) noteEnds() {
 		return
 	}
 	past := map[string]bool{}
-	for _, m := range s.state.Past {
+	for _, m := range s.state.PastMoves {
 		past[m.ID] = true
 		if _, seen := s.leader.moveEnded[m.ID]; !seen {
 			s.leader.moveEnded[m.ID] = s.now

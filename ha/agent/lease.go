@@ -73,7 +73,7 @@ func (s *step) leaseReply(e LeaseReply) {
 // is left: one that waits less, that this daemon never reached, and that leads next.
 func (a Agent) countable(leader time.Duration) (lease time.Duration, short string) {
 	t := a.cfg.Timing
-	least, who := t.WaitingPeriod(), ""
+	least, who := t.FailoverDelay(), ""
 	for _, host := range sortedKeys(a.lease.waits) {
 		if w := a.lease.waits[host]; w > 0 && w < least {
 			least, who = w, "host "+host
@@ -86,7 +86,7 @@ func (a Agent) countable(leader time.Duration) (lease time.Duration, short strin
 		return lease, ""
 	}
 	return lease, fmt.Sprintf("%v of this host's lease of %v are counted: %s waits %v before it takes this host's guests for dead, which by this host's site file takes %v: "+
-		"put the same site file on every host and restart their daemons", lease.Round(time.Millisecond), t.Lease, who, least.Round(time.Millisecond), t.WaitingPeriod().Round(time.Millisecond))
+		"put the same site file on every host and restart their daemons", lease.Round(time.Millisecond), t.Lease, who, least.Round(time.Millisecond), t.FailoverDelay().Round(time.Millisecond))
 }
 
 // watchdog pets or withholds, once per tick and with the first lease after none.

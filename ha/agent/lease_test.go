@@ -21,7 +21,7 @@ func longer(t *testing.T) *bench {
 // The leader takes this host's copies for dead when its own waiting period is over,
 // and so does whoever leads next.
 func TestALeaseIsCountedNoLongerThanAnyHostWaitsForIt(t *testing.T) {
-	own, others := 2*DefaultTiming().Lease, DefaultTiming().WaitingPeriod()
+	own, others := 2*DefaultTiming().Lease, DefaultTiming().FailoverDelay()
 	tests := []struct {
 		name        string
 		leader      time.Duration // what it says with its answer
@@ -85,7 +85,7 @@ func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timin
 	l := site(t)
 	spec := l.state.Guests["scada"].GuestSpec
 	spec.BudgetMs = budgetMs
-	l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec, Wanted: true}})
+	l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec, WantRunning: true}})
 	b := newBench(t, l.place("scada", "a"), "a")
 	change(&b.agent.cfg.Timing)
 	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
@@ -128,7 +128,7 @@ func TestAMoveThatNoLeaseCoversIsRefusedBeforeItBegins(t *testing.T) {
 	if _, refused := b.agent.sent["propose/finish/scada-2/refused"]; !refused || gt.started {
 		t.Errorf("refused: %v, begun: %v; want it refused and not begun", refused, gt.started)
 	}
-	if r := replicated.Check(b.state, replicated.Command{By: hostOrder("a"), FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Refused, Why: gt.result.Why}}); !r.OK() {
+	if r := replicated.Check(b.state, replicated.Command{By: hostOrder("a"), FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Refused, Reason: gt.result.Why}}); !r.OK() {
 		t.Errorf("the log does not take it: %s", r.Text)
 	}
 	if want := "timing.lease_ms: 3100 on every host, or a budget_ms of at most 2400"; !strings.Contains(gt.result.Why, want) {
@@ -245,7 +245,7 @@ func TestAHostThatCountsLessOfItsLeaseRepeatsItsRequestsByThat(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.agent.cfg.Timing.Lease = time.Minute
 	b.step(1*s, Tick{})
-	b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Waits: DefaultTiming().WaitingPeriod()})
+	b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Waits: DefaultTiming().FailoverDelay()})
 	for _, at := range []time.Duration{2500 * time.Millisecond, 2750 * time.Millisecond} {
 		if len(find[AskLease](b.step(at, Tick{}))) == 0 {
 			t.Errorf("no request at %v, and the lease ends at %v", at, b.agent.lease.until)

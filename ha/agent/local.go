@@ -29,7 +29,7 @@ func (s *step) reconcile() {
 			s.source(g, m)
 		case moving && m.To == s.cfg.Self:
 			s.destination(g, m)
-		case g.Owner == s.cfg.Self && g.Wanted:
+		case g.Owner == s.cfg.Self && g.WantRunning:
 			s.owner(g)
 		default:
 			s.leave(g, "it is not to run here")
@@ -58,9 +58,9 @@ func (s *step) condemned(c Observed) string {
 	switch {
 	case moving && m.To == s.cfg.Self && c.Epoch == m.Epoch:
 		return s.uselessIncoming(c, g, m)
-	case moving && m.From == s.cfg.Self && c.Epoch == g.Copy:
+	case moving && m.From == s.cfg.Self && c.Epoch == g.Instance:
 		return ""
-	case g.Owner != s.cfg.Self || c.Epoch != g.Copy:
+	case g.Owner != s.cfg.Self || c.Epoch != g.Instance:
 		return "another copy is the one that is meant to run"
 	}
 	return s.ordered(g, c)
@@ -68,7 +68,7 @@ func (s *step) condemned(c Observed) string {
 
 // owner: this host is to run the guest, and no move is on.
 func (s *step) owner(g replicated.Guest) {
-	if c, there := s.observed(g.Name, g.Copy); there {
+	if c, there := s.observed(g.Name, g.Instance); there {
 		switch {
 		case g.Paused():
 			s.pause(c)
@@ -79,7 +79,7 @@ func (s *step) owner(g replicated.Guest) {
 		}
 		return
 	}
-	if s.anyCopy(g.Name) || g.MayRun[s.cfg.Self] != g.Copy {
+	if s.anyCopy(g.Name) || g.MayRun[s.cfg.Self] != g.Instance {
 		return // an old copy is being killed, or this one is being started
 	}
 	if s.leadsUnleased() {
@@ -88,7 +88,7 @@ func (s *step) owner(g replicated.Guest) {
 	}
 	// A copy is created once per epoch, and never for a decision that a
 	// former daemon of this host may have carried out already.
-	if g.CopyIndex > s.lease.bootIndex && s.local.used[g.Name] < g.Copy && g.Ended() == "" {
+	if g.InstanceIndex > s.lease.bootIndex && s.local.used[g.Name] < g.Instance && g.Ended() == "" {
 		s.start(g)
 		return
 	}
@@ -105,9 +105,9 @@ func (s *step) start(g replicated.Guest) {
 	}
 	t.count, t.last = t.count+1, s.now
 	s.local.tries[g.Name] = t
-	s.burn(g.Name, g.Copy)
-	s.local.starting[g.Name] = start{epoch: g.Copy}
-	s.emit(StartGuest{Guest: g.Name, Epoch: g.Copy, NotAfter: s.lease.until})
+	s.burn(g.Name, g.Instance)
+	s.local.starting[g.Name] = start{epoch: g.Instance}
+	s.emit(StartGuest{Guest: g.Name, Epoch: g.Instance, NotAfter: s.lease.until})
 }
 
 // restart asks the log for a new epoch on this host, after a pause that grows
@@ -140,12 +140,12 @@ func (s *step) restart(g replicated.Guest) {
 const startsBeforeLeaving = 3
 
 func (s *step) leaveUnfit(g replicated.Guest, why string) {
-	s.reportStopped(g, replicated.ReportStopped{Why: "it could not be started here: " + why, Unfit: true})
+	s.reportStopped(g, replicated.ReportStopped{Reason: "it could not be started here: " + why, StartFailed: true})
 }
 
 // leave tells the log that no copy is here, once that is so, for good.
 func (s *step) leave(g replicated.Guest, why string) {
-	s.reportStopped(g, replicated.ReportStopped{Why: why})
+	s.reportStopped(g, replicated.ReportStopped{Reason: why})
 }
 
 func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
@@ -154,7 +154,7 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 		return
 	}
 	s.burn(g.Name, tag)
-	c.Host, c.Guest, c.Epoch, c.Why = s.cfg.Self, g.Name, tag, replicated.Clip(c.Why)
+	c.Host, c.Guest, c.Epoch, c.Reason = s.cfg.Self, g.Name, tag, replicated.Clip(c.Reason)
 	s.propose(key("stopped", g.Name, tag), replicated.Command{ReportStopped: &c})
 }
 
@@ -174,15 +174,15 @@ const resumeWithin = repeatEvery
 // resume gives out one attempt at a time; see resuming.
 func (s *step) resume(g replicated.Guest, m replicated.Move) {
 	end := s.now + resumeWithin
-	if c, _ := s.observed(g.Name, g.Copy); !c.RunsIsolated {
+	if c, _ := s.observed(g.Name, g.Instance); !c.RunsIsolated {
 		end = min(end, s.lease.until)
 	}
-	s.again(ResumeSource{Guest: g.Name, Epoch: g.Copy, Move: m.ID, NotAfter: end})
+	s.again(ResumeSource{Guest: g.Name, Epoch: g.Instance, Move: m.ID, NotAfter: end})
 }
 
 // resuming: an attempt to continue this copy may still be open. `cont` also
 // restarts a source that has committed, so that no move begins meanwhile.
 func (s *step) resuming(g replicated.Guest) bool {
-	at, ok := s.sent[ResumeSource{Guest: g.Name, Epoch: g.Copy}.Key()]
+	at, ok := s.sent[ResumeSource{Guest: g.Name, Epoch: g.Instance}.Key()]
 	return ok && s.now <= at+resumeWithin
 }

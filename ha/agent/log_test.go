@@ -12,13 +12,13 @@ type log struct {
 	state replicated.State
 }
 
-func hostOrder(name string) replicated.Order {
-	return replicated.Order{Name: name, Role: replicated.RoleHost}
+func hostOrder(name string) replicated.Requester {
+	return replicated.Requester{Name: name, Role: replicated.RoleHost}
 }
 
 var (
-	operator = replicated.Order{Name: "olga", Role: "OPERATOR"}
-	engineer = replicated.Order{Name: "emil", Role: "ENGINEER"}
+	operator = replicated.Requester{Name: "olga", Role: "OPERATOR"}
+	engineer = replicated.Requester{Name: "emil", Role: "ENGINEER"}
 )
 
 // site has the servers a, b and c and the witness w, each with room for four
@@ -34,7 +34,7 @@ func site(t testing.TB) *log {
 		if name != "scada" {
 			spec.Group = "protection"
 		}
-		l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec, Wanted: true}})
+		l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec, WantRunning: true}})
 	}
 	return l
 }
@@ -49,14 +49,14 @@ func (l *log) atLevel(level int) *log {
 	return l
 }
 
-func (l *log) try(by replicated.Order, c replicated.Command) replicated.Result {
+func (l *log) try(by replicated.Requester, c replicated.Command) replicated.Result {
 	c.By = by
 	next, r := replicated.Apply(l.state, c)
 	l.state = next
 	return r
 }
 
-func (l *log) do(by replicated.Order, c replicated.Command) replicated.Result {
+func (l *log) do(by replicated.Requester, c replicated.Command) replicated.Result {
 	l.t.Helper()
 	r := l.try(by, c)
 	if !r.OK() {
@@ -93,13 +93,13 @@ func (l *log) gone(host string) *log {
 			copies[name] = tag
 		}
 	}
-	l.do(hostOrder("w"), replicated.Command{HostGone: &replicated.HostGone{Host: host, Proof: replicated.Waited, Copies: copies}})
+	l.do(hostOrder("w"), replicated.Command{HostGone: &replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: copies}})
 	return l
 }
 
 func (l *log) want(guest string, wanted bool) *log {
 	l.t.Helper()
-	l.do(operator, replicated.Command{SetWanted: &replicated.SetWanted{Guest: guest, Wanted: wanted}})
+	l.do(operator, replicated.Command{SetWanted: &replicated.SetWanted{Guest: guest, WantRunning: wanted}})
 	return l
 }
 

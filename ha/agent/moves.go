@@ -17,7 +17,7 @@ import "bumpless/ha/replicated"
 // source is this host's part as the source of m.
 func (s *step) source(g replicated.Guest, m replicated.Move) {
 	gt, known := s.local.gates[m.ID]
-	_, there := s.observed(g.Name, g.Copy)
+	_, there := s.observed(g.Name, g.Instance)
 	switch {
 	case known && gt.ended && gt.result.Outcome == replicated.Moved:
 		s.finish(m, replicated.Moved, gt.result.Why)
@@ -36,7 +36,7 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 }
 
 func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
-	c, _ := s.observed(g.Name, g.Copy)
+	c, _ := s.observed(g.Name, g.Instance)
 	if err := s.cfg.Timing.CoversStop(m.BudgetMs); err != nil { // it would be streamed in vain
 		s.local.gates[m.ID] = gate{ended: true, endedAt: s.now, result: MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()}}
 		s.finish(m, replicated.Refused, err.Error())
@@ -45,11 +45,11 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	s.unpause(g, c) // a drain begins its move as soon as the pause is lifted
 	if m.Phase == replicated.Ready && c.Status == Running && !s.pausing(g) && s.mayStart(s.now) && !s.resuming(g) {
 		s.local.gates[m.ID] = gate{started: true}
-		s.emit(RunMove{Move: m, Epoch: g.Copy})
+		s.emit(RunMove{Move: m, Epoch: g.Instance})
 		return
 	}
 	if m.Phase == replicated.Preparing && c.Status == Running {
-		s.again(ExpectMove{Move: m, Epoch: g.Copy})
+		s.again(ExpectMove{Move: m, Epoch: g.Instance})
 	}
 	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareTimeout {
 		// Given up for good: the log may take in the end at any time from now
@@ -62,10 +62,10 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 
 func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, gt gate) {
 	if gt.result.Committed {
-		s.propose("in-doubt/"+m.ID, replicated.Command{MoveInDoubt: &replicated.MoveInDoubt{ID: m.ID, Why: replicated.Clip(gt.result.Why)}})
+		s.propose("in-doubt/"+m.ID, replicated.Command{MoveInDoubt: &replicated.MoveInDoubt{ID: m.ID, Reason: replicated.Clip(gt.result.Why)}})
 		return
 	}
-	if c, _ := s.observed(g.Name, g.Copy); c.Status == Paused && s.mayContinue(g) {
+	if c, _ := s.observed(g.Name, g.Instance); c.Status == Paused && s.mayContinue(g) {
 		s.resume(g, m)
 	}
 	s.finish(m, gt.result.Outcome, gt.result.Why)
@@ -208,7 +208,7 @@ func (s *step) mayStop(id string, gt gate) bool {
 }
 
 func (s *step) finish(m replicated.Move, outcome replicated.Outcome, why string) {
-	s.propose("finish/"+m.ID+"/"+string(outcome), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Why: replicated.Clip(why)}})
+	s.propose("finish/"+m.ID+"/"+string(outcome), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: replicated.Clip(why)}})
 }
 
 func because(why string) string {

@@ -27,7 +27,7 @@ func (s *step) pause(c Observed) {
 // pausing: an attempt to pause this copy may still be open. No move begins meanwhile, since its
 // hypervisor would take the halt for the beginning of the switchover.
 func (s *step) pausing(g replicated.Guest) bool {
-	at, ok := s.sent[PauseGuest{Guest: g.Name, Epoch: g.Copy}.Key()]
+	at, ok := s.sent[PauseGuest{Guest: g.Name, Epoch: g.Instance}.Key()]
 	return ok && s.now <= at+repeatEvery
 }
 

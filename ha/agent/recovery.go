@@ -14,11 +14,11 @@ func (s *step) followRecovered() {
 // and no guest has been placed since. What a log that is lost let run has no lease any more,
 // and is dead after the waiting period.
 func (s *step) beginsAnew() bool {
-	if len(s.state.Site.Unheard) == 0 || s.now-s.leader.since >= s.cfg.Timing.WaitingPeriod() {
+	if len(s.state.Site.Unconfirmed) == 0 || s.now-s.leader.since >= s.cfg.Timing.FailoverDelay() {
 		return false
 	}
 	for _, g := range s.state.Guests {
-		if g.CopyIndex > s.state.Site.Index {
+		if g.InstanceIndex > s.state.Site.Index {
 			return false
 		}
 	}

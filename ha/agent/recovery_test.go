@@ -18,7 +18,7 @@ func (b *bench) placed(at time.Duration) bool {
 }
 
 func TestALogThatBeginsBesideSilentHostsStartsNothingBeforeTheWaitingPeriod(t *testing.T) {
-	period := DefaultTiming().WaitingPeriod()
+	period := DefaultTiming().FailoverDelay()
 	for _, c := range []struct {
 		what    string
 		unheard []string
@@ -28,7 +28,7 @@ func TestALogThatBeginsBesideSilentHostsStartsNothingBeforeTheWaitingPeriod(t *t
 		{"host c was not heard", []string{"c"}, s + period},
 	} {
 		b := newBench(t, site(t), "a")
-		b.do(hostOrder("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "5e", Unheard: c.unheard}})
+		b.do(hostOrder("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "5e", Unconfirmed: c.unheard}})
 		b.step(s, StateChanged{State: b.state})
 		b.step(s, LeadershipChanged{Leader: true, Term: 1})
 		for at := s; ; at += s / 2 {
@@ -88,7 +88,7 @@ func TestAHostThatKnowsLostEntriesFollowsTheRecoveredLog(t *testing.T) {
 	b.step(2*s, GuestsObserved{Asked: 2 * s, Copies: copies})
 
 	renewed.do(hostOrder("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "6f", Replaces: "5e"}})
-	renewed.do(hostOrder("a"), replicated.Command{HostGone: &replicated.HostGone{Host: "b", Proof: replicated.ConfirmedOff, Copies: map[string]uint64{"main1": 1}}})
+	renewed.do(hostOrder("a"), replicated.Command{HostGone: &replicated.HostGone{Host: "b", Proof: replicated.ConfirmedOff, Instances: map[string]uint64{"main1": 1}}})
 	renewed.place("main1", "a")
 	b.log = renewed
 	b.lease(60 * s)

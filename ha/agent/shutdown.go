@@ -37,7 +37,7 @@ func (s *step) ordered(g replicated.Guest, c Observed) string {
 		}
 		return ""
 	}
-	if g.Wanted && !s.mayStart(s.now) {
+	if g.WantRunning && !s.mayStart(s.now) {
 		return "" // a restart: the copy runs on until another one can be started here
 	}
 	if s.endsItself(g, c) {

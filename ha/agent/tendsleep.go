@@ -61,17 +61,17 @@ func (s *step) wake(host string) {
 }
 
 func (s *step) saveHost(host string, to replicated.Sleep, why string) {
-	s.proposeHere("sleep/"+host+"/"+string(to), replicated.Command{SaveHost: &replicated.SaveHost{Host: host, To: to, Why: replicated.Clip(why)}})
+	s.proposeHere("sleep/"+host+"/"+string(to), replicated.Command{SaveHost: &replicated.SaveHost{Host: host, To: to, Reason: replicated.Clip(why)}})
 }
 
 // saves enters what plan wants of a whole host.
 func (s *step) saves(p plan.Proposal) {
 	switch h := s.state.Hosts[p.From]; {
 	case p.Situation == plan.Consolidate && p.From != s.cfg.Self && s.state.Level >= replicated.DrillLevel:
-		s.saveHost(p.From, replicated.Emptying, p.Why)
+		s.saveHost(p.From, replicated.Emptying, p.Reason)
 	case p.Situation == plan.Wake && h.Sleep == replicated.Emptying:
-		s.saveHost(p.From, "", p.Why)
+		s.saveHost(p.From, "", p.Reason)
 	case p.Situation == plan.Wake:
-		s.saveHost(p.From, replicated.Waking, p.Why)
+		s.saveHost(p.From, replicated.Waking, p.Reason)
 	}
 }

@@ -44,11 +44,11 @@ func DefaultTiming() Timing {
 	}
 }
 
-// WaitingPeriod is how long the leader waits, from the later of its last grant
+// FailoverDelay is how long the leader waits, from the later of its last grant
 // to a silent host and its own election, before it takes the host's copies for
 // dead. The lease may have been asked for at the very moment of the grant; the
 // last pet may have come at the very end of the lease.
-func (t Timing) WaitingPeriod() time.Duration { return t.undrifted() + t.drift() }
+func (t Timing) FailoverDelay() time.Duration { return t.undrifted() + t.drift() }
 
 func (t Timing) undrifted() time.Duration {
 	return t.Lease + t.LeaderLease + t.WatchdogTimeout + t.ResetTime
@@ -64,7 +64,7 @@ func (t Timing) drift() time.Duration {
 // leaseWithin is how much of its lease a host with these times may count when
 // another one takes its copies for dead after that long.
 func (t Timing) leaseWithin(waits time.Duration) time.Duration {
-	return max(0, t.Lease-max(0, t.WaitingPeriod()-waits))
+	return max(0, t.Lease-max(0, t.FailoverDelay()-waits))
 }
 
 // Grace is how long a host whose lease has run out asks for a new one before it
@@ -81,12 +81,12 @@ func askInterval(lease time.Duration) time.Duration { return lease / 3 }
 // AskInterval is that of a whole lease.
 func (t Timing) AskInterval() time.Duration { return askInterval(t.Lease) }
 
-// ExplainWaitingPeriod says in one line what the waiting period consists of,
+// ExplainFailoverDelay says in one line what the waiting period consists of,
 // for printing at start-up.
-func (t Timing) ExplainWaitingPeriod() string {
+func (t Timing) ExplainFailoverDelay() string {
 	return fmt.Sprintf("waiting period %v = lease %v + leader lease %v + watchdog %v + reset %v + drift %v (2 x %d ppm): "+
 		"a guest of a host that fell silent is started elsewhere after that, or at once on proof",
-		t.WaitingPeriod().Round(time.Millisecond), t.Lease, t.LeaderLease, t.WatchdogTimeout, t.ResetTime, t.drift().Round(time.Millisecond), t.DriftPPM)
+		t.FailoverDelay().Round(time.Millisecond), t.Lease, t.LeaderLease, t.WatchdogTimeout, t.ResetTime, t.drift().Round(time.Millisecond), t.DriftPPM)
 }
 
 // StopWithin is for how long behind a yes the source's gateway may stop the guest:

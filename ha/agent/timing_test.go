@@ -8,10 +8,10 @@ import (
 
 func TestTheWaitingPeriodIsTheSumOfItsParts(t *testing.T) {
 	t1 := Timing{Lease: 3 * time.Second, LeaderLease: time.Second, WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second}
-	if got, want := t1.WaitingPeriod(), 10*time.Second; got != want {
+	if got, want := t1.FailoverDelay(), 10*time.Second; got != want {
 		t.Errorf("WaitingPeriod() = %v without drift; want %v", got, want)
 	}
-	text := t1.ExplainWaitingPeriod()
+	text := t1.ExplainFailoverDelay()
 	for _, part := range []string{"10s", "lease 3s", "leader lease 1s", "watchdog 4s", "reset 2s"} {
 		if !strings.Contains(text, part) {
 			t.Errorf("ExplainWaitingPeriod() = %q; want %q in it", text, part)
@@ -26,7 +26,7 @@ func TestTheWaitingPeriodCoversTwoWrongClocks(t *testing.T) {
 			timing := Timing{Lease: lease, WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second, DriftPPM: ppm}
 			slow, fast := 1-float64(ppm)/1e6, 1+float64(ppm)/1e6
 			dead := float64(timing.undrifted()) / slow       // true time until the last copy is dead
-			waited := float64(timing.WaitingPeriod()) / fast // true time that the leader waits
+			waited := float64(timing.FailoverDelay()) / fast // true time that the leader waits
 			if waited < dead*(1-1e-12) {
 				t.Errorf("at %d ppm the leader waits %v, the copies may live %v", ppm, time.Duration(waited), time.Duration(dead))
 			}

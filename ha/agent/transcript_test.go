@@ -252,13 +252,13 @@ func (p *player) command(by, kind string, args []string) {
 		c.ReportStopped = &replicated.ReportStopped{Host: arg(0), Guest: guest, Epoch: epoch}
 	case "unfit": // GUEST/EPOCH
 		guest, epoch := p.copy(arg(0))
-		c.ReportStopped = &replicated.ReportStopped{Host: by, Guest: guest, Epoch: epoch, Unfit: true}
+		c.ReportStopped = &replicated.ReportStopped{Host: by, Guest: guest, Epoch: epoch, StartFailed: true}
 	case "gone": // HOST GUEST/EPOCH
 		guest, epoch := p.copy(arg(1))
-		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.Waited, Copies: map[string]uint64{guest: epoch}}
+		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.DelayElapsed, Instances: map[string]uint64{guest: epoch}}
 	case "fenced": // HOST GUEST/EPOCH
 		guest, epoch := p.copy(arg(1))
-		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.FencedOff, Copies: map[string]uint64{guest: epoch}}
+		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.FencedOff, Instances: map[string]uint64{guest: epoch}}
 	case "when-isolated": // GUEST run|stop
 		spec := p.state.Guests[arg(0)].GuestSpec
 		spec.WhenIsolated = replicated.Isolation(arg(1))
@@ -272,16 +272,16 @@ func (p *player) command(by, kind string, args []string) {
 	case "accepts": // GUEST INDEX
 		c.AcceptIsolation = &replicated.AcceptIsolation{Host: by, Guest: arg(0), Index: p.number(arg(1))}
 	case "boot": // HOST BOOT [PORT ...]
-		c.AdmitBoot = &replicated.AdmitBoot{Host: arg(0), Boot: arg(1), Hardware: args[min(2, len(args)):], Was: p.state.Hosts[arg(0)].BootIndex}
+		c.AdmitBoot = &replicated.AdmitBoot{Host: arg(0), Boot: arg(1), Hardware: args[min(2, len(args)):], PrevIndex: p.state.Hosts[arg(0)].BootIndex}
 	case "want", "unwant": // GUEST
-		c.SetWanted = &replicated.SetWanted{Guest: arg(0), Wanted: kind == "want"}
+		c.SetWanted = &replicated.SetWanted{Guest: arg(0), WantRunning: kind == "want"}
 	case "on", "off", "restart": // GUEST [GRACE]
 		c.SetPower = &replicated.SetPower{Guest: arg(0), To: replicated.Power(kind)}
 		if len(args) > 1 {
 			c.SetPower.GraceMs = int(p.duration(arg(1)).Milliseconds())
 		}
 	case "pause", "unpause": // GUEST
-		c.SetPause = &replicated.SetPause{Guest: arg(0), Copy: p.state.Guests[arg(0)].Copy, On: kind == "pause"}
+		c.SetPause = &replicated.SetPause{Guest: arg(0), Instance: p.state.Guests[arg(0)].Instance, On: kind == "pause"}
 	case "site-level": // N, which every host can do
 		for _, host := range sortedKeys(p.state.Hosts) {
 			p.do(hostOrder(host), replicated.Command{ReportLevel: &replicated.ReportLevel{Host: host, Level: int(p.number(arg(0)))}})
@@ -366,13 +366,13 @@ func says(c replicated.Command) string {
 	case c.DestinationReady != nil:
 		return fmt.Sprint(c.DestinationReady.Addresses)
 	case c.FinishMove != nil:
-		return fmt.Sprintf("%s: %s", c.FinishMove.Outcome, c.FinishMove.Why)
+		return fmt.Sprintf("%s: %s", c.FinishMove.Outcome, c.FinishMove.Reason)
 	case c.MoveInDoubt != nil:
-		return c.MoveInDoubt.Why
+		return c.MoveInDoubt.Reason
 	case c.ReportStopped != nil:
-		return fmt.Sprintf("no %s/%d on %s: %s", c.ReportStopped.Guest, c.ReportStopped.Epoch, c.ReportStopped.Host, c.ReportStopped.Why)
+		return fmt.Sprintf("no %s/%d on %s: %s", c.ReportStopped.Guest, c.ReportStopped.Epoch, c.ReportStopped.Host, c.ReportStopped.Reason)
 	case c.HostGone != nil:
-		return fmt.Sprintf("%s %v in term %d: %s", c.HostGone.Proof, c.HostGone.Copies, c.Term, c.HostGone.Detail)
+		return fmt.Sprintf("%s %v in term %d: %s", c.HostGone.Proof, c.HostGone.Instances, c.Term, c.HostGone.Detail)
 	case c.AcceptIsolation != nil:
 		return fmt.Sprintf("%s needs a lease again, as of index %d", c.AcceptIsolation.Guest, c.AcceptIsolation.Index)
 	case c.ReportHealth != nil:

@@ -47,12 +47,12 @@ type Choice struct {
 
 // Stay is a guest that does not leave its host, and why.
 type Stay struct {
-	Guest string `json:"guest"`
-	Host  string `json:"host"`
-	Why   string `json:"why"`
-	// Passes: what is in its way ends by itself.
-	Passes bool     `json:"passes,omitempty"`
-	Help   []string `json:"help,omitempty"`
+	Guest  string `json:"guest"`
+	Host   string `json:"host"`
+	Reason string `json:"reason"`
+	// Transient: what is in its way ends by itself.
+	Transient bool     `json:"transient,omitempty"`
+	Help      []string `json:"help,omitempty"`
 }
 
 // AdviceFor says what Next would do, with all that led to it.
@@ -104,11 +104,11 @@ func (s *site) staysOn(h *place) (list []Stay) {
 		common = s.commonFault(h)
 	}
 	for _, g := range s.on[h.Name] {
-		stay := Stay{Guest: g.Name, Host: h.Name, Why: fmt.Sprintf("every server reports %s: that is the site's fault and not one host's, and no move helps", common)}
+		stay := Stay{Guest: g.Name, Host: h.Name, Reason: fmt.Sprintf("every server reports %s: that is the site's fault and not one host's, and no move helps", common)}
 		if common == "" {
-			stay.Why, stay.Passes = s.choose(g).Stays(false)
+			stay.Reason, stay.Transient = s.choose(g).Stays(false)
 		}
-		if stay.Why != "" {
+		if stay.Reason != "" {
 			list = append(list, stay)
 		}
 	}
@@ -119,22 +119,22 @@ func (s *site) staysOn(h *place) (list []Stay) {
 // way ends by itself. ordered: a person orders it now, which overrules some reasons.
 func (e Explanation) Stays(ordered bool) (why string, passes bool) {
 	for _, r := range e.Blockers {
-		if ordered && r.Overruled {
+		if ordered && r.Overridable {
 			continue
 		}
-		if !r.Passes {
+		if !r.Transient {
 			return r.Text, false
 		}
 		why, passes = r.Text, true
 	}
 	if e.To == "" {
-		return e.Why, false
+		return e.Reason, false
 	}
 	return why, passes
 }
 
 // lasting are the rules whose reasons do not pass while the site is as it is.
-var lasting = map[string]bool{partnerThere: true, "no-room": true}
+var lasting = map[string]bool{partnerThere: true, "insufficient-resources": true}
 
 // stranded guests have nowhere to go, however well the other hosts are.
 func (s *site) stranded() (list []Stay) {
@@ -144,7 +144,7 @@ func (s *site) stranded() (list []Stay) {
 			continue
 		}
 		if why, help, nowhere := s.nowhere(g); nowhere {
-			list = append(list, Stay{Guest: g.Name, Host: g.Owner, Why: why, Help: help})
+			list = append(list, Stay{Guest: g.Name, Host: g.Owner, Reason: why, Help: help})
 		}
 	}
 	return list

@@ -21,10 +21,10 @@ const (
 
 // Term is one named number of a cost or a limit.
 type Term struct {
-	Name  string  `json:"name"`
-	Value float64 `json:"value"`
-	Unit  string  `json:"unit,omitempty"`
-	Why   string  `json:"why"`
+	Name   string  `json:"name"`
+	Value  float64 `json:"value"`
+	Unit   string  `json:"unit,omitempty"`
+	Reason string  `json:"reason"`
 }
 
 // Candidate is one host with its cost, or with what rules it out.
@@ -43,7 +43,7 @@ type Explanation struct {
 	Guest      string      `json:"guest"`
 	From       string      `json:"from,omitempty"`
 	To         string      `json:"to,omitempty"`
-	Why        string      `json:"why"`
+	Reason     string      `json:"reason"`
 	Candidates []Candidate `json:"candidates"`
 	// Blockers concern the guest and no single host: it does not go anywhere now.
 	Blockers []Reason `json:"blockers,omitempty"`
@@ -69,7 +69,7 @@ func Choose(f Facts, g Guest) Explanation { return newSite(&f).choose(&g) }
 func (s *site) choose(g *Guest) Explanation {
 	e := Explanation{Guest: g.Name, From: g.Owner, Blockers: pair{s, g, nil}.reasons(guestRules)}
 	if g.Owner != "" {
-		e.Terms = append(e.Terms, Term{Name: "pause", Value: float64(g.mayCost().PauseMs), Unit: "ms", Why: g.prediction()})
+		e.Terms = append(e.Terms, Term{Name: "pause", Value: float64(g.mayCost().PauseMs), Unit: "ms", Reason: g.prediction()})
 	}
 	for i := range s.Hosts {
 		p := pair{s, g, s.places[s.Hosts[i].Name]}
@@ -85,11 +85,11 @@ func (s *site) choose(g *Guest) Explanation {
 		return cmp.Or(cmp.Compare(btoi(a.RuledOut != ""), btoi(b.RuledOut != "")), cmp.Compare(a.Cost, b.Cost), cmp.Compare(a.Host, b.Host))
 	})
 	if len(e.Candidates) == 0 || e.Candidates[0].RuledOut != "" {
-		e.Why = "no host can take guest " + g.Name + reasons(e.Candidates)
+		e.Reason = "no host can take guest " + g.Name + reasons(e.Candidates)
 		return e
 	}
 	e.To = e.Candidates[0].Host
-	e.Why = fmt.Sprintf("host %s has the lowest cost, %.1f", e.To, e.Candidates[0].Cost)
+	e.Reason = fmt.Sprintf("host %s has the lowest cost, %.1f", e.To, e.Candidates[0].Cost)
 	return e
 }
 
@@ -125,7 +125,7 @@ func (p pair) cost() (sum float64) {
 func (p pair) terms() (list []Term) {
 	for _, i := range items {
 		if v := i.cost(p); v != 0 || i.name == "guests" {
-			list = append(list, Term{Name: i.name, Value: v, Why: i.why(p)})
+			list = append(list, Term{Name: i.name, Value: v, Reason: i.why(p)})
 		}
 	}
 	return list

@@ -49,7 +49,7 @@ func factsOf(g Guest, hosts []spot) Facts {
 			h.guests++ // the last one has all the memory
 		}
 		for i := range h.guests {
-			o := Guest{Name: fmt.Sprintf("%s-%d", h.Name, i), Wanted: true, Owner: h.Name, On: []string{h.Name}, Settled: true}
+			o := Guest{Name: fmt.Sprintf("%s-%d", h.Name, i), WantRunning: true, Owner: h.Name, On: []string{h.Name}, Settled: true}
 			if i == 0 {
 				o.Group = h.group
 			}
@@ -113,8 +113,8 @@ func TestChoose(t *testing.T) {
 	}
 	for _, tt := range tests {
 		e := Choose(factsOf(tt.guest, tt.hosts), tt.guest)
-		if e.To != tt.to || !strings.Contains(e.Why, tt.why) {
-			t.Errorf("%s: Choose() = %q, %q; want %q with %q", tt.name, e.To, e.Why, tt.to, tt.why)
+		if e.To != tt.to || !strings.Contains(e.Reason, tt.why) {
+			t.Errorf("%s: Choose() = %q, %q; want %q with %q", tt.name, e.To, e.Reason, tt.to, tt.why)
 		}
 		if len(e.Candidates) != len(tt.hosts) || e.Guest != tt.guest.Name || e.From != tt.guest.Owner {
 			t.Errorf("%s: the explanation %+v leaves something out", tt.name, e)
@@ -130,7 +130,7 @@ func TestEveryCostIsTheSumOfItsTerms(t *testing.T) {
 	for _, c := range e.Candidates {
 		sum := 0.0
 		for _, term := range c.Terms {
-			if term.Name == "" || term.Why == "" {
+			if term.Name == "" || term.Reason == "" {
 				t.Errorf("host %s: a term without name or reason: %+v", c.Host, term)
 			}
 			sum += term.Value

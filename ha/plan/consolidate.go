@@ -48,7 +48,7 @@ func (s *site) consolidateNext() []Proposal {
 		return nil
 	}
 	return []Proposal{{Situation: Consolidate, From: h.Name, Mode: s.Automation.Mode(Consolidate),
-		Why: fmt.Sprintf("%s: all servers are idle, and %d of them are enough, even if one of those fails", Consolidate, len(left))}}
+		Reason: fmt.Sprintf("%s: all servers are idle, and %d of them are enough, even if one of those fails", Consolidate, len(left))}}
 }
 
 // mayEmpty: the host has been in service for a while, and each of its guests can leave it. The leader
@@ -100,7 +100,7 @@ func (s *site) wakeNext() []Proposal {
 	if why == "" {
 		return nil
 	}
-	return []Proposal{{Situation: Wake, From: asleep.Name, Mode: Act, Why: fmt.Sprintf("%s: %s", Wake, why)}}
+	return []Proposal{{Situation: Wake, From: asleep.Name, Mode: Act, Reason: fmt.Sprintf("%s: %s", Wake, why)}}
 }
 
 // fitWithoutOne: all guests have room on these hosts when the largest of them is lost.
@@ -110,7 +110,7 @@ func (s *site) fitWithoutOne(hosts []*place) bool {
 		room, largest = room+h.MemoryMiB, max(largest, h.MemoryMiB)
 	}
 	for i := range s.Guests {
-		if s.Guests[i].Wanted {
+		if s.Guests[i].WantRunning {
 			need += s.Guests[i].MemoryMiB
 		}
 	}

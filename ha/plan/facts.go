@@ -53,11 +53,11 @@ type Host struct {
 
 // Guest that is to be placed or moved.
 type Guest struct {
-	Name      string
-	MemoryMiB int
-	Group     string // of redundancy; "" for none
-	Preferred string // host; "" for none
-	Wanted    bool
+	Name        string
+	MemoryMiB   int
+	Group       string // of redundancy; "" for none
+	Preferred   string // host; "" for none
+	WantRunning bool
 	// Owner is the host that runs the guest or is to start it; "" when none.
 	Owner string
 	// On lists the hosts on which a copy may exist. Settled: the only one is the copy that
@@ -67,11 +67,11 @@ type Guest struct {
 	// DiskHost alone has what the guest wrote to its local disk; "" for none. A guest that
 	// runs takes its disk along.
 	DiskHost string
-	// DiskCopy is a host that has all of it, too. OldDiskCopy has the disk as it was at
+	// Replica is a host that has all of it, too. StaleReplicaHost has the disk as it was at
 	// OldSinceMs (since 1970); "" for none.
-	DiskCopy    string
-	OldDiskCopy string
-	OldSinceMs  int64
+	ReplicaHost      string
+	StaleReplicaHost string
+	OldSinceMs       int64
 	// LastMove is the id of its newest finished move, and Tries how many in a row did not succeed.
 	LastMove string
 	Tries    int

@@ -15,8 +15,8 @@ type Proposal struct {
 	Guest     string    `json:"guest"`
 	From      string    `json:"from,omitempty"`
 	To        string    `json:"to"`
-	// Why is the reason that the log keeps.
-	Why string `json:"why"`
+	// Reason is the reason that the log keeps.
+	Reason string `json:"reason"`
 	// BesidePartner: a partner of its redundancy group is on To.
 	BesidePartner bool `json:"beside_partner,omitempty"`
 	// Mode is Act where the leader proposes it to the log, and Advise where a person decides.
@@ -51,7 +51,7 @@ func (s *site) propose(why Situation, g *Guest, to, text string) []Proposal {
 	if (why == Relieve || why == Spread) && mode == Act && s.tired() {
 		mode, text = Advise, fmt.Sprintf("%s (%d such moves within an hour are enough: a person decides)", text, hourlyMoves)
 	}
-	return []Proposal{{Situation: why, Guest: g.Name, From: g.Owner, To: to, Why: text, Mode: mode}}
+	return []Proposal{{Situation: why, Guest: g.Name, From: g.Owner, To: to, Reason: text, Mode: mode}}
 }
 
 // placeNext gives a guest that runs nowhere to a host.
@@ -61,14 +61,14 @@ func (s *site) placeNext() []Proposal {
 	}
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		if !g.Wanted || len(g.On) > 0 || s.moving[g.Name] != nil {
+		if !g.WantRunning || len(g.On) > 0 || s.moving[g.Name] != nil {
 			continue
 		}
 		start := *g
 		start.Owner = ""
 		if s.best(&start) != nil {
 			e := s.choose(&start)
-			return s.propose(Place, &start, e.To, "it runs nowhere, and "+e.Why)
+			return s.propose(Place, &start, e.To, "it runs nowhere, and "+e.Reason)
 		}
 	}
 	return nil

@@ -33,7 +33,7 @@ func three(change ...func(*Facts)) Facts {
 }
 
 func running(name, host, group string) Guest {
-	return Guest{Name: name, Group: group, MemoryMiB: 1024, BudgetMs: 300, Wanted: true, Owner: host, On: []string{host}, Settled: true}
+	return Guest{Name: name, Group: group, MemoryMiB: 1024, BudgetMs: 300, WantRunning: true, Owner: host, On: []string{host}, Settled: true}
 }
 
 // asleep is host c, and scada the only guest.

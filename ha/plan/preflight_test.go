@@ -41,7 +41,7 @@ func TestAMoveThatADaemonWouldRefuseIsTheLastChoice(t *testing.T) {
 		}
 	}
 	list := Stranded(two(refuses(scada("a", "b"))))
-	if len(list) != 3 || list[2].Guest != "scada" || list[2].Why != "b: QEMU 10.1 is there" {
+	if len(list) != 3 || list[2].Guest != "scada" || list[2].Reason != "b: QEMU 10.1 is there" {
 		t.Errorf("Stranded() = %+v; want scada to have nowhere to go", list)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // Text is the explanation in a sentence.
 func (e Explanation) Text() string {
-	text := e.Why
+	text := e.Reason
 	if e.To != "" {
 		text += others(e.Candidates, e.To, e.From)
 	}
@@ -15,7 +15,7 @@ func (e Explanation) Text() string {
 		text += "; " + r.String()
 	}
 	for _, t := range e.Terms {
-		text += "; " + t.Why
+		text += "; " + t.Reason
 	}
 	return text
 }
@@ -38,7 +38,7 @@ func (a Advice) Lines() (list []string) {
 		say("%s", text)
 	}
 	for _, s := range a.Stay {
-		say("guest %s stays on host %s: %s", s.Guest, s.Host, s.Why)
+		say("guest %s stays on host %s: %s", s.Guest, s.Host, s.Reason)
 	}
 	for _, s := range a.Stranded {
 		say("%s", s.Warning())
@@ -76,15 +76,15 @@ func (p Proposal) text() string {
 	verbs := map[Mode][3]string{Act: {"starts", "moves", "empties"}, Advise: {"start", "move", "empty"}}[p.Mode]
 	switch {
 	case p.Situation == Wake:
-		return fmt.Sprintf("%sswitches host %s on again: %s", who, p.From, p.Why)
+		return fmt.Sprintf("%sswitches host %s on again: %s", who, p.From, p.Reason)
 	case p.Guest == "":
-		return fmt.Sprintf("%s%s host %s: %s", who, verbs[2], p.From, p.Why)
+		return fmt.Sprintf("%s%s host %s: %s", who, verbs[2], p.From, p.Reason)
 	case p.From == "":
-		return fmt.Sprintf("%s%s guest %s on host %s: %s", who, verbs[0], p.Guest, p.To, p.Why)
+		return fmt.Sprintf("%s%s guest %s on host %s: %s", who, verbs[0], p.Guest, p.To, p.Reason)
 	case p.Mode == Advise:
-		return fmt.Sprintf("%s%s guest %s to host %s (`bumpless move %s %s`): %s", who, verbs[1], p.Guest, p.To, p.Guest, p.To, p.Why)
+		return fmt.Sprintf("%s%s guest %s to host %s (`bumpless move %s %s`): %s", who, verbs[1], p.Guest, p.To, p.Guest, p.To, p.Reason)
 	}
-	return fmt.Sprintf("%s%s guest %s from host %s to host %s: %s", who, verbs[1], p.Guest, p.From, p.To, p.Why)
+	return fmt.Sprintf("%s%s guest %s from host %s to host %s: %s", who, verbs[1], p.Guest, p.From, p.To, p.Reason)
 }
 
 // others are the hosts that were looked at, with their costs or what ruled them out.
@@ -108,5 +108,5 @@ func others(list []Candidate, but ...string) string {
 
 // Warning says early that a guest has nowhere to go.
 func (s Stay) Warning() string {
-	return fmt.Sprintf("guest %s has nowhere to go when host %s is drained or fails (%s)", s.Guest, s.Host, s.Why)
+	return fmt.Sprintf("guest %s has nowhere to go when host %s is drained or fails (%s)", s.Guest, s.Host, s.Reason)
 }

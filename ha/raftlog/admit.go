@@ -67,7 +67,7 @@ func (l *Log) admit(r *replica, m store.Member, q question) (joined, refused str
 	if q.Site != "" && q.Site != state.Site.ID {
 		return "", fmt.Sprintf("the log of host %s is of another site (%s, this is %s): is it connected to the right LANs? If it shall take part here, move its state_dir away and start its daemon again", m.Name(), q.Site, state.Site.ID)
 	}
-	if slices.Contains(state.Hosts[m.Name()].GivenUp, string(m)) {
+	if slices.Contains(state.Hosts[m.Name()].RetiredIDs, string(m)) {
 		return "", fmt.Sprintf("this machine was given up, another one is host %s now (`bumpless host replace`)", m.Name())
 	}
 	for _, s := range r.servers() {

@@ -160,7 +160,7 @@ func (l *Log) newSite() replicated.BeginSite {
 			}
 		}
 	}
-	c := replicated.BeginSite{ID: hex.EncodeToString(id[:]), Unheard: b.unheard, Replaces: l.State().Site.ID}
+	c := replicated.BeginSite{ID: hex.EncodeToString(id[:]), Unconfirmed: b.unheard, Replaces: l.State().Site.ID}
 	if len(b.unheard) == 0 {
 		c.Level = replicated.MaxLevel // a host that cannot do it says so: it has to be updated
 	}

@@ -54,7 +54,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopped != nil {
-		return replicated.Result{Version: replicated.CommandVersion, Code: replicated.TooEarly, Text: f.stopped.Error(), Index: f.state.Index}
+		return replicated.Result{Version: replicated.CommandVersion, Code: replicated.UpdateRequired, Text: f.stopped.Error(), Index: f.state.Index}
 	}
 	next, result := replicated.ApplyEntry(f.state, c, entry.Term)
 	if err != nil {

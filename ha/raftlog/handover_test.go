@@ -42,7 +42,7 @@ func TestALeaderThatIsRemovedHandsOverFirst(t *testing.T) {
 	if leader == follower {
 		follower = "host-a"
 	}
-	_, r := s.propose(replicated.Command{By: replicated.Order{Name: "eve", Role: "ENGINEER"}, RemoveHost: &replicated.RemoveHost{Host: leader}})
+	_, r := s.propose(replicated.Command{By: replicated.Requester{Name: "eve", Role: "ENGINEER"}, RemoveHost: &replicated.RemoveHost{Host: leader}})
 	must(t, r.Err())
 	s.eventually("the removed host has no vote", func() bool { return !s.logs[follower].Votes()[leader] })
 	if s.logs[follower].Leader() == leader {

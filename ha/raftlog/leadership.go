@@ -82,7 +82,7 @@ func (r *replica) becomeReady() bool {
 // beginSite makes the site's id the first command of its log.
 func (r *replica) beginSite() bool {
 	site := r.log.newSite()
-	b, err := replicated.Command{By: replicated.Order{Name: r.self.Name(), Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}, BeginSite: &site}.Encode()
+	b, err := replicated.Command{By: replicated.Requester{Name: r.self.Name(), Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}, BeginSite: &site}.Encode()
 	if err != nil {
 		r.log.cfg.Logger.Error("give the site an id", "error", err)
 		return false

@@ -72,7 +72,7 @@ func TestTwoHostsThatForgotTheirLogsFormNoSecondSite(t *testing.T) {
 	for id, l := range s.logs {
 		s.eventually(id+" has what was known", func() bool { _, known := l.State().Hosts["x"]; return known })
 	}
-	if site := s.logs["host-a"].State().Site; len(site.Replaced) != 1 || len(site.Unheard) != 2 {
+	if site := s.logs["host-a"].State().Site; len(site.Replaced) != 1 || len(site.Unconfirmed) != 2 {
 		t.Errorf("after Recover() the site is %+v; want one replaced id, and both others unheard", site)
 	}
 }

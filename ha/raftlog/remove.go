@@ -86,7 +86,7 @@ func (l *Log) tidy(r *replica) {
 	others := slices.DeleteFunc(slices.Clone(r.servers()), func(s raft.Server) bool { return store.Member(s.ID) == r.self })
 	for _, s := range append(others, r.self.Server()) { // itself last: its successor is a host that stays
 		h := hosts[store.Member(s.ID).Name()]
-		givenUp := h.Service == replicated.Removed || slices.Contains(h.GivenUp, string(s.ID))
+		givenUp := h.Service == replicated.Removed || slices.Contains(h.RetiredIDs, string(s.ID))
 		if h.HasVote() && !givenUp || !givenUp && len(r.servers()) <= replicated.LeastVoters {
 			continue
 		}

@@ -115,8 +115,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.reportReplica(*c.ReportReplica, c.By)
 	case c.UseReplica != nil:
 		return 0, s.useReplica(*c.UseReplica, c.By)
-	case c.OrderSnapshot != nil:
-		return 0, s.orderSnapshot(*c.OrderSnapshot, c.By)
+	case c.RequestSnapshot != nil:
+		return 0, s.orderSnapshot(*c.RequestSnapshot, c.By)
 	}
 	return 0, refuse(Malformed, "the command is empty, or of a kind that this release does not know: update this host")
 }
@@ -126,7 +126,7 @@ func refuse(code Code, format string, args ...any) *Refusal {
 }
 
 // note adds a record to the ring.
-func (s *State) note(by Order, r Record) {
+func (s *State) note(by Requester, r Record) {
 	r.Index, r.By, r.What = s.Index, by, Clip(r.What)
 	s.Records = append(s.Records, r)
 	if len(s.Records) > MaxRecords {
@@ -147,7 +147,7 @@ func ClipTo(most int, text string) string {
 	return strings.ToValidUTF8(text[:most-3], "") + "..." // a cut rune is dropped
 }
 
-func (s *State) registerHost(c RegisterHost, by Order) *Refusal {
+func (s *State) registerHost(c RegisterHost, by Requester) *Refusal {
 	if c.Role != Server && c.Role != Witness {
 		return refuse(Malformed, "host %s has the role %q; a host is a server or a witness", c.Name, c.Role)
 	}
@@ -162,19 +162,19 @@ func (s *State) registerHost(c RegisterHost, by Order) *Refusal {
 		return nil
 	}
 	if !known && len(s.Hosts) >= MaxHosts {
-		return refuse(Full, "host %s is one more than the %d that a site may have", c.Name, MaxHosts)
+		return refuse(LimitExceeded, "host %s is one more than the %d that a site may have", c.Name, MaxHosts)
 	}
 	if !known {
 		h = Host{Name: c.Name, Service: InService, By: by, Level: 1}
 	}
 	h.Role, h.MemoryMiB, h.Hypervisor = c.Role, c.MemoryMiB, c.Hypervisor
 	s.Hosts[c.Name] = h
-	s.Landscape++
+	s.Generation++
 	s.note(by, Record{Host: c.Name, What: fmt.Sprintf("%s %s registered", c.Role, c.Name)})
 	return nil
 }
 
-func (s *State) registerGuest(c RegisterGuest, by Order) *Refusal {
+func (s *State) registerGuest(c RegisterGuest, by Requester) *Refusal {
 	// Releases of level 1 do not know it, and would let such a guest move.
 	c.HostDevice = c.HostDevice && s.Level >= 2
 	if s.Level < 2 {
@@ -183,7 +183,7 @@ func (s *State) registerGuest(c RegisterGuest, by Order) *Refusal {
 	if g, known := s.Guests[c.Name]; known && (g.Definition != "" || g.GuestSpec == c.GuestSpec) {
 		return nil // what people have defined in the log counts, not the site file
 	}
-	if refusal := s.enterGuest(c.GuestSpec, c.Wanted); refusal != nil {
+	if refusal := s.enterGuest(c.GuestSpec, c.WantRunning); refusal != nil {
 		return refusal
 	}
 	s.note(by, Record{Guest: c.Name, What: fmt.Sprintf("guest %s registered, budget %d ms", c.Name, c.BudgetMs)})
@@ -200,10 +200,10 @@ func (s *State) enterGuest(c GuestSpec, wanted bool) *Refusal {
 	}
 	g, known := s.Guests[c.Name]
 	if !known && len(s.Guests) >= MaxGuests {
-		return refuse(Full, "guest %s is one more than the %d that a site may have", c.Name, MaxGuests)
+		return refuse(LimitExceeded, "guest %s is one more than the %d that a site may have", c.Name, MaxGuests)
 	}
 	if !known {
-		g = Guest{Wanted: wanted, MayRun: map[string]uint64{}, Epoch: s.RemovedEpoch}
+		g = Guest{WantRunning: wanted, MayRun: map[string]uint64{}, Epoch: s.RemovedEpoch}
 	}
 	if c.WhenIsolated != "" && c.WhenIsolated != StopIsolated && c.WhenIsolated != RunIsolated {
 		return refuse(Malformed, "guest %s has when_isolated %q: want run or stop", c.Name, c.WhenIsolated)
@@ -212,7 +212,7 @@ func (s *State) enterGuest(c GuestSpec, wanted bool) *Refusal {
 		return refuse(MayStillRun, "guest %s may still run: `bumpless stop %s` before it gets another hypervisor", c.Name, c.Name)
 	}
 	changed := g.WhenIsolated != c.WhenIsolated
-	g.Unfit = nil
+	g.StartFailedOn = nil
 	if g.GuestSpec = c; changed {
 		g.isolate(s.Index)
 	}
@@ -223,29 +223,29 @@ func (s *State) enterGuest(c GuestSpec, wanted bool) *Refusal {
 		g.Replica = Replica{}
 	}
 	s.Guests[c.Name] = g
-	s.Landscape++
+	s.Generation++
 	return nil
 }
 
-func (s *State) setWanted(c SetWanted, by Order) *Refusal {
+func (s *State) setWanted(c SetWanted, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return UnknownGuest(c.Guest)
 	}
-	if _, moving := s.Moves[c.Guest]; moving && !c.Wanted {
+	if _, moving := s.Moves[c.Guest]; moving && !c.WantRunning {
 		return refuse(Moving, "guest %s is being moved: stop it when the move has ended", c.Guest)
 	}
-	if g.Wanted == c.Wanted {
+	if g.WantRunning == c.WantRunning {
 		return nil
 	}
-	g.Wanted, g.Pause.On = c.Wanted, false
+	g.WantRunning, g.Pause.On = c.WantRunning, false
 	s.Guests[c.Guest] = g
-	s.Landscape++
-	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, map[bool]string{true: "run", false: "stop"}[c.Wanted])})
+	s.Generation++
+	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, map[bool]string{true: "run", false: "stop"}[c.WantRunning])})
 	return nil
 }
 
-func (s *State) setMaintenance(c SetMaintenance, by Order) *Refusal {
+func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 	h, ok := s.Hosts[c.Host]
 	if !ok {
 		return UnknownHost(c.Host)
@@ -258,7 +258,7 @@ func (s *State) setMaintenance(c SetMaintenance, by Order) *Refusal {
 		return nil
 	}
 	if c.On && h.Service == Draining {
-		s.Landscape++ // asked again: refused moves are tried again
+		s.Generation++ // asked again: refused moves are tried again
 		s.note(by, Record{Host: c.Host, What: "host " + c.Host + " asked again to drain"})
 		return nil
 	}
@@ -275,12 +275,12 @@ func (s *State) setMaintenance(c SetMaintenance, by Order) *Refusal {
 		what += " (" + c.Reason + ")"
 	}
 	s.Hosts[c.Host] = h
-	s.Landscape++
+	s.Generation++
 	s.note(by, Record{Host: c.Host, What: what})
 	return nil
 }
 
-func (s *State) reportStopped(c ReportStopped, by Order) *Refusal {
+func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 	if by.Name != c.Host {
 		return refuse(NotAllowed, "%s cannot say that host %s has stopped a guest: only the host itself can", by.Name, c.Host)
 	}
@@ -296,27 +296,27 @@ func (s *State) reportStopped(c ReportStopped, by Order) *Refusal {
 		return refuse(Stale, "host %s stopped guest %s up to epoch %d, but a copy of epoch %d may exist there", c.Host, c.Guest, c.Epoch, tag)
 	}
 	delete(g.MayRun, c.Host)
-	if c.Unfit && s.Level >= 2 && !slices.Contains(g.Unfit, c.Host) {
-		g.Unfit = append(slices.Clone(g.Unfit), c.Host)
+	if c.StartFailed && s.Level >= 2 && !slices.Contains(g.StartFailedOn, c.Host) {
+		g.StartFailedOn = append(slices.Clone(g.StartFailedOn), c.Host)
 		s.Guests[c.Guest] = g
 	}
-	s.note(by, Record{Guest: c.Guest, Host: c.Host, What: fmt.Sprintf("no copy of guest %s on host %s: %s", c.Guest, c.Host, c.Why)})
-	s.lostSide(c.Guest, c.Host, c.Why, by)
+	s.note(by, Record{Guest: c.Guest, Host: c.Host, What: fmt.Sprintf("no copy of guest %s on host %s: %s", c.Guest, c.Host, c.Reason)})
+	s.lostSide(c.Guest, c.Host, c.Reason, by)
 	return nil
 }
 
-func (s *State) hostGone(c HostGone, by Order) *Refusal {
+func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 	if _, ok := s.Hosts[c.Host]; !ok {
 		return UnknownHost(c.Host)
 	}
-	if c.Proof != Waited && c.Proof != FencedOff && c.Proof != ConfirmedOff {
+	if c.Proof != DelayElapsed && c.Proof != FencedOff && c.Proof != ConfirmedOff {
 		return refuse(Malformed, "%q is no proof that host %s has stopped", c.Proof, c.Host)
 	}
 	s.note(by, Record{Host: c.Host, What: fmt.Sprintf("host %s proved stopped by %s: %s", c.Host, c.Proof, c.Detail)})
-	for _, name := range sortedKeys(c.Copies) { // sorted: records must be equal on all hosts
+	for _, name := range sortedKeys(c.Instances) { // sorted: records must be equal on all hosts
 		g, ok := s.Guests[name]
 		tag, there := g.MayRun[c.Host]
-		if !ok || !there || tag > c.Copies[name] || c.Proof == Waited && g.OutlivesWaiting() {
+		if !ok || !there || tag > c.Instances[name] || c.Proof == DelayElapsed && g.OutlivesWaiting() {
 			continue
 		}
 		delete(g.MayRun, c.Host)
@@ -327,7 +327,7 @@ func (s *State) hostGone(c HostGone, by Order) *Refusal {
 
 // settle derives what follows from the command: an emptied host is in
 // maintenance for good, a guest that can run nowhere has no owner.
-func (s *State) settle(by Order) {
+func (s *State) settle(by Requester) {
 	for _, name := range sortedKeys(s.Guests) {
 		g := s.Guests[name]
 		if _, moving := s.Moves[name]; !moving && len(g.MayRun) == 0 && (g.Owner != "" || g.Isolation != g.WhenIsolated) {

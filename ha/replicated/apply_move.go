@@ -7,12 +7,12 @@ import (
 	"bumpless/ha/plan"
 )
 
-// roleMayInsist is the role that may move a guest whose partner is not proved
+// roleMayForce is the role that may move a guest whose partner is not proved
 // to be running: the duties of IEC 62351-8's ENGINEER include settings that
 // affect protection, an OPERATOR's do not.
-const roleMayInsist = "ENGINEER"
+const roleMayForce = "ENGINEER"
 
-func (s *State) assign(c Assign, by Order) (uint64, *Refusal) {
+func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return 0, UnknownGuest(c.Guest)
@@ -23,7 +23,7 @@ func (s *State) assign(c Assign, by Order) (uint64, *Refusal) {
 	if m, moving := s.Moves[c.Guest]; moving {
 		return 0, refuse(Moving, "guest %s is being moved from %s to %s (move %s)", c.Guest, m.From, m.To, m.ID)
 	}
-	if !g.Wanted {
+	if !g.WantRunning {
 		return 0, refuse(NotRunning, "guest %s is ordered to be stopped", c.Guest)
 	}
 	for _, host := range sortedKeys(g.MayRun) {
@@ -44,17 +44,17 @@ func (s *State) assign(c Assign, by Order) (uint64, *Refusal) {
 	g.Epoch++
 	g.replicaAtStart(c.To, s.Index, by)
 	g.diskIsOn(c.To)
-	g.Owner, g.Copy, g.CopyIndex = c.To, g.Epoch, s.Index
-	g.MayRun = map[string]uint64{c.To: g.Copy}
-	g.LastMove, g.Tries = "", 0
+	g.Owner, g.Instance, g.InstanceIndex = c.To, g.Epoch, s.Index
+	g.MayRun = map[string]uint64{c.To: g.Instance}
+	g.LastMove, g.FailedMoves = "", 0
 	g.startsAnew()
 	s.Guests[c.Guest] = g
-	s.Landscape++
+	s.Generation++
 	s.note(by, Record{Guest: c.Guest, Host: c.To, What: fmt.Sprintf("guest %s is to start on host %s (epoch %d): %s", c.Guest, c.To, g.Epoch, c.Reason)})
 	return g.Epoch, nil
 }
 
-func (s *State) beginMove(c BeginMove, by Order) (uint64, *Refusal) {
+func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return 0, UnknownGuest(c.Guest)
@@ -65,11 +65,11 @@ func (s *State) beginMove(c BeginMove, by Order) (uint64, *Refusal) {
 	if c.Epoch != g.Epoch {
 		return 0, staleEpoch(g, c.Epoch)
 	}
-	if c.Landscape != 0 && c.Landscape != s.Landscape {
+	if c.Generation != 0 && c.Generation != s.Generation {
 		return 0, refuse(Stale, "guest %s is not moved to host %s: the site has changed since that was decided", g.Name, c.To)
 	}
 	if c.BesidePartner && s.Hosts[g.Owner].Health.State != plan.Failing {
-		return 0, refuse(GroupShared, "guest %s goes to its partner's host only while its own is failing, and host %s is %s", g.Name, g.Owner, s.Hosts[g.Owner].Health)
+		return 0, refuse(AntiAffinity, "guest %s goes to its partner's host only while its own is failing, and host %s is %s", g.Name, g.Owner, s.Hosts[g.Owner].Health)
 	}
 	copied := g
 	copied.MemoryMiB = g.HoldsMiB()
@@ -85,13 +85,13 @@ func (s *State) beginMove(c BeginMove, by Order) (uint64, *Refusal) {
 	g.MayRun[c.To] = g.Epoch
 	s.Guests[c.Guest] = g
 	s.Moves[c.Guest] = Move{ID: c.ID, Guest: c.Guest, From: g.Owner, To: c.To, Epoch: g.Epoch, Index: s.Index,
-		BudgetMs: g.BudgetMs, Phase: Preparing, Reason: c.Reason, By: by, Insist: c.Insist}
+		BudgetMs: g.BudgetMs, Phase: Preparing, Reason: c.Reason, By: by, Force: c.Force}
 	s.note(by, Record{Guest: c.Guest, Move: c.ID, What: fmt.Sprintf("move %s of guest %s from %s to %s begins: %s", c.ID, c.Guest, g.Owner, c.To, c.Reason)})
 	return g.Epoch, nil
 }
 
 // canLeave: the guest runs in exactly one, other place and may be moved now.
-func (s *State) canLeave(g Guest, c BeginMove, by Order) *Refusal {
+func (s *State) canLeave(g Guest, c BeginMove, by Requester) *Refusal {
 	if m, moving := s.Moves[g.Name]; moving {
 		return refuse(Moving, "guest %s is being moved from %s to %s (move %s): wait for its end", g.Name, m.From, m.To, m.ID)
 	}
@@ -99,16 +99,16 @@ func (s *State) canLeave(g Guest, c BeginMove, by Order) *Refusal {
 		return refuse(Stale, "move %s has already been", c.ID)
 	}
 	if g.Owner == c.To && c.To != "" {
-		return refuse(AlreadyThere, "guest %s is already on host %s", g.Name, c.To)
+		return refuse(AlreadyExists, "guest %s is already on host %s", g.Name, c.To)
 	}
-	if tag, there := g.MayRun[g.Owner]; !g.Wanted || !there || tag != g.Copy || len(g.MayRun) != 1 {
-		if !g.Wanted && len(g.MayRun) == 0 {
+	if tag, there := g.MayRun[g.Owner]; !g.WantRunning || !there || tag != g.Instance || len(g.MayRun) != 1 {
+		if !g.WantRunning && len(g.MayRun) == 0 {
 			return refuse(NotRunning, "guest %s is off: `bumpless start %s` first", g.Name, g.Name)
 		}
 		return refuse(NotRunning, "guest %s does not run in exactly one known place, so it cannot be moved; see `bumpless explain %s`", g.Name, g.Name)
 	}
 	if g.Tied() {
-		return refuse(TiedToHost, "guest %s has a device of host %s, and cannot move while it runs: `bumpless stop %s`, and `bumpless start %s` when host %s is out of service", g.Name, g.Owner, g.Name, g.Name, g.Owner)
+		return refuse(HostDevice, "guest %s has a device of host %s, and cannot move while it runs: `bumpless stop %s`, and `bumpless start %s` when host %s is out of service", g.Name, g.Owner, g.Name, g.Name, g.Owner)
 	}
 	if g.Restarts() {
 		return refuse(NotRunning, "guest %s is being restarted: order the move when it runs again", g.Name)
@@ -119,16 +119,16 @@ func (s *State) canLeave(g Guest, c BeginMove, by Order) *Refusal {
 	return s.partnersAllow(g, c, by)
 }
 
-func (s *State) partnersAllow(g Guest, c BeginMove, by Order) *Refusal {
-	if c.Insist && by.Role != roleMayInsist {
-		return refuse(NotAllowed, "%s has the role %s: to insist on a move needs the role %s", by.Name, by.Role, roleMayInsist)
+func (s *State) partnersAllow(g Guest, c BeginMove, by Requester) *Refusal {
+	if c.Force && by.Role != roleMayForce {
+		return refuse(NotAllowed, "%s has the role %s: to insist on a move needs the role %s", by.Name, by.Role, roleMayForce)
 	}
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
-			return refuse(GroupMoving, "not now: %s, the partner of guest %s in group %s, is being moved (move %s); order it again when that move has ended", p.Name, g.Name, g.Group, m.ID)
+			return refuse(PartnerMoving, "not now: %s, the partner of guest %s in group %s, is being moved (move %s); order it again when that move has ended", p.Name, g.Name, g.Group, m.ID)
 		}
-		if (p.Wanted && len(p.MayRun) == 0 || p.Paused()) && !c.Insist {
-			return refuse(PartnerDown, "guest %s stays: its partner %s in group %s does not run; see `bumpless explain %s`, and an %s may insist (--insist)", g.Name, p.Name, g.Group, p.Name, roleMayInsist)
+		if (p.WantRunning && len(p.MayRun) == 0 || p.Paused()) && !c.Force {
+			return refuse(PartnerDown, "guest %s stays: its partner %s in group %s does not run; see `bumpless explain %s`, and an %s may insist (--force)", g.Name, p.Name, g.Group, p.Name, roleMayForce)
 		}
 	}
 	return nil
@@ -145,18 +145,18 @@ func (s *State) canTake(host string, g Guest, besidePartner bool) *Refusal {
 		return refuse(NotInService, "host %s is a %s and runs no guests", host, h.Role)
 	}
 	if h.Hypervisor != g.Hypervisor {
-		return refuse(OtherKind, "host %s runs %s, guest %s is made for %s", host, plan.HypervisorName(h.Hypervisor), g.Name, plan.HypervisorName(g.Hypervisor))
+		return refuse(WrongHypervisor, "host %s runs %s, guest %s is made for %s", host, plan.HypervisorName(h.Hypervisor), g.Name, plan.HypervisorName(g.Hypervisor))
 	}
 	if h.Service != InService {
 		return refuse(NotInService, "host %s is out of service (%s, by %s): `bumpless resume %s` first", host, h.Service, h.By.Name, host)
 	}
 	for _, p := range s.partners(g) {
 		if _, there := p.MayRun[host]; there && !besidePartner {
-			return refuse(GroupShared, "guest %s cannot go to host %s: its partner %s of group %s is there", g.Name, host, p.Name, g.Group)
+			return refuse(AntiAffinity, "guest %s cannot go to host %s: its partner %s of group %s is there", g.Name, host, p.Name, g.Group)
 		}
 	}
 	if free := s.FreeMiB(host, g.Name); h.MemoryMiB > 0 && free < g.MemoryMiB {
-		return refuse(NoRoom, "host %s has %d MiB free for guests, guest %s needs %d MiB", host, free, g.Name, g.MemoryMiB)
+		return refuse(InsufficientResources, "host %s has %d MiB free for guests, guest %s needs %d MiB", host, free, g.Name, g.MemoryMiB)
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (s State) partners(g Guest) []Guest {
 	return list
 }
 
-func (s *State) destinationReady(c DestinationReady, by Order) *Refusal {
+func (s *State) destinationReady(c DestinationReady, by Requester) *Refusal {
 	m, refusal := s.active(c.ID)
 	if refusal != nil {
 		return refusal
@@ -201,7 +201,7 @@ func (s *State) destinationReady(c DestinationReady, by Order) *Refusal {
 	return nil
 }
 
-func (s *State) finishMove(c FinishMove, by Order) *Refusal {
+func (s *State) finishMove(c FinishMove, by Requester) *Refusal {
 	m, refusal := s.active(c.ID)
 	if refusal != nil {
 		return refusal
@@ -227,11 +227,11 @@ func (s *State) finishMove(c FinishMove, by Order) *Refusal {
 	default:
 		return refuse(Malformed, "move %s cannot end in %q", c.ID, c.Outcome)
 	}
-	s.endMove(m, c.Outcome, c.Why, m.Phase == InDoubt, by)
+	s.endMove(m, c.Outcome, c.Reason, m.Phase == InDoubt, by)
 	return nil
 }
 
-func (s *State) moveInDoubt(c MoveInDoubt, by Order) *Refusal {
+func (s *State) moveInDoubt(c MoveInDoubt, by Requester) *Refusal {
 	m, refusal := s.active(c.ID)
 	if refusal != nil {
 		return refusal
@@ -244,8 +244,8 @@ func (s *State) moveInDoubt(c MoveInDoubt, by Order) *Refusal {
 	}
 	m.Phase = InDoubt
 	s.Moves[m.Guest] = m
-	s.note(by, Record{Guest: m.Guest, Move: m.ID, What: fmt.Sprintf("move %s was committed and no answer came back; guest %s waits for proof: %s", m.ID, m.Guest, c.Why)})
-	s.lostSide(m.Guest, "", c.Why, by)
+	s.note(by, Record{Guest: m.Guest, Move: m.ID, What: fmt.Sprintf("move %s was committed and no answer came back; guest %s waits for proof: %s", m.ID, m.Guest, c.Reason)})
+	s.lostSide(m.Guest, "", c.Reason, by)
 	return nil
 }
 
@@ -256,7 +256,7 @@ func (s *State) moveInDoubt(c MoveInDoubt, by Order) *Refusal {
 //	destination lost, in doubt      -> rolled back, late: the source may resume
 //	destination lost, ready         -> the source decides: it alone knows whether it sent COMMIT
 //	source lost                     -> the destination decides: it alone knows whether it runs
-func (s *State) lostSide(guest, host, why string, by Order) {
+func (s *State) lostSide(guest, host, why string, by Requester) {
 	m, moving := s.Moves[guest]
 	if !moving {
 		return
@@ -275,33 +275,33 @@ func (s *State) lostSide(guest, host, why string, by Order) {
 }
 
 // endMove closes a move and says whose copy is meant to run.
-func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Order) {
+func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Requester) {
 	g := s.Guests[m.Guest]
 	g.MayRun = maps.Clone(g.MayRun)
 	if outcome == Moved {
 		// The source sent COMMIT, so its copy never resumes by itself.
-		g.Owner, g.Copy, g.CopyIndex = m.To, m.Epoch, m.Index
+		g.Owner, g.Instance, g.InstanceIndex = m.To, m.Epoch, m.Index
 		if g.Running == "" || g.RunningLocalDisk { // a disk that only the next copy has stays where it is
 			g.diskIsOn(m.To)
 		}
 		delete(g.MayRun, m.From)
-		g.Tries = 0
+		g.FailedMoves = 0
 	} else {
 		// COMMIT was never sent, or the destination is proved dead: either
 		// way the destination's copy never runs again.
 		delete(g.MayRun, m.To)
-		g.Tries++
+		g.FailedMoves++
 	}
 	if outcome == Moved || outcome == Failed {
-		s.Landscape++
+		s.Generation++
 	}
 	g.LastMove = m.ID
 	s.Guests[m.Guest] = g
-	m.Phase, m.Outcome, m.Why, m.Late, m.Landscape = Finished, outcome, Clip(why), late, s.Landscape
+	m.Phase, m.Outcome, m.OutcomeReason, m.Late, m.Generation = Finished, outcome, Clip(why), late, s.Generation
 	delete(s.Moves, m.Guest)
-	s.Past = append(s.Past, m)
-	if len(s.Past) > MaxPastMoves {
-		s.Past = s.Past[len(s.Past)-MaxPastMoves:]
+	s.PastMoves = append(s.PastMoves, m)
+	if len(s.PastMoves) > MaxPastMoves {
+		s.PastMoves = s.PastMoves[len(s.PastMoves)-MaxPastMoves:]
 	}
 	s.note(by, Record{Guest: m.Guest, Move: m.ID, What: fmt.Sprintf("move %s of guest %s from %s to %s: %s: %s", m.ID, m.Guest, m.From, m.To, outcome, why)})
 }

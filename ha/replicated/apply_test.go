@@ -14,11 +14,11 @@ type log struct {
 	state State
 }
 
-func hostOrder(name string) Order { return Order{Name: name, Role: RoleHost} }
+func hostOrder(name string) Requester { return Requester{Name: name, Role: RoleHost} }
 
 var (
-	operator = Order{Name: "olga", Role: "OPERATOR"}
-	engineer = Order{Name: "emil", Role: "ENGINEER"}
+	operator = Requester{Name: "olga", Role: "OPERATOR"}
+	engineer = Requester{Name: "emil", Role: "ENGINEER"}
 )
 
 // site has the servers a, b and c and the witness w, each with room for four
@@ -34,7 +34,7 @@ func site(t testing.TB) *log {
 		if name != "scada" {
 			spec.Group = "protection"
 		}
-		l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, Wanted: true}})
+		l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, WantRunning: true}})
 	}
 	return l
 }
@@ -49,14 +49,14 @@ func (l *log) atLevel(level int) *log {
 	return l
 }
 
-func (l *log) try(by Order, c Command) Result {
+func (l *log) try(by Requester, c Command) Result {
 	c.By = by
 	next, r := Apply(l.state, c)
 	l.state = next
 	return r
 }
 
-func (l *log) do(by Order, c Command) Result {
+func (l *log) do(by Requester, c Command) Result {
 	l.t.Helper()
 	r := l.try(by, c)
 	if !r.OK() {
@@ -88,7 +88,7 @@ func (l *log) ready(guest string) *log {
 func (l *log) doubt(guest string) *log {
 	l.t.Helper()
 	m := l.state.Moves[guest]
-	l.do(hostOrder(m.From), Command{MoveInDoubt: &MoveInDoubt{ID: m.ID, Why: "no RUNNING"}})
+	l.do(hostOrder(m.From), Command{MoveInDoubt: &MoveInDoubt{ID: m.ID, Reason: "no RUNNING"}})
 	return l
 }
 
@@ -100,7 +100,7 @@ func (l *log) gone(host string) *log {
 			copies[name] = tag
 		}
 	}
-	l.do(hostOrder("w"), Command{HostGone: &HostGone{Host: host, Proof: Waited, Copies: copies}})
+	l.do(hostOrder("w"), Command{HostGone: &HostGone{Host: host, Proof: DelayElapsed, Instances: copies}})
 	return l
 }
 
@@ -112,7 +112,7 @@ func (l *log) maintain(host string) *log {
 
 func (l *log) want(guest string, wanted bool) *log {
 	l.t.Helper()
-	l.do(operator, Command{SetWanted: &SetWanted{Guest: guest, Wanted: wanted}})
+	l.do(operator, Command{SetWanted: &SetWanted{Guest: guest, WantRunning: wanted}})
 	return l
 }
 
@@ -126,7 +126,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 	tests := []struct {
 		name  string
 		given func(*log)
-		by    Order
+		by    Requester
 		c     Command
 		code  Code
 		text  string
@@ -145,14 +145,14 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 			for i := range MaxHosts - 4 {
 				l.do(operator, Command{RegisterHost: &RegisterHost{Name: fmt.Sprint("h", i), Role: Server}})
 			}
-		}, operator, Command{RegisterHost: &RegisterHost{Name: "d", Role: Server}}, Full, "one more than the 16"},
+		}, operator, Command{RegisterHost: &RegisterHost{Name: "d", Role: Server}}, LimitExceeded, "one more than the 16"},
 		{"a guest with a negative budget", nil, operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g", BudgetMs: -1}}}, Malformed, "neither may be negative"},
 		{"a guest whose name leaves no room for a move's id", nil, operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: long[:MaxGuestName+1]}}}, Malformed, "more than 40 bytes"},
 		{"the 65th guest", func(l *log) {
 			for i := range MaxGuests - 3 {
 				l.do(operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: fmt.Sprint("g", i)}}})
 			}
-		}, operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g"}}}, Full, "one more than the 64"},
+		}, operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g"}}}, LimitExceeded, "one more than the 64"},
 
 		{"stopping an unknown guest", nil, operator, Command{SetWanted: &SetWanted{Guest: "nobody"}}, Unknown, "see `bumpless guests`"},
 		{"stopping a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
@@ -175,14 +175,14 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 		{"assigning to a host in maintenance", func(l *log) { l.maintain("a") }, hostOrder("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotInService, "`bumpless resume a` first"},
 		{"assigning beside a partner", func(l *log) { l.place("main1", "a") }, hostOrder("a"),
-			Command{Assign: &Assign{Guest: "main2", To: "a"}}, GroupShared, "its partner main1"},
+			Command{Assign: &Assign{Guest: "main2", To: "a"}}, AntiAffinity, "its partner main1"},
 		{"assigning to a full host", func(l *log) {
-			l.do(operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "big", MemoryMiB: 4000}, Wanted: true}})
+			l.do(operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "big", MemoryMiB: 4000}, WantRunning: true}})
 			l.place("big", "a")
-		}, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, NoRoom, "has 96 MiB free for guests, guest scada needs 1024"},
+		}, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources, "has 96 MiB free for guests, guest scada needs 1024"},
 
 		{"moving an unknown guest", nil, operator, begin("nobody", "a", 0), Unknown, "see `bumpless guests`"},
-		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1), AlreadyThere, "already on host a"},
+		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1), AlreadyExists, "already on host a"},
 		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning, "does not run in exactly one known place, so it cannot be moved; see `bumpless explain scada`"},
 		{"moving a guest that is off", func(l *log) {
 			l.do(operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "spare", MemoryMiB: 64}}})
@@ -196,15 +196,15 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 		{"a leader's order to drain that arrives when the drain is over", func(l *log) {
 			l.place("scada", "a").maintain("a")
 			l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "a"}})
-		}, hostOrder("c"), Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Landscape: 1}}, Stale, "the site has changed since that was decided"},
+		}, hostOrder("c"), Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Generation: 1}}, Stale, "the site has changed since that was decided"},
 		{"moving to a host in maintenance", func(l *log) { l.place("scada", "a").maintain("b") }, operator, begin("scada", "b", 1), NotInService, "by olga"},
-		{"moving to a partner's host", func(l *log) { l.place("main1", "a").place("main2", "b") }, operator, begin("main1", "b", 1), GroupShared, "its partner main2"},
-		{"moving while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, operator, begin("main1", "c", 1), GroupMoving, "not now: main2, the partner of guest main1 in group protection, is being moved (move main2-2); order it again when that move has ended"},
-		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1), PartnerDown, "see `bumpless explain main2`, and an ENGINEER may insist (--insist)"},
+		{"moving to a partner's host", func(l *log) { l.place("main1", "a").place("main2", "b") }, operator, begin("main1", "b", 1), AntiAffinity, "its partner main2"},
+		{"moving while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, operator, begin("main1", "c", 1), PartnerMoving, "not now: main2, the partner of guest main1 in group protection, is being moved (move main2-2); order it again when that move has ended"},
+		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1), PartnerDown, "see `bumpless explain main2`, and an ENGINEER may insist (--force)"},
 		{"insisting as an operator", func(l *log) { l.place("main1", "a") }, operator,
-			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Insist: true}}, NotAllowed, "needs the role ENGINEER"},
+			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}}, NotAllowed, "needs the role ENGINEER"},
 		{"insisting while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, engineer,
-			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Insist: true}}, GroupMoving, "not now"},
+			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Force: true}}, PartnerMoving, "not now"},
 
 		{"readiness of an unknown move", nil, hostOrder("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}}, Unknown, "no move is named"},
 		{"readiness from another host", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("c"),
@@ -238,7 +238,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 		{"the stop of an unknown guest", nil, hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "nobody"}}, Unknown, "see `bumpless guests`"},
 		{"the stop of an older copy", func(l *log) { l.place("scada", "a") }, hostOrder("a"),
 			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 0}}, Stale, "a copy of epoch 1 may exist"},
-		{"the end of an unknown host", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "z", Proof: Waited}}, Unknown, "see `bumpless status`"},
+		{"the end of an unknown host", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "z", Proof: DelayElapsed}}, Unknown, "see `bumpless status`"},
 		{"the end of a host on no proof", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "a", Proof: "it does not ping"}}, Malformed, "is no proof"},
 	}
 	for _, tt := range tests {
@@ -262,7 +262,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 
 func TestACommandOfAnotherTermIsRefused(t *testing.T) {
 	l := site(t).place("scada", "a")
-	c := Command{By: hostOrder("b"), Term: 3, HostGone: &HostGone{Host: "a", Proof: Waited, Copies: map[string]uint64{"scada": 1}}}
+	c := Command{By: hostOrder("b"), Term: 3, HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1}}}
 	s, r := ApplyEntry(l.state, c, 4)
 	if r.Code != Stale || s.Guests["scada"].MayRun["a"] != 1 || s.Index != l.state.Index+1 {
 		t.Errorf("ApplyEntry(term 4) = %+v, may run %v; want it stale and a left alone", r, s.Guests["scada"].MayRun)
@@ -277,10 +277,10 @@ func TestACommandOfAnotherTermIsRefused(t *testing.T) {
 func TestAMoveEndsAsItsSidesDo(t *testing.T) {
 	say := func(host string, c Command) func(*log) { return func(l *log) { l.do(hostOrder(host), c) } }
 	finish := func(host string, o Outcome) func(*log) {
-		return say(host, Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: o, Why: "said"}})
+		return say(host, Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: o, Reason: "said"}})
 	}
 	stopped := func(host string, epoch uint64) func(*log) {
-		return say(host, Command{ReportStopped: &ReportStopped{Host: host, Guest: "scada", Epoch: epoch, Why: "dead"}})
+		return say(host, Command{ReportStopped: &ReportStopped{Host: host, Guest: "scada", Epoch: epoch, Reason: "dead"}})
 	}
 	ready := func(l *log) { l.ready("scada") }
 	doubt := func(l *log) { l.doubt("scada") }
@@ -324,8 +324,8 @@ func TestAMoveEndsAsItsSidesDo(t *testing.T) {
 			if m.Phase != tt.phase || m.Outcome != tt.outcome || m.Late != tt.late {
 				t.Errorf("move is %s %q late %v; want %s %q late %v", m.Phase, m.Outcome, m.Late, tt.phase, tt.outcome, tt.late)
 			}
-			if got := fmt.Sprint(g.MayRun); g.Owner != tt.owner || g.Copy != tt.copy || got != tt.mayRun || g.Epoch != 2 {
-				t.Errorf("guest: owner %q copy %d may run %s epoch %d; want %q %d %s 2", g.Owner, g.Copy, got, g.Epoch, tt.owner, tt.copy, tt.mayRun)
+			if got := fmt.Sprint(g.MayRun); g.Owner != tt.owner || g.Instance != tt.copy || got != tt.mayRun || g.Epoch != 2 {
+				t.Errorf("guest: owner %q copy %d may run %s epoch %d; want %q %d %s 2", g.Owner, g.Instance, got, g.Epoch, tt.owner, tt.copy, tt.mayRun)
 			}
 			if _, on := l.state.Moves["scada"]; on != (tt.phase != Finished) {
 				t.Errorf("move in progress = %v in phase %s", on, tt.phase)
@@ -340,7 +340,7 @@ func TestATakeoverNeedsTheProofOfEveryOtherHost(t *testing.T) {
 		t.Fatalf("after its host is gone the guest belongs to %q, may run %v; want nobody", g.Owner, g.MayRun)
 	}
 	r := l.do(hostOrder("b"), Command{Assign: &Assign{Guest: "scada", To: "b", Epoch: 1}})
-	if g := l.state.Guests["scada"]; r.Epoch != 2 || g.Owner != "b" || g.Copy != 2 || fmt.Sprint(g.MayRun) != "map[b:2]" {
+	if g := l.state.Guests["scada"]; r.Epoch != 2 || g.Owner != "b" || g.Instance != 2 || fmt.Sprint(g.MayRun) != "map[b:2]" {
 		t.Errorf("Assign = epoch %d, %+v; want epoch 2 on b alone", r.Epoch, g)
 	}
 }
@@ -348,7 +348,7 @@ func TestATakeoverNeedsTheProofOfEveryOtherHost(t *testing.T) {
 func TestHostGoneLeavesNewerCopiesAlone(t *testing.T) {
 	l := site(t).place("scada", "a")
 	l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 1, Reason: "it died"}})
-	l.do(hostOrder("b"), Command{HostGone: &HostGone{Host: "a", Proof: Waited, Copies: map[string]uint64{"scada": 1, "nobody": 7}}})
+	l.do(hostOrder("b"), Command{HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1, "nobody": 7}}})
 	if may := l.state.Guests["scada"].MayRun; fmt.Sprint(may) != "map[a:2]" {
 		t.Errorf("may run = %v; want the copy of epoch 2 untouched by a proof about epoch 1", may)
 	}
@@ -370,9 +370,9 @@ func TestADrainedHostIsInMaintenanceOnceItIsEmpty(t *testing.T) {
 	if s := l.state.Hosts["a"].Service; s != Draining {
 		t.Fatalf("service = %s with a guest on it; want draining", s)
 	}
-	landscape := l.state.Landscape
+	landscape := l.state.Generation
 	l.maintain("a")
-	if l.state.Landscape != landscape+1 {
+	if l.state.Generation != landscape+1 {
 		t.Error("a second order to drain does not make refused moves possible again")
 	}
 	l.move("scada", "b").ready("scada")
@@ -388,15 +388,15 @@ func TestADrainedHostIsInMaintenanceOnceItIsEmpty(t *testing.T) {
 
 func TestRegisteringAgainKeepsTheOperatorsOrder(t *testing.T) {
 	l := site(t).want("scada", false)
-	index := l.state.Landscape
+	index := l.state.Generation
 	spec := l.state.Guests["scada"].GuestSpec
-	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, Wanted: true}})
-	if l.state.Guests["scada"].Wanted || l.state.Landscape != index {
+	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, WantRunning: true}})
+	if l.state.Guests["scada"].WantRunning || l.state.Generation != index {
 		t.Error("the same guest registered again changed something")
 	}
 	spec.BudgetMs = 100
-	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, Wanted: true}})
-	if g := l.state.Guests["scada"]; g.Wanted || g.BudgetMs != 100 {
+	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, WantRunning: true}})
+	if g := l.state.Guests["scada"]; g.WantRunning || g.BudgetMs != 100 {
 		t.Errorf("guest = %+v; want the new budget and the old order", g)
 	}
 	l.do(hostOrder("a"), Command{RegisterHost: &RegisterHost{Name: "a", Role: Server, MemoryMiB: 8192}})
@@ -407,7 +407,7 @@ func TestRegisteringAgainKeepsTheOperatorsOrder(t *testing.T) {
 
 func TestAnEngineerMayInsistOnMovingAGuestWithoutPartner(t *testing.T) {
 	l := site(t).place("main1", "a")
-	l.do(engineer, Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Insist: true}})
+	l.do(engineer, Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}})
 	if m := l.state.Moves["main1"]; m.To != "b" || m.By != engineer {
 		t.Errorf("move = %+v; want one to b, by the engineer", m)
 	}
@@ -418,13 +418,13 @@ func TestTheStateStaysBounded(t *testing.T) {
 	for range MaxRecords {
 		epoch := l.state.Guests["scada"].Epoch
 		l.move("scada", "b")
-		l.do(hostOrder("a"), Command{FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused, Why: strings.Repeat("w", MaxText)}})
+		l.do(hostOrder("a"), Command{FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused, Reason: strings.Repeat("w", MaxText)}})
 	}
-	if len(l.state.Past) != MaxPastMoves || len(l.state.Records) != MaxRecords {
-		t.Errorf("%d moves and %d records are kept; want %d and %d", len(l.state.Past), len(l.state.Records), MaxPastMoves, MaxRecords)
+	if len(l.state.PastMoves) != MaxPastMoves || len(l.state.Records) != MaxRecords {
+		t.Errorf("%d moves and %d records are kept; want %d and %d", len(l.state.PastMoves), len(l.state.Records), MaxPastMoves, MaxRecords)
 	}
-	if l.state.Guests["scada"].Tries != MaxRecords {
-		t.Errorf("tries = %d; want %d", l.state.Guests["scada"].Tries, MaxRecords)
+	if l.state.Guests["scada"].FailedMoves != MaxRecords {
+		t.Errorf("tries = %d; want %d", l.state.Guests["scada"].FailedMoves, MaxRecords)
 	}
 	for _, r := range l.state.Records {
 		if len(r.What) > MaxText {
@@ -469,7 +469,7 @@ func TestACloneSharesNothingThatIsWritten(t *testing.T) {
 	c.Guests["scada"].MayRun["x"] = 9
 	c.Guests["x"] = Guest{}
 	c.Moves["x"] = Move{}
-	_ = append(c.Past, Move{ID: "x"})
+	_ = append(c.PastMoves, Move{ID: "x"})
 	_ = append(c.Records, Record{What: "x"})
 	if after, err := s.Encode(); err != nil || !slices.Equal(before, after) {
 		t.Errorf("writing into the clone changed the original (%v)", err)

@@ -20,9 +20,9 @@ type AdmitBoot struct {
 	// Hardware lists the permanent addresses of the machine's network ports. Two
 	// machines never share one.
 	Hardware []string `json:"hardware,omitempty"`
-	// Was is Host.BootIndex when this boot was judged. The command may be entered late, when
+	// PrevIndex is Host.BootIndex when this boot was judged. The command may be entered late, when
 	// another boot has been admitted since: it counts no more then.
-	Was uint64 `json:"was,omitempty"`
+	PrevIndex uint64 `json:"prev_index,omitempty"`
 }
 
 // bootSpeaks refuses what a machine says that is not, or no longer, the host it is named
@@ -36,7 +36,7 @@ func (s *State) bootSpeaks(c Command) *Refusal {
 	return refuse(Stale, "host %s is the machine of boot %s: what boot %s says in its name does not count", c.By.Name, admitted, c.Boot)
 }
 
-func (s *State) admitBoot(c AdmitBoot, by Order) *Refusal {
+func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 	h, ok := s.Hosts[c.Host]
 	if !ok {
 		return UnknownHost(c.Host)
@@ -44,13 +44,13 @@ func (s *State) admitBoot(c AdmitBoot, by Order) *Refusal {
 	if h.Boot == c.Boot {
 		return nil
 	}
-	if h.BootIndex != c.Was {
+	if h.BootIndex != c.PrevIndex {
 		return refuse(Stale, "host %s is the machine of boot %s since entry %d: boot %s was judged before", c.Host, h.Boot, h.BootIndex, c.Boot)
 	}
 	if h.Boot != "" {
-		others := slices.DeleteFunc(slices.Clone(h.FormerBoots), func(boot string) bool { return boot == c.Boot })
-		h.FormerBoots = append(others, h.Boot)
-		h.FormerBoots = h.FormerBoots[max(0, len(h.FormerBoots)-maxFormerBoots):]
+		others := slices.DeleteFunc(slices.Clone(h.PreviousBoots), func(boot string) bool { return boot == c.Boot })
+		h.PreviousBoots = append(others, h.Boot)
+		h.PreviousBoots = h.PreviousBoots[max(0, len(h.PreviousBoots)-maxFormerBoots):]
 		h.Level = 0 // until it says so: it may have another release
 	}
 	h.Boot, h.BootIndex, h.Hardware = c.Boot, s.Index, slices.Clone(c.Hardware)

@@ -23,14 +23,14 @@ func TestOnlyTheAdmittedMachineSpeaksForItsHost(t *testing.T) {
 func TestALateAdmissionOfABootIsStale(t *testing.T) {
 	l := site(t)
 	admit := func(boot string) AdmitBoot {
-		c := AdmitBoot{Host: "a", Boot: boot, Hardware: []string{"port"}, Was: l.state.Hosts["a"].BootIndex}
+		c := AdmitBoot{Host: "a", Boot: boot, Hardware: []string{"port"}, PrevIndex: l.state.Hosts["a"].BootIndex}
 		l.do(hostOrder("w"), Command{AdmitBoot: &c})
 		return c
 	}
 	first := admit("first")
 	spare := admit("spare")
 	admit("first")
-	for _, late := range []AdmitBoot{spare, {Host: "a", Boot: "third", Was: first.Was}} {
+	for _, late := range []AdmitBoot{spare, {Host: "a", Boot: "third", PrevIndex: first.PrevIndex}} {
 		if r := l.try(hostOrder("w"), Command{AdmitBoot: &late}); r.Code != Stale || l.state.Hosts["a"].Boot != "first" {
 			t.Errorf("admitted is %q after %+v, the answer %q; want the first boot, and the late one stale", l.state.Hosts["a"].Boot, late, r.Code)
 		}
@@ -55,7 +55,7 @@ func TestANewMachineSaysItselfWhichLevelItCanDo(t *testing.T) {
 	l := site(t)
 	l.do(hostOrder("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "first"}})
 	l.do(hostOrder("a"), Command{Boot: "first", ReportLevel: &ReportLevel{Host: "a", Level: MaxLevel}})
-	l.do(hostOrder("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second", Was: l.state.Hosts["a"].BootIndex}})
+	l.do(hostOrder("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second", PrevIndex: l.state.Hosts["a"].BootIndex}})
 	if least, host := l.state.LeastLevel(); least == MaxLevel {
 		t.Errorf("every host can do level %d, host %s among them; want the new machine's word first", least, host)
 	}

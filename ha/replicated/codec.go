@@ -155,15 +155,15 @@ func (c Command) strings() (names []string, texts []text) {
 			names = append(names, "") // refused as malformed
 		}
 	case c.FinishMove != nil:
-		names, texts = []string{c.FinishMove.ID}, append(texts, text{theWhy, c.FinishMove.Why})
+		names, texts = []string{c.FinishMove.ID}, append(texts, text{theWhy, c.FinishMove.Reason})
 	case c.MoveInDoubt != nil:
-		names, texts = []string{c.MoveInDoubt.ID}, append(texts, text{theWhy, c.MoveInDoubt.Why})
+		names, texts = []string{c.MoveInDoubt.ID}, append(texts, text{theWhy, c.MoveInDoubt.Reason})
 	case c.ReportStopped != nil:
-		names, texts = []string{c.ReportStopped.Host, c.ReportStopped.Guest}, append(texts, text{theWhy, c.ReportStopped.Why})
+		names, texts = []string{c.ReportStopped.Host, c.ReportStopped.Guest}, append(texts, text{theWhy, c.ReportStopped.Reason})
 	case c.HostGone != nil:
 		names, texts = []string{c.HostGone.Host}, append(texts, text{theWhy, c.HostGone.Detail})
 	case c.BeginSite != nil:
-		names = append([]string{c.BeginSite.ID}, c.BeginSite.Unheard...)
+		names = append([]string{c.BeginSite.ID}, c.BeginSite.Unconfirmed...)
 	case c.AddHost != nil:
 		names = append(append([]string{c.AddHost.Name}, c.AddHost.LogAddresses...), c.AddHost.APIAddresses...)
 	case c.RemoveHost != nil:
@@ -197,18 +197,18 @@ func (c Command) strings() (names []string, texts []text) {
 		}
 	case c.HoldDrill != nil:
 		names = []string{c.HoldDrill.Kind, c.HoldDrill.Target}
-		texts = append(texts, text{"the name of who ordered it", c.HoldDrill.Person.Name}, text{"his role", c.HoldDrill.Person.Role},
+		texts = append(texts, text{"the name of who ordered it", c.HoldDrill.RequestedBy.Name}, text{"his role", c.HoldDrill.RequestedBy.Role},
 			text{"the name of who approved it", c.HoldDrill.Approved.Name}, text{"his role", c.HoldDrill.Approved.Role})
 	case c.SaveHost != nil:
-		names, texts = []string{c.SaveHost.Host}, append(texts, text{theWhy, c.SaveHost.Why})
+		names, texts = []string{c.SaveHost.Host}, append(texts, text{theWhy, c.SaveHost.Reason})
 	case c.TakeDrill != nil:
 		names = []string{c.TakeDrill.From}
 	case c.ReportReplica != nil:
 		names = []string{c.ReportReplica.Host, c.ReportReplica.Guest, c.ReportReplica.To}
 	case c.UseReplica != nil:
 		names = []string{c.UseReplica.Guest}
-	case c.OrderSnapshot != nil:
-		names = []string{c.OrderSnapshot.Guest, c.OrderSnapshot.Name}
+	case c.RequestSnapshot != nil:
+		names = []string{c.RequestSnapshot.Guest, c.RequestSnapshot.Name}
 	case c.RevokeCertificate != nil:
 		texts = append(texts, text{"the name in the certificate", c.RevokeCertificate.Name}, text{theReason, c.RevokeCertificate.Reason})
 	}

@@ -10,22 +10,22 @@ import (
 
 var everyCommand = []Command{
 	{RegisterHost: &RegisterHost{Name: "a", Role: Server, MemoryMiB: 4096}},
-	{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g", Spec: "g", MemoryMiB: 512, Group: "p", BudgetMs: 300, Preferred: "a"}, Wanted: true}},
-	{SetWanted: &SetWanted{Guest: "g", Wanted: true}},
+	{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g", Spec: "g", MemoryMiB: 512, Group: "p", BudgetMs: 300, Preferred: "a"}, WantRunning: true}},
+	{SetWanted: &SetWanted{Guest: "g", WantRunning: true}},
 	{SetMaintenance: &SetMaintenance{Host: "a", On: true, Reason: "fans"}},
 	{Assign: &Assign{Guest: "g", To: "a", Epoch: 3, Reason: "first start"}},
-	{BeginMove: &BeginMove{ID: "g-4", Guest: "g", To: "b", Epoch: 3, Reason: "drain", Insist: true}},
+	{BeginMove: &BeginMove{ID: "g-4", Guest: "g", To: "b", Epoch: 3, Reason: "drain", Force: true}},
 	{DestinationReady: &DestinationReady{ID: "g-4", Addresses: []string{"192.0.2.1:7000", "[2001:db8::1]:7000"}}},
-	{FinishMove: &FinishMove{ID: "g-4", Outcome: Moved, Why: "host b runs it"}},
-	{MoveInDoubt: &MoveInDoubt{ID: "g-4", Why: "no RUNNING"}},
-	{ReportStopped: &ReportStopped{Host: "a", Guest: "g", Epoch: 3, Why: "killed"}},
+	{FinishMove: &FinishMove{ID: "g-4", Outcome: Moved, Reason: "host b runs it"}},
+	{MoveInDoubt: &MoveInDoubt{ID: "g-4", Reason: "no RUNNING"}},
+	{ReportStopped: &ReportStopped{Host: "a", Guest: "g", Epoch: 3, Reason: "killed"}},
 	{RevokeCertificate: &RevokeCertificate{Serial: "7a3b", Name: "olga", Reason: "laptop stolen"}},
-	{Term: 7, HostGone: &HostGone{Host: "a", Proof: FencedOff, Copies: map[string]uint64{"g": 3}, Detail: "outlet 4 reads off"}},
+	{Term: 7, HostGone: &HostGone{Host: "a", Proof: FencedOff, Instances: map[string]uint64{"g": 3}, Detail: "outlet 4 reads off"}},
 }
 
 func TestEveryCommandComesBackAsItWas(t *testing.T) {
 	for _, c := range everyCommand {
-		c.Version, c.By = CommandVersion, Order{Name: "olga", Role: "OPERATOR", AtMs: 1_700_000_000_000}
+		c.Version, c.By = CommandVersion, Requester{Name: "olga", Role: "OPERATOR", AtMs: 1_700_000_000_000}
 		b, err := c.Encode()
 		if err != nil {
 			t.Fatal(err)
@@ -164,17 +164,17 @@ func TestTheLargestStateCanBeRead(t *testing.T) {
 		name := fmt.Sprint(i)
 		s.Guests[name] = Guest{GuestSpec: GuestSpec{Name: name, Spec: worst(MaxText), Group: worst(MaxText), Preferred: worst(MaxText)}, MayRun: map[string]uint64{},
 			Definition: worst(MaxDefinition), Running: worst(MaxDefinition), Variables: make([]byte, MaxVariables)}
-		m := Move{ID: name, Why: worst(MaxText), Reason: worst(MaxText)}
+		m := Move{ID: name, OutcomeReason: worst(MaxText), Reason: worst(MaxText)}
 		for range MaxAddresses {
 			m.Addresses = append(m.Addresses, worst(MaxText))
 		}
 		s.Moves[name] = m
 	}
 	for range MaxPastMoves {
-		s.Past = append(s.Past, s.Moves["0"])
+		s.PastMoves = append(s.PastMoves, s.Moves["0"])
 	}
 	for range MaxRecords {
-		s.Records = append(s.Records, Record{What: worst(MaxText), By: Order{Name: worst(MaxText), Role: worst(MaxText)}})
+		s.Records = append(s.Records, Record{What: worst(MaxText), By: Requester{Name: worst(MaxText), Role: worst(MaxText)}})
 	}
 	b, err := s.Encode()
 	if err != nil {

@@ -8,9 +8,9 @@ const CommandVersion = 1
 // RoleHost is the role under which a host's own daemon gives commands.
 const RoleHost = "HOST"
 
-// Order says who gave a command, and when by his clock (for people; nothing
+// Requester says who gave a command, and when by his clock (for people; nothing
 // is decided by it).
-type Order struct {
+type Requester struct {
 	Name string `json:"name"`
 	// Role of IEC 62351-8 (OPERATOR, ENGINEER, …) or HOST.
 	Role string `json:"role"`
@@ -22,8 +22,8 @@ type Order struct {
 // set. Commands are guarded by epochs and move ids, so that one that arrives
 // twice, or late, does no harm.
 type Command struct {
-	Version int   `json:"version"`
-	By      Order `json:"by"`
+	Version int       `json:"version"`
+	By      Requester `json:"by"`
 	// Term, when not 0, is the only term of the log in which the command may
 	// be entered: it rests on what one leader knew while it led.
 	Term uint64 `json:"term,omitempty"`
@@ -66,10 +66,10 @@ type Command struct {
 	TakeDrill *TakeDrill `json:"take_drill,omitempty"`
 	EndDrill  *EndDrill  `json:"end_drill,omitempty"`
 
-	SaveHost      *SaveHost      `json:"save_host,omitempty"`
-	ReportReplica *ReportReplica `json:"report_replica,omitempty"`
-	UseReplica    *UseReplica    `json:"use_replica,omitempty"`
-	OrderSnapshot *OrderSnapshot `json:"order_snapshot,omitempty"`
+	SaveHost        *SaveHost        `json:"save_host,omitempty"`
+	ReportReplica   *ReportReplica   `json:"report_replica,omitempty"`
+	UseReplica      *UseReplica      `json:"use_replica,omitempty"`
+	RequestSnapshot *RequestSnapshot `json:"request_snapshot,omitempty"`
 }
 
 // RegisterHost enters or updates a host from the site file. Registering the
@@ -85,13 +85,13 @@ type RegisterHost struct {
 // only the first time: later the operator's last order stands.
 type RegisterGuest struct {
 	GuestSpec
-	Wanted bool `json:"wanted"`
+	WantRunning bool `json:"want_running"`
 }
 
 // SetWanted starts or stops a guest for good (until the next order).
 type SetWanted struct {
-	Guest  string `json:"guest"`
-	Wanted bool   `json:"wanted"`
+	Guest       string `json:"guest"`
+	WantRunning bool   `json:"want_running"`
 }
 
 // SetMaintenance takes a host out of service (its guests are drained) or back.
@@ -101,7 +101,7 @@ type SetMaintenance struct {
 	Host   string `json:"host"`
 	On     bool   `json:"on"`
 	Reason string `json:"reason,omitempty"`
-	Insist bool   `json:"insist,omitempty"`
+	Force  bool   `json:"force,omitempty"`
 }
 
 // Assign makes To the owner of a guest that runs nowhere else, under a new
@@ -124,14 +124,14 @@ type BeginMove struct {
 	To     string `json:"to"`
 	Epoch  uint64 `json:"epoch"`
 	Reason string `json:"reason"`
-	Insist bool   `json:"insist,omitempty"`
+	Force  bool   `json:"force,omitempty"`
 	// BesidePartner: the guest leaves a failing host for one that its partner is on. Below
 	// HealthLevel no host is failing, and it is refused.
 	BesidePartner bool `json:"beside_partner,omitempty"`
-	// Landscape is State.Landscape on which the leader decided; 0 for a person's order. An
+	// Generation is State.Landscape on which the leader decided; 0 for a person's order. An
 	// entry can wait in the log of a leader that is cut off until it leads again: by then the
 	// drain may be over, and nobody wants the move any more.
-	Landscape uint64 `json:"landscape,omitempty"`
+	Generation uint64 `json:"generation,omitempty"`
 }
 
 // MoveID is the id of the move that takes a guest to that epoch: no two moves
@@ -151,34 +151,34 @@ type DestinationReady struct {
 type FinishMove struct {
 	ID      string  `json:"id"`
 	Outcome Outcome `json:"outcome"`
-	Why     string  `json:"why"`
+	Reason  string  `json:"reason"`
 }
 
 // MoveInDoubt is the source's word that it sent COMMIT and heard no RUNNING.
 type MoveInDoubt struct {
-	ID  string `json:"id"`
-	Why string `json:"why"`
+	ID     string `json:"id"`
+	Reason string `json:"reason"`
 }
 
 // ReportStopped is a host's own word that no copy of the guest with an epoch
 // up to Epoch exists on it, and that it will never create one.
 type ReportStopped struct {
-	Host  string `json:"host"`
-	Guest string `json:"guest"`
-	Epoch uint64 `json:"epoch"`
-	Why   string `json:"why"`
-	// Unfit: the guest could not be started there.
-	Unfit bool `json:"unfit,omitempty"`
+	Host   string `json:"host"`
+	Guest  string `json:"guest"`
+	Epoch  uint64 `json:"epoch"`
+	Reason string `json:"reason"`
+	// StartFailed: the guest could not be started there.
+	StartFailed bool `json:"start_failed,omitempty"`
 }
 
 // Proof that a host's copies are dead without the host's own word.
 type Proof string
 
 const (
-	Waited    Proof = "waiting-period"    // the whole waiting period has passed
-	FencedOff Proof = "fenced-power-read" // a fence device read back that the power is off
+	DelayElapsed Proof = "failover-delay"    // the whole waiting period has passed
+	FencedOff    Proof = "fenced-power-read" // a fence device read back that the power is off
 	// ConfirmedOff: a person said that the host is switched off or unplugged.
-	ConfirmedOff Proof = "confirmed-by-person"
+	ConfirmedOff Proof = "confirmed-by-user"
 )
 
 // HostGone clears a host out of MayRun on proof. Copies names the epoch of
@@ -186,37 +186,37 @@ const (
 // be proposed to the leader's own log and never be forwarded: what it says was
 // true while that leader withheld the host's lease.
 type HostGone struct {
-	Host   string            `json:"host"`
-	Proof  Proof             `json:"proof"`
-	Copies map[string]uint64 `json:"copies"`
-	Detail string            `json:"detail"`
+	Host      string            `json:"host"`
+	Proof     Proof             `json:"proof"`
+	Instances map[string]uint64 `json:"instances"`
+	Detail    string            `json:"detail"`
 }
 
 // Code classifies a refusal.
 type Code string
 
 const (
-	Stale         Code = "stale"          // the epoch or move is no longer the present one
-	Unknown       Code = "unknown"        // no such host, guest or move
-	Malformed     Code = "malformed"      // the command itself is wrong
-	AlreadyThere  Code = "already-there"  // the guest runs on that host
-	Moving        Code = "moving"         // the guest is being moved
-	NotInService  Code = "not-in-service" // the host takes no guests
-	GroupShared   Code = "group-shared"   // a partner of the redundancy group is on that host
-	GroupMoving   Code = "group-moving"   // a partner is being moved
-	PartnerDown   Code = "partner-down"   // a partner is not proved to be running
-	MayStillRun   Code = "may-still-run"  // another host has not been proved stopped
-	NotRunning    Code = "not-running"    // the guest does not run, so it cannot be moved
-	NoRoom        Code = "no-room"        // not enough memory for guests
-	OtherKind     Code = "hypervisor"     // the guest is made for another hypervisor
-	NotAllowed    Code = "not-allowed"    // the role or host may not give this command
-	DiskElsewhere Code = "disk-elsewhere" // what the guest wrote is on another host
-	TiedToHost    Code = "tied-to-host"   // the guest has a device of its host
-	Full          Code = "full"           // a bound of State is reached
-	NoQuorum      Code = "no-quorum"      // too few hosts would be left to decide anything
-	TooEarly      Code = "too-early"      // some host's release does not know the command
-	Unhealthy     Code = "unhealthy"      // the host takes no guests before its hardware is well
-	Busy          Code = "busy"           // another drill has the site
+	Stale                 Code = "stale"                  // the epoch or move is no longer the present one
+	Unknown               Code = "unknown"                // no such host, guest or move
+	Malformed             Code = "malformed"              // the command itself is wrong
+	AlreadyExists         Code = "already-exists"         // the guest runs on that host
+	Moving                Code = "moving"                 // the guest is being moved
+	NotInService          Code = "not-in-service"         // the host takes no guests
+	AntiAffinity          Code = "anti-affinity"          // a partner of the redundancy group is on that host
+	PartnerMoving         Code = "partner-moving"         // a partner is being moved
+	PartnerDown           Code = "partner-down"           // a partner is not proved to be running
+	MayStillRun           Code = "may-still-run"          // another host has not been proved stopped
+	NotRunning            Code = "not-running"            // the guest does not run, so it cannot be moved
+	InsufficientResources Code = "insufficient-resources" // not enough memory for guests
+	WrongHypervisor       Code = "wrong-hypervisor"       // the guest is made for another hypervisor
+	NotAllowed            Code = "not-allowed"            // the role or host may not give this command
+	DiskElsewhere         Code = "disk-elsewhere"         // what the guest wrote is on another host
+	HostDevice            Code = "host-device"            // the guest has a device of its host
+	LimitExceeded         Code = "limit-exceeded"         // a bound of State is reached
+	NoQuorum              Code = "no-quorum"              // too few hosts would be left to decide anything
+	UpdateRequired        Code = "update-required"        // some host's release does not know the command
+	Unhealthy             Code = "unhealthy"              // the host takes no guests before its hardware is well
+	Busy                  Code = "busy"                   // another drill has the site
 )
 
 // Result is the answer to a Command. When Code is not "", nothing but Index

@@ -20,11 +20,11 @@ const MaxDefinition = 16 << 10
 type DefineGuest struct {
 	GuestSpec
 	Definition string `json:"definition"`
-	// Wanted counts for a new guest only: later the operator's last order stands.
-	Wanted bool `json:"wanted"`
-	// Was is Guest.Defined of the definition that this one replaces, 0 for a new guest: two
+	// WantRunning counts for a new guest only: later the operator's last order stands.
+	WantRunning bool `json:"want_running"`
+	// PrevIndex is Guest.Defined of the definition that this one replaces, 0 for a new guest: two
 	// people may change a guest at the same time.
-	Was uint64 `json:"was"`
+	PrevIndex uint64 `json:"prev_index"`
 	// Former is the definition that a guest of the site file had until now.
 	Former string `json:"former,omitempty"`
 	// DiskHost is the only host that has the local disks of a new guest.
@@ -39,7 +39,7 @@ type RemoveGuest struct {
 // Runs is the definition of the copies that exist.
 func (g Guest) Runs() string { return cmp.Or(g.Running, g.Definition) }
 
-func (s *State) defineGuest(c DefineGuest, by Order) *Refusal {
+func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	if c.Definition == "" || len(c.Definition) > MaxDefinition || len(c.Former) > MaxDefinition {
 		return refuse(Malformed, "the definition of guest %s has %d bytes: want 1 to %d", c.Name, max(len(c.Definition), len(c.Former)), MaxDefinition)
 	}
@@ -47,18 +47,18 @@ func (s *State) defineGuest(c DefineGuest, by Order) *Refusal {
 	switch {
 	case known && g.Definition == c.Definition && g.GuestSpec == c.GuestSpec:
 		return nil
-	case known && c.Was == 0 && g.Defined != 0:
-		return refuse(AlreadyThere, "guest %s is there already: `bumpless guest edit %s` changes it", c.Name, c.Name)
-	case known && c.Was != g.Defined:
+	case known && c.PrevIndex == 0 && g.Defined != 0:
+		return refuse(AlreadyExists, "guest %s is there already: `bumpless guest edit %s` changes it", c.Name, c.Name)
+	case known && c.PrevIndex != g.Defined:
 		return refuse(Stale, "guest %s was changed meanwhile: look at it again, and repeat your change", c.Name)
-	case !known && c.Was != 0:
+	case !known && c.PrevIndex != 0:
 		return refuse(Stale, "guest %s was removed meanwhile", c.Name)
 	}
 	former := g
 	if g.Running == "" && len(g.MayRun) > 0 {
 		former.Running, former.RunningMiB, former.RunningDevice, former.RunningLocalDisk = cmp.Or(g.Definition, c.Former), g.MemoryMiB, g.HostDevice, g.LocalDisk
 	}
-	if refusal := s.enterGuest(c.GuestSpec, c.Wanted); refusal != nil {
+	if refusal := s.enterGuest(c.GuestSpec, c.WantRunning); refusal != nil {
 		return refusal
 	}
 	g = s.Guests[c.Name]
@@ -76,12 +76,12 @@ func (s *State) defineGuest(c DefineGuest, by Order) *Refusal {
 	return nil
 }
 
-func (s *State) removeGuest(c RemoveGuest, by Order) *Refusal {
+func (s *State) removeGuest(c RemoveGuest, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return UnknownGuest(c.Guest)
 	}
-	if g.Wanted {
+	if g.WantRunning {
 		return refuse(MayStillRun, "guest %s is ordered to run: `bumpless stop %s` first", c.Guest, c.Guest)
 	}
 	for _, host := range sortedKeys(g.MayRun) {
@@ -91,7 +91,7 @@ func (s *State) removeGuest(c RemoveGuest, by Order) *Refusal {
 	// pass for one of its own.
 	s.RemovedEpoch = max(s.RemovedEpoch, g.Epoch)
 	delete(s.Guests, c.Guest)
-	s.Landscape++
+	s.Generation++
 	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s removed; its disks stay", c.Guest)})
 	return nil
 }

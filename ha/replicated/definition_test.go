@@ -13,7 +13,7 @@ func defined(t *testing.T) *log {
 }
 
 func define(name, definition string, memory int, was uint64) *DefineGuest {
-	return &DefineGuest{GuestSpec: GuestSpec{Name: name, Spec: name, MemoryMiB: memory, BudgetMs: 300}, Definition: definition, Wanted: true, Was: was}
+	return &DefineGuest{GuestSpec: GuestSpec{Name: name, Spec: name, MemoryMiB: memory, BudgetMs: 300}, Definition: definition, WantRunning: true, PrevIndex: was}
 }
 
 func TestACopyKeepsTheDefinitionThatItWasStartedWith(t *testing.T) {
@@ -48,13 +48,13 @@ func TestAGuestWithADeviceOfItsHostIsRestartedElsewhereAndNeverMoved(t *testing.
 	}
 	l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "hmi", To: "a", Epoch: 1}})
 	l.do(operator, Command{DefineGuest: define("hmi", "without again", 1024, l.state.Guests["hmi"].Defined)})
-	if got := move(); got != TiedToHost {
-		t.Errorf("a copy that has the device: move = %q; want %q", got, TiedToHost)
+	if got := move(); got != HostDevice {
+		t.Errorf("a copy that has the device: move = %q; want %q", got, HostDevice)
 	}
 	l.do(hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "hmi", Epoch: 2}})
 	l.do(hostOrder("c"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: 2}})
-	if got := move(); got != AlreadyThere {
-		t.Errorf("started on b, without it: move to b = %q; want %q", got, AlreadyThere)
+	if got := move(); got != AlreadyExists {
+		t.Errorf("started on b, without it: move to b = %q; want %q", got, AlreadyExists)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestWhatIsWrongWithADefinitionIsRefused(t *testing.T) {
 		command *DefineGuest
 		code    Code
 	}{
-		{define("hmi", "other", 1024, 0), AlreadyThere},
+		{define("hmi", "other", 1024, 0), AlreadyExists},
 		{define("hmi", "other", 1024, was+1), Stale},
 		{define("gone", "other", 1024, was), Stale},
 		{define("big", strings.Repeat("x", MaxDefinition+1), 1024, 0), Malformed},
@@ -84,7 +84,7 @@ func TestWhatIsWrongWithADefinitionIsRefused(t *testing.T) {
 		{define("hmi", "v1", 1024, 0), ""}, // the same once more
 	} {
 		if r := l.try(operator, Command{DefineGuest: c.command}); r.Code != c.code {
-			t.Errorf("define %s, was %d = %q %s; want %q", c.command.Name, c.command.Was, r.Code, r.Text, c.code)
+			t.Errorf("define %s, was %d = %q %s; want %q", c.command.Name, c.command.PrevIndex, r.Code, r.Text, c.code)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestWhatIsWrongWithADefinitionIsRefused(t *testing.T) {
 func TestOnlyTheGuestsHostSaysWhichVariablesItHas(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	keep := func(host string, copy uint64, size int) Command {
-		return Command{KeepVariables: &KeepVariables{Host: host, Guest: "hmi", Copy: copy, Variables: make([]byte, size)}}
+		return Command{KeepVariables: &KeepVariables{Host: host, Guest: "hmi", Instance: copy, Variables: make([]byte, size)}}
 	}
 	for _, c := range []struct {
 		by      string
@@ -103,7 +103,7 @@ func TestOnlyTheGuestsHostSaysWhichVariablesItHas(t *testing.T) {
 		{"a", keep("a", 1, 0), Malformed}, {"a", keep("a", 1, MaxVariables+1), Malformed}, {"a", keep("a", 1, 9), ""},
 	} {
 		if r := l.try(hostOrder(c.by), c.command); r.Code != c.code {
-			t.Errorf("%s says the variables of copy %d on %s: %q; want %q", c.by, c.command.KeepVariables.Copy, c.command.KeepVariables.Host, r.Code, c.code)
+			t.Errorf("%s says the variables of copy %d on %s: %q; want %q", c.by, c.command.KeepVariables.Instance, c.command.KeepVariables.Host, r.Code, c.code)
 		}
 	}
 	if g := l.state.Guests["hmi"]; len(g.Variables) != 9 || g.VariablesOf != "a" {
@@ -139,8 +139,8 @@ func TestACopyTakesTheMemoryThatItWasStartedWith(t *testing.T) {
 	}
 	l.do(operator, Command{DefineGuest: define("large", "v1", 3584, 0)})
 	l.place("large", "b")
-	if r := Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: "hmi-2", Guest: "hmi", To: "b", Epoch: 1}}); r.Code != NoRoom {
-		t.Errorf("a copy of 1024 MiB moves to a host with 512 MiB: %q; want %q", r.Code, NoRoom)
+	if r := Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: "hmi-2", Guest: "hmi", To: "b", Epoch: 1}}); r.Code != InsufficientResources {
+		t.Errorf("a copy of 1024 MiB moves to a host with 512 MiB: %q; want %q", r.Code, InsufficientResources)
 	}
 }
 
@@ -148,8 +148,8 @@ func TestAGuestIsNotRestartedWhereItCouldNotStartAgain(t *testing.T) {
 	restart := Command{SetPower: &SetPower{Guest: "hmi", To: PowerRestart}}
 	l := defined(t).place("hmi", "a").place("scada", "a")
 	l.do(operator, Command{DefineGuest: define("hmi", "too large", 4096, l.state.Guests["hmi"].Defined)})
-	if r := l.try(operator, restart); r.Code != NoRoom {
-		t.Errorf("restart a guest whose new definition has no room on its host: %q %s; want %q", r.Code, r.Text, NoRoom)
+	if r := l.try(operator, restart); r.Code != InsufficientResources {
+		t.Errorf("restart a guest whose new definition has no room on its host: %q %s; want %q", r.Code, r.Text, InsufficientResources)
 	}
 	l.do(operator, Command{DefineGuest: define("hmi", "fits", 2048, l.state.Guests["hmi"].Defined)})
 	l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "a", On: true}})

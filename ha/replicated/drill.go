@@ -27,21 +27,21 @@ type Drill struct {
 	Number uint64 `json:"number"`
 	Kind   string `json:"kind,omitempty"`
 	Target string `json:"target,omitempty"`
-	// Conductor is the host that conducts it, "" when it has ended.
-	Conductor string `json:"conductor,omitempty"`
-	// Deserted names the host that began it, when that was lost: what is left to do is to put
+	// Runner is the host that conducts it, "" when it has ended.
+	Runner string `json:"runner,omitempty"`
+	// Orphaned names the host that began it, when that was lost: what is left to do is to put
 	// things back.
-	Deserted string `json:"deserted,omitempty"`
-	// Person who ordered it, and when it began.
-	Person Order `json:"person,omitzero"`
+	Orphaned string `json:"orphaned,omitempty"`
+	// RequestedBy who ordered it, and when it began.
+	RequestedBy Requester `json:"requested_by,omitzero"`
 	// Approved: the second person, where the site demands one.
-	Approved Order `json:"approved,omitzero"`
+	Approved Requester `json:"approved,omitzero"`
 	// Renewed is State.Index when the conductor spoke last.
 	Renewed uint64 `json:"renewed,omitempty"`
 }
 
 // On tells whether the drill has the site.
-func (d Drill) On() bool { return d.Conductor != "" }
+func (d Drill) On() bool { return d.Runner != "" }
 
 // String names it as the records do.
 func (d Drill) String() string { return d.Kind + " " + d.Target }
@@ -49,12 +49,12 @@ func (d Drill) String() string { return d.Kind + " " + d.Target }
 // HoldDrill begins a drill, or renews the hold of the host that conducts it. Number is that of
 // the last drill and 1, so that a command that arrives late begins nothing.
 type HoldDrill struct {
-	Number uint64 `json:"number"`
-	Kind   string `json:"kind"`
-	Target string `json:"target"`
-	Person Order  `json:"person"`
+	Number      uint64    `json:"number"`
+	Kind        string    `json:"kind"`
+	Target      string    `json:"target"`
+	RequestedBy Requester `json:"requested_by"`
 	// Approved: the second person, where the site demands one.
-	Approved Order `json:"approved,omitzero"`
+	Approved Requester `json:"approved,omitzero"`
 }
 
 // TakeDrill makes the leader the conductor of a drill whose own one, From, was lost.
@@ -68,46 +68,46 @@ type EndDrill struct {
 	Number uint64 `json:"number"`
 }
 
-func (s *State) holdDrill(c HoldDrill, by Order) *Refusal {
+func (s *State) holdDrill(c HoldDrill, by Requester) *Refusal {
 	d := s.Drill
 	same := d.Number == c.Number && d.Kind == c.Kind && d.Target == c.Target
 	switch {
-	case d.On() && same && d.Conductor == by.Name:
+	case d.On() && same && d.Runner == by.Name:
 		s.Drill.Renewed = s.Index
 		return nil
 	case d.On():
-		return refuse(Busy, "drill %s has been on since entry %d, conducted by host %s: wait for its end", d, d.Renewed, d.Conductor)
+		return refuse(Busy, "drill %s has been on since entry %d, conducted by host %s: wait for its end", d, d.Renewed, d.Runner)
 	case c.Number != d.Number+1:
 		return refuse(Stale, "drill %d was meant, and the next one is %d", c.Number, d.Number+1)
 	}
-	s.Drill = Drill{Number: c.Number, Kind: c.Kind, Target: c.Target, Conductor: by.Name, Person: c.Person, Approved: c.Approved, Renewed: s.Index}
-	s.note(c.Person, Record{What: fmt.Sprintf("drill %s begins, conducted by host %s", s.Drill, by.Name)})
+	s.Drill = Drill{Number: c.Number, Kind: c.Kind, Target: c.Target, Runner: by.Name, RequestedBy: c.RequestedBy, Approved: c.Approved, Renewed: s.Index}
+	s.note(c.RequestedBy, Record{What: fmt.Sprintf("drill %s begins, conducted by host %s", s.Drill, by.Name)})
 	return nil
 }
 
-func (s *State) takeDrill(c TakeDrill, by Order) *Refusal {
+func (s *State) takeDrill(c TakeDrill, by Requester) *Refusal {
 	d := s.Drill
-	if !d.On() || d.Number != c.Number || d.Conductor != c.From {
+	if !d.On() || d.Number != c.Number || d.Runner != c.From {
 		return refuse(Stale, "host %s does not conduct drill %d any more", c.From, c.Number)
 	}
-	if d.Deserted == "" {
-		d.Deserted = d.Conductor
+	if d.Orphaned == "" {
+		d.Orphaned = d.Runner
 	}
-	d.Conductor, d.Renewed = by.Name, s.Index
+	d.Runner, d.Renewed = by.Name, s.Index
 	s.Drill = d
 	s.note(by, Record{What: fmt.Sprintf("drill %s is ended by host %s: host %s, which conducted it, is not heard of", d, by.Name, c.From)})
 	return nil
 }
 
-func (s *State) endDrill(c EndDrill, by Order) *Refusal {
+func (s *State) endDrill(c EndDrill, by Requester) *Refusal {
 	d := s.Drill
 	if d.Number != c.Number || !d.On() {
 		return nil // said before
 	}
-	if d.Conductor != by.Name {
-		return refuse(NotAllowed, "host %s cannot end drill %s: host %s conducts it", by.Name, d, d.Conductor)
+	if d.Runner != by.Name {
+		return refuse(NotAllowed, "host %s cannot end drill %s: host %s conducts it", by.Name, d, d.Runner)
 	}
-	s.Drill.Conductor = ""
+	s.Drill.Runner = ""
 	s.note(by, Record{What: fmt.Sprintf("drill %s has ended", d)})
 	return nil
 }

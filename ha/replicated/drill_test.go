@@ -7,14 +7,14 @@ import (
 
 // conducts says what a host wants of the site's drill.
 func conducts(host string, c Command) Command {
-	c.By = Order{Name: host, Role: RoleHost}
+	c.By = Requester{Name: host, Role: RoleHost}
 	return c
 }
 
 func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 	state := site(t).atLevel(MaxLevel).state
 	hold := func(host string, number uint64, target string) Command {
-		return conducts(host, Command{HoldDrill: &HoldDrill{Number: number, Kind: "power", Target: target, Person: Order{Name: "eva", Role: "ENGINEER"}}})
+		return conducts(host, Command{HoldDrill: &HoldDrill{Number: number, Kind: "power", Target: target, RequestedBy: Requester{Name: "eva", Role: "ENGINEER"}}})
 	}
 	for _, step := range []struct {
 		what string
@@ -40,7 +40,7 @@ func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 		}
 		state = next
 	}
-	if d := state.Drill; !d.On() || d.Conductor != "c" || d.Deserted != "" {
+	if d := state.Drill; !d.On() || d.Runner != "c" || d.Orphaned != "" {
 		t.Errorf("at the end the drill is %+v; want the second one, by c", d)
 	}
 }

@@ -3,8 +3,8 @@ package replicated
 import "testing"
 
 func TestAHostProposesForItselfAndForPeopleOnly(t *testing.T) {
-	own, other := Order{Name: "a", Role: RoleHost}, Order{Name: "b", Role: RoleHost}
-	person := Order{Name: "erika", Role: "OPERATOR"}
+	own, other := Requester{Name: "a", Role: RoleHost}, Requester{Name: "b", Role: RoleHost}
+	person := Requester{Name: "erika", Role: "OPERATOR"}
 	for _, c := range []struct {
 		what    string
 		command Command

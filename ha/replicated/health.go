@@ -19,7 +19,7 @@ type ReportHealth struct {
 	plan.Health
 }
 
-func (s *State) reportHealth(c ReportHealth, by Order) *Refusal {
+func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 	h, ok := s.Hosts[c.Host]
 	if !ok {
 		return UnknownHost(c.Host)
@@ -39,7 +39,7 @@ func (s *State) reportHealth(c ReportHealth, by Order) *Refusal {
 		}
 	}
 	if h.Health.State != c.State {
-		s.Landscape++
+		s.Generation++
 		s.note(by, Record{Host: c.Host, What: fmt.Sprintf("the health of host %s is %s", c.Host, c.Health)})
 	}
 	h.Health = plan.Health{State: c.State, Findings: slices.Clone(c.Findings)}

@@ -39,7 +39,7 @@ func (g *Guest) isolate(index uint64) {
 	}
 }
 
-func (s *State) acceptIsolation(c AcceptIsolation, by Order) *Refusal {
+func (s *State) acceptIsolation(c AcceptIsolation, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return UnknownGuest(c.Guest)

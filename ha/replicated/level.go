@@ -56,7 +56,7 @@ var kindsOfCommand = []struct {
 	{DrillLevel, func(c Command) bool { return c.SaveHost != nil }},
 	{DrillLevel, func(c Command) bool { return c.ReportReplica != nil }},
 	{DrillLevel, func(c Command) bool { return c.UseReplica != nil }},
-	{DrillLevel, func(c Command) bool { return c.OrderSnapshot != nil }},
+	{DrillLevel, func(c Command) bool { return c.RequestSnapshot != nil }},
 	{PauseLevel, func(c Command) bool { return c.SetPause != nil }},
 }
 
@@ -76,9 +76,9 @@ func (s *State) levelAllows(c Command) *Refusal {
 		return nil
 	}
 	if least, _ := s.LeastLevel(); least >= c.Level() {
-		return refuse(TooEarly, "the site's feature level is %d, the command needs %d. Every host can do it: the site is raised to it within %v (in a new site: %v)", s.Level, c.Level(), LevelRests, YoungRests)
+		return refuse(UpdateRequired, "the site's feature level is %d, the command needs %d. Every host can do it: the site is raised to it within %v (in a new site: %v)", s.Level, c.Level(), LevelRests, YoungRests)
 	}
-	return refuse(TooEarly, "the site's feature level is %d, the command needs %d: update every host first", s.Level, c.Level())
+	return refuse(UpdateRequired, "the site's feature level is %d, the command needs %d: update every host first", s.Level, c.Level())
 }
 
 // LevelRests is how long every host must have been able to do a level before the leader
@@ -110,7 +110,7 @@ func (s State) understoodAt(level int) error {
 	return fmt.Errorf("the site's feature level is %d, this release knows up to %d: update this host; until then it keeps its guests and starts none", s.Level, level)
 }
 
-func (s *State) reportLevel(c ReportLevel, by Order) *Refusal {
+func (s *State) reportLevel(c ReportLevel, by Requester) *Refusal {
 	h, ok := s.Hosts[c.Host]
 	if !ok {
 		return UnknownHost(c.Host)
@@ -126,7 +126,7 @@ func (s *State) reportLevel(c ReportLevel, by Order) *Refusal {
 	return nil
 }
 
-func (s *State) setLevel(c SetLevel, by Order) *Refusal {
+func (s *State) setLevel(c SetLevel, by Requester) *Refusal {
 	if c.Level <= s.Level {
 		return refuse(Stale, "the feature level is %d and never falls", s.Level)
 	}

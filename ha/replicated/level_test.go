@@ -23,7 +23,7 @@ func TestHostsOfTwoReleasesHoldOneStateForOneLog(t *testing.T) {
 	finish := Command{By: hostOrder("b"), FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}
 	newer, said := Apply(newer, finish)
 	older, _ = Apply(older, Command{By: hostOrder("b")}) // to the older release the command is empty
-	if said.Code != TooEarly || !reflect.DeepEqual(newer.Guests, older.Guests) {
+	if said.Code != UpdateRequired || !reflect.DeepEqual(newer.Guests, older.Guests) {
 		t.Errorf("the newer release answers %q and holds %+v; want a refusal, and the older one's %+v", said.Code, newer.Guests, older.Guests)
 	}
 }

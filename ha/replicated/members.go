@@ -17,7 +17,7 @@ type RemoveHost struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-func (s *State) addHost(c AddHost, by Order) *Refusal {
+func (s *State) addHost(c AddHost, by Requester) *Refusal {
 	if len(c.LogAddresses) > MaxAddresses || len(c.APIAddresses) > MaxAddresses {
 		return refuse(Malformed, "host %s has more than %d addresses", c.Name, MaxAddresses)
 	}
@@ -31,11 +31,11 @@ func (s *State) addHost(c AddHost, by Order) *Refusal {
 	}
 	h.LogAddresses, h.APIAddresses = slices.Clone(c.LogAddresses), slices.Clone(c.APIAddresses)
 	s.Hosts[c.Name] = h
-	s.Landscape++
+	s.Generation++
 	return nil
 }
 
-func (s *State) removeHost(c RemoveHost, by Order) *Refusal {
+func (s *State) removeHost(c RemoveHost, by Requester) *Refusal {
 	h, refused := s.emptyHost(c.Host)
 	if refused != nil || h.Service == Removed {
 		return refused
@@ -53,16 +53,16 @@ type ReplaceHost struct {
 	Reason  string   `json:"reason,omitempty"`
 }
 
-// maxGivenUp bounds Host.GivenUp; the oldest is forgotten first.
+// maxGivenUp bounds Host.RetiredIDs; the oldest is forgotten first.
 const maxGivenUp = 16
 
-func (s *State) replaceHost(c ReplaceHost, by Order) *Refusal {
+func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 	h, refused := s.emptyHost(c.Host)
 	if refused != nil {
 		return refused
 	}
-	h.GivenUp = append(slices.Clone(h.GivenUp), c.Members...)
-	h.GivenUp = h.GivenUp[max(0, len(h.GivenUp)-maxGivenUp):]
+	h.RetiredIDs = append(slices.Clone(h.RetiredIDs), c.Members...)
+	h.RetiredIDs = h.RetiredIDs[max(0, len(h.RetiredIDs)-maxGivenUp):]
 	if h.Service == Removed {
 		h.Service, h.By = InService, by
 	}
@@ -70,12 +70,12 @@ func (s *State) replaceHost(c ReplaceHost, by Order) *Refusal {
 	return nil
 }
 
-func (s *State) changeHost(h Host, what, reason string, by Order) {
+func (s *State) changeHost(h Host, what, reason string, by Requester) {
 	if reason != "" {
 		what += " (" + reason + ")"
 	}
 	s.Hosts[h.Name] = h
-	s.Landscape++
+	s.Generation++
 	s.note(by, Record{Host: h.Name, What: what})
 }
 

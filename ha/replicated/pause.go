@@ -6,38 +6,40 @@ import "fmt"
 // started anew, after a crash or on another host, runs.
 type SetPause struct {
 	Guest string `json:"guest"`
-	// Copy is Guest.Copy when the order was given.
-	Copy uint64 `json:"copy"`
-	On   bool   `json:"on"`
+	// Instance is Guest.Copy when the order was given.
+	Instance uint64 `json:"instance"`
+	On       bool   `json:"on"`
 }
 
 // Pause is the last SetPause of a guest.
 type Pause struct {
-	Copy uint64 `json:"copy"`
-	On   bool   `json:"on,omitempty"`
-	By   Order  `json:"by"`
+	Instance uint64    `json:"instance"`
+	On       bool      `json:"on,omitempty"`
+	By       Requester `json:"by"`
 }
 
 // Paused tells whether the guest's copy is ordered to pause.
-func (g Guest) Paused() bool { return g.Pause.On && g.Pause.Copy == g.Copy && g.hasCopy() }
+func (g Guest) Paused() bool { return g.Pause.On && g.Pause.Instance == g.Instance && g.hasCopy() }
 
 // Unpaused tells whether the guest's copy was ordered to pause, and is to run again.
-func (g Guest) Unpaused() bool { return g.Pause.Copy != 0 && g.Pause.Copy == g.Copy && !g.Paused() }
+func (g Guest) Unpaused() bool {
+	return g.Pause.Instance != 0 && g.Pause.Instance == g.Instance && !g.Paused()
+}
 
 // hasCopy tells whether a copy is meant to exist, and is not ordered to end.
 func (g Guest) hasCopy() bool {
 	tag, there := g.MayRun[g.Owner]
-	return there && tag == g.Copy && g.Ended() == ""
+	return there && tag == g.Instance && g.Ended() == ""
 }
 
-func (s *State) setPause(c SetPause, by Order) *Refusal {
+func (s *State) setPause(c SetPause, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	switch {
 	case !ok:
 		return UnknownGuest(c.Guest)
 	case !g.hasCopy():
 		return refuse(NotRunning, "guest %s does not run, or is being shut down: see `bumpless explain %s`", g.Name, g.Name)
-	case c.Copy != g.Copy:
+	case c.Instance != g.Instance:
 		return refuse(Stale, "guest %s was moved or started anew meanwhile: repeat the order", g.Name)
 	case c.On == g.Paused():
 		return nil
@@ -49,15 +51,15 @@ func (s *State) setPause(c SetPause, by Order) *Refusal {
 		}
 		what = "pause"
 	}
-	g.Pause = Pause{Copy: g.Copy, On: c.On, By: by}
+	g.Pause = Pause{Instance: g.Instance, On: c.On, By: by}
 	s.Guests[c.Guest] = g
-	s.Landscape++
+	s.Generation++
 	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
 	return nil
 }
 
 // canPause: a person orders it, and the guest's partners do its work meanwhile.
-func (s *State) canPause(g Guest, by Order) *Refusal {
+func (s *State) canPause(g Guest, by Requester) *Refusal {
 	if by.Role == RoleHost {
 		return refuse(NotAllowed, "host %s cannot pause guest %s: only a person can", by.Name, g.Name)
 	}
@@ -69,7 +71,7 @@ func (s *State) canPause(g Guest, by Order) *Refusal {
 	}
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
-			return refuse(GroupMoving, "guest %s is not paused while its partner %s is being moved (move %s): order it when the move has ended", g.Name, p.Name, m.ID)
+			return refuse(PartnerMoving, "guest %s is not paused while its partner %s is being moved (move %s): order it when the move has ended", g.Name, p.Name, m.ID)
 		}
 		if !p.hasCopy() || p.Paused() {
 			return refuse(PartnerDown, "guest %s is not paused: its partner %s in group %s does not run; see `bumpless explain %s`", g.Name, p.Name, g.Group, p.Name)

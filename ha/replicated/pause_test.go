@@ -3,7 +3,7 @@ package replicated
 import "testing"
 
 func (l *log) pause(guest string, on bool) Command {
-	return Command{SetPause: &SetPause{Guest: guest, Copy: l.state.Guests[guest].Copy, On: on}}
+	return Command{SetPause: &SetPause{Guest: guest, Instance: l.state.Guests[guest].Instance, On: on}}
 }
 
 func (l *log) moveTo(guest, host string) Command {
@@ -24,7 +24,7 @@ func TestAPauseLeavesNoGroupWithoutARunningGuest(t *testing.T) {
 	}{
 		"both paused":            {l.pause("main2", true), l.pause("main1", true), PartnerDown},
 		"partner stopped":        {off, l.pause("main1", true), PartnerDown},
-		"partner moving":         {l.moveTo("main2", "c"), l.pause("main1", true), GroupMoving},
+		"partner moving":         {l.moveTo("main2", "c"), l.pause("main1", true), PartnerMoving},
 		"moving":                 {l.moveTo("main1", "c"), l.pause("main1", true), Moving},
 		"stopped":                {off, l.pause("main2", true), NotRunning},
 		"move of a paused guest": {l.pause("main1", true), l.moveTo("main1", "c"), NotRunning},

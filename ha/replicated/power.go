@@ -27,7 +27,7 @@ const (
 // MaxGrace bounds SetPower.GraceMs: a guest that hangs must end some day.
 const MaxGrace = time.Hour
 
-func (s *State) setPower(c SetPower, by Order) *Refusal {
+func (s *State) setPower(c SetPower, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return UnknownGuest(c.Guest)
@@ -44,29 +44,29 @@ func (s *State) setPower(c SetPower, by Order) *Refusal {
 		if g.Paused() {
 			return isPaused(g)
 		}
-		if g.Wanted {
+		if g.WantRunning {
 			return nil
 		}
-		g.Wanted, g.Unfit, what = true, nil, "run"
+		g.WantRunning, g.StartFailedOn, what = true, nil, "run"
 	case PowerOff:
-		if !g.Wanted && g.GraceMs == c.GraceMs {
+		if !g.WantRunning && g.GraceMs == c.GraceMs {
 			return nil
 		}
-		g.Wanted, what = false, "stop"
+		g.WantRunning, what = false, "stop"
 	case PowerRestart:
-		if _, runs := g.MayRun[g.Owner]; !g.Wanted || !runs {
+		if _, runs := g.MayRun[g.Owner]; !g.WantRunning || !runs {
 			return refuse(NotRunning, "guest %s does not run: `bumpless start %s` starts it", c.Guest, c.Guest)
 		}
 		if refusal := s.CanRestart(g); refusal != nil {
 			return refuse(refusal.Code, "guest %s runs on, since it could not be started again on its host: %s", c.Guest, refusal.Text)
 		}
-		g.EndUpTo, what = g.Copy, "restart"
+		g.StopUpTo, what = g.Instance, "restart"
 	default:
 		return refuse(Malformed, "guest %s is ordered to %q: want on, off or restart", c.Guest, c.To)
 	}
 	g.GraceMs, g.Pause.On = c.GraceMs, false
 	s.Guests[c.Guest] = g
-	s.Landscape++
+	s.Generation++
 	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
 	return nil
 }
@@ -82,7 +82,7 @@ func (s *State) CanRestart(g Guest) *Refusal {
 // Ended: the copy on the guest's host is ordered to end.
 func (g Guest) Ended() string {
 	switch {
-	case !g.Wanted:
+	case !g.WantRunning:
 		return "the guest is ordered to stop"
 	case g.Restarts():
 		return "the guest is ordered to restart"
@@ -91,4 +91,4 @@ func (g Guest) Ended() string {
 }
 
 // Restarts: the copy on the guest's host is ordered to end, and another one to start.
-func (g Guest) Restarts() bool { return g.EndUpTo > 0 && g.Copy <= g.EndUpTo }
+func (g Guest) Restarts() bool { return g.StopUpTo > 0 && g.Instance <= g.StopUpTo }

@@ -18,10 +18,10 @@ func Admit(s State, silent []string, c Command) *Refusal {
 	if o == nil || !o.On {
 		return nil
 	}
-	if o.Insist && c.By.Role != roleMayInsist {
-		return refuse(NotAllowed, "%s has the role %s: to insist on a drain needs the role %s", c.By.Name, c.By.Role, roleMayInsist)
+	if o.Force && c.By.Role != roleMayForce {
+		return refuse(NotAllowed, "%s has the role %s: to insist on a drain needs the role %s", c.By.Name, c.By.Role, roleMayForce)
 	}
-	if h, known := s.Hosts[o.Host]; o.Insist || !known || h.Service != InService {
+	if h, known := s.Hosts[o.Host]; o.Force || !known || h.Service != InService {
 		return nil
 	}
 	q := s.quorumWithout(o.Host, silent)
@@ -98,7 +98,7 @@ func (q quorum) advice() string {
 	if len(q.out) > 0 {
 		return fmt.Sprintf("`bumpless resume %s` first", q.out[0])
 	}
-	return fmt.Sprintf("bring another host back first; an %s may insist", roleMayInsist)
+	return fmt.Sprintf("bring another host back first; an %s may insist", roleMayForce)
 }
 
 func are(n int) string {

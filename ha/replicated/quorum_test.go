@@ -20,8 +20,8 @@ func three(t testing.TB, out ...string) State {
 }
 
 func TestNoMoreHostsAreTakenOutOfServiceThanTheQuorumAllows(t *testing.T) {
-	drain := func(by Order, host string, insist bool) Command {
-		return Command{By: by, SetMaintenance: &SetMaintenance{Host: host, On: true, Insist: insist}}
+	drain := func(by Requester, host string, insist bool) Command {
+		return Command{By: by, SetMaintenance: &SetMaintenance{Host: host, On: true, Force: insist}}
 	}
 	for _, c := range []struct {
 		what   string
@@ -63,7 +63,7 @@ func TestAnOrderThatIsNotAdmittedIsAppliedAsByEarlierReleases(t *testing.T) {
 	if !r.OK() || plain.Hosts["b"].Service != Maintenance {
 		t.Errorf("Apply() = %+v, b is %s; want b in maintenance", r, plain.Hosts["b"].Service)
 	}
-	if insisted, _ := Apply(s, Command{By: engineer, SetMaintenance: &SetMaintenance{Host: "b", On: true, Insist: true}}); !reflect.DeepEqual(insisted, plain) {
+	if insisted, _ := Apply(s, Command{By: engineer, SetMaintenance: &SetMaintenance{Host: "b", On: true, Force: true}}); !reflect.DeepEqual(insisted, plain) {
 		t.Error("to insist makes another state, which an earlier release does not have")
 	}
 }

@@ -16,8 +16,8 @@ import "fmt"
 type Replica struct {
 	Host   string `json:"host,omitempty"`
 	InSync bool   `json:"in_sync,omitempty"`
-	// Whole: it has been in sync, and is the disks as they were at AtMs.
-	Whole bool `json:"whole,omitempty"`
+	// Consistent: it has been in sync, and is the disks as they were at AtMs.
+	Consistent bool `json:"consistent,omitempty"`
 	// AtMs is wall-clock time, for people: since then it is in sync, or is not any more.
 	AtMs int64 `json:"at_ms,omitempty"`
 	// Index is State.Index of the last change.
@@ -31,8 +31,8 @@ type ReportReplica struct {
 	To     string `json:"to"`
 	InSync bool   `json:"in_sync,omitempty"`
 	// Epoch is Guest.Epoch, and Was is Replica.Index, as the host knew them.
-	Epoch uint64 `json:"epoch"`
-	Was   uint64 `json:"was,omitempty"`
+	Epoch     uint64 `json:"epoch"`
+	PrevIndex uint64 `json:"prev_index,omitempty"`
 }
 
 // UseReplica is a person's word that a guest, whose host is lost, shall go on with the old
@@ -41,7 +41,7 @@ type UseReplica struct {
 	Guest string `json:"guest"`
 }
 
-func (s *State) reportReplica(c ReportReplica, by Order) *Refusal {
+func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return UnknownGuest(c.Guest)
@@ -49,7 +49,7 @@ func (s *State) reportReplica(c ReportReplica, by Order) *Refusal {
 	if by.Name != c.Host {
 		return refuse(NotAllowed, "%s cannot say how the copy of guest %s's disks is: only host %s can", by.Name, c.Guest, c.Host)
 	}
-	if g.Owner != c.Host || c.Epoch != g.Epoch || c.Was != g.Replica.Index {
+	if g.Owner != c.Host || c.Epoch != g.Epoch || c.PrevIndex != g.Replica.Index {
 		return refuse(Stale, "the place of guest %s or the copy of its disks has changed since host %s looked", c.Guest, c.Host)
 	}
 	if h := s.Hosts[c.To]; h.Role != Server || c.To == c.Host {
@@ -64,7 +64,7 @@ func (s *State) reportReplica(c ReportReplica, by Order) *Refusal {
 	case before.Host != c.To:
 		g.Replica = Replica{Host: c.To}
 	case c.InSync:
-		g.Replica.InSync, g.Replica.Whole, g.Replica.AtMs = true, true, by.AtMs
+		g.Replica.InSync, g.Replica.Consistent, g.Replica.AtMs = true, true, by.AtMs
 	case before.InSync:
 		g.replicaAges(by)
 	}
@@ -78,7 +78,7 @@ func (s *State) reportReplica(c ReportReplica, by Order) *Refusal {
 }
 
 // replicaAges: the guest's writes do not reach the replica from now on.
-func (g *Guest) replicaAges(by Order) {
+func (g *Guest) replicaAges(by Requester) {
 	if g.Replica.InSync {
 		g.Replica.InSync, g.Replica.AtMs = false, by.AtMs
 	}
@@ -88,7 +88,7 @@ func (g *Guest) replicaAges(by Order) {
 // replica becomes the disks, or is written over by a move; what the former host has is as old
 // as this start. Elsewhere the new copy begins with what the last one left: the replica may
 // have a write that was never answered, or lack it.
-func (g *Guest) replicaAtStart(host string, index uint64, by Order) {
+func (g *Guest) replicaAtStart(host string, index uint64, by Requester) {
 	if g.Replica.Host == "" {
 		return
 	}
@@ -96,30 +96,30 @@ func (g *Guest) replicaAtStart(host string, index uint64, by Order) {
 	g.replicaAges(by)
 	switch {
 	case takenOver && len(g.MayRun) == 0:
-		g.Replica = Replica{Host: g.DiskHost, Whole: true, AtMs: by.AtMs}
+		g.Replica = Replica{Host: g.DiskHost, Consistent: true, AtMs: by.AtMs}
 	case g.Replica.Host == host:
 		g.Replica = Replica{}
 	}
 	g.Replica.Index = index
 }
 
-func (s *State) useReplica(c UseReplica, by Order) *Refusal {
+func (s *State) useReplica(c UseReplica, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return UnknownGuest(c.Guest)
 	}
-	if by.Role != roleMayInsist {
-		return refuse(NotAllowed, "%s has the role %s: to give up what guest %s wrote needs the role %s", by.Name, by.Role, c.Guest, roleMayInsist)
+	if by.Role != roleMayForce {
+		return refuse(NotAllowed, "%s has the role %s: to give up what guest %s wrote needs the role %s", by.Name, by.Role, c.Guest, roleMayForce)
 	}
 	for _, host := range sortedKeys(g.MayRun) {
 		return refuse(MayStillRun, "guest %s may still run on host %s: an old copy of its disks is used only when that host is proved off", c.Guest, host)
 	}
-	if !g.Replica.Whole || g.DiskHost == "" || g.DiskHost == g.Replica.Host {
+	if !g.Replica.Consistent || g.DiskHost == "" || g.DiskHost == g.Replica.Host {
 		return refuse(DiskElsewhere, "no other host has a whole copy of guest %s's disks: bring host %s back", c.Guest, g.DiskHost)
 	}
 	s.note(by, Record{Guest: c.Guest, Host: g.Replica.Host, What: fmt.Sprintf("guest %s goes on with the copy of its disks on host %s; what it wrote on host %s since is given up", c.Guest, g.Replica.Host, g.DiskHost)})
 	g.DiskHost, g.Replica = g.Replica.Host, Replica{Index: s.Index}
 	s.Guests[c.Guest] = g
-	s.Landscape++
+	s.Generation++
 	return nil
 }

@@ -12,7 +12,7 @@ func replicated(t *testing.T) *log {
 // says is the word of the guest's host about the copy on to, as of now.
 func (l *log) says(to string, inSync bool) Command {
 	g := l.state.Guests["scada"]
-	return Command{ReportReplica: &ReportReplica{Host: g.Owner, Guest: "scada", To: to, InSync: inSync, Epoch: g.Epoch, Was: g.Replica.Index}}
+	return Command{ReportReplica: &ReportReplica{Host: g.Owner, Guest: "scada", To: to, InSync: inSync, Epoch: g.Epoch, PrevIndex: g.Replica.Index}}
 }
 
 func (l *log) assigns(to string) Result {
@@ -65,7 +65,7 @@ func TestATakeoverMakesTheCopyTheDisk(t *testing.T) {
 	if r := l.assigns("b"); !r.OK() {
 		t.Fatalf("Assign to b = %+v", r)
 	}
-	if g := l.state.Guests["scada"]; g.DiskHost != "b" || g.Replica.Host != "a" || g.Replica.InSync || !g.Replica.Whole {
+	if g := l.state.Guests["scada"]; g.DiskHost != "b" || g.Replica.Host != "a" || g.Replica.InSync || !g.Replica.Consistent {
 		t.Errorf("after the takeover DiskHost = %s, Replica = %+v; want b, and an old copy on a", g.DiskHost, g.Replica)
 	}
 	if r := l.try(hostOrder("a"), Command{ReportReplica: &ReportReplica{Host: "a", Guest: "scada", To: "b", InSync: true}}); r.Code != Stale {
@@ -74,7 +74,7 @@ func TestATakeoverMakesTheCopyTheDisk(t *testing.T) {
 }
 
 func TestAPersonMayUseAnOldCopy(t *testing.T) {
-	engineer := Order{Name: "eve", Role: roleMayInsist}
+	engineer := Requester{Name: "eve", Role: roleMayForce}
 	use := Command{UseReplica: &UseReplica{Guest: "scada"}}
 	l := replicated(t)
 	l.do(hostOrder("a"), l.says("b", true))

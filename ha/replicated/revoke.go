@@ -33,7 +33,7 @@ func (s State) Revoked(serial string) bool {
 	return slices.ContainsFunc(s.Revocations, func(r Revocation) bool { return r.Serial == serial })
 }
 
-func (s *State) revokeCertificate(c RevokeCertificate, by Order) *Refusal {
+func (s *State) revokeCertificate(c RevokeCertificate, by Requester) *Refusal {
 	if !goodSerial(c.Serial) {
 		return refuse(Malformed, "%.60q is no serial number: want 1 to %d hexadecimal digits in small letters, without leading zeros", c.Serial, maxSerialDigits)
 	}
@@ -41,7 +41,7 @@ func (s *State) revokeCertificate(c RevokeCertificate, by Order) *Refusal {
 		return nil
 	}
 	if len(s.Revocations) >= MaxRevoked {
-		return refuse(Full, "%d certificates are revoked, which is the most: make a new authority for the site (`bumpless pki init`)", MaxRevoked)
+		return refuse(LimitExceeded, "%d certificates are revoked, which is the most: make a new authority for the site (`bumpless pki init`)", MaxRevoked)
 	}
 	s.Revocations = append(s.Revocations[:len(s.Revocations):len(s.Revocations)], Revocation{c.Serial, c.Name})
 	what := fmt.Sprintf("certificate %s revoked", c.Serial)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestARevokedCertificateStaysRevoked(t *testing.T) {
-	s, by := NewState(), Order{Name: "kim", Role: "ENGINEER"}
+	s, by := NewState(), Requester{Name: "kim", Role: "ENGINEER"}
 	s.Level = MaxLevel
 	revoke := func(serial string) Result {
 		var r Result
@@ -35,7 +35,7 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 			t.Fatalf("revocation %d: %v", i+1, r.Err())
 		}
 	}
-	if r := revoke("f00f"); r.Code != Full || !s.Revoked("7a3b") {
+	if r := revoke("f00f"); r.Code != LimitExceeded || !s.Revoked("7a3b") {
 		t.Errorf("one more than the bound = %+v; want it refused, and the first one kept", r)
 	}
 }

@@ -8,8 +8,8 @@ import (
 // Site is the identity of the site whose log this is. It is made once.
 type Site struct {
 	ID string `json:"id"`
-	// Unheard hosts had not said that nothing runs on them when the log was begun.
-	Unheard []string `json:"unheard,omitempty"`
+	// Unconfirmed hosts had not said that nothing runs on them when the log was begun.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
 	// Index is State.Index when the log was begun, or recovered.
 	Index uint64 `json:"index"`
 	// Replaced ids, oldest first, of logs that lost their quorum and were recovered on
@@ -23,15 +23,15 @@ const maxReplaced = 16
 // BeginSite is the first command of a log. Replaces is the id that the site had before, ""
 // at its very beginning.
 type BeginSite struct {
-	ID       string   `json:"id"`
-	Unheard  []string `json:"unheard,omitempty"`
-	Replaces string   `json:"replaces,omitempty"`
+	ID          string   `json:"id"`
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
+	Replaces    string   `json:"replaces,omitempty"`
 	// Level is the feature level that a new site begins with: all its hosts begin with one
 	// release. 0 leaves it as it is.
 	Level int `json:"level,omitempty"`
 }
 
-func (s *State) beginSite(c BeginSite, by Order) *Refusal {
+func (s *State) beginSite(c BeginSite, by Requester) *Refusal {
 	switch {
 	case c.ID == s.Site.ID:
 		return nil
@@ -39,8 +39,8 @@ func (s *State) beginSite(c BeginSite, by Order) *Refusal {
 		return refuse(Stale, "the site has the id %s already", s.Site.ID)
 	case c.Level < 0:
 		return refuse(Malformed, "a site cannot begin with the feature level %d", c.Level)
-	case len(c.Unheard) > MaxHosts:
-		return refuse(Malformed, "%d hosts are unheard, a site has %d at most", len(c.Unheard), MaxHosts)
+	case len(c.Unconfirmed) > MaxHosts:
+		return refuse(Malformed, "%d hosts are unheard, a site has %d at most", len(c.Unconfirmed), MaxHosts)
 	}
 	replaced := slices.Clone(s.Site.Replaced)
 	what := "the site's log begins"
@@ -49,13 +49,13 @@ func (s *State) beginSite(c BeginSite, by Order) *Refusal {
 		replaced = replaced[max(0, len(replaced)-maxReplaced):]
 		what = "the site's log was recovered on host " + by.Name + " alone"
 	}
-	if len(c.Unheard) > 0 {
-		what += "; not heard: " + strings.Join(c.Unheard, ", ")
+	if len(c.Unconfirmed) > 0 {
+		what += "; not heard: " + strings.Join(c.Unconfirmed, ", ")
 	}
 	if c.Replaces == "" {
 		s.Level = max(s.Level, c.Level)
 	}
-	s.Site = Site{ID: c.ID, Unheard: c.Unheard, Index: s.Index, Replaced: replaced}
+	s.Site = Site{ID: c.ID, Unconfirmed: c.Unconfirmed, Index: s.Index, Replaced: replaced}
 	s.note(by, Record{What: Clip(what)})
 	return nil
 }

@@ -27,15 +27,15 @@ const LeastVoters = 2
 
 // SaveHost takes a host one step further. Only a leader proposes it, to its own log.
 type SaveHost struct {
-	Host string `json:"host"`
-	To   Sleep  `json:"to,omitempty"`
-	Why  string `json:"why,omitempty"`
+	Host   string `json:"host"`
+	To     Sleep  `json:"to,omitempty"`
+	Reason string `json:"reason,omitempty"`
 }
 
 // HasVote tells whether the host counts for a quorum of the site.
 func (h Host) HasVote() bool { return h.Service != Removed && h.Sleep != Asleep }
 
-func (s *State) saveHost(c SaveHost, by Order) *Refusal {
+func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	h, ok := s.Hosts[c.Host]
 	what := ""
 	switch {
@@ -55,12 +55,12 @@ func (s *State) saveHost(c SaveHost, by Order) *Refusal {
 		return refuse(Stale, "host %s is %s, %s: it cannot go to %q", c.Host, h.Service, h.Sleep, c.To)
 	}
 	h.Sleep, h.By = c.To, by
-	s.changeHost(h, fmt.Sprintf("host %s %s", c.Host, what), c.Why, by)
+	s.changeHost(h, fmt.Sprintf("host %s %s", c.Host, what), c.Reason, by)
 	return nil
 }
 
 // overruleSleep is a person's order for a host that sleeps, or is about to.
-func (s *State) overruleSleep(h Host, c SetMaintenance, by Order) {
+func (s *State) overruleSleep(h Host, c SetMaintenance, by Requester) {
 	what := "stays out of service"
 	switch {
 	case c.On:

@@ -2,9 +2,9 @@ package replicated
 
 import "fmt"
 
-// OrderSnapshot is a person's order about a snapshot of a guest's disks. A host carries it out,
+// RequestSnapshot is a person's order about a snapshot of a guest's disks. A host carries it out,
 // on the images themselves; the log judges it, and keeps who gave it.
-type OrderSnapshot struct {
+type RequestSnapshot struct {
 	Guest  string         `json:"guest"`
 	Change SnapshotChange `json:"change"`
 	Name   string         `json:"name"` // of the snapshot
@@ -13,14 +13,14 @@ type OrderSnapshot struct {
 // SnapshotChange is what is done with a snapshot.
 type SnapshotChange string
 
-// Changes of an OrderSnapshot.
+// Changes of an RequestSnapshot.
 const (
 	TakeSnapshot    SnapshotChange = "take"
 	RestoreSnapshot SnapshotChange = "restore"
 	RemoveSnapshot  SnapshotChange = "remove"
 )
 
-func (s *State) orderSnapshot(c OrderSnapshot, by Order) *Refusal {
+func (s *State) orderSnapshot(c RequestSnapshot, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return UnknownGuest(c.Guest)
@@ -36,14 +36,14 @@ func (s *State) orderSnapshot(c OrderSnapshot, by Order) *Refusal {
 		what = "snapshot %s of guest %s's disks ordered to be removed"
 	case RestoreSnapshot:
 		what = "snapshot %s ordered to be guest %s's disks again"
-		if g.Wanted || len(g.MayRun) > 0 {
+		if g.WantRunning || len(g.MayRun) > 0 {
 			return refuse(MayStillRun, "guest %s runs, or may still run: `bumpless stop %s` first", c.Guest, c.Guest)
 		}
 	default:
 		return refuse(Malformed, "change %q of a snapshot: want take, restore or remove", c.Change)
 	}
-	if c.Change != TakeSnapshot && by.Role != roleMayInsist {
-		return refuse(NotAllowed, "%s has the role %s: to give up what guest %s's disks hold needs the role %s", by.Name, by.Role, c.Guest, roleMayInsist)
+	if c.Change != TakeSnapshot && by.Role != roleMayForce {
+		return refuse(NotAllowed, "%s has the role %s: to give up what guest %s's disks hold needs the role %s", by.Name, by.Role, c.Guest, roleMayForce)
 	}
 	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf(what, c.Name, c.Guest)})
 	return nil

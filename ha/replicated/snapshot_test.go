@@ -3,9 +3,9 @@ package replicated
 import "testing"
 
 func TestASnapshotIsRestoredOnlyWhileTheGuestIsProvedStopped(t *testing.T) {
-	engineer := Order{Name: "eve", Role: roleMayInsist}
+	engineer := Requester{Name: "eve", Role: roleMayForce}
 	order := func(change SnapshotChange) Command {
-		return Command{OrderSnapshot: &OrderSnapshot{Guest: "scada", Change: change, Name: "before"}}
+		return Command{RequestSnapshot: &RequestSnapshot{Guest: "scada", Change: change, Name: "before"}}
 	}
 	l := replicated(t) // it runs on a
 	l.do(operator, order(TakeSnapshot))
@@ -23,7 +23,7 @@ func TestASnapshotIsRestoredOnlyWhileTheGuestIsProvedStopped(t *testing.T) {
 	l.gone("a")
 	before := l.state.Guests["scada"]
 	l.do(engineer, order(RestoreSnapshot))
-	if after := l.state.Guests["scada"]; after.Epoch != before.Epoch || after.Wanted {
+	if after := l.state.Guests["scada"]; after.Epoch != before.Epoch || after.WantRunning {
 		t.Errorf("the order has changed the guest: %+v", after)
 	}
 	if last := l.state.Records[len(l.state.Records)-1]; last.By.Name != "eve" || last.What != "snapshot before ordered to be guest scada's disks again" {

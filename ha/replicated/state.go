@@ -48,9 +48,9 @@ type State struct {
 	Site Site `json:"site"`
 	// Index counts the commands applied so far, refused ones included.
 	Index uint64 `json:"index"`
-	// Landscape rises whenever something changes that can make a refused
+	// Generation rises whenever something changes that can make a refused
 	// move possible: an order, a host, a guest, another guest's move.
-	Landscape uint64 `json:"landscape"`
+	Generation uint64 `json:"generation"`
 	// Level is the site's feature level, see MaxLevel.
 	Level  int              `json:"level"`
 	Hosts  map[string]Host  `json:"hosts"`
@@ -61,8 +61,8 @@ type State struct {
 	RemovedEpoch uint64 `json:"removed_epoch,omitempty"`
 	// Moves holds the moves in progress, by guest.
 	Moves map[string]Move `json:"moves"`
-	// Past holds finished moves, oldest first, at most MaxPastMoves.
-	Past []Move `json:"past"`
+	// PastMoves holds finished moves, oldest first, at most MaxPastMoves.
+	PastMoves []Move `json:"past_moves"`
 	// Drill is the one that has the site, or the last one.
 	Drill Drill `json:"drill,omitzero"`
 	// Records is the ring of what happened and why, oldest first.
@@ -79,20 +79,20 @@ type Host struct {
 	// Hypervisor that it runs guests with; "" is QEMU.
 	Hypervisor string `json:"hypervisor,omitempty"`
 	// By is who ordered the present Service.
-	By Order `json:"by"`
+	By Requester `json:"by"`
 	// LogAddresses and APIAddresses ("ip:port", one for each LAN) of a host that was
 	// added by order: the others' site files need not name it.
 	LogAddresses []string `json:"log_addresses,omitempty"`
 	APIAddresses []string `json:"api_addresses,omitempty"`
-	// GivenUp are logs of former machines of that name, which take no part any more.
-	GivenUp []string `json:"given_up,omitempty"`
+	// RetiredIDs are logs of former machines of that name, which take no part any more.
+	RetiredIDs []string `json:"retired_ids,omitempty"`
 	// Level is the feature level that the host's release can do, at least 1.
 	Level int `json:"level"`
-	// Boot may hold leases, on the machine with the network ports Hardware; FormerBoots
+	// Boot may hold leases, on the machine with the network ports Hardware; PreviousBoots
 	// never will again. See AdmitBoot.
-	Boot        string   `json:"boot,omitempty"`
-	Hardware    []string `json:"hardware,omitempty"`
-	FormerBoots []string `json:"former_boots,omitempty"`
+	Boot          string   `json:"boot,omitempty"`
+	Hardware      []string `json:"hardware,omitempty"`
+	PreviousBoots []string `json:"previous_boots,omitempty"`
 	// BootIndex is State.Index when Boot was admitted, 0 before the first one.
 	BootIndex uint64 `json:"boot_index,omitempty"`
 	// Sleep is how far the host is on its way to being switched off to save power, or back; "" for
@@ -105,24 +105,24 @@ type Host struct {
 // Guest as the log knows it.
 type Guest struct {
 	GuestSpec
-	// Wanted: the guest should be running somewhere.
-	Wanted bool `json:"wanted"`
+	// WantRunning: the guest should be running somewhere.
+	WantRunning bool `json:"want_running"`
 	// Owner is the host that runs it, or is to start it; "" when none.
 	Owner string `json:"owner"`
 	// Epoch is the highest epoch given out for this guest. It never falls.
 	Epoch uint64 `json:"epoch"`
-	// Copy is the epoch of the copy that is meant to run on Owner.
-	Copy uint64 `json:"copy"`
-	// CopyIndex is State.Index when Copy was decided: by Assign or BeginMove. A daemon that
+	// Instance is the epoch of the copy that is meant to run on Owner.
+	Instance uint64 `json:"instance"`
+	// InstanceIndex is State.Index when Copy was decided: by Assign or BeginMove. A daemon that
 	// begins later does not create it, since a former one may have done so.
-	CopyIndex uint64 `json:"copy_index"`
+	InstanceIndex uint64 `json:"instance_index"`
 	// MayRun maps each host on which a copy may exist to the highest epoch
 	// under which it may have been created.
 	MayRun map[string]uint64 `json:"may_run"`
 	// LastMove is the id of the newest finished move of this guest, "" if none.
 	LastMove string `json:"last_move"`
-	// Tries counts moves in a row that did not end in moved.
-	Tries int `json:"tries"`
+	// FailedMoves counts moves in a row that did not end in moved.
+	FailedMoves int `json:"failed_moves"`
 	// DiskHost is the only host that has what a guest with a local disk wrote
 	// last; "" when it has no local disk or has never run.
 	DiskHost string `json:"disk_host,omitempty"`
@@ -144,14 +144,14 @@ type Guest struct {
 	RunningDevice bool `json:"running_device,omitempty"`
 	// RunningLocalDisk: the copies of that earlier definition have a local disk.
 	RunningLocalDisk bool `json:"running_local_disk,omitempty"`
-	// EndUpTo: copies up to this epoch are ordered to end, and the guest to start anew.
+	// StopUpTo: copies up to this epoch are ordered to end, and the guest to start anew.
 	// GraceMs is how long a copy that is ordered to end may take to shut itself down.
-	EndUpTo uint64 `json:"end_up_to,omitempty"`
-	GraceMs int    `json:"grace_ms,omitempty"`
+	StopUpTo uint64 `json:"stop_up_to,omitempty"`
+	GraceMs  int    `json:"grace_ms,omitempty"`
 	// Pause is the last order to pause or to run on: see Paused.
 	Pause Pause `json:"pause,omitzero"`
-	// Unfit hosts could not start it since it was defined or ordered to start: others are preferred.
-	Unfit []string `json:"unfit,omitempty"`
+	// StartFailedOn hosts could not start it since it was defined or ordered to start: others are preferred.
+	StartFailedOn []string `json:"start_failed_on,omitempty"`
 	// Variables are the guest's UEFI variables, compressed, as host VariablesOf said last.
 	Variables   []byte `json:"variables,omitempty"`
 	VariablesOf string `json:"variables_of,omitempty"`
@@ -215,25 +215,25 @@ type Move struct {
 	// Addresses at which the destination's gateway listens, from Ready on.
 	Addresses []string `json:"addresses,omitempty"`
 	// Reason why the move was asked for: "drain", "operator", …
-	Reason string `json:"reason"`
-	By     Order  `json:"by"`
-	// Insist: an ENGINEER takes it on himself that a partner is not proved healthy. For the
+	Reason string    `json:"reason"`
+	By     Requester `json:"by"`
+	// Force: an ENGINEER takes it on himself that a partner is not proved healthy. For the
 	// source, which looks at the partner before the stop; no rule of the log reads it.
-	Insist bool `json:"insist,omitempty"`
+	Force bool `json:"force,omitempty"`
 	// Outcome and Why are set when the move is Finished. Late says that the
 	// log had to decide after COMMIT, so that the budget was missed.
-	Outcome Outcome `json:"outcome,omitempty"`
-	Why     string  `json:"why,omitempty"`
-	Late    bool    `json:"late,omitempty"`
-	// Landscape at the end of the move, see State.
-	Landscape uint64 `json:"landscape,omitempty"`
+	Outcome       Outcome `json:"outcome,omitempty"`
+	OutcomeReason string  `json:"outcome_reason,omitempty"`
+	Late          bool    `json:"late,omitempty"`
+	// Generation at the end of the move, see State.
+	Generation uint64 `json:"generation,omitempty"`
 }
 
 // Record is one line of the log of what happened.
 type Record struct {
 	// Index is State.Index of the command that caused it.
-	Index uint64 `json:"index"`
-	By    Order  `json:"by"`
+	Index uint64    `json:"index"`
+	By    Requester `json:"by"`
 	// What happened, in words, with its reason.
 	What  string `json:"what"`
 	Guest string `json:"guest,omitempty"`
@@ -264,7 +264,7 @@ func (s State) Clone() State {
 	}
 	// Full slice expressions: a later append copies instead of writing into
 	// the array that this value shares.
-	s.Past = s.Past[:len(s.Past):len(s.Past)]
+	s.PastMoves = s.PastMoves[:len(s.PastMoves):len(s.PastMoves)]
 	s.Records = s.Records[:len(s.Records):len(s.Records)]
 	return s
 }
@@ -276,7 +276,7 @@ func (s State) FindMove(id string) (Move, bool) {
 			return m, true
 		}
 	}
-	for _, m := range s.Past {
+	for _, m := range s.PastMoves {
 		if m.ID == id {
 			return m, true
 		}

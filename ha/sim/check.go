@@ -120,7 +120,7 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 			c.follows(after)
 		}
 		if p := cmd.SetPause; p != nil && p.On {
-			c.pauses[copyID{p.Guest, p.Copy}] = true
+			c.pauses[copyID{p.Guest, p.Instance}] = true
 		}
 		if cmd.RemoveGuest != nil {
 			c.w.Stats.Removed++
@@ -131,11 +131,11 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 		if g.Owner != was.Owner {
 			delete(c.share, [2]string{name, was.Owner})
 		}
-		if !g.Wanted || !was.Wanted {
+		if !g.WantRunning || !was.WantRunning {
 			c.wanted[name] = c.w.now
 		}
-		if g.Epoch < was.Epoch || g.Copy < was.Copy && before.Moves[name].ID == "" {
-			c.fail("guest %s goes back from epoch %d (copy %d) to %d (copy %d)", name, was.Epoch, was.Copy, g.Epoch, g.Copy)
+		if g.Epoch < was.Epoch || g.Instance < was.Instance && before.Moves[name].ID == "" {
+			c.fail("guest %s goes back from epoch %d (copy %d) to %d (copy %d)", name, was.Epoch, was.Instance, g.Epoch, g.Instance)
 		}
 		for host, epoch := range g.MayRun {
 			if was.MayRun[host] != epoch {
@@ -249,7 +249,7 @@ func (w *World) Slack() time.Duration {
 func (w *World) slowest() agent.Timing {
 	t := w.Timing
 	for _, other := range w.Differs {
-		if other.WaitingPeriod() > t.WaitingPeriod() {
+		if other.FailoverDelay() > t.FailoverDelay() {
 			t = other
 		}
 	}
@@ -280,7 +280,7 @@ func (c *checker) rest() {
 		c.settled = c.w.now
 	case trouble == "":
 		c.done = c.w.now > c.settled+restTakes
-	case c.w.now > c.restored+replicated.DrillSilence+longestDrill+c.w.Slack(), c.w.now > max(c.restored, c.drilled)+c.longest(c.w.slowest().WaitingPeriod())+c.w.Slack():
+	case c.w.now > c.restored+replicated.DrillSilence+longestDrill+c.w.Slack(), c.w.now > max(c.restored, c.drilled)+c.longest(c.w.slowest().FailoverDelay())+c.w.Slack():
 		c.fail("%s after rest", trouble)
 	default:
 		c.settled = 0

@@ -80,7 +80,7 @@ func (c *checker) outlives(p *proc) {
 // proposed: the present leader declares a host stopped by waiting only after the whole
 // waiting period: the reserve in it counts, too.
 func (c *checker) proposed(cmd replicated.Command) {
-	if cmd.HostGone == nil || cmd.HostGone.Proof != replicated.Waited || cmd.Term != c.w.log.term || len(c.w.Differs) > 0 {
+	if cmd.HostGone == nil || cmd.HostGone.Proof != replicated.DelayElapsed || cmd.Term != c.w.log.term || len(c.w.Differs) > 0 {
 		return
 	}
 	t := c.w.Timing
@@ -114,16 +114,16 @@ func (c *checker) leased(h *host, asked, leaderWaits time.Duration) {
 // period of those that it has heard of leaves of it.
 func (c *checker) mayCount(h *host, leader time.Duration) time.Duration {
 	t := h.timing()
-	least := min(t.WaitingPeriod(), leader)
+	least := min(t.FailoverDelay(), leader)
 	for _, o := range c.w.hosts {
 		if h.d.compared[o.name] {
-			least = min(least, o.timing().WaitingPeriod())
+			least = min(least, o.timing().FailoverDelay())
 		}
 	}
 	if c.w.Break == OwnTimes {
 		return t.Lease
 	}
-	return t.Lease + least - t.WaitingPeriod()
+	return t.Lease + least - t.FailoverDelay()
 }
 
 // longest is the true time in which d may pass on a clock that is slow.
@@ -139,7 +139,7 @@ func (c *checker) killed(p *proc) {
 	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.w.now < c.lease[p.h.machine] && c.leased0[p.h.machine] < p.born {
 		c.fail("%s is killed on %s, and move %s has let it run: what it has done since is lost", p, p.h.name, m.ID)
 	}
-	if p.status != agent.Running || !g.Wanted || p.epoch <= g.EndUpTo || g.Owner != p.h.name || g.Copy != p.epoch || g.MayRun[p.h.name] != p.epoch {
+	if p.status != agent.Running || !g.WantRunning || p.epoch <= g.StopUpTo || g.Owner != p.h.name || g.Instance != p.epoch || g.MayRun[p.h.name] != p.epoch {
 		return
 	}
 	// What the daemon did not know yet cannot be held against it; and a start
@@ -210,7 +210,7 @@ func (c *checker) lapsed(h *host) {
 // stopped notes that a daemon, or the watchdog, ends p.
 func (c *checker) stopped(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
-	if p.status == agent.Running && g.Wanted && p.epoch > g.EndUpTo && g.Owner == p.h.name && g.Copy == p.epoch && c.w.now > c.lease[p.h.machine] {
+	if p.status == agent.Running && g.WantRunning && p.epoch > g.StopUpTo && g.Owner == p.h.name && g.Instance == p.epoch && c.w.now > c.lease[p.h.machine] {
 		c.stops[copyID{p.guest, p.epoch}] = p.h.name
 		t := p.h.timing()
 		if well := c.w.now - c.apart[p.h.machine]; well > c.longest(t.Lease+t.Grace())+answerWithin {

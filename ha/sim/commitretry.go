@@ -161,7 +161,7 @@ func (d *daemon) hasRun(m replicated.Move) bool {
 	if m.Phase == replicated.Finished {
 		return m.Outcome == replicated.Moved
 	}
-	return slices.ContainsFunc(d.agent.View(d.h.clock()).Copies, func(c agent.Observed) bool {
+	return slices.ContainsFunc(d.agent.View(d.h.clock()).Instances, func(c agent.Observed) bool {
 		return c.Guest == m.Guest && c.Epoch == m.Epoch && c.Status == agent.Running
 	})
 }

@@ -37,7 +37,7 @@ func (d *daemon) renewDrill(number uint64) {
 		return
 	}
 	asked := d.h.clock()
-	c := replicated.HoldDrill{Number: number, Kind: "move", Target: "scada", Person: replicated.Order{Name: "operator", Role: "OPERATOR"}}
+	c := replicated.HoldDrill{Number: number, Kind: "move", Target: "scada", RequestedBy: replicated.Requester{Name: "operator", Role: "OPERATOR"}}
 	d.enter(d.says(replicated.Command{HoldDrill: &c}), false, func(entered bool, r replicated.Result) {
 		switch {
 		case d.drill.number != number || !entered:
@@ -59,14 +59,14 @@ func (d *daemon) endDrill(number uint64) {
 // endsDrills: a drill that the log gives to this host, and that this daemon does not conduct, is
 // one of a former daemon, or of a host that was lost; or it was ended just now.
 func (d *daemon) endsDrills() {
-	if on := d.h.w.log.states[d.h.raft.applied].Drill; on.Conductor == d.h.name && d.drill.number == 0 {
+	if on := d.h.w.log.states[d.h.raft.applied].Drill; on.Runner == d.h.name && d.drill.number == 0 {
 		d.enter(d.says(replicated.Command{EndDrill: &replicated.EndDrill{Number: on.Number}}), false, func(bool, replicated.Result) {})
 	}
 	d.after(time.Second, d.endsDrills)
 }
 
 func (d *daemon) says(c replicated.Command) replicated.Command {
-	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Order{Name: d.h.name, Role: replicated.RoleHost}, d.h.boot()
+	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: d.h.name, Role: replicated.RoleHost}, d.h.boot()
 	return c
 }
 

@@ -14,7 +14,7 @@ func TestADrillWhoseConductorIsLostEnds(t *testing.T) {
 				h.d.beginDrill()
 				w.after(time.Second, func() { h.powerOff("lost for good") })
 				w.after(50*time.Second, func() {
-					if d := w.log.state().Drill; d.Number != 1 || d.On() || d.Deserted != h.name {
+					if d := w.log.state().Drill; d.Number != 1 || d.On() || d.Orphaned != h.name {
 						w.check.fail("50 s after host %s was lost, the drill is %+v", h.name, d)
 					}
 				})

@@ -77,7 +77,7 @@ func (w *World) tempt(weight float64, hosts ...*host) {
 func (w *World) keepFrom(h *host) {
 	if w.faulty() && w.now > 5*time.Second && w.chance(w.eager) {
 		w.Stats.Faults++
-		w.after(time.Millisecond, func() { cutOffFor(w, h, w.Timing.WaitingPeriod()+w.between(-time.Second, 3*time.Second)) })
+		w.after(time.Millisecond, func() { cutOffFor(w, h, w.Timing.FailoverDelay()+w.between(-time.Second, 3*time.Second)) })
 	}
 }
 

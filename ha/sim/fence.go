@@ -82,7 +82,7 @@ func (c *checker) fenced(h *host) {
 // saveHost lets the leader empty a host to switch it off, whether or not that is wise.
 func (w *World) saveHost(h *host) {
 	if l := w.log.leader; l != nil && l.d != nil && l != h {
-		l.d.enter(l.d.says(replicated.Command{SaveHost: &replicated.SaveHost{Host: h.name, To: replicated.Emptying, Why: "nobody needs it"}}), true, func(bool, replicated.Result) {})
+		l.d.enter(l.d.says(replicated.Command{SaveHost: &replicated.SaveHost{Host: h.name, To: replicated.Emptying, Reason: "nobody needs it"}}), true, func(bool, replicated.Result) {})
 	}
 }
 

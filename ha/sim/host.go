@@ -60,7 +60,7 @@ func (h *host) waits() time.Duration {
 	if h.w.Break == OwnTimes {
 		return 0
 	}
-	return h.timing().WaitingPeriod()
+	return h.timing().FailoverDelay()
 }
 
 // clock is the host's time since boot, suspended time included (CLOCK_BOOTTIME).

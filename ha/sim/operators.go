@@ -16,7 +16,7 @@ var siteGuests = slices.Sorted(maps.Keys(groups))
 
 // registerSite enters the site file, as a leader's daemon does.
 func (d *daemon) registerSite() {
-	by := replicated.Order{Name: d.h.name, Role: replicated.RoleHost}
+	by := replicated.Requester{Name: d.h.name, Role: replicated.RoleHost}
 	state := d.h.w.log.states[d.h.raft.applied]
 	for _, h := range d.h.w.hosts {
 		if _, known := state.Hosts[h.name]; !known {
@@ -26,7 +26,7 @@ func (d *daemon) registerSite() {
 	}
 	for _, name := range siteGuests {
 		if _, known := state.Guests[name]; !known {
-			d.enter(replicated.Command{By: by, RegisterGuest: &replicated.RegisterGuest{GuestSpec: d.h.w.spec(name), Wanted: true}}, true, func(bool, replicated.Result) {})
+			d.enter(replicated.Command{By: by, RegisterGuest: &replicated.RegisterGuest{GuestSpec: d.h.w.spec(name), WantRunning: true}}, true, func(bool, replicated.Result) {})
 		}
 	}
 }
@@ -47,7 +47,7 @@ func (w *World) changeIsolation(name string) {
 		return
 	}
 	w.isolated[name] = pick(w, []replicated.Isolation{replicated.StopIsolated, replicated.RunIsolated})
-	h.d.enter(replicated.Command{By: replicated.Order{Name: h.name, Role: replicated.RoleHost}, RegisterGuest: &replicated.RegisterGuest{GuestSpec: w.spec(name), Wanted: true}},
+	h.d.enter(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, RegisterGuest: &replicated.RegisterGuest{GuestSpec: w.spec(name), WantRunning: true}},
 		true, func(bool, replicated.Result) {})
 }
 
@@ -61,7 +61,7 @@ func (w *World) operate() {
 		pause /= 3
 	}
 	w.after(pause, w.operate)
-	c := replicated.Command{By: replicated.Order{Name: "operator", Role: []string{"OPERATOR", "ENGINEER"}[w.rng.IntN(2)]}}
+	c := replicated.Command{By: replicated.Requester{Name: "operator", Role: []string{"OPERATOR", "ENGINEER"}[w.rng.IntN(2)]}}
 	state := w.log.state()
 	if len(state.Guests) == 0 {
 		return
@@ -105,7 +105,7 @@ func (w *World) operate() {
 		w.wish(g)
 		return
 	case 0:
-		c.SetWanted = &replicated.SetWanted{Guest: name, Wanted: w.chance(0.8)}
+		c.SetWanted = &replicated.SetWanted{Guest: name, WantRunning: w.chance(0.8)}
 	case 1, 2, 3:
 		c.SetMaintenance = &replicated.SetMaintenance{Host: pick(w, w.hosts).name, On: w.chance(0.4)}
 	default:
@@ -116,7 +116,7 @@ func (w *World) operate() {
 			}
 		}
 		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(name, g.Epoch+1), Guest: name, To: to.name, Epoch: g.Epoch,
-			Reason: "operator", Insist: c.By.Role == "ENGINEER" && w.chance(0.3),
+			Reason: "operator", Force: c.By.Role == "ENGINEER" && w.chance(0.3),
 			BesidePartner: w.ailing && w.chance(0.3)}
 	}
 	w.order(c)
@@ -130,8 +130,8 @@ func (w *World) orderAgain(m replicated.Move) {
 	}
 	epoch := w.log.state().Guests[m.Guest].Epoch
 	w.after(w.between(0, pick(w, []time.Duration{20 * time.Millisecond, 500 * time.Millisecond})), func() {
-		w.order(replicated.Command{By: replicated.Order{Name: "operator", Role: "ENGINEER"}, BeginMove: &replicated.BeginMove{
-			ID: replicated.MoveID(m.Guest, epoch+1), Guest: m.Guest, To: m.To, Epoch: epoch, Reason: "operator", Insist: true}})
+		w.order(replicated.Command{By: replicated.Requester{Name: "operator", Role: "ENGINEER"}, BeginMove: &replicated.BeginMove{
+			ID: replicated.MoveID(m.Guest, epoch+1), Guest: m.Guest, To: m.To, Epoch: epoch, Reason: "operator", Force: true}})
 	})
 }
 
@@ -155,7 +155,7 @@ func (w *World) wish(g replicated.Guest) {
 	if _, may := g.MayRun[to.name]; may && to.name == h.name {
 		return // it would say that its former copy is dead
 	}
-	h.d.enter(replicated.Command{By: replicated.Order{Name: h.name, Role: replicated.RoleHost}, Assign: &replicated.Assign{Guest: g.Name, To: to.name, Epoch: g.Epoch, Reason: "a wish"}},
+	h.d.enter(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, Assign: &replicated.Assign{Guest: g.Name, To: to.name, Epoch: g.Epoch, Reason: "a wish"}},
 		true, func(bool, replicated.Result) {})
 }
 
@@ -198,7 +198,7 @@ func asRestored(s replicated.State) bool {
 		}
 	}
 	for _, name := range siteGuests {
-		if g := s.Guests[name]; !g.Wanted || g.Paused() {
+		if g := s.Guests[name]; !g.WantRunning || g.Paused() {
 			return false
 		}
 	}
@@ -208,7 +208,7 @@ func asRestored(s replicated.State) bool {
 // restore repeats the last orders until they are in the log.
 func (w *World) restore() {
 	state, again := w.log.state(), len(w.log.state().Guests) == 0 || w.confirmOff()
-	by := replicated.Order{Name: "engineer", Role: "ENGINEER"}
+	by := replicated.Requester{Name: "engineer", Role: "ENGINEER"}
 	for _, h := range w.hosts {
 		if s := state.Hosts[h.name]; s.Service != replicated.InService {
 			again = true
@@ -224,9 +224,9 @@ func (w *World) restore() {
 		case g.Paused():
 			again = true
 			w.order(pauseOrder(by, g, false))
-		case !g.Wanted:
+		case !g.WantRunning:
 			again = true
-			w.order(replicated.Command{By: by, SetWanted: &replicated.SetWanted{Guest: name, Wanted: true}})
+			w.order(replicated.Command{By: by, SetWanted: &replicated.SetWanted{Guest: name, WantRunning: true}})
 		}
 	}
 	if again {
@@ -244,5 +244,5 @@ func (w *World) power(guest string) *replicated.SetPower {
 
 // define changes a guest's definition, or brings back one that was removed.
 func (w *World) define(guest string, s replicated.State) *replicated.DefineGuest {
-	return &replicated.DefineGuest{GuestSpec: w.spec(guest), Definition: fmt.Sprintf("%s as of %v", guest, w.now), Wanted: true, Was: s.Guests[guest].Defined}
+	return &replicated.DefineGuest{GuestSpec: w.spec(guest), Definition: fmt.Sprintf("%s as of %v", guest, w.now), WantRunning: true, PrevIndex: s.Guests[guest].Defined}
 }

@@ -8,13 +8,13 @@ import (
 )
 
 // pauseAWhile is an operator who pauses a guest, and lets it run on later.
-func (w *World) pauseAWhile(by replicated.Order, g replicated.Guest) {
+func (w *World) pauseAWhile(by replicated.Requester, g replicated.Guest) {
 	w.order(pauseOrder(by, g, true))
 	w.after(w.often(time.Second, 20*time.Second), func() { w.order(pauseOrder(by, g, false)) })
 }
 
-func pauseOrder(by replicated.Order, g replicated.Guest, on bool) replicated.Command {
-	return replicated.Command{By: by, SetPause: &replicated.SetPause{Guest: g.Name, Copy: g.Copy, On: on}}
+func pauseOrder(by replicated.Requester, g replicated.Guest, on bool) replicated.Command {
+	return replicated.Command{By: by, SetPause: &replicated.SetPause{Guest: g.Name, Instance: g.Instance, On: on}}
 }
 
 // pauseGuest is `stop`, if its time is not over.

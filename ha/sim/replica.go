@@ -62,7 +62,7 @@ func (w *World) leftBehind(h *host) {
 // while a host cannot follow.
 func (w *World) raiseLevel() {
 	if h := w.log.leader; h != nil && h.d != nil {
-		h.d.enter(replicated.Command{By: replicated.Order{Name: h.name, Role: replicated.RoleHost}, SetLevel: &replicated.SetLevel{Level: newRelease}}, true, func(bool, replicated.Result) {})
+		h.d.enter(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, SetLevel: &replicated.SetLevel{Level: newRelease}}, true, func(bool, replicated.Result) {})
 	}
 }
 

@@ -152,7 +152,7 @@ func loseAHost(w *World, leader bool) {
 			h, slack = w.log.leader, 6*time.Second
 		}
 		h.powerOff("lost for good")
-		bound := w.check.longest(w.Timing.WaitingPeriod()) + slack
+		bound := w.check.longest(w.Timing.FailoverDelay()) + slack
 		w.after(bound, func() {
 			for guest := range groups {
 				if list := w.check.running(guest); len(list) != 1 {

@@ -73,8 +73,8 @@ func (w *World) confirmOff() (open bool) {
 		}
 	}
 	if len(copies) > 0 && leader != nil && leader.d != nil && len(h.procs) == 0 {
-		leader.d.enter(replicated.Command{By: replicated.Order{Name: "engineer", Role: "ENGINEER"},
-			HostGone: &replicated.HostGone{Host: h.name, Proof: replicated.ConfirmedOff, Copies: copies, Detail: "a person has switched it off"}}, true, func(bool, replicated.Result) {})
+		leader.d.enter(replicated.Command{By: replicated.Requester{Name: "engineer", Role: "ENGINEER"},
+			HostGone: &replicated.HostGone{Host: h.name, Proof: replicated.ConfirmedOff, Instances: copies, Detail: "a person has switched it off"}}, true, func(bool, replicated.Result) {})
 	}
 	return len(copies) > 0
 }

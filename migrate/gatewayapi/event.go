@@ -25,7 +25,7 @@ type Event struct {
 	Phase           Phase    `json:"phase"`
 	AtMs            float64  `json:"at_ms"`
 	Addresses       []string `json:"addresses,omitempty"`         // of a destination that listens
-	Unreached       string   `json:"unreached,omitempty"`         // addresses of it that its source goes on without, and why
+	Unreachable     string   `json:"unreachable,omitempty"`       // addresses of it that its source goes on without, and why
 	ResumeLatencyMs int      `json:"resume_latency_ms,omitempty"` // of Stopped: kept of the budget
 	Pass            *Pass    `json:"pass,omitempty"`
 	Result          *Result  `json:"result,omitempty"` // the last event

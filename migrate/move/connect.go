@@ -35,7 +35,7 @@ func (s *source) connect(ctx context.Context) error {
 		return err
 	}
 	if len(to.unreached) > 0 {
-		s.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(s.began)), Unreached: errors.Join(to.unreached...).Error()})
+		s.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(s.began)), Unreachable: errors.Join(to.unreached...).Error()})
 	}
 	conns, err := introduceAll(ctx, to.conns, identity{config, s.cfg.Peer, &s.remote.meter}, func(i int) hello { return s.introduction(key, i, len(to.conns)) })
 	if err != nil {

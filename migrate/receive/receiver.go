@@ -49,7 +49,7 @@ type received struct {
 	newest  digest.Tag
 }
 
-// PassOn hands a record of the source's stream to QEMU as it is.
+// Forward hands a record of the source's stream to QEMU as it is.
 func (r *Receiver) PassOn(record []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

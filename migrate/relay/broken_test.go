@@ -122,7 +122,7 @@ func TestAPeerThatStartsAgainEndsWhatItCarriedAndTakesNew(t *testing.T) {
 	if _, err := io.ReadAll(c); err == nil {
 		t.Error("the connection ended as if all had arrived; want a reset")
 	}
-	p.await(t, "the connections", func(s Status) bool { return s.Connections == s.Wanted })
+	p.await(t, "the connections", func(s Status) bool { return s.Connections == s.WantConnections })
 	must(t, sendAll(p.dial(t), noise(2, 1<<20)))
 }
 

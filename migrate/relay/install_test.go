@@ -50,7 +50,7 @@ func TestAMigrationWithoutThePeerIsRefusedAndListedWithTheReason(t *testing.T) {
 	p := newPair(t, nil)
 	p.serve(t, digest)
 	p.stopFar()
-	p.await(t, "the end of all connections", func(s Status) bool { return s.Connections == 0 && s.Trouble != "" })
+	p.await(t, "the end of all connections", func(s Status) bool { return s.Connections == 0 && s.ConnectError != "" })
 	if !p.resets(t) {
 		t.Error("a connection without the peer ended in order; want a reset")
 	}

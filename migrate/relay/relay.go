@@ -133,8 +133,8 @@ func another(err error) error {
 }
 
 func (r *relay) status() Status {
-	s := Status{Peer: r.o.peer, Connections: r.dialer.Connections(), Wanted: r.o.Connections + 1, RoundTripMs: float64(r.dialer.RoundTrip().Microseconds()) / 1e3,
-		Trouble: r.dialer.Trouble(), MemoryBytes: r.o.memory.Taken() + r.o.pages.Taken(), Migrations: r.o.journal.migrations()}
-	s.Takes, s.Missing = r.o.takes(time.Now())
+	s := Status{Peer: r.o.peer, Connections: r.dialer.Connections(), WantConnections: r.o.Connections + 1, RoundTripMs: float64(r.dialer.RoundTrip().Microseconds()) / 1e3,
+		ConnectError: r.dialer.Trouble(), MemoryBytes: r.o.memory.Taken() + r.o.pages.Taken(), Migrations: r.o.journal.migrations()}
+	s.Intercepts, s.InterceptError = r.o.takes(time.Now())
 	return s
 }

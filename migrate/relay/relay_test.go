@@ -122,7 +122,7 @@ func newPairTo(t testing.TB, target int, change func(near, far *Options)) *pair 
 			t.Log(p.log.String())
 		}
 	})
-	p.await(t, "all connections", func(s Status) bool { return s.Connections == s.Wanted })
+	p.await(t, "all connections", func(s Status) bool { return s.Connections == s.WantConnections })
 	return p
 }
 

@@ -31,7 +31,7 @@ func TestARevokedCertificateIsRefusedAndNobodyElsesMigrationEnds(t *testing.T) {
 		must(t, <-ended)
 	}()
 	stolen := &pair{near: thief}
-	stolen.await(t, "all connections with the stolen certificate", func(s Status) bool { return s.Connections == s.Wanted })
+	stolen.await(t, "all connections with the stolen certificate", func(s Status) bool { return s.Connections == s.WantConnections })
 
 	p.site.Revoke("near")
 	stolen.await(t, "the end of them", func(s Status) bool { return s.Connections == 0 })

@@ -20,14 +20,14 @@ import (
 type Status struct {
 	Peer string `json:"peer"`
 	// Connections to the peer; Wanted is how many there should be.
-	Connections int     `json:"connections"`
-	Wanted      int     `json:"wanted"`
-	RoundTripMs float64 `json:"round_trip_ms"`
-	// Trouble is why connections are missing.
-	Trouble string `json:"trouble,omitempty"`
-	// Takes says which connections of this host come to the relay; Missing, why none do.
-	Takes   []string `json:"takes,omitempty"`
-	Missing string   `json:"missing,omitempty"`
+	Connections     int     `json:"connections"`
+	WantConnections int     `json:"want_connections"`
+	RoundTripMs     float64 `json:"round_trip_ms"`
+	// ConnectError is why connections are missing.
+	ConnectError string `json:"connect_error,omitempty"`
+	// Intercepts says which connections of this host come to the relay; Missing, why none do.
+	Intercepts     []string `json:"intercepts,omitempty"`
+	InterceptError string   `json:"intercept_error,omitempty"`
 	// MemoryBytes that migrations hold, of Options.MemoryMiB.
 	MemoryBytes int64 `json:"memory_bytes"`
 	// Migrations that leave this host: those under way, and the last ones that ended.

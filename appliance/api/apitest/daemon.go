@@ -57,15 +57,15 @@ func (f *Daemon) Last() string {
 
 // Site is what Status answers.
 var Site = api.Status{
-	Site: "north", Host: "host-a", Leader: "host-b", Index: 41, LeaseLeftS: 2.5, Warnings: []string{}, WaitingPeriodS: 10.01, WaitingPeriod: "waiting period 10.01s = lease 3s + ...",
+	Site: "north", Host: "host-a", Leader: "host-b", Index: 41, LeaseLeftS: 2.5, Warnings: []string{}, FailoverDelayS: 10.01, FailoverDelay: "waiting period 10.01s = lease 3s + ...",
 	Hosts: []api.HostStatus{
-		{Name: "host-a", Role: "server", Service: "in-service", Votes: true, SilentS: new(0.02), MemoryMiB: 4096, FreeMemoryMiB: 2048},
-		{Name: "host-b", Role: "server", Service: "maintenance", Votes: true, SilentS: new(0.25), MemoryMiB: 4096, FreeMemoryMiB: 4096},
+		{Name: "host-a", Role: "server", Service: "in-service", Votes: true, LastContactS: new(0.02), MemoryMiB: 4096, FreeMemoryMiB: 2048},
+		{Name: "host-b", Role: "server", Service: "maintenance", Votes: true, LastContactS: new(0.25), MemoryMiB: 4096, FreeMemoryMiB: 4096},
 		{Name: "witness", Role: "witness", Service: "in-service", Votes: true},
 	},
 	Guests: []api.Guest{
-		{Name: "main1", Wanted: true, Owner: "host-a", Epoch: 3, MayRun: []string{"host-a"}, MemoryMiB: 2048, BudgetMs: 300, Group: "bay-1", Here: "running"},
-		{Name: "main2", Wanted: true, Epoch: 1, MayRun: []string{}, MemoryMiB: 2048, BudgetMs: 250, Move: "main2-2", MoveTo: "host-a", MovePhase: "preparing"},
+		{Name: "main1", WantRunning: true, Owner: "host-a", Epoch: 3, MayRun: []string{"host-a"}, MemoryMiB: 2048, BudgetMs: 300, Group: "bay-1", LocalState: "running"},
+		{Name: "main2", WantRunning: true, Epoch: 1, MayRun: []string{}, MemoryMiB: 2048, BudgetMs: 250, Move: "main2-2", MoveTo: "host-a", MovePhase: "preparing"},
 	},
 }
 
@@ -86,7 +86,7 @@ func (f *Daemon) Move(_ context.Context, by api.Caller, r api.MoveRequest) (api.
 
 func (f *Daemon) Drain(_ context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	if f.Stays > 0 {
-		return api.Accepted{Text: "would take it out of service; 1 guest stays", Plan: []string{"guest main1 stays: no room"}, Stays: f.Stays}, f.note("drain", by, r)
+		return api.Accepted{Text: "would take it out of service; 1 guest stays", Plan: []string{"guest main1 stays: no room"}, Remaining: f.Stays}, f.note("drain", by, r)
 	}
 	return api.Accepted{Text: "host " + r.Host + " is taken out of service; 1 guest moves", Plan: []string{"guest main1 moves to host-b: only place"}}, f.note("drain", by, r)
 }
@@ -112,7 +112,7 @@ func (f *Daemon) ConfirmOff(_ context.Context, by api.Caller, r api.HostRequest)
 }
 
 func (f *Daemon) Fences(context.Context) ([]api.Fence, error) {
-	return []api.Fence{{Host: "host-a", Kind: "ipmi", Power: "on", Usable: true, TookMs: 4.2}, {Host: "host-b", Power: "unknown", Why: "no device"}},
+	return []api.Fence{{Host: "host-a", Kind: "ipmi", Power: "on", Usable: true, TookMs: 4.2}, {Host: "host-b", Power: "unknown", Reason: "no device"}},
 		f.note("fence", api.Caller{}, api.Nothing{})
 }
 
@@ -124,8 +124,8 @@ func (f *Daemon) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestSt
 	wait := 1.5
 	return []api.GuestStreams{
 		{Guest: "main1", VCPUWaitPercent: &wait, Streams: []api.Stream{
-			{Kind: "goose", Ref: "MAIN1LD0/LLN0$GO$gcbTrip", State: "on-time", SilentMs: 12, IntervalMs: 1000, DeadlineMs: 1500, Frames: 9},
-			{Kind: "sv", Ref: "MU01", State: "late", Why: "5 samples are missing", SilentMs: 0.25, IntervalMs: 0.25, DeadlineMs: 100, Missed: 5}}},
+			{Kind: "goose", Ref: "MAIN1LD0/LLN0$GO$gcbTrip", State: "on-time", LastFrameMs: 12, IntervalMs: 1000, DeadlineMs: 1500, Frames: 9},
+			{Kind: "sv", Ref: "MU01", State: "late", Reason: "5 samples are missing", LastFrameMs: 0.25, IntervalMs: 0.25, DeadlineMs: 100, Missed: 5}}},
 		{Guest: "main2", Streams: []api.Stream{}}}, f.note("streams", api.Caller{}, r)
 }
 
@@ -206,7 +206,7 @@ func (f *Daemon) Console(ctx context.Context, by api.Caller, r api.ConsoleReques
 	}
 	tell(api.ConsoleLine{Host: "host-a"})
 	tell(api.ConsoleLine{Text: []byte("login: \x1b[2J")})
-	if !r.Last {
+	if !r.NoFollow {
 		<-ctx.Done()
 		return ctx.Err()
 	}
@@ -237,7 +237,7 @@ func Drained() []api.Progress {
 	}
 	end := line("finished")
 	end.Outcome, end.Result = "moved", json.RawMessage(MovedResult)
-	end.Heard = &api.Heard{Heard: true, AfterMs: 23}
+	end.FirstFrame = &api.FirstFrame{Received: true, AfterMs: 23}
 	return append(list, end, api.Progress{AtMs: 2, From: "host-a", Phase: "maintenance", Final: true, Reason: "host host-a runs no guest and can be switched off; no other host may fail until it is back"})
 }
 

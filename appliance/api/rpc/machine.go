@@ -14,7 +14,7 @@ import (
 func appliance(m api.Machine) error {
 	if c, ok := m.(*Client); ok {
 		if _, err := os.Stat(c.socket); errors.Is(err, os.ErrNotExist) {
-			return &api.Refusal{Code: "no-appliance", Text: "this host was installed by hand: update its program in the same way"}
+			return &api.Refusal{Code: "not-appliance", Text: "this host was installed by hand: update its program in the same way"}
 		}
 	}
 	return nil

@@ -165,13 +165,13 @@ func (p *path) note(began time.Time, a answer, err error, silent bool) {
 	switch {
 	case err == nil:
 		p.last, p.suspect, p.serial = time.Now(), p.suspect && silent, a.serial
-		p.state.Works, p.state.Error = true, ""
+		p.state.Up, p.state.Error = true, ""
 		p.state.RoundTripMs = float64(time.Since(began).Microseconds()) / 1000
 	case p.last.After(began): // a later exchange has completed
 	case silent:
 		p.suspect = p.suspect || time.Since(began) >= p.hedge
 	default:
-		p.suspect, p.state.Works, p.state.Error = true, false, err.Error()
+		p.suspect, p.state.Up, p.state.Error = true, false, err.Error()
 	}
 }
 
@@ -199,7 +199,7 @@ func (p *path) ping(ctx context.Context) (answer, error) {
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.suspect, p.state.Works, p.state.Error = true, false, err.Error()
+		p.suspect, p.state.Up, p.state.Error = true, false, err.Error()
 	}
 	return a, err
 }
@@ -210,7 +210,7 @@ func (p *path) status() api.PathStatus {
 	s := p.state
 	if !p.last.IsZero() {
 		silent := time.Since(p.last).Seconds()
-		s.SilentS = &silent
+		s.LastContactS = &silent
 	}
 	return s
 }

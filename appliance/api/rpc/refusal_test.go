@@ -49,7 +49,7 @@ func TestARefusalIsLoggedOnceWithWhoWasRefusedWhat(t *testing.T) {
 		want []string
 	}{
 		{"a move that the backend refuses, over TLS", &s.log, func() error {
-			_, err := s.client("operator").Move(ctx, api.Caller{}, api.MoveRequest{Guest: "none", Insist: true})
+			_, err := s.client("operator").Move(ctx, api.Caller{}, api.MoveRequest{Guest: "none", Force: true})
 			return err
 		}, []string{"request refused", "verb=move", "caller=operator", "role=OPERATOR", "no guest none"}},
 		{"a role that may not", &s.log, func() error {

@@ -177,12 +177,12 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 		return c, nil
 	}
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-		return api.Caller{}, &api.Refusal{Code: "role", Text: "the caller has not proved who it is"}
+		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the caller has not proved who it is"}
 	}
 	leaf := r.TLS.PeerCertificates[0]
 	subject := leaf.Subject
 	if len(subject.OrganizationalUnit) != 1 {
-		return api.Caller{}, &api.Refusal{Code: "role", Text: "the certificate of " + subject.CommonName + " names no role"}
+		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the certificate of " + subject.CommonName + " names no role"}
 	}
 	c := api.Caller{Name: subject.CommonName, Role: subject.OrganizationalUnit[0]}
 	return c, s.valid(c, leaf)
@@ -196,13 +196,13 @@ func (s *Server) valid(c api.Caller, leaf *x509.Certificate) error {
 	clock := fmt.Sprintf("the clock of %s says %s", s.host, now.UTC().Format(day))
 	switch {
 	case s.revoked(serial):
-		return &api.Refusal{Code: "certificate", Text: fmt.Sprintf("the certificate of %s with the serial number %s is revoked", c.Name, serial)}
+		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s with the serial number %s is revoked", c.Name, serial)}
 	case c.Role == api.HostRole:
 		return nil
 	case now.After(leaf.NotAfter):
-		return &api.Refusal{Code: "certificate", Text: fmt.Sprintf("the certificate of %s ended on %s, and %s: make a new one (`bumpless pki operator`), or set the clock right", c.Name, leaf.NotAfter.UTC().Format(day), clock)}
+		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s ended on %s, and %s: make a new one (`bumpless pki operator`), or set the clock right", c.Name, leaf.NotAfter.UTC().Format(day), clock)}
 	case now.Before(leaf.NotBefore):
-		return &api.Refusal{Code: "certificate", Text: fmt.Sprintf("the certificate of %s begins on %s, and %s: set the clock right", c.Name, leaf.NotBefore.UTC().Format(day), clock)}
+		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s begins on %s, and %s: set the clock right", c.Name, leaf.NotBefore.UTC().Format(day), clock)}
 	}
 	return nil
 }
@@ -332,7 +332,7 @@ func fail(w http.ResponseWriter, err error) {
 		refusal, status = &api.Refusal{Code: "failed", Text: err.Error()}, http.StatusInternalServerError
 	}
 	switch refusal.Code {
-	case "role", "certificate":
+	case "permission-denied", "invalid-certificate":
 		status = http.StatusForbidden
 	case "malformed":
 		status = http.StatusBadRequest

@@ -151,7 +151,7 @@ func (f *fake) Propose(context.Context, string, api.ProposeRequest) (api.Propose
 	return api.ProposeAnswer{}, nil
 }
 func (f *fake) Ping(context.Context, string) (api.Pong, error) {
-	return api.Pong{WaitingPeriod: 1}, nil
+	return api.Pong{FailoverDelay: 1}, nil
 }
 func (f *fake) Capabilities(context.Context) (json.RawMessage, error) {
 	return json.RawMessage(`{}`), nil
@@ -262,7 +262,7 @@ func TestEveryVerbNeedsARoleOfTheTable(t *testing.T) {
 		for role, c := range callers {
 			err := c.try(verb)
 			var r *api.Refusal
-			forbidden := errors.As(err, &r) && r.Code == "role"
+			forbidden := errors.As(err, &r) && r.Code == "permission-denied"
 			if want := !slices.Contains(roles, role); forbidden != want {
 				t.Errorf("%s as %s = %v; want refused = %v", verb, role, err, want)
 			}

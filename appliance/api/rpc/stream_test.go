@@ -78,7 +78,7 @@ func TestAStreamCarriesBytesBothWaysAndIsRefusedAsAnyRequest(t *testing.T) {
 	if _, err := s.client("host-b").Disk(context.Background(), api.DiskRequest{}, 1); !errors.As(err, &refused) || refused.Code != "stale" {
 		t.Errorf("Disk() of no guest = %v; want the host's refusal", err)
 	}
-	if _, err := s.client("engineer").Disk(context.Background(), api.DiskRequest{Guest: "scada"}, 1); !errors.As(err, &refused) || refused.Code != "role" {
+	if _, err := s.client("engineer").Disk(context.Background(), api.DiskRequest{Guest: "scada"}, 1); !errors.As(err, &refused) || refused.Code != "permission-denied" {
 		t.Errorf("Disk() by a person = %v; want it refused", err)
 	}
 	if screen, err := s.client("engineer").Screen(context.Background(), api.GuestNameRequest{Guest: "scada"}, 1); err != nil {

@@ -28,7 +28,7 @@ func TestPeopleAreHeldToTheDatesOfTheirCertificatesAndHostsAreNot(t *testing.T) 
 		s.clock.Store(&tt.clock)
 		err := s.client(tt.who).try("status")
 		var r *api.Refusal
-		if tt.want == "" && err != nil || tt.want != "" && (!errors.As(err, &r) || r.Code != "certificate" || !strings.Contains(r.Text, tt.want)) {
+		if tt.want == "" && err != nil || tt.want != "" && (!errors.As(err, &r) || r.Code != "invalid-certificate" || !strings.Contains(r.Text, tt.want)) {
 			t.Errorf("%s: %v; want %q", tt.what, err, tt.want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestARequestGoesOverTheOtherAddressWhenOneIsSilent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := c.Paths(); got[0].Works || got[0].Error == "" || !got[1].Works || got[1].SilentS == nil {
+	if got := c.Paths(); got[0].Up || got[0].Error == "" || !got[1].Up || got[1].LastContactS == nil {
 		t.Errorf("Paths() = %+v; want the second one to work", got)
 	}
 	if c.inOrder()[0] == dead {

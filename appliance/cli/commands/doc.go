@@ -35,7 +35,7 @@
 //	result        Result           the last line of an order that was followed
 //	help          string           of `help`
 //	release       string           of `version`
-//	check         object           of `check`: file, site, hosts, guests, waiting_period, waiting_period_s, notes
+//	check         object           of `check`: file, site, hosts, guests, failover_delay, failover_delay_s, notes
 //	trace         Traced           the last line of `trace`
 //	images        []Image          of `image list`
 //	snapshots     []Snapshot       of `guest snapshots`

@@ -64,7 +64,7 @@ func (v *Verbs) drillKind(use, about string, names func(api.Status) []string) *c
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "", fmt.Sprintf("why, for the record; a `text` of at most %d bytes", replicated.MaxText))
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, and do nothing")
-	c.Flags().BoolVar(&r.Insist, "insist", false, "although a guest that stops has no partner (role ENGINEER)")
+	c.Flags().BoolVar(&r.Force, "force", false, "although a guest that stops has no partner (role ENGINEER)")
 	return c
 }
 

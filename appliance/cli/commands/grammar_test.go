@@ -30,11 +30,11 @@ func TestALineBecomesARequest(t *testing.T) {
 		{"status", `status {}`},
 		{"guests", `status {}`},
 		{"move main1 host-b --no-wait", `move {"guest":"main1","to":"host-b"}`},
-		{"move --no-wait main1 --reason fans host-b --insist", `move {"guest":"main1","to":"host-b","reason":"fans","insist":true}`},
+		{"move --no-wait main1 --reason fans host-b --force", `move {"guest":"main1","to":"host-b","reason":"fans","force":true}`},
 		{"move main1 host-b --dry-run", `move {"guest":"main1","to":"host-b","dry_run":true}`},
 		{"drain host-a --no-wait", `drain {"host":"host-a"}`},
 		{"drain host-a --dry-run --reason=fans", `drain {"host":"host-a","reason":"fans","dry_run":true}`},
-		{"drain host-a --insist --no-wait", `drain {"host":"host-a","insist":true}`},
+		{"drain host-a --force --no-wait", `drain {"host":"host-a","force":true}`},
 		{"resume host-a", `resume {"host":"host-a"}`},
 		{"resume host-a --dry-run", `resume {"host":"host-a","dry_run":true}`},
 		{"init --dry-run", `init {"dry_run":true}`},
@@ -129,12 +129,12 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 }
 
 func TestAMoveOfAGuestThatTheStationBusDoesNotHearSaysSo(t *testing.T) {
-	for want, heard := range map[string]api.Heard{
+	for want, heard := range map[string]api.FirstFrame{
 		"NOT HEARD on the station bus within 5000 ms: see `status` on host-b": {AfterMs: 5000},
-		"silent on the station bus, as before the move":                       {AfterMs: 5000, SilentBefore: true},
+		"silent on the station bus, as before the move":                       {AfterMs: 5000, IdleBefore: true},
 	} {
 		f := &apitest.Daemon{Plays: apitest.EndedMove("moved", "", apitest.MovedResult)}
-		f.Plays[0].Heard = &heard
+		f.Plays[0].FirstFrame = &heard
 		if out, errs, _ := enterLine(f, "move", "main1", "host-b"); !strings.Contains(out, want) {
 			t.Errorf("move main1 host-b = %s%s; want %q", out, errs, want)
 		}
@@ -151,7 +151,7 @@ func TestTheExitStatusTellsRefusalFromFailure(t *testing.T) {
 		f          *apitest.Daemon
 		want       int
 	}{
-		{"refused order", "drain host-a", &apitest.Daemon{Refuse: &api.Refusal{Code: "role", Text: "needs OPERATOR"}}, Refused},
+		{"refused order", "drain host-a", &apitest.Daemon{Refuse: &api.Refusal{Code: "permission-denied", Text: "needs OPERATOR"}}, Refused},
 		{"daemon gone", "drain host-a", &apitest.Daemon{Refuse: errors.New("connection refused")}, Failed},
 		{"drained", "drain host-a", &apitest.Daemon{Plays: apitest.Drained()}, Done},
 		{"drain that cannot go on", "drain host-a", &apitest.Daemon{Plays: failed}, Refused},
@@ -204,7 +204,7 @@ func TestJSONIsStable(t *testing.T) {
 		{"status", &apitest.Daemon{}}, {"guests", &apitest.Daemon{}}, {"explain", &apitest.Daemon{}}, {"advise", &apitest.Daemon{}}, {"events", &apitest.Daemon{}},
 		{"move main1 host-b --no-wait", &apitest.Daemon{}}, {"drain host-a --dry-run", &apitest.Daemon{}}, {"resume host-a", &apitest.Daemon{}},
 		{"drain host-a", &apitest.Daemon{Plays: apitest.Drained()}}, {"move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
-		{"move main1 host-b", &apitest.Daemon{Refuse: &api.Refusal{Code: "no-room", Text: "host-b has 12 MiB"}}},
+		{"move main1 host-b", &apitest.Daemon{Refuse: &api.Refusal{Code: "insufficient-resources", Text: "host-b has 12 MiB"}}},
 		{"help exit", &apitest.Daemon{}}, {"move main1 host-b --fast", &apitest.Daemon{}}, {"drian", &apitest.Daemon{}}, {"status", &apitest.Daemon{Refuse: errors.New("no answer")}},
 	} {
 		out, errs, _ := enterLine(c.f, strings.Fields(c.line+" --json")...)

@@ -19,7 +19,7 @@ func TestHealthLooksAsWrittenDown(t *testing.T) {
 				{Source: "hwmon", Component: "CPU", State: health.Degraded, Rule: "temperature", What: "temperature of 85 C or more", Shown: "91 C", Since: since}},
 			Fine:    []health.Finding{{Source: "hwmon", Component: "fan1", State: health.OK, Rule: "fan", Shown: "fine"}},
 			Sources: []health.SourceStatus{{Name: "nvme", TookMs: 0.5}, {Name: "hwmon", TookMs: 2}, {Name: "ptp", Absent: "not present here: no ptp4l runs"}}}},
-		{Host: "host-b", Report: health.Report{State: health.Unknown}, Why: "no answer"},
+		{Host: "host-b", Report: health.Report{State: health.Unknown}, Reason: "no answer"},
 	}}
 	text := ""
 	for _, line := range []string{"health", "health host-a --all", "health --json"} {

@@ -38,14 +38,14 @@ func (v *Verbs) moveCommand() *cobra.Command {
 			if err := v.Need(c, args, AGuest, AServer); err != nil {
 				return err
 			}
-			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Insist: insist, DryRun: o.DryRun}
+			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: insist, DryRun: o.DryRun}
 			return v.Order(c.Context(), "move", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
 				a, err := b.Move(ctx, api.Caller{}, r)
 				return a, api.ProgressRequest{Move: a.Move}, err
 			})
 		}}
 	o.Add(c, true)
-	c.Flags().BoolVar(&insist, "insist", false, "although its partner is not able to trip (role ENGINEER); never onto its partner's host")
+	c.Flags().BoolVar(&insist, "force", false, "although its partner is not able to trip (role ENGINEER); never onto its partner's host")
 	return c
 }
 
@@ -58,14 +58,14 @@ func (v *Verbs) drainCommand() *cobra.Command {
 			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
 				return err
 			}
-			r := api.HostRequest{Host: args[0], Reason: o.Reason, Insist: insist, DryRun: o.DryRun}
+			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: insist, DryRun: o.DryRun}
 			return v.Order(c.Context(), "drain", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
 				a, err := b.Drain(ctx, api.Caller{}, r)
 				return a, api.ProgressRequest{Host: r.Host}, err
 			})
 		}}
 	o.Add(c, true)
-	c.Flags().BoolVar(&insist, "insist", false, "although fewer hosts than a quorum are left in service (role ENGINEER)")
+	c.Flags().BoolVar(&insist, "force", false, "although fewer hosts than a quorum are left in service (role ENGINEER)")
 	return c
 }
 
@@ -106,7 +106,7 @@ func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give fu
 			v.Screen.Printf("  %s\n", line)
 		}
 	})
-	if err == nil && o.DryRun && a.Stays > 0 {
+	if err == nil && o.DryRun && a.Remaining > 0 {
 		return &Ended{Refused} // it would not come to its end
 	}
 	if err != nil || o.DryRun || o.noWait || follow == (api.ProgressRequest{}) {

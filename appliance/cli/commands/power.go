@@ -73,7 +73,7 @@ func (v *Verbs) powerCommand(use, short, to string) *cobra.Command {
 		c.Flags().BoolVar(&yes, "yes", false, "do not ask back")
 	}
 	if ends {
-		c.Flags().DurationVar(&within, "within", within, "kill the guest if it has not shut itself down by then, at most 1h; it is asked as by the power button")
+		c.Flags().DurationVar(&within, "timeout", within, "kill the guest if it has not shut itself down by then, at most 1h; it is asked as by the power button")
 		c.Flags().BoolVar(&now, "now", false, "kill it at once; what it has not written is lost")
 	}
 	return c
@@ -102,8 +102,8 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, r api.P
 		if ctx.Err() != nil {
 			return errors.New("no longer waited for; the order stands")
 		}
-		if err == nil && now.DoesNotStart != "" {
-			return fmt.Errorf("guest %s does not start on %s, which tries again: %s", now.Name, now.Owner, now.DoesNotStart)
+		if err == nil && now.StartError != "" {
+			return fmt.Errorf("guest %s does not start on %s, which tries again: %s", now.Name, now.Owner, now.StartError)
 		}
 		if err == nil && known && powered(r.To, before, now, host) {
 			return v.Answer(command, "result", now, func() { v.Screen.Printf("guest %s %s\n", now.Name, place(now)) })
@@ -132,12 +132,12 @@ func (v *Verbs) guest(ctx context.Context, b api.Backend, name string) (g api.Gu
 // powered tells whether an order to a guest is done. The answering host knows of its own copies
 // whether they run.
 func powered(to string, before, now api.Guest, host string) bool {
-	runs := now.Owner != "" && !now.Paused && (now.Owner != host || now.Here == "running")
+	runs := now.Owner != "" && !now.Paused && (now.Owner != host || now.LocalState == "running")
 	switch to {
 	case "off":
 		return len(now.MayRun) == 0
 	case api.Pause:
-		return now.Paused && (now.Owner != host || now.Here == "paused")
+		return now.Paused && (now.Owner != host || now.LocalState == "paused")
 	case "restart":
 		return runs && now.Epoch > before.Epoch
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestStartSaysWhyAGuestDoesNotStart(t *testing.T) {
 	s := apitest.Site
-	s.Guests = []api.Guest{{Name: "scada", Wanted: true, Owner: "host-a", MayRun: []string{"host-a"}, DoesNotStart: "one of its disks is in use"}}
+	s.Guests = []api.Guest{{Name: "scada", WantRunning: true, Owner: "host-a", MayRun: []string{"host-a"}, StartError: "one of its disks is in use"}}
 	f := &apitest.Daemon{Known: &s}
 	out, errs, status := enterLine(f, "start", "scada")
 	if want := "guest scada does not start on host-a, which tries again: one of its disks is in use"; status != Failed || !strings.Contains(out+errs, want) {
@@ -24,11 +24,11 @@ func TestStartSaysWhyAGuestDoesNotStart(t *testing.T) {
 
 func TestAStopGivesTimeToShutDown(t *testing.T) {
 	for line, want := range map[string]string{
-		"stop main1 --no-wait":                `"to":"off","grace_ms":180000`,
-		"stop main1 --no-wait --within 10s":   `"to":"off","grace_ms":10000`,
-		"restart main1 --no-wait --now":       `"to":"restart"}`,
-		"start main1":                         `"to":"on"}`,
-		"stop main1 --dry-run --within 10m0s": `"grace_ms":600000,"dry_run":true`,
+		"stop main1 --no-wait":                 `"to":"off","grace_ms":180000`,
+		"stop main1 --no-wait --timeout 10s":   `"to":"off","grace_ms":10000`,
+		"restart main1 --no-wait --now":        `"to":"restart"}`,
+		"start main1":                          `"to":"on"}`,
+		"stop main1 --dry-run --timeout 10m0s": `"grace_ms":600000,"dry_run":true`,
 	} {
 		f := &apitest.Daemon{}
 		out, errs, status := enterLine(f, strings.Fields(line)...)

@@ -21,7 +21,7 @@ func (v *Verbs) recordsCommand() *cobra.Command {
 		})
 	}
 	c := &cobra.Command{Use: "records", Short: "signed records of moves, drains, failovers and drills", Args: NothingMore, RunE: list}
-	c.Flags().IntVar(&newest, "newest", newest, "so many of them; 0: all that fit into an answer")
+	c.Flags().IntVar(&newest, "limit", newest, "so many of them; 0: all that fit into an answer")
 	c.AddCommand(
 		&cobra.Command{Use: "show [ID]", Short: "what a record says; without ID the newest one", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
 			return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {

@@ -16,7 +16,7 @@ func TestADrillIsFollowedAndItsStatusIsItsOutcome(t *testing.T) {
 	}{
 		{"drill move main1", `drill {"kind":"move","target":"main1"}`, "records show host-a-abcd-1", Done},
 		{"drill move main2 --reason yearly", `drill {"kind":"move","target":"main2","reason":"yearly"}`, "the drill failed", Failed},
-		{"drill power host-a --insist --dry-run", `drill {"kind":"power","target":"host-a","insist":true,"dry_run":true}`, "passed", Done},
+		{"drill power host-a --force --dry-run", `drill {"kind":"power","target":"host-a","force":true,"dry_run":true}`, "passed", Done},
 		{"drill approve 4f2a11@host-a --dry-run", `drill/approve {"id":"4f2a11@host-a","dry_run":true}`, "ordered by anna", Done},
 		{"drill note host-a-abcd-1 the cable was loose", `note {"id":"host-a-abcd-1","text":"the cable was loose"}`, "noted", Done},
 		{"records", `records {"newest":20}`, "RECORD", Done},

@@ -35,7 +35,7 @@ func newAppliance(t *testing.T, backend *apitest.Daemon, got *[]string) *pty {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		ServeAppliance(ctx, p.device, 115200, nil, func(config.Person) Appliance { return a }, slog.New(slog.NewTextHandler(io.Discard, nil)))
+		ServeAppliance(ctx, p.device, 115200, nil, func(config.User) Appliance { return a }, slog.New(slog.NewTextHandler(io.Discard, nil)))
 	}()
 	t.Cleanup(func() { cancel(); <-done })
 	return p

@@ -13,7 +13,7 @@ import (
 )
 
 func loginOfTwo(log io.Writer) *session {
-	site := config.Site{People: []config.Person{{Name: "alice", Role: "ENGINEER", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
+	site := config.Site{Users: []config.User{{Name: "alice", Role: "ENGINEER", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
 	return &session{entrance: entrance{login: NewLogin(site, config.Host{Name: "host-a"}, slog.New(slog.NewTextHandler(log, nil)))}}
 }
 

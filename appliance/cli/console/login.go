@@ -25,7 +25,7 @@ type Login struct {
 // NewLogin for a host's port; nil where the site has no people: whoever sits there is
 // taken for granted.
 func NewLogin(site config.Site, host config.Host, log *slog.Logger) *Login {
-	if len(site.People) == 0 {
+	if len(site.Users) == 0 {
 		return nil
 	}
 	return &Login{site: site, host: host.Name, idle: time.Duration(host.Console.LogoutS) * time.Second, log: log}
@@ -57,8 +57,8 @@ func (t tries) locked(now time.Time) time.Duration { return max(0, t.until.Sub(n
 
 // entry is somebody who is about to log in.
 type entry struct {
-	name  string         // "" until it is said
-	found *config.Person // once the password was right
+	name  string       // "" until it is said
+	found *config.User // once the password was right
 }
 
 // outside: nobody has logged in, and the port wants it.

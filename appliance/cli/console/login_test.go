@@ -18,7 +18,7 @@ const alices = "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5
 // newLogin is a console of a site with people.
 func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
 	p := newPTY(t)
-	site := config.Site{Site: "north", People: []config.Person{{Name: "alice", Role: "OPERATOR", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
+	site := config.Site{Site: "north", Users: []config.User{{Name: "alice", Role: "OPERATOR", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	login := NewLogin(site, config.Host{Name: "host-a", Console: config.Console{LogoutS: logoutS}}, log)
 	ctx, cancel := context.WithCancel(context.Background())

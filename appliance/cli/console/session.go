@@ -32,7 +32,7 @@ type offer struct {
 type entrance struct {
 	login *Login
 	// offers to a person; to config.Person{} where nobody logs in.
-	offers  func(config.Person) offer
+	offers  func(config.User) offer
 	warning func() string
 }
 
@@ -65,7 +65,7 @@ type session struct {
 // must return (0, nil) now and then. What warning returns is said before a
 // prompt when it has changed, and to each new person.
 func serveSession(ctx context.Context, port io.ReadWriter, id Identity, backend api.Backend, warning func() string, log *slog.Logger) error {
-	return serveEntrance(ctx, port, entrance{login: id.Login, warning: warning, offers: func(who config.Person) offer {
+	return serveEntrance(ctx, port, entrance{login: id.Login, warning: warning, offers: func(who config.User) offer {
 		caller := id.Caller(who)
 		greeting := fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", id.Site, id.Host, caller.Role)
 		return offer{greeting, id.Host, operator{api.As(backend, caller, log)}}
@@ -73,7 +73,7 @@ func serveSession(ctx context.Context, port io.ReadWriter, id Identity, backend 
 }
 
 // Caller in whose name orders are given.
-func (id Identity) Caller(who config.Person) api.Caller {
+func (id Identity) Caller(who config.User) api.Caller {
 	if who.Name == "" {
 		return api.Caller{Name: "console@" + id.Host, Role: id.Role}
 	}
@@ -181,7 +181,7 @@ func (s *session) greet() {
 		s.offer = offer{}
 		s.say("\nBumpless, site %s\n", s.login.site.Site)
 	} else {
-		s.offer = s.offers(config.Person{})
+		s.offer = s.offers(config.User{})
 		s.say("\n%s\n", s.greeting)
 	}
 	s.prompt()

@@ -81,14 +81,14 @@ type Appliance struct {
 
 // ServeAppliance is the console on a serial device, as Serve. open says what a person who
 // has logged in finds there; where nobody does (login is nil), it gets config.Person{}.
-func ServeAppliance(ctx context.Context, device string, baud int, login *Login, open func(config.Person) Appliance, log *slog.Logger) {
+func ServeAppliance(ctx context.Context, device string, baud int, login *Login, open func(config.User) Appliance, log *slog.Logger) {
 	serveAgain(ctx, device, log, func(ctx context.Context) error {
 		port, err := openSerial(device, baud)
 		if err != nil {
 			return fmt.Errorf("open %s: %w", device, err)
 		}
 		defer port.Close()
-		return serveEntrance(ctx, port, entrance{login: login, warning: func() string { return "" }, offers: func(who config.Person) offer {
+		return serveEntrance(ctx, port, entrance{login: login, warning: func() string { return "" }, offers: func(who config.User) offer {
 			a := open(who)
 			return offer{a.Greeting, a.Prompt, a}
 		}})

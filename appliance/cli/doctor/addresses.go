@@ -65,20 +65,20 @@ func judgeAddresses(self config.Host, list []nic) (found []Finding) {
 	usable := map[string]string{} // interface by LAN
 	for i, address := range self.Addresses() {
 		n, ok := nicWith(list, address)
-		f := Finding{Severity: Warning, Why: "this host has no connection over " + lanNames[i]}
+		f := Finding{Severity: Warning, Impact: "this host has no connection over " + lanNames[i]}
 		switch {
 		case !ok:
-			f.What = fmt.Sprintf("no interface has the address %s (%s)", address, lanNames[i])
-			f.Do = fmt.Sprintf("configure it, or correct the site file; until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address)
+			f.Summary = fmt.Sprintf("no interface has the address %s (%s)", address, lanNames[i])
+			f.Remedy = fmt.Sprintf("configure it, or correct the site file; until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address)
 		case !n.up:
-			f.What, f.Do = fmt.Sprintf("interface %s (%s) is down", n.name, lanNames[i]), fmt.Sprintf("`ip link set %s up`", n.name)
+			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) is down", n.name, lanNames[i]), fmt.Sprintf("`ip link set %s up`", n.name)
 		case !n.carrier:
-			f.What, f.Do = fmt.Sprintf("interface %s (%s) has no link", n.name, lanNames[i]), "check the cable and the switch"
+			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) has no link", n.name, lanNames[i]), "check the cable and the switch"
 		default:
 			usable[lanNames[i]] = n.name
 			if n.name == self.BusBridge {
-				found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s is on the station bus bridge %s", lanNames[i], n.name),
-					Why: "moves and the hosts' own traffic load the station bus", Do: "give it an interface and a switch of its own"})
+				found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("%s is on the station bus bridge %s", lanNames[i], n.name),
+					Impact: "moves and the hosts' own traffic load the station bus", Remedy: "give it an interface and a switch of its own"})
 			}
 			continue
 		}
@@ -86,8 +86,8 @@ func judgeAddresses(self config.Host, list []nic) (found []Finding) {
 	}
 	if len(usable) == 0 {
 		for i := range found {
-			found[i].Severity = CostsAGuest
-			found[i].Why = "without a LAN this host gets no lease, and runs no guest"
+			found[i].Severity = Critical
+			found[i].Impact = "without a LAN this host gets no lease, and runs no guest"
 		}
 	}
 	return append(found, judgeRedundancy(self, usable)...)
@@ -98,11 +98,11 @@ func judgeRedundancy(self config.Host, usable map[string]string) []Finding {
 	a, b := usable[lanNames[0]], usable[lanNames[1]]
 	switch {
 	case self.LanB == "":
-		return []Finding{{Severity: Warning, What: "the site file gives this host one LAN", Why: "the loss of a cable or a switch stops its guests", Do: "give it a second one: hosts[].lan_b"}}
+		return []Finding{{Severity: Warning, Summary: "the site file gives this host one LAN", Impact: "the loss of a cable or a switch stops its guests", Remedy: "give it a second one: hosts[].lan_b"}}
 	case a == "" || b == "":
 		return nil // said already
 	case a == b:
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("LAN A and LAN B are both on interface %s", a), Why: "one cable or switch takes both", Do: "use a port and a switch for each"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("LAN A and LAN B are both on interface %s", a), Impact: "one cable or switch takes both", Remedy: "use a port and a switch for each"}}
 	}
 	return []Finding{fine("LAN A %s on %s, LAN B %s on %s", self.LanA, a, self.LanB, b)}
 }

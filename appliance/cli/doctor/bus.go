@@ -12,7 +12,7 @@ import (
 func (m *machine) checkBus(context.Context) []Finding {
 	var found []Finding
 	if _, err := os.Stat("/dev/net/tun"); err != nil {
-		found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("guests have no network device: %v", err), Why: "no guest starts here", Do: "`modprobe tun`; the systemd unit loads it at boot"})
+		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("guests have no network device: %v", err), Impact: "no guest starts here", Remedy: "`modprobe tun`; the systemd unit loads it at boot"})
 	}
 	s, err := bridge.Inspect(m.self.BusBridge)
 	if err != nil {
@@ -24,12 +24,12 @@ func (m *machine) checkBus(context.Context) []Finding {
 // judgeBridge by package bridge's own rules.
 func judgeBridge(s bridge.State) (found []Finding) {
 	for _, p := range s.Problems() {
-		f := Finding{Severity: Warning, What: p.What, Why: p.Why, Do: p.Do}
+		f := Finding{Severity: Warning, Summary: p.Summary, Impact: p.Impact, Remedy: p.Remedy}
 		switch {
 		case p.Severity >= bridge.Delays:
-			f.Severity = CostsAGuest
-		case p.Why == s.Firewall.NotChecked:
-			f = notChecked("the firewall", errors.New(p.Why), p.Do)
+			f.Severity = Critical
+		case p.Impact == s.Firewall.NotChecked:
+			f = notChecked("the firewall", errors.New(p.Impact), p.Remedy)
 		}
 		found = append(found, f)
 	}

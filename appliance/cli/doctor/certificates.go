@@ -16,8 +16,8 @@ import (
 func (m *machine) checkCertificates(context.Context) []Finding {
 	files := m.certificates()
 	if _, err := files.Load(); err != nil {
-		return []Finding{{Severity: CostsAGuest, What: err.Error(), Why: "the daemon does not start",
-			Do: fmt.Sprintf("make it where ca.key is (`bumpless pki host DIR %s`), and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir)}}
+		return []Finding{{Severity: Critical, Summary: err.Error(), Impact: "the daemon does not start",
+			Remedy: fmt.Sprintf("make it where ca.key is (`bumpless pki host DIR %s`), and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir)}}
 	}
 	own, err := pki.Load(files.Cert)
 	ca, err2 := pki.Load(files.CA)
@@ -26,15 +26,15 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 	}
 	found := judgeCertificate(m.self.Name, own, ca)
 	for _, text := range pki.Warnings(time.Now(), files.Cert, files.CA) {
-		found = append(found, Finding{Severity: Warning, What: text, Why: "people's programs refuse it then; the hosts' daemons do not",
-			Do: "look at the date (`timedatectl`), then make a new one where ca.key is"})
+		found = append(found, Finding{Severity: Warning, Summary: text, Impact: "people's programs refuse it then; the hosts' daemons do not",
+			Remedy: "look at the date (`timedatectl`), then make a new one where ca.key is"})
 	}
 	if err := pki.Private(files.Key); err != nil {
-		found = append(found, Finding{Severity: Warning, What: err.Error(), Why: "whoever has the key can act as this host", Do: "`chmod 600 " + files.Key + "`"})
+		found = append(found, Finding{Severity: Warning, Summary: err.Error(), Impact: "whoever has the key can act as this host", Remedy: "`chmod 600 " + files.Key + "`"})
 	}
 	if _, err := os.Stat(filepath.Join(m.site.PKIDir, "ca.key")); err == nil {
-		found = append(found, Finding{Severity: Warning, What: "the key of the site's authority is on this host", Why: "whoever has it can make certificates for any role",
-			Do: "keep it in a safe, and remove it here: `shred -u " + filepath.Join(m.site.PKIDir, "ca.key") + "`"})
+		found = append(found, Finding{Severity: Warning, Summary: "the key of the site's authority is on this host", Impact: "whoever has it can make certificates for any role",
+			Remedy: "keep it in a safe, and remove it here: `shred -u " + filepath.Join(m.site.PKIDir, "ca.key") + "`"})
 	}
 	return found
 }
@@ -48,8 +48,8 @@ func judgeCertificate(host string, own, ca *x509.Certificate) []Finding {
 		err = fmt.Errorf("it is for %s with the role %v", own.Subject.CommonName, own.Subject.OrganizationalUnit)
 	}
 	if err != nil {
-		return []Finding{{Severity: CostsAGuest, What: fmt.Sprintf("the certificate of host %s is not accepted: %v", host, err), Why: "no other host talks to this one",
-			Do: fmt.Sprintf("make a new one where ca.key is: `bumpless pki host DIR %s`", host)}}
+		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("the certificate of host %s is not accepted: %v", host, err), Impact: "no other host talks to this one",
+			Remedy: fmt.Sprintf("make a new one where ca.key is: `bumpless pki host DIR %s`", host)}}
 	}
 	return []Finding{fine("the certificate of host %s is good until %s", host, own.NotAfter.Format("2006-01-02"))}
 }

@@ -39,7 +39,7 @@ func (m *machine) checkClock(context.Context) []Finding {
 func judgeClocks(c clocks) (found []Finding) {
 	const why = "leases do not depend on it, but the hosts' logs cannot be compared, and people's certificates are judged by a wrong date"
 	if !c.synchronised {
-		found = append(found, Finding{Severity: Warning, What: "the clock is not synchronised", Why: why, Do: "`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`"})
+		found = append(found, Finding{Severity: Warning, Summary: "the clock is not synchronised", Impact: why, Remedy: "`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`"})
 	}
 	var apart []string
 	for name, ahead := range c.ahead {
@@ -49,7 +49,7 @@ func judgeClocks(c clocks) (found []Finding) {
 	}
 	if len(apart) > 0 {
 		slices.Sort(apart)
-		found = append(found, Finding{Severity: Warning, What: "other hosts' clocks are ahead of this one: " + strings.Join(apart, ", "), Why: why, Do: "find the host whose date is wrong: `date` on each"})
+		found = append(found, Finding{Severity: Warning, Summary: "other hosts' clocks are ahead of this one: " + strings.Join(apart, ", "), Impact: why, Remedy: "find the host whose date is wrong: `date` on each"})
 	}
 	return ifNone(found, fine("the clock is synchronised, and agrees with %d other hosts", len(c.ahead)))
 }

@@ -65,11 +65,11 @@ func judgeConsole(p port) (found []Finding) {
 	const why = "the operator's console gets only some of the keys, and its answers are mixed with others"
 	switch {
 	case p.err != nil:
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("serial port %s cannot be used: %v", p.name, p.err), Why: "the last way in is missing when the network is", Do: "correct hosts[].console.device in the site file, or switch the port on in the firmware"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("serial port %s cannot be used: %v", p.name, p.err), Impact: "the last way in is missing when the network is", Remedy: "correct hosts[].console.device in the site file, or switch the port on in the firmware"}}
 	case len(p.usedBy) > 0:
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("serial port %s is used by %v", p.name, p.usedBy[0]), Why: why, Do: mask + ", or end that program"})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("serial port %s is used by %v", p.name, p.usedBy[0]), Impact: why, Remedy: mask + ", or end that program"})
 	case p.kernel && !p.masked:
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("systemd starts a login prompt on %s at each boot, since the kernel uses that port", p.name), Why: why, Do: mask})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("systemd starts a login prompt on %s at each boot, since the kernel uses that port", p.name), Impact: why, Remedy: mask})
 	}
 	return ifNone(found, fine("serial port %s is free for the operator's console", p.name))
 }

@@ -75,15 +75,15 @@ func judgeCPUs(guests []int, c cpus) (found []Finding) {
 	}
 	missing, free := without(guests, c.online), without(c.online, guests)
 	if len(missing) > 0 {
-		return []Finding{{Severity: CostsAGuest, What: fmt.Sprintf("guest_cpus names CPUs %v, which this host does not have", missing), Why: "no guest starts here",
-			Do: fmt.Sprintf("name some of %v", c.online)}}
+		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("guest_cpus names CPUs %v, which this host does not have", missing), Impact: "no guest starts here",
+			Remedy: fmt.Sprintf("name some of %v", c.online)}}
 	}
 	if len(free) == 0 {
-		found = append(found, Finding{Severity: Warning, What: "guest_cpus names all CPUs of this host", Why: "a move takes CPU time from the guests", Do: "leave one or two to the host"})
+		found = append(found, Finding{Severity: Warning, Summary: "guest_cpus names all CPUs of this host", Impact: "a move takes CPU time from the guests", Remedy: "leave one or two to the host"})
 	}
 	if shared := without(guests, without(guests, c.services)); len(shared) > 0 && len(free) > 0 {
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("services of this host run on the guests' CPUs %v", shared), Why: "they take time from protection functions",
-			Do: fmt.Sprintf("set `CPUAffinity=%s` in /etc/systemd/system.conf, then reboot", strings.Trim(fmt.Sprint(free), "[]"))})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("services of this host run on the guests' CPUs %v", shared), Impact: "they take time from protection functions",
+			Remedy: fmt.Sprintf("set `CPUAffinity=%s` in /etc/systemd/system.conf, then reboot", strings.Trim(fmt.Sprint(free), "[]"))})
 	}
 	return ifNone(found, fine("CPUs %v are the guests' alone", guests))
 }

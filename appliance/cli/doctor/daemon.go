@@ -17,7 +17,7 @@ func (m *machine) checkDaemon(ctx context.Context) []Finding {
 	defer cancel()
 	s, err := rpc.NewLocalClient(m.socket).Status(ctx)
 	if err != nil {
-		found := []Finding{{Severity: Warning, What: "this host's daemon does not answer", Why: "without it this host neither runs guests nor votes", Do: "`systemctl enable --now bumpless`; its log: `journalctl -u bumpless`"}}
+		found := []Finding{{Severity: Warning, Summary: "this host's daemon does not answer", Impact: "without it this host neither runs guests nor votes", Remedy: "`systemctl enable --now bumpless`; its log: `journalctl -u bumpless`"}}
 		if m.self.Role == config.Server { // the daemon compares them, and warns
 			found = append(found, notChecked("whether the servers' CPUs have the same flags", err, "start this host's daemon"))
 		}
@@ -28,16 +28,16 @@ func (m *machine) checkDaemon(ctx context.Context) []Finding {
 
 func judgeStatus(role string, s api.Status) (found []Finding) {
 	if s.Leader == "" {
-		found = append(found, Finding{Severity: CostsAGuest, What: "the hosts have no leader", Why: "no guest is started or moved, and leases end", Do: "start the other hosts: more than half of all must reach each other; on a new site say `bumpless init` on one of them, once"})
+		found = append(found, Finding{Severity: Critical, Summary: "the hosts have no leader", Impact: "no guest is started or moved, and leases end", Remedy: "start the other hosts: more than half of all must reach each other; on a new site say `bumpless init` on one of them, once"})
 	}
 	if s.WatchdogWithheld != "" {
-		found = append(found, Finding{Severity: CostsAGuest, What: "the watchdog is not petted: " + s.WatchdogWithheld, Why: "this host will be reset", Do: "`bumpless status` and `journalctl -u bumpless`"})
+		found = append(found, Finding{Severity: Critical, Summary: "the watchdog is not petted: " + s.WatchdogWithheld, Impact: "this host will be reset", Remedy: "`bumpless status` and `journalctl -u bumpless`"})
 	}
 	if role == config.Server && s.LeaseLeftS <= 0 {
-		found = append(found, Finding{Severity: CostsAGuest, What: "this host has no lease", Why: "it may start no guest, and kills those that run, but for `when_isolated: run`", Do: "look at the findings about LANs, and at `bumpless status` of the leader"})
+		found = append(found, Finding{Severity: Critical, Summary: "this host has no lease", Impact: "it may start no guest, and kills those that run, but for `when_isolated: run`", Remedy: "look at the findings about LANs, and at `bumpless status` of the leader"})
 	}
 	for _, text := range s.Warnings {
-		found = append(found, Finding{Severity: Warning, What: "the daemon warns: " + text})
+		found = append(found, Finding{Severity: Warning, Summary: "the daemon warns: " + text})
 	}
 	return ifNone(found, fine("the daemon runs; %s leads", s.Leader))
 }

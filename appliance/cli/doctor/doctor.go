@@ -86,7 +86,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 // forRole: a witness runs no guest, so that its faults cost the site a vote.
 func forRole(role string, list []Finding) []Finding {
 	for i := range list {
-		if role == config.Witness && list[i].Severity == CostsAGuest {
+		if role == config.Witness && list[i].Severity == Critical {
 			list[i].Severity = Warning
 		}
 	}
@@ -96,7 +96,7 @@ func forRole(role string, list []Finding) []Finding {
 // dropRepeated leaves out what the daemon says of something that a check has found itself.
 func dropRepeated(list []Finding) []Finding {
 	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool {
-		return f.Check == daemonCheck && slices.ContainsFunc(list, func(g Finding) bool { return g.Check != daemonCheck && strings.Contains(f.What, g.What) })
+		return f.Check == daemonCheck && slices.ContainsFunc(list, func(g Finding) bool { return g.Check != daemonCheck && strings.Contains(f.Summary, g.Summary) })
 	})
 }
 

@@ -20,8 +20,8 @@ func TestACheckThatHangsIsNotTakenForFine(t *testing.T) {
 }
 
 func TestAWitnessHasNoGuestToLose(t *testing.T) {
-	for role, want := range map[string]Severity{config.Server: CostsAGuest, config.Witness: Warning} {
-		if got := forRole(role, []Finding{{Severity: CostsAGuest}})[0].Severity; got != want {
+	for role, want := range map[string]Severity{config.Server: Critical, config.Witness: Warning} {
+		if got := forRole(role, []Finding{{Severity: Critical}})[0].Severity; got != want {
 			t.Errorf("%s: %s, want %s", role, got, want)
 		}
 	}

@@ -12,25 +12,25 @@ type Severity string
 
 // Severities, the worst first.
 const (
-	// CostsAGuest: a guest cannot start or run on this host, or stops although nobody
+	// Critical: a guest cannot start or run on this host, or stops although nobody
 	// has to stop it.
-	CostsAGuest Severity = "costs-a-guest"
+	Critical Severity = "critical"
 	// Warning: guests run, and something is lost: redundancy, time, a planned move.
 	Warning Severity = "warning"
 	// NotChecked: nothing is known, which is not the same as fine.
 	NotChecked Severity = "not-checked"
-	Fine       Severity = "fine"
+	OK         Severity = "ok"
 )
 
-var ranks = map[Severity]int{CostsAGuest: 3, Warning: 2, NotChecked: 1, Fine: 0}
+var ranks = map[Severity]int{Critical: 3, Warning: 2, NotChecked: 1, OK: 0}
 
 // Finding is what a check says.
 type Finding struct {
 	Check    string   `json:"check"`
 	Severity Severity `json:"severity"`
-	What     string   `json:"what"`          // was found
-	Why      string   `json:"why,omitempty"` // that matters
-	Do       string   `json:"do,omitempty"`  // to mend it, with a command where there is one
+	Summary  string   `json:"summary"`          // was found
+	Impact   string   `json:"impact,omitempty"` // that matters
+	Remedy   string   `json:"remedy,omitempty"` // to mend it, with a command where there is one
 }
 
 // Report of all checks.
@@ -43,7 +43,7 @@ type Report struct {
 // Worst severity in the report.
 func (r Report) Worst() Severity {
 	if len(r.Findings) == 0 {
-		return Fine
+		return OK
 	}
 	return r.Findings[0].Severity
 }
@@ -63,12 +63,12 @@ func sortFindings(list []Finding) {
 }
 
 func fine(format string, args ...any) Finding {
-	return Finding{Severity: Fine, What: fmt.Sprintf(format, args...)}
+	return Finding{Severity: OK, Summary: fmt.Sprintf(format, args...)}
 }
 
 // notChecked says what is not known, and what to do so that it can be.
 func notChecked(what string, cause error, do string) Finding {
-	return Finding{Severity: NotChecked, What: what, Why: oneLine(cause), Do: do}
+	return Finding{Severity: NotChecked, Summary: what, Impact: oneLine(cause), Remedy: do}
 }
 
 // oneLine is an error's text; joined errors stand on a line each.

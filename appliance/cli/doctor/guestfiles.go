@@ -46,16 +46,16 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 	for _, g := range m.site.Guests {
 		if g.Kernel == "" && g.Firmware != config.FirmwareBIOS {
 			if _, _, err := firmware.Find(firmware.Kind(g.Firmware)); err != nil {
-				found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("guest %s: %v", g.Name, err), Why: "it does not start on this host", Do: "`apt install ovmf`"})
+				found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("guest %s: %v", g.Name, err), Impact: "it does not start on this host", Remedy: "`apt install ovmf`"})
 			}
 		}
 		for _, path := range filesOf(g) {
 			if err := readable(path); err != nil {
-				found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("guest %s: %v", g.Name, err), Why: "it does not start on this host", Do: "copy the file from another server: `scp -p HOST:" + path + " " + path + "`"})
+				found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("guest %s: %v", g.Name, err), Impact: "it does not start on this host", Remedy: "copy the file from another server: `scp -p HOST:" + path + " " + path + "`"})
 			}
 		}
 		if err := stationbus.Check(g); err != nil {
-			found = append(found, Finding{Severity: Warning, What: err.Error(), Why: "the guest is not proved able to trip, so that its partners are not moved", Do: "correct the file, or guests[].streams in the site file"})
+			found = append(found, Finding{Severity: Warning, Summary: err.Error(), Impact: "the guest is not proved able to trip, so that its partners are not moved", Remedy: "correct the file, or guests[].streams in the site file"})
 		}
 		found = append(found, judgeUser(g)...)
 		for _, d := range g.Disks {
@@ -72,18 +72,18 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 		}
 	}
 	if hook := m.site.Move.BeforeStop; hook != "" && unix.Access(hook, unix.X_OK) != nil {
-		found = append(found, Finding{Severity: Warning, What: "move.before_stop names " + hook + ", which cannot be run", Why: "every move from this host is refused", Do: "copy it from another server, with mode 755"})
+		found = append(found, Finding{Severity: Warning, Summary: "move.before_stop names " + hook + ", which cannot be run", Impact: "every move from this host is refused", Remedy: "copy it from another server, with mode 755"})
 	}
 	return ifNone(found, fine("the files of all guests are there (%d)", len(m.site.Guests)))
 }
 
 // judgeUser names a guest whose QEMU cannot have a user of its own (package guest, user.go).
 func judgeUser(g config.Guest) []Finding {
-	if !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandsInFor != "" }) {
+	if !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor != "" }) {
 		return nil
 	}
-	return []Finding{{Severity: Warning, What: fmt.Sprintf("guest %s: its QEMU runs as root", g.Name), Why: "it opens the guest's network card anew after a move: who breaks out of this guest is root on its host",
-		Do: "run trusted software in it only, or take stands_in_for out: the guest then does not move while it runs"}}
+	return []Finding{{Severity: Warning, Summary: fmt.Sprintf("guest %s: its QEMU runs as root", g.Name), Impact: "it opens the guest's network card anew after a move: who breaks out of this guest is root on its host",
+		Remedy: "run trusted software in it only, or take standby_for out: the guest then does not move while it runs"}}
 }
 
 // filesOf a guest that only have to be read.
@@ -136,32 +136,32 @@ func judgeCeph(guest string, image rbd.Image, err error) []Finding {
 	if err == nil {
 		return nil
 	}
-	return []Finding{{Severity: CostsAGuest, What: fmt.Sprintf("disk %s%s of guest %s: %v", rbd.Prefix, image, guest, err), Why: "the guest does not start on this host, and cannot be moved to it",
-		Do: "mend that; \"Disks in Ceph\" in OPERATING.md has all that a server needs"}}
+	return []Finding{{Severity: Critical, Summary: fmt.Sprintf("disk %s%s of guest %s: %v", rbd.Prefix, image, guest, err), Impact: "the guest does not start on this host, and cannot be moved to it",
+		Remedy: "mend that; \"Disks in Ceph\" in OPERATING.md has all that a server needs"}}
 }
 
 func judgeImage(i image) []Finding {
 	name := fmt.Sprintf("disk %s of guest %s", i.disk.Path, i.guest)
 	local := i.disk.Kind == config.DiskLocal
-	costs := Finding{Severity: CostsAGuest, Why: "the guest does not start on this host"}
+	costs := Finding{Severity: Critical, Impact: "the guest does not start on this host"}
 	switch {
 	case local && errors.Is(i.err, fs.ErrNotExist) && i.room == nil:
 		if !i.first {
 			return nil // a move makes it
 		}
-		return []Finding{{Severity: Warning, What: name + " does not exist", Why: "a move makes it, a first start does not", Do: "make it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format + fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB)}}
+		return []Finding{{Severity: Warning, Summary: name + " does not exist", Impact: "a move makes it, a first start does not", Remedy: "make it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format + fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB)}}
 	case local && !i.here && i.room != nil:
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", name, i.room), Why: "the guest cannot be moved to this host", Do: "make room"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s: %v", name, i.room), Impact: "the guest cannot be moved to this host", Remedy: "make room"}}
 	case i.err != nil:
-		costs.What, costs.Do = fmt.Sprintf("%s: %v", name, i.err), "mount the storage that holds it, or correct the path in the site file"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: %v", name, i.err), "mount the storage that holds it, or correct the path in the site file"
 	case i.lock != nil:
-		costs.What, costs.Do = fmt.Sprintf("%s: its file system has no locks: %v", name, i.lock), "put it on one that has: they keep a second copy of the guest from the disk"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no locks: %v", name, i.lock), "put it on one that has: they keep a second copy of the guest from the disk"
 	case i.direct != nil:
-		costs.What, costs.Do = fmt.Sprintf("%s: its file system has no direct I/O: %v", name, i.direct), "put it on one that has"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no direct I/O: %v", name, i.direct), "put it on one that has"
 	case local && i.locked && !i.here:
-		costs.What, costs.Do = name+" is locked by another program", "end that program: `lsof "+i.disk.Path+"`"
+		costs.Summary, costs.Remedy = name+" is locked by another program", "end that program: `lsof "+i.disk.Path+"`"
 	case i.disk.SizeMiB > 0 && i.disk.Format == config.FormatRaw && i.sizeMiB < int64(i.disk.SizeMiB):
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("%s has %d MiB; the site file says %d", name, i.sizeMiB, i.disk.SizeMiB), Why: "the other hosts make it with another size, and its moves fail", Do: "correct size_mib in the site file"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB; the site file says %d", name, i.sizeMiB, i.disk.SizeMiB), Impact: "the other hosts make it with another size, and its moves fail", Remedy: "correct size_mib in the site file"}}
 	default:
 		return nil
 	}

@@ -31,9 +31,9 @@ func expect(t *testing.T, got []Finding, want ...string) {
 	t.Helper()
 	var texts []string
 	for _, f := range got {
-		texts = append(texts, string(f.Severity)+" "+f.What)
-		if bad := f.Severity == CostsAGuest || f.Severity == Warning; bad && (f.Why == "" || f.Do == "") {
-			t.Errorf("%q does not say why it matters, or what to do", f.What)
+		texts = append(texts, string(f.Severity)+" "+f.Summary)
+		if bad := f.Severity == Critical || f.Severity == Warning; bad && (f.Impact == "" || f.Remedy == "") {
+			t.Errorf("%q does not say why it matters, or what to do", f.Summary)
 		}
 	}
 	for _, w := range want {
@@ -65,7 +65,7 @@ func TestAddressesAreJudged(t *testing.T) {
 	}{
 		{"all is well", self, []nic{a, b}, []string{"fine LAN A 10.1.0.1 on eth0"}},
 		{"one is missing", self, []nic{a}, []string{"warning no interface has the address 10.2.0.1 (LAN B)"}},
-		{"both are missing", self, nil, []string{"costs-a-guest 10.1.0.1", "costs-a-guest 10.2.0.1"}},
+		{"both are missing", self, nil, []string{"critical 10.1.0.1", "critical 10.2.0.1"}},
 		{"down", self, []nic{a, down}, []string{"warning interface eth1 (LAN B) is down"}},
 		{"no cable", self, []nic{a, unplugged}, []string{"warning interface eth1 (LAN B) has no link"}},
 		{"one port for both", self, []nic{both}, []string{"warning both on interface eth0"}},
@@ -95,9 +95,9 @@ func TestPathsToOtherHostsAreJudged(t *testing.T) {
 		{"all is well", []*path{over("b", "LAN A", nil), over("b", "LAN B", nil)}, []string{"fine LAN A", "fine LAN B"}},
 		{"one LAN is dead", []*path{over("b", "LAN A", dead), over("b", "LAN B", nil)}, []string{"warning no answer from host b over LAN A", "fine LAN B"}},
 		{"one host is off", []*path{over("b", "LAN A", dead), over("c", "LAN A", nil)}, []string{"warning host b does not answer over any LAN", "fine host c"}},
-		{"no host answers", []*path{over("b", "LAN A", dead), over("c", "LAN A", dead)}, []string{"costs-a-guest host b", "costs-a-guest host c"}},
+		{"no host answers", []*path{over("b", "LAN A", dead), over("c", "LAN A", dead)}, []string{"critical host b", "critical host c"}},
 		{"large frames are lost on one LAN", []*path{over("b", "LAN A", small), over("b", "LAN B", nil)}, []string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; those of 1400 bytes pass", "fine LAN B"}},
-		{"large frames are lost on both", []*path{over("b", "LAN A", small), over("b", "LAN B", small)}, []string{"costs-a-guest LAN A", "costs-a-guest LAN B"}},
+		{"large frames are lost on both", []*path{over("b", "LAN A", small), over("b", "LAN B", small)}, []string{"critical LAN A", "critical LAN B"}},
 		{"ICMP is blocked", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{0, 0, 0} })}, []string{"not-checked the size of frames"}},
 		{"the API is blocked on one LAN", []*path{over("b", "LAN A", func(p *path) { p.api = refused }), over("b", "LAN B", nil)}, []string{"warning the port of the control API", "fine LAN B"}},
 		{"the log's port is blocked", []*path{over("b", "LAN A", func(p *path) { p.raft = refused })}, []string{"warning the port of the replicated log"}},
@@ -124,16 +124,16 @@ func TestStateDirIsJudged(t *testing.T) {
 	}{
 		{"a disk", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: quickly}, "fine 9999 MiB free"},
 		{"not made yet", volume{dir: "/s", kind: ext4, freeMiB: 9999}, "fine will be made"},
-		{"tmpfs", volume{dir: "/s", exists: true, kind: unix.TMPFS_MAGIC, freeMiB: 9999, syncs: quickly}, "costs-a-guest (tmpfs)"},
-		{"live system", volume{dir: "/s", kind: unix.OVERLAYFS_SUPER_MAGIC, freeMiB: 9999}, "costs-a-guest (overlay)"},
-		{"read-only", volume{dir: "/s", exists: true, kind: ext4, readOnly: true, freeMiB: 9999}, "costs-a-guest read-only"},
-		{"broken", volume{dir: "/s", exists: true, kind: ext4, failed: unix.EIO, freeMiB: 9999}, "costs-a-guest input/output error"},
+		{"tmpfs", volume{dir: "/s", exists: true, kind: unix.TMPFS_MAGIC, freeMiB: 9999, syncs: quickly}, "critical (tmpfs)"},
+		{"live system", volume{dir: "/s", kind: unix.OVERLAYFS_SUPER_MAGIC, freeMiB: 9999}, "critical (overlay)"},
+		{"read-only", volume{dir: "/s", exists: true, kind: ext4, readOnly: true, freeMiB: 9999}, "critical read-only"},
+		{"broken", volume{dir: "/s", exists: true, kind: ext4, failed: unix.EIO, freeMiB: 9999}, "critical input/output error"},
 		{"full", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 12, syncs: quickly}, "warning 12 MiB free"},
 		{"slow", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: slowly}, "warning takes 80ms"},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, judgeState(c.v), c.want) })
 	}
-	expect(t, judgeRun(volume{dir: "/r", kind: ext4}), "costs-a-guest not on a tmpfs")
+	expect(t, judgeRun(volume{dir: "/r", kind: ext4}), "critical not on a tmpfs")
 	expect(t, judgeRun(volume{dir: "/r", kind: unix.TMPFS_MAGIC}), "fine tmpfs")
 }
 
@@ -143,7 +143,7 @@ func TestPeersThatCouldNotBeAskedAreNotBlamed(t *testing.T) {
 		want    string
 	}{{true, "give this host its certificate"}, {false, "where a daemon does not run, start it"}} {
 		found := silentPeers("the dates", map[string]peer{"host-b": {err: unix.ENOENT, unasked: c.unasked}})
-		if len(found) != 1 || !strings.HasPrefix(found[0].Do, c.want) {
+		if len(found) != 1 || !strings.HasPrefix(found[0].Remedy, c.want) {
 			t.Errorf("silentPeers(unasked %v) = %+v; want the advice to begin with %q", c.unasked, found, c.want)
 		}
 	}
@@ -170,9 +170,9 @@ func TestWatchdogIsJudged(t *testing.T) {
 	}{
 		{"free", good, nil, []string{"fine iTCO_wdt"}},
 		{"held by us", good, ours, []string{"fine iTCO_wdt"}},
-		{"held by systemd", good, systemd, []string{"costs-a-guest used by init (process 1)"}},
-		{"disarms when closed", with(func(d *device.Description) { d.Disarms = errors.New("stops the countdown") }), nil, []string{"costs-a-guest stops the countdown"}},
-		{"too slow", with(func(d *device.Description) { d.Min = 10 * time.Second }), nil, []string{"costs-a-guest waits for 10s at least"}},
+		{"held by systemd", good, systemd, []string{"critical used by init (process 1)"}},
+		{"disarms when closed", with(func(d *device.Description) { d.Disarms = errors.New("stops the countdown") }), nil, []string{"critical stops the countdown"}},
+		{"too slow", with(func(d *device.Description) { d.Min = 10 * time.Second }), nil, []string{"critical waits for 10s at least"}},
 		{"too quick", with(func(d *device.Description) { d.Min, d.Max = 0, 2*time.Second }), nil, []string{"warning waits for 2s at most"}},
 		{"of the kernel", with(func(d *device.Description) { d.Identity = "Software Watchdog" }), nil, []string{"warning softdog"}},
 		{"not known", device.Description{Device: "/dev/watchdog"}, nil, []string{"not-checked nowayout"}},
@@ -183,9 +183,9 @@ func TestWatchdogIsJudged(t *testing.T) {
 
 func TestMemoryAndKVMAreJudged(t *testing.T) {
 	expect(t, judgeMemory(1024, 4096), "fine 1024 of 4096 MiB")
-	expect(t, judgeMemory(4000, 4096), "costs-a-guest memory_for_guests_mib is 4000")
+	expect(t, judgeMemory(4000, 4096), "critical memory_for_guests_mib is 4000")
 	expect(t, judgeKVM(nil), "fine KVM")
-	expect(t, judgeKVM(fs.ErrNotExist), "costs-a-guest KVM cannot be used")
+	expect(t, judgeKVM(fs.ErrNotExist), "critical KVM cannot be used")
 }
 
 func TestCPUsAreJudged(t *testing.T) {
@@ -198,7 +198,7 @@ func TestCPUsAreJudged(t *testing.T) {
 	}{
 		{"shared", nil, cpus{online: all, services: all}, []string{"fine share all 4"}},
 		{"their own", []int{2, 3}, cpus{online: all, services: []int{0, 1}}, []string{"fine the guests' alone"}},
-		{"not there", []int{3, 4}, cpus{online: all, services: all}, []string{"costs-a-guest CPUs [4]"}},
+		{"not there", []int{3, 4}, cpus{online: all, services: all}, []string{"critical CPUs [4]"}},
 		{"with services", []int{2, 3}, cpus{online: all, services: all}, []string{"warning services of this host run on the guests' CPUs [2 3]"}},
 		{"none left", all, cpus{online: all, services: all}, []string{"warning names all CPUs"}},
 	} {
@@ -237,12 +237,12 @@ func TestDisksAreJudged(t *testing.T) {
 		{"the first start needs it", image{disk: local, err: fs.ErrNotExist, first: true}, []string{"warning does not exist"}},
 		{"no room for a move", image{disk: local, err: fs.ErrNotExist, room: errors.New("3 MiB are free")}, []string{"warning 3 MiB are free"}},
 		{"another size", image{disk: local, sizeMiB: 9}, []string{"warning has 9 MiB"}},
-		{"in use", image{disk: local, sizeMiB: 10, locked: true}, []string{"costs-a-guest locked by another program"}},
+		{"in use", image{disk: local, sizeMiB: 10, locked: true}, []string{"critical locked by another program"}},
 		{"in use by the guest", image{disk: local, sizeMiB: 10, locked: true, here: true}, nil},
 		{"in use by the guest on another host", image{disk: shared, locked: true}, nil},
-		{"not mounted", image{disk: shared, err: fs.ErrNotExist}, []string{"costs-a-guest does not exist"}},
-		{"no locks", image{disk: shared, lock: unix.ENOLCK}, []string{"costs-a-guest no locks"}},
-		{"no direct I/O", image{disk: shared, direct: unix.EINVAL}, []string{"costs-a-guest no direct I/O"}},
+		{"not mounted", image{disk: shared, err: fs.ErrNotExist}, []string{"critical does not exist"}},
+		{"no locks", image{disk: shared, lock: unix.ENOLCK}, []string{"critical no locks"}},
+		{"no direct I/O", image{disk: shared, direct: unix.EINVAL}, []string{"critical no direct I/O"}},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, judgeImage(c.i), c.want...) })
 	}
@@ -250,28 +250,28 @@ func TestDisksAreJudged(t *testing.T) {
 
 func TestAGuestWhoseQEMUIsRootIsNamed(t *testing.T) {
 	expect(t, judgeUser(config.Guest{Name: "scada", Ports: []config.Port{{}}}))
-	expect(t, judgeUser(config.Guest{Name: "scada", Ports: []config.Port{{}, {StandsInFor: "card"}}}), "warning guest scada: its QEMU runs as root")
+	expect(t, judgeUser(config.Guest{Name: "scada", Ports: []config.Port{{}, {StandbyFor: "card"}}}), "warning guest scada: its QEMU runs as root")
 }
 
 func TestADiskInCephThatCannotBeOpenedCostsAGuest(t *testing.T) {
 	image := rbd.Image{Pool: "vms", Name: "scada"}
 	expect(t, judgeCeph("scada", image, nil))
-	expect(t, judgeCeph("scada", image, errors.New("no driver")), "costs-a-guest disk rbd:vms/scada of guest scada: no driver")
+	expect(t, judgeCeph("scada", image, errors.New("no driver")), "critical disk rbd:vms/scada of guest scada: no driver")
 }
 
 func TestBridgeIsJudgedByItsOwnRules(t *testing.T) {
 	good := bridge.State{Name: "br-bus", Exists: true, IsBridge: true, Up: true, GroupForwardMask: 0x4000,
 		Ports: []bridge.Port{{Name: "eth2", Up: true, Carrier: true, State: driver.BridgePortStateForwarding}}}
 	expect(t, judgeBridge(good), "fine br-bus passes the guests' frames to eth2")
-	expect(t, judgeBridge(bridge.State{Name: "br-bus"}), "costs-a-guest does not exist")
+	expect(t, judgeBridge(bridge.State{Name: "br-bus"}), "critical does not exist")
 	bad := good
 	bad.STP, bad.ForwardDelay, bad.GroupForwardMask, bad.Firewall.NotChecked = true, 15*time.Second, 0, "permission denied"
-	expect(t, judgeBridge(bad), "costs-a-guest speaks STP", "warning PTP", "not-checked the firewall")
+	expect(t, judgeBridge(bad), "critical speaks STP", "warning PTP", "not-checked the firewall")
 }
 
 func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
-	stp, drift := Finding{Check: "bus", What: "bridge br-bus speaks STP"}, Finding{Check: daemonCheck, What: "the daemon warns: site files differ"}
-	got := dropRepeated([]Finding{{Check: daemonCheck, What: "the daemon warns: bridge br-bus speaks STP: guests are not heard"}, stp, drift})
+	stp, drift := Finding{Check: "bus", Summary: "bridge br-bus speaks STP"}, Finding{Check: daemonCheck, Summary: "the daemon warns: site files differ"}
+	got := dropRepeated([]Finding{{Check: daemonCheck, Summary: "the daemon warns: bridge br-bus speaks STP: guests are not heard"}, stp, drift})
 	if want := []Finding{stp, drift}; !slices.Equal(got, want) {
 		t.Errorf("dropRepeated() = %+v; want %+v", got, want)
 	}
@@ -280,7 +280,7 @@ func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
 func TestTheDaemonsOwnWordIsJudged(t *testing.T) {
 	expect(t, judgeStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "fine b leads")
 	expect(t, judgeStatus(config.Witness, api.Status{Leader: "b"}), "fine b leads")
-	expect(t, judgeStatus(config.Server, api.Status{WatchdogWithheld: "no lease"}), "costs-a-guest no leader", "costs-a-guest not petted: no lease", "costs-a-guest no lease")
+	expect(t, judgeStatus(config.Server, api.Status{WatchdogWithheld: "no lease"}), "critical no leader", "critical not petted: no lease", "critical no lease")
 }
 
 func TestWhatDelaysGuestsIsJudged(t *testing.T) {

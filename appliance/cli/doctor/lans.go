@@ -125,8 +125,8 @@ func judgeLANs(paths []*path) (found []Finding) {
 		list := byHost[host]
 		if !slices.ContainsFunc(list, func(p *path) bool { return !p.dead() }) {
 			unreached++
-			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("host %s does not answer over any LAN", host),
-				Why: "while it is away no other host may fail", Do: "check that it is switched on, then its addresses and cables"})
+			found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("host %s does not answer over any LAN", host),
+				Impact: "while it is away no other host may fail", Remedy: "check that it is switched on, then its addresses and cables"})
 			continue
 		}
 		for _, p := range list {
@@ -135,7 +135,7 @@ func judgeLANs(paths []*path) (found []Finding) {
 	}
 	if unreached > 0 && unreached == len(hosts) {
 		for i := range found {
-			found[i].Severity, found[i].Why = CostsAGuest, "a host that reaches no other one gets no lease, and runs no guest"
+			found[i].Severity, found[i].Impact = Critical, "a host that reaches no other one gets no lease, and runs no guest"
 		}
 	}
 	return found
@@ -147,7 +147,7 @@ func (p *path) judge(all []*path) []Finding {
 	answers := slices.ContainsFunc(all, func(p *path) bool { return p.api == nil })
 	switch {
 	case p.dead():
-		return []Finding{{Severity: Warning, What: "no answer from " + at, Why: "the loss of the other LAN separates the hosts", Do: "check the cable, the switch and the address at both ends"}}
+		return []Finding{{Severity: Warning, Summary: "no answer from " + at, Impact: "the loss of the other LAN separates the hosts", Remedy: "check the cable, the switch and the address at both ends"}}
 	case p.unsent != nil:
 		return []Finding{notChecked("the size of frames to "+at, p.unsent, "run it as root")}
 	case p.largest() == 0:
@@ -159,8 +159,8 @@ func (p *path) judge(all []*path) []Finding {
 	case answers && p.raft != nil:
 		return []Finding{p.blocked("replicated log", p.raft, at)}
 	case p.answered[0] < echoRounds:
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
-			Why: "moves are slow or refused, and leases come late", Do: "check the cable, and the counters of errors: `ip -s link`"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
+			Impact: "moves are slow or refused, and leases come late", Remedy: "check the cable, and the counters of errors: `ip -s link`"}}
 	}
 	list := []Finding{fine("%s: packets of %d bytes pass both ways", at, p.mtu())}
 	if !answers && p == all[0] {
@@ -170,9 +170,9 @@ func (p *path) judge(all []*path) []Finding {
 }
 
 func (p *path) tooSmall(all []*path, at string) Finding {
-	f := Finding{Severity: CostsAGuest, What: fmt.Sprintf("packets of %d bytes to %s are lost; those of %d bytes pass", p.mtu(), at, p.largest()),
-		Why: "small messages pass and large ones do not: the replicated log and moves hang",
-		Do:  fmt.Sprintf("set the same MTU on both hosts and all switches between them; until then `ip link set INTERFACE mtu %d` on both hosts", p.largest())}
+	f := Finding{Severity: Critical, Summary: fmt.Sprintf("packets of %d bytes to %s are lost; those of %d bytes pass", p.mtu(), at, p.largest()),
+		Impact: "small messages pass and large ones do not: the replicated log and moves hang",
+		Remedy: fmt.Sprintf("set the same MTU on both hosts and all switches between them; until then `ip link set INTERFACE mtu %d` on both hosts", p.largest())}
 	if slices.ContainsFunc(all, func(p *path) bool { return p.api == nil && p.whole() }) {
 		f.Severity = Warning
 	}
@@ -180,6 +180,6 @@ func (p *path) tooSmall(all []*path, at string) Finding {
 }
 
 func (p *path) blocked(what string, err error, at string) Finding {
-	return Finding{Severity: Warning, What: fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
-		Why: "the hosts have one LAN less than they seem to have", Do: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`"}
+	return Finding{Severity: Warning, Summary: fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
+		Impact: "the hosts have one LAN less than they seem to have", Remedy: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`"}
 }

@@ -22,6 +22,6 @@ func judgeLimits(root string) Finding {
 	if len(missing) == 0 {
 		return fine("control groups can keep other programs from the guests' CPU time, memory and disks")
 	}
-	return Finding{Severity: Warning, What: "the kernel has no control groups (version 2) for " + strings.Join(missing, ", "),
-		Why: "other programs on this host may take what guests need", Do: "boot with `systemd.unified_cgroup_hierarchy=1`; until then run nothing else on this host"}
+	return Finding{Severity: Warning, Summary: "the kernel has no control groups (version 2) for " + strings.Join(missing, ", "),
+		Impact: "other programs on this host may take what guests need", Remedy: "boot with `systemd.unified_cgroup_hierarchy=1`; until then run nothing else on this host"}
 }

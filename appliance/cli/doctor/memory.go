@@ -20,8 +20,8 @@ func (m *machine) checkMemory(context.Context) []Finding {
 
 func judgeMemory(forGuestsMiB, totalMiB int) []Finding {
 	if forGuestsMiB+hostMiB > totalMiB {
-		return []Finding{{Severity: CostsAGuest, What: fmt.Sprintf("memory_for_guests_mib is %d, and this host has %d MiB", forGuestsMiB, totalMiB),
-			Why: "guests that are placed here do not start, or the kernel kills one", Do: fmt.Sprintf("set it to %d at most: the host needs some itself", max(0, totalMiB-hostMiB))}}
+		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("memory_for_guests_mib is %d, and this host has %d MiB", forGuestsMiB, totalMiB),
+			Impact: "guests that are placed here do not start, or the kernel kills one", Remedy: fmt.Sprintf("set it to %d at most: the host needs some itself", max(0, totalMiB-hostMiB))}}
 	}
 	return []Finding{fine("%d of %d MiB are for guests", forGuestsMiB, totalMiB)}
 }

@@ -24,16 +24,16 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 	if m.site.QEMU.Accel == "kvm" {
 		found = judgeKVM(kvm())
 	} else {
-		found = []Finding{{Severity: Warning, What: "qemu.accel is " + m.site.QEMU.Accel, Why: "guests are emulated, many times slower than on KVM: for trials only", Do: "set it to kvm"}}
+		found = []Finding{{Severity: Warning, Summary: "qemu.accel is " + m.site.QEMU.Accel, Impact: "guests are emulated, many times slower than on KVM: for trials only", Remedy: "set it to kvm"}}
 	}
 	here, err := (&qemu.Runner{Binary: m.site.QEMU.Binary}).Program(ctx)
 	if err != nil {
-		return append(found, Finding{Severity: CostsAGuest, What: err.Error(), Why: "no guest starts here", Do: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), or correct qemu.binary in the site file"})
+		return append(found, Finding{Severity: Critical, Summary: err.Error(), Impact: "no guest starts here", Remedy: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), or correct qemu.binary in the site file"})
 	}
 	for _, g := range m.site.Guests {
 		if g.Hypervisor == config.QEMUHypervisor && !slices.Contains(here.Machines, g.Machine) {
-			found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion, g.Machine, g.Name),
-				Why: "it does not start here", Do: "install the QEMU of the other servers, or name a type that all have: `" + m.site.QEMU.Binary + " -M help`"})
+			found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion, g.Machine, g.Name),
+				Impact: "it does not start here", Remedy: "install the QEMU of the other servers, or name a type that all have: `" + m.site.QEMU.Binary + " -M help`"})
 		}
 	}
 	here.Tested, err = compat.Known(compat.FileIn(m.site.StateDir))
@@ -75,7 +75,7 @@ func kvm() error {
 
 func judgeKVM(err error) []Finding {
 	if err != nil {
-		return []Finding{{Severity: CostsAGuest, What: "KVM cannot be used: " + err.Error(), Why: "no guest starts here", Do: "switch on VT-x or AMD-V in the firmware, then `modprobe kvm_intel` or `modprobe kvm_amd`"}}
+		return []Finding{{Severity: Critical, Summary: "KVM cannot be used: " + err.Error(), Impact: "no guest starts here", Remedy: "switch on VT-x or AMD-V in the firmware, then `modprobe kvm_intel` or `modprobe kvm_amd`"}}
 	}
 	return []Finding{fine("KVM can be used")}
 }
@@ -107,7 +107,7 @@ func judgeDifference(here vm.Capabilities, guests []compat.Pair, host string, th
 	differ := fmt.Sprintf("QEMU is %s here, and %s on host %s", here.QEMUVersion, there.QEMUVersion, host)
 	const install = "install the same version on all servers, then `apt-mark hold qemu-system-x86`"
 	if !compat.Comparable(here.QEMUVersion, there.QEMUVersion) {
-		return Finding{Severity: Warning, What: differ, Why: "no guest moves between them while it runs", Do: install}
+		return Finding{Severity: Warning, Summary: differ, Impact: "no guest moves between them while it runs", Remedy: install}
 	}
 	tested := slices.Concat(here.Tested, there.Tested)
 	for _, p := range guests {
@@ -116,10 +116,10 @@ func judgeDifference(here vm.Capabilities, guests []compat.Pair, host string, th
 		for _, p := range []compat.Pair{p, back} {
 			switch test, tried := compat.Newest(tested, p); {
 			case !tried:
-				return Finding{Severity: Warning, What: differ, Why: fmt.Sprintf("moves of a running %s from %s to %s were not tested, and are refused", p.Machine, p.From, p.To),
-					Do: "`" + compat.Command(p.Machine) + "`, with the other host's QEMU; or " + install}
+				return Finding{Severity: Warning, Summary: differ, Impact: fmt.Sprintf("moves of a running %s from %s to %s were not tested, and are refused", p.Machine, p.From, p.To),
+					Remedy: "`" + compat.Command(p.Machine) + "`, with the other host's QEMU; or " + install}
 			case test.Failed != "":
-				return Finding{Severity: Warning, What: differ, Why: fmt.Sprintf("a move of a running %s from %s to %s has failed when it was tested: %s", p.Machine, p.From, p.To, test.Failed), Do: install}
+				return Finding{Severity: Warning, Summary: differ, Impact: fmt.Sprintf("a move of a running %s from %s to %s has failed when it was tested: %s", p.Machine, p.From, p.To, test.Failed), Remedy: install}
 			}
 		}
 	}

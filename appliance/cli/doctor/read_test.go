@@ -74,8 +74,8 @@ func TestCertificatesAreJudged(t *testing.T) {
 		want []string
 	}{
 		{"good", load(sites[0], "host-a"), []string{"fine good until"}},
-		{"of another site", load(sites[1], "host-a"), []string{"costs-a-guest is not accepted"}},
-		{"of a person", load(sites[0], "eva"), []string{"costs-a-guest is not accepted"}},
+		{"of another site", load(sites[1], "host-a"), []string{"critical is not accepted"}},
+		{"of a person", load(sites[0], "eva"), []string{"critical is not accepted"}},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, judgeCertificate("host-a", c.own, ca), c.want...) })
 	}
@@ -113,14 +113,14 @@ func TestADirectoryThatIsNotThereYetIsJudgedByItsParent(t *testing.T) {
 
 func TestWhatTheKernelDoesNotDivideIsAWarning(t *testing.T) {
 	root := t.TempDir()
-	if f := judgeLimits(root); f.Severity != Warning || !strings.Contains(f.What, "cpu, memory, io") {
+	if f := judgeLimits(root); f.Severity != Warning || !strings.Contains(f.Summary, "cpu, memory, io") {
 		t.Errorf("without control groups = %+v; want a warning", f)
 	}
 	dir := filepath.Join(root, "sys/fs/cgroup")
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "cgroup.controllers"), []byte("cpuset cpu io memory hugetlb\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if f := judgeLimits(root); f.Severity != Fine {
+	if f := judgeLimits(root); f.Severity != OK {
 		t.Errorf("with all of them = %+v; want it fine", f)
 	}
 }

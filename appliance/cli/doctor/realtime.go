@@ -86,7 +86,7 @@ func readTiming(root string, cpus []int) (timing, error) {
 
 func judgeTiming(t timing) (found []Finding) {
 	warn := func(what, why, do string) {
-		found = append(found, Finding{Severity: Warning, What: what, Why: why, Do: do})
+		found = append(found, Finding{Severity: Warning, Summary: what, Impact: why, Remedy: do})
 	}
 	for _, governor := range slices.Sorted(maps.Keys(t.governors)) {
 		if governor != "performance" {

@@ -91,21 +91,21 @@ func (v *volume) try() {
 func judgeState(v volume) (found []Finding) {
 	name := "state_dir " + v.dir
 	if kind := kinds[v.kind]; kind != "" {
-		found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("%s is on a file system that may forget at a reboot (%s)", name, kind),
-			Why: "a host that has lost its log does not know who runs a guest", Do: "put it on a disk: mount one there, or set state_dir in the site file"})
+		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s is on a file system that may forget at a reboot (%s)", name, kind),
+			Impact: "a host that has lost its log does not know who runs a guest", Remedy: "put it on a disk: mount one there, or set state_dir in the site file"})
 	}
 	const lost = "a host that cannot write its log cannot lead, and takes no new guest"
 	switch {
 	case v.readOnly:
-		found = append(found, Finding{Severity: CostsAGuest, What: name + " is read-only", Why: lost, Do: "look for errors of its disk (`dmesg`), then `mount -o remount,rw` it"})
+		found = append(found, Finding{Severity: Critical, Summary: name + " is read-only", Impact: lost, Remedy: "look for errors of its disk (`dmesg`), then `mount -o remount,rw` it"})
 	case v.failed != nil:
-		found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("%s takes no write: %v", name, v.failed), Why: lost, Do: "look for errors of its disk (`dmesg`), and for room (`df`)"})
+		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s takes no write: %v", name, v.failed), Impact: lost, Remedy: "look for errors of its disk (`dmesg`), and for room (`df`)"})
 	case v.freeMiB < leastMiB:
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s has %d MiB free", name, v.freeMiB), Why: lost, Do: fmt.Sprintf("make room for %d MiB at least", leastMiB)})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB free", name, v.freeMiB), Impact: lost, Remedy: fmt.Sprintf("make room for %d MiB at least", leastMiB)})
 	}
 	if n := len(v.syncs); n > 0 && v.syncs[n/2] > slowSync {
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("a small write to %s takes %v until it is on the disk", name, v.syncs[n/2].Round(time.Millisecond)),
-			Why: "every decision waits for it on a quorum of hosts", Do: "use a disk with power-loss protection, or one that nothing else loads: `iostat -x 1`"})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("a small write to %s takes %v until it is on the disk", name, v.syncs[n/2].Round(time.Millisecond)),
+			Impact: "every decision waits for it on a quorum of hosts", Remedy: "use a disk with power-loss protection, or one that nothing else loads: `iostat -x 1`"})
 	}
 	switch {
 	case len(found) > 0:
@@ -118,8 +118,8 @@ func judgeState(v volume) (found []Finding) {
 
 func judgeRun(v volume) []Finding {
 	if v.kind != unix.TMPFS_MAGIC {
-		return []Finding{{Severity: CostsAGuest, What: fmt.Sprintf("run_dir %s is not on a tmpfs", v.dir),
-			Why: "marks of guests and moves outlive a reboot, and are taken for those of this boot", Do: "set run_dir in the site file to a folder on a tmpfs: `findmnt -t tmpfs` lists them; /run is one wherever systemd runs"}}
+		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("run_dir %s is not on a tmpfs", v.dir),
+			Impact: "marks of guests and moves outlive a reboot, and are taken for those of this boot", Remedy: "set run_dir in the site file to a folder on a tmpfs: `findmnt -t tmpfs` lists them; /run is one wherever systemd runs"}}
 	}
 	return []Finding{fine("run_dir %s is on a tmpfs", v.dir)}
 }

@@ -31,14 +31,14 @@ func (m *machine) checkWatchdog(context.Context) []Finding {
 }
 
 func noWatchdog(err error, do string) Finding {
-	return Finding{Severity: CostsAGuest, What: err.Error(), Why: "nothing would reset this host when it hangs, so that it may run no guest", Do: do}
+	return Finding{Severity: Critical, Summary: err.Error(), Impact: "nothing would reset this host when it hangs, so that it may run no guest", Remedy: do}
 }
 
 func judgeWatchdog(d device.Description, timeout time.Duration, users []devusers.Process) (found []Finding) {
 	for _, p := range users {
 		if !slices.Contains(p.Words, "watchdog-holder") {
-			found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("watchdog %s is used by %v", d.Device, p), Why: "the daemon cannot open it, and does not start",
-				Do: "set RuntimeWatchdogSec=off in /etc/systemd/system.conf, or remove the package that pets it; then reboot"})
+			found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("watchdog %s is used by %v", d.Device, p), Impact: "the daemon cannot open it, and does not start",
+				Remedy: "set RuntimeWatchdogSec=off in /etc/systemd/system.conf, or remove the package that pets it; then reboot"})
 		}
 	}
 	if !d.Known {
@@ -49,14 +49,14 @@ func judgeWatchdog(d device.Description, timeout time.Duration, users []devusers
 	}
 	switch {
 	case d.Min > timeout:
-		found = append(found, Finding{Severity: CostsAGuest, What: fmt.Sprintf("watchdog %s (%s) waits for %v at least; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Min, timeout),
-			Why: "guests would be started elsewhere before this host is reset; the daemon does not start", Do: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Min.Milliseconds())})
+		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("watchdog %s (%s) waits for %v at least; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Min, timeout),
+			Impact: "guests would be started elsewhere before this host is reset; the daemon does not start", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Min.Milliseconds())})
 	case d.Max > 0 && d.Max < timeout:
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("watchdog %s (%s) waits for %v at most; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Max, timeout),
-			Why: "it resets the host earlier than the site file says", Do: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Max.Milliseconds())})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s (%s) waits for %v at most; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Max, timeout),
+			Impact: "it resets the host earlier than the site file says", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Max.Milliseconds())})
 	}
 	if strings.Contains(d.Identity, "Software Watchdog") {
-		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("watchdog %s is the kernel's own (softdog)", d.Device), Why: "it does not reset a host whose kernel hangs, and guests may then run twice", Do: "use a hardware watchdog"})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s is the kernel's own (softdog)", d.Device), Impact: "it does not reset a host whose kernel hangs, and guests may then run twice", Remedy: "use a hardware watchdog"})
 	}
 	return ifNone(found, fine("watchdog %s: %s, now %v; %v to %v are possible", d.Device, d.Identity, d.Timeout, d.Min, d.Max))
 }

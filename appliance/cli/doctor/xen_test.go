@@ -23,8 +23,8 @@ func TestAXenHostIsJudged(t *testing.T) {
 	} {
 		var wrong []string
 		for _, f := range judgeXen(c.info, 4096) {
-			if f.Severity != Fine {
-				wrong = append(wrong, f.What)
+			if f.Severity != OK {
+				wrong = append(wrong, f.Summary)
 			}
 		}
 		if (c.want == "") != (len(wrong) == 0) || !strings.Contains(strings.Join(wrong, "; "), c.want) {
@@ -42,7 +42,7 @@ func TestAServiceThatBringsGuestsBackIsFound(t *testing.T) {
 	if err := errors.Join(os.Mkdir(filepath.Dir(link), 0o755), os.Symlink("../init.d/xendomains", link)); err != nil {
 		t.Fatal(err)
 	}
-	if found := checkXendomains(etc); len(found) != 1 || found[0].Severity != CostsAGuest {
+	if found := checkXendomains(etc); len(found) != 1 || found[0].Severity != Critical {
 		t.Errorf("checkXendomains() = %+v; want it to cost a guest", found)
 	}
 }

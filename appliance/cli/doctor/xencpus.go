@@ -39,8 +39,8 @@ func judgeXenCPUs(guests, there []int) Finding {
 		return fine("guests share all %d CPUs with dom0 (no guest_cpus)", len(there))
 	}
 	if missing := without(guests, there); len(missing) > 0 {
-		return Finding{Severity: CostsAGuest, What: fmt.Sprintf("guest_cpus names CPUs %v, which Xen does not have for guests", missing),
-			Why: "a guest that gets no other does not start here", Do: fmt.Sprintf("name some of %v", there)}
+		return Finding{Severity: Critical, Summary: fmt.Sprintf("guest_cpus names CPUs %v, which Xen does not have for guests", missing),
+			Impact: "a guest that gets no other does not start here", Remedy: fmt.Sprintf("name some of %v", there)}
 	}
 	return fine("Xen has the CPUs %v for guests", guests)
 }

@@ -26,11 +26,11 @@ func TestGuestCPUsThatXenDoesNotHaveAreFound(t *testing.T) {
 		want   Severity
 		what   string
 	}{
-		{nil, Fine, "share all 2 CPUs"},
-		{[]int{1}, Fine, "CPUs [1]"},
-		{[]int{1, 90}, CostsAGuest, "guest_cpus names CPUs [90]"},
+		{nil, OK, "share all 2 CPUs"},
+		{[]int{1}, OK, "CPUs [1]"},
+		{[]int{1, 90}, Critical, "guest_cpus names CPUs [90]"},
 	} {
-		if f := judgeXenCPUs(c.guests, []int{0, 1}); f.Severity != c.want || !strings.Contains(f.What, c.what) {
+		if f := judgeXenCPUs(c.guests, []int{0, 1}); f.Severity != c.want || !strings.Contains(f.Summary, c.what) {
 			t.Errorf("guest_cpus %v: %+v; want %s, %q", c.guests, f, c.want, c.what)
 		}
 	}

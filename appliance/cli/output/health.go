@@ -17,8 +17,8 @@ func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
 	if h.AgeS > 0 {
 		fmt.Fprintf(w, " as of %.0f s ago", h.AgeS)
 	}
-	if h.Why != "" {
-		fmt.Fprintf(w, ": %s\n", h.Why)
+	if h.Reason != "" {
+		fmt.Fprintf(w, ": %s\n", h.Reason)
 		return
 	}
 	fmt.Fprintf(w, "; values that are fine: %d\n", len(h.Fine))

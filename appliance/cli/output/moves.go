@@ -20,8 +20,8 @@ type Moved struct {
 
 	BudgetMs int      `json:"budget_ms"`
 	Figures  *Figures `json:"figures"`
-	// Heard on the station bus from the new host; null when it was not measured.
-	Heard *api.Heard `json:"heard,omitempty"`
+	// FirstFrame on the station bus from the new host; null when it was not measured.
+	FirstFrame *api.FirstFrame `json:"first_frame,omitempty"`
 
 	compared bool // the digests: VERIFY was reached
 }
@@ -48,7 +48,7 @@ var phases = map[string]string{
 
 // newMoved makes it of the line that ends the move; budget is the guest's, in ms.
 func newMoved(p api.Progress, budget int) Moved {
-	m := Moved{Move: p.Move, Guest: p.Guest, From: p.From, To: p.To, Outcome: p.Outcome, Reason: p.Reason, BudgetMs: budget, Heard: p.Heard}
+	m := Moved{Move: p.Move, Guest: p.Guest, From: p.From, To: p.To, Outcome: p.Outcome, Reason: p.Reason, BudgetMs: budget, FirstFrame: p.FirstFrame}
 	var told struct {
 		Figures
 		BudgetMs int `json:"budget_ms"`
@@ -110,7 +110,7 @@ func (m Moved) figures() []string {
 	if m.compared {
 		list = append(list, "digests "+m.digests())
 	}
-	if m.Heard != nil {
+	if m.FirstFrame != nil {
 		list = append(list, m.heard())
 	}
 	return list
@@ -118,12 +118,12 @@ func (m Moved) figures() []string {
 
 func (m Moved) heard() string {
 	switch {
-	case m.Heard.Heard:
-		return fmt.Sprintf("heard on the station bus %d ms after COMMIT", m.Heard.AfterMs)
-	case m.Heard.SilentBefore:
+	case m.FirstFrame.Received:
+		return fmt.Sprintf("heard on the station bus %d ms after COMMIT", m.FirstFrame.AfterMs)
+	case m.FirstFrame.IdleBefore:
 		return "silent on the station bus, as before the move"
 	}
-	return fmt.Sprintf("NOT HEARD on the station bus within %d ms: see `status` on %s", m.Heard.AfterMs, m.To)
+	return fmt.Sprintf("NOT HEARD on the station bus within %d ms: see `status` on %s", m.FirstFrame.AfterMs, m.To)
 }
 
 func (m Moved) digests() string {

@@ -44,8 +44,8 @@ func PrintRecord(s *Screen, r audit.Record) {
 			s.Printf("%-10s %s\n", name, text)
 		}
 	}
-	line("outcome", strings.TrimSuffix(r.Outcome+": "+r.Why, ": "))
-	line("by", strings.TrimSpace(r.OrderedBy.Name+" "+r.OrderedBy.Role))
+	line("outcome", strings.TrimSuffix(r.Outcome+": "+r.OutcomeReason, ": "))
+	line("by", strings.TrimSpace(r.RequestedBy.Name+" "+r.RequestedBy.Role))
 	if a := r.ApprovedBy; a != nil {
 		line("approved", a.Name+" "+a.Role)
 	}

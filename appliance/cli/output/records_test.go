@@ -13,7 +13,7 @@ func TestALimitThatNobodyMeasuredIsNotCalledBroken(t *testing.T) {
 	late := 350.0
 	for want, measured := range map[string]*float64{"not measured": nil, "NOT KEPT": &late} {
 		var out bytes.Buffer
-		PrintRecord(&Screen{Out: &out}, audit.Record{Limits: []audit.Limit{{What: audit.Silence, Guest: "scada", Most: 300, Unit: "ms", Measured: measured}}})
+		PrintRecord(&Screen{Out: &out}, audit.Record{Limits: []audit.Limit{{Metric: audit.Blackout, Guest: "scada", Max: 300, Unit: "ms", Measured: measured}}})
 		if !strings.Contains(out.String(), want) || measured == nil && strings.Contains(out.String(), "NOT KEPT") {
 			t.Errorf("PrintRecord() = %s; want %s", &out, want)
 		}

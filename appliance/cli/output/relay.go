@@ -10,15 +10,15 @@ import (
 
 // PrintRelay with the migrations that left this host.
 func PrintRelay(w io.Writer, s relay.Status) {
-	fmt.Fprintf(w, "peer %s: %d of %d connections, round trip %.1f ms\n", s.Peer, s.Connections, s.Wanted, s.RoundTripMs)
-	if s.Trouble != "" && s.Connections < s.Wanted {
-		fmt.Fprintln(w, "connections are missing:", s.Trouble)
+	fmt.Fprintf(w, "peer %s: %d of %d connections, round trip %.1f ms\n", s.Peer, s.Connections, s.WantConnections, s.RoundTripMs)
+	if s.ConnectError != "" && s.Connections < s.WantConnections {
+		fmt.Fprintln(w, "connections are missing:", s.ConnectError)
 	}
-	for _, what := range s.Takes {
+	for _, what := range s.Intercepts {
 		fmt.Fprintln(w, "takes", what)
 	}
-	if s.Missing != "" {
-		fmt.Fprintln(w, s.Missing)
+	if s.InterceptError != "" {
+		fmt.Fprintln(w, s.InterceptError)
 	}
 	if len(s.Migrations) == 0 {
 		fmt.Fprintln(w, "no migration has come to this relay")

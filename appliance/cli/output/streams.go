@@ -20,8 +20,8 @@ func PrintStreams(w io.Writer, list []api.GuestStreams) {
 			if s.OfPartner {
 				publisher = "(partner of " + g.Guest + ")"
 			}
-			rows = append(rows, []string{publisher, cmp.Or(s.Ref, "-"), s.State, msText(s.SilentMs), msText(s.DeadlineMs), msText(s.IntervalMs),
-				fmt.Sprint(s.Missed), fmt.Sprint(s.Late), cmp.Or(s.Why, "-")})
+			rows = append(rows, []string{publisher, cmp.Or(s.Ref, "-"), s.State, msText(s.LastFrameMs), msText(s.DeadlineMs), msText(s.IntervalMs),
+				fmt.Sprint(s.Missed), fmt.Sprint(s.Late), cmp.Or(s.Reason, "-")})
 		}
 	}
 	Table(w, rows)

@@ -42,7 +42,7 @@ func PrintStatus(w io.Writer, s api.Status) {
 	for _, text := range s.Notes {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
-	fmt.Fprintf(w, "%s\n", s.WaitingPeriod)
+	fmt.Fprintf(w, "%s\n", s.FailoverDelay)
 	if s.Index == 0 {
 		return
 	}
@@ -73,16 +73,16 @@ func silence(h api.HostStatus) string {
 	switch {
 	case silenceUnknown(h):
 		return "unknown"
-	case h.SilentS == nil || *h.SilentS < 0:
+	case h.LastContactS == nil || *h.LastContactS < 0:
 		return "-"
 	}
-	return fmt.Sprintf("%.1f s", *h.SilentS)
+	return fmt.Sprintf("%.1f s", *h.LastContactS)
 }
 
 // silenceUnknown: the host may be dead, and the answer does not tell. A daemon of
 // an earlier release says -1.
 func silenceUnknown(h api.HostStatus) bool {
-	return h.Role == "server" && (h.SilentS == nil || *h.SilentS < 0)
+	return h.Role == "server" && (h.LastContactS == nil || *h.LastContactS < 0)
 }
 
 // whomToAsk for what only the leader knows.
@@ -97,7 +97,7 @@ func whomToAsk(s api.Status) string {
 // waiting period is longer than a lease, which is asked for three times.
 func isSilent(s api.Status, host string) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
-		return h.Name == host && h.SilentS != nil && *h.SilentS > s.WaitingPeriodS/3
+		return h.Name == host && h.LastContactS != nil && *h.LastContactS > s.FailoverDelayS/3
 	})
 }
 
@@ -115,21 +115,21 @@ func PrintGuests(w io.Writer, s api.Status) {
 			owner += " (silent)"
 			waits = append(waits, g.Name)
 		}
-		if !g.Wanted {
+		if !g.WantRunning {
 			owner += " (not wanted)"
 		}
 		if g.Paused {
 			owner += " (paused)"
 		}
-		if g.DoesNotStart != "" {
+		if g.StartError != "" {
 			owner += " (does not start)"
-			fails = append(fails, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.DoesNotStart))
+			fails = append(fails, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))
 		}
 		move := "-"
 		if g.Move != "" {
 			move = fmt.Sprintf("to %s: %s", g.MoveTo, g.MovePhase)
 		}
-		rows = append(rows, []string{g.Name, owner, cmp.Or(g.Here, "-"), fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB), cmp.Or(g.Group, "-"), move})
+		rows = append(rows, []string{g.Name, owner, cmp.Or(g.LocalState, "-"), fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB), cmp.Or(g.Group, "-"), move})
 	}
 	Table(w, rows)
 	for _, text := range fails {

@@ -24,9 +24,9 @@ func TestStatusShowsEachWarning(t *testing.T) {
 }
 
 func TestAGuestOfASilentHostIsNotShownAsRunning(t *testing.T) {
-	s := api.Status{Site: "north", Host: "host-b", Leader: "host-b", Index: 41, WaitingPeriodS: 10.01,
-		Hosts:  []api.HostStatus{{Name: "host-a", Role: "server", SilentS: new(42.0)}, {Name: "host-b", Role: "server", SilentS: new(0.9)}},
-		Guests: []api.Guest{{Name: "main1", Owner: "host-a", Wanted: true}, {Name: "main2", Owner: "host-b", Wanted: true}}}
+	s := api.Status{Site: "north", Host: "host-b", Leader: "host-b", Index: 41, FailoverDelayS: 10.01,
+		Hosts:  []api.HostStatus{{Name: "host-a", Role: "server", LastContactS: new(42.0)}, {Name: "host-b", Role: "server", LastContactS: new(0.9)}},
+		Guests: []api.Guest{{Name: "main1", Owner: "host-a", WantRunning: true}, {Name: "main2", Owner: "host-b", WantRunning: true}}}
 	got := shown(s)
 	if !strings.Contains(got, "host-a (silent)") || strings.Contains(got, "host-b (silent)") || !strings.Contains(got, "\nmain1 may be down: `bumpless explain main1`") {
 		t.Errorf("status = %s\nwant main1 alone on a silent host", got)
@@ -37,7 +37,7 @@ func TestAHostOfWhichNothingIsKnownIsNotShownAsHealthy(t *testing.T) {
 	servers := func(leader string, silent ...*float64) api.Status {
 		s := api.Status{Site: "north", Host: "host-b", Leader: leader, Index: 41, LeaseLeftS: 2.5}
 		for i, name := range []string{"host-a", "host-b"} {
-			s.Hosts = append(s.Hosts, api.HostStatus{Name: name, Role: "server", Service: "in-service", SilentS: silent[i]})
+			s.Hosts = append(s.Hosts, api.HostStatus{Name: name, Role: "server", Service: "in-service", LastContactS: silent[i]})
 		}
 		s.Hosts = append(s.Hosts, api.HostStatus{Name: "witness", Role: "witness", Service: "in-service"})
 		return s

@@ -38,34 +38,34 @@ type Site struct {
 	Stays string
 }
 
-// Do is what a step does.
-type Do string
+// Action is what a step does.
+type Action string
 
 // Steps.
 const (
-	Wait    Do = "wait"
-	Drain   Do = "drain"
-	Install Do = "install"
-	Restart Do = "restart"
-	Resume  Do = "resume"
-	Done    Do = "done"
-	Stop    Do = "stop"
+	Wait    Action = "wait"
+	Drain   Action = "drain"
+	Install Action = "install"
+	Restart Action = "restart"
+	Resume  Action = "resume"
+	Done    Action = "done"
+	Stop    Action = "stop"
 )
 
 // Step is the next one. Why explains a Wait or a Stop.
 type Step struct {
-	Do   Do     `json:"do"`
-	Host string `json:"host,omitempty"`
-	Why  string `json:"why,omitempty"`
+	Action Action `json:"action"`
+	Host   string `json:"host,omitempty"`
+	Reason string `json:"reason,omitempty"`
 }
 
 func (s Step) String() string {
-	text := string(s.Do)
+	text := string(s.Action)
 	if s.Host != "" {
 		text = s.Host + ": " + text
 	}
-	if s.Why != "" {
-		text += ": " + s.Why
+	if s.Reason != "" {
+		text += ": " + s.Reason
 	}
 	return text
 }
@@ -97,10 +97,10 @@ func Next(s Site) Step {
 	}
 	i := slices.IndexFunc(hosts, func(h Host) bool { return h.Versions.Good != s.Target })
 	if why := s.unsettled(); why != "" {
-		return Step{Do: Wait, Why: why}
+		return Step{Action: Wait, Reason: why}
 	}
 	if i < 0 {
-		return Step{Do: Done}
+		return Step{Action: Done}
 	}
 	return s.goOn(hosts[i])
 }
@@ -123,7 +123,7 @@ func inOrder(s Site) []Host {
 
 // takenOut tells whether somebody else than this update took the host out of service.
 func (h Host) takenOut(target string) bool {
-	return h.Problem == "" && !h.Witness && h.Service != inService && h.Versions.Turn != target
+	return h.Problem == "" && !h.Witness && h.Service != inService && h.Versions.UpdatingTo != target
 }
 
 // begun tells whether this host's turn is not over.
@@ -133,7 +133,7 @@ func (h Host) begun(target string) bool {
 
 // back tells whether the host is in service again, and its note is still there.
 func (h Host) back(target string) bool {
-	return h.Versions.Good == target && h.Service == inService && h.Versions.Turn != ""
+	return h.Versions.Good == target && h.Service == inService && h.Versions.UpdatingTo != ""
 }
 
 // goOn with the one host whose turn it is.
@@ -143,13 +143,13 @@ func (s Site) goOn(h Host) Step {
 	case h.Problem != "":
 		return Step{Wait, h.Name, h.Problem}
 	case v.Good == s.Target && !h.Witness && h.Service != inService, h.back(s.Target):
-		return Step{Do: Resume, Host: h.Name}
+		return Step{Action: Resume, Host: h.Name}
 	case v.Installing:
 		return Step{Wait, h.Name, "the version is written"}
 	case v.Running == s.Target:
 		return Step{Wait, h.Name, "the version is on trial"}
 	case !h.Witness && h.Service == inService:
-		return Step{Do: Drain, Host: h.Name}
+		return Step{Action: Drain, Host: h.Name}
 	case !h.Witness && h.Service != maintenance:
 		return Step{Wait, h.Name, strings.TrimSuffix("its guests are moved away; "+s.Stays, "; ")}
 	}
@@ -157,9 +157,9 @@ func (s Site) goOn(h Host) Step {
 		return Step{Wait, h.Name, fmt.Sprintf("guest %s may still run there", guest)}
 	}
 	if v.Trial == s.Target {
-		return Step{Do: Restart, Host: h.Name}
+		return Step{Action: Restart, Host: h.Name}
 	}
-	return Step{Do: Install, Host: h.Name}
+	return Step{Action: Install, Host: h.Name}
 }
 
 // guestAt names a guest that is not proved to be elsewhere.
@@ -183,7 +183,7 @@ func (s Site) unsettled() string {
 			return "guest " + g.Name + " is being moved"
 		case g.Paused:
 			return "guest " + g.Name + " is paused"
-		case g.Wanted && g.Owner == "":
+		case g.WantRunning && g.Owner == "":
 			return "guest " + g.Name + " runs nowhere"
 		}
 	}

@@ -20,7 +20,7 @@ func newSite() *site {
 	old := api.Versions{Running: "1", Good: "1"}
 	return &site{Site: Site{Target: "2", Leader: "a", Hosts: []Host{
 		{Name: "a", Service: inService, Versions: old}, {Name: "b", Service: inService, Versions: old}, {Name: "w", Witness: true, Versions: old}},
-		Guests: []api.Guest{{Name: "g", Wanted: true, Owner: "a", MayRun: []string{"a"}}}}}
+		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}}}}}
 }
 
 func (s *site) host(name string) *Host {
@@ -30,15 +30,15 @@ func (s *site) host(name string) *Host {
 // carryOut a step as the hosts would.
 func (s *site) carryOut(t *testing.T, step Step) {
 	t.Helper()
-	if step.Do == Wait {
+	if step.Action == Wait {
 		s.wait(step)
 		return
 	}
-	s.log = append(s.log, fmt.Sprintf("%s %s", step.Do, step.Host))
+	s.log = append(s.log, fmt.Sprintf("%s %s", step.Action, step.Host))
 	h := s.host(step.Host)
-	switch step.Do {
+	switch step.Action {
 	case Drain:
-		h.Service, h.Versions.Turn = "draining", s.Target
+		h.Service, h.Versions.UpdatingTo = "draining", s.Target
 	case Install:
 		h.Versions.Trial = s.Target
 	case Restart:
@@ -47,7 +47,7 @@ func (s *site) carryOut(t *testing.T, step Step) {
 		}
 		h.Versions.Running = s.Target
 	case Resume:
-		h.Service, h.Versions.Turn = inService, ""
+		h.Service, h.Versions.UpdatingTo = inService, ""
 	}
 }
 
@@ -59,9 +59,9 @@ func (s *site) wait(step Step) {
 		s.Guests[0].MayRun = []string{s.Guests[0].Owner}
 		h.Service = maintenance
 	case h.Versions.Running == s.Target && s.broken:
-		h.Versions = api.Versions{Running: "1", Good: "1", Refused: []string{s.Target}, Turn: h.Versions.Turn}
+		h.Versions = api.Versions{Running: "1", Good: "1", Refused: []string{s.Target}, UpdatingTo: h.Versions.UpdatingTo}
 	case h.Versions.Running == s.Target:
-		h.Versions = api.Versions{Running: s.Target, Good: s.Target, Before: "1", Turn: h.Versions.Turn}
+		h.Versions = api.Versions{Running: s.Target, Good: s.Target, Previous: "1", UpdatingTo: h.Versions.UpdatingTo}
 	}
 }
 
@@ -69,7 +69,7 @@ func (s *site) run(t *testing.T) Step {
 	t.Helper()
 	for range 100 {
 		step := Next(s.Site)
-		if step.Do == Done || step.Do == Stop {
+		if step.Action == Done || step.Action == Stop {
 			return step
 		}
 		s.carryOut(t, step)
@@ -90,7 +90,7 @@ func (s *site) run(t *testing.T) Step {
 func TestASiteIsUpdatedHostByHost(t *testing.T) {
 	s := newSite()
 	want := "install w, restart w, drain b, install b, restart b, resume b, drain a, install a, restart a, resume a"
-	if step := s.run(t); step.Do != Done || strings.Join(s.log, ", ") != want {
+	if step := s.run(t); step.Action != Done || strings.Join(s.log, ", ") != want {
 		t.Errorf("%v after %q; want done after %q", step, s.log, want)
 	}
 }
@@ -103,7 +103,7 @@ func TestAnUpdateGoesOnWhereItStopped(t *testing.T) {
 		for len(s.log) < n {
 			s.carryOut(t, Next(s.Site))
 		}
-		if step := s.run(t); step.Do != Done || !slices.Equal(s.log, whole.log) { // Next keeps nothing between two calls
+		if step := s.run(t); step.Action != Done || !slices.Equal(s.log, whole.log) { // Next keeps nothing between two calls
 			t.Errorf("after step %d: %v, %q; want %q", n, step, s.log, whole.log)
 		}
 	}
@@ -112,7 +112,7 @@ func TestAnUpdateGoesOnWhereItStopped(t *testing.T) {
 func TestAnUpdateStopsAtTheFirstHostThatFallsBack(t *testing.T) {
 	s := newSite()
 	s.broken = true
-	if step := s.run(t); step.Do != Stop || step.Host != "w" || !strings.Contains(step.Why, "has given version 2 up") || len(s.log) != 2 {
+	if step := s.run(t); step.Action != Stop || step.Host != "w" || !strings.Contains(step.Reason, "has given version 2 up") || len(s.log) != 2 {
 		t.Errorf("%+v after %q; want it stopped at the witness", step, s.log)
 	}
 }
@@ -122,7 +122,7 @@ func TestAHostThatSomebodyTookOutStaysOut(t *testing.T) {
 		s := newSite()
 		b := s.host("b")
 		b.Service, b.Versions = maintenance, api.Versions{Running: version, Good: version}
-		if step := s.run(t); step.Do != Stop || step.Host != "b" || len(s.log) != 0 {
+		if step := s.run(t); step.Action != Stop || step.Host != "b" || len(s.log) != 0 {
 			t.Errorf("with version %s: %+v after %q; want it to stop before it begins", version, step, s.log)
 		}
 	}
@@ -137,13 +137,13 @@ func TestNoHostIsTakenAwayFromASiteThatIsNotWell(t *testing.T) {
 	} {
 		s := newSite()
 		hurt(s)
-		if step := Next(s.Site); step.Do != Wait || !strings.Contains(step.Why, want) {
+		if step := Next(s.Site); step.Action != Wait || !strings.Contains(step.Reason, want) {
 			t.Errorf("Next() = %+v; want it to wait: %s", step, want)
 		}
 	}
 	s := newSite()
 	s.host("a").ByHand, s.host("a").Problem = true, "installed by hand"
-	if step := Next(s.Site); step.Do != Stop || step.Why != "installed by hand" {
+	if step := Next(s.Site); step.Action != Stop || step.Reason != "installed by hand" {
 		t.Errorf("Next() = %+v; want it to stop", step)
 	}
 }

@@ -127,26 +127,26 @@ func (r *Run) All(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if step.Do != last.Do || step.Host != last.Host {
+		if step.Action != last.Action || step.Host != last.Host {
 			since, told = time.Now(), time.Now()
 			r.Tell(step)
-		} else if step.Why != last.Why && time.Since(told) > tellAgain {
+		} else if step.Reason != last.Reason && time.Since(told) > tellAgain {
 			told = time.Now()
 			r.Tell(step)
 		}
 		last = step
-		switch step.Do {
+		switch step.Action {
 		case Done:
 			return nil
 		case Stop:
-			return errors.New(step.Why)
+			return errors.New(step.Reason)
 		case Wait:
 			if time.Since(since) > r.Patience {
-				return fmt.Errorf("%s %s for %v: look there, then give the same order again to go on", step.Host, step.Why, r.Patience)
+				return fmt.Errorf("%s %s for %v: look there, then give the same order again to go on", step.Host, step.Reason, r.Patience)
 			}
 		}
 		if err := r.do(ctx, step); err != nil {
-			return fmt.Errorf("%s %s: %w", step.Do, step.Host, err)
+			return fmt.Errorf("%s %s: %w", step.Action, step.Host, err)
 		}
 		select {
 		case <-time.After(poll):
@@ -161,7 +161,7 @@ func (r *Run) do(ctx context.Context, s Step) error {
 	order := api.HostRequest{Host: s.Host, Reason: "update to " + r.Version}
 	ctx, cancel := context.WithTimeout(ctx, r.Patience)
 	defer cancel()
-	switch s.Do {
+	switch s.Action {
 	case Drain:
 		if _, err := c.Turn(ctx, api.TurnRequest{Version: r.Version}); err != nil {
 			return err
@@ -224,7 +224,7 @@ func (r *Run) install(ctx context.Context, c Client) error {
 		}
 		at += int64(n)
 	}
-	if _, err := c.Install(ctx, api.InstallRequest{Again: r.Again}); err != nil {
+	if _, err := c.Install(ctx, api.InstallRequest{Retry: r.Again}); err != nil {
 		return err
 	}
 	for {

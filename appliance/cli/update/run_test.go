@@ -60,7 +60,7 @@ func call[T any](c at, order string, carryOut func(*appliance) T) (answer T, err
 func (c at) Status(context.Context) (api.Status, error) {
 	return call(c, "", func(*appliance) api.Status {
 		c.moveOn()
-		s := api.Status{Leader: "a", Index: 1, Guests: []api.Guest{{Name: "g", Wanted: true, Owner: c.owner, MayRun: []string{c.owner}}}}
+		s := api.Status{Leader: "a", Index: 1, Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: c.owner, MayRun: []string{c.owner}}}}
 		for name, h := range c.hosts {
 			if h.service == "draining" && c.owner != name {
 				h.service = maintenance
@@ -77,7 +77,7 @@ func (c at) Versions(context.Context) (api.Versions, error) {
 
 func (c at) Turn(_ context.Context, r api.TurnRequest) (api.Nothing, error) {
 	return call(c, "", func(h *appliance) (none api.Nothing) {
-		h.Versions.Turn = r.Version
+		h.Versions.UpdatingTo = r.Version
 		return none
 	})
 }
@@ -104,7 +104,7 @@ func (c at) Restart(context.Context) (api.Nothing, error) {
 		if c.owner == c.name {
 			c.t.Errorf("%s restarts with its guest", c.name)
 		}
-		h.Versions = api.Versions{Running: "2", Good: "2", Before: "1", Boot: "2", Turn: h.Versions.Turn}
+		h.Versions = api.Versions{Running: "2", Good: "2", Previous: "1", Boot: "2", UpdatingTo: h.Versions.UpdatingTo}
 		h.gone = time.Now().Add(5 * time.Second)
 		return none
 	})
@@ -203,7 +203,7 @@ func (w *world) check(what string) {
 		w.t.Errorf("%s: %v; want each host restarted once", what, w.log)
 	}
 	for name, h := range w.hosts {
-		if h.Good != "2" || h.service != inService || h.Versions.Turn != "" {
+		if h.Good != "2" || h.service != inService || h.Versions.UpdatingTo != "" {
 			w.t.Errorf("%s: %s ends as %+v", what, name, h)
 		}
 	}

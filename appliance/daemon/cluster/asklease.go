@@ -37,7 +37,7 @@ func (m *Member) AskLease(a agent.AskLease) {
 			m.Log.Warn("ask for a lease", "leader", leader, "error", err)
 			return
 		}
-		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, why: answer.Why, waits: answer.WaitingPeriod}
+		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, why: answer.Reason, waits: answer.FailoverDelay}
 	}
 	if got.decided {
 		m.neighbours.answered(a.AskedAt)
@@ -78,7 +78,7 @@ func (d leaseDesks) lease(ctx context.Context, r api.LeaseRequest) (api.LeaseAns
 			return
 		}
 		relayed = true
-		r.PassOn = true
+		r.Forward = true
 		for _, host := range d.others {
 			if host != d.leader {
 				ask(host, r)

@@ -32,7 +32,7 @@ func longerThan(lease time.Duration, silences map[string]float64, leader string)
 func (m *Member) Silences(ctx context.Context, leader string) map[string]float64 {
 	if view := m.Loop.View(); view.Leader {
 		list := map[string]float64{}
-		for host, silent := range view.Silence {
+		for host, silent := range view.LastLeaseAge {
 			list[host] = silent.Seconds()
 		}
 		return list
@@ -49,8 +49,8 @@ func (m *Member) Silences(ctx context.Context, leader string) map[string]float64
 	}
 	list := map[string]float64{}
 	for _, h := range s.Hosts {
-		if h.SilentS != nil && *h.SilentS >= 0 { // an earlier release says -1 for what it does not know
-			list[h.Name] = *h.SilentS
+		if h.LastContactS != nil && *h.LastContactS >= 0 { // an earlier release says -1 for what it does not know
+			list[h.Name] = *h.LastContactS
 		}
 	}
 	return list

@@ -49,11 +49,11 @@ func TestAHostThatDoesNotLeadAsksTheLeaderWhoIsSilent(t *testing.T) {
 		fake   leaderFake
 		known  bool
 	}{
-		{"the leader knows", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", SilentS: &long}}}}, true},
+		{"the leader knows", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &long}}}}, true},
 		{"the leader hangs", "host-b", leaderFake{hangs: true}, false},
 		{"the leader cannot be reached", "host-c", leaderFake{}, false},
 		{"no leader", "", leaderFake{}, false},
-		{"the leader's release says -1", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", SilentS: &unknown}}}}, false},
+		{"the leader's release says -1", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &unknown}}}}, false},
 	} {
 		m := newTestMember(t)
 		c.fake.peerOf(t, m, "host-b")

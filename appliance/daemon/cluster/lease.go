@@ -96,17 +96,17 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.Timing.Lease/2)
 	defer cancel()
-	if r.For != "" {
-		host = r.For
-	} else if leader := m.Raft.Leader(); r.PassOn && leader != m.Self {
+	if r.OnBehalfOf != "" {
+		host = r.OnBehalfOf
+	} else if leader := m.Raft.Leader(); r.Forward && leader != m.Self {
 		if leader == "" || leader == host {
-			return api.LeaseAnswer{Why: m.Self + " knows no other leader"}, nil
+			return api.LeaseAnswer{Reason: m.Self + " knows no other leader"}, nil
 		}
-		r.PassOn, r.For = false, host
+		r.Forward, r.OnBehalfOf = false, host
 		return m.Peer(leader).Lease(ctx, r)
 	}
 	a := m.serveLease(ctx, host, r)
-	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Why: a.why, WaitingPeriod: m.Timing.WaitingPeriod()}, nil
+	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.why, FailoverDelay: m.Timing.FailoverDelay()}, nil
 }
 
 // Grant answers the request that the agent has granted.

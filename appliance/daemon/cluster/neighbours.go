@@ -39,7 +39,7 @@ func (n *neighbours) heard(host string, at time.Duration, p api.Pong) {
 	if n.said == nil {
 		n.said = map[string]agent.Neighbour{}
 	}
-	n.said[host] = agent.Neighbour{HeardAt: at, Asks: p.Asks, Unanswered: p.Unanswered, Reaches: p.Reaches}
+	n.said[host] = agent.Neighbour{HeardAt: at, Asks: p.RequestsLeases, Unanswered: p.Unanswered, Reaches: p.Reaches}
 }
 
 func (n *neighbours) all() map[string]agent.Neighbour {
@@ -56,19 +56,19 @@ func (n *neighbours) all() map[string]agent.Neighbour {
 // goes over one that works. The answer tells how long it would wait for this host, if it
 // led: their site files may differ.
 func (m *Member) watchNeighbour(ctx context.Context, host string) {
-	said, began, loadAt := m.Timing.WaitingPeriod(), clock.Now(), int64(0)
+	said, began, loadAt := m.Timing.FailoverDelay(), clock.Now(), int64(0)
 	for {
 		if pong, err := m.ping(ctx, host); err == nil {
 			m.neighbours.heard(host, clock.Now(), pong)
-			if pong.WaitingPeriod > 0 {
-				m.Loop.Post(ctx, agent.HostWaits{Host: host, Waits: pong.WaitingPeriod})
+			if pong.FailoverDelay > 0 {
+				m.Loop.Post(ctx, agent.HostWaits{Host: host, Waits: pong.FailoverDelay})
 			}
 			if pong.Load != nil && pong.LoadAtMs != loadAt {
 				loadAt = pong.LoadAtMs
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
 			}
-			if pong.WaitingPeriod != said {
-				said = pong.WaitingPeriod
+			if pong.FailoverDelay != said {
+				said = pong.FailoverDelay
 				m.tellWaits(host, said)
 			}
 		}
@@ -87,7 +87,7 @@ const pathIsDead = 10 * time.Second
 // none, the host itself is missing: people are told if its vote is.
 func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (texts []string) {
 	for _, p := range paths {
-		if p.SilentS == nil && watched > pathIsDead || p.SilentS != nil && *p.SilentS > pathIsDead.Seconds() {
+		if p.LastContactS == nil && watched > pathIsDead || p.LastContactS != nil && *p.LastContactS > pathIsDead.Seconds() {
 			texts = append(texts, "no answer from "+p.Address+": look at the cable, the switch and the addresses of that LAN")
 		}
 	}
@@ -119,16 +119,16 @@ func (m *Member) Answers(ctx context.Context, host string) bool {
 
 // Ping implements api.HostBackend.
 func (m *Member) Ping(context.Context, string) (api.Pong, error) {
-	pong := api.Pong{WaitingPeriod: m.Timing.WaitingPeriod(), Reaches: []string{}}
+	pong := api.Pong{FailoverDelay: m.Timing.FailoverDelay(), Reaches: []string{}}
 	if l := m.load.Load(); l != nil {
 		pong.Load, pong.LoadAtMs = &l.HostLoad, l.atMs
 	}
 	for _, p := range m.Paths() {
-		if slices.ContainsFunc(p.Paths, func(s api.PathStatus) bool { return s.Works }) {
+		if slices.ContainsFunc(p.Paths, func(s api.PathStatus) bool { return s.Up }) {
 			pong.Reaches = append(pong.Reaches, p.Host)
 		}
 	}
-	if pong.Asks = m.Role == replicated.Server && m.WatchdogTrouble() == nil; pong.Asks {
+	if pong.RequestsLeases = m.Role == replicated.Server && m.WatchdogTrouble() == nil; pong.RequestsLeases {
 		pong.Unanswered = m.neighbours.unanswered(clock.Now(), m.Timing.AskInterval())
 	}
 	return pong, nil
@@ -144,7 +144,7 @@ func (m *Member) Paths() []api.HostPaths {
 }
 
 func (m *Member) tellWaits(host string, waits time.Duration) {
-	own := m.Timing.WaitingPeriod()
+	own := m.Timing.FailoverDelay()
 	if waits == own {
 		m.Log.Info("the site files agree on the waiting period again", "host", host)
 		return

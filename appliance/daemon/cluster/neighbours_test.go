@@ -26,12 +26,12 @@ func TestALANThatIsSilentForLongIsNamedWhileTheOtherOneAnswers(t *testing.T) {
 		{"the host is off", &long, &long, time.Minute, 1},
 		{"the host has not answered yet", nil, nil, time.Second, 0},
 	} {
-		got := deadPaths("w", true, []api.PathStatus{{Address: "a", SilentS: tt.a}, {Address: "b", SilentS: tt.b}}, tt.watched)
+		got := deadPaths("w", true, []api.PathStatus{{Address: "a", LastContactS: tt.a}, {Address: "b", LastContactS: tt.b}}, tt.watched)
 		if len(got) != tt.want {
 			t.Errorf("%s: %q; want %d", tt.what, got, tt.want)
 		}
 	}
-	if got := deadPaths("w", false, []api.PathStatus{{Address: "a", SilentS: &long}}, time.Minute); got != nil {
+	if got := deadPaths("w", false, []api.PathStatus{{Address: "a", LastContactS: &long}}, time.Minute); got != nil {
 		t.Errorf("a host without a vote is off: %q; want nothing", got)
 	}
 }
@@ -43,7 +43,7 @@ type desksAsked struct {
 }
 
 func TestALeaseComesByAnyWay(t *testing.T) {
-	granted, refused := api.LeaseAnswer{Granted: true, Decided: true, Index: 7}, api.LeaseAnswer{Decided: true, Why: "being declared stopped"}
+	granted, refused := api.LeaseAnswer{Granted: true, Decided: true, Index: 7}, api.LeaseAnswer{Decided: true, Reason: "being declared stopped"}
 	never := func(ctx context.Context) (api.LeaseAnswer, error) { <-ctx.Done(); return api.LeaseAnswer{}, ctx.Err() }
 	at := func(a api.LeaseAnswer) func(context.Context) (api.LeaseAnswer, error) {
 		return func(context.Context) (api.LeaseAnswer, error) { return a, nil }
@@ -63,12 +63,12 @@ func TestALeaseComesByAnyWay(t *testing.T) {
 		{"the leader is silent", "b", never, at(granted), granted, []string{"b", "c passes on"}},
 		{"the leader is not reached", "b", fails, at(granted), granted, []string{"b", "c passes on"}},
 		{"no leader is known", "", fails, late, granted, []string{"b passes on", "c passes on"}},
-		{"the leader refuses", "b", at(refused), at(api.LeaseAnswer{Why: "knows no leader"}), refused, []string{"b", "c passes on"}},
+		{"the leader refuses", "b", at(refused), at(api.LeaseAnswer{Reason: "knows no leader"}), refused, []string{"b", "c passes on"}},
 	} {
 		var a desksAsked
 		d := leaseDesks{relayAfter: relayAfter, leader: tt.leader, others: []string{"b", "c"}, ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 			a.mu.Lock()
-			a.hosts = append(a.hosts, host+map[bool]string{true: " passes on"}[r.PassOn])
+			a.hosts = append(a.hosts, host+map[bool]string{true: " passes on"}[r.Forward])
 			a.mu.Unlock()
 			if host == "b" {
 				return tt.b(ctx)

@@ -44,7 +44,7 @@ func newLeading(hosts ...string) *leading {
 }
 
 func drainOrder(host string) replicated.Command {
-	return replicated.Command{By: replicated.Order{Name: "olga", Role: "OPERATOR"}, SetMaintenance: &replicated.SetMaintenance{Host: host, On: true}}
+	return replicated.Command{By: replicated.Requester{Name: "olga", Role: "OPERATOR"}, SetMaintenance: &replicated.SetMaintenance{Host: host, On: true}}
 }
 
 func TestOfTwoDrainsAtATimeALeaderTakesOne(t *testing.T) {

@@ -69,11 +69,11 @@ func (m *Member) enterThrough(ctx context.Context, leader string, c replicated.C
 	if err != nil {
 		return replicated.Result{}, err
 	}
-	if answer.NotEntered {
-		return replicated.Result{}, fmt.Errorf("%w: %s", errNotEntered, answer.Why)
+	if answer.NotAppended {
+		return replicated.Result{}, fmt.Errorf("%w: %s", errNotEntered, answer.Reason)
 	}
-	if answer.Why != "" {
-		return replicated.Result{}, errors.New(answer.Why)
+	if answer.Reason != "" {
+		return replicated.Result{}, errors.New(answer.Reason)
 	}
 	var r replicated.Result
 	if err := json.Unmarshal(answer.Result, &r); err != nil {
@@ -91,14 +91,14 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 		return api.ProposeAnswer{}, &api.Refusal{Code: "malformed", Text: err.Error()}
 	}
 	if !replicated.MayForward(m.Raft.State(), host, c) {
-		return api.ProposeAnswer{}, &api.Refusal{Code: "role", Text: "host " + host + " may not propose this"}
+		return api.ProposeAnswer{}, &api.Refusal{Code: "permission-denied", Text: "host " + host + " may not propose this"}
 	}
 	result, err := m.enter(ctx, c, true)
 	switch {
 	case errors.Is(err, errNotEntered):
-		return api.ProposeAnswer{NotEntered: true, Why: err.Error()}, nil
+		return api.ProposeAnswer{NotAppended: true, Reason: err.Error()}, nil
 	case err != nil:
-		return api.ProposeAnswer{Why: err.Error()}, nil
+		return api.ProposeAnswer{Reason: err.Error()}, nil
 	}
 	raw, err := json.Marshal(result)
 	return api.ProposeAnswer{Result: raw}, err

@@ -41,7 +41,7 @@ type Backend struct {
 	Recorder *recorder.Recorder
 	Observers
 	// Conductor of drills, for the verbs that are about them.
-	*runner.Conductor
+	*runner.Runner
 
 	checked atomic.Pointer[preflight] // what the hosts said last, see CheckMoves; nothing writes to it
 }

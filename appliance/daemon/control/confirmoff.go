@@ -29,7 +29,7 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 	if err := api.Allow(r.By, "confirm-off"); err != nil {
 		return api.Accepted{}, err
 	}
-	if r.Insist {
+	if r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "nobody can insist that a host is off: leave it out"}
 	}
 	guests, refused := b.Loop.Snapshot().CheckConfirmOff(clock.Now(), r.Host)

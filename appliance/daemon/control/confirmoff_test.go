@@ -16,7 +16,7 @@ func TestConfirmOffNeedsTheRoleAtTheLeaderToo(t *testing.T) {
 	b := &Backend{Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing}, clock.Now()))}
 	for name, r := range map[string]api.ConfirmOffRequest{
 		"role":      {By: api.Caller{Name: "bob", Role: api.Operator}},
-		"malformed": {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Insist: true}},
+		"malformed": {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Force: true}},
 		"unknown":   {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Host: "host-z"}},
 	} {
 		var refused *api.Refusal

@@ -18,7 +18,7 @@ const (
 
 // Console implements api.Backend. It follows the guest from host to host.
 func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
-	if r.Here {
+	if r.Local {
 		return b.consoleHere(ctx, r, tell)
 	}
 	// The newest: a guest that was added through another host a moment ago is there.
@@ -33,11 +33,11 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			told = owner
 			tell(api.ConsoleLine{Host: owner})
 		}
-		if owner == "" && r.Last {
+		if owner == "" && r.NoFollow {
 			return refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
 		}
 		if owner != "" {
-			here := api.ConsoleRequest{Guest: r.Guest, Last: r.Last, Here: true}
+			here := api.ConsoleRequest{Guest: r.Guest, NoFollow: r.NoFollow, Local: true}
 			pass := func(l api.ConsoleLine) {
 				if len(l.Text) > 0 {
 					tell(api.ConsoleLine{Text: l.Text})
@@ -49,7 +49,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			} else {
 				err = b.Cluster.Peer(owner).Console(ctx, api.Caller{}, here, pass)
 			}
-			if r.Last {
+			if r.NoFollow {
 				if err == nil {
 					tell(api.ConsoleLine{Final: true})
 				}
@@ -66,7 +66,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 
 // consoleHere ends when the guest's copy on this host does, or is no longer the one that runs.
 func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
-	epoch := b.Loop.State().Guests[r.Guest].Copy
+	epoch := b.Loop.State().Guests[r.Guest].Instance
 	line, err := b.Copies.Serial(r.Guest, epoch)
 	if err != nil {
 		return err
@@ -79,13 +79,13 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell fu
 		}
 		from = next
 		g := b.Loop.State().Guests[r.Guest]
-		if r.Last && errors.Is(err, fs.ErrNotExist) {
+		if r.NoFollow && errors.Is(err, fs.ErrNotExist) {
 			return refuse(replicated.NotRunning, "guest %s is being started on %s: ask again in a moment", r.Guest, b.Self)
 		}
-		if err != nil && r.Last {
+		if err != nil && r.NoFollow {
 			return err
 		}
-		if err != nil || r.Last || g.Owner != b.Self || g.Copy != epoch {
+		if err != nil || r.NoFollow || g.Owner != b.Self || g.Instance != epoch {
 			tell(api.ConsoleLine{Final: true})
 			return nil
 		}
@@ -104,14 +104,14 @@ func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (a
 	case "":
 		return api.Nothing{}, refuse(replicated.NotRunning, "guest %s does not run", r.Guest)
 	case b.Self:
-		line, err := b.Copies.Serial(r.Guest, g.Copy)
+		line, err := b.Copies.Serial(r.Guest, g.Instance)
 		if err != nil {
 			return api.Nothing{}, err
 		}
 		return api.Nothing{}, line.Type(r.Text)
 	}
 	if by.Role == api.HostRole {
-		return api.Nothing{}, refuse("elsewhere", "guest %s runs on host %s", r.Guest, g.Owner)
+		return api.Nothing{}, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
 	return b.Cluster.Peer(g.Owner).Type(ctx, by, r)
 }

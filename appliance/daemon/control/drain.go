@@ -16,7 +16,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Insist: r.Insist}}
+	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Force: r.Force}}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
@@ -28,7 +28,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	a := api.Accepted{Plan: append(moves, stay...), Stays: len(stay)}
+	a := api.Accepted{Plan: append(moves, stay...), Remaining: len(stay)}
 	if r.DryRun {
 		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(moves), len(stay))
 		return a, nil
@@ -42,7 +42,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 
 // Resume implements api.Backend.
 func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
-	if r.Insist {
+	if r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "to take a host back into service nobody has to insist: leave it out"}
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, Reason: r.Reason}}

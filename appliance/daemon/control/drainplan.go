@@ -26,7 +26,7 @@ func (b *Backend) drainPlan(ctx context.Context, state replicated.State, host st
 			if why := staysBehind(g, e, preflight); why != "" {
 				stay = append(stay, fmt.Sprintf("guest %s stays: %s", g.Name, why))
 			} else {
-				moves = append(moves, fmt.Sprintf("guest %s moves to %s: %s", g.Name, e.To, e.Why))
+				moves = append(moves, fmt.Sprintf("guest %s moves to %s: %s", g.Name, e.To, e.Reason))
 			}
 		}
 	}

@@ -27,7 +27,7 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 		if _, there := g.MayRun[host]; !there {
 			continue
 		}
-		if g.Owner != host || !g.Wanted { // about to be gone
+		if g.Owner != host || !g.WantRunning { // about to be gone
 			return ""
 		}
 		e, known := explain(g.Name)

@@ -15,7 +15,7 @@ func draining() replicated.State {
 	a := s.Hosts["host-a"]
 	a.Service = replicated.Draining
 	s.Hosts["host-a"] = a
-	s.Guests["prot1"] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1", Group: "bay-1"}, Wanted: true, Owner: "host-a", Epoch: 3, Copy: 3, MayRun: map[string]uint64{"host-a": 3}}
+	s.Guests["prot1"] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1", Group: "bay-1"}, WantRunning: true, Owner: "host-a", Epoch: 3, Instance: 3, MayRun: map[string]uint64{"host-a": 3}}
 	return s
 }
 
@@ -32,18 +32,18 @@ func TestADrainThatCannotGoOnSaysWhy(t *testing.T) {
 		want    string // "": it may go on
 	}{
 		{"a guest that moves next", func(*replicated.State) {}, toB, false, ""},
-		{"no host can take it", func(*replicated.State) {}, plan.Explanation{Why: "no host can take guest prot1: host-b: out of service"}, false,
+		{"no host can take it", func(*replicated.State) {}, plan.Explanation{Reason: "no host can take guest prot1: host-b: out of service"}, false,
 			"guest prot1 stays (no host can take guest prot1: host-b: out of service): the drain waits until that changes; `bumpless resume host-a` takes it back"},
 		{"its partner is down", func(*replicated.State) {}, blocked(plan.Reason{Text: "its partner prot2 in group bay-1 does not run"}), false, "guest prot1 stays (its partner prot2 in group bay-1 does not run"},
-		{"its move was refused", func(*replicated.State) {}, blocked(plan.Reason{Text: "move prot1-3 was refused: needs 84 ms", Overruled: true}), false,
+		{"its move was refused", func(*replicated.State) {}, blocked(plan.Reason{Text: "move prot1-3 was refused: needs 84 ms", Overridable: true}), false,
 			"guest prot1 stays (move prot1-3 was refused: needs 84 ms): the drain waits until that changes, or it is ordered again; `bumpless resume host-a` takes it back"},
-		{"its partner moves", func(*replicated.State) {}, blocked(plan.Reason{Text: "its partner is being moved", Passes: true}), false, ""},
-		{"another guest moves", func(s *replicated.State) { s.Moves["scada"] = replicated.Move{ID: "scada-2", Guest: "scada"} }, plan.Explanation{Why: "no host can take it"}, false, ""},
+		{"its partner moves", func(*replicated.State) {}, blocked(plan.Reason{Text: "its partner is being moved", Transient: true}), false, ""},
+		{"another guest moves", func(s *replicated.State) { s.Moves["scada"] = replicated.Move{ID: "scada-2", Guest: "scada"} }, plan.Explanation{Reason: "no host can take it"}, false, ""},
 		{"the guest is ordered to stop", func(s *replicated.State) {
 			g := s.Guests["prot1"]
-			g.Wanted = false
+			g.WantRunning = false
 			s.Guests["prot1"] = g
-		}, plan.Explanation{Why: "no host can take it"}, false, ""},
+		}, plan.Explanation{Reason: "no host can take it"}, false, ""},
 		{"no leader says where it would go", func(*replicated.State) {}, plan.Explanation{}, true, ""},
 		{"nothing is left", func(s *replicated.State) { delete(s.Guests, "prot1") }, plan.Explanation{}, false, ""},
 	} {

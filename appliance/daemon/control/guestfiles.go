@@ -18,7 +18,7 @@ func mayGive(by api.Caller, was, g config.Guest) error {
 	if by.Role == api.Engineer || len(fresh) == 0 {
 		return nil
 	}
-	return refuse("role", "%s has the role %s: to give guest %s files of the hosts (%s) needs the role %s", by.Name, by.Role, g.Name, strings.Join(fresh, ", "), api.Engineer)
+	return refuse("permission-denied", "%s has the role %s: to give guest %s files of the hosts (%s) needs the role %s", by.Name, by.Role, g.Name, strings.Join(fresh, ", "), api.Engineer)
 }
 
 // filesOf a guest, disks with their format: an image that a guest has written as raw must not be

@@ -33,10 +33,10 @@ func (b *Backend) Guest(ctx context.Context, by api.Caller, r api.GuestRequest) 
 		return b.resizeGuest(ctx, state, by, r)
 	case api.RemoveGuest:
 		return b.removeGuest(ctx, state, by, r)
-	case api.UseCopy:
-		return b.useCopy(ctx, state, by, r)
+	case api.UseReplica:
+		return b.useReplica(ctx, state, by, r)
 	}
-	return api.Accepted{}, refuse(replicated.Malformed, "change %q: want add, edit, resize, remove or use-copy", r.Change)
+	return api.Accepted{}, refuse(replicated.Malformed, "change %q: want add, edit, resize, remove or use-replica", r.Change)
 }
 
 func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
@@ -58,16 +58,16 @@ func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by ap
 		return api.Accepted{}, refuse(replicated.Malformed, "guest %s: streams and heartbeat_ms are watched for guests of the site file only, as it has them: define the guest there, or leave them out", g.Name)
 	}
 	if state.Level < replicated.PauseLevel && slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.Vhost }) {
-		return api.Accepted{}, refuse(replicated.TooEarly, "guest %s: vhost needs the feature level %d, the site has %d: update every host first", g.Name, replicated.PauseLevel, state.Level)
+		return api.Accepted{}, refuse(replicated.UpdateRequired, "guest %s: vhost needs the feature level %d, the site has %d: update every host first", g.Name, replicated.PauseLevel, state.Level)
 	}
 	text, err := g.Definition()
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	define := &replicated.DefineGuest{GuestSpec: instances.Registration(g), Definition: string(text), Wanted: g.Starts() && !r.Off, Was: r.Was}
+	define := &replicated.DefineGuest{GuestSpec: instances.Registration(g), Definition: string(text), WantRunning: g.Starts() && !r.Off, PrevIndex: r.PrevIndex}
 	if was, inSiteFile := b.inSiteFile(g.Name); inSiteFile {
 		if r.Change == api.AddGuest {
-			return api.Accepted{}, refuse(replicated.AlreadyThere, "guest %s is there already: `bumpless guest edit %s` changes it", g.Name, g.Name)
+			return api.Accepted{}, refuse(replicated.AlreadyExists, "guest %s is there already: `bumpless guest edit %s` changes it", g.Name, g.Name)
 		}
 		former, err := was.Definition()
 		if err != nil {
@@ -90,7 +90,7 @@ func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by ap
 		plan = append(plan, fmt.Sprintf("it is not moved within %d ms: %d ms of a budget are kept as move.margin_ms, and %d ms for its resume until moves have measured that: say more than %d",
 			g.BudgetMs, b.Site.Move.MarginMs, b.Site.Move.ResumeLatencyMs, kept))
 	}
-	a := api.Accepted{Text: defined(state, r, g, define.Wanted), Plan: plan}
+	a := api.Accepted{Text: defined(state, r, g, define.WantRunning), Plan: plan}
 	if r.DryRun {
 		a.Text = "would do so: " + a.Text
 		return a, nil
@@ -149,11 +149,11 @@ func (b *Backend) inSiteFile(name string) (config.Guest, bool) {
 // begins where their images are. In a dry run those that are yet to be made of images may be missing.
 func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replicated.DefineGuest, dryRun bool) (plan []string, err error) {
 	var able, withDisks, written []string
-	fresh := define.Was == 0 && define.Former == ""
+	fresh := define.PrevIndex == 0 && define.Former == ""
 	devices := map[string]api.GuestCheck{} // by host
 	for _, host := range b.CPUs.Servers {
-		check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: define.Definition, New: fresh, DisksLater: dryRun})
-		if unfit := unfitDisks(host, g.Name, check, define.Wanted); unfit != nil {
+		check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: define.Definition, New: fresh, DisksPending: dryRun})
+		if unfit := unfitDisks(host, g.Name, check, define.WantRunning); unfit != nil {
 			return plan, unfit
 		}
 		switch {
@@ -165,13 +165,13 @@ func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replica
 			continue
 		}
 		if other := otherDisks(devices, check); other != "" {
-			return plan, refuse("lacks", "%s on %s: a disk of the kind shared must be the same on every server", other, host)
+			return plan, refuse("missing-prerequisite", "%s on %s: a disk of the kind shared must be the same on every server", other, host)
 		}
 		devices[host] = check
 		able = append(able, host)
 		if check.HasDisks {
 			withDisks = append(withDisks, host)
-			written = append(written, fmt.Sprintf("%s (written to last %s)", host, time.UnixMilli(check.DisksAtMs).Format("2006-01-02 15:04:05 MST")))
+			written = append(written, fmt.Sprintf("%s (written to last %s)", host, time.UnixMilli(check.DisksModifiedMs).Format("2006-01-02 15:04:05 MST")))
 		}
 		if lacks := lacksMemory(b.Loop.State(), host, g.Name, g.MemoryMiB); lacks != "" {
 			plan = append(plan, lacks+": it is neither started nor moved there until there is room")
@@ -183,7 +183,7 @@ func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replica
 		}
 	}
 	if len(able) == 0 {
-		return plan, refuse("lacks", "no server can run guest %s: %s", g.Name, strings.Join(plan, "; "))
+		return plan, refuse("missing-prerequisite", "no server can run guest %s: %s", g.Name, strings.Join(plan, "; "))
 	}
 	if !define.LocalDisk || !fresh {
 		return plan, nil
@@ -221,8 +221,8 @@ func otherDisks(devices map[string]api.GuestCheck, here api.GuestCheck) string {
 // is to start while another program has them.
 func unfitDisks(host, guest string, check api.GuestCheck, starts bool) error {
 	switch {
-	case len(check.DisksMistaken) > 0:
-		return refuse(replicated.Malformed, "on host %s %s: correct that in the guest's file", host, strings.Join(check.DisksMistaken, "; "))
+	case len(check.DisksWrongFormat) > 0:
+		return refuse(replicated.Malformed, "on host %s %s: correct that in the guest's file", host, strings.Join(check.DisksWrongFormat, "; "))
 	case len(check.DisksInUse) > 0 && starts:
 		return refuse("busy", "on host %s %s: shut that down first, in libvirt by `virsh shutdown %s` and `virsh autostart --disable %s`; or say --off, and start the guest later",
 			host, strings.Join(check.DisksInUse, "; "), guest, guest)
@@ -246,7 +246,7 @@ func (b *Backend) lacks(ctx context.Context, host string, g replicated.Guest) er
 	if err != nil || len(check.Missing) == 0 {
 		return nil
 	}
-	return refuse("lacks", "host %s cannot run guest %s: %s", host, g.Name, strings.Join(check.Missing, "; "))
+	return refuse("missing-prerequisite", "host %s cannot run guest %s: %s", host, g.Name, strings.Join(check.Missing, "; "))
 }
 
 func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestRequest) (api.GuestCheck, error) {
@@ -274,8 +274,8 @@ func (b *Backend) removeGuest(ctx context.Context, state replicated.State, by ap
 	return a, b.Cluster.Order(ctx, c)
 }
 
-// useCopy is a person's word that an old copy of a lost guest's disks will do.
-func (b *Backend) useCopy(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+// useReplica is a person's word that an old copy of a lost guest's disks will do.
+func (b *Backend) useReplica(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), UseReplica: &replicated.UseReplica{Guest: r.Guest}}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
@@ -295,7 +295,7 @@ func (b *Backend) Definition(ctx context.Context, r api.GuestNameRequest) (api.G
 	if !known {
 		return api.GuestDefinition{}, refuse(replicated.Unknown, "no guest is named %q: see `bumpless guests`", r.Guest)
 	}
-	d := api.GuestDefinition{Guest: g.Name, Text: g.Definition, Index: g.Defined, Later: g.Running != "", DiskHost: g.DiskHost}
+	d := api.GuestDefinition{Guest: g.Name, Text: g.Definition, Index: g.Defined, PendingRestart: g.Running != "", DiskHost: g.DiskHost}
 	if d.Text != "" {
 		return d, nil
 	}

@@ -39,7 +39,7 @@ func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (ap
 		return api.Accepted{}, err
 	}
 	if len(unheard) > 0 || r.Recover {
-		done += fmt.Sprintf(". No guest is started before the waiting period of %v is over", b.Timing.WaitingPeriod().Round(time.Second))
+		done += fmt.Sprintf(". No guest is started before the waiting period of %v is over", b.Timing.FailoverDelay().Round(time.Second))
 	}
 	return api.Accepted{Text: done}, nil
 }

@@ -18,7 +18,7 @@ func TestANewGuestIsNotStartedOnDisksThatItCannotHave(t *testing.T) {
 		{"nobody has them", api.GuestCheck{HasDisks: true}, true, ""},
 		{"libvirt runs it", api.GuestCheck{DisksInUse: busy}, true, "virsh shutdown g"},
 		{"libvirt runs it, and it is added only", api.GuestCheck{DisksInUse: busy}, false, ""},
-		{"another format", api.GuestCheck{DisksMistaken: mistaken}, false, "is qcow2, and said to be raw"},
+		{"another format", api.GuestCheck{DisksWrongFormat: mistaken}, false, "is qcow2, and said to be raw"},
 	} {
 		err := unfitDisks("host-a", "g", c.check, c.starts)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

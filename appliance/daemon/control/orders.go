@@ -9,8 +9,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func order(by api.Caller) replicated.Order {
-	return replicated.Order{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}
+func order(by api.Caller) replicated.Requester {
+	return replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}
 }
 
 // Move implements api.Backend.
@@ -30,7 +30,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		r.Reason = "operator"
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
-		Guest: g.Name, To: r.To, Epoch: g.Epoch, Reason: r.Reason, Insist: r.Insist}}
+		Guest: g.Name, To: r.To, Epoch: g.Epoch, Reason: r.Reason, Force: r.Force}}
 	if refused := replicated.Check(state, c); !refused.OK() {
 		return api.Accepted{}, &api.Refusal{Code: string(refused.Code), Text: refused.Text + b.alsoBlocked(ctx, r, refused.Code)}
 	}
@@ -39,15 +39,15 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	}
 	latency, err := b.newPreflight(ctx).move(g, r.To)
 	if _, is := err.(*unanswered); is {
-		return api.Accepted{}, &api.Refusal{Code: "unanswered", Text: err.Error()}
+		return api.Accepted{}, &api.Refusal{Code: "bus-unreachable", Text: err.Error()}
 	}
-	if _, is := err.(*unable); is && !r.Insist {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; mend it first (`bumpless streams`), or an ENGINEER may insist (--insist)", g.Name, err)}
+	if _, is := err.(*unable); is && !r.Force {
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; mend it first (`bumpless streams`), or an ENGINEER may insist (--force)", g.Name, err)}
 	} else if is {
 		err = nil
 	}
 	if err != nil {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.NoRoom), Text: err.Error()}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.InsufficientResources), Text: err.Error()}
 	}
 	if r.DryRun {
 		return api.Accepted{Text: fmt.Sprintf("would move guest %s from %s to %s within %s", g.Name, g.Owner, r.To, budgetText(g.BudgetMs, latency))}, nil
@@ -69,7 +69,7 @@ func (b *Backend) alsoBlocked(ctx context.Context, r api.MoveRequest, told repli
 		return "" // the refusal stands without it
 	}
 	for _, reason := range list[0].Against(r.To) {
-		if reason.Name != string(told) && !reason.Overruled {
+		if reason.Name != string(told) && !reason.Overridable {
 			text += "; besides, " + reason.String()
 		}
 	}

@@ -25,7 +25,7 @@ func (b *Backend) PowerGuest(ctx context.Context, by api.Caller, r api.PowerRequ
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by)}
 	var a api.Accepted
 	if r.To == api.Pause || r.To == api.Unpause {
-		c.SetPause, a.Text = &replicated.SetPause{Guest: r.Guest, Copy: g.Copy, On: r.To == api.Pause}, paused(g, r.To == api.Pause)
+		c.SetPause, a.Text = &replicated.SetPause{Guest: r.Guest, Instance: g.Instance, On: r.To == api.Pause}, paused(g, r.To == api.Pause)
 	} else {
 		c.SetPower, a.Text = &replicated.SetPower{Guest: r.Guest, To: replicated.Power(r.To), GraceMs: r.GraceMs}, powered(g, r)
 	}
@@ -64,7 +64,7 @@ func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
 		status = b.Cluster.Peer(host).Status
 	}
 	s, err := status(ctx)
-	return err == nil && slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Name == guest && g.Here == string(agent.Running) })
+	return err == nil && slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Name == guest && g.LocalState == string(agent.Running) })
 }
 
 // powered says what an order does.
@@ -74,7 +74,7 @@ func powered(g replicated.Guest, r api.PowerRequest) string {
 		how = fmt.Sprintf("is asked to shut down, and killed after %v", time.Duration(r.GraceMs)*time.Millisecond)
 	}
 	switch runs := len(g.MayRun) > 0; {
-	case replicated.Power(r.To) == replicated.PowerOn && g.Wanted && runs:
+	case replicated.Power(r.To) == replicated.PowerOn && g.WantRunning && runs:
 		return "guest " + g.Name + " runs already"
 	case replicated.Power(r.To) == replicated.PowerOn:
 		return "guest " + g.Name + " is started"

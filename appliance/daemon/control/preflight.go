@@ -98,7 +98,7 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if err := gatewayapi.CheckFixed(g.BudgetMs, p.marginMs, resumeLatencyMs, p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}
-	if why := here.PartnersUnable[g.Name]; why != "" { // last: an ENGINEER may insist
+	if why := here.PartnersNotReady[g.Name]; why != "" { // last: an ENGINEER may insist
 		return resumeLatencyMs, &unable{errors.New(why)}
 	}
 	return resumeLatencyMs, nil
@@ -110,7 +110,7 @@ func (p *preflight) pause(g replicated.Guest) error {
 	if here.err != nil {
 		return fmt.Errorf("guest %s is not paused: its host %s does not answer: %w", g.Name, g.Owner, here.err)
 	}
-	if why := here.PartnersUnable[g.Name]; why != "" {
+	if why := here.PartnersNotReady[g.Name]; why != "" {
 		return refuse(replicated.PartnerDown, "guest %s is not paused: %s", g.Name, why)
 	}
 	return nil

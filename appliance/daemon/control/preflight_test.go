@@ -111,7 +111,7 @@ func TestTheLeaderKnowsWhatWouldBeRefused(t *testing.T) {
 	hosts := twoHosts()
 	a, b := hosts["host-a"], hosts["host-b"]
 	b.QEMUVersion = "10.1.0"
-	a.PartnersUnable = map[string]string{"prot1": "prot2 is in test"}
+	a.PartnersNotReady = map[string]string{"prot1": "prot2 is in test"}
 	hosts["host-a"], hosts["host-b"], hosts["host-c"] = a, b, twoHosts()["host-a"]
 	server := func(name string) replicated.Host {
 		return replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
@@ -148,7 +148,7 @@ func TestAMoveUnderXenWhoseBudgetXlExceedsIsRefusedBeforeIt(t *testing.T) {
 func TestAGuestIsPausedOnlyWhileItsPartnersAreHeardToTrip(t *testing.T) {
 	hosts := twoHosts()
 	a := hosts["host-a"]
-	a.PartnersUnable = map[string]string{"prot1": "prot2 is in test"}
+	a.PartnersNotReady = map[string]string{"prot1": "prot2 is in test"}
 	hosts["host-a"] = a
 	for host, want := range map[string]bool{"host-a": false, "host-b": true, "silent": false} {
 		if err := asked(hosts).pause(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1"}, Owner: host}); (err == nil) != want {

@@ -95,12 +95,12 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 					continue
 				}
 				last := line("finished")
-				last.Outcome, last.Reason = string(is.Outcome), is.Why
+				last.Outcome, last.Reason = string(is.Outcome), is.OutcomeReason
 				if result != nil {
 					last.Result = result.Result
 				}
 				if is.Outcome == replicated.Moved {
-					last.Heard = b.heardAt(ctx, m)
+					last.FirstFrame = b.heardAt(ctx, m)
 				}
 				return last, nil
 			}
@@ -112,13 +112,13 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 
 // heardAt is what the destination hears of a guest that runs there; nil when it does
 // not say.
-func (b *Backend) heardAt(ctx context.Context, m replicated.Move) (heard *api.Heard) {
+func (b *Backend) heardAt(ctx context.Context, m replicated.Move) (heard *api.FirstFrame) {
 	ctx, cancel := context.WithTimeout(ctx, stationbus.FirstFrameWait+resultWait)
 	defer cancel()
 	// The end of ctx is how this ends.
 	_ = b.linesOf(m.To)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
-		if p.Heard != nil {
-			heard = p.Heard
+		if p.FirstFrame != nil {
+			heard = p.FirstFrame
 			cancel()
 		}
 	})
@@ -150,7 +150,7 @@ func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan
 // length of a lease nothing has moved and nothing will without an order.
 func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Progress)) error {
 	told := map[string]bool{}
-	for _, m := range b.Loop.State().Past {
+	for _, m := range b.Loop.State().PastMoves {
 		told[m.ID] = true
 	}
 	var still lasting
@@ -162,7 +162,7 @@ func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Pr
 			return &api.Refusal{Code: "unknown", Text: "no host " + host}
 		}
 		followed := false
-		for _, m := range append(movesOf(state), state.Past...) {
+		for _, m := range append(movesOf(state), state.PastMoves...) {
 			if m.From != host || told[m.ID] {
 				continue
 			}

@@ -45,7 +45,7 @@ func (b *Backend) Note(ctx context.Context, by api.Caller, r api.NoteRequest) (a
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID)}
 	}
 	written, err := b.Recorder.Write(ctx, audit.Draft{Record: audit.Record{Kind: audit.Note, About: r.ID, Text: text,
-		OrderedBy: audit.Person{Name: by.Name, Role: by.Role}}})
+		RequestedBy: audit.User{Name: by.Name, Role: by.Role}}})
 	if err != nil {
 		return api.Accepted{}, err
 	}

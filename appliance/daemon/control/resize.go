@@ -40,7 +40,7 @@ func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by ap
 		}
 	}
 	a, err := b.defineGuest(ctx, state, by, api.GuestRequest{Change: api.EditGuest, Guest: g.Name, Definition: string(text),
-		File: g.Name, Was: state.Guests[g.Name].Defined, DryRun: r.DryRun})
+		File: g.Name, PrevIndex: state.Guests[g.Name].Defined, DryRun: r.DryRun})
 	a.Plan = append(changes, a.Plan...)
 	return a, err
 }
@@ -83,7 +83,7 @@ func neededHosts(g replicated.Guest) []string {
 func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 	for _, host := range neededHosts(g) {
 		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
-			return refuse(replicated.NoRoom, "%s: move this guest or another one first", lacks)
+			return refuse(replicated.InsufficientResources, "%s: move this guest or another one first", lacks)
 		}
 	}
 	left, lost := 0, ""
@@ -99,7 +99,7 @@ func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 		}
 	}
 	if lost != "" && left < 2 {
-		return refuse(replicated.NoRoom, "%s: the guest could neither be moved nor taken over; make room there, or accept that by `bumpless guest edit %s`", lost, g.Name)
+		return refuse(replicated.InsufficientResources, "%s: the guest could neither be moved nor taken over; make room there, or accept that by `bumpless guest edit %s`", lost, g.Name)
 	}
 	return nil
 }

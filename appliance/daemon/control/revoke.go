@@ -14,9 +14,9 @@ import (
 // Revoke implements api.Backend.
 func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest) (api.Accepted, error) {
 	serial := strings.TrimLeft(strings.ToLower(strings.ReplaceAll(r.Serial, ":", "")), "0")
-	if host := b.userOf(serial); host != "" && !r.Insist {
+	if host := b.userOf(serial); host != "" && !r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are stopped. "+
-			"Give it a new one first (`bumpless pki host`) and restart its daemon; or say --insist, when somebody else has its key and that is worse", host)}
+			"Give it a new one first (`bumpless pki host`) and restart its daemon; or say --force, when somebody else has its key and that is worse", host)}
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason}}
 	state, err := b.Cluster.StateForOrder(ctx)

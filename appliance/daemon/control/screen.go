@@ -20,7 +20,7 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 	case g.Owner == "":
 		return nil, refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
 	case g.Owner != b.Self && by.Role == api.HostRole:
-		return nil, refuse("elsewhere", "guest %s runs on host %s", r.Guest, g.Owner)
+		return nil, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
 	screen, err := b.screenAt(ctx, g)
 	if err != nil {
@@ -35,7 +35,7 @@ func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWrit
 		host, _ := b.Site.Host(g.Owner) // one that this site file lacks has no addresses
 		return b.Cluster.Peer(g.Owner).Screen(ctx, api.GuestNameRequest{Guest: g.Name}, len(host.Addresses()))
 	}
-	screen, err := b.Copies.Screen(g.Name, g.Copy)
+	screen, err := b.Copies.Screen(g.Name, g.Instance)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, refuse(replicated.NotAllowed, "guest %s has no screen: write `display: true` into its definition (`bumpless guest edit %s`), then `bumpless restart %s`", g.Name, g.Name, g.Name)
 	}

@@ -28,8 +28,8 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	view, state := agent.View(clock.Now()), agent.State()
 	hosts, guests := statusLists(state, view, silences)
 	for i, g := range guests {
-		if g.Wanted && g.Owner == b.Self && g.Here == "" {
-			guests[i].DoesNotStart = b.Copies.DoesNotStart(g.Name, g.Epoch)
+		if g.WantRunning && g.Owner == b.Self && g.LocalState == "" {
+			guests[i].StartError = b.Copies.DoesNotStart(g.Name, g.Epoch)
 		}
 	}
 	votes := b.Raft.Votes()
@@ -37,7 +37,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		hosts[i].Votes = votes[hosts[i].Name]
 	}
 	return api.Status{Site: b.Site.Site, Host: b.Self, Leader: leader, AtMs: time.Now().UnixMilli(), Index: state.Index, LeaseLeftS: view.LeaseLeft.Seconds(),
-		LeaseShort: view.LeaseShort, WatchdogWithheld: view.Withheld, WaitingPeriodS: b.Timing.WaitingPeriod().Seconds(), WaitingPeriod: b.Timing.ExplainWaitingPeriod(),
+		LeaseShort: view.LeaseShort, WatchdogWithheld: view.Withheld, FailoverDelayS: b.Timing.FailoverDelay().Seconds(), FailoverDelay: b.Timing.ExplainFailoverDelay(),
 		Warnings: slices.Concat(b.Warnings.List(), leaseWarnings(view), b.logTrouble(), sickHosts(state), pausedGuests(state)), Notes: slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)), Hosts: hosts, Paths: b.Cluster.Paths(), Guests: guests}, nil
 }
 
@@ -66,7 +66,7 @@ func statusLists(state replicated.State, view agent.View, silences map[string]fl
 			line.Health = string(cmp.Or(h.Health.State, plan.Unknown))
 		}
 		if s, known := silences[h.Name]; known {
-			line.SilentS = &s
+			line.LastContactS = &s
 		}
 		hosts = append(hosts, line)
 	}
@@ -79,17 +79,17 @@ func statusLists(state replicated.State, view agent.View, silences map[string]fl
 }
 
 func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.Guest {
-	line := api.Guest{Name: g.Name, Wanted: g.Wanted, Paused: g.Paused(), Owner: g.Owner, Epoch: g.Copy, MemoryMiB: g.MemoryMiB, BudgetMs: g.BudgetMs, Group: g.Group, MayRun: []string{}}
+	line := api.Guest{Name: g.Name, WantRunning: g.WantRunning, Paused: g.Paused(), Owner: g.Owner, Epoch: g.Instance, MemoryMiB: g.MemoryMiB, BudgetMs: g.BudgetMs, Group: g.Group, MayRun: []string{}}
 	if r := g.Replica; r.Host != "" {
-		line.DiskCopy = &api.DiskCopy{Host: r.Host, InSync: r.InSync, SinceMs: r.AtMs}
+		line.Replica = &api.Replica{Host: r.Host, InSync: r.InSync, SinceMs: r.AtMs}
 	}
 	for host := range g.MayRun {
 		line.MayRun = append(line.MayRun, host)
 	}
 	slices.Sort(line.MayRun)
-	for _, c := range view.Copies {
+	for _, c := range view.Instances {
 		if c.Guest == g.Name {
-			line.Here = string(c.Status)
+			line.LocalState = string(c.Status)
 		}
 	}
 	if m, moving := state.Moves[g.Name]; moving {
@@ -143,17 +143,17 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 // host does not answer at once.
 func (b *Backend) whyNotStarted(ctx context.Context, r api.ExplainRequest, g replicated.Guest) string {
 	switch {
-	case r.Guest == "" || !g.Wanted || g.Owner == "":
+	case r.Guest == "" || !g.WantRunning || g.Owner == "":
 		return ""
 	case g.Owner == b.Self:
-		return b.Copies.DoesNotStart(g.Name, g.Copy)
+		return b.Copies.DoesNotStart(g.Name, g.Instance)
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	s, _ := b.Cluster.Peer(g.Owner).Status(ctx) // without an answer there are no guests
 	for _, there := range s.Guests {
 		if there.Name == g.Name {
-			return there.DoesNotStart
+			return there.StartError
 		}
 	}
 	return ""
@@ -246,7 +246,7 @@ func stranded(a agent.Agent) (list []string) {
 // drillOn names the drill that has the site.
 func drillOn(s replicated.State) []string {
 	if d := s.Drill; d.On() {
-		return []string{fmt.Sprintf("drill %s is on: host %s conducts it, ordered by %s", d, d.Conductor, d.Person.Name)}
+		return []string{fmt.Sprintf("drill %s is on: host %s conducts it, ordered by %s", d, d.Runner, d.RequestedBy.Name)}
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func TestAStatusNeverHasNullForAList(t *testing.T) {
 func TestAStatusSaysWhatTheLeaderSaidOfSilence(t *testing.T) {
 	s := stateOf("host-a", "host-b")
 	hosts, _ := statusLists(s, agent.View{}, map[string]float64{"host-a": 42})
-	if hosts[0].SilentS == nil || *hosts[0].SilentS != 42 || hosts[1].SilentS != nil {
+	if hosts[0].LastContactS == nil || *hosts[0].LastContactS != 42 || hosts[1].LastContactS != nil {
 		t.Errorf("hosts = %+v; want host-a silent for 42 s, and nothing of host-b", hosts)
 	}
 }

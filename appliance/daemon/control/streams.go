@@ -17,7 +17,7 @@ type unable struct{ error }
 // Streams implements api.Backend.
 func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
 	if host, _ := b.Site.Host(b.Self); host.Role == config.Witness {
-		return nil, &api.Refusal{Code: "elsewhere", Text: "host " + b.Self + " is a witness and does not hear the station bus: ask a server"}
+		return nil, &api.Refusal{Code: "wrong-host", Text: "host " + b.Self + " is a witness and does not hear the station bus: ask a server"}
 	}
 	list := []api.GuestStreams{}
 	for _, g := range b.Site.Guests {
@@ -25,7 +25,7 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 			continue
 		}
 		heard := b.Heard.Guest(g.Name)
-		line := api.GuestStreams{Guest: g.Name, Able: deadline.Able(g.Name, heard) == "", Streams: []api.Stream{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
+		line := api.GuestStreams{Guest: g.Name, ReadyToTrip: deadline.Able(g.Name, heard) == "", Streams: []api.Stream{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
 		if beat, here := b.Beats.Of(g.Name); here {
 			heard = append(heard, beat)
 		}
@@ -44,8 +44,8 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 }
 
 func streamLine(s deadline.Result, ofPartner bool) api.Stream {
-	return api.Stream{Kind: string(s.Kind), Ref: s.Ref, OfPartner: ofPartner, State: string(s.State), Why: s.Why,
-		SilentMs: ms(s.Silence), IntervalMs: ms(s.Between), DeadlineMs: ms(s.Deadline), Frames: s.Frames, Missed: s.Missed, Late: s.Lates, Restarts: s.Restarts}
+	return api.Stream{Kind: string(s.Kind), Ref: s.Ref, OfPartner: ofPartner, State: string(s.State), Reason: s.Why,
+		LastFrameMs: ms(s.Silence), IntervalMs: ms(s.Between), DeadlineMs: ms(s.Deadline), Frames: s.Frames, Missed: s.Missed, Late: s.Lates, Restarts: s.Restarts}
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

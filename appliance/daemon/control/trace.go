@@ -68,13 +68,13 @@ func (b *Backend) traceable(ctx context.Context, r api.TraceRequest) (epoch uint
 		return refuse("moving", "guest %s is being moved from %s to %s: trace it afterwards", r.Guest, m.From, m.To)
 	}
 	if g.Hypervisor == config.XenHypervisor {
-		return refuse("lacks", "guest %s runs under Xen, which does not say what a guest writes unless it moves: trace it under QEMU", r.Guest)
+		return refuse("missing-prerequisite", "guest %s runs under Xen, which does not say what a guest writes unless it moves: trace it under QEMU", r.Guest)
 	}
 	if g.Owner != b.Self {
 		if g.Owner == "" {
 			return refuse("not-running", "guest %s does not run: see `bumpless explain %s`", r.Guest, r.Guest)
 		}
-		return refuse("elsewhere", "guest %s runs on %s: ask that host, there or with --host %s", r.Guest, g.Owner, g.Owner)
+		return refuse("wrong-host", "guest %s runs on %s: ask that host, there or with --host %s", r.Guest, g.Owner, g.Owner)
 	}
 	copies, err := b.Copies.Hypervisor.Find()
 	if err != nil {

@@ -19,7 +19,7 @@ type neverBoots struct {
 
 func (s neverBoots) StrikeAt(context.Context, string, api.StrikeRequest) error {
 	*s.killed = time.Now()
-	s.Guests = []api.Guest{{Name: "g", Wanted: true, Owner: "a", MayRun: []string{"a"}, Epoch: 1}}
+	s.Guests = []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, Epoch: 1}}
 	return nil
 }
 
@@ -27,7 +27,7 @@ func (s neverBoots) StrikeAt(context.Context, string, api.StrikeRequest) error {
 func (s neverBoots) Measurements(_ context.Context, last time.Duration, _ []string) ([]audit.Host, []audit.Measurement) {
 	silent := time.Since(*s.killed)
 	ms := float64(silent.Milliseconds())
-	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", SilenceMs: &ms, Copies: 1, Frames: max(0, int((last-silent)/(10*time.Millisecond)))}}
+	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", BlackoutMs: &ms, Instances: 1, Frames: max(0, int((last-silent)/(10*time.Millisecond)))}}
 }
 
 func (s neverBoots) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
@@ -44,7 +44,7 @@ func TestAFailoverDrillDoesNotPassByTheFramesOfTheKilledCopy(t *testing.T) {
 	s := neverBoots{site{newFakeSite()}, new(time.Time)}
 	ends := make(chan api.DrillLine, 1)
 	go func() {
-		_ = Run(ctx, s, api.Caller{Name: "eva", Role: api.Engineer}, api.DrillRequest{Kind: "failover", Target: "g", Insist: true}, func(l api.DrillLine) {
+		_ = Run(ctx, s, api.Caller{Name: "eva", Role: api.Engineer}, api.DrillRequest{Kind: "failover", Target: "g", Force: true}, func(l api.DrillLine) {
 			if l.Final {
 				ends <- l
 			}

@@ -45,15 +45,15 @@ func (l Deserted) End(ctx context.Context, s Site) error {
 	}
 	draft := audit.Draft{Since: began - listenBefore, UnderTest: []string{l.Conductor}, Record: audit.Record{
 		Kind: audit.Drill, Drill: Name(l.Kind, l.Target), BeganMs: l.BeganMs, EndedMs: time.Now().UnixMilli(), Text: "drill " + Name(l.Kind, l.Target) + " is ended without its conductor",
-		OrderedBy: audit.Person{Name: l.By.Name, Role: l.By.Role}, Claim: "whatever happens to a drill, one copy of each guest runs",
-		After: places(after), Steps: d.steps, Outcome: "aborted", Why: why}}
+		RequestedBy: audit.User{Name: l.By.Name, Role: l.By.Role}, Claim: "whatever happens to a drill, one copy of each guest runs",
+		After: places(after), Steps: d.steps, Outcome: "aborted", OutcomeReason: why}}
 	if _, isGuest := guest(after, l.Target); !isGuest {
 		draft.UnderTest = append(draft.UnderTest, l.Target)
 	}
 	for _, g := range after.Guests {
-		if g.Wanted {
+		if g.WantRunning {
 			draft.Guests = append(draft.Guests, g.Name)
-			draft.Limits = append(draft.Limits, audit.Limit{What: audit.Copies, Guest: g.Name, Most: 1})
+			draft.Limits = append(draft.Limits, audit.Limit{Metric: audit.Instances, Guest: g.Name, Max: 1})
 		}
 	}
 	_, err = s.Write(ctx, draft)

@@ -99,8 +99,8 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell fu
 	after, _ := s.Status(ctx) // without an answer the record says nothing of it
 	rec, err := s.Write(ctx, audit.Draft{Since: d.began - listenBefore, Guests: p.guests, UnderTest: p.hosts, Record: audit.Record{
 		Kind: audit.Drill, Drill: Name(r.Kind, r.Target), BeganMs: began.UnixMilli(), EndedMs: time.Now().UnixMilli(), Text: "drill " + r.Kind + " " + r.Target + ": " + p.text,
-		OrderedBy: audit.Person{Name: by.Name, Role: by.Role}, Reason: r.Reason, Claim: p.claim, Limits: p.limits,
-		Before: places(d.status), After: places(after), Steps: d.steps, Outcome: outcome, Why: why}})
+		RequestedBy: audit.User{Name: by.Name, Role: by.Role}, Reason: r.Reason, Claim: p.claim, Limits: p.limits,
+		Before: places(d.status), After: places(after), Steps: d.steps, Outcome: outcome, OutcomeReason: why}})
 	if err != nil {
 		return fmt.Errorf("the drill %s, and there is no record of it: %w", outcome, err)
 	}
@@ -153,8 +153,8 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	if len(d.order.Reason) > audit.MaxNote { // no record could hold it, after all was done
 		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes: want at most %d", len(d.order.Reason), audit.MaxNote)
 	}
-	if d.order.Insist && d.by.Role != api.Engineer {
-		return plan{}, refuse("role", "%s has the role %s: to insist on a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
+	if d.order.Force && d.by.Role != api.Engineer {
+		return plan{}, refuse("permission-denied", "%s has the role %s: to insist on a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
 	}
 	if err := d.stillWhole(ctx); err != nil {
 		return plan{}, err
@@ -170,7 +170,7 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 func (d *drill) stillWhole(ctx context.Context) error {
 	missing, err := d.look(ctx)
 	if err == nil && len(missing) > 0 {
-		return refuse("not-whole", "no drill while redundancy is not whole: %s", strings.Join(missing, "; "))
+		return refuse("not-redundant", "no drill while redundancy is not whole: %s", strings.Join(missing, "; "))
 	}
 	return err
 }
@@ -193,7 +193,7 @@ func (d *drill) look(ctx context.Context) (missing []string, err error) {
 // allowed: guests whose work stops have a partner that does it meanwhile, or somebody insists.
 func (d *drill) allowed(ctx context.Context, p plan) error {
 	if len(p.down) > 0 && d.by.Role != api.Engineer {
-		return refuse("role", "%s has the role %s: a drill that stops guests (%s) needs the role %s", d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
+		return refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s", d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
 	}
 	for _, name := range p.guests {
 		if why := d.PartnerTrouble(ctx, name); why != "" {
@@ -202,8 +202,8 @@ func (d *drill) allowed(ctx context.Context, p plan) error {
 	}
 	for _, name := range p.down {
 		g, _ := guest(d.status, name)
-		if !d.order.Insist && !slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool { return x.Name != name && x.Group != "" && x.Group == g.Group && x.Wanted }) {
-			return refuse("partner-down", "guest %s has no partner: nobody would do its work until it runs again; --insist if that is meant", name)
+		if !d.order.Force && !slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool { return x.Name != name && x.Group != "" && x.Group == g.Group && x.WantRunning }) {
+			return refuse("partner-down", "guest %s has no partner: nobody would do its work until it runs again; --force if that is meant", name)
 		}
 	}
 	return nil

@@ -30,18 +30,18 @@ type fakeSite struct {
 func paths(host string, silentS ...float64) api.HostPaths {
 	p := api.HostPaths{Host: host}
 	for i := range silentS {
-		p.Paths = append(p.Paths, api.PathStatus{Address: fmt.Sprintf("lan-%d", i), SilentS: &silentS[i]})
+		p.Paths = append(p.Paths, api.PathStatus{Address: fmt.Sprintf("lan-%d", i), LastContactS: &silentS[i]})
 	}
 	return p
 }
 
 func newFakeSite() *fakeSite {
 	server := func(name string) api.HostStatus {
-		return api.HostStatus{Name: name, Role: "server", Service: "in-service", Votes: true, SilentS: fresh()}
+		return api.HostStatus{Name: name, Role: "server", Service: "in-service", Votes: true, LastContactS: fresh()}
 	}
-	return &fakeSite{silenceMs: 90, outcome: "moved", Status: api.Status{Host: "w", Leader: "w", WaitingPeriodS: 10,
+	return &fakeSite{silenceMs: 90, outcome: "moved", Status: api.Status{Host: "w", Leader: "w", FailoverDelayS: 10,
 		Hosts:  []api.HostStatus{server("a"), server("b"), {Name: "w", Role: "witness", Service: "in-service", Votes: true}},
-		Guests: []api.Guest{{Name: "g", Wanted: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}}}}
+		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}}}}
 }
 
 // site is what a drill sees of it.
@@ -60,7 +60,7 @@ func (s site) Move(_ context.Context, _ api.Caller, r api.MoveRequest) (api.Acce
 	if !r.DryRun {
 		s.moves = append(s.moves, r.To)
 		if s.outcome == "moved" {
-			s.Guests = []api.Guest{{Name: "g", Wanted: true, Owner: r.To, MayRun: []string{r.To}, BudgetMs: 300}}
+			s.Guests = []api.Guest{{Name: "g", WantRunning: true, Owner: r.To, MayRun: []string{r.To}, BudgetMs: 300}}
 		}
 	}
 	return api.Accepted{Move: fmt.Sprintf("g-%d", len(s.moves))}, nil
@@ -72,7 +72,7 @@ func (s site) Progress(_ context.Context, _ api.ProgressRequest, tell func(api.P
 }
 
 func (s site) Measurements(context.Context, time.Duration, []string) ([]audit.Host, []audit.Measurement) {
-	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", SilenceMs: &s.silenceMs, Copies: 1, Frames: 100}}
+	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", BlackoutMs: &s.silenceMs, Instances: 1, Frames: 100}}
 }
 
 func (s site) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
@@ -125,21 +125,21 @@ func TestADrillIsRefusedWhenItCouldCostMoreThanItShows(t *testing.T) {
 		r      api.DrillRequest
 		code   string
 	}{
-		{"a host is out of service", func(f *fakeSite) { f.Hosts[1].Service = "maintenance" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-whole"},
-		{"a host is silent", func(f *fakeSite) { f.Hosts[1].SilentS = nil }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-whole"},
-		{"the witness is off: one host less is no quorum", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("b", 0, 0), paths("w", 60, 60)} }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a", Insist: true}, "not-whole"},
-		{"the host's other LAN is dead", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0, 60)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-whole"},
-		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-whole"},
-		{"no host has another LAN", func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-whole"},
+		{"a host is out of service", func(f *fakeSite) { f.Hosts[1].Service = "maintenance" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
+		{"a host is silent", func(f *fakeSite) { f.Hosts[1].LastContactS = nil }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
+		{"the witness is off: one host less is no quorum", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("b", 0, 0), paths("w", 60, 60)} }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a", Force: true}, "not-redundant"},
+		{"the host's other LAN is dead", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0, 60)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
+		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
+		{"no host has another LAN", func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
 		{"a partner is not heard", func(f *fakeSite) { f.trouble = "not heard" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
 		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "unknown"},
 		{"no such drill", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "flood", Target: "g"}, "malformed"},
 		{"a reason that no record can hold", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
-		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"}, "role"},
+		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"}, "permission-denied"},
 		{"nobody does its work", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "failover", Target: "g"}, "partner-down"},
-		{"a host conducts its own loss", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a"}, "elsewhere"},
+		{"a host conducts its own loss", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a"}, "wrong-host"},
 		{"another drill has the site", func(f *fakeSite) { f.busy = &api.Refusal{Code: "busy"} }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "busy"},
-		{"no fence device", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "power", Target: "a", Insist: true}, "not-whole"},
+		{"no fence device", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "power", Target: "a", Force: true}, "not-redundant"},
 	} {
 		f := newFakeSite()
 		c.change(f)
@@ -152,7 +152,7 @@ func TestADrillIsRefusedWhenItCouldCostMoreThanItShows(t *testing.T) {
 }
 
 func TestAScheduledDrillIsDueInItsWindowOnly(t *testing.T) {
-	list := []config.Drill{{Kind: "move", Target: "g", EveryDays: 7, Window: "sun 02:00-04:00"}}
+	list := []config.Drill{{Kind: "move", Target: "g", IntervalDays: 7, Window: "sun 02:00-04:00"}}
 	sunday := time.Date(2026, 12, 20, 2, 30, 0, 0, time.UTC)
 	done := func(ago time.Duration) []audit.Record {
 		return []audit.Record{{Kind: audit.Drill, Drill: "move g", EndedMs: sunday.Add(-ago).UnixMilli()}}

@@ -27,7 +27,7 @@ func planPower(ctx context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if !slices.ContainsFunc(fences, func(f api.Fence) bool { return f.Host == host && f.Usable }) {
-		return plan{}, refuse("not-whole", "host %.80s has no fence device that can be used (`bumpless fence`): `bumpless drill hang` has its watchdog reset it", host)
+		return plan{}, refuse("not-redundant", "host %.80s has no fence device that can be used (`bumpless fence`): `bumpless drill hang` has its watchdog reset it", host)
 	}
 	p, err := planLoss(d, "its fence device switches host "+host+" off, and on again")
 	p.run = func(ctx context.Context, d *drill) error {
@@ -51,7 +51,7 @@ func planHang(_ context.Context, d *drill) (plan, error) {
 	p, err := planLoss(d, "the watchdog of host "+host+" is not petted any more, and resets it")
 	p.run = func(ctx context.Context, d *drill) error {
 		d.step("host %s pets its watchdog no longer", host)
-		if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, What: "hang"}); err != nil {
+		if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, Fault: "hang"}); err != nil {
 			return err
 		}
 		return d.taken(ctx, host)
@@ -68,13 +68,13 @@ func planLoss(d *drill, text string) (plan, error) {
 		return plan{}, err
 	}
 	if d.status.Host == host {
-		return plan{}, refuse("elsewhere", "host %s cannot conduct its own loss: order the drill on another host, there or with --host", host)
+		return plan{}, refuse("wrong-host", "host %s cannot conduct its own loss: order the drill on another host, there or with --host", host)
 	}
 	p := plan{text: text, hosts: []string{host}, claim: "guests of a host that is lost run again elsewhere within the bound, and never twice"}
 	for _, g := range guests {
 		p.down = append(p.down, g.Name)
 		p.guests = append(p.guests, g.Name)
-		most := int(d.status.WaitingPeriodS*1000) + int(bootLimit.Milliseconds())
+		most := int(d.status.FailoverDelayS*1000) + int(bootLimit.Milliseconds())
 		if !takeable(d.status, g) { // it starts when its host is back
 			most += int(returnWait.Milliseconds())
 			p.steps = append(p.steps, fmt.Sprintf("guest %s is down until host %s is back: its partner runs on the only other server", g.Name, host))
@@ -114,9 +114,11 @@ func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api
 // taken waits until the host is missed, other hosts run what it did, and the station bus hears
 // that.
 func (d *drill) taken(ctx context.Context, host string) error {
-	limit := time.Duration(d.status.WaitingPeriodS*float64(time.Second)) + bootLimit
+	limit := time.Duration(d.status.FailoverDelayS*float64(time.Second)) + bootLimit
 	err := d.await(ctx, limit, func(s api.Status) string {
-		if slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.SilentS != nil && *h.SilentS < freshS }) {
+		if slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
+			return h.Name == host && h.LastContactS != nil && *h.LastContactS < freshS
+		}) {
 			return "host " + host + " still takes part"
 		}
 		return ""

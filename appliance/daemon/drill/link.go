@@ -21,7 +21,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if oneLAN(d.status, host) {
-		return plan{}, refuse("not-whole", "host %s has one LAN only: without it, it would lose its guests", host)
+		return plan{}, refuse("not-redundant", "host %s has one LAN only: without it, it would lose its guests", host)
 	}
 	p := plan{text: fmt.Sprintf("each LAN of host %s is down for %v, one at a time", host, linkDown), claim: "guests run on undisturbed when a LAN fails", hosts: []string{host}}
 	for _, g := range guests {
@@ -30,7 +30,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 	}
 	p.run = func(ctx context.Context, d *drill) error {
 		for _, lan := range []string{"lan_a", "lan_b"} {
-			if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, What: lan, Seconds: int(linkDown.Seconds())}); err != nil {
+			if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, Fault: lan, Seconds: int(linkDown.Seconds())}); err != nil {
 				return err
 			}
 			d.step("%s of host %s is down", lan, host)

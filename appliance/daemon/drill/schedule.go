@@ -23,7 +23,7 @@ func Due(list []config.Drill, done []audit.Record, now time.Time) (config.Drill,
 	}
 	for _, d := range list {
 		w, err := config.ParseWindow(d.Window)
-		next := time.UnixMilli(last[Name(d.Kind, d.Target)]).Add(time.Duration(d.EveryDays)*24*time.Hour - early)
+		next := time.UnixMilli(last[Name(d.Kind, d.Target)]).Add(time.Duration(d.IntervalDays)*24*time.Hour - early)
 		if err == nil && w.Open(now) && !now.Before(next) {
 			return d, true
 		}

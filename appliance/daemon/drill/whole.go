@@ -24,7 +24,7 @@ func notWhole(s api.Status) (missing []string) {
 			say("host %s is out of service (%s)", h.Name, h.Service)
 		case !h.Votes:
 			say("host %s has no vote", h.Name)
-		case h.Role == "server" && (h.SilentS == nil || *h.SilentS > freshS):
+		case h.Role == "server" && (h.LastContactS == nil || *h.LastContactS > freshS):
 			say("host %s is silent", h.Name)
 		}
 	}
@@ -38,10 +38,10 @@ func notWhole(s api.Status) (missing []string) {
 		}
 		heard := false
 		for _, p := range to.Paths {
-			if p.SilentS == nil {
+			if p.LastContactS == nil {
 				continue // the answering host may not be in that LAN
 			}
-			if heard = true; *p.SilentS > freshS {
+			if heard = true; *p.LastContactS > freshS {
 				say("no answer from host %s at %s", to.Host, p.Address)
 			}
 		}
@@ -51,7 +51,7 @@ func notWhole(s api.Status) (missing []string) {
 	}
 	for _, g := range s.Guests {
 		switch {
-		case !g.Wanted:
+		case !g.WantRunning:
 		case g.Paused:
 			say("guest %s is paused", g.Name)
 		case g.Move != "":
@@ -70,7 +70,7 @@ func LANMayFail(lan int, others []api.HostPaths) bool {
 	reached := 1
 	for _, to := range others {
 		for i, p := range to.Paths {
-			if i != lan && p.SilentS != nil && *p.SilentS <= freshS {
+			if i != lan && p.LastContactS != nil && *p.LastContactS <= freshS {
 				reached++
 				break
 			}
@@ -117,7 +117,7 @@ func on(s api.Status, host string) (list []api.Guest, err error) {
 		return nil, refuse("unknown", "no server %.80q: see `bumpless status`", host)
 	}
 	for _, g := range s.Guests {
-		if g.Owner == host && g.Wanted {
+		if g.Owner == host && g.WantRunning {
 			list = append(list, g)
 		}
 	}
@@ -126,7 +126,7 @@ func on(s api.Status, host string) (list []api.Guest, err error) {
 
 func places(s api.Status) (list []audit.Place) {
 	for _, g := range s.Guests {
-		if g.Wanted {
+		if g.WantRunning {
 			list = append(list, audit.Place{Guest: g.Name, Host: g.Owner})
 		}
 	}

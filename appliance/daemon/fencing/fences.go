@@ -109,9 +109,9 @@ func (d *fenceDevice) read(ctx context.Context) api.Fence {
 	f := api.Fence{Host: d.host.Name, Kind: d.host.Fence.Kind, Power: string(power), TookMs: float64(time.Since(began).Microseconds()) / 1000}
 	switch {
 	case err != nil:
-		f.Why = strings.ReplaceAll(err.Error(), "\n", "; ")
+		f.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
 	case !d.proves():
-		f.Why = "it has not read \"on\" yet while the host answered: when this stays, it may be another machine's device"
+		f.Reason = "it has not read \"on\" yet while the host answered: when this stays, it may be another machine's device"
 	default:
 		f.Usable = true
 	}
@@ -179,7 +179,7 @@ func (fs *Fences) ReadPower(a agent.ReadPower) {
 	f := d.read(fs.Ctx)
 	off := f.Usable && f.Power == string(fence.Off)
 	if !off {
-		fs.Log.Info("the host is silent, and not proved off", "host", a.Host, "power", f.Power, "why", f.Why)
+		fs.Log.Info("the host is silent, and not proved off", "host", a.Host, "power", f.Power, "why", f.Reason)
 	}
 	fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
 }
@@ -287,7 +287,7 @@ func (fs *Fences) List(ctx context.Context) []api.Fence {
 		wait.Add(1)
 		go func() {
 			defer wait.Done()
-			f := api.Fence{Host: h.Name, Kind: h.Fence.Kind, Power: string(fence.Unknown), Why: "the site file names no device that can be used"}
+			f := api.Fence{Host: h.Name, Kind: h.Fence.Kind, Power: string(fence.Unknown), Reason: "the site file names no device that can be used"}
 			if d, ok := fs.devices[h.Name]; ok {
 				f = d.read(ctx)
 			}

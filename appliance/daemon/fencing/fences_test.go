@@ -159,7 +159,7 @@ func TestFencesAreListedByHostWithTheMissingOnes(t *testing.T) {
 	fs, d := newTestFences(t, &fakeFence{power: fence.On})
 	d.record.Note(fence.On)
 	list := fs.List(t.Context())
-	if len(list) != 2 || list[0].Host != "host-a" || list[0].Usable || list[0].Why == "" || !list[1].Usable || list[1].Power != "on" {
+	if len(list) != 2 || list[0].Host != "host-a" || list[0].Usable || list[0].Reason == "" || !list[1].Usable || list[1].Power != "on" {
 		t.Errorf("List() = %+v; want host-a without a device, and host-b's", list)
 	}
 }

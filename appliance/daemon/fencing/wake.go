@@ -121,8 +121,8 @@ func (fs *Fences) maySleep() error {
 		return errors.New("it is not to sleep")
 	case view.Leader:
 		return errors.New("it leads the site")
-	case len(view.Copies) > 0:
-		return fmt.Errorf("guest %s runs here", view.Copies[0].Guest)
+	case len(view.Instances) > 0:
+		return fmt.Errorf("guest %s runs here", view.Instances[0].Guest)
 	}
 	mac := fs.wakeMAC(fs.Self)
 	if mac == nil {

@@ -56,8 +56,8 @@ type Capabilities struct {
 	ResumeLatencyMs map[string]int `json:"resume_latency_ms,omitempty"`
 	// Bridge has what is wrong with the one to the station bus.
 	Bridge []bridge.Problem `json:"bridge,omitempty"`
-	// PartnersUnable says, by guest that runs there, which partner is not proved able to trip.
-	PartnersUnable map[string]string `json:"partners_unable,omitempty"`
+	// PartnersNotReady says, by guest that runs there, which partner is not proved able to trip.
+	PartnersNotReady map[string]string `json:"partners_not_ready,omitempty"`
 }
 
 // AskWait is how long a host may take to say what it can.
@@ -90,9 +90,9 @@ func (h *Host) capabilities(ctx context.Context) (Capabilities, error) {
 	bus, unknown := bridge.Inspect(h.Self.BusBridge)
 	if unknown != nil {
 		h.Log.Warn("a move is judged without the station bus's bridge", "error", unknown)
-		return Capabilities{Capabilities: a, ResumeLatencyMs: latency, PartnersUnable: h.PartnersUnable(ctx, h.running())}, err
+		return Capabilities{Capabilities: a, ResumeLatencyMs: latency, PartnersNotReady: h.PartnersNotReady(ctx, h.running())}, err
 	}
-	return Capabilities{a, latency, bus.Problems(), h.PartnersUnable(ctx, h.running())}, err
+	return Capabilities{a, latency, bus.Problems(), h.PartnersNotReady(ctx, h.running())}, err
 }
 
 // Capabilities implements api.HostBackend.
@@ -111,7 +111,7 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 		return api.GuestCheck{Missing: []string{err.Error()}}, nil
 	}
 	asked := g
-	if r.DisksLater {
+	if r.DisksPending {
 		asked = foldersOfLater(g)
 	}
 	missing, hasDisks := h.CheckSpec(asked)
@@ -126,7 +126,7 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 	check.SharedDevices = sharedBlockDevices(spec)
 	if r.New {
 		disks := vm.LookAtNewDisks(spec)
-		check.DisksInUse, check.DisksMistaken, check.DisksAtMs = disks.InUse, disks.Format, disks.WrittenMs
+		check.DisksInUse, check.DisksWrongFormat, check.DisksModifiedMs = disks.InUse, disks.Format, disks.WrittenMs
 	}
 	return check, nil
 }
@@ -145,7 +145,7 @@ func foldersOfLater(g config.Guest) config.Guest {
 
 // running are the guests that run here.
 func (h *Host) running() (names []string) {
-	for _, c := range h.Loop.View().Copies {
+	for _, c := range h.Loop.View().Instances {
 		if c.Status == agent.Running {
 			names = append(names, c.Guest)
 		}

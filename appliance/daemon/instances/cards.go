@@ -27,7 +27,7 @@ func (h *Host) PlugInRegularly() {
 	defer ticker.Stop()
 	due := map[copyID]time.Time{}
 	for {
-		due = h.plugIn(h.Loop.View().Copies, due, time.Now())
+		due = h.plugIn(h.Loop.View().Instances, due, time.Now())
 		select {
 		case <-h.Ctx.Done():
 			return

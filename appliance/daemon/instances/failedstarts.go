@@ -29,7 +29,7 @@ func (f *failedStarts) set(guest string, epoch uint64, err error) {
 	f.last[guest] = failedStart{epoch, reasonOf(strings.TrimPrefix(err.Error(), "start guest "+guest+": "))}
 }
 
-// DoesNotStart says why this host could not start the guest's copy of that epoch; "" where it has
+// StartError says why this host could not start the guest's copy of that epoch; "" where it has
 // not failed. The host tries again, with a new epoch.
 func (h *Host) DoesNotStart(guest string, epoch uint64) string {
 	h.failed.mu.Lock()

@@ -33,8 +33,8 @@ type Host struct {
 	ResumeLatencyMs func(guest string) int
 	// Say enters this host's own word into the log; key names it for as long as it is under way.
 	Say func(key string, c replicated.Command)
-	// PartnersUnable says, for each of the guests, which partner is not proved able to trip.
-	PartnersUnable func(ctx context.Context, guests []string) map[string]string
+	// PartnersNotReady says, for each of the guests, which partner is not proved able to trip.
+	PartnersNotReady func(ctx context.Context, guests []string) map[string]string
 	// Peer is the client of another host's daemon.
 	Peer func(host string) *rpc.Client
 
@@ -46,7 +46,7 @@ type Host struct {
 // Processes of the copies that run here, by guest.
 func (h *Host) Processes() map[string]vm.GuestProcess {
 	list := map[string]vm.GuestProcess{}
-	for _, c := range h.Loop.View().Copies {
+	for _, c := range h.Loop.View().Instances {
 		if c.Status == agent.Running {
 			list[c.Guest] = vm.GuestProcess{PID: c.PID, Tap: h.Hypervisor.Tap(c.Guest, c.Epoch, 0)}
 		}
@@ -57,7 +57,7 @@ func (h *Host) Processes() map[string]vm.GuestProcess {
 // OnBridge are the ports of copies that belong on a bridge. A copy that waits for a move has its
 // interfaces, too; under Xen its xl is about to join them, and fails if somebody else has.
 func (h *Host) OnBridge(name string) (list []bridge.Guest) {
-	for _, c := range h.Loop.View().Copies {
+	for _, c := range h.Loop.View().Instances {
 		if domain, _ := h.Hypervisor.Domain(c.Guest, c.Epoch); domain != "" && c.Status != agent.Running {
 			continue
 		}

@@ -28,7 +28,7 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 		}
 	}
 	for _, p := range g.AllPorts() {
-		spec.Ports = append(spec.Ports, vm.Port{MAC: p.MAC, Bridge: self.BridgeOf(p.Network), VLAN: p.VLAN, Model: p.Model, Vhost: p.Vhost, StandsIn: self.Devices[p.StandsInFor]})
+		spec.Ports = append(spec.Ports, vm.Port{MAC: p.MAC, Bridge: self.BridgeOf(p.Network), VLAN: p.VLAN, Model: p.Model, Vhost: p.Vhost, StandsIn: self.Devices[p.StandbyFor]})
 	}
 	return spec
 }
@@ -55,7 +55,7 @@ func Registration(g config.Guest) replicated.GuestSpec {
 // tied tells whether the guest has a device of its host that no port takes the place of.
 func tied(g config.Guest) bool {
 	return slices.ContainsFunc(g.Devices, func(device string) bool {
-		return !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandsInFor == device })
+		return !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor == device })
 	})
 }
 

@@ -37,9 +37,9 @@ func (h *Host) KeepVariables() {
 		if state.Level < (replicated.Command{KeepVariables: &replicated.KeepVariables{}}).Level() {
 			continue // some host's release does not know it
 		}
-		for _, c := range h.Loop.View().Copies {
+		for _, c := range h.Loop.View().Instances {
 			g, spec := state.Guests[c.Guest], h.Hypervisor.AllSpecs()[c.Guest]
-			if c.Status != agent.Running || g.Owner != h.Self.Name || g.Copy != c.Epoch || len(spec.FirmwareFiles()) == 0 {
+			if c.Status != agent.Running || g.Owner != h.Self.Name || g.Instance != c.Epoch || len(spec.FirmwareFiles()) == 0 {
 				continue
 			}
 			changed := newest(spec)
@@ -72,7 +72,7 @@ func (h *Host) keepVariables(g replicated.Guest, s vm.Spec) error {
 	if len(packed) > replicated.MaxVariables {
 		return fmt.Errorf("they have %d bytes when they are compressed, the log takes %d", len(packed), replicated.MaxVariables)
 	}
-	h.Say("variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self.Name, Guest: g.Name, Copy: g.Copy, Variables: packed}})
+	h.Say("variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self.Name, Guest: g.Name, Instance: g.Instance, Variables: packed}})
 	return nil
 }
 

@@ -38,7 +38,7 @@ func NewHardware(site config.Site, self config.Host, boot string) *Hardware {
 		BMC: fence.Config{Host: self.Name, Kind: self.Fence.Kind, Address: self.Fence.Address, User: self.Fence.User,
 			PasswordFile: self.Fence.PasswordFile, CAFile: self.Fence.CAFile, Insecure: self.Fence.Insecure}}
 	h := &Hardware{poller: sensors.NewPoller(sensors.All(o), 0), memory: healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
-		tracker: health.NewTracker(site.Health.Rules(), time.Duration(site.Health.WellAfterS)*time.Second)}
+		tracker: health.NewTracker(site.Health.Rules(), time.Duration(site.Health.HealthyAfterS)*time.Second)}
 	h.memory.recall(h.tracker)
 	return h
 }

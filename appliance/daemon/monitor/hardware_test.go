@@ -25,7 +25,7 @@ func TestHardwareOfAFixtureIsReadAndJudged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h := NewHardware(config.Site{StateDir: t.TempDir(), Health: config.Health{WellAfterS: 1}}, config.Host{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}, "boot-1")
+	h := NewHardware(config.Site{StateDir: t.TempDir(), Health: config.Health{HealthyAfterS: 1}}, config.Host{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}, "boot-1")
 	if _, _, known := h.Last(); known {
 		t.Error("a report is known before the first look")
 	}

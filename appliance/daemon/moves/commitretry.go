@@ -47,9 +47,9 @@ func (h *Host) commitAgain(m replicated.Move) bool {
 	defer cancel()
 	answer, err := h.Peer(m.To).Commit(ctx, api.CommitRequest{Move: m.ID})
 	if err != nil {
-		answer.Why = err.Error()
+		answer.Reason = err.Error()
 	}
-	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "runs", answer.Runs, "why", answer.Why)
+	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "runs", answer.Runs, "why", answer.Reason)
 	return answer.Runs
 }
 
@@ -58,19 +58,19 @@ func (h *Host) commitAgain(m replicated.Move) bool {
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)
 	if !ok || m.From != host || m.To != h.Self.Name {
-		return api.CommitAnswer{}, &api.Refusal{Code: "role", Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self.Name)}
+		return api.CommitAnswer{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self.Name)}
 	}
 	if h.underXen(m) { // its xl may just be running the guest, and destroys it if the gateway is replaced
-		return api.CommitAnswer{Runs: h.ran(m), Why: "nobody but its gateway can tell xl to run the guest: the log decides"}, nil
+		return api.CommitAnswer{Runs: h.ran(m), Reason: "nobody but its gateway can tell xl to run the guest: the log decides"}, nil
 	}
 	g := h.gateways.get(r.Move)
 	if g == nil || g.arrival == nil || !g.arrival.Commit() {
-		return api.CommitAnswer{Runs: h.ran(m), Why: "the move has no gateway here any more: the log decides"}, nil
+		return api.CommitAnswer{Runs: h.ran(m), Reason: "the move has no gateway here any more: the log decides"}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitGrace)
 	defer cancel()
 	runs, why := g.arrival.Settle(ctx, g.Kill)
-	return api.CommitAnswer{Runs: runs, Why: why}, nil
+	return api.CommitAnswer{Runs: runs, Reason: why}, nil
 }
 
 // ran: the log says so, or it was seen.
@@ -78,7 +78,7 @@ func (h *Host) ran(m replicated.Move) bool {
 	if m.Phase == replicated.Finished {
 		return m.Outcome == replicated.Moved
 	}
-	return slices.ContainsFunc(h.Loop.View().Copies, func(c agent.Observed) bool {
+	return slices.ContainsFunc(h.Loop.View().Instances, func(c agent.Observed) bool {
 		return c.Guest == m.Guest && c.Epoch == m.Epoch && c.Status == agent.Running
 	})
 }

@@ -228,7 +228,7 @@ func TestACopyThatRefusesToRunIsNotReportedAsMoved(t *testing.T) {
 	a.copy.refuses = true
 	a.loaded(t)
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || answer.Runs || !strings.Contains(answer.Why, "lock") {
+	if err != nil || answer.Runs || !strings.Contains(answer.Reason, "lock") {
 		t.Errorf("Commit() = %+v, %v; want QEMU's refusal", answer, err)
 	}
 	if r := a.result(t); r.Outcome != replicated.Failed {

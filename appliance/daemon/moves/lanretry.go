@@ -32,7 +32,7 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 	c := replicated.Command{Version: replicated.CommandVersion, By: m.By, BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
 		To: m.To, Epoch: g.Epoch, Reason: again + m.Reason}}
 	// Whoever ordered something else meanwhile is not overruled.
-	return c, ended && g.LastMove == m.ID && g.Owner == m.From && g.Wanted
+	return c, ended && g.LastMove == m.ID && g.Owner == m.From && g.WantRunning
 }
 
 // tryAgain waits until the log has closed the move, and orders it once more.

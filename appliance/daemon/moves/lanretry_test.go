@@ -19,7 +19,7 @@ func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
 		want   bool
 	}{
 		{"a LAN died", func(*all) {}, true},
-		{"the log has not closed it", func(a *all) { a.state.Past = nil }, false},
+		{"the log has not closed it", func(a *all) { a.state.PastMoves = nil }, false},
 		{"it was refused", func(a *all) { a.result.Outcome = gatewayapi.Refused }, false},
 		{"the guest was stopped", func(a *all) { a.result.Outcome = gatewayapi.RolledBack }, false},
 		{"it was not the link", func(a *all) { a.result.LinkBroke = false }, false},
@@ -32,13 +32,13 @@ func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
 			a.state.Guests["g"] = g
 		}, false},
 	} {
-		a := all{move: replicated.Move{ID: "g-4", Guest: "g", From: "host-a", To: "host-b", Epoch: 4, Reason: "operator", By: replicated.Order{Name: "jo", Role: "OPERATOR"}},
+		a := all{move: replicated.Move{ID: "g-4", Guest: "g", From: "host-a", To: "host-b", Epoch: 4, Reason: "operator", By: replicated.Requester{Name: "jo", Role: "OPERATOR"}},
 			result: gatewayapi.Result{Outcome: gatewayapi.Failed, LinkBroke: true}}
 		ended := a.move
 		ended.Phase, ended.Outcome = replicated.Finished, replicated.Failed
-		g := replicated.Guest{Owner: "host-a", Epoch: 4, LastMove: "g-4", Wanted: true}
+		g := replicated.Guest{Owner: "host-a", Epoch: 4, LastMove: "g-4", WantRunning: true}
 		g.Name = "g"
-		a.state = replicated.State{Guests: map[string]replicated.Guest{"g": g}, Past: []replicated.Move{ended}}
+		a.state = replicated.State{Guests: map[string]replicated.Guest{"g": g}, PastMoves: []replicated.Move{ended}}
 		c.change(&a)
 		got, ok := retryOverOtherLAN(a.state, a.move, a.result)
 		if ok != c.want {

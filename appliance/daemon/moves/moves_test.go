@@ -109,7 +109,7 @@ echo '{"phase":"about-to-stop"}'
 read answer
 echo '{"result":{"outcome":"refused","reason":"its partner main2 is in test"}}'
 `)
-		if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000, By: replicated.Order{Role: role}}, source, gatewayapi.SourceConfig{}); err != nil {
+		if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000, By: replicated.Requester{Role: role}}, source, gatewayapi.SourceConfig{}); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(h.Ctx, patience)

@@ -111,8 +111,8 @@ func (h *Host) gatewaySaid(m replicated.Move, role string, e gatewayapi.Event) {
 		return
 	case e.Phase == gatewayapi.AskingStop:
 		go h.askBeforeStop(m)
-	case e.Unreached != "":
-		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To, "why", e.Unreached)
+	case e.Unreachable != "":
+		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To, "why", e.Unreachable)
 		return
 	}
 	p := api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: string(e.Phase)}
@@ -129,8 +129,8 @@ func (h *Host) gatewaySaid(m replicated.Move, role string, e gatewayapi.Event) {
 
 // listenFor a guest that is coming; nil: this host cannot, and says so.
 func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
-	tell := func(heard api.Heard) {
-		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "heard", Heard: &heard})
+	tell := func(heard api.FirstFrame) {
+		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "heard", FirstFrame: &heard})
 	}
 	l, err := stationbus.ListenFor(h.Ctx, h.Self.BusBridge, h.Copies.BusMAC(m.Guest), tell, func(ms int) { h.heard(m, ms) })
 	if err != nil {

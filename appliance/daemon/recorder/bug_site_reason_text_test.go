@@ -13,7 +13,7 @@ import (
 
 // `bumpless move g b --reason "evacuate the room for painting"` is a planned move by a user.
 func TestAUsersReasonDoesNotMakeAMoveAnEvacuation(t *testing.T) {
-	byUser := func(s *replicated.State) { s.Past[0].By = replicated.Order{Name: "olga", Role: "OPERATOR"} }
+	byUser := func(s *replicated.State) { s.PastMoves[0].By = replicated.Requester{Name: "olga", Role: "OPERATOR"} }
 	var w watch
 	w.see(site(4, "a", 1), 0)
 	events := w.see(site(6, "b", 2, moved("evacuate the room for painting"), byUser), 1)

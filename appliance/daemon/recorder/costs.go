@@ -57,7 +57,7 @@ func costs(list []audit.Record, whole func(id string) (audit.Record, error)) map
 			continue // it has just made room, or its gateway told nothing
 		}
 		for _, l := range r.Limits {
-			if l.What == audit.Silence && l.Measured != nil {
+			if l.Metric == audit.Blackout && l.Measured != nil {
 				pauses[l.Guest] = append(pauses[l.Guest], int(*l.Measured+0.5))
 				sizes[l.Guest] = append(sizes[l.Guest], int(figures.LinkBytes>>20))
 			}

@@ -16,7 +16,7 @@ type event struct {
 	kind      audit.Kind
 	began     time.Duration
 	ended     time.Duration
-	by        replicated.Order
+	by        replicated.Requester
 	reason    string
 	guests    []string // that were touched
 	hosts     []string // that were under test
@@ -62,7 +62,7 @@ func (w *watch) see(s replicated.State, now time.Duration) (list []event) {
 
 func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 	past := map[string]bool{}
-	for _, m := range s.Past {
+	for _, m := range s.PastMoves {
 		past[m.ID] = true
 		if w.past[m.ID] {
 			continue
@@ -111,14 +111,14 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 	for name, g := range s.Guests {
 		was, ran := w.runs[name]
 		switch {
-		case !g.Wanted:
+		case !g.WantRunning:
 			delete(w.runs, name)
 		case g.Owner == "": // lost, and not started yet
 		default:
 			w.runs[name] = g
-			if ran && g.Copy != was.Copy && g.LastMove == "" {
-				list = append(list, event{key: fmt.Sprintf("start %s %d", name, g.Copy), kind: audit.Failover, began: now, ended: now, guests: []string{name},
-					hosts: []string{was.Owner}, before: []audit.Place{{Guest: name, Host: was.Owner}}, from: g.CopyIndex, taken: was.Owner, to: g.Owner})
+			if ran && g.Instance != was.Instance && g.LastMove == "" {
+				list = append(list, event{key: fmt.Sprintf("start %s %d", name, g.Instance), kind: audit.Failover, began: now, ended: now, guests: []string{name},
+					hosts: []string{was.Owner}, before: []audit.Place{{Guest: name, Host: was.Owner}}, from: g.InstanceIndex, taken: was.Owner, to: g.Owner})
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 // places of all guests that should run.
 func places(s replicated.State) (list []audit.Place) {
 	for _, g := range s.Guests {
-		if g.Wanted {
+		if g.WantRunning {
 			list = append(list, audit.Place{Guest: g.Name, Host: g.Owner})
 		}
 	}

@@ -14,7 +14,7 @@ func site(index uint64, host string, copy uint64, change ...func(*replicated.Sta
 	s := replicated.NewState()
 	s.Index = index
 	s.Hosts["a"], s.Hosts["b"] = replicated.Host{Name: "a", Service: replicated.InService}, replicated.Host{Name: "b", Service: replicated.InService}
-	g := replicated.Guest{Wanted: true, Owner: host, Copy: copy}
+	g := replicated.Guest{WantRunning: true, Owner: host, Instance: copy}
 	g.Name = "g"
 	s.Guests["g"] = g
 	for _, f := range change {
@@ -29,7 +29,7 @@ func moving(s *replicated.State) {
 
 func moved(reason string) func(*replicated.State) {
 	return func(s *replicated.State) {
-		s.Past = []replicated.Move{{ID: "g-2", Guest: "g", From: "a", To: "b", Index: 5, Phase: replicated.Finished, Outcome: replicated.Moved, Reason: reason}}
+		s.PastMoves = []replicated.Move{{ID: "g-2", Guest: "g", From: "a", To: "b", Index: 5, Phase: replicated.Finished, Outcome: replicated.Moved, Reason: reason}}
 		g := s.Guests["g"]
 		g.LastMove = "g-2"
 		s.Guests["g"] = g
@@ -38,13 +38,13 @@ func moved(reason string) func(*replicated.State) {
 
 func serves(service replicated.Service) func(*replicated.State) {
 	return func(s *replicated.State) {
-		s.Hosts["a"] = replicated.Host{Name: "a", Service: service, By: replicated.Order{AtMs: 7}}
+		s.Hosts["a"] = replicated.Host{Name: "a", Service: service, By: replicated.Requester{AtMs: 7}}
 	}
 }
 
 func unwanted(s *replicated.State) {
 	g := s.Guests["g"]
-	g.Wanted = false
+	g.WantRunning = false
 	s.Guests["g"] = g
 }
 

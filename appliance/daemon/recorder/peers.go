@@ -65,7 +65,7 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 	}
 	for _, l := range rec.Limits {
 		if l.By == r.Self && !rec.Founded(l) {
-			return refuse("record %s has a value for %s of guest %s that host %s has not made", rec.ID, l.What, l.Guest, r.Self)
+			return refuse("record %s has a value for %s of guest %s that host %s has not made", rec.ID, l.Metric, l.Guest, r.Self)
 		}
 	}
 	return r.Signer.Sign(e)

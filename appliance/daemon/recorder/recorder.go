@@ -85,7 +85,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
 	d := audit.Draft{Since: e.began - listenBefore, Guests: e.guests, UnderTest: e.hosts, Record: audit.Record{Kind: e.kind, BeganMs: began.UnixMilli(), Event: e.key,
-		OrderedBy: audit.Person{Name: e.by.Name, Role: e.by.Role}, Reason: e.reason, Before: e.before, Steps: steps(s, e)}}
+		RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role}, Reason: e.reason, Before: e.before, Steps: steps(s, e)}}
 	for _, g := range e.guests {
 		d.Limits = append(d.Limits, audit.OnBus(g, s.Guests[g].BudgetMs)...)
 	}
@@ -105,7 +105,7 @@ func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
 	m := e.move
 	d.Text = fmt.Sprintf("guest %s moves from %s to %s", m.Guest, m.From, m.To)
 	d.Claim = "a planned move silences the guest for no longer than its budget, and one copy runs"
-	d.Outcome, d.Why = string(m.Outcome), m.Why
+	d.Outcome, d.OutcomeReason = string(m.Outcome), m.OutcomeReason
 	ctx, cancel := context.WithTimeout(ctx, followWait)
 	defer cancel()
 	err := r.Progress(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
@@ -134,7 +134,7 @@ func (r *Recorder) drainDraft(d *audit.Draft, e event) {
 	}
 	d.Claim = "a host is taken out of service without silencing a guest for longer than its budget"
 	if d.Outcome = "emptied"; e.to != string(replicated.Maintenance) {
-		d.Outcome, d.Why = "taken-back", "the host is "+e.to+" again"
+		d.Outcome, d.OutcomeReason = "taken-back", "the host is "+e.to+" again"
 	}
 }
 
@@ -144,12 +144,12 @@ func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 	d.Text = fmt.Sprintf("guest %s is started anew on %s: its copy on %s was lost", guest, e.to, e.taken)
 	d.Claim = "a guest whose copy is lost runs again, and never twice"
 	// The host had been silent for up to the waiting period when the log was told.
-	d.Since = e.began - r.Timing.WaitingPeriod() - r.Timing.Lease - listenBefore
-	d.BeganMs -= (r.Timing.WaitingPeriod() + r.Timing.Lease).Milliseconds()
-	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.What == audit.Silence })
-	d.Outcome, d.Why = "lost", fmt.Sprintf("the station bus has not heard it within %v", heardWait)
+	d.Since = e.began - r.Timing.FailoverDelay() - r.Timing.Lease - listenBefore
+	d.BeganMs -= (r.Timing.FailoverDelay() + r.Timing.Lease).Milliseconds()
+	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.Metric == audit.Blackout })
+	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the station bus has not heard it within %v", heardWait)
 	if r.AwaitHeard(ctx, guest, heardWait) {
-		d.Outcome, d.Why = "restored", ""
+		d.Outcome, d.OutcomeReason = "restored", ""
 	}
 }
 
@@ -160,7 +160,7 @@ func (r *Recorder) AwaitHeard(ctx context.Context, guest string, limit time.Dura
 	for {
 		_, measured := r.Measurements(ctx, listenBefore, []string{guest})
 		for _, m := range measured {
-			if m.Frames > 0 && m.SilentForMs < float64(listenBefore.Milliseconds()) {
+			if m.Frames > 0 && m.LastFrameMs < float64(listenBefore.Milliseconds()) {
 				return true
 			}
 		}

@@ -45,7 +45,7 @@ func (b backend) Measure(ctx context.Context, q api.MeasureRequest) (api.Measure
 	}
 	silence := 42.125 // it alone hears the station bus
 	for _, g := range q.Guests {
-		a.Measured = append(a.Measured, audit.Measurement{Host: "witness", Guest: g, Frames: 100, SilenceMs: &silence, Copies: 1})
+		a.Measured = append(a.Measured, audit.Measurement{Host: "witness", Guest: g, Frames: 100, BlackoutMs: &silence, Instances: 1})
 	}
 	b.r.given.note(a.Measured)
 	return a, err
@@ -156,7 +156,7 @@ func TestAHostSignsOnlyWhatItHasMeasured(t *testing.T) {
 	h := newHosts(t)
 	h.write("host-a")
 	store := h.all["host-a"].Store
-	forged := audit.Record{Site: "north", Writer: "host-a", Kind: audit.Move, Measured: []audit.Measurement{{Host: "witness", Guest: "g", Frames: 100, Copies: 1}}}
+	forged := audit.Record{Site: "north", Writer: "host-a", Kind: audit.Move, Measured: []audit.Measurement{{Host: "witness", Guest: "g", Frames: 100, Instances: 1}}}
 	ask := func(as string, r audit.Record) (err error) {
 		_, _ = store.Write(r, func(e audit.Envelope) []audit.Signature {
 			_, err = h.all[as].Peer("witness").Sign(t.Context(), e)
@@ -169,7 +169,7 @@ func TestAHostSignsOnlyWhatItHasMeasured(t *testing.T) {
 	}
 	forged.Measured = nil
 	value := 3.0
-	forged.Limits = []audit.Limit{{What: audit.Silence, Guest: "g", Most: 300, Unit: "ms", Measured: &value, By: "witness"}}
+	forged.Limits = []audit.Limit{{Metric: audit.Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"}}
 	if err := ask("host-a", forged); err == nil || !strings.Contains(err.Error(), "has not made") {
 		t.Errorf("Sign() of a limit with an invented measurement = %v; want a refusal", err)
 	}

@@ -35,9 +35,9 @@ func TestAHalfMadeCopyNeverTakesThePlaceOfAWholeOne(t *testing.T) {
 			return replicated.State{Guests: map[string]replicated.Guest{"g": {Owner: "a"}}}
 		}}
 
-	_, err = p.Disk(context.Background(), "a", api.DiskRequest{Guest: "g", Stage: api.DiskBegins})
+	_, err = p.Disk(context.Background(), "a", api.DiskRequest{Guest: "g", Stage: api.DiskBegin})
 	must(t, err)
-	must(t, p.Release("g")) // as after `guest use-copy`
+	must(t, p.Release("g")) // as after `guest use-replica`
 	if got, _ := os.ReadFile(disk.Path); string(got) != "whole" {
 		t.Errorf("the guest is started on %.5q; want the whole copy", got)
 	}

@@ -89,10 +89,10 @@ func (m *mirror) listen(ctx context.Context, goesOn bool) error {
 			m.close()
 			return err
 		}
-		t := &target{listener: l, size: uint64(size), stage: api.DiskBegins, broken: m.broken,
+		t := &target{listener: l, size: uint64(size), stage: api.DiskBegin, broken: m.broken,
 			open: func(ctx context.Context, stage string) (rpc.ByteStream, error) { return m.open(ctx, i, stage) }}
 		if t.bound.Store(goesOn); goesOn {
-			t.stage = api.DiskWhole
+			t.stage = api.DiskComplete
 		}
 		m.targets = append(m.targets, t)
 		go t.serve()
@@ -176,7 +176,7 @@ func (m *mirror) begin(ctx context.Context) error {
 		return err
 	}
 	for _, t := range m.targets {
-		t.enter(api.DiskWhole)
+		t.enter(api.DiskComplete)
 	}
 	if !m.say(ctx, true) {
 		return errPlace

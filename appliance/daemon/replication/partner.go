@@ -62,10 +62,10 @@ func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (fun
 	}
 	key := r.Guest + "-" + node
 	p.end(key) // of a connection that was lost
-	if r.Stage != api.DiskWhole {
+	if r.Stage != api.DiskComplete {
 		d.Path = copyPath(d)
 	}
-	if r.Stage == api.DiskBegins {
+	if r.Stage == api.DiskBegin {
 		if err := vm.MakeImage(d, p.ImageTool); err != nil {
 			return nil, fmt.Errorf("make the copy of disk %s on host %s: %w", d.Path, p.Self, err)
 		}

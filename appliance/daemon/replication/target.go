@@ -118,8 +118,8 @@ func (t *target) connect() (rpc.ByteStream, error) {
 	defer cancel()
 	stage := t.at()
 	remote, err := t.open(ctx, stage)
-	if err == nil && stage == api.DiskBegins {
-		t.enter(api.DiskGoesOn)
+	if err == nil && stage == api.DiskBegin {
+		t.enter(api.DiskContinue)
 	}
 	return remote, err
 }

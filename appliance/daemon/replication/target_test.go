@@ -70,7 +70,7 @@ func TestWritesWaitForALostHostAndGoOnWithoutIt(t *testing.T) {
 	var lost atomic.Bool
 	broken := make(chan error, 1000)
 	servers := make(chan *server, 100)
-	target := &target{listener: l, size: diskBytes, stage: api.DiskBegins, broken: func(err error) { broken <- err },
+	target := &target{listener: l, size: diskBytes, stage: api.DiskBegin, broken: func(err error) { broken <- err },
 		open: func(ctx context.Context, _ string) (rpc.ByteStream, error) {
 			if lost.Load() {
 				return rpc.ByteStream{}, errors.New("its power is off")

@@ -80,7 +80,7 @@ func (s *Service) tend(ctx context.Context, a *qga.Client, guest string, epoch u
 // arrived: the copy came by a move.
 func (s *Service) arrived(guest string, epoch uint64) bool {
 	copies, err := s.Hypervisor.Find()
-	i := slices.IndexFunc(copies, func(c vm.Copy) bool { return c.Guest == guest && c.Epoch == epoch })
+	i := slices.IndexFunc(copies, func(c vm.Instance) bool { return c.Guest == guest && c.Epoch == epoch })
 	return err == nil && i >= 0 && copies[i].Arrived
 }
 

@@ -25,23 +25,23 @@ type disk struct {
 // keeping are the guest's disks that are written to, if all of them can have snapshots.
 func keeping(s vm.Spec, hypervisor string) (list []disk, err error) {
 	if hypervisor == config.XenHypervisor {
-		return nil, refuse("lacks", "guest %s runs under Xen, and its disks are devices without snapshots: `bumpless stop %s`, and take one with the tools of their storage", s.Name, s.Name)
+		return nil, refuse("missing-prerequisite", "guest %s runs under Xen, and its disks are devices without snapshots: `bumpless stop %s`, and take one with the tools of their storage", s.Name, s.Name)
 	}
 	for i, d := range s.Disks {
 		switch {
 		case d.ReadOnly:
 			continue
 		case d.Local:
-			return nil, refuse("lacks", "disk %s of guest %s is local: a move takes its content along, and no snapshots. Make it `kind: shared`, or stop the guest and keep the disk as an image: `bumpless image add %s --name NAME`", d.Path, s.Name, d.Path)
+			return nil, refuse("missing-prerequisite", "disk %s of guest %s is local: a move takes its content along, and no snapshots. Make it `kind: shared`, or stop the guest and keep the disk as an image: `bumpless image add %s --name NAME`", d.Path, s.Name, d.Path)
 		case d.Ceph != nil:
-			return nil, refuse("lacks", "disk %s of guest %s lies in Ceph, which has snapshots of its own: stop the guest, then `rbd snap create %s@NAME`; `rbd snap rollback` goes back to it, while the guest is stopped, too", d.Path, s.Name, d.Ceph)
+			return nil, refuse("missing-prerequisite", "disk %s of guest %s lies in Ceph, which has snapshots of its own: stop the guest, then `rbd snap create %s@NAME`; `rbd snap rollback` goes back to it, while the guest is stopped, too", d.Path, s.Name, d.Ceph)
 		case d.Format != "qcow2":
-			return nil, refuse("lacks", "disk %s of guest %s is %s, which has no snapshots: stop the guest, `qemu-img convert -O qcow2` the disk, and say `format: qcow2` (`bumpless guest edit %s`)", d.Path, s.Name, d.Format, s.Name)
+			return nil, refuse("missing-prerequisite", "disk %s of guest %s is %s, which has no snapshots: stop the guest, `qemu-img convert -O qcow2` the disk, and say `format: qcow2` (`bumpless guest edit %s`)", d.Path, s.Name, d.Format, s.Name)
 		}
 		list = append(list, disk{d.Path, vm.Node(i)})
 	}
 	if len(list) == 0 {
-		return nil, refuse("lacks", "guest %s has no disk that it writes to", s.Name)
+		return nil, refuse("missing-prerequisite", "guest %s has no disk that it writes to", s.Name)
 	}
 	return list, nil
 }

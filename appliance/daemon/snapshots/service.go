@@ -24,7 +24,7 @@ type Hypervisor interface {
 	Spec(guest string) (vm.Spec, bool)
 	DaemonSocket(guest string, epoch uint64) string
 	AgentSocket(guest string, epoch uint64) string
-	Find() ([]vm.Copy, error)
+	Find() ([]vm.Instance, error)
 }
 
 // Service answers people and other hosts about snapshots.
@@ -59,8 +59,8 @@ func (s *Service) Snapshot(ctx context.Context, by api.Caller, r api.SnapshotReq
 	if err != nil {
 		return done, err
 	}
-	order := replicated.Command{Version: replicated.CommandVersion, By: replicated.Order{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
-		OrderSnapshot: &replicated.OrderSnapshot{Guest: r.Guest, Change: replicated.SnapshotChange(r.Change), Name: r.Name}}
+	order := replicated.Command{Version: replicated.CommandVersion, By: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+		RequestSnapshot: &replicated.RequestSnapshot{Guest: r.Guest, Change: replicated.SnapshotChange(r.Change), Name: r.Name}}
 	if refused := replicated.Check(state, order).Err(); refused != nil {
 		return done, cluster.Refusal(refused)
 	}
@@ -129,14 +129,14 @@ func (s *Service) reach(ctx context.Context, name string) (list []disk, at image
 	if len(g.MayRun) == 0 {
 		return list, closed(s.ImageTool), 0, end, nil
 	}
-	if g.Owner != s.Self || !s.runs(name, g.Copy) {
+	if g.Owner != s.Self || !s.runs(name, g.Instance) {
 		return nil, nil, 0, end, refuse(replicated.Stale, "guest %s does not run on host %s now: look again (`bumpless guests`)", name, s.Self)
 	}
-	monitor, err := qmp.Dial(ctx, s.Hypervisor.DaemonSocket(name, g.Copy))
+	monitor, err := qmp.Dial(ctx, s.Hypervisor.DaemonSocket(name, g.Instance))
 	if err != nil {
 		return nil, nil, 0, end, err
 	}
-	return list, open{monitor}, g.Copy, func() { monitor.Close() }, nil
+	return list, open{monitor}, g.Instance, func() { monitor.Close() }, nil
 }
 
 // SnapshotsHere implements api.SnapshotBackend.
@@ -226,13 +226,13 @@ func fits(r api.SnapshotRequest, all []api.Snapshot) error {
 	i := slices.IndexFunc(all, func(s api.Snapshot) bool { return s.Name == r.Name })
 	switch {
 	case i >= 0 && r.Change == api.TakeSnapshot:
-		return refuse(replicated.AlreadyThere, "guest %s has a snapshot %s already: take another name, or remove it", r.Guest, r.Name)
+		return refuse(replicated.AlreadyExists, "guest %s has a snapshot %s already: take another name, or remove it", r.Guest, r.Name)
 	case r.Change == api.TakeSnapshot:
 		return nil
 	case i < 0:
 		return refuse(replicated.Unknown, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest, r.Name, r.Guest)
 	case len(all[i].Missing) > 0 && r.Change == api.RestoreSnapshot:
-		return refuse("lacks", "snapshot %s of guest %s lacks %s: it cannot be restored as a whole", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
+		return refuse("missing-prerequisite", "snapshot %s of guest %s lacks %s: it cannot be restored as a whole", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
 	}
 	return nil
 }

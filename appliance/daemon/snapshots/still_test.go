@@ -32,8 +32,8 @@ type inside struct {
 func (g *inside) Spec(string) (vm.Spec, bool)        { return vm.Spec{Agent: true}, true }
 func (g *inside) DaemonSocket(string, uint64) string { return "" }
 func (g *inside) AgentSocket(string, uint64) string  { return g.socket }
-func (g *inside) Find() ([]vm.Copy, error) {
-	return []vm.Copy{{Guest: "scada", Epoch: 2, Arrived: true}}, nil
+func (g *inside) Find() ([]vm.Instance, error) {
+	return []vm.Instance{{Guest: "scada", Epoch: 2, Arrived: true}}, nil
 }
 
 func newInside(t *testing.T) *inside {

@@ -27,12 +27,12 @@ const (
 // Problem of a bridge.
 type Problem struct {
 	Severity Severity `json:"severity"`
-	What     string   `json:"what"` // is wrong
-	Why      string   `json:"why"`  // that matters
-	Do       string   `json:"do"`   // to mend it
+	Summary  string   `json:"summary"` // is wrong
+	Impact   string   `json:"impact"`  // that matters
+	Remedy   string   `json:"remedy"`  // to mend it
 }
 
-func (p Problem) String() string { return p.What + ": " + p.Why + "; " + p.Do }
+func (p Problem) String() string { return p.Summary + ": " + p.Impact + "; " + p.Remedy }
 
 // Refusal says why a guest must not move from a host whose bridge has the problems here
 // to one with those there; nil when it will be heard there as it is here, or better.

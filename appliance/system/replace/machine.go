@@ -19,9 +19,9 @@ const Port = 7009
 
 // Place is all that a host has of its site but its key.
 type Place struct {
-	Machine   json.RawMessage `json:"machine"`   // name and network ports, in the format of machine.json
-	Site      string          `json:"site"`      // the site file
-	Authority string          `json:"authority"` // its certificate, PEM
+	Machine json.RawMessage `json:"machine"` // name and network ports, in the format of machine.json
+	Site    string          `json:"site"`    // the site file
+	CA      string          `json:"ca"`      // its certificate, PEM
 }
 
 // Own is what a new machine says of itself.

@@ -59,7 +59,7 @@ func partnerAt(t *testing.T, code Code, url string) *Partner {
 func TestThePartnerWithTheCodeSetsTheMachineUp(t *testing.T) {
 	code, machine := NewCode(), &newcomer{}
 	p := partnerAt(t, code, serve(t, code, machine))
-	place := Place{Machine: []byte(`{"name":"host-a"}`), Site: "site: s", Authority: "ca"}
+	place := Place{Machine: []byte(`{"name":"host-a"}`), Site: "site: s", CA: "ca"}
 	if request, err := p.Give(t.Context(), place); request != "a request" || err != nil || machine.place.Site != place.Site {
 		t.Errorf("Give() = %q, %v; the machine got %+v", request, err, machine.place)
 	}

@@ -16,7 +16,7 @@ func (s *story) powerBack() error {
 	_, err := s.cluster.Wait(time.Minute, "three hosts in contact, and healthy servers", func(st api.Status) bool {
 		n := 0
 		for _, h := range st.Hosts {
-			if h.Votes && (h.Role == "witness" || h.SilentS != nil && *h.SilentS < 1 && h.Health == "ok") {
+			if h.Votes && (h.Role == "witness" || h.LastContactS != nil && *h.LastContactS < 1 && h.Health == "ok") {
 				n++
 			}
 		}

@@ -99,7 +99,7 @@ func (s *story) comeUp() error {
 		return err
 	}
 	s.say("the cluster is up: %s leads", st.Leader)
-	s.screen.say("    " + st.WaitingPeriod)
+	s.screen.say("    " + st.FailoverDelay)
 	for _, host := range []string{hostA, hostB} {
 		s.consoles[host] = newOperator(host, s.cluster.Console(host), s.screen.console())
 	}
@@ -207,7 +207,7 @@ func (s *story) powerCut() error {
 	gap, _ := all.LargestGap()
 	s.result.Goose = Goose{Frames: before, PeriodMs: s.settings.GoosePeriod.Seconds() * 1000, MaxGapMs: gap.Seconds() * 1000}
 	bound := s.bound(st)
-	s.say("6. the power of %s is cut; the guest must be back within %.1f s, and not start before the waiting period of %.1f s", hostB, bound, st.WaitingPeriodS)
+	s.say("6. the power of %s is cut; the guest must be back within %.1f s, and not start before the waiting period of %.1f s", hostB, bound, st.FailoverDelayS)
 	cut := time.Now()
 	if err := s.cluster.Bed.PowerCut(hostB); err != nil {
 		return err
@@ -223,7 +223,7 @@ func (s *story) powerCut() error {
 	}
 	f.CopiesMax = s.cluster.Observer.Between(s.settings.GocbRef, cut.Add(-5*time.Second), time.Now()).CopiesMax()
 	s.result.Failovers = append(s.result.Failovers, f)
-	return s.notBefore(f, st.WaitingPeriodS)
+	return s.notBefore(f, st.FailoverDelayS)
 }
 
 // bound on the time from a power cut to the guest's first frame. A leader that
@@ -231,7 +231,7 @@ func (s *story) powerCut() error {
 func (s *story) bound(st api.Status) float64 {
 	t := testbed.DefaultTiming()
 	const repeat = 1.0 // core gives an action out again after a second
-	return st.WaitingPeriodS + 3*t.Election.Seconds() + repeat + 2*s.bootS
+	return st.FailoverDelayS + 3*t.Election.Seconds() + repeat + 2*s.bootS
 }
 
 // notBefore: the lease may have been asked for up to a third of it before the

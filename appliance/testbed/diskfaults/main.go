@@ -228,7 +228,7 @@ func (s *site) heard(from time.Time, limit time.Duration) (testbed.Sighting, err
 }
 
 func inSync(s api.Status) bool {
-	return len(s.Guests) == 1 && s.Guests[0].DiskCopy != nil && s.Guests[0].DiskCopy.InSync
+	return len(s.Guests) == 1 && s.Guests[0].Replica != nil && s.Guests[0].Replica.InSync
 }
 
 func rate(from, to testbed.Sighting) float64 {

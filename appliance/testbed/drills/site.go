@@ -52,9 +52,9 @@ func newSite(dir string, o options, t *testbed.Tool) (*site, error) {
 	for i, g := range guests {
 		s.guests = append(s.guests, guest{g.Name, testbed.StandinRef(i + 1), g.Group != ""})
 	}
-	st, err := s.Wait(time.Minute, "the waiting period", func(st api.Status) bool { return st.WaitingPeriodS > 0 })
+	st, err := s.Wait(time.Minute, "the waiting period", func(st api.Status) bool { return st.FailoverDelayS > 0 })
 	// Then the guest is placed and started: two rounds of requests for leases, and a start.
-	s.bound += time.Duration(st.WaitingPeriodS*float64(time.Second)) + 5*time.Second
+	s.bound += time.Duration(st.FailoverDelayS*float64(time.Second)) + 5*time.Second
 	return s, err
 }
 

@@ -209,17 +209,17 @@ func (p *Pair) State(ctx context.Context, host string, epoch uint64) (vm.State, 
 	return p.Runners[host].Look(ctx, c), nil
 }
 
-func (p *Pair) copy(host string, epoch uint64) (vm.Copy, bool, error) {
+func (p *Pair) copy(host string, epoch uint64) (vm.Instance, bool, error) {
 	copies, err := p.Runners[host].Find()
 	if err != nil {
-		return vm.Copy{}, false, err
+		return vm.Instance{}, false, err
 	}
 	for _, c := range copies {
 		if c.Epoch == epoch {
 			return c, true, nil
 		}
 	}
-	return vm.Copy{}, false, nil
+	return vm.Instance{}, false, nil
 }
 
 // Arrived notes that the guest runs on the other host, as that copy.

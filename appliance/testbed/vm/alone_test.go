@@ -39,7 +39,7 @@ func setUpAlone(t *testing.T, m *Machine) {
 	}
 	pki := filepath.Join(m.Dir, "pki")
 	program(t, "pki", "init", pki, "alone")
-	request, err := m.Command(Prompt, "request", patience)
+	request, err := m.Command(Prompt, "csr", patience)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func setUpAlone(t *testing.T, m *Machine) {
 		t.Fatal(err)
 	}
 	program(t, "pki", "sign", pki, m.path("host-a.request"))
-	for _, p := range [][2]string{{"authority", "ca.crt"}, {"certificate", "host-a.crt"}} {
+	for _, p := range [][2]string{{"ca", "ca.crt"}, {"certificate", "host-a.crt"}} {
 		text, err := os.ReadFile(filepath.Join(pki, p[1]))
 		if err != nil {
 			t.Fatal(err)

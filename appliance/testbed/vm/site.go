@@ -220,7 +220,7 @@ func (s *Site) setUp(m *Machine, number int) error {
 			return errors.Join(err, fmt.Errorf("%s: %s", line, said))
 		}
 	}
-	request, err := m.Command(Prompt, "request", wait)
+	request, err := m.Command(Prompt, "csr", wait)
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (s *Site) setUp(m *Machine, number int) error {
 	if err != nil {
 		return err
 	}
-	for _, text := range [][2]string{{"authority", "ca.crt"}, {"certificate", m.Name + ".crt"}} {
+	for _, text := range [][2]string{{"ca", "ca.crt"}, {"certificate", m.Name + ".crt"}} {
 		pem, err := os.ReadFile(filepath.Join(s.Dir, "pki", text[1]))
 		if err != nil {
 			return err

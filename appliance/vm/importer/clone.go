@@ -35,7 +35,7 @@ func Clone(was config.Guest, name string) (Cloned, error) {
 	g.MAC = newMAC(was.MAC, name)
 	g.Ports = slices.Clone(was.Ports)
 	for n := range g.Ports {
-		g.Ports[n].MAC, g.Ports[n].StandsInFor = newMAC(was.Ports[n].MAC, name), ""
+		g.Ports[n].MAC, g.Ports[n].StandbyFor = newMAC(was.Ports[n].MAC, name), ""
 	}
 	copies := i.copyDisks(was)
 	i.note("system", "it has the host name, SSH keys and fixed addresses of %s: change them before both run in one network", was.Name)

@@ -28,7 +28,7 @@ func TestACloneHasWhatTwoGuestsCanHave(t *testing.T) {
 		{"disc in a drive", "disks: [{path: /srv/scada.img, kind: shared}, {path: /srv/scada.iso, kind: cd}]", "path: /srv/scada.iso", "clone-1", ""},
 		{"port", "disks: [{path: /srv/d, kind: shared}]\nports: [{network: process, mac: 52:54:00:00:02:02, vlan: 7}]", "vlan: 7", "52:54:00", "mac: new ones"},
 		{"partner", "disks: [{path: /srv/d, kind: shared}]\nredundancy_group: bay\nwhen_isolated: stop", "when_isolated: run", "bay", "nobody's partner"},
-		{"device of the host", "disks: [{path: /srv/d, kind: shared}]\ndevices: [card]\nports: [{mac: 52:54:00:00:02:02, stands_in_for: card}]", "ports:", "card", "devices: left out: card"},
+		{"device of the host", "disks: [{path: /srv/d, kind: shared}]\ndevices: [card]\nports: [{mac: 52:54:00:00:02:02, standby_for: card}]", "ports:", "card", "devices: left out: card"},
 		{"streams", "disks: [{path: /srv/d, kind: shared}]\nheartbeat_ms: 100\nstreams: [{sv: MU01}]", "", "MU01", "streams: left out"},
 		{"host", "disks: [{path: /srv/d, kind: shared}]\npreferred_host: a\nautostart: false", "preferred_host: a", "autostart", "SSH keys"},
 		{"firmware and TPM", "disks: [{path: /srv/d, kind: shared}]\ntpm: true", "tpm: true", "", "a new TPM 2.0"},

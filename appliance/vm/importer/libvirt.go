@@ -332,7 +332,7 @@ func (i *importer) libvirtPorts(list []libvirtxml.DomainInterface) {
 	for _, p := range ports {
 		n := len(i.Guest.Ports)
 		if i.libvirtPort(p); p.Alias != nil && len(i.Guest.Ports) > n {
-			i.Guest.Ports[n].StandsInFor = cards[p.Alias.Name]
+			i.Guest.Ports[n].StandbyFor = cards[p.Alias.Name]
 		}
 	}
 }

@@ -25,7 +25,7 @@ const cpuWait = 20 * time.Second
 // learnCPUs asks QEMU for the flags of the CPU models that are not known yet: of those in
 // the site file, and of those that copies were started with. They are the same as long as
 // the host is up and QEMU is of that version.
-func (r *Runner) learnCPUs(ctx context.Context, version string, copies map[string]vm.Copy) (answer vm.CPUs) {
+func (r *Runner) learnCPUs(ctx context.Context, version string, copies map[string]vm.Instance) (answer vm.CPUs) {
 	r.askingCPUs.Lock()
 	defer r.askingCPUs.Unlock()
 	if r.cpusVersion != version {

@@ -75,7 +75,7 @@ func TestQEMUSaysWhichFlagsAGuestHas(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &Runner{Store: vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Name: "main1", Accel: "tcg", CPU: "max"}}}, Binary: binary}
-	c := r.learnCPUs(t.Context(), "10", map[string]vm.Copy{"main1": {Guest: "main1", CPU: "max,-avx"}})
+	c := r.learnCPUs(t.Context(), "10", map[string]vm.Instance{"main1": {Guest: "main1", CPU: "max,-avx"}})
 	if c.Problem != "" {
 		t.Fatal(c.Problem)
 	}

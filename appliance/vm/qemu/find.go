@@ -19,12 +19,12 @@ import (
 
 // Find lists every live copy of this host, by looking at every process's
 // command line.
-func (r *Runner) Find() ([]vm.Copy, error) {
+func (r *Runner) Find() ([]vm.Instance, error) {
 	entries, err := os.ReadDir(cmp.Or(r.proc, "/proc"))
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
-	var copies []vm.Copy
+	var copies []vm.Instance
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
@@ -45,13 +45,13 @@ func (r *Runner) Find() ([]vm.Copy, error) {
 // (also one that was not waited for) has no command line. One that cannot be looked at,
 // for want of descriptors say, may be a copy: who took it for none would let the guest be
 // started a second time.
-func (r *Runner) copyOf(pid int) (vm.Copy, bool, error) {
+func (r *Runner) copyOf(pid int) (vm.Instance, bool, error) {
 	line, err := os.ReadFile(filepath.Join(cmp.Or(r.proc, "/proc"), strconv.Itoa(pid), "cmdline"))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-		return vm.Copy{}, false, nil
+		return vm.Instance{}, false, nil
 	}
 	if err != nil {
-		return vm.Copy{}, false, err
+		return vm.Instance{}, false, err
 	}
 	prefix := "socket,id=qmp,path=" + r.Root() + "/"
 	words := bytes.Split(line, []byte{0})
@@ -70,5 +70,5 @@ func (r *Runner) copyOf(pid int) (vm.Copy, bool, error) {
 		}
 		return c, ok, nil
 	}
-	return vm.Copy{}, false, nil
+	return vm.Instance{}, false, nil
 }

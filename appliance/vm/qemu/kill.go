@@ -45,7 +45,7 @@ func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (said stri
 
 // end kills one process and waits. The descriptor is opened before the second
 // look, so that what was looked at and what is killed are the same process.
-func (r *Runner) end(ctx context.Context, c vm.Copy) error {
+func (r *Runner) end(ctx context.Context, c vm.Instance) error {
 	fd, err := unix.PidfdOpen(c.PID, 0)
 	if errors.Is(err, unix.ESRCH) {
 		return nil

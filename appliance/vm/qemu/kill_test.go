@@ -116,7 +116,7 @@ func TestAProcessThatCannotBeLookedAtIsNoMissingCopy(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(r.proc, strconv.Itoa(os.Getpid()), "cmdline"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := self.end(ctx, vm.Copy{Guest: "main1", Epoch: 1, PID: os.Getpid()}); err == nil {
+	if err := self.end(ctx, vm.Instance{Guest: "main1", Epoch: 1, PID: os.Getpid()}); err == nil {
 		t.Error("end() of what cannot be looked at = nil; want an error")
 	}
 }

@@ -15,7 +15,7 @@ import (
 const monitorWait = time.Second
 
 // Look asks the copy's monitor for its state.
-func (r *Runner) Look(ctx context.Context, c vm.Copy) vm.State {
+func (r *Runner) Look(ctx context.Context, c vm.Instance) vm.State {
 	ctx, cancel := context.WithTimeout(ctx, monitorWait)
 	defer cancel()
 	status, err := r.status(ctx, c)
@@ -33,7 +33,7 @@ func (r *Runner) Look(ctx context.Context, c vm.Copy) vm.State {
 	return vm.Paused
 }
 
-func (r *Runner) status(ctx context.Context, c vm.Copy) (string, error) {
+func (r *Runner) status(ctx context.Context, c vm.Instance) (string, error) {
 	q, err := qmp.Dial(ctx, filepath.Join(c.Dir, vm.DaemonSocket))
 	if err != nil {
 		return "", err

@@ -18,12 +18,12 @@ type running struct {
 	version string
 }
 
-func (k running) is(c vm.Copy) bool { return k.pid == c.PID && k.epoch == c.Epoch }
+func (k running) is(c vm.Instance) bool { return k.pid == c.PID && k.epoch == c.Epoch }
 
 // newest copy of every guest here.
-func (r *Runner) newest() (map[string]vm.Copy, error) {
+func (r *Runner) newest() (map[string]vm.Instance, error) {
 	copies, err := r.Find()
-	newest := map[string]vm.Copy{}
+	newest := map[string]vm.Instance{}
 	for _, c := range copies {
 		if c.Epoch >= newest[c.Guest].Epoch {
 			newest[c.Guest] = c
@@ -33,7 +33,7 @@ func (r *Runner) newest() (map[string]vm.Copy, error) {
 }
 
 // runningVersions asks the QEMU of each copy.
-func (r *Runner) runningVersions(ctx context.Context, newest map[string]vm.Copy) map[string]string {
+func (r *Runner) runningVersions(ctx context.Context, newest map[string]vm.Instance) map[string]string {
 	var wait sync.WaitGroup
 	for _, c := range newest {
 		wait.Add(1)
@@ -53,7 +53,7 @@ func (r *Runner) runningVersions(ctx context.Context, newest map[string]vm.Copy)
 }
 
 // learnVersion of a copy, unless it is known or the copy does not answer.
-func (r *Runner) learnVersion(ctx context.Context, c vm.Copy) {
+func (r *Runner) learnVersion(ctx context.Context, c vm.Instance) {
 	r.mu.Lock()
 	known := r.versions[c.Guest].is(c)
 	r.mu.Unlock()
@@ -73,7 +73,7 @@ func (r *Runner) learnVersion(ctx context.Context, c vm.Copy) {
 }
 
 // version as the copy's own process says: the file may be another one by now.
-func (r *Runner) version(ctx context.Context, c vm.Copy) (string, error) {
+func (r *Runner) version(ctx context.Context, c vm.Instance) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, monitorWait)
 	defer cancel()
 	q, err := qmp.Dial(ctx, filepath.Join(c.Dir, vm.DaemonSocket))

@@ -14,14 +14,14 @@ import (
 const unstarted = "unstarted"
 
 // Find lists every copy of this host that lives.
-func (r *Runner) Find() ([]vm.Copy, error) {
+func (r *Runner) Find() ([]vm.Instance, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), listWait)
 	defer cancel()
 	list, err := r.domains(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
-	var copies []vm.Copy
+	var copies []vm.Instance
 	for _, d := range list {
 		name, epoch, ours := d.copyOf()
 		if !ours {
@@ -54,10 +54,10 @@ func (r *Runner) Find() ([]vm.Copy, error) {
 }
 
 // Look says the state that Find has seen.
-func (r *Runner) Look(_ context.Context, c vm.Copy) vm.State { return c.State }
+func (r *Runner) Look(_ context.Context, c vm.Instance) vm.State { return c.State }
 
 // clear what a guest has left that has ended: no xl watches over it, and it keeps its memory.
-func (r *Runner) clear(ctx context.Context, d domain, c vm.Copy) {
+func (r *Runner) clear(ctx context.Context, d domain, c vm.Instance) {
 	if !strings.HasSuffix(d.name, arriving) {
 		r.noteRan(c) // else it would be waited for
 	}
@@ -67,7 +67,7 @@ func (r *Runner) clear(ctx context.Context, d domain, c vm.Copy) {
 }
 
 // noteRan removes the marks of a copy that has not run. What fails is done by the next look.
-func (r *Runner) noteRan(c vm.Copy) {
+func (r *Runner) noteRan(c vm.Instance) {
 	if c.Incoming {
 		_ = r.MarkRan(c.Guest, c.Epoch)
 	}
@@ -76,7 +76,7 @@ func (r *Runner) noteRan(c vm.Copy) {
 	}
 }
 
-func (r *Runner) neverRan(c vm.Copy) bool {
+func (r *Runner) neverRan(c vm.Instance) bool {
 	_, err := os.Lstat(filepath.Join(c.Dir, unstarted))
 	return err == nil
 }

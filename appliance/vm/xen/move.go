@@ -39,7 +39,7 @@ func (r *Runner) await(name string, epoch uint64) error {
 
 // withoutDomain are copies that have none yet, or any more, beside those that were found: one that a
 // move is to bring, and one whose last writes are still on their way to its disks.
-func (r *Runner) withoutDomain(found []vm.Copy) (copies []vm.Copy, err error) {
+func (r *Runner) withoutDomain(found []vm.Instance) (copies []vm.Instance, err error) {
 	dirs, err := os.ReadDir(filepath.Dir(r.Dir("", 0)))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
@@ -55,7 +55,7 @@ func (r *Runner) withoutDomain(found []vm.Copy) (copies []vm.Copy, err error) {
 			copies = append(copies, c)
 			continue
 		}
-		if slices.ContainsFunc(found, func(o vm.Copy) bool { return o.Guest == name }) {
+		if slices.ContainsFunc(found, func(o vm.Instance) bool { return o.Guest == name }) {
 			continue // that one writes
 		}
 		writing, err := r.writing(name)
@@ -70,7 +70,7 @@ func (r *Runner) withoutDomain(found []vm.Copy) (copies []vm.Copy, err error) {
 	return copies, nil
 }
 
-func hasCopy(list []vm.Copy, name string, epoch uint64) bool {
+func hasCopy(list []vm.Instance, name string, epoch uint64) bool {
 	for _, c := range list {
 		if c.Guest == name && c.Epoch == epoch {
 			return true

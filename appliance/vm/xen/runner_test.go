@@ -55,7 +55,7 @@ func touch(t *testing.T, path ...string) {
 	}
 }
 
-func find(t *testing.T, r *Runner) []vm.Copy {
+func find(t *testing.T, r *Runner) []vm.Instance {
 	t.Helper()
 	copies, err := r.Find()
 	if err != nil {

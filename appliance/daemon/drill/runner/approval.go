@@ -17,7 +17,7 @@ import (
 
 // secondPerson waits for the approval of a drill, if it needs one. Whoever ordered it withdraws it by
 // going away.
-func (c *Conductor) secondPerson(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) (approved replicated.Order, err error) {
+func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) (approved replicated.Requester, err error) {
 	if c.Site.DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
 		return approved, nil
 	}
@@ -37,7 +37,7 @@ func (c *Conductor) secondPerson(ctx context.Context, by api.Caller, r api.Drill
 	select {
 	case p := <-w.Approved:
 		tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "step", Text: fmt.Sprintf("%s (%s) approves it", p.Name, p.Role)})
-		return replicated.Order{Name: p.Name, Role: p.Role, AtMs: time.Now().UnixMilli()}, nil
+		return replicated.Requester{Name: p.Name, Role: p.Role, AtMs: time.Now().UnixMilli()}, nil
 	case <-timer.C:
 		return approved, &api.Refusal{Code: "not-approved", Text: fmt.Sprintf("nobody has approved the drill within %v (drill_approval_s): nothing was done", limit)}
 	case <-ctx.Done():
@@ -46,9 +46,9 @@ func (c *Conductor) secondPerson(ctx context.Context, by api.Caller, r api.Drill
 }
 
 // rehearse tells a drill's plan. The error is why that person may not have it done now.
-func (c *Conductor) rehearse(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
+func (c *Runner) rehearse(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
 	r.DryRun = true
-	return drill.Run(ctx, conducted{Conductor: c, Orders: c.Orders}, by, r, func(l api.DrillLine) {
+	return drill.Run(ctx, conducted{Runner: c, Orders: c.Orders}, by, r, func(l api.DrillLine) {
 		if !l.Final {
 			tell(l)
 		}
@@ -56,7 +56,7 @@ func (c *Conductor) rehearse(ctx context.Context, by api.Caller, r api.DrillRequ
 }
 
 // ApproveDrill implements api.Backend: the host on which the drill waits decides.
-func (c *Conductor) ApproveDrill(ctx context.Context, by api.Caller, r api.ApproveRequest) (api.Accepted, error) {
+func (c *Runner) ApproveDrill(ctx context.Context, by api.Caller, r api.ApproveRequest) (api.Accepted, error) {
 	id, host, _ := strings.Cut(r.ID, "@")
 	request := api.HostApproveRequest{By: by, ApproveRequest: api.ApproveRequest{ID: id, DryRun: r.DryRun}}
 	if host != "" && host != c.Self {
@@ -66,7 +66,7 @@ func (c *Conductor) ApproveDrill(ctx context.Context, by api.Caller, r api.Appro
 }
 
 // ApproveHere implements api.HostBackend. Who approves a drill must be allowed to order it.
-func (c *Conductor) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a api.Accepted, err error) {
+func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a api.Accepted, err error) {
 	if err := api.Allow(r.By, "drill"); err != nil {
 		return a, err
 	}

@@ -32,9 +32,9 @@ type Orders interface {
 	Fences(ctx context.Context) ([]api.Fence, error)
 }
 
-// Conductor of the drills that are ordered on this host. It also has the faults happen here of
+// Runner of the drills that are ordered on this host. It also has the faults happen here of
 // drills that other hosts conduct.
-type Conductor struct {
+type Runner struct {
 	Ctx    context.Context // ends with the daemon
 	Log    *slog.Logger
 	Loop   *loop.Loop
@@ -62,7 +62,7 @@ type Conductor struct {
 const lineBacklog = 256
 
 // Drill implements api.Backend. A drill that has begun goes on when nobody follows it.
-func (c *Conductor) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
+func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
 	approved, err := c.secondPerson(ctx, by, r, tell)
 	if err != nil {
 		return err
@@ -106,9 +106,9 @@ func (c *Conductor) Drill(ctx context.Context, by api.Caller, r api.DrillRequest
 
 // conducted is the site as one drill works with it.
 type conducted struct {
-	*Conductor
+	*Runner
 	Orders
-	approved replicated.Order // by the second person, where the site demands one
+	approved replicated.Requester // by the second person, where the site demands one
 }
 
 var _ drill.Site = conducted{}
@@ -126,12 +126,12 @@ func (c conducted) PartnerTrouble(ctx context.Context, guest string) string {
 	if err != nil {
 		return "its host does not say how its partners do: " + err.Error()
 	}
-	if why := can.PartnersUnable[guest]; why != "" {
+	if why := can.PartnersNotReady[guest]; why != "" {
 		return why
 	}
 	group := s.Guests[guest].Group
 	for _, p := range s.Guests {
-		if group == "" || p.Group != group || p.Name == guest || !p.Wanted {
+		if group == "" || p.Group != group || p.Name == guest || !p.WantRunning {
 			continue
 		}
 		if p.Owner == "" {
@@ -173,29 +173,29 @@ func (c conducted) Measurements(ctx context.Context, ago time.Duration, guests [
 
 func (c conducted) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 	if a := c.approved; a.Name != "" {
-		d.Record.ApprovedBy = &audit.Person{Name: a.Name, Role: a.Role}
+		d.Record.ApprovedBy = &audit.User{Name: a.Name, Role: a.Role}
 	}
 	return c.Recorder.Write(ctx, d)
 }
 
 // Strike implements api.HostBackend: a drill's fault on this host. A host may order scheduled
 // drills itself, which stop no guest.
-func (c *Conductor) Strike(_ context.Context, host string, r api.StrikeRequest) (api.Nothing, error) {
+func (c *Runner) Strike(_ context.Context, host string, r api.StrikeRequest) (api.Nothing, error) {
 	if err := api.Allow(r.By, "drill"); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
 		return api.Nothing{}, err
 	}
-	c.Log.Warn("a drill's fault", "what", r.What, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
+	c.Log.Warn("a drill's fault", "what", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
 	self, _ := c.Site.Host(c.Self)
-	switch r.What {
+	switch r.Fault {
 	case "lan_a":
 		return api.Nothing{}, c.takeLANDown(0, self.LanA, r.Seconds)
 	case "lan_b":
 		return api.Nothing{}, c.takeLANDown(1, self.LanB, r.Seconds)
 	}
 	if r.By.Role != api.Engineer {
-		return api.Nothing{}, &api.Refusal{Code: "role", Text: fmt.Sprintf("%s has the role %s: a drill that stops guests needs the role %s", r.By.Name, r.By.Role, api.Engineer)}
+		return api.Nothing{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("%s has the role %s: a drill that stops guests needs the role %s", r.By.Name, r.By.Role, api.Engineer)}
 	}
-	switch r.What {
+	switch r.Fault {
 	case "hang":
 		c.Hang("a drill by " + r.By.Name)
 		return api.Nothing{}, nil
@@ -204,14 +204,14 @@ func (c *Conductor) Strike(_ context.Context, host string, r api.StrikeRequest) 
 		if g.Owner != c.Self {
 			return api.Nothing{}, &api.Refusal{Code: string(replicated.NotRunning), Text: fmt.Sprintf("guest %.80q does not run on host %s", r.Guest, c.Self)}
 		}
-		c.Copies.KillGuest(agent.KillGuest{Guest: g.Name, Epoch: g.Copy, Why: "a drill by " + r.By.Name})
+		c.Copies.KillGuest(agent.KillGuest{Guest: g.Name, Epoch: g.Instance, Why: "a drill by " + r.By.Name})
 		return api.Nothing{}, nil
 	}
-	return api.Nothing{}, errors.New("no fault is called " + r.What)
+	return api.Nothing{}, errors.New("no fault is called " + r.Fault)
 }
 
 // takeLANDown waits for the other LAN, which may have been the last to be taken down.
-func (c *Conductor) takeLANDown(lan int, address string, seconds int) error {
+func (c *Runner) takeLANDown(lan int, address string, seconds int) error {
 	hosts := c.Loop.State().Hosts
 	mayFail := func() bool {
 		return drill.LANMayFail(lan, slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool { return !hosts[to.Host].HasVote() }))
@@ -219,7 +219,7 @@ func (c *Conductor) takeLANDown(lan int, address string, seconds int) error {
 	for end := clock.Now() + drill.ComesBack; !mayFail() && clock.Now() < end && clock.Pause(c.Ctx, 100*time.Millisecond); {
 	}
 	if !mayFail() {
-		return &api.Refusal{Code: "not-whole", Text: fmt.Sprintf("without that LAN host %s would not reach most hosts: does another drill run?", c.Self)}
+		return &api.Refusal{Code: "not-redundant", Text: fmt.Sprintf("without that LAN host %s would not reach most hosts: does another drill run?", c.Self)}
 	}
 	return drill.TakeLinkDown(c.Binary, address, seconds)
 }

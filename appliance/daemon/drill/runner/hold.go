@@ -19,7 +19,7 @@ func (c conducted) Hold(ctx context.Context, by api.Caller, r api.DrillRequest) 
 		return nil, nil, err
 	}
 	held, end, err = c.hold(ctx, replicated.HoldDrill{Number: state.Drill.Number + 1, Kind: r.Kind, Target: r.Target, Approved: c.approved,
-		Person: replicated.Order{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}})
+		RequestedBy: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}})
 	if err == nil {
 		c.knownEverywhere(ctx)
 	}
@@ -80,20 +80,20 @@ func (c conducted) hold(ctx context.Context, h replicated.HoldDrill) (held conte
 	}, nil
 }
 
-func (c *Conductor) asHost(entry replicated.Command) replicated.Command {
-	entry.Version, entry.By = replicated.CommandVersion, replicated.Order{Name: c.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}
+func (c *Runner) asHost(entry replicated.Command) replicated.Command {
+	entry.Version, entry.By = replicated.CommandVersion, replicated.Requester{Name: c.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}
 	return entry
 }
 
-func (c *Conductor) endDrill(ctx context.Context, number uint64) {
+func (c *Runner) endDrill(ctx context.Context, number uint64) {
 	if err := c.Cluster.Order(ctx, c.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: number}})); err != nil {
 		c.Log.Info("the end of a drill is not in the log yet", "error", err)
 	}
 }
 
-// EndDesertedDrills ends what the log gives to this host and nobody here conducts: a drill of this
+// EndOrphanedDrills ends what the log gives to this host and nobody here conducts: a drill of this
 // host's former daemon, or one that it has taken over as the leader. Until ctx ends.
-func (c *Conductor) EndDesertedDrills(ctx context.Context) {
+func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 	led := clock.Now()
 	for clock.Pause(ctx, time.Second) {
 		if c.Raft.Leader() != "" {
@@ -102,30 +102,30 @@ func (c *Conductor) EndDesertedDrills(ctx context.Context) {
 			c.returnPower(ctx)
 			led = clock.Now()
 		}
-		if c.Loop.State().Drill.Conductor != c.Self || !c.drilling.TryLock() {
+		if c.Loop.State().Drill.Runner != c.Self || !c.drilling.TryLock() {
 			continue
 		}
-		c.endDeserted(ctx)
+		c.endOrphaned(ctx)
 		c.drilling.Unlock()
 	}
 }
 
-func (c *Conductor) endDeserted(ctx context.Context) {
+func (c *Runner) endOrphaned(ctx context.Context) {
 	state, err := c.Cluster.StateForOrder(ctx) // a new daemon first sees old entries of the log
 	d := state.Drill
 	switch {
-	case err != nil || d.Conductor != c.Self:
+	case err != nil || d.Runner != c.Self:
 		return
 	case d.Number == c.concluded:
 		c.endDrill(ctx, d.Number)
 		return
 	}
-	held, end, err := conducted{c, c.Orders, d.Approved}.hold(ctx, replicated.HoldDrill{Number: d.Number, Kind: d.Kind, Target: d.Target, Person: d.Person, Approved: d.Approved})
+	held, end, err := conducted{c, c.Orders, d.Approved}.hold(ctx, replicated.HoldDrill{Number: d.Number, Kind: d.Kind, Target: d.Target, RequestedBy: d.RequestedBy, Approved: d.Approved})
 	if err != nil {
 		return
 	}
 	defer end()
-	lost := drill.Deserted{Kind: d.Kind, Target: d.Target, By: api.Caller{Name: d.Person.Name, Role: d.Person.Role}, BeganMs: d.Person.AtMs, Conductor: d.Deserted}
+	lost := drill.Deserted{Kind: d.Kind, Target: d.Target, By: api.Caller{Name: d.RequestedBy.Name, Role: d.RequestedBy.Role}, BeganMs: d.RequestedBy.AtMs, Conductor: d.Orphaned}
 	if lost.Conductor == "" {
 		lost.Conductor = c.Self
 	}
@@ -137,7 +137,7 @@ func (c *Conductor) endDeserted(ctx context.Context) {
 
 // returnPower to the host that a drill has switched off. Without a leader nobody can be made to end
 // the drill: that host's vote may be the one that is missing.
-func (c *Conductor) returnPower(ctx context.Context) {
+func (c *Runner) returnPower(ctx context.Context) {
 	if d := c.Loop.State().Drill; d.On() && d.Kind == "power" && d.Target != c.Self {
 		err := c.Power.Switch(ctx, d.Target, true)
 		c.Log.Warn("the site has no leader while a drill is on: switch its host on again", "host", d.Target, "error", err)

@@ -17,7 +17,7 @@ const (
 )
 
 // RunSchedule runs the site file's drills at the host that leads, until ctx ends.
-func (c *Conductor) RunSchedule(ctx context.Context) {
+func (c *Runner) RunSchedule(ctx context.Context) {
 	for pause := scheduleEvery; len(c.Site.Drills) > 0 && clock.Pause(ctx, pause); {
 		pause = scheduleEvery
 		d, due := drill.Due(c.Site.Drills, c.Recorder.Store.List(), time.Now())

@@ -41,10 +41,10 @@ const setupWait = 60 * time.Second
 func New(o Options) (*Bed, error) {
 	b := &Bed{options: o, hosts: map[string]*Host{}}
 	for _, bridge := range []string{Bus, LANA, LANB} {
-		if err := ip("link add", bridge, "type bridge stp_state 0 mcast_snooping 0 forward_delay 0"); err != nil {
+		if err := IP("link add", bridge, "type bridge stp_state 0 mcast_snooping 0 forward_delay 0"); err != nil {
 			return nil, err
 		}
-		if err := ip("link set", bridge, "up"); err != nil {
+		if err := IP("link set", bridge, "up"); err != nil {
 			return nil, err
 		}
 	}
@@ -102,10 +102,10 @@ func (b *Bed) plugIn(ctx context.Context, h *Host) error {
 		if lan == Bus {
 			inside = "bus0"
 		}
-		if err := ip("link add", port, "type veth peer name", inside, "netns", fmt.Sprint(h.pid())); err != nil {
+		if err := IP("link add", port, "type veth peer name", inside, "netns", fmt.Sprint(h.PID())); err != nil {
 			return err
 		}
-		if err := ip("link set", port, "master", lan, "up"); err != nil {
+		if err := IP("link set", port, "master", lan, "up"); err != nil {
 			return err
 		}
 		if lan != Bus && b.options.LinkBitsPerS > 0 {
@@ -150,7 +150,7 @@ func (b *Bed) cut(h *Host) error {
 	b.strip.disarm(h.Name)
 	err := h.PowerCut()
 	for _, lan := range []string{Bus, LANA, LANB} {
-		_ = ip("link del", Port(h.Name, lan)) // it may have gone with its other end
+		_ = IP("link del", Port(h.Name, lan)) // it may have gone with its other end
 	}
 	return err
 }
@@ -163,15 +163,16 @@ func (b *Bed) Close() error {
 		errs = append(errs, b.PowerCut(name))
 	}
 	for _, bridge := range []string{Bus, LANA, LANB} {
-		errs = append(errs, ip("link del", bridge))
+		errs = append(errs, IP("link del", bridge))
 	}
 	return errors.Join(errs...)
 }
 
-// ip runs the ip command; words may hold blanks.
-func ip(words ...string) error { return run("ip", words...) }
+// IP runs the ip command in the fabric. Words are split at blanks.
+func IP(words ...string) error { return Run("ip", words...) }
 
-func run(program string, words ...string) error {
+// Run runs a program in the fabric. Words are split at blanks.
+func Run(program string, words ...string) error {
 	args := strings.Fields(strings.Join(words, " "))
 	cmd := exec.Command(program, args...)
 	out, err := runOwn(cmd)

@@ -7,16 +7,21 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/gateway"
 	"bumpless/watchdog/device"
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 3 && os.Args[1] == "gateway" {
-		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
-	}
 	Enter()
 	os.Exit(m.Run())
+}
+
+const hostA, hostB = "host-a", "host-b"
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func newBed(t *testing.T, o Options) *Bed {
@@ -94,7 +99,7 @@ func TestAPowerCutEndsEveryProcessAndKeepsTheDisk(t *testing.T) {
 func TestAHostWhoseCablesCannotBePluggedInIsOffAndCanBeBootedAgain(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a", "host-b"}})
 	must(t, b.PowerCut("host-a"))
-	must(t, ip("link add", Port("host-a", LANB), "type bridge")) // the cable of a host that is not wholly gone
+	must(t, IP("link add", Port("host-a", LANB), "type bridge")) // the cable of a host that is not wholly gone
 	if err := b.Boot("host-a"); err == nil || b.Host("host-a").On() {
 		t.Fatalf("Boot() = %v, on: %t; want an error, and the host off", err, b.Host("host-a").On())
 	}

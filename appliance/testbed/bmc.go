@@ -59,8 +59,8 @@ func (b *BMC) Switch(on bool) error {
 	return b.cluster.Bed.PowerCut(b.host)
 }
 
-// bmcAddress is the fabric's, in LAN A.
-func bmcAddress(host int) string { return Address(100+host, LANA) }
+// BMCAddress is the fabric's, in LAN A.
+func BMCAddress(host int) string { return Address(100+host, LANA) }
 
 func (c *Cluster) bmcPassword() string { return filepath.Join(c.options.Dir, "bmc-password") }
 
@@ -73,19 +73,19 @@ func (c *Cluster) startBMCs() error {
 	}
 	// A bridge has the lowest address of its ports, which go with their hosts, unless it
 	// was given one. The BMCs must be found when a host is off.
-	if err := ip("link set", LANA, "address 02:00:00:00:bc:01"); err != nil {
+	if err := IP("link set", LANA, "address 02:00:00:00:bc:01"); err != nil {
 		return err
 	}
 	for i, host := range c.options.Hosts {
 		if isWitness(host) {
 			continue
 		}
-		if err := ip("addr add", bmcAddress(i+1)+"/24", "dev", LANA); err != nil {
+		if err := IP("addr add", BMCAddress(i+1)+"/24", "dev", LANA); err != nil {
 			return err
 		}
 		b := &BMC{cluster: c, host: host}
 		var err error
-		if b.server, err = fakebmc.Listen(bmcAddress(i+1)+":623", b); err != nil {
+		if b.server, err = fakebmc.Listen(BMCAddress(i+1)+":623", b); err != nil {
 			return err
 		}
 		c.bmcs[host] = b

@@ -153,11 +153,11 @@ func (c *Cluster) Begin() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("begin the site's log: %w%s", err, c.logs())
+	return fmt.Errorf("begin the site's log: %w%s", err, c.Logs())
 }
 
 func (c *Cluster) certificates() error {
-	a, err := pki.Init(c.pkiDir(), "test-bed")
+	a, err := pki.Init(c.PKIDir(), "test-bed")
 	if err != nil {
 		return err
 	}
@@ -172,10 +172,17 @@ func (c *Cluster) certificates() error {
 	return nil
 }
 
-func (c *Cluster) pkiDir() string { return filepath.Join(c.options.Dir, "pki") }
+// PKIDir returns the folder of the site's keys and certificates.
+func (c *Cluster) PKIDir() string { return filepath.Join(c.options.Dir, "pki") }
 
 // SiteFile is the path of the site file, the same seen from every host.
 func (c *Cluster) SiteFile() string { return filepath.Join(c.options.Dir, "site.yaml") }
+
+// SiteText returns the site file as the cluster generates it, before EditSite changes it.
+func (c *Cluster) SiteText() string { return c.siteFile() }
+
+// Options returns the options that the cluster was built with.
+func (c *Cluster) Options() ClusterOptions { return c.options }
 
 // Console is the operator's end of a host's serial port.
 func (c *Cluster) Console(host string) *Terminal { return c.consoles[host] }
@@ -209,7 +216,7 @@ func (c *Cluster) PowerOn(host string) error {
 // Client talks to a host's daemon as the host's root would, through the
 // host's own file system.
 func (c *Cluster) Client(host string) *rpc.Client {
-	return rpc.NewLocalClient(fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).pid(), RunDir))
+	return rpc.NewLocalClient(fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).PID(), RunDir))
 }
 
 // Wait asks the hosts' daemons for their status until one says what ok wants.
@@ -233,11 +240,11 @@ func (c *Cluster) Wait(limit time.Duration, what string, ok func(api.Status) boo
 			}
 		}
 	}
-	return last, fmt.Errorf("waited %v for %s; last status: %+v; last error: %v%s", limit, what, last, lastErr, c.logs())
+	return last, fmt.Errorf("waited %v for %s; last status: %+v; last error: %v%s", limit, what, last, lastErr, c.Logs())
 }
 
-// logs are the ends of the daemons' logs, for an error.
-func (c *Cluster) logs() (text string) {
+// Logs are the ends of the daemons' logs, for an error.
+func (c *Cluster) Logs() (text string) {
 	for _, host := range c.options.Hosts {
 		b, err := os.ReadFile(filepath.Join(c.options.Dir, host, "daemon.log"))
 		if err != nil {
@@ -271,7 +278,7 @@ func (c *Cluster) Close() error {
 		errs = append(errs, c.wake.Close())
 	}
 	if c.unit != nil {
-		errs = append(errs, c.unit.Close(), ip("link del", muPort))
+		errs = append(errs, c.unit.Close(), IP("link del", muPort))
 	}
 	for _, b := range c.bmcs {
 		errs = append(errs, b.server.Close())

@@ -57,7 +57,7 @@ type detour struct {
 
 func (d *detour) open(host, lan string) error {
 	port := Port(host, lan)
-	if err := ip("link add", d.bridge, "type bridge stp_state 0 mcast_snooping 0 forward_delay 0"); err != nil {
+	if err := IP("link add", d.bridge, "type bridge stp_state 0 mcast_snooping 0 forward_delay 0"); err != nil {
 		return err
 	}
 	var err error
@@ -67,10 +67,10 @@ func (d *detour) open(host, lan string) error {
 	if d.far, err = openLinkTap("f-"+port, lan); err != nil {
 		return err
 	}
-	if err := ip("link set", d.bridge, "up"); err != nil {
+	if err := IP("link set", d.bridge, "up"); err != nil {
 		return err
 	}
-	return ip("link set", port, "master", d.bridge, "up")
+	return IP("link set", port, "master", d.bridge, "up")
 }
 
 func (d *detour) close() error {
@@ -81,7 +81,7 @@ func (d *detour) close() error {
 		}
 	}
 	d.running.Wait()
-	return errors.Join(append(errs, ip("link del", d.bridge))...)
+	return errors.Join(append(errs, IP("link del", d.bridge))...)
 }
 
 // openLinkTap makes a tap that takes and gives unsegmented frames.
@@ -95,7 +95,7 @@ func openLinkTap(name, bridge string) (*os.File, error) {
 		return nil, fmt.Errorf("make tap %s: %w", name, err)
 	}
 	tap := os.NewFile(uintptr(fd), name) // only now: an unattached tap cannot be polled
-	if err := ip("link set", name, "master", bridge, "up"); err != nil {
+	if err := IP("link set", name, "master", bridge, "up"); err != nil {
 		tap.Close()
 		return nil, err
 	}

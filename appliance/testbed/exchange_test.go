@@ -28,8 +28,8 @@ func (desk) Lease(_ context.Context, _ string, r api.LeaseRequest) (api.LeaseAns
 func exchangeBed(t *testing.T) (*Bed, *rpc.Client) {
 	t.Helper()
 	dir, bed := t.TempDir(), newBed(t, Options{Hosts: []string{hostA}})
-	must(t, ip("addr add", "10.77.1.200/24", "dev", LANA))
-	must(t, ip("addr add", "10.77.2.200/24", "dev", LANB))
+	must(t, IP("addr add", "10.77.1.200/24", "dev", LANA))
+	must(t, IP("addr add", "10.77.2.200/24", "dev", LANB))
 	authority, err := pki.Init(filepath.Join(dir, "pki"), "exchange")
 	must(t, err)
 	files := func(name string) link.Files {
@@ -112,8 +112,8 @@ func TestRequestsAreAnsweredWhereLargeFramesAreDropped(t *testing.T) {
 	for _, l := range []string{LANA, LANB} {
 		_, err := bed.Host(hostA).Exec(within(t), "ip", "link", "set", l, "mtu", "9000")
 		must(t, err)
-		must(t, ip("link set", l, "mtu", "9000"))
-		must(t, ip("link set", Port(hostA, l), "mtu", "1500"))
+		must(t, IP("link set", l, "mtu", "9000"))
+		must(t, IP("link set", Port(hostA, l), "mtu", "1500"))
 	}
 	if worst := exchanges(t, client, 20, 8000, 0); worst > time.Second {
 		t.Errorf("an exchange took %v", worst)

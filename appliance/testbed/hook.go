@@ -22,10 +22,11 @@ while [ ! -e %[1]s/hook-answered ]; do
 done
 `
 
-func (c *Cluster) hookPath() string { return filepath.Join(c.options.Dir, "before-stop") }
+// HookPath returns the path of the program that the daemons run before they stop a guest for a move.
+func (c *Cluster) HookPath() string { return filepath.Join(c.options.Dir, "before-stop") }
 
 func (c *Cluster) writeHook() error {
-	if err := os.WriteFile(c.hookPath(), []byte(fmt.Sprintf(hookScript, c.options.Dir)), 0o700); err != nil {
+	if err := os.WriteFile(c.HookPath(), []byte(fmt.Sprintf(hookScript, c.options.Dir)), 0o700); err != nil {
 		return fmt.Errorf("write the before_stop program: %w", err)
 	}
 	return nil

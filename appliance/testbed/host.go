@@ -124,7 +124,8 @@ func (h *Host) On() bool {
 	return h.cmd != nil
 }
 
-func (h *Host) pid() int {
+// PID returns the ID of the host's process 1 in the fabric, or 0 if the host is off.
+func (h *Host) PID() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.cmd == nil {

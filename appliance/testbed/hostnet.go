@@ -14,7 +14,7 @@ import (
 // network, and to this process in everything else. f must not leave that work
 // to other goroutines.
 func (h *Host) InNetwork(f func() error) error {
-	theirs, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", h.pid()))
+	theirs, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", h.PID()))
 	if err != nil {
 		return fmt.Errorf("enter the network of %s (is it on?): %w", h.Name, err)
 	}

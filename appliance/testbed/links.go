@@ -14,18 +14,18 @@ import (
 // ends that.
 func (b *Bed) SetLink(host, lan string, bitsPerS int64) error {
 	if bitsPerS == 0 {
-		return run("tc", "qdisc replace dev", Port(host, lan), "root noqueue")
+		return Run("tc", "qdisc replace dev", Port(host, lan), "root noqueue")
 	}
 	// A bucket of 4 ms, at least 16 KiB, so that short bursts pass and the
 	// rate holds over the tens of milliseconds that a switchover takes.
 	burst := max(16<<10, bitsPerS/8/250)
-	return run("tc", "qdisc replace dev", Port(host, lan), "root tbf rate", fmt.Sprint(bitsPerS), "burst", fmt.Sprint(burst), "latency 20ms")
+	return Run("tc", "qdisc replace dev", Port(host, lan), "root tbf rate", fmt.Sprint(bitsPerS), "burst", fmt.Sprint(burst), "latency 20ms")
 }
 
 // Stall lets nothing pass over the host's port, in either direction, without
 // telling anybody: its carrier stays up.
 func (b *Bed) Stall(host, lan string) error {
-	return ip("link set", Port(host, lan), "nomaster")
+	return IP("link set", Port(host, lan), "nomaster")
 }
 
 // Deafen lets nothing that one host sends to another over a LAN arrive, without telling
@@ -47,11 +47,11 @@ func (b *Bed) neighbour(change, from, to, lan, entry string) error {
 
 // Heal ends a Stall or a Cut.
 func (b *Bed) Heal(host, lan string) error {
-	return ip("link set", Port(host, lan), "master", lan, "up")
+	return IP("link set", Port(host, lan), "master", lan, "up")
 }
 
 // Cut pulls the cable: the carrier is lost at both ends.
-func (b *Bed) Cut(host, lan string) error { return ip("link set", Port(host, lan), "down") }
+func (b *Bed) Cut(host, lan string) error { return IP("link set", Port(host, lan), "down") }
 
 // LinkBytes counts the bytes that a host has sent over both LANs since it was
 // plugged in, at the fabric's ports: frames whole, whatever they carry.
@@ -82,18 +82,18 @@ func (b *Bed) LinkBytes(host string) (int64, error) {
 }
 
 // The merging unit's port on the station bus, and its own end of it.
-const muPort, muInside = "mu.bus", "mu"
+const muPort, MergingUnitPort = "mu.bus", "mu"
 
 // plugInMergingUnit has it play a stream of so many samples per second until it is closed.
 func plugInMergingUnit(svID string, rate uint16) (*mergingunit.Unit, error) {
-	if err := ip("link add", muPort, "type veth peer name", muInside); err != nil {
+	if err := IP("link add", muPort, "type veth peer name", MergingUnitPort); err != nil {
 		return nil, err
 	}
-	if err := ip("link set", muPort, "master", Bus, "up"); err != nil {
+	if err := IP("link set", muPort, "master", Bus, "up"); err != nil {
 		return nil, err
 	}
-	if err := ip("link set", muInside, "up"); err != nil {
+	if err := IP("link set", MergingUnitPort, "up"); err != nil {
 		return nil, err
 	}
-	return mergingunit.New(muInside, svID, rate)
+	return mergingunit.New(MergingUnitPort, svID, rate)
 }

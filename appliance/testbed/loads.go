@@ -23,7 +23,7 @@ func (c *Cluster) ShowOwnLoads(cpus int) (end func()) {
 		defer tick.Stop()
 		for {
 			for _, host := range c.options.Hosts {
-				if pid := c.Bed.Host(host).pid(); pid != 0 && !isWitness(host) {
+				if pid := c.Bed.Host(host).PID(); pid != 0 && !isWitness(host) {
 					c.copyLoad(host, pid, cpus)
 				}
 			}

@@ -53,3 +53,6 @@ func unlock(master *os.File) (number uint32, err error) {
 	}
 	return number, err
 }
+
+// Device returns the path of the host's end of the terminal.
+func (t *Terminal) Device() string { return t.device }

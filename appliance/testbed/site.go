@@ -47,11 +47,11 @@ func (c *Cluster) siteFile() string {
 	line("site: test-bed")
 	line("state_dir: %s/state", DiskDir)
 	line("run_dir: %s/bumpless", RunDir)
-	line("pki_dir: %s", c.pkiDir())
+	line("pki_dir: %s", c.PKIDir())
 	line("timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, pet_interval_ms: %d, election_ms: %d}",
 		ms(t.Lease), ms(t.LeaderLease), ms(t.Watchdog), ms(t.Reset), ms(t.Pet), ms(t.Election))
 	line("qemu: {accel: tcg%s}", prefixed(", binary: ", c.options.QEMU))
-	line("move: {policy: %s, margin_ms: %d, resume_latency_ms: %d, before_stop: %q, before_stop_ms: 5000}", c.options.Policy, c.options.MarginMs, c.options.ResumeLatencyMs, c.hookPath())
+	line("move: {policy: %s, margin_ms: %d, resume_latency_ms: %d, before_stop: %q, before_stop_ms: 5000}", c.options.Policy, c.options.MarginMs, c.options.ResumeLatencyMs, c.HookPath())
 	if mbit := c.options.LinkBitsPerS / 1e6; mbit > 0 {
 		line("links: {lan_a: {capacity_mbit_per_s: %d}, lan_b: {capacity_mbit_per_s: %d}}", mbit, mbit)
 	}
@@ -84,7 +84,7 @@ func (c *Cluster) siteFile() string {
 			line("    wake_mac: %s", PortMAC(i+1, LANA))
 		}
 		if c.options.Fences {
-			line("    fence: {kind: ipmi, address: %s, user: %s, password_file: %s}", bmcAddress(i+1), fakebmc.User, c.bmcPassword())
+			line("    fence: {kind: ipmi, address: %s, user: %s, password_file: %s}", BMCAddress(i+1), fakebmc.User, c.bmcPassword())
 		}
 	}
 	line("guests:")
@@ -145,12 +145,12 @@ func ShippedTiming() Timing {
 		Pet: 500 * time.Millisecond, Election: 500 * time.Millisecond}
 }
 
-// StandinGuest is guest number n, from 1, of a cluster whose QEMU is the stand-in.
-func StandinGuest(n int, preferred string) GuestOptions {
+// FakeGuest is guest number n, from 1, of a cluster whose QEMU is the stand-in.
+func FakeGuest(n int, preferred string) GuestOptions {
 	s := protection.Defaults()
-	s.GocbRef, s.GooseAPPID = StandinRef(n), uint16(0x1000+n)
+	s.GocbRef, s.GooseAPPID = FakeRef(n), uint16(0x1000+n)
 	return GuestOptions{Name: fmt.Sprintf("prot%d", n), MemoryMiB: 160, BudgetMs: 1200, Preferred: preferred, Settings: s}
 }
 
-// StandinRef is the control block of guest number n.
-func StandinRef(n int) string { return fmt.Sprintf("PROT%dLD0/LLN0$GO$gcbTrip", n) }
+// FakeRef is the control block of guest number n.
+func FakeRef(n int) string { return fmt.Sprintf("PROT%dLD0/LLN0$GO$gcbTrip", n) }

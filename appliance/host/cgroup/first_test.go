@@ -12,11 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/appliance/testbed/vm"
+	"bumpless/appliance/testbed/emulator"
+	"bumpless/appliance/testbed/repo"
 )
 
 // debian is a stock system on a disk image, which appliance/testbed/debian.sh builds.
-const debian = "../../../out/cache/debian-2.img"
+var debian = repo.Root() + "/out/cache/debian-2.img"
 
 const (
 	prompt   = "root@debian:~# "
@@ -59,7 +60,7 @@ func TestE2ELongGuestsComeFirstOnAStockDebian(t *testing.T) {
 }
 
 // load runs one of guests.sh in the daemon's place, and returns what guests and others had.
-func load(t *testing.T, m *vm.Machine, kind string) (guests, others int) {
+func load(t *testing.T, m *emulator.Machine, kind string) (guests, others int) {
 	t.Helper()
 	command(t, m, "systemctl set-environment LOAD="+kind)
 	command(t, m, "systemctl start bumpless")
@@ -73,7 +74,7 @@ func load(t *testing.T, m *vm.Machine, kind string) (guests, others int) {
 }
 
 // command for the shell at the machine's serial port: shorter than its line.
-func command(t *testing.T, m *vm.Machine, line string) string {
+func command(t *testing.T, m *emulator.Machine, line string) string {
 	t.Helper()
 	said, err := m.Command(prompt, line, patience)
 	if err != nil {
@@ -83,7 +84,7 @@ func command(t *testing.T, m *vm.Machine, line string) string {
 }
 
 // startDebian boots it, with the units installed and space to swap.
-func startDebian(t *testing.T) *vm.Machine {
+func startDebian(t *testing.T) *emulator.Machine {
 	t.Helper()
 	image, err := os.Stat(debian)
 	if err != nil {
@@ -96,7 +97,7 @@ func startDebian(t *testing.T) *vm.Machine {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	unpackKernel(t, dir)
 	const swap = 256 << 20
-	m, err := vm.Start(vm.Options{Name: "debian", Dir: dir, Direct: dir, Image: debian, DiskSize: image.Size() + swap, MemoryMiB: 256, Drive: files(t, dir), Steady: true})
+	m, err := emulator.Start(emulator.Options{Name: "debian", Dir: dir, Direct: dir, Image: debian, DiskSize: image.Size() + swap, MemoryMiB: 256, Drive: files(t, dir), Steady: true})
 	if err != nil {
 		t.Fatal(err)
 	}

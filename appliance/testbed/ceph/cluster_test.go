@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/appliance/testbed/repo"
 )
 
 func TestMain(m *testing.M) {
@@ -47,7 +48,7 @@ func newSite(t *testing.T) *site {
 	if out, err := exec.Command("go", "build", "-o", binary, "bumpless/appliance").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	cache, err := filepath.Abs("../../../out/cache")
+	cache, err := filepath.Abs(repo.Root() + "/out/cache")
 	must(t, err)
 	if _, err := os.Stat(filepath.Join(cache, "guest-vmlinuz")); err != nil {
 		t.Fatalf("the protection guest is missing (%v): run `make guest`", err)

@@ -27,11 +27,11 @@ var dom0Files = []string{"bin/bash", "bin/busybox", "bin/ip", "sbin/bridge", "bi
 	"usr/sbin/xl", "usr/bin/xenstore-read", "usr/bin/xenstore-write", "usr/bin/xenstore-ls", "usr/bin/xenstore-exists", "usr/bin/xenstore-rm", "usr/bin/xenstore-list", "usr/bin/xenstore-watch"}
 
 // guests that a host has initramfs of, by name, and the programs in them.
-var guests = map[string]string{"initrd": "testbed/xen/domu", "protection": "testbed/protguest"}
+var guests = map[string]string{"initrd": "testbed/guests/domu", "protection": "testbed/guests/protguest"}
 
 // packDom0 makes the initramfs of dom0, with the guests' files in /guest.
 func (p Parts) packDom0(ctx context.Context, dir string) error {
-	init, err := Compile(ctx, filepath.Join(dir, "dom0-init"), "testbed/xen/dom0")
+	init, err := Compile(ctx, filepath.Join(dir, "dom0-init"), "testbed/guests/dom0")
 	if err != nil {
 		return err
 	}

@@ -12,16 +12,16 @@ import (
 	"bumpless/migrate/link"
 )
 
-// moverPath of the program that has the gateways, in dom0.
-const moverPath = "/bin/mover"
+// MoverPath of the program that has the gateways, in dom0.
+const MoverPath = "/bin/mover"
 
 // PutMover puts the gateways' program and a certificate into dom0, and returns where the certificate is.
 func (h *Host) PutMover(ctx context.Context, dir string, files link.Files) (link.Files, error) {
-	program, err := Compile(ctx, filepath.Join(dir, "mover"), "testbed/xen/mover")
+	program, err := Compile(ctx, filepath.Join(dir, "mover"), "testbed/guests/mover")
 	if err != nil {
 		return files, err
 	}
-	if err := h.Put(ctx, moverPath, program); err != nil {
+	if err := h.Put(ctx, MoverPath, program); err != nil {
 		return files, err
 	}
 	for _, path := range []*string{&files.Cert, &files.Key, &files.CA} {
@@ -34,7 +34,7 @@ func (h *Host) PutMover(ctx context.Context, dir string, files link.Files) (link
 			return files, err
 		}
 	}
-	_, err = h.Run(ctx, "chmod 755 "+moverPath)
+	_, err = h.Run(ctx, "chmod 755 "+MoverPath)
 	return files, err
 }
 
@@ -47,7 +47,7 @@ type Gateway struct {
 
 // StartGateway in a directory of its own. It ends with the connection.
 func (h *Host) StartGateway(ctx context.Context, role, dir string, config any) (*Gateway, error) {
-	c, err := h.Open(ctx, fmt.Sprintf("mkdir -p %s && cd %s && exec %s gateway %s", dir, dir, moverPath, role))
+	c, err := h.Open(ctx, fmt.Sprintf("mkdir -p %s && cd %s && exec %s gateway %s", dir, dir, MoverPath, role))
 	if err != nil {
 		return nil, err
 	}

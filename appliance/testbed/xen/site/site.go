@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"bumpless/appliance/pki"
+	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/appliance/testbed/vm"
 	"bumpless/appliance/testbed/xen"
 )
 
@@ -36,10 +36,10 @@ const (
 type Site struct {
 	Dir   string // of certificates, the site file and logs
 	Hosts map[string]*xen.Host
-	Bus   *vm.LAN
+	Bus   *emulator.LAN
 
 	binary  string
-	lans    []*vm.LAN // LAN A, LAN B, the station bus
+	lans    []*emulator.LAN // LAN A, LAN B, the station bus
 	witness *exec.Cmd
 }
 
@@ -93,7 +93,7 @@ func (s *Site) prepare() error {
 		return err
 	}
 	for _, name := range []string{"lan-a", "lan-b", "bus"} {
-		l, err := vm.NewLAN(s.Dir, name)
+		l, err := emulator.NewLAN(s.Dir, name)
 		if err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func (s *Site) startDaemons(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
-	s.witness = (&vm.Site{LANs: s.lans}).Operator(s.binary, "run", "--site", s.file("witness.yaml"), "--host", witness)
+	s.witness = (&emulator.Site{LANs: s.lans}).Operator(s.binary, "run", "--site", s.file("witness.yaml"), "--host", witness)
 	s.witness.Stdout, s.witness.Stderr = log, log
 	s.witness.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	if err := s.witness.Start(); err != nil {

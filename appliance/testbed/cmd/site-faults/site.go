@@ -1,0 +1,138 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/testbed"
+)
+
+var hosts = []string{"host-a", "host-b", testbed.WitnessHost}
+
+// site is the cluster that the faults happen to.
+type site struct {
+	*testbed.Cluster
+	guests []guest
+	bound  time.Duration  // from a fault to the return of a guest that was taken over
+	silent time.Duration  // gaps up to this are no interruption
+	cuts   map[string]int // by host: of its watchdog, so far
+}
+
+type guest struct {
+	name, ref string
+	runsOn    bool // in isolation
+}
+
+// real guests boot under emulation.
+const realBoot = 60 * time.Second
+
+func newSite(dir string, o options, t *testbed.Tool) (*site, error) {
+	guests := []testbed.GuestOptions{testbed.FakeGuest(1, hosts[0]), testbed.FakeGuest(2, hosts[1]), testbed.FakeGuest(3, hosts[0])}
+	guests[0].Group, guests[1].Group = "main", "main"
+	c := testbed.ClusterOptions{Dir: dir, Binary: t.Binary, Hosts: hosts, Timing: testbed.ShippedTiming(), Policy: "bumpless", MarginMs: 30, Guests: guests}
+	s := &site{silent: time.Second, cuts: map[string]int{}}
+	if o.real {
+		c.Kernel, c.Initrd = filepath.Join(t.Cache, "guest-vmlinuz"), filepath.Join(t.Cache, "guest-initrd")
+		s.silent, s.bound = 2*time.Second, realBoot
+	} else {
+		qemu, err := filepath.Abs(o.qemu)
+		if err != nil {
+			return nil, err
+		}
+		c.QEMU, c.Kernel, c.Initrd = qemu, "/dev/null", "/dev/null"
+	}
+	var err error
+	if s.Cluster, err = testbed.NewCluster(c); err != nil {
+		return nil, err
+	}
+	for i, g := range guests {
+		s.guests = append(s.guests, guest{g.Name, testbed.FakeRef(i + 1), g.Group != ""})
+	}
+	st, err := s.Wait(time.Minute, "the waiting period", func(st api.Status) bool { return st.FailoverDelayS > 0 })
+	// Then the guest is placed and started: two rounds of requests for leases, and a start.
+	s.bound += time.Duration(st.FailoverDelayS*float64(time.Second)) + 5*time.Second
+	return s, err
+}
+
+func (s *site) address(host, lan string) string {
+	return testbed.Address(slices.Index(hosts, host)+1, lan)
+}
+
+// settled waits until all is well: three votes, a lease on both servers, and each guest
+// heard.
+func (s *site) settled() error {
+	for _, host := range hosts {
+		_, err := s.Wait(90*time.Second, host+" to be well", func(st api.Status) bool {
+			votes := 0
+			for _, h := range st.Hosts {
+				if h.Votes {
+					votes++
+				}
+			}
+			return st.Host == host && st.Leader != "" && votes == len(hosts) && (host == testbed.WitnessHost || st.LeaseLeftS > 0)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, g := range s.guests {
+		from := time.Now()
+		if _, err := s.Observer.Wait(g.ref, 90*time.Second, func(x testbed.Sighting) bool { return x.At.After(from) }); err != nil {
+			return fmt.Errorf("guest %s: %w", g.name, err)
+		}
+	}
+	return nil
+}
+
+// resets finds hosts that their watchdog has cut, which no fault here gives a reason for,
+// and switches them on again, as a reset does.
+func (s *site) resets(row *Row) error {
+	for _, host := range hosts {
+		if n := s.Bed.WatchdogCuts(host); n > s.cuts[host] {
+			s.cuts[host] = n
+			row.Broken = append(row.Broken, "the watchdog has reset "+host)
+		}
+		if s.Bed.Host(host).On() {
+			continue
+		}
+		if err := s.PowerOn(host); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// quiet lets a fault's late effects show before the site is judged: a lease and its grace.
+const quiet = 5500 * time.Millisecond
+
+// drill lets one fault happen, and judges it.
+func (s *site) drill(n int, f fault, r *rand.Rand) Row {
+	row := Row{Number: n, Fault: f.name}
+	before := map[string]testbed.Sighting{}
+	for _, g := range s.guests {
+		before[g.name], _ = s.Observer.Last(g.ref)
+	}
+	from := time.Now()
+	c, err := f.do(s, r)
+	if err != nil {
+		row.Broken = append(row.Broken, "the fault itself failed: "+err.Error())
+	}
+	row.LastedS = time.Since(from).Seconds()
+	time.Sleep(quiet)
+	if err := s.resets(&row); err != nil {
+		row.Broken = append(row.Broken, err.Error())
+	}
+	if err := s.settled(); err != nil {
+		text := err.Error()
+		row.Broken = append(row.Broken, "the site does not recover: "+text[:min(len(text), 400)])
+	}
+	row.SettledS = time.Since(from).Seconds()
+	for _, g := range s.guests {
+		row.judge(g, c, before[g.name], s.Observer.Between(g.ref, from, time.Now()), s)
+	}
+	return row
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"bumpless/appliance/testbed/emulator"
+)
+
+// Files of a recording, beside those of the machine.
+const (
+	diskBefore, flashBefore = "disk-before.img", "vars-before.fd"
+	kernelAfter             = "update.efi"
+	marksFile               = "marks.json"
+)
+
+// marks are sizes of the logs, in bytes. The update writes the flash, then the disk, then
+// the flash again, and waits for each of them.
+type marks struct {
+	DiskBegan, FlashBegan int64 // when the order was given
+	FlashMiddle           int64 // while the disk was written
+}
+
+// patience with an emulated machine.
+const patience = 30 * time.Minute
+
+// record an update of a new machine.
+func record(image, bundle, out string, say func(string, ...any)) error {
+	if err := errors.Join(os.RemoveAll(out), os.MkdirAll(out, 0o755)); err != nil {
+		return err
+	}
+	stick, err := bundleDisk(out, bundle)
+	if err != nil {
+		return err
+	}
+	// `make image` leaves the bundle's kernel beside it.
+	if err := copyFile(filepath.Join(filepath.Dir(bundle), "bumpless.efi"), filepath.Join(out, kernelAfter)); err != nil {
+		return err
+	}
+	o := emulator.Options{Name: "host", Dir: out, Image: image, DiskSize: 2 << 30, MemoryMiB: 768, Steady: true, Drive: stick, Record: true}
+	if err := o.Prepare(); err != nil {
+		return err
+	}
+	for from, to := range map[string]string{"disk.img": diskBefore, "vars.fd": flashBefore} {
+		if err := copyFile(filepath.Join(out, from), filepath.Join(out, to)); err != nil {
+			return err
+		}
+	}
+	m, err := emulator.Start(o)
+	if err != nil {
+		return err
+	}
+	defer m.Kill()
+	if _, err := m.Expect(emulator.Prompt, patience); err != nil {
+		return err
+	}
+	say("the machine has started")
+	time.Sleep(5 * time.Second) // the version that runs is noted as good
+	began := marks{DiskBegan: size(out, "disk.log"), FlashBegan: size(out, "vars.log")}
+	if err := m.Type("install update"); err != nil {
+		return err
+	}
+	for end := time.Now().Add(patience); size(out, "disk.log") < began.DiskBegan+rootBegun; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			return fmt.Errorf("no root file system was written within %v", patience)
+		}
+	}
+	began.FlashMiddle = size(out, "vars.log")
+	if _, err := m.Expect("starts now", patience); err != nil {
+		return err
+	}
+	m.Kill()
+	say("the update is recorded")
+	text, err := json.Marshal(began)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(out, marksFile), text, 0o644)
+}
+
+// rootBegun: so many bytes are written of nothing but the new root file system.
+const rootBegun = 10 << 20
+
+func size(out, file string) int64 {
+	info, err := os.Stat(filepath.Join(out, file))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// bundleDisk is a stick with the update.
+func bundleDisk(out, bundle string) (string, error) {
+	files, image := filepath.Join(out, "files"), filepath.Join(out, "stick.img")
+	if err := os.MkdirAll(files, 0o755); err != nil {
+		return "", err
+	}
+	if err := copyFile(bundle, filepath.Join(files, "update")); err != nil {
+		return "", err
+	}
+	return image, run("/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-guests", "-d", files, image, "128M")
+}
+
+func copyFile(from, to string) error { return run("cp", "--sparse=always", from, to) }
+
+func run(name string, args ...string) error {
+	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", name, err, strings.TrimSpace(string(out)))
+	}
+	return nil
+}

@@ -1,0 +1,148 @@
+// Package e2e has the helpers that the end-to-end tests share. The tests are in the folders below:
+//
+//	fake     whole sites whose guests are a fake QEMU
+//	qemu     real QEMU and real guests
+//	image    the appliance image and other emulated servers
+//	xen      emulated Xen hosts
+package e2e
+
+import (
+	"context"
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/repo"
+)
+
+// Names of hosts and guests.
+const (
+	HostA  = "host-a"
+	HostB  = "host-b"
+	HostC  = "host-c"
+	Guest1 = "prot1"
+	Guest2 = "prot2"
+)
+
+// Must ends the test if err is not nil.
+func Must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Within returns a context for one request. It expires after a minute.
+func Within(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// WaitFor polls ok until it is true, and ends the test if that takes more than a minute.
+func WaitFor(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if ok() {
+			return
+		}
+	}
+	t.Fatalf("waited a minute for %s", what)
+}
+
+// GuestFile returns the path of a file that `make guest` builds.
+func GuestFile(t *testing.T, name string) string {
+	t.Helper()
+	path := repo.Path("out/cache", name)
+	if _, err := os.Stat(path); err != nil {
+		t.Fatalf("%v: run `make guest`", err)
+	}
+	return path
+}
+
+// NewBed builds a bed without daemons, and closes it when the test ends.
+func NewBed(t *testing.T, o testbed.Options) *testbed.Bed {
+	t.Helper()
+	o.Dir = t.TempDir()
+	b, err := testbed.New(o)
+	Must(t, err)
+	t.Cleanup(func() {
+		if err := b.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return b
+}
+
+// StartCluster starts a cluster in a new folder, and closes it when the test ends. The functions in more may change
+// the options after Dir and Binary are set.
+func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.ClusterOptions)) *testbed.Cluster {
+	t.Helper()
+	o.Binary = Program(t, Bumpless)
+	var err error
+	o.Dir, err = os.MkdirTemp("", "bl-") // short: a socket's path has 108 bytes
+	Must(t, err)
+	t.Cleanup(func() { os.RemoveAll(o.Dir) })
+	for _, f := range more {
+		f(&o)
+	}
+	c, err := testbed.NewCluster(o)
+	Must(t, err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(c.Logs())
+		}
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return c
+}
+
+// Drill runs a drill to its end and returns the last line of its output.
+func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	began := time.Now()
+	Must(t, k.Drill(ctx, api.Caller{}, r, func(l api.DrillLine) {
+		t.Logf("%5.1f s  %s", time.Since(began).Seconds(), l.Text)
+		last = l
+	}))
+	return last
+}
+
+// AwaitStream waits until the host reports that state for the guest's first stream.
+func AwaitStream(t *testing.T, c *testbed.Cluster, host, guest, state string) api.Stream {
+	t.Helper()
+	var last []api.GuestStreams
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		var err error
+		last, err = c.Client(host).Streams(Within(t), api.StreamsRequest{Guest: guest})
+		Must(t, err)
+		if s := last[0].Streams[0]; s.State == state {
+			return s
+		}
+	}
+	t.Fatalf("%s hears %+v; want %s", host, last, state)
+	return api.Stream{}
+}
+
+// BothLANs calls do for the host's links to LAN A and LAN B.
+func BothLANs(host string, do func(host, lan string) error) error {
+	return errors.Join(do(host, testbed.LANA), do(host, testbed.LANB))
+}
+
+// Votes returns the number of hosts that vote.
+func Votes(s api.Status) (n int) {
+	for _, h := range s.Hosts {
+		if h.Votes {
+			n++
+		}
+	}
+	return n
+}

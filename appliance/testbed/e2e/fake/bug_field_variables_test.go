@@ -1,0 +1,87 @@
+//go:build knownbugs
+
+// Stand-in guests.
+
+package fake
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// withoutSwtpm: the stand-in takes the socket of the TPM's emulator for its own.
+func withoutSwtpm(t *testing.T) *fakeCluster {
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "swtpm"), []byte("#!/bin/sh\n"), 0o755))
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	return newFakeCluster(t, func(o *ClusterOptions) { // patient times, for a busy machine
+		o.Timing = Timing{Lease: 12 * time.Second, LeaderLease: time.Second, Watchdog: 12 * time.Second, Reset: time.Second, Pet: time.Second, Election: 3 * time.Second}
+	})
+}
+
+// tpmFile is where a host keeps prot2's TPM. The tests write it, as its emulator would.
+func (c *fakeCluster) tpmFile(host string) string {
+	return filepath.Join(c.Options().Dir, host, "state/guests/prot2/tpm/tpm2-00.permall")
+}
+
+func (c *fakeCluster) tpmHolds(host string) string {
+	b, _ := os.ReadFile(c.tpmFile(host))
+	return string(b)
+}
+
+// withSealedKey runs prot2 on host-a, and waits until the log has its TPM.
+func (c *fakeCluster) withSealedKey(more string) {
+	c.heardFrom(hostA, 1)
+	c.guest(api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2) + "tpm: true\npreferred_host: host-a\n" + more, File: "prot2.yaml"})
+	c.heardFrom(hostA, 2)
+	must(c.t, os.WriteFile(c.tpmFile(hostA), []byte("the disk's key"), 0o600))
+	time.Sleep(13 * time.Second)
+}
+
+// The guest's server comes back with a new system disk. OPERATING.md: "Nothing is to be done."
+func TestE2EAGuestKeepsItsTPMWhenItsServerGetsANewDisk(t *testing.T) {
+	c := withoutSwtpm(t)
+	c.withSealedKey("when_isolated: run\n") // the default of main 1 and main 2 on two servers
+	must(t, c.Bed.PowerCut(hostA))
+	c.heardFrom(hostB, 1)
+	must(t, os.RemoveAll(filepath.Join(c.Options().Dir, hostA, "state")))
+	must(t, c.PowerOn(hostA))
+	c.heardFrom(hostA, 2)
+	if got := c.tpmHolds(hostA); got != "the disk's key" {
+		t.Errorf("the guest was started with the TPM %q; the log has %q", got, "the disk's key")
+		must(t, os.WriteFile(c.tpmFile(hostA), []byte("a new, empty TPM"), 0o600)) // what the emulator makes then
+	}
+	c.status(hostA, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 && s.Leader != "" })
+	time.Sleep(25 * time.Second)
+	c.startOnHostB()
+	if got := c.tpmHolds(hostB); got != "the disk's key" {
+		t.Errorf("now the log has %q: the key is nowhere any more", got)
+	}
+}
+
+// What a guest writes in its last seconds, as an installer or an update does before it shuts down.
+func TestE2EAStoppedGuestsLastFirmwareWritesAreKept(t *testing.T) {
+	c := withoutSwtpm(t)
+	c.withSealedKey("")
+	must(t, os.WriteFile(c.tpmFile(hostA), []byte("the new key"), 0o600))
+	c.startOnHostB()
+	if got := c.tpmHolds(hostB); got != "the new key" {
+		t.Errorf("after an orderly stop the guest starts on host-b with %q; want %q", got, "the new key")
+	}
+}
+
+// startOnHostB stops prot2, and starts it after a while, with host-a out of service.
+func (c *fakeCluster) startOnHostB() {
+	c.power("prot2", "off")
+	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
+	time.Sleep(12 * time.Second)
+	c.shell(hostA, strings.Join([]string{c.Options().Binary, "--site", c.SiteFile(), "drain", hostA, "--no-wait"}, " ")+" || true")
+	c.power("prot2", "on")
+	c.heardFrom(hostB, 2)
+}

@@ -1,0 +1,85 @@
+//go:build knownbugs
+
+package fake
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
+)
+
+// host-b is only cut off. The leader hears its guest on the station bus, on time.
+func TestE2EConfirmOffIsRefusedWhileTheGuestIsHeard(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Guests = []GuestOptions{FakeGuest(1, hostB)}
+		o.Guests[0].Streams = true
+		o.EditSite = func(site string) string {
+			return strings.Replace(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:", 1)
+		}
+	})
+	c.heardFrom(hostB, 1)
+	time.Sleep(3 * time.Second)
+	from := time.Now()
+	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
+	time.Sleep(12 * time.Second)
+	if _, err := c.Client(hostA).ConfirmOff(within(t), api.Caller{}, api.HostRequest{Host: hostB}); err == nil {
+		t.Error("confirm-off was taken; want it refused, since the guest is heard")
+	}
+	time.Sleep(4 * time.Second)
+	c.undisturbed(1, from)
+}
+
+// A guest that needs a lease is killed 5 s after the last one. A person's word is taken after 3 s.
+func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
+	c.heardFrom(hostB, 1)
+	time.Sleep(4 * time.Second)
+	from := time.Now()
+	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
+	for end := from.Add(12 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		if _, err := c.Client(hostA).ConfirmOff(within(t), api.Caller{}, api.HostRequest{Host: hostB}); err == nil {
+			break
+		}
+	}
+	c.heardFrom(hostA, 1)
+	time.Sleep(3 * time.Second)
+	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+		t.Errorf("%d copies ran at the same moment", n)
+	}
+}
+
+// host-b runs, votes and answers all the time. Its device begins to say "off", and the leader changes.
+func TestE2EAHostThatAnswersIsNotProvedOffByItsDevice(t *testing.T) {
+	var lies string
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		lies = filepath.Join(o.Dir, "lies")
+		device := filepath.Join(o.Dir, "device")
+		must(t, os.WriteFile(device, []byte("#!/bin/sh\nif [ -e "+lies+" ]; then echo off; else echo on; fi\n"), 0o700))
+		o.Guests = []GuestOptions{FakeGuest(1, hostB)}
+		o.EditSite = func(site string) string {
+			return strings.Replace(site, "  - name: host-b\n", "  - name: host-b\n    fence: {kind: exec, program: "+device+"}\n", 1)
+		}
+	})
+	c.heardFrom(hostB, 1)
+	time.Sleep(12 * time.Second) // every daemon has read "on"
+	from := time.Now()
+	must(t, os.WriteFile(lies, nil, 0o600))
+	for range 4 {
+		leader := c.status(WitnessHost, "a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
+		if leader != hostB {
+			must(t, e2e.BothLANs(leader, c.Bed.Stall))
+			time.Sleep(1500 * time.Millisecond)
+			must(t, e2e.BothLANs(leader, c.Bed.Heal))
+		} else {
+			c.restart(leader)
+		}
+		time.Sleep(4 * time.Second)
+	}
+	c.undisturbed(1, from)
+}

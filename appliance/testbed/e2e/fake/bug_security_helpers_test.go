@@ -1,0 +1,82 @@
+//go:build knownbugs
+
+// Helpers of the tests bug_security_*_test.go; it has no test of its own.
+
+package fake
+
+import (
+	"crypto/tls"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/pki"
+	. "bumpless/appliance/testbed"
+	"bumpless/migrate/link"
+)
+
+// Ports of a site file that names none.
+const logPort, apiPort = 7001, 7002
+
+// plugInLaptop gives the test itself an address in one of the bed's networks.
+func (c *fakeCluster) plugInLaptop(lan string) {
+	c.t.Helper()
+	must(c.t, IP("addr add", Address(200, lan)+"/24", "dev", lan))
+}
+
+// issue a person's certificate.
+func (c *fakeCluster) issue(name, role string) {
+	c.t.Helper()
+	a, err := pki.Open(c.PKIDir())
+	must(c.t, err)
+	must(c.t, a.Operator(name, role))
+}
+
+func (c *fakeCluster) tlsOf(owner string) *tls.Config {
+	c.t.Helper()
+	file := func(name string) string { return filepath.Join(c.PKIDir(), name) }
+	config, err := link.Files{Cert: file(owner + ".crt"), Key: file(owner + ".key"), CA: file("ca.crt")}.Load()
+	must(c.t, err)
+	return config
+}
+
+// as asks a host from the laptop in LAN A, with the certificate of that person or host.
+func (c *fakeCluster) as(owner, host string) *rpc.Client {
+	c.t.Helper()
+	return rpc.NewClient(host, []string{Address(c.Bed.Host(host).Number, LANA)}, apiPort, c.tlsOf(owner))
+}
+
+// settled waits until the site takes every order.
+func (c *fakeCluster) settled() {
+	c.t.Helper()
+	c.heardFrom(hostA, 1)
+	c.status(hostA, "three votes", func(s api.Status) bool { return votes(s) == len(c.Options().Hosts) })
+	time.Sleep(2 * time.Second)
+}
+
+func (c *fakeCluster) logOf(host string) string {
+	b, _ := os.ReadFile(filepath.Join(c.Options().Dir, host, "daemon.log"))
+	return string(b)
+}
+
+// trail is every line, of any daemon's log or of the site's events, that has that text.
+func (c *fakeCluster) trail(text string) (lines []string) {
+	c.t.Helper()
+	for _, host := range c.Options().Hosts {
+		for line := range strings.Lines(c.logOf(host)) {
+			if strings.Contains(line, text) {
+				lines = append(lines, host+": "+strings.TrimSpace(line))
+			}
+		}
+		events, _ := c.Client(host).Events(within(c.t), api.EventsRequest{})
+		for _, e := range events {
+			if line := e.By + " " + e.Role + ": " + e.What; strings.Contains(line, text) {
+				lines = append(lines, host+": event: "+line)
+			}
+		}
+	}
+	return lines
+}

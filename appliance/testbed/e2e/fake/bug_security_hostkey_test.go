@@ -1,0 +1,59 @@
+//go:build knownbugs
+
+package fake
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/diskimage"
+	. "bumpless/appliance/testbed"
+	"bumpless/ha/replicated"
+)
+
+// The witness is switched off and removed from the site. Its certificate is used from a laptop.
+func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
+	c := newFakeCluster(t)
+	c.settled()
+	c.plugInLaptop(LANA)
+	must(t, c.Bed.PowerCut(WitnessHost))
+	time.Sleep(4 * time.Second)
+	_, err := c.Client(hostA).Member(within(t), api.Caller{}, api.MemberRequest{Host: WitnessHost, Change: api.RemoveMember})
+	must(t, err)
+	time.Sleep(2 * time.Second)
+	leader := c.status(hostA, "a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
+	thief := c.as(WitnessHost, hostA)
+
+	// A file of its own choice, written by root, anywhere on a server.
+	content := append([]byte("written with the witness's key\n"), bytes.Repeat([]byte{'\n'}, 481)...)
+	file := filepath.Join(t.TempDir(), "image")
+	must(t, os.WriteFile(file, content, 0o600))
+	sum := sha256.Sum256(content)
+	image := api.Image{Name: "x", SHA256: hex.EncodeToString(sum[:]), Bytes: int64(len(content)), Format: "raw"}
+	const target = DiskDir + "/etc/any/file"
+	if to, err := thief.SendImage(within(t), image, 1); err == nil {
+		must(t, diskimage.Send(to, image, file, func(int64) {}))
+		to.Close()
+		err = thief.ChangeImage(within(t), api.Caller{}, api.ImageRequest{Change: api.UseImage, Local: true,
+			Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + target + ", kind: shared, image: x}]\n"}, func(api.ImageLine) {})
+		if err == nil {
+			t.Errorf("it wrote a file on host-a: %s; lines that name the file: %d", c.shell(hostA, "ls -l "+target+"; head -1 "+target), len(c.trail(target)))
+		}
+	}
+
+	// An order in the name of a person who does not exist.
+	command, err := replicated.Command{By: replicated.Requester{Name: "alice", Role: api.Engineer, AtMs: time.Now().UnixMilli()},
+		SetPower: &replicated.SetPower{Guest: "prot1", To: replicated.PowerOff}}.Encode()
+	must(t, err)
+	if a, err := c.as(WitnessHost, leader).Propose(within(t), api.ProposeRequest{Command: command}); err == nil && !a.NotAppended {
+		time.Sleep(3 * time.Second)
+		last, _ := c.Observer.Last(FakeRef(1))
+		t.Errorf("it stopped the guest (silent for %v), and the log does not say through which host: %q", time.Since(last.At).Round(time.Millisecond), c.trail("alice"))
+	}
+}

@@ -1,0 +1,75 @@
+//go:build knownbugs
+
+package fake
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/pki"
+	. "bumpless/appliance/testbed"
+)
+
+// Every verb with every kind of certificate, at a running daemon. The body has an unknown field, so
+// that nothing is carried out: 400 means that the caller was let in.
+func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
+	c := newFakeCluster(t)
+	c.settled()
+	c.plugInLaptop(LANA)
+	a, err := pki.Open(c.PKIDir())
+	must(t, err)
+	want := map[string]string{hostB: api.HostRole, WitnessHost: api.HostRole, "no-member": "", "relay1": "", "revoked": "", "ended": "", "not-begun": "", "foreign": ""}
+	for _, role := range pki.Roles {
+		must(t, a.Operator(strings.ToLower(role), role))
+		want[strings.ToLower(role)] = role
+	}
+	must(t, a.Host("no-member"))
+	must(t, a.Relay("relay1"))
+	must(t, a.Operator("revoked", api.Engineer))
+	a.Now = func() time.Time { return time.Now().AddDate(-11, 0, 0) }
+	must(t, a.Operator("ended", api.Engineer))
+	a.Now = func() time.Time { return time.Now().AddDate(0, 0, 2) }
+	must(t, a.Operator("not-begun", api.Engineer))
+	otherDir := t.TempDir()
+	other, err := pki.Init(otherDir, "other")
+	must(t, err)
+	must(t, other.Operator("foreign", api.Engineer))
+	must(t, Run("cp", filepath.Join(otherDir, "foreign.crt"), filepath.Join(otherDir, "foreign.key"), c.PKIDir()))
+	c.revoke("revoked", api.RevokeRequest{})
+	for _, owner := range slices.Sorted(maps.Keys(want)) {
+		config := c.tlsOf(owner)
+		config.ServerName = hostA
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: 10 * time.Second}
+		var in, wrong []string
+		for _, verb := range slices.Sorted(maps.Keys(api.Verbs)) {
+			let := false
+			if r, err := client.Post(fmt.Sprintf("https://%s:%d/v1/%s", Address(1, LANA), apiPort, verb), "", strings.NewReader(`{"no_such_field":1}`)); err == nil {
+				var refusal api.Refusal
+				_ = json.NewDecoder(r.Body).Decode(&refusal)
+				r.Body.Close()
+				let = r.StatusCode != http.StatusForbidden
+				if let && r.StatusCode != http.StatusBadRequest {
+					t.Errorf("%s, %s: %s", owner, verb, r.Status)
+				}
+			}
+			if let {
+				in = append(in, verb)
+			}
+			if let != slices.Contains(api.Verbs[verb], want[owner]) {
+				wrong = append(wrong, verb)
+			}
+		}
+		t.Logf("%-10s %2d of %d verbs", owner, len(in), len(api.Verbs))
+		if len(wrong) > 0 {
+			t.Errorf("%s: %d verbs are not as they should be: %v", owner, len(wrong), wrong)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+//go:build knownbugs
+
+package fake
+
+import (
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// After a blackout one server is up before the others.
+func TestE2EARevokedCertificateStaysRevokedWhenAHostStartsAlone(t *testing.T) {
+	c := newFakeCluster(t)
+	c.settled()
+	c.plugInLaptop(LANA)
+	c.issue("eva", api.Engineer)
+	c.revoke("eva", api.RevokeRequest{})
+	for _, host := range c.Options().Hosts {
+		c.refuses(host, "eva")
+	}
+	for _, host := range c.Options().Hosts {
+		must(t, c.Bed.PowerCut(host))
+	}
+	must(t, c.PowerOn(hostB))
+	time.Sleep(3 * time.Second)
+	eva := c.as("eva", hostB)
+	if _, err := eva.Status(within(t)); err != nil {
+		return
+	}
+	t.Error("host-b answers a revoked certificate")
+	if err := eva.ChangeImage(within(t), api.Caller{}, api.ImageRequest{Change: api.DropImage, Image: "x", Local: true, DryRun: true}, func(api.ImageLine) {}); err == nil {
+		t.Error("and takes `image` from it, by which an ENGINEER makes any file")
+	}
+	if a, err := eva.Init(within(t), api.Caller{}, api.InitRequest{Recover: true, Absent: []string{hostA, WitnessHost}}); err == nil {
+		t.Errorf("and takes its order: %s", a.Text)
+	}
+}

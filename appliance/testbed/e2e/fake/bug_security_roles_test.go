@@ -1,0 +1,73 @@
+//go:build knownbugs
+
+package fake
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// `confirm-off` needs ENGINEER, since a wrong word makes two copies. `init --recover` says the same word.
+func TestE2EAnOperatorCannotMakeAGuestRunTwice(t *testing.T) {
+	c := newFakeCluster(t)
+	c.settled()
+	c.issue("olga", api.Operator)
+	from := time.Now()
+	must(t, c.Bed.Stall(hostB, LANA))
+	must(t, c.Bed.Stall(hostB, LANB))
+	c.status(hostB, "no leader", func(s api.Status) bool { return s.Leader == "" })
+	time.Sleep(4 * time.Second)
+	out, err := c.Bed.Host(hostB).Exec(within(t), c.Options().Binary, "init", "--recover", "--absent", hostA, "--absent", WitnessHost,
+		"--site", c.SiteFile(), "--host", hostB, "--cert", filepath.Join(c.PKIDir(), "olga.crt"))
+	t.Logf("%s (%v)", out, err)
+	if err != nil {
+		return
+	}
+	time.Sleep(25 * time.Second)
+	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+		t.Errorf("%d copies ran at the same moment", n)
+	}
+	if len(c.trail("olga")) == 0 {
+		t.Error("no log and no event names who ordered it")
+	}
+}
+
+// What an OPERATOR may change of a guest that an ENGINEER has defined.
+func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		partners(o)
+		o.EditSite = func(s string) string {
+			return strings.ReplaceAll(s, "    role: server\n", "    role: server\n    networks: {process: "+BusBridge+"}\n")
+		}
+	})
+	c.settled()
+	c.heardFrom(hostB, 2)
+	c.plugInLaptop(LANA)
+	c.issue("olga", api.Operator)
+	olga := c.as("olga", hostA)
+	for _, tt := range []struct{ what, old, new string }{
+		{"root in the guest", "cmdline: ", "cmdline: rdinit=/bin/sh "},
+		{"a port in another network", "budget_ms:", "ports: [{network: process, mac: \"52:54:00:00:09:01\"}]\nbudget_ms:"},
+		{"a TPM's emulator that runs as root", "budget_ms:", "tpm: true\nbudget_ms:"},
+		{"a budget of 10 minutes", "budget_ms: 1200", "budget_ms: 600000"},
+		{"no partner, so that no ENGINEER has to insist", "redundancy_group: main\n", ""},
+	} {
+		d, err := olga.Definition(within(t), api.GuestNameRequest{Guest: "prot1"})
+		must(t, err)
+		if !strings.Contains(d.Text, tt.old) {
+			t.Fatalf("the definition has no %q:\n%s", tt.old, d.Text)
+		}
+		_, err = olga.Guest(within(t), api.Caller{}, api.GuestRequest{Change: api.EditGuest, Guest: "prot1", File: "f", PrevIndex: d.Index, Definition: strings.Replace(d.Text, tt.old, tt.new, 1)})
+		if err == nil {
+			t.Errorf("an OPERATOR gave the guest %s", tt.what)
+		} else {
+			t.Logf("%s: %v", tt.what, err)
+		}
+	}
+	t.Logf("all that is kept of it: %q", c.trail("olga"))
+}

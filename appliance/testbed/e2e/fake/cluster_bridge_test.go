@@ -1,0 +1,121 @@
+package fake
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/nftables"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// network runs the ip command on a host, once for each line.
+func (c *fakeCluster) network(host, commands string) {
+	c.t.Helper()
+	for command := range strings.Lines(commands) {
+		_, err := c.Bed.Host(host).Exec(within(c.t), append([]string{"ip"}, strings.Fields(command)...)...)
+		must(c.t, err)
+	}
+}
+
+// warns waits until the host's status has a warning with that text, or no more for
+// not.
+func (c *fakeCluster) warns(host, text string, not bool) {
+	c.t.Helper()
+	var got []string
+	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		s, err := c.Client(host).Status(within(c.t))
+		if err != nil {
+			continue
+		}
+		if got = s.Warnings; slices.ContainsFunc(got, func(w string) bool { return strings.Contains(w, text) }) != not {
+			return
+		}
+	}
+	c.t.Fatalf("%s warns of %q; want %q: %v", host, got, text, !not)
+}
+
+func TestE2EAGuestIsHeardAgainOnABridgeThatWasMadeAnew(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	c.network(hostA, "link del "+BusBridge)
+	c.warns(hostA, "bridge br-bus does not exist", false)
+	c.warns(hostA, "guest prot1 runs, but is not heard on the station bus", false)
+	c.network(hostA, `link add br-bus type bridge stp_state 0 mcast_snooping 0 forward_delay 0 group_fwd_mask 0x4000
+		link set bus0 master br-bus up
+		link set br-bus up`)
+	made := time.Now()
+	silent := c.heardFrom(hostA, 1).At.Sub(made)
+	t.Logf("heard %v after the bridge was there", silent)
+	if silent > time.Second {
+		t.Errorf("heard %v after the bridge was there; want a second at most", silent)
+	}
+	c.warns(hostA, "", true)
+}
+
+func TestE2EAGuestStartsBeforeItsBridgeIsThere(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.BeforeStart = func(c *Cluster, host string) error {
+			if host != hostA {
+				return nil
+			}
+			_, err := c.Bed.Host(host).Exec(within(t), "ip", "link", "del", BusBridge)
+			return err
+		}
+	})
+	_, err := c.Wait(time.Minute, "the guest to run on host-a", func(s api.Status) bool {
+		return s.Host == hostA && len(s.Guests) > 0 && s.Guests[0].LocalState == "running"
+	})
+	must(t, err)
+	c.network(hostA, `link add br-bus type bridge stp_state 0 mcast_snooping 0 forward_delay 0 group_fwd_mask 0x4000
+		link set bus0 master br-bus up
+		link set br-bus up`)
+	c.heardFrom(hostA, 1)
+}
+
+func TestE2EABridgeThatSpeaksSTPIsReportedAndTakesNoMove(t *testing.T) {
+	// 2 s is the least that the kernel takes, so that a start is late by 4 s.
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.BeforeStart = func(c *Cluster, host string) error {
+			_, err := c.Bed.Host(host).Exec(within(t), "ip", "link", "set", BusBridge, "type", "bridge", "stp_state", "1", "forward_delay", "200")
+			return err
+		}
+	})
+	c.warns(hostA, "each guest that is started or moved here is not heard on the station bus for 4s", false)
+	c.heardFrom(hostA, 1)
+	c.warns(hostB, "bridge br-bus speaks STP with a forward delay of 2s", false)
+	for _, dry := range []bool{true, false} {
+		_, err := c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB, DryRun: dry})
+		if err == nil || !strings.Contains(err.Error(), "host host-b: bridge br-bus speaks STP") {
+			t.Errorf("a move to host-b (dry run: %v) = %v; want a refusal", dry, err)
+		}
+	}
+	c.network(hostB, "link set br-bus type bridge stp_state 0")
+	c.warns(hostB, "", true)
+	_, err := c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
+	must(t, err)
+}
+
+func TestE2EAFirewallAndAPTPFilterBehindTheGuestsAreReported(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	c.network(hostA, "link set br-bus type bridge group_fwd_mask 0")
+	c.warns(hostA, "bridge br-bus keeps PTP's peer delay messages", false)
+	must(t, c.Bed.Host(hostA).InNetwork(dropForwarded))
+	c.warns(hostA, "a firewall drops IP packets that cross bridge br-bus (chain FORWARD of nftables' table filter)", false)
+}
+
+// dropForwarded is what Docker does to a host.
+func dropForwarded() error {
+	conn, err := nftables.New()
+	if err != nil {
+		return err
+	}
+	drop := nftables.ChainPolicyDrop
+	conn.AddChain(&nftables.Chain{Name: "FORWARD", Table: conn.AddTable(&nftables.Table{Name: "filter", Family: nftables.TableFamilyIPv4}),
+		Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityFilter, Policy: &drop})
+	return conn.Flush()
+}

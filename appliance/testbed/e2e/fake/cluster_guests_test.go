@@ -1,0 +1,154 @@
+package fake
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	. "bumpless/appliance/testbed"
+)
+
+// definitionOf stand-in number n.
+func definitionOf(n int) string {
+	g := FakeGuest(n, "")
+	return fmt.Sprintf("name: %s\nmemory_mib: %d\nbudget_ms: %d\nkernel: /dev/null\ninitrd: /dev/null\ncmdline: %q\nmac: 52:54:00:00:02:%02x\n",
+		g.Name, g.MemoryMiB, g.BudgetMs, g.Settings.CommandLine(), n)
+}
+
+// order repeats one that a new site is not ready for yet.
+func (c *fakeCluster) order(what string, give func(context.Context, *rpc.Client) (api.Accepted, error)) api.Accepted {
+	c.t.Helper()
+	for {
+		a, err := give(within(c.t), c.Client(hostA))
+		refused := (*api.Refusal)(nil)
+		if errors.As(err, &refused) && refused.Code == "update-required" {
+			time.Sleep(500 * time.Millisecond)
+			continue
+		}
+		if err != nil {
+			c.t.Fatalf("%s: %v%s", what, err, c.Logs())
+		}
+		return a
+	}
+}
+
+func (c *fakeCluster) guest(request api.GuestRequest) api.Accepted {
+	c.t.Helper()
+	return c.order(request.Change, func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
+		return to.Guest(ctx, api.Caller{}, request)
+	})
+}
+
+func (c *fakeCluster) power(guest, to string) {
+	c.t.Helper()
+	c.order(to, func(ctx context.Context, client *rpc.Client) (api.Accepted, error) {
+		return client.PowerGuest(ctx, api.Caller{}, api.PowerRequest{Guest: guest, To: to, GraceMs: 60_000})
+	})
+}
+
+// waitFor a guest to be as ok says.
+func (c *fakeCluster) waitFor(what, guest string, ok func(api.Guest) bool) api.Guest {
+	c.t.Helper()
+	var found api.Guest
+	_, err := c.Wait(time.Minute, guest+" "+what, func(s api.Status) bool {
+		for _, g := range s.Guests {
+			if g.Name == guest && ok(g) {
+				found = g
+				return true
+			}
+		}
+		return false
+	})
+	must(c.t, err)
+	return found
+}
+
+// A guest that no site file has: added by one order, it runs; it is taken over when its host
+// loses its power; it is restarted, stopped, removed, and its name is used again.
+func TestE2EAGuestsLifeByOrders(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	add := api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2), File: "prot2.yaml"}
+	if a := c.guest(add); len(a.Plan) != 2 {
+		t.Errorf("the answer to add = %+v; want a line for each server", a)
+	}
+	first := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
+	c.heardFrom(first.Owner, 2)
+
+	c.power("prot2", "restart") // the stand-in obeys the power button
+	again := c.waitFor("runs anew", "prot2", func(g api.Guest) bool { return g.Epoch > first.Epoch })
+	if again.Owner != first.Owner {
+		t.Errorf("restarted on %s; want %s, where it was", again.Owner, first.Owner)
+	}
+	c.heardFrom(again.Owner, 2)
+
+	must(t, c.Bed.PowerCut(hostB))
+	c.heardFrom(hostA, 2)
+
+	c.power("prot2", "off")
+	off := c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
+	c.guest(api.GuestRequest{Change: api.RemoveGuest, Guest: "prot2"})
+	c.guest(add)
+	if back := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" }); back.Epoch <= off.Epoch {
+		t.Errorf("a new guest of that name begins at epoch %d; want one above %d", back.Epoch, off.Epoch)
+	}
+	c.heardFrom(hostA, 2)
+
+	if _, err := c.Client(hostA).Guest(within(t), api.Caller{}, api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "there already") {
+		t.Errorf("add a guest of the site file = %v; want it refused", err)
+	}
+}
+
+// A server that lacks a guest's kernel and one of its networks: a move there is refused at once, and
+// says what would help. When that is done, it is allowed.
+func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
+	const kernel = DiskDir + "/vmlinuz"
+	complete := func(c *Cluster, host string) error {
+		_, err := c.Bed.Host(host).Exec(within(t), "sh", "-c", "touch "+kernel+" && ip link add br-proc type bridge stp_state 0 forward_delay 0 && ip link set br-proc up")
+		return err
+	}
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Kernel = kernel
+		o.EditSite = func(site string) string {
+			site = strings.ReplaceAll(site, "    role: server\n", "    role: server\n    networks: {process: br-proc}\n")
+			return strings.Replace(site, "    budget_ms:", "    ports: [{mac: \"52:54:00:00:02:01\", network: process}]\n    budget_ms:", 1)
+		}
+		o.BeforeStart = func(c *Cluster, host string) error {
+			if host != hostA {
+				return nil
+			}
+			return complete(c, host)
+		}
+	})
+	c.heardFrom(hostA, 1)
+	from := time.Now()
+	for _, asked := range []string{hostA, WitnessHost} {
+		_, err := c.Client(asked).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB})
+		var refused *api.Refusal
+		if !errors.As(err, &refused) || refused.Code != "missing-prerequisite" {
+			t.Fatalf("a move to host-b, asked on %s: %v; want it refused, as lacks", asked, err)
+		}
+		t.Log(refused.Text)
+		for _, want := range []string{"host host-b cannot run guest prot1", kernel + ": no such file or directory (copy it there)", "bridge br-proc does not exist (make it there"} {
+			if !strings.Contains(refused.Text, want) {
+				t.Errorf("the refusal is %q; want it to say %q", refused.Text, want)
+			}
+		}
+	}
+	events, err := c.Client(hostA).Events(within(t), api.EventsRequest{})
+	must(t, err)
+	if i := slices.IndexFunc(events, func(e api.Event) bool { return e.Move != "" }); i >= 0 {
+		t.Errorf("a refused move has begun: %+v", events[i])
+	}
+	c.undisturbed(1, from)
+
+	must(t, complete(c.Cluster, hostB))
+	_, err = c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
+	must(t, err)
+}

@@ -1,0 +1,55 @@
+package fake
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// An image that is added on one server is on both, and a guest's disk is made of it.
+func TestE2EAGuestsDiskIsMadeOfAnImage(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	image := bytes.Repeat([]byte("a bootable disk "), 128<<10) // 2 MiB
+	folder := filepath.Join(c.Options().Dir, hostA)            // DiskDir of host-a
+	must(t, os.WriteFile(filepath.Join(folder, "small.img"), image, 0o600))
+	run := func(host string, words ...string) string {
+		t.Helper()
+		out, err := c.Bed.Host(host).Exec(within(t), append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
+		if err != nil {
+			t.Fatalf("%v%s", err, c.Logs())
+		}
+		return string(out)
+	}
+	run(hostA, "image", "add", DiskDir+"/small.img")
+	if list := run(hostB, "image", "list"); !strings.Contains(list, "small") || !strings.Contains(list, "host-b, host-a") {
+		t.Errorf("image list = %s; want the image on both servers", list)
+	}
+	run(hostB, "image", "verify", "small")
+
+	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir + "/prot2.img, kind: local, size_mib: 4, image: small}]\n"
+	must(t, os.WriteFile(filepath.Join(folder, "prot2.yaml"), []byte(definition), 0o600))
+	for { // a new site is not ready for it yet
+		out, err := c.Bed.Host(hostA).Exec(within(t), c.Options().Binary, "--site", c.SiteFile(), "guest", "add", "--dry-run", DiskDir+"/prot2.yaml")
+		if err == nil || !strings.Contains(string(out), "feature level") {
+			break
+		}
+	}
+	run(hostA, "guest", "add", DiskDir+"/prot2.yaml")
+	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA })
+	disk, err := os.ReadFile(filepath.Join(folder, "prot2.img"))
+	must(t, err)
+	if len(disk) != 4<<20 || !bytes.Equal(disk[:len(image)], image) {
+		t.Errorf("the guest's disk has %d bytes, and does not begin as the image; want 4 MiB that do", len(disk))
+	}
+
+	run(hostB, "image", "remove", "small")
+	if list := run(hostA, "image", "list"); strings.Contains(list, "small") {
+		t.Errorf("after its removal image list = %s", list)
+	}
+}

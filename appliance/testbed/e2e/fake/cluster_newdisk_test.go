@@ -1,0 +1,71 @@
+package fake
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/api"
+)
+
+// A new guest does not begin with a disk that libvirt's QEMU still has, nor on a machine type that
+// no server has. When its disk is gone, status says why it does not start; then it does.
+func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	image := filepath.Join(c.Options().Dir, "prot2.img") // the test bed's hosts see the same folders
+	must(t, os.WriteFile(image, make([]byte, 1<<20), 0o600))
+	add := api.GuestRequest{Change: api.AddGuest, File: "prot2.yaml",
+		Definition: definitionOf(2) + "preferred_host: " + hostA + "\ndisks: [{path: " + image + ", kind: shared}]\n"}
+	c.guest(api.GuestRequest{Change: api.AddGuest, File: "prot2.yaml", Definition: add.Definition, DryRun: true})
+
+	f, err := os.Open(image)
+	must(t, err)
+	const writes = 101 // QEMU's RAW_LOCK_PERM_BASE + 1 (block/file-posix.c)
+	must(t, unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: writes, Len: 1}))
+	c.refusesGuest(add, "busy", "is in use by another virtual machine", "virsh shutdown prot2")
+	f.Close()
+	unknown := add
+	unknown.Definition += "machine: pc-q35-99.0\n"
+	c.refusesGuest(unknown, "missing-prerequisite", "has no machine type pc-q35-99.0")
+
+	add.Off = true
+	c.guest(add)
+	must(t, os.Rename(image, image+".away"))
+	c.power("prot2", "on")
+	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		s, err := c.Client(hostA).Status(within(t))
+		must(t, err)
+		i := len(s.Guests) - 1 // sorted by name
+		if why := s.Guests[i].StartError; strings.Contains(why, "no such file") {
+			t.Log(why)
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatalf("status without the guest's disk: %+v; want why it does not start%s", s.Guests[i], c.Logs())
+		}
+	}
+	must(t, os.Rename(image+".away", image))
+	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" && g.StartError == "" })
+}
+
+// refusesGuest: an order is refused with a code, and the refusal says all of that.
+func (c *fakeCluster) refusesGuest(r api.GuestRequest, code string, says ...string) {
+	c.t.Helper()
+	_, err := c.Client(hostA).Guest(within(c.t), api.Caller{}, r)
+	refused := (*api.Refusal)(nil)
+	if !errors.As(err, &refused) || refused.Code != code {
+		c.t.Fatalf("guest %s = %v; want it refused as %s", r.Change, err, code)
+	}
+	c.t.Log(refused.Text)
+	for _, want := range says {
+		if !strings.Contains(refused.Text, want) {
+			c.t.Errorf("the refusal is %q; want it to say %q", refused.Text, want)
+		}
+	}
+}

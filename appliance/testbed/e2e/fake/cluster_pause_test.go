@@ -1,0 +1,33 @@
+package fake
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	. "bumpless/appliance/testbed"
+)
+
+// The log keeps a partner on its dead host until that is proved to be off.
+func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
+		o.Guests[0].Group, o.Guests[1].Group = "bay", "bay"
+	})
+	_, err := c.Wait(time.Minute, "the partner to run", func(s api.Status) bool {
+		return s.Host == hostB && len(s.Guests) == 2 && s.Guests[0].Owner == hostA && s.Guests[1].LocalState == "running"
+	})
+	must(t, err)
+	pause := func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
+		return to.PowerGuest(ctx, api.Caller{}, api.PowerRequest{Guest: guest1, To: api.Pause, DryRun: true})
+	}
+	c.order("pause beside a partner that runs", pause)
+	must(t, c.Bed.PowerCut(hostB))
+	c.status(hostA, "a leader that lives", func(s api.Status) bool { return s.Leader != "" && s.Leader != hostB })
+	if _, err := pause(within(t), c.Client(hostA)); err == nil || !strings.Contains(err.Error(), "its partner prot2") {
+		t.Errorf("pause = %v; want it refused for its partner", err)
+	}
+}

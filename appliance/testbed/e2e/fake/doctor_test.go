@@ -1,0 +1,96 @@
+package fake
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/doctor"
+	. "bumpless/appliance/testbed"
+)
+
+// findings of `bumpless doctor` on a host, as "SEVERITY text". What is fine is left out,
+// and so is what is true of every test bed: clock and kernel are the machine's, guests are
+// emulated, and the site's authority is where the hosts are. mounts are commands whose mounts the doctor
+// alone sees: the daemon would lose its log by them.
+func (c *fakeCluster) findings(host string, mounts ...string) (list []string) {
+	c.t.Helper()
+	// Its exit status is not 0 when it finds something.
+	script := append(mounts, c.Options().Binary+" --json doctor --site "+c.SiteFile(), "true")
+	out, err := c.Bed.Host(host).Exec(within(c.t), "unshare", "--mount", "sh", "-c", strings.Join(script, "; "))
+	must(c.t, err)
+	var answer struct{ Report doctor.Report }
+	if err := json.Unmarshal(out, &answer); err != nil || answer.Report.Host != host {
+		c.t.Fatalf("doctor on %s: %v: %s", host, err, out)
+	}
+	for _, f := range answer.Report.Findings {
+		usual := f.Summary == "the clock is not synchronised" || f.Summary == "qemu.accel is tcg" || strings.HasPrefix(f.Summary, "the key of the site's authority") ||
+			strings.HasPrefix(f.Summary, "the kernel has no control groups")
+		if f.Severity != doctor.OK && !usual {
+			list = append(list, string(f.Severity)+" "+f.Summary)
+		}
+	}
+	return list
+}
+
+func TestE2EDoctorFindsWhatIsWrongWithAHostAndNothingElse(t *testing.T) {
+	initrd := ""
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		initrd = filepath.Join(o.Dir, "initrd")
+		must(t, os.WriteFile(initrd, []byte{0}, 0o600))
+		o.Kernel, o.Initrd = o.Binary, initrd
+	})
+	on := func(host, script string) {
+		t.Helper()
+		_, err := c.Bed.Host(host).Exec(within(t), "sh", "-c", script)
+		must(t, err)
+	}
+	for _, host := range []string{hostA, hostB, WitnessHost} {
+		if host != WitnessHost {
+			on(host, "ip link set "+BusBridge+" type bridge group_fwd_mask 0x4000")
+		}
+		_, err := c.Wait(time.Minute, host+" to have a leader and a lease, and nothing to warn of", func(s api.Status) bool {
+			return s.Host == host && s.Leader != "" && (s.LeaseLeftS > 0 || host == WitnessHost) && len(s.Warnings) == 0
+		})
+		must(t, err)
+		if found := c.findings(host); len(found) > 0 {
+			t.Errorf("findings on %s, which is as it should be: %q", host, found)
+		}
+	}
+
+	console := c.Console(hostA).Device()
+	must(t, os.Remove(initrd))
+	must(t, os.Chmod(filepath.Join(c.PKIDir(), hostA+".key"), 0o644))
+	must(t, IP("link set", Port(hostB, LANA), "mtu 1400"))
+	must(t, c.Bed.Host(WitnessHost).KillDaemon(within(t)))
+	on(hostA, "ip link set "+BusBridge+" type bridge stp_state 1 forward_delay 1500 group_fwd_mask 0")
+	on(hostA, "ip address flush dev "+LANB)
+	on(hostA, "sleep 60 <"+console+" >/dev/null 2>&1 &")
+
+	found := c.findings(hostA, "mount -t tmpfs none "+DiskDir+"/state")
+	want := []string{
+		"critical guest prot1: open " + initrd,
+		"critical packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; those of 1400 bytes pass",
+		"critical state_dir " + DiskDir + "/state is on a file system that may forget at a reboot (tmpfs)",
+		"critical bridge br-bus speaks STP with a forward delay of 15s",
+		"warning bridge br-bus keeps PTP's peer delay messages",
+		"warning no interface has the address 10.77.2.1 (LAN B)",
+		"warning " + c.PKIDir() + "/host-a.key can be read by others",
+		"warning serial port " + console + " is used by sleep (process",
+		"not-checked the daemon of host witness",
+		"not-checked the dates of witness",
+	}
+	for _, w := range want {
+		if !slices.ContainsFunc(found, func(f string) bool { return strings.HasPrefix(f, w) }) {
+			t.Errorf("no finding %q", w)
+		}
+	}
+	if len(found) != len(want) || t.Failed() {
+		t.Errorf("findings are %q; want %d", found, len(want))
+	}
+}

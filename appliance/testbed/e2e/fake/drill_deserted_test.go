@@ -1,0 +1,80 @@
+package fake
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	. "bumpless/appliance/testbed"
+)
+
+// Two people order a drill at the same moment, on two hosts: one of them takes place. Its conductor
+// dies when it has just switched another host off. Nobody is left who leads the site; the host is
+// switched on again all the same, and the drill has a record.
+func TestE2ELongADrillSurvivesItsConductor(t *testing.T) {
+	c := fencedCluster(t, func(o *ClusterOptions) {
+		o.EditSite = func(site string) string { // it has to run on a host that is left alone
+			return strings.ReplaceAll(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:")
+		}
+		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
+		o.Guests[0].Group, o.Guests[1].Group = "main", "main"
+	})
+	c.heardFrom(hostB, 2)
+	from := time.Now()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 2)
+	begin := func(host string, r api.DrillRequest) {
+		go func() {
+			ended <- c.Client(host).Drill(ctx, api.Caller{}, r, func(l api.DrillLine) { t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text) })
+		}()
+	}
+	begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
+	begin(hostB, api.DrillRequest{Kind: "link", Target: hostB})
+	var refused *api.Refusal
+	if err := <-ended; !errors.As(err, &refused) || refused.Code != "busy" {
+		t.Fatalf("the first answer to two drills is %v; want one refused, as busy", err)
+	}
+	if strings.Contains(refused.Text, "power") {
+		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		}
+		must(t, c.Bed.PowerCut(WitnessHost))
+	} else { // the other one was quicker
+		must(t, <-ended)
+		begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
+		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		}
+		must(t, c.Bed.PowerCut(WitnessHost))
+	}
+	lost := time.Now()
+	t.Logf("%5.1f s  the conductor has no power, and host-a is on: %v", time.Since(from).Seconds(), c.Bed.Host(hostA).On())
+	c.heardFrom(hostA, 1)
+	t.Logf("%5.1f s  host-a runs its guest, %v after the loss", time.Since(from).Seconds(), time.Since(lost).Round(time.Second))
+	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Second) {
+		list, err := c.Client(hostB).Records(within(t), api.RecordsRequest{})
+		must(t, err)
+		i := slices.IndexFunc(list, func(e audit.Envelope) bool {
+			r, err := e.Record()
+			return err == nil && r.Drill == "power "+hostA
+		})
+		if i >= 0 {
+			r, _ := list[i].Record()
+			t.Logf("%5.1f s  record %s: %s: %s; steps %v", time.Since(from).Seconds(), r.ID, r.Outcome, r.OutcomeReason, r.Steps)
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatalf("the drill has no record%s", c.Logs())
+		}
+	}
+	c.undisturbed(2, from)
+	if _, err := c.Wait(30*time.Second, "the drill's end", func(s api.Status) bool {
+		return !slices.ContainsFunc(s.Notes, func(n string) bool { return strings.HasPrefix(n, "drill ") })
+	}); err != nil {
+		t.Error(err)
+	}
+}

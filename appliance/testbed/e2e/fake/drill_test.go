@@ -1,0 +1,87 @@
+package fake
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// Partners on the only two servers: what stops stays down until its host is back.
+func TestE2EADrillStopsAGuestWhosePartnerWorksAndFindsItAgain(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
+		o.Guests[0].Group, o.Guests[1].Group = "main", "main"
+	})
+	c.heardFrom(hostA, 1)
+	c.heardFrom(hostB, 2)
+	from := time.Now()
+	for _, r := range []api.DrillRequest{{Kind: "failover", Target: "prot1"}, {Kind: "hang", Target: hostA}} {
+		stop := c.switchesOnAgain(hostA)
+		last := drilled(t, c.Client(WitnessHost), r)
+		stop()
+		if last.Outcome != "passed" {
+			t.Errorf("the drill %s ends with %+v", r.Kind, last)
+		}
+	}
+	if n := c.Bed.WatchdogCuts(hostA); n != 1 {
+		t.Errorf("the watchdog has reset host-a %d times; want once", n)
+	}
+	c.heardFrom(hostA, 1)
+	c.undisturbed(2, from)
+}
+
+// A site may demand a second person for each drill that somebody orders.
+func TestE2EADrillWaitsForASecondPerson(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.EditSite = func(site string) string { return site + "drill_approval_s: 60\n" }
+	})
+	c.heardFrom(hostA, 1)
+	r := api.DrillRequest{Kind: "link", Target: hostB}
+	var last api.DrillLine
+	must(t, c.Client(hostA).Drill(t.Context(), api.Caller{}, r, func(l api.DrillLine) {
+		t.Log(l.Text)
+		last = l
+		if l.Approve == "" {
+			return
+		}
+		var refused *api.Refusal
+		if _, err := c.Client(hostA).ApproveDrill(within(t), api.Caller{}, api.ApproveRequest{ID: l.Approve}); !errors.As(err, &refused) || refused.Code != "not-approved" {
+			t.Errorf("who ordered the drill approves it: %v; want that refused", err)
+		}
+		a, err := c.Client(hostB).ApproveDrill(within(t), api.Caller{}, api.ApproveRequest{ID: l.Approve})
+		must(t, err)
+		t.Log(a.Text)
+	}))
+	if last.Outcome != "passed" {
+		t.Fatalf("the drill ends with %+v", last)
+	}
+	list, err := c.Client(hostB).Records(within(t), api.RecordsRequest{ID: last.Record})
+	must(t, err)
+	signed, err := list[0].Record()
+	must(t, err)
+	if a := signed.ApprovedBy; signed.RequestedBy.Name != "root@"+hostA || a == nil || a.Name != "root@"+hostB {
+		t.Errorf("ordered by %+v, approved by %+v; want root of host-a and of host-b", signed.RequestedBy, a)
+	}
+}
+
+// switchesOnAgain boots the host whenever it is off, as a reset does, until stop is called.
+func (c *fakeCluster) switchesOnAgain(host string) (stop func()) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+			if c.Bed.Host(host).On() {
+				continue
+			}
+			if err := c.PowerOn(host); err != nil {
+				c.t.Log("the reset fails, and is tried again:", err)
+			}
+		}
+	}()
+	return func() { cancel(); <-ended }
+}

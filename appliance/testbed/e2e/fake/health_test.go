@@ -1,0 +1,43 @@
+package fake
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+	"bumpless/watchdog/health"
+)
+
+// The damage is played, the rest of the way is a real host's: reader, thresholds, daemon, API.
+func TestE2EAnyHostTellsOfAnothersFailingHardware(t *testing.T) {
+	c := newFakeCluster(t)
+	await := func(want health.State) {
+		t.Helper()
+		var list []api.HostHealth
+		var err error
+		began := time.Now()
+		for time.Since(began) < 30*time.Second {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			list, err = c.Client(hostB).Health(ctx, api.HealthRequest{Host: hostA})
+			cancel()
+			if err == nil && len(list) == 1 && list[0].State == want {
+				t.Logf("%s after %v", want, time.Since(began).Round(time.Millisecond))
+				return
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+		t.Fatalf("%s says of %s: %+v, %v; want %s%s", hostB, hostA, list, err, want, c.Logs())
+	}
+	await(health.OK)
+	must(t, c.WarnOfDisk(hostA, DiskReadOnly))
+	await(health.Failing)
+	_, err := c.Wait(10*time.Second, "a warning", func(s api.Status) bool {
+		return s.Host == hostA && strings.Contains(strings.Join(s.Warnings, "\n"), "nvme0: it can only be read")
+	})
+	must(t, err)
+	must(t, c.WarnOfDisk(hostA, 0))
+	await(health.OK)
+}

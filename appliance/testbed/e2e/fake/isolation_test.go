@@ -1,0 +1,107 @@
+package fake
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	. "bumpless/appliance/testbed"
+)
+
+// stallAll takes both LANs from every host, as a restart of both switches does.
+func (c *fakeCluster) stallAll() {
+	c.t.Helper()
+	for _, host := range c.Options().Hosts {
+		for _, lan := range []string{LANA, LANB} {
+			must(c.t, c.Bed.Stall(host, lan))
+		}
+	}
+}
+
+func (c *fakeCluster) healAll() {
+	c.t.Helper()
+	for _, host := range c.Options().Hosts {
+		for _, lan := range []string{LANA, LANB} {
+			must(c.t, c.Bed.Heal(host, lan))
+		}
+	}
+}
+
+// partners makes main 1 and main 2 of a redundancy group on the two servers, and a
+// guest without partners: nobody could take the first two over.
+func partners(o *ClusterOptions) {
+	main1, main2 := FakeGuest(1, hostA), FakeGuest(2, hostB)
+	main1.Group, main2.Group = "main", "main"
+	o.Guests = []GuestOptions{main1, main2, FakeGuest(3, hostA)}
+}
+
+func TestE2EWhenBothSwitchesRestartProtectionRunsOn(t *testing.T) {
+	c := newFakeCluster(t, partners)
+	c.heardFrom(hostA, 1)
+	c.heardFrom(hostB, 2)
+	c.heardFrom(hostA, 3)
+	time.Sleep(2 * time.Second) // until the guests are marked
+	from := time.Now()
+	for _, outage := range []time.Duration{1500 * time.Millisecond, 2500 * time.Millisecond} {
+		c.stallAll()
+		time.Sleep(outage)
+		c.healAll()
+		time.Sleep(2 * ShippedTiming().Lease)
+		for number := range 3 { // also the guest that needs a lease
+			c.undisturbed(number+1, from)
+		}
+	}
+	c.stallAll()
+	time.Sleep(40 * time.Second)
+	c.healAll()
+	c.heardFrom(hostA, 3) // back on its own host
+	c.undisturbed(1, from)
+	c.undisturbed(2, from)
+	for _, host := range []string{hostA, hostB} {
+		if n := c.Bed.WatchdogCuts(host); n != 0 {
+			t.Errorf("the watchdog of %s reset it %d times; want never", host, n)
+		}
+	}
+}
+
+// The station bus is a third way for leases: also a guest that needs one runs on.
+func TestE2EWhenBothSwitchesAreDownTheStationBusCarriesLeases(t *testing.T) {
+	c := newFakeCluster(t, partners, func(o *ClusterOptions) { o.BusAddresses = true })
+	c.heardFrom(hostA, 1)
+	c.heardFrom(hostA, 3)
+	from, before := time.Now(), c.busBytes(hostA)
+	const outage = 20 * time.Second
+	c.stallAll()
+	time.Sleep(outage)
+	t.Logf("host-a sent %.0f kbit/s over the station bus, its guests' GOOSE included", 8*float64(c.busBytes(hostA)-before)/outage.Seconds()/1000)
+	c.healAll()
+	for number := range 3 {
+		c.undisturbed(number+1, from)
+	}
+}
+
+// busBytes that a host has sent over the station bus.
+func (c *fakeCluster) busBytes(host string) (n int64) {
+	c.t.Helper()
+	_, err := fmt.Sscan(c.shell(host, "awk '$1 == \"bus0:\" {print $10}' /proc/net/dev"), &n)
+	must(c.t, err)
+	return n
+}
+
+func TestE2EWithoutTheWitnessAndTheOtherServerProtectionRunsOn(t *testing.T) {
+	c := newFakeCluster(t, partners)
+	c.heardFrom(hostA, 1)
+	c.heardFrom(hostB, 2)
+	time.Sleep(2 * time.Second)
+	from := time.Now()
+	must(t, c.Bed.PowerCut(WitnessHost))
+	must(t, c.Bed.PowerCut(hostB))
+	time.Sleep(15 * time.Second)
+	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
+	must(t, c.StartDaemon(hostA)) // the new daemon reaches nobody
+	time.Sleep(10 * time.Second)
+	c.undisturbed(1, from)
+	must(t, c.PowerOn(hostB))
+	c.heardFrom(hostB, 2)
+	c.undisturbed(1, from)
+}

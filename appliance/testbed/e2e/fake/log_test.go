@@ -1,0 +1,232 @@
+package fake
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/pki"
+	. "bumpless/appliance/testbed"
+)
+
+// shell runs a script on a host.
+func (c *fakeCluster) shell(host, script string) string {
+	c.t.Helper()
+	out, err := c.Bed.Host(host).Exec(within(c.t), "sh", "-ec", script)
+	if err != nil {
+		c.t.Fatalf("%s on %s: %v: %s", script, host, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// status of one host, once it is as ok wants.
+func (c *fakeCluster) status(host, what string, ok func(api.Status) bool) api.Status {
+	c.t.Helper()
+	s, err := c.Wait(time.Minute, host+": "+what, func(s api.Status) bool { return s.Host == host && ok(s) })
+	must(c.t, err)
+	return s
+}
+
+func warned(of string) func(api.Status) bool {
+	return func(s api.Status) bool { return strings.Contains(strings.Join(s.Warnings, "\n"), of) }
+}
+
+func (c *fakeCluster) restart(host string) {
+	c.t.Helper()
+	must(c.t, c.Bed.Host(host).KillDaemon(within(c.t)))
+	must(c.t, c.StartDaemon(host))
+}
+
+// orders makes entries in the log.
+func (c *fakeCluster) orders(by string) {
+	c.t.Helper()
+	for _, do := range []func() (api.Accepted, error){
+		func() (api.Accepted, error) {
+			return c.Client(by).Drain(within(c.t), api.Caller{}, api.HostRequest{Host: WitnessHost})
+		},
+		func() (api.Accepted, error) {
+			return c.Client(by).Resume(within(c.t), api.Caller{}, api.HostRequest{Host: WitnessHost})
+		},
+	} {
+		var err error
+		for range 20 { // the leader may be changing
+			if _, err = do(); err == nil {
+				break
+			}
+			time.Sleep(250 * time.Millisecond)
+		}
+		must(c.t, err)
+	}
+}
+
+func TestE2ETwoHostsThatForgotTheirLogsRunNoSecondCopy(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	from := time.Now()
+	for _, host := range []string{hostB, WitnessHost} {
+		must(t, c.Bed.Host(host).KillDaemon(within(t)))
+		c.shell(host, "rm -rf "+DiskDir+"/state")
+	}
+	for _, host := range []string{hostB, WitnessHost} {
+		must(t, c.StartDaemon(host))
+	}
+	c.status(hostB, "to wait for a leader", warned("the site's log is on"))
+	var refused *api.Refusal
+	if _, err := c.Client(hostB).Init(within(t), api.Caller{}, api.InitRequest{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a log") {
+		t.Errorf("init on host-b beside host-a's log = %v; want it refused", err)
+	}
+	time.Sleep(15 * time.Second) // longer than the waiting period
+	_, err := c.Client(hostA).Init(within(t), api.Caller{}, api.InitRequest{Recover: true})
+	must(t, err)
+	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
+	c.heardFrom(hostA, 1)
+	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+		t.Errorf("%d copies ran at the same moment; want 1", n)
+	}
+}
+
+// takesWrites lets the daemon of a host write files, or not: each write then fails as on a
+// disk that is broken. A bed without root can make no real one read-only.
+func (c *fakeCluster) takesWrites(host string, yes bool) {
+	c.t.Helper()
+	c.shell(host, "prlimit --fsize="+map[bool]string{true: "unlimited", false: "0"}[yes]+": --pid $(pgrep -f 'run --sit[e]')")
+}
+
+func TestE2EADiskThatFailsUnderTheLogCostsNoGuest(t *testing.T) {
+	const state = DiskDir + "/state"
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.BeforeStart = func(c *Cluster, host string) error {
+			_, err := c.Bed.Host(host).Exec(within(t), "sh", "-ec", fmt.Sprintf("mkdir -p %[1]s; mount -t tmpfs -o size=16m tmpfs %[1]s", state))
+			return err
+		}
+	})
+	c.heardFrom(hostA, 1)
+	leader := c.status(hostA, "to know a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
+	from := time.Now()
+
+	c.shell(leader, "dd if=/dev/zero of="+state+"/fill bs=64k 2>/dev/null || true")
+	c.status(leader, "to say that the disk is full", warned("no space left"))
+	c.orders(hostB)
+	c.undisturbed(1, from)
+	c.shell(leader, "rm "+state+"/fill")
+	c.status(leader, "to say no more", func(s api.Status) bool { return !warned("the disk under")(s) })
+
+	c.takesWrites(leader, false)
+	c.orders(hostB)
+	c.status(leader, "to say that the disk does not serve", warned("does not serve"))
+	c.status(leader, "another leader", func(s api.Status) bool { return s.Leader != "" && s.Leader != leader })
+	time.Sleep(5 * time.Second)
+	c.undisturbed(1, from)
+
+	c.takesWrites(leader, true)
+	c.status(leader, "to vote again", func(s api.Status) bool { return !warned("the disk under")(s) && votes(s) == 3 })
+	c.undisturbed(1, from)
+}
+
+func TestE2ETheAddressesOfLanAChangeHostByHost(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	from := time.Now()
+	change := func(edit func(string) string) {
+		b, err := os.ReadFile(c.SiteFile())
+		must(t, err)
+		must(t, os.WriteFile(c.SiteFile(), []byte(edit(string(b))), 0o600))
+		for _, host := range c.Options().Hosts {
+			c.restart(host)
+			c.status(host, "to know a leader", func(s api.Status) bool { return s.Leader != "" })
+			c.orders(host)
+		}
+	}
+	for i, host := range c.Options().Hosts {
+		c.shell(host, fmt.Sprintf("ip addr add 10.99.1.%d/24 dev lana", i+1))
+	}
+	change(func(s string) string { return strings.ReplaceAll(s, "lan_a: 10.77.1.", "lan_a: 10.99.1.") })
+	change(func(s string) string { // the two LANs swapped
+		s = strings.ReplaceAll(s, "lan_a: 10.99.1.", "lan_x: 10.99.1.")
+		return strings.ReplaceAll(strings.ReplaceAll(s, "lan_b: ", "lan_a: "), "lan_x: ", "lan_b: ")
+	})
+	c.undisturbed(1, from)
+}
+
+func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	from := time.Now()
+	member := func(host, change string) error {
+		_, err := c.Client(hostA).Member(within(t), api.Caller{}, api.MemberRequest{Host: host, Change: change})
+		return err
+	}
+	if err := member(hostB, api.ReplaceMember); err == nil || !strings.Contains(err.Error(), "answers") {
+		t.Errorf("host replace of a server that runs = %v; want it refused", err)
+	}
+	must(t, c.Bed.PowerCut(hostB))
+	if err := member(WitnessHost, api.RemoveMember); err == nil || !strings.Contains(err.Error(), "bring another host back") {
+		t.Errorf("host remove of the witness while host-b is off = %v; want it refused", err)
+	}
+	must(t, member(hostB, api.ReplaceMember))
+	c.status(hostA, "the old machine to have no vote", func(s api.Status) bool { return votes(s) == 2 })
+
+	// The new machine has an empty disk and a certificate of its own.
+	must(t, os.RemoveAll(filepath.Join(c.Options().Dir, hostB, "state")))
+	for _, kind := range []string{".crt", ".key"} {
+		must(t, os.Remove(filepath.Join(c.PKIDir(), hostB+kind)))
+	}
+	authority, err := pki.Open(c.PKIDir())
+	must(t, err)
+	must(t, authority.Host(hostB, net.ParseIP(Address(2, LANA)), net.ParseIP(Address(2, LANB))))
+	must(t, c.PowerOn(hostB))
+	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
+
+	must(t, member(WitnessHost, api.RemoveMember))
+	c.status(hostA, "the witness to have no vote", func(s api.Status) bool { return votes(s) == 2 })
+	c.restart(WitnessHost)
+	c.status(WitnessHost, "to say that it was removed", warned("bumpless host add witness"))
+	must(t, member(WitnessHost, api.AddMember))
+	c.status(WitnessHost, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
+	c.undisturbed(1, from)
+}
+
+func TestE2ETwoServersAreAddedToASiteWhoseFilesDoNotNameThem(t *testing.T) {
+	const hostC, hostD = "host-c", "host-d"
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Hosts = append(o.Hosts, hostC, hostD)
+		o.Off = true
+		o.EditSite = func(s string) string {
+			from, to := strings.Index(s, "  - name: "+hostC), strings.Index(s, "guests:")
+			return s[:from] + s[to:]
+		}
+	})
+	first := []string{hostA, hostB, WitnessHost}
+	for _, host := range first {
+		must(t, c.StartDaemon(host))
+	}
+	must(t, c.Begin())
+	c.heardFrom(hostA, 1)
+	from := time.Now()
+	add := func(host string) error {
+		_, err := c.Client(hostB).Member(within(t), api.Caller{}, api.MemberRequest{Host: host, Change: api.AddMember})
+		return err
+	}
+	if err := add(hostC); err == nil || !strings.Contains(err.Error(), "add it there first") {
+		t.Errorf("host add of a host that no file names = %v; want it refused", err)
+	}
+	must(t, os.WriteFile(c.SiteFile(), []byte(c.SiteText()), 0o600)) // no daemon is restarted
+	for _, host := range []string{hostC, hostD} {
+		must(t, add(host))
+		must(t, c.StartDaemon(host))
+	}
+	c.status(hostC, "five hosts to vote", func(s api.Status) bool { return votes(s) == 5 })
+	for _, host := range []string{hostC, hostD} {
+		s := c.status(host, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
+		if s.Leader == "" {
+			t.Errorf("%s knows no leader", host)
+		}
+	}
+	c.undisturbed(1, from)
+}

@@ -1,0 +1,135 @@
+package fake
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// pathCluster has a guest on each server, with the times that are shipped.
+type pathCluster struct {
+	*fakeCluster
+	leader, server, third string // the leader, a server that does not lead, and the third host
+}
+
+func newPathCluster(t *testing.T, more ...func(*ClusterOptions)) *pathCluster {
+	t.Helper()
+	c := &pathCluster{fakeCluster: newFakeCluster(t, append(more, func(o *ClusterOptions) {
+		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
+	})...)}
+	c.heardFrom(hostA, 1)
+	c.heardFrom(hostB, 2)
+	st, err := c.Wait(time.Minute, "a leader", func(s api.Status) bool { return s.Leader != "" })
+	must(t, err)
+	c.leader, c.server = st.Leader, hostA
+	if c.leader == hostA {
+		c.server = hostB
+	}
+	for _, h := range c.Options().Hosts {
+		if h != c.leader && h != c.server {
+			c.third = h
+		}
+	}
+	return c
+}
+
+// part cuts two hosts off each other on a LAN, both ways.
+func (c *pathCluster) part(a, b, lan string) {
+	c.t.Helper()
+	must(c.t, c.Bed.Deafen(a, b, lan))
+	must(c.t, c.Bed.Deafen(b, a, lan))
+}
+
+// flap takes a host's cable out and in again on a LAN, for as long as it takes.
+func (c *pathCluster) flap(host, lan string, out, in, total time.Duration) {
+	c.t.Helper()
+	for end := time.Now().Add(total); time.Now().Before(end); {
+		must(c.t, c.Bed.Stall(host, lan))
+		time.Sleep(out)
+		must(c.t, c.Bed.Heal(host, lan))
+		time.Sleep(in)
+	}
+}
+
+// While two hosts can still exchange requests in any way, no guest is stopped and none is
+// started anew. Each fault lasts longer than the waiting period.
+func TestE2ENoGuestIsStoppedWhileAnyPathIsLeft(t *testing.T) {
+	const lasts = 15 * time.Second
+	small := func(o *ClusterOptions) {
+		o.BeforeStart = func(c *Cluster, host string) error { // jumbo frames at the hosts, none in the LAN
+			_, err := c.Bed.Host(host).Exec(context.Background(), "ip", "link", "set", LANA, "mtu", "9000")
+			return err
+		}
+	}
+	for name, tt := range map[string]struct {
+		options []func(*ClusterOptions)
+		fault   func(c *pathCluster)
+	}{
+		"NoPathBetweenTheLeaderAndAServer": {fault: func(c *pathCluster) {
+			c.part(c.leader, c.server, LANA)
+			c.part(c.leader, c.server, LANB)
+			time.Sleep(lasts)
+		}},
+		"CrossedCuts": {fault: func(c *pathCluster) {
+			c.part(c.leader, c.server, LANA)
+			c.part(c.server, c.third, LANB)
+			time.Sleep(lasts)
+		}},
+		"OneWayLinks": {fault: func(c *pathCluster) {
+			must(c.t, c.Bed.Deafen(c.leader, c.server, LANA))
+			must(c.t, c.Bed.Deafen(c.server, c.leader, LANB))
+			time.Sleep(lasts)
+		}},
+		"SmallFramesOnly": {options: []func(*ClusterOptions){small}, fault: func(*pathCluster) { time.Sleep(lasts) }},
+		"AFlappingLAN": {fault: func(c *pathCluster) {
+			c.flap(c.server, LANA, 300*time.Millisecond, 500*time.Millisecond, lasts/2)
+			c.flap(c.leader, LANA, 2*time.Second, time.Second, lasts/2)
+		}},
+		"ALANThatLosesThirtyPercent": {fault: func(c *pathCluster) {
+			stop, err := c.Bed.Lossy(c.leader, LANA, 30)
+			must(c.t, err)
+			time.Sleep(lasts)
+			must(c.t, stop())
+		}},
+		"AControlAPIThatIsBlocked": {fault: func(c *pathCluster) {
+			c.block(c.leader)
+			time.Sleep(lasts)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newPathCluster(t, tt.options...)
+			from := time.Now()
+			tt.fault(c)
+			c.undisturbed(1, from)
+			c.undisturbed(2, from)
+			c.tellPaths()
+		})
+	}
+}
+
+// block lets no connection reach the host's control API.
+func (c *pathCluster) block(host string) {
+	c.t.Helper()
+	// Its answers find no way out: a rule of routing needs no firewall's modules.
+	_, err := c.Bed.Host(host).Exec(within(c.t), "ip", "rule", "add", "ipproto", "tcp", "sport", "7002", "blackhole")
+	must(c.t, err)
+}
+
+func (c *pathCluster) tellPaths() {
+	for _, h := range c.Options().Hosts {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		s, err := c.Client(h).Status(ctx)
+		cancel()
+		text := fmt.Sprintf("%s: %v, leader %s, lease %.1f s", h, err, s.Leader, s.LeaseLeftS)
+		for _, p := range s.Paths {
+			for _, l := range p.Paths {
+				text += fmt.Sprintf("; %s %s works=%v %s", p.Host, l.Address, l.Up, l.Error)
+			}
+		}
+		c.t.Log(text)
+	}
+}

@@ -1,0 +1,82 @@
+package image
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	. "bumpless/appliance/testbed/emulator"
+)
+
+// alone is the site of one server. It reaches its leader, and has a lease, without
+// others.
+const alone = `version: 1
+site: alone
+timing: {lease_ms: 20000, leader_lease_ms: 1000, watchdog_timeout_ms: 20000, reset_time_ms: 2000, pet_interval_ms: 1000, election_ms: 4000}
+qemu: {accel: tcg}
+hosts:
+  - name: host-a
+    lan_a: 10.77.1.1
+    lan_b: 10.77.2.1
+    console: {device: /dev/ttyS0, role: ENGINEER}
+    role: server
+    memory_for_guests_mib: 64
+    bus_bridge: br-bus
+    watchdog: {kind: device}
+`
+
+// alonePrompt of that server's console.
+const alonePrompt = "host-a> "
+
+// setUpAlone sets a new machine up at its serial port, and begins its site.
+func setUpAlone(t *testing.T, m *Machine) {
+	t.Helper()
+	for _, line := range []string{"name host-a", "lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24", "bus eth2 br-bus"} {
+		if got, err := m.Command(Prompt, line, patience); err != nil || strings.Contains(got, "not done") {
+			t.Fatalf("%s: %s, %v", line, got, err)
+		}
+	}
+	pki := filepath.Join(m.Dir, "pki")
+	program(t, "pki", "init", pki, "alone")
+	request, err := m.Command(Prompt, "csr", patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(m.Path("host-a.request"), []byte(request), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	program(t, "pki", "sign", pki, m.Path("host-a.request"))
+	for _, p := range [][2]string{{"ca", "ca.crt"}, {"certificate", "host-a.crt"}} {
+		text, err := os.ReadFile(filepath.Join(pki, p[1]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		paste(t, m, p[0], string(text))
+	}
+	paste(t, m, "site", alone)
+	if err := m.Type("start"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Expect(alonePrompt, patience); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, m, "init", "log begins")
+}
+
+func paste(t *testing.T, m *Machine, command, text string) {
+	t.Helper()
+	if got, err := m.Paste(Prompt, command, text, patience); err != nil || strings.Contains(got, "not done") {
+		t.Fatalf("%s: %s, %v", command, got, err)
+	}
+}
+
+// program runs bumpless on this machine.
+func program(t *testing.T, args ...string) {
+	t.Helper()
+	if out, err := exec.Command(images+"bumpless", args...).CombinedOutput(); err != nil {
+		t.Fatal(fmt.Errorf("bumpless %v: %w: %s", args, err, out))
+	}
+}

@@ -1,0 +1,63 @@
+package image
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	. "bumpless/appliance/testbed/emulator"
+	"bumpless/image/disk"
+)
+
+// preparedSize of the machine's disk, and of the data partition's file system there.
+const (
+	preparedSize = 2 << 30
+	dataSize     = 1 << 30
+)
+
+// prepared is a new machine with the next release, whose daemon can be broken, set up as
+// setUpAlone does, but on its disk: that saves an emulated start.
+func prepared(t *testing.T) *Machine {
+	t.Helper()
+	dir := t.TempDir()
+	o := Options{Dir: dir, Image: imageFile(t, "next/bumpless.img"), DiskSize: preparedSize}
+	if err := o.Prepare(); err != nil {
+		t.Fatal(err)
+	}
+	files, pki := filepath.Join(dir, "data"), filepath.Join(dir, "data/etc/pki")
+	for _, folder := range []string{"etc", "var/lib/bumpless", "log"} {
+		if err := os.MkdirAll(filepath.Join(files, folder), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	program(t, "pki", "init", pki, "alone")
+	program(t, "pki", "host", pki, "host-a", "10.77.1.1", "10.77.2.1")
+	const machine = `{"version":1,"name":"host-a","lan_a":{"mac":"%[1]s1","address":"10.77.1.1/24"},"lan_b":{"mac":"%[1]s2","address":"10.77.2.1/24"},"bus":{"mac":"%[1]s3","bridge":"br-bus"}}`
+	for name, text := range map[string]string{"machine.json": fmt.Sprintf(machine, firstMAC[:len(firstMAC)-1]), "site.yaml": alone} {
+		if err := os.WriteFile(filepath.Join(files, "etc", name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fillData(t, o, files)
+	m := switchOn(t, dir)
+	awaitConsole(t, m, alonePrompt)
+	eventually(t, m, "init", "log begins")
+	return m
+}
+
+// fillData puts files on the data partition of a machine that is off.
+func fillData(t *testing.T, o Options, files string) {
+	t.Helper()
+	image := o.Path("data.img")
+	for _, c := range [][]string{
+		{"/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-data", "-d", files, image, fmt.Sprintf("%dk", dataSize>>10)},
+		{"dd", "if=" + image, "of=" + o.Path("disk.img"), "bs=1M", fmt.Sprintf("seek=%d", disk.Start(disk.Data)>>20), "conv=notrunc,sparse"},
+		{"rm", image},
+	} {
+		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v: %s", c, err, out)
+		}
+	}
+}

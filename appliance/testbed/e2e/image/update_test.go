@@ -1,0 +1,303 @@
+package image
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	. "bumpless/appliance/testbed/emulator"
+	"bumpless/appliance/testbed/repo"
+	"bumpless/image/bundle"
+	"bumpless/image/disk"
+)
+
+// images that `make boot-test` builds: the release, and later ones that tests can break.
+var images = repo.Root() + "/out/image/"
+
+// patience with a machine that is emulated on a busy one: a start takes half a minute of a
+// CPU.
+const patience = 30 * time.Minute
+
+func imageFile(t *testing.T, pattern string) string {
+	t.Helper()
+	found, err := filepath.Glob(images + pattern)
+	if err != nil || len(found) != 1 {
+		t.Fatalf("%s%s: %d files, want 1: run `make boot-test`", images, pattern, len(found))
+	}
+	return found[0]
+}
+
+// bundleDisk holds the updates, as an engineer's stick does.
+func bundleDisk(t *testing.T, dir string) string {
+	t.Helper()
+	files, image := filepath.Join(dir, "files"), filepath.Join(dir, "bundles.img")
+	if err := os.MkdirAll(files, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for name, from := range map[string]string{"next": "next/*.bundle", "unwell": "unwell/*.bundle"} {
+		if out, err := exec.Command("cp", imageFile(t, from), filepath.Join(files, name)).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	var foreign bytes.Buffer
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	if err := bundle.Write(&foreign, bundle.Manifest{Version: "9.9", Hardware: bundle.Hardware, Security: 9}, []byte("kernel"), []byte("root"), key); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(files, "foreign"), foreign.Bytes(), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-guests", "-d", files, image, "256M").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return image
+}
+
+// eventually types a command until it answers what is wanted. The machine may restart
+// meanwhile.
+func eventually(t *testing.T, m *Machine, line, want string) {
+	t.Helper()
+	eventuallyAt(t, m, alonePrompt, line, want)
+}
+
+func eventuallyAt(t *testing.T, m *Machine, prompt, line, want string) {
+	t.Helper()
+	var got string
+	var err error
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Second) {
+		if got, err = m.Command(prompt, line, 2*time.Minute); strings.Contains(got, want) {
+			return
+		}
+		if !m.Runs() {
+			break
+		}
+	}
+	t.Fatalf("%s: %s, %v; want %q", line, got, err, want)
+}
+
+// awaitConsole of a machine that starts.
+func awaitConsole(t *testing.T, m *Machine, prompt string) {
+	t.Helper()
+	if _, err := m.Expect(prompt, patience); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// install a bundle and wait until the host restarts.
+func install(t *testing.T, m *Machine, file string) {
+	t.Helper()
+	if err := m.Type("install " + file); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Expect("starts now", patience); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// updated is the folder of a machine that was set up and updated, and is off. Tests begin
+// with a copy: each start is emulated, and takes up to a minute.
+var updated = repo.Root() + "/out/boot-test"
+
+func TestE2EANewHostIsSetUpAndUpdated(t *testing.T) {
+	if err := os.RemoveAll(updated); err != nil {
+		t.Fatal(err)
+	}
+	first, next := version(t, "bumpless-*.bundle"), version(t, "next/*.bundle")
+	passed := stopwatch(t)
+	m := switchOn(t, t.TempDir())
+	awaitConsole(t, m, Prompt)
+	passed("the new host asks to be set up")
+	setUpAlone(t, m)
+	passed("it was set up at its serial port, and its site has begun")
+
+	eventually(t, m, "install foreign", "not signed by a key that this host trusts")
+	eventually(t, m, "versions", "running "+first+", good "+first)
+	passed("a bundle with a strange signature is refused")
+
+	install(t, m, "next")
+	awaitConsole(t, m, alonePrompt)
+	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, before it %s", next, next, first))
+	passed("the next version runs, has rejoined the site and is good")
+	m.Kill()
+	copyMachine(t, m.Dir, updated)
+}
+
+func TestE2EABrokenDaemonEndsInAReset(t *testing.T) {
+	for _, fault := range []string{"kill", "hang", "starve"} {
+		t.Run(fault, func(t *testing.T) {
+			passed := stopwatch(t)
+			m := prepared(t)
+			eventually(t, m, "status", "leader host-a")
+			eventually(t, m, "versions", "the last run ended by power")
+			passed("the host has started, and does not know of another reason than that its power was off")
+			resetByWatchdog(t, m, fault)
+			passed("the watchdog has reset it")
+			awaitConsole(t, m, alonePrompt)
+			eventually(t, m, "versions", "the last run ended by watchdog")
+			eventually(t, m, "log 500", "fault="+fault)
+			passed("it knows why, and has its log")
+		})
+	}
+}
+
+func TestE2EADamagedDataPartitionIsRepaired(t *testing.T) {
+	t.Parallel()
+	passed := stopwatch(t)
+	m := prepared(t)
+	m.Kill()
+	damage(t, m.Dir, disk.Data, 0, 64<<10)
+	m = switchOn(t, m.Dir)
+	awaitConsole(t, m, alonePrompt)
+	passed("the data partition is repaired: the host belongs to its site")
+	if err := m.Type("factory-reset yes"); err != nil {
+		t.Fatal(err)
+	}
+	awaitConsole(t, m, Prompt)
+	passed("after `factory-reset` it asks to be set up")
+}
+
+func TestE2EADamagedVersionIsLeft(t *testing.T) {
+	first, next := version(t, "bumpless-*.bundle"), version(t, "next/*.bundle")
+	t.Parallel()
+	dir := updatedCopy(t)
+	damage(t, dir, disk.RootB, 1<<20, 16<<20)
+	m := switchOn(t, dir)
+	passed := stopwatch(t)
+	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, given up %s", first, first, next))
+	passed("the version before it runs")
+}
+
+func TestE2EAnUnhealthyVersionIsLeft(t *testing.T) {
+	next, unwell := version(t, "next/*.bundle"), version(t, "unwell/*.bundle")
+	t.Parallel()
+	passed := stopwatch(t)
+	m := prepared(t)
+	eventually(t, m, "versions", "running "+next+", good "+next)
+	install(t, m, "unwell")
+	passed("a version whose daemon ends at once is installed")
+	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, given up %s, the last run ended by unhealthy", next, next, unwell))
+	eventually(t, m, "install unwell", "was tried on this host and given up")
+	passed("the version before it runs, and refuses it from now on")
+}
+
+// stopwatch logs what has passed, with the time since its start.
+func stopwatch(t *testing.T) func(string) {
+	began := time.Now()
+	return func(what string) { t.Logf("%4.0f s  %s", time.Since(began).Seconds(), what) }
+}
+
+// updatedCopy of the machine that the first test leaves.
+func updatedCopy(t *testing.T) string {
+	t.Helper()
+	if _, err := os.Stat(updated); err != nil {
+		t.Fatalf("%v: TestE2EANewHostIsSetUpAndUpdated makes it", err)
+	}
+	dir := t.TempDir()
+	copyMachine(t, updated, dir)
+	return dir
+}
+
+func copyMachine(t *testing.T, from, to string) {
+	t.Helper()
+	if err := os.MkdirAll(to, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range []string{"disk.img", "vars.fd"} {
+		if out, err := exec.Command("cp", "--sparse=always", filepath.Join(from, file), to).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+}
+
+// resetByWatchdog breaks the daemon, and waits until QEMU has seen the watchdog fire.
+func resetByWatchdog(t *testing.T, m *Machine, fault string) {
+	t.Helper()
+	events, err := m.Monitor()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer events.Close()
+	if err := m.Type("fault " + fault); err != nil {
+		t.Fatal(err)
+	}
+	bitten := false
+	for end := time.After(patience); ; {
+		select {
+		case e := <-events.Events:
+			bitten = bitten || e.Name == "WATCHDOG"
+			if e.Name == "RESET" && bitten {
+				return
+			}
+			if e.Name == "RESET" || e.Name == "" {
+				t.Fatalf("fault %s: %q without the watchdog", fault, e.Name)
+			}
+		case <-end:
+			t.Fatalf("fault %s: no reset within %v", fault, patience)
+		}
+	}
+}
+
+// firstMAC of the machine; its ports count up.
+const firstMAC = "52:54:00:77:01:00"
+
+// switchOn a machine whose files are in dir; without a disk it is a new one.
+func switchOn(t *testing.T, dir string) *Machine {
+	t.Helper()
+	return start(t, Options{Dir: dir, Drive: bundleDisk(t, dir)})
+}
+
+// newLANs are LAN A, LAN B and the station bus.
+func newLANs(t *testing.T) (lans []*LAN) {
+	t.Helper()
+	sockets, err := os.MkdirTemp("", "bl") // a socket's path is short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(sockets) })
+	for _, name := range []string{"a", "b", "bus"} {
+		l, err := NewLAN(sockets, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = l.Close() })
+		lans = append(lans, l)
+	}
+	return lans
+}
+
+// start a machine with what all of them have.
+func start(t *testing.T, o Options) *Machine {
+	t.Helper()
+	o.Name, o.Image, o.DiskSize, o.MemoryMiB, o.Steady, o.LANs, o.MAC = "host", imageFile(t, "bumpless.img"), 2<<30, 768, true, newLANs(t), firstMAC
+	m, err := Start(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(m.Kill)
+	return m
+}
+
+// version that a bundle has in its name.
+func version(t *testing.T, pattern string) string {
+	name := filepath.Base(imageFile(t, pattern))
+	return strings.TrimSuffix(strings.TrimPrefix(name, "bumpless-"), ".bundle")
+}
+
+// damage bytes of a partition on the disk of a machine that is off.
+func damage(t *testing.T, dir, partition string, from, size int64) {
+	t.Helper()
+	f, err := os.OpenFile(filepath.Join(dir, "disk.img"), os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(make([]byte, size), disk.Start(partition)+from); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,295 @@
+//go:build knownbugs
+
+// What the other bug_storage_*_test.go share.
+
+package qemu
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+	"bumpless/migrate/qmp"
+)
+
+// diskLab is a site with real QEMU and no guest. Its guests have no system and use no CPU: the test
+// writes in their place, by the monitor, through the same block device as a guest's writes go.
+type diskLab struct {
+	*Cluster
+	t     *testing.T
+	began time.Time
+}
+
+// labDir is where each server has its own images; labDisk is the usual one.
+const (
+	labDir   = DiskDir + "/vm"
+	labDisk  = labDir + "/vm.img"
+	labBlock = 64 << 10
+)
+
+// newDiskLab: labDir of the hosts in roomMiB is a file system of its own, of that size.
+func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptions)) *diskLab {
+	t.Helper()
+	began := time.Now()
+	folders := func(o *ClusterOptions) {
+		for _, host := range []string{hostA, hostB} {
+			own := filepath.Join(o.Dir, "fs-"+host)
+			if base := os.Getenv("DISKLAB_" + strings.ToUpper(host[5:])); base != "" { // DISKLAB_A, DISKLAB_B: a folder on another disk
+				var err error
+				own, err = os.MkdirTemp(base, "fs-")
+				must(t, err)
+				t.Cleanup(func() { os.RemoveAll(own) })
+			}
+			must(t, os.MkdirAll(own, 0o700))
+			must(t, os.MkdirAll(filepath.Join(o.Dir, host), 0o700))
+			must(t, os.Symlink(own, filepath.Join(o.Dir, host, "vm")))
+			if mib := roomMiB[host]; mib > 0 {
+				must(t, unix.Mount("lab", own, "tmpfs", 0, fmt.Sprintf("size=%dm", mib)))
+				t.Cleanup(func() { _ = unix.Unmount(own, unix.MNT_DETACH) })
+			}
+		}
+	}
+	o := ClusterOptions{Hosts: []string{hostA, hostB, WitnessHost}, Timing: DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs}
+	o.QEMU = os.Getenv("DISKLAB_QEMU") // such as a stand-in with disks; qemu-img lies beside it
+	o.EditSite = func(site string) string { return strings.TrimSuffix(site, "guests:\n") }
+	return &diskLab{startCluster(t, o, append([]func(*ClusterOptions){folders}, more...)...), t, began}
+}
+
+func (l *diskLab) logf(format string, args ...any) {
+	l.t.Helper()
+	l.t.Logf("[%5.1f s] %s", time.Since(l.began).Seconds(), fmt.Sprintf(format, args...))
+}
+
+// on is a host's file, as the test sees it.
+func (l *diskLab) on(host, path string) string {
+	if rest, is := strings.CutPrefix(path, DiskDir); is {
+		return filepath.Join(l.Options().Dir, host, rest)
+	}
+	return path
+}
+
+// image makes a sparse raw one whose first dataMiB are filled with a byte.
+func (l *diskLab) image(host, path string, sizeMiB, dataMiB int, fill byte) {
+	l.t.Helper()
+	f, err := os.Create(l.on(host, path))
+	must(l.t, err)
+	defer f.Close()
+	for range dataMiB {
+		_, err = f.Write(bytes.Repeat([]byte{fill}, 1<<20))
+		must(l.t, err)
+	}
+	must(l.t, f.Truncate(int64(sizeMiB)<<20))
+	must(l.t, f.Sync())
+}
+
+// holds is the byte at an offset of a host's raw image; -1 where there is none.
+func (l *diskLab) holds(host, path string, offset int64) int {
+	f, err := os.Open(l.on(host, path))
+	if err != nil {
+		return -1
+	}
+	defer f.Close()
+	var b [1]byte
+	if _, err := f.ReadAt(b[:], offset); err != nil {
+		return -1
+	}
+	return int(b[0])
+}
+
+func labGuest(name, disks string, more ...string) string {
+	return fmt.Sprintf("name: %s\nmemory_mib: 64\nbudget_ms: 1200\nfirmware: bios\nmac: 52:54:00:00:03:%02x\ndisks: [%s]\n%s\n", name, len(name), disks, strings.Join(more, "\n"))
+}
+
+func labLocal(sizeMiB int, replicate bool) string {
+	return fmt.Sprintf("{path: %s, kind: local, size_mib: %d, replicate: %v}", labDisk, sizeMiB, replicate)
+}
+
+// try types a command at a host.
+func (l *diskLab) try(host string, words ...string) (string, error) {
+	l.t.Helper()
+	for end := time.Now().Add(30 * time.Second); ; time.Sleep(300 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+		out, err := l.Bed.Host(host).Exec(ctx, append([]string{l.Options().Binary, "--site", l.SiteFile()}, words...)...)
+		cancel()
+		if err != nil && time.Now().Before(end) && regexp.MustCompile(`feature level|no leader|is being elected`).Match(out) {
+			continue // a new site is not ready for it yet
+		}
+		l.logf("%s$ bumpless %s\n%s", host, strings.Join(words, " "), out)
+		return string(out), err
+	}
+}
+
+func (l *diskLab) do(host string, words ...string) string {
+	l.t.Helper()
+	out, err := l.try(host, words...)
+	must(l.t, err)
+	return out
+}
+
+func (l *diskLab) file(text string) string {
+	f, err := os.CreateTemp(l.Options().Dir, "guest-*.yaml")
+	must(l.t, err)
+	defer f.Close()
+	_, err = f.WriteString(text)
+	must(l.t, err)
+	return f.Name()
+}
+
+// becomes tells whether a host's status shows the guest so within the limit.
+func (l *diskLab) becomes(host, name string, limit time.Duration, so func(api.Guest) bool) (last api.Guest, is bool) {
+	for end := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		s, _ := l.Client(host).Status(ctx)
+		cancel()
+		for _, g := range s.Guests {
+			if g.Name == name {
+				if last = g; so(g) {
+					return g, true
+				}
+			}
+		}
+		if time.Now().After(end) {
+			return last, false
+		}
+	}
+}
+
+func (l *diskLab) await(host, name, what string, so func(api.Guest) bool) api.Guest {
+	l.t.Helper()
+	g, is := l.becomes(host, name, 90*time.Second, so)
+	if !is {
+		l.t.Fatalf("guest %s never %s: %+v", name, what, g)
+	}
+	l.logf("%s: guest %s %s", host, name, what)
+	return g
+}
+
+func labRuns(g api.Guest) bool   { return g.LocalState == "running" && g.Move == "" }
+func labInSync(g api.Guest) bool { return g.Replica != nil && g.Replica.InSync }
+func labOld(g api.Guest) bool    { return !labInSync(g) }
+func labOff(g api.Guest) bool    { return !g.WantRunning && len(g.MayRun) == 0 }
+
+// replicated starts guest vm on host-a, and waits for its copy on host-b.
+func (l *diskLab) replicated(sizeMiB, dataMiB int) api.Guest {
+	l.t.Helper()
+	l.image(hostA, labDisk, sizeMiB, dataMiB, 0x11)
+	l.do(hostA, "guest", "add", l.file(labGuest("vm", labLocal(sizeMiB, true), "preferred_host: host-a")))
+	return l.await(hostA, "vm", "has a copy in sync", labInSync)
+}
+
+func (l *diskLab) copyDir(host, name string) string {
+	dirs, _ := filepath.Glob(fmt.Sprintf("/proc/%d/root%s/bumpless/g/%s.*", l.Bed.Host(host).PID(), RunDir, name))
+	if len(dirs) == 0 {
+		return "/none"
+	}
+	return dirs[len(dirs)-1]
+}
+
+func (l *diskLab) monitor(host, name, command string, arguments, result any) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	q, err := qmp.Dial(ctx, filepath.Join(l.copyDir(host, name), "move.sock")) // free but during a move
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	return q.Execute(ctx, command, arguments, result)
+}
+
+func labIO(command string) map[string]string {
+	return map[string]string{"command-line": `qemu-io -d /machine/peripheral/disk0/virtio-backend "` + command + `"`}
+}
+
+// io gives one command of qemu-io to the guest's first disk, and returns the line that answers it.
+func (l *diskLab) io(host, name, command string, limit time.Duration) (answer string, took time.Duration) {
+	log := filepath.Join(l.copyDir(host, name), "qemu.log")
+	before, _ := os.ReadFile(log)
+	began := time.Now()
+	if err := l.monitor(host, name, "human-monitor-command", labIO(command), nil); err != nil {
+		return "monitor: " + err.Error(), time.Since(began)
+	}
+	for time.Since(began) < limit {
+		now, err := os.ReadFile(log)
+		if err != nil {
+			return "QEMU is gone", time.Since(began)
+		}
+		for line := range strings.Lines(string(now[min(len(before), len(now)):])) {
+			if line, whole := strings.CutSuffix(line, "\n"); whole && !strings.Contains(line, " ops; ") {
+				return line, time.Since(began)
+			}
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+	return "no answer", time.Since(began)
+}
+
+// write a block as the guest does, and tell whether that was acknowledged within the limit.
+func (l *diskLab) write(host, name string, offset int64, fill byte, limit time.Duration) bool {
+	l.t.Helper()
+	answer, took := l.io(host, name, fmt.Sprintf("aio_write -f -P %d %d %d", fill, offset, labBlock), limit)
+	l.logf("%s writes %#x at %d on %s: %s (%v)", name, fill, offset, host, answer, took.Round(time.Millisecond))
+	return strings.HasPrefix(answer, "wrote ")
+}
+
+func (l *diskLab) wrote(host, name string, offset int64, fill byte) {
+	l.t.Helper()
+	if !l.write(host, name, offset, fill, 20*time.Second) {
+		l.t.Fatal("the write was not acknowledged")
+	}
+}
+
+// reads tells whether the guest finds that block on its disk.
+func (l *diskLab) reads(host, name string, offset int64, fill byte) bool {
+	l.t.Helper()
+	answer, _ := l.io(host, name, fmt.Sprintf("read -P %d %d %d", fill, offset, labBlock), 10*time.Second)
+	l.logf("%s looks for %#x at %d on %s: %s", name, fill, offset, host, answer)
+	return strings.HasPrefix(answer, "read "+strconv.Itoa(labBlock))
+}
+
+// fill a host's file system, and return what makes room again.
+func (l *diskLab) fill(host string) (free func()) {
+	path := l.on(host, labDir+"/filler")
+	f, err := os.Create(path)
+	must(l.t, err)
+	for n := 0; err == nil && n < 1<<16; n++ {
+		_, err = f.Write(make([]byte, 16<<10))
+	}
+	f.Close()
+	l.logf("%s: %v", host, err)
+	return func() { os.Remove(path) }
+}
+
+func (l *diskLab) tool(words ...string) string {
+	l.t.Helper()
+	out, err := exec.Command(words[0], words[1:]...).CombinedOutput()
+	if err != nil {
+		l.t.Fatalf("%v: %v: %s", words, err, out)
+	}
+	return string(out)
+}
+
+func (l *diskLab) blackout() {
+	for _, host := range l.Options().Hosts {
+		must(l.t, l.Bed.PowerCut(host))
+	}
+	l.logf("the whole site is without power")
+}
+
+func (l *diskLab) powerOn(hosts ...string) {
+	for _, host := range hosts {
+		must(l.t, l.PowerOn(host))
+	}
+	l.logf("power on %v", hosts)
+}

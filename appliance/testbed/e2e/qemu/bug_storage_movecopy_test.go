@@ -1,0 +1,38 @@
+//go:build knownbugs
+
+package qemu
+
+import (
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// A guest is moved to the server that has its copy in sync, and its own server dies meanwhile, as one
+// may that is emptied because it fails. The guest is taken over with all that it wrote.
+func TestE2EAMoveDoesNotDestroyTheCopyThatIsInSync(t *testing.T) {
+	l := newDiskLab(t, nil)
+	l.replicated(64, 64)
+	const last = 63 << 20
+	l.wrote(hostA, "vm", last, 0x22)
+	for _, lan := range []string{LANA, LANB} { // so that a small disk takes a while
+		must(t, l.Bed.SetLink(hostB, lan, 50_000_000))
+	}
+	_, err := l.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "vm", To: hostB})
+	must(t, err)
+	l.becomes(hostA, "vm", 3*time.Second, func(g api.Guest) bool { return g.MovePhase == "ready" })
+	time.Sleep(time.Second)
+	must(t, l.Bed.PowerCut(hostA))
+	l.logf("host-b's image has %#x where 0x22 was written", l.holds(hostB, labDisk, last))
+
+	if _, is := l.becomes(hostB, "vm", 30*time.Second, labRuns); !is {
+		l.do(hostB, "explain", "vm")
+		_, err := l.try(hostB, "guest", "use-replica", "vm")
+		t.Fatalf("the guest is not taken over; use-replica is refused: %v", err != nil)
+	}
+	if !l.reads(hostB, "vm", last, 0x22) {
+		t.Error("an acknowledged write is lost")
+	}
+}

@@ -1,0 +1,69 @@
+package qemu
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// olderCPU is a QEMU whose host has no AVX where the file is there.
+const olderCPU = `#!/bin/sh
+if [ -e ` + olderCPUFile + ` ]; then
+  for flag in avx avx2 fma f16c vaes vpclmulqdq; do set -- "$@" -global max-x86_64-cpu.$flag=off; done
+fi
+exec qemu-system-x86_64 "$@"
+`
+
+const olderCPUFile = RunDir + "/older-cpu"
+
+func TestE2EAGuestIsNotMovedToACPUThatLacksWhatItWasStartedWith(t *testing.T) {
+	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) {
+		o.QEMU = filepath.Join(o.Dir, "qemu")
+		must(t, os.WriteFile(o.QEMU, []byte(olderCPU), 0o755))
+		o.BeforeStart = func(c *Cluster, host string) error {
+			if host != hostB {
+				return nil
+			}
+			_, err := c.Bed.Host(host).Exec(within(t), "touch", olderCPUFile)
+			return err
+		}
+	})
+	before, _ := c.Observer.Last(c.settings.GocbRef)
+	says := func(what, text string) {
+		t.Helper()
+		for _, want := range []string{"avx", "set guests[].cpu to Westmere, which all servers have"} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s: %q; want it to say %q", what, text, want)
+			}
+		}
+	}
+	k := c.Client(hostA)
+	for _, dry := range []bool{true, false} {
+		_, err := k.Move(within(t), api.Caller{}, api.MoveRequest{Guest: guest1, To: hostB, DryRun: dry})
+		if err == nil {
+			t.Fatalf("a move (dry run: %t) to a CPU without AVX is not refused", dry)
+		}
+		says("the refusal", err.Error())
+	}
+	drain, err := k.Drain(within(t), api.Caller{}, api.HostRequest{Host: hostA, DryRun: true})
+	must(t, err)
+	says("a drain's dry run", strings.Join(drain.Plan, "\n"))
+	st, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool { return s.Host == hostA && len(s.Warnings) > 0 })
+	must(t, err)
+	says("status", strings.Join(st.Warnings, "\n"))
+	var text string
+	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(text, "avx"); time.Sleep(time.Second) {
+		list, err := k.Explain(within(t), api.ExplainRequest{Guest: guest1})
+		must(t, err)
+		text = list[0].Text
+	}
+	says("explain", text)
+	if after := c.verified(hostA); after.Report.BootID != before.Report.BootID {
+		t.Error("the guest was booted anew")
+	}
+}

@@ -1,0 +1,64 @@
+package qemu
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// Nobody orders anything: a disk says that it is damaged, the host's guest runs elsewhere a
+// moment later, and returns when the disk is well.
+func TestE2EAFailingHostIsEmptiedAndItsGuestReturns(t *testing.T) {
+	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) {
+		o.EditSite = func(site string) string { return strings.Replace(site, "{restore: off}", "{restore_after_s: 3}", 1) }
+	})
+	_, err := c.Wait(30*time.Second, "both servers are well", func(s api.Status) bool {
+		ok := 0
+		for _, h := range s.Hosts {
+			if h.Role == "server" && h.Health == "ok" {
+				ok++
+			}
+		}
+		return ok == 2
+	})
+	must(t, err)
+	from := time.Now()
+	must(t, c.WarnOfDisk(hostA, DiskReadOnly))
+	c.heardAgain(hostB, from)
+	damaged := time.Since(from)
+	c.verified(hostB)
+	well := time.Now()
+	must(t, c.WarnOfDisk(hostA, 0))
+	c.heardAgain(hostA, well)
+	t.Logf("the guest runs elsewhere %v after the disk's warning, and is back %v after its end", damaged.Round(time.Millisecond), time.Since(well).Round(time.Millisecond))
+	c.verified(hostA)
+	gap, _ := c.since(from).LargestGap()
+	if blackout := gap - c.settings.GoosePeriod; blackout > testBudget {
+		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
+	}
+	events, err := c.Client(hostB).Events(t.Context(), api.EventsRequest{})
+	must(t, err)
+	moves := 0
+	for _, e := range events {
+		if at := time.UnixMilli(e.AtMs).Sub(from); at > 0 && at < damaged { // what the time is made of
+			t.Logf("%4.1f s  %s", at.Seconds(), e.What)
+		}
+		if strings.Contains(e.What, "begins: evacuate: host host-a is failing: nvme0: ") || strings.Contains(e.What, "begins: restore: host host-a has been well for") {
+			moves++
+		}
+	}
+	if moves != 2 {
+		t.Errorf("%d moves name their reason; want 2 in %+v", moves, events)
+	}
+}
+
+// heardAgain waits until the guest is heard from that host, later than from.
+func (c *testCluster) heardAgain(host string, from time.Time) {
+	c.t.Helper()
+	if _, err := c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool { return s.At.After(from) && s.Source == host }); err != nil {
+		c.t.Fatalf("the guest is not heard from %s: %v%s", host, err, c.Logs())
+	}
+}

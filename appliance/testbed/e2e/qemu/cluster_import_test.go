@@ -1,0 +1,133 @@
+package qemu
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/protection"
+)
+
+// bootDisk makes a qcow2 image that UEFI boots by itself: a partition with systemd-boot, Debian's
+// kernel and the protection guest. data.img is what the guest writes to: its first disk.
+const bootDisk = `set -eu
+truncate -s 63M esp
+/usr/sbin/mkfs.vfat -F 32 esp
+mmd -i esp ::EFI ::EFI/BOOT ::loader ::loader/entries
+mcopy -i esp /usr/lib/systemd/boot/efi/systemd-bootx64.efi ::EFI/BOOT/BOOTX64.EFI
+mcopy -i esp "$KERNEL" ::vmlinuz
+mcopy -i esp "$INITRD" ::initrd
+printf 'title guest\nlinux /vmlinuz\ninitrd /initrd\noptions %s\n' "$CMDLINE" >guest.conf
+mcopy -i esp guest.conf ::loader/entries/guest.conf
+truncate -s 64M raw
+# one partition from 1 MiB on, 63 MiB long, of the type EFI system
+printf '\0\0\0\0\357\0\0\0\0\010\0\0\0\370\001\0' | dd of=raw bs=1 seek=446 conv=notrunc
+printf '\125\252' | dd of=raw bs=1 seek=510 conv=notrunc
+dd if=esp of=raw bs=1M seek=1 conv=notrunc,sparse
+qemu-img convert -O qcow2 raw boot.qcow2
+truncate -s 8M data.img`
+
+const domain = `<domain type='kvm'>
+  <name>prot2</name>
+  <memory unit='MiB'>256</memory>
+  <vcpu>1</vcpu>
+  <os firmware='efi'><type arch='x86_64' machine='q35'>hvm</type></os>
+  <devices>
+    <disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='DIR/data.img'/><target dev='vda' bus='virtio'/></disk>
+    <disk type='file' device='disk'><driver name='qemu' type='qcow2'/><source file='DIR/boot.qcow2'/><target dev='vdb' bus='virtio'/></disk>
+    <interface type='bridge'><mac address='52:54:00:00:02:02'/><source bridge='BRIDGE'/><model type='virtio'/></interface>
+    <graphics type='vnc' port='-1'/>
+    <video><model type='vga'/></video>
+  </devices>
+</domain>`
+
+// A qcow2 image with libvirt's XML becomes a guest by the README's commands. It boots by UEFI, moves,
+// and is seen and heard from each host. Its disks are on every server, or go along.
+func TestE2EAGuestOfLibvirtBootsFromItsDiskAndMoves(t *testing.T) {
+	t.Run("shared", func(t *testing.T) {
+		c := newTestCluster(t)
+		dir := filepath.Join(c.Options().Dir, "prot2") // the test bed's hosts see the same folders
+		must(t, os.Mkdir(dir, 0o700))
+		c.addedFromLibvirt(dir, dir, "--disks", "shared")
+	})
+	t.Run("local", func(t *testing.T) {
+		c := newTestCluster(t)
+		c.addedFromLibvirt(filepath.Join(c.Options().Dir, hostA), DiskDir)
+	})
+}
+
+// addedFromLibvirt adds the guest of a folder, which host-a sees at a path, and moves it.
+func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
+	t := c.t
+	t.Helper()
+	s := protection.Defaults()
+	s.GocbRef, s.GooseAPPID = FakeRef(2), 0x1002
+	c.makeBootDisk(folder, s)
+	must(t, os.WriteFile(filepath.Join(folder, "prot2.xml"), []byte(strings.NewReplacer("DIR", path, "BRIDGE", BusBridge).Replace(domain)), 0o600))
+
+	began := time.Now()
+	c.typed(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", "1200"}, flags...)...)
+	first, err := c.Observer.Wait(s.GocbRef, 90*time.Second, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
+	must(t, err)
+	t.Logf("heard %.1f s after it was added", first.At.Sub(began).Seconds())
+	c.typed(hostA, "console", "prot2", "--no-follow")
+	c.seesScreen("prot2")
+
+	to := map[string]string{hostA: hostB, hostB: hostA}[first.Source]
+	from := time.Now()
+	c.typed(hostA, "move", "prot2", to)
+	after, err := c.Observer.Wait(s.GocbRef, time.Minute, func(x Sighting) bool {
+		return x.At.After(from) && x.Source == to && x.Report.DiskPasses >= first.Report.DiskPasses+2
+	})
+	must(t, err)
+	if after.Report.BootID != first.Report.BootID || after.Report.CorruptPages != 0 || after.Report.DiskCorrupt != 0 {
+		t.Errorf("after its move the guest reports %+v; want it not booted again, its memory and its disk whole", after.Report)
+	}
+	c.seesScreen("prot2")
+	c.measuresLatency()
+}
+
+// makeBootDisk in a folder, for a guest with those settings: see bootDisk.
+func (c *testCluster) makeBootDisk(folder string, s protection.Settings) {
+	c.t.Helper()
+	build := exec.Command("bash", "-c", bootDisk)
+	build.Dir = folder
+	build.Env = append(os.Environ(), "KERNEL="+c.Options().Kernel, "INITRD="+c.Options().Initrd, "CMDLINE="+BootLine+" "+s.CommandLine())
+	if out, err := build.CombinedOutput(); err != nil {
+		c.t.Fatalf("make the disk: %v: %s", err, out)
+	}
+}
+
+// seesScreen as a VNC viewer on each server: one of them passes it on.
+func (c *testCluster) seesScreen(guest string) {
+	c.t.Helper()
+	script := c.Options().Binary + " --site " + c.SiteFile() + " screen " + guest + ` --listen 127.0.0.1:5901 &
+for i in $(seq 100); do
+  if exec 3<>/dev/tcp/127.0.0.1/5901; then head -c 4 <&3; break; fi 2>/dev/null
+  sleep 0.1
+done
+kill $!
+wait`
+	for _, host := range []string{hostA, hostB} {
+		if out, err := c.Bed.Host(host).Exec(within(c.t), "bash", "-c", script); err != nil || !strings.Contains(string(out), "RFB ") {
+			c.t.Errorf("the screen of %s on %s = %q, %v; want VNC's greeting", guest, host, out, err)
+		}
+	}
+}
+
+// measuresLatency of one host by the daemon of another. A CPU that is late ends it with another status.
+// In a user namespace no thread becomes a realtime one: package latency's own test measures.
+func (c *testCluster) measuresLatency() {
+	c.t.Helper()
+	out, err := c.Bed.Host(hostA).Exec(within(c.t), "sh", "-c", c.Options().Binary+" --site "+c.SiteFile()+" latency "+hostB+" --seconds 1; true")
+	must(c.t, err)
+	if !regexp.MustCompile(`(?m)^(0 +[1-9]\d* +\d+ µs|CPU 0 was not measured: become a realtime thread)`).Match(out) {
+		c.t.Errorf("the latency of %s = %s; want how late its CPU 0 woke up, or why that is not known", hostB, out)
+	}
+	c.t.Logf("$ bumpless latency %s\n%s", hostB, out)
+}

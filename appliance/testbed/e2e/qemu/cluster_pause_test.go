@@ -1,0 +1,44 @@
+package qemu
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+)
+
+// A paused guest stays silent when its daemon is restarted, and when its host is drained. Once it may
+// run on, it leaves that host with the memory that it had, and without the frames that it has missed.
+func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
+	c := newTestCluster(t)
+	before := c.verified(hostA)
+	c.typed(hostA, "pause", guest1, "--yes")
+	paused := time.Now().Add(100 * time.Millisecond) // its last frame is on its way
+	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
+	must(t, c.StartDaemon(hostA))
+	s, err := c.Wait(time.Minute, "the new daemon to find the guest", func(s api.Status) bool {
+		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].LocalState == "paused" && s.Guests[0].Paused
+	})
+	must(t, err)
+	if warnings := strings.Join(s.Warnings, "\n"); !strings.Contains(warnings, "guest prot1 was paused by root@host-a") {
+		t.Errorf("status warns of %q; want who paused the guest", warnings)
+	}
+	_, err = c.Client(hostA).Drain(within(t), api.Caller{}, api.HostRequest{Host: hostA, Reason: "test"})
+	must(t, err)
+	time.Sleep(2 * time.Second) // a leader begins a move within a tick of half a second
+	last, _ := c.Observer.Last(c.settings.GocbRef)
+	if last.At.After(paused) {
+		t.Errorf("the guest was heard %v after it was paused", last.At.Sub(paused))
+	}
+	must(t, IP("link set", MergingUnitPort, "down")) // no new samples
+	c.typed(WitnessHost, "unpause", guest1)
+	after := c.verified(hostB)
+	if old := after.Report.SVReceived - last.Report.SVReceived; old > uint64(c.settings.SvRatePerS)/2 { // some were in its memory already
+		t.Errorf("the guest got %d samples of the time of its pause", old)
+	}
+	if after.Report.BootID != before.Report.BootID {
+		t.Error("the guest was booted again")
+	}
+}

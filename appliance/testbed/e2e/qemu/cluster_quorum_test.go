@@ -1,0 +1,235 @@
+package qemu
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	. "bumpless/appliance/testbed"
+	"bumpless/migrate/gatewayapi"
+)
+
+// daemon is the process of a host's daemon, by its number there: the one with that
+// command line whose parent is the host's first process.
+func (c *testCluster) daemon(host string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	script := `for p in /proc/[0-9]*; do grep -qsz "^run$" $p/cmdline && grep -qs "^PPid:.1$" $p/status && echo ${p#/proc/}; done; true`
+	out, err := c.Bed.Host(host).Exec(ctx, "sh", "-c", script)
+	if err != nil {
+		return "", err
+	}
+	pid := strings.TrimSpace(string(out))
+	if _, err := strconv.Atoi(pid); err != nil {
+		return "", fmt.Errorf("the daemon of %s: found %q; want one process", host, pid)
+	}
+	return pid, nil
+}
+
+func (c *testCluster) signalDaemon(host, pid, signal string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	_, err := c.Bed.Host(host).Exec(ctx, "kill", "-"+signal, pid)
+	return err
+}
+
+// A host that has lost the others may not stop its guest as soon as its lease does not
+// last for the whole budget. With a budget of 2.5 s that is 3 s of the 5 s that were
+// granted, so that the lease can be renewed before the host has to kill its guest. What
+// becomes of the move is a matter of milliseconds then: it goes on under the new lease, or
+// is refused, since the destination was out of reach for so long; or its gateway noticed
+// that first, and it is ordered once more by itself.
+func TestE2EWithoutAQuorumAGuestIsNotStoppedAndRunsOn(t *testing.T) {
+	c := newClusterWith(t, 2500*time.Millisecond, DefaultTiming())
+	before, _ := c.Observer.Last(c.settings.GocbRef)
+	from := time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	asked, err := c.BeforeStop(ctx, func() error {
+		if err := everyLink(hostA, c.Bed.Stall); err != nil {
+			return err
+		}
+		_, err := c.Wait(10*time.Second, "host-a's lease to run short", func(s api.Status) bool {
+			return s.Host == hostA && s.LeaseLeftS < 2.8
+		})
+		time.AfterFunc(300*time.Millisecond, func() { _ = everyLink(hostA, c.Bed.Heal) }) // healed below, too
+		return err
+	})
+	must(t, err)
+	last := c.move(hostB)
+	must(t, <-asked)
+	must(t, everyLink(hostA, c.Bed.Heal))
+	var result gatewayapi.Result
+	must(t, json.Unmarshal(last.Result, &result))
+	here, other := hostA, hostB
+	switch {
+	case last.Outcome == "moved" || last.Outcome == "failed" && result.LinkBroke:
+		here, other = hostB, hostA
+	case last.Outcome != "refused":
+		t.Errorf("outcome = %q (%s); want moved, refused, or failed for the link", last.Outcome, last.Reason)
+	}
+	if after := c.verified(here); after.Report.BootID != before.Report.BootID {
+		t.Error("the guest was killed and booted again")
+	}
+	gap, at := c.since(from).LargestGap()
+	t.Logf("%s (%s); largest gap %v, %v after the order", last.Outcome, last.Reason, gap, at.Sub(from))
+	if blackout := gap - c.settings.GoosePeriod; blackout > testBudget {
+		t.Errorf("blackout = %v although the guest was not to be stopped", blackout)
+	}
+	if again := c.move(other); again.Outcome != "moved" {
+		t.Errorf("the next move ended %q (%s); want moved", again.Outcome, again.Reason)
+	}
+	c.verified(other)
+}
+
+// patientTiming has a lease that outlives a third of itself, 1.8 s without a quorum
+// and an election of up to 4 s on a busy machine: here no guest is to be killed
+// by its host. With 5 s one was, once.
+func patientTiming() Timing {
+	t := DefaultTiming()
+	t.Lease = 9 * time.Second
+	return t
+}
+
+// The quorum is lost when the stop has been allowed: nothing from STOP to RUNNING
+// needs it. With the link between the gateways the move goes on to its end; with
+// all links of the source it is rolled back. The log hears of it afterwards.
+func TestE2EAQuorumThatIsLostBehindTheStopCostsNeitherTheBudgetNorASecondCopy(t *testing.T) {
+	c := newClusterWith(t, testBudget, patientTiming())
+	before, _ := c.Observer.Last(c.settings.GocbRef)
+	pid, err := c.daemon(hostB)
+	must(t, err)
+	for _, loss := range []struct {
+		name       string
+		lose, heal func() error
+		outcomes   []string
+	}{
+		{"the witness is cut off and the destination's daemon hangs", func() error {
+			return errors.Join(everyLink(WitnessHost, c.Bed.Stall), c.signalDaemon(hostB, pid, "STOP"))
+		}, func() error {
+			return errors.Join(everyLink(WitnessHost, c.Bed.Heal), c.signalDaemon(hostB, pid, "CONT"))
+		}, []string{"moved", "rolled-back"}},
+		{"the source is cut off", func() error { return everyLink(hostA, c.Bed.Stall) }, func() error { return everyLink(hostA, c.Bed.Heal) }, []string{"rolled-back"}},
+	} {
+		from := time.Now()
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		healed := make(chan error, 1)
+		asked, err := c.BeforeStop(ctx, func() error {
+			// Longer than the stop, shorter than a lease and than the watchdog.
+			time.AfterFunc(1800*time.Millisecond, func() { healed <- loss.heal() })
+			return loss.lose()
+		})
+		must(t, err)
+		last := c.move(hostB)
+		must(t, <-asked)
+		must(t, <-healed)
+		cancel()
+		where, ok := hostA, false
+		for _, o := range loss.outcomes {
+			ok = ok || last.Outcome == o
+		}
+		if !ok {
+			t.Fatalf("%s: outcome = %q (%s); want one of %v", loss.name, last.Outcome, last.Reason, loss.outcomes)
+		}
+		if last.Outcome == "moved" {
+			where = hostB
+		}
+		_, err = c.Wait(time.Minute, "the log to know where the guest is", func(s api.Status) bool {
+			return len(s.Guests) == 1 && s.Guests[0].Owner == where && s.Guests[0].Move == ""
+		})
+		must(t, err)
+		if after := c.verified(where); after.Report.BootID != before.Report.BootID {
+			t.Errorf("%s: the guest was killed and booted again", loss.name)
+		}
+		gap, _ := c.since(from).LargestGap()
+		t.Logf("%s: %s (%s); largest gap %v", loss.name, last.Outcome, last.Reason, gap)
+		if blackout := gap - c.settings.GoosePeriod; blackout > testBudget {
+			t.Errorf("%s: blackout = %v; the budget is %v", loss.name, blackout, testBudget)
+		}
+		if where == hostB {
+			if back := c.move(hostA); back.Outcome != "moved" {
+				t.Fatalf("%s: the move back ended %q (%s); want moved", loss.name, back.Outcome, back.Reason)
+			}
+			c.verified(hostA)
+		}
+	}
+}
+
+// committed waits for the marker of a move that is not among the known ones: its
+// source has given up the right to run, and COMMIT is being written.
+func (c *testCluster) committed(ctx context.Context, source string, known map[string]bool) error {
+	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s", c.Bed.Host(source).PID(), RunDir, gatewayapi.CommittedMarker)
+	for ; ctx.Err() == nil; time.Sleep(200 * time.Microsecond) {
+		found, err := filepath.Glob(pattern)
+		if err != nil {
+			return err
+		}
+		for _, path := range found {
+			if move := filepath.Base(filepath.Dir(path)); !known[move] {
+				known[move] = true
+				return nil
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// The quorum is lost a few milliseconds behind COMMIT: RUNNING may have come or
+// not, and the log knows nothing of it. The guest runs in one place all the time,
+// and the record says where once the hosts are in touch again.
+func TestE2EAQuorumThatIsLostBehindCOMMITLeavesOneGuestAndARecordThatFollows(t *testing.T) {
+	c := newClusterWith(t, testBudget, patientTiming())
+	before, _ := c.Observer.Last(c.settings.GocbRef)
+	known, where, open := map[string]bool{}, hostA, 0
+	for _, lost := range [][]string{{hostA, hostB, WitnessHost}, {hostA}, {hostB}} {
+		from, to, began := where, map[string]string{hostA: hostB, hostB: hostA}[where], time.Now()
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		all := func(do func(host, lan string) error) (err error) {
+			for _, host := range lost {
+				err = errors.Join(err, everyLink(host, do))
+			}
+			return err
+		}
+		struck := make(chan error, 1)
+		go func() {
+			err := c.committed(ctx, from, known)
+			struck <- errors.Join(err, all(c.Bed.Stall))
+		}()
+		_, err := c.Client(to).Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: to})
+		must(t, err)
+		must(t, <-struck)
+		cut, err := c.Client(lost[0]).Status(ctx)
+		must(t, err)
+		if len(cut.Guests) == 1 && cut.Guests[0].Move != "" {
+			open++
+		}
+		time.Sleep(1800 * time.Millisecond) // shorter than a lease and than the watchdog
+		must(t, all(c.Bed.Heal))
+		cancel()
+		st, err := c.Wait(time.Minute, "the log to know where the guest is", func(s api.Status) bool {
+			return len(s.Guests) == 1 && s.Guests[0].Move == "" && len(s.Guests[0].MayRun) == 1 && s.Guests[0].LocalState == "running" && s.Host == s.Guests[0].Owner
+		})
+		must(t, err)
+		where = st.Guests[0].Owner
+		if after := c.verified(where); after.Report.BootID != before.Report.BootID {
+			t.Errorf("%v lost: the guest was killed and booted again", lost)
+		}
+		gap, _ := c.since(began).LargestGap()
+		t.Logf("%v lost behind COMMIT: the guest, which was on %s, runs on %s; largest gap %v", lost, from, where, gap)
+		// The gateways' own link went with the quorum: in doubt it may take until the
+		// hosts are in touch again.
+		if limit := testBudget + 1800*time.Millisecond + 2*time.Second; gap > limit {
+			t.Errorf("%v lost: the guest was out for %v; want at most %v", lost, gap, limit)
+		}
+	}
+	if open == 0 {
+		t.Error("the log had been told of each move's end before the quorum was lost: nothing was tried")
+	}
+}

@@ -1,0 +1,65 @@
+package qemu
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	. "bumpless/appliance/testbed"
+)
+
+// A snapshot is taken while the guest writes, goes along with the guest, and is the disk again.
+func TestE2EASnapshotOfAGuestsDiskOutlivesItsMoveAndIsRestored(t *testing.T) {
+	folder := t.TempDir() // the test bed's hosts see the same folders
+	image := filepath.Join(folder, "prot1.qcow2")
+	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", image, "8M").CombinedOutput(); err != nil {
+		t.Fatalf("make the disk: %v: %s", err, out)
+	}
+	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) {
+		o.EditSite = func(site string) string {
+			return strings.Replace(site, "    preferred_host:", "    agent: true\n    disks: [{path: "+image+", kind: shared, format: qcow2}]\n    preferred_host:", 1)
+		}
+	})
+	run := func(host string, words ...string) (string, error) {
+		t.Helper()
+		out, err := c.Bed.Host(host).Exec(within(t), append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
+		t.Logf("%s$ bumpless %s\n%s", host, strings.Join(words, " "), out)
+		return string(out), err
+	}
+
+	c.diskVerified(hostA)
+	for out := ""; !strings.Contains(out, "held still for"); { // a new site is not ready for it yet
+		var err error
+		if out, err = run(hostB, "guest", "snapshot", guest1, "before"); err != nil && !strings.Contains(out+err.Error(), "feature level") {
+			t.Fatal(err)
+		}
+	}
+	if last := c.move(hostB); last.Outcome != "moved" {
+		t.Fatalf("the move ended %q (%s); want moved", last.Outcome, last.Reason)
+	}
+	later := c.diskVerified(hostB)
+	if out, err := run(hostA, "guest", "restore", guest1, "before"); err == nil {
+		t.Errorf("restored while the guest runs: %s", out)
+	}
+	for _, words := range [][]string{{"stop", guest1, "--now"}, {"guest", "restore", guest1, "before"}, {"start", guest1}} {
+		if _, err := run(hostA, words...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	back, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
+		return s.Report.BootID != later.Report.BootID && s.Report.DiskWritten > 0
+	})
+	must(t, err)
+	if back.Report.DiskWritten >= later.Report.DiskWritten {
+		t.Errorf("the disk has taken %d writes, %d before; want it as in the snapshot", back.Report.DiskWritten, later.Report.DiskWritten)
+	}
+	c.diskVerified(back.Source)
+	if _, err := run(hostB, "guest", "remove-snapshot", guest1, "before"); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := run(hostB, "guest", "snapshots", guest1); err != nil || !strings.Contains(out, "has no snapshot") {
+		t.Errorf("after its removal the guest has %s", out)
+	}
+}

@@ -1,0 +1,36 @@
+package qemu
+
+import (
+	"os"
+	"testing"
+
+	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
+	"bumpless/migrate/gateway"
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) == 3 && os.Args[1] == "gateway" {
+		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
+	}
+	testbed.Enter()
+	os.Exit(m.Run())
+}
+
+// Short names for the shared helpers.
+const (
+	hostA, hostB, hostC = e2e.HostA, e2e.HostB, e2e.HostC
+	guest1, guest2      = e2e.Guest1, e2e.Guest2
+)
+
+var (
+	must         = e2e.Must
+	within       = e2e.Within
+	startCluster = e2e.StartCluster
+	everyLink    = e2e.BothLANs
+	heard        = e2e.AwaitStream
+	drilled      = e2e.Drill
+	waitFor      = e2e.WaitFor
+	guestFile    = e2e.GuestFile
+	newBed       = e2e.NewBed
+)

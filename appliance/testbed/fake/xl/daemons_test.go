@@ -1,0 +1,153 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/protection"
+)
+
+func TestMain(m *testing.M) {
+	testbed.Enter()
+	os.Exit(m.Run())
+}
+
+const (
+	hostA = "host-a"
+	hostB = "host-b"
+	guest = "prot1"
+
+	budgetMs = 2500
+)
+
+// site whose daemons run, and whose domains do not.
+type site struct {
+	*testing.T
+	*testbed.Cluster
+	binary string
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "xl") // short: a socket's path has 108 bytes
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	s := &site{T: t, binary: filepath.Join(dir, "bumpless")}
+	for to, from := range map[string]string{s.binary: "bumpless/appliance", filepath.Join(dir, "xl"): "bumpless/appliance/testbed/fake/xl"} {
+		if out, err := exec.Command("go", "build", "-o", to, from).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	s.Cluster, err = testbed.NewCluster(testbed.ClusterOptions{Dir: dir, Binary: s.binary, Kernel: "/dev/null", Initrd: "/dev/null", Hosts: []string{hostA, hostB, testbed.WitnessHost},
+		Timing: testbed.DefaultTiming(), Policy: "bumpless", MarginMs: 100, EditSite: underXen,
+		Guests: []testbed.GuestOptions{{Name: guest, MemoryMiB: 128, BudgetMs: budgetMs, Preferred: hostA, Settings: protection.Defaults()}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+// underXen makes a site file of one for QEMU.
+func underXen(file string) string {
+	file = strings.ReplaceAll(file, "    role: server\n", "    role: server\n    hypervisor: xen\n")
+	return strings.ReplaceAll(file, "  - name: "+guest+"\n", "  - name: "+guest+"\n    hypervisor: xen\n")
+}
+
+// run a shell command on a host.
+func (s *site) run(host, command string) (string, error) {
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	defer cancel()
+	out, err := s.Bed.Host(host).Exec(ctx, "sh", "-c", command)
+	return string(out), err
+}
+
+// runsOnlyOn waits until the guest's only domain is on a host, and returns when it was started.
+func (s *site) runsOnlyOn(host string) string {
+	s.Helper()
+	_, boot := s.runsOnce(host)
+	return boot
+}
+
+// runsOnce waits until the guest's only domain is on one of some hosts: on which, and when it was started.
+func (s *site) runsOnce(hosts ...string) (host, boot string) {
+	s.Helper()
+	var lists string
+	for end := time.Now().Add(40 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		lists, host = "", ""
+		domains := 0
+		for _, h := range []string{hostA, hostB} {
+			if !s.Bed.Host(h).On() {
+				continue
+			}
+			out, _ := s.run(h, "xl list | grep bumpless") // grep fails where there is none
+			lists += h + ": " + out + "\n"
+			domains += strings.Count(out, "bumpless.")
+			if strings.Contains(out, running) && !strings.Contains(out, "--incoming") && !strings.Contains(out, "--migratedaway") {
+				host = h
+			}
+		}
+		if domains == 1 && slices.Contains(hosts, host) {
+			boot, err := s.run(host, "cat $(ls -t /run/xen/*.boot | head -n 1)")
+			if err != nil {
+				s.Fatal(err)
+			}
+			return host, boot
+		}
+	}
+	s.Fatalf("the guest is to run on one of %s alone; xl list says\n%s", hosts, lists)
+	return "", ""
+}
+
+// move the guest as a person does; the text says how it ended.
+func (s *site) move(to string) (string, error) {
+	return s.run(to, s.binary+" --site "+s.SiteFile()+" move "+guest+" "+to+" 2>&1")
+}
+
+// Daemons start a guest under Xen, move it, roll a move back, and start the guest anew when its host loses
+// power. There is one copy at most.
+func TestE2EXenDaemonsMoveAndRestoreAGuest(t *testing.T) {
+	s := newSite(t)
+	if _, err := s.Wait(time.Minute, "the guest on "+hostA, func(st api.Status) bool { return len(st.Guests) == 1 && st.Guests[0].Owner == hostA }); err != nil {
+		t.Fatal(err)
+	}
+	boot := s.runsOnlyOn(hostA)
+	same := func(what, host string) {
+		t.Helper()
+		if b := s.runsOnlyOn(host); b != boot {
+			t.Errorf("%s: the guest was started at %s; want %s, as before", what, b, boot)
+		}
+	}
+	if out, err := s.move(hostB); err != nil || strings.Contains(out, "the log decides") {
+		t.Fatalf("%s: %v; want it moved, and never in doubt", out, err)
+	}
+	same("moved", hostB)
+	if _, err := s.run(hostB, "touch /run/xen/slow"); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := s.move(hostA); err == nil || !strings.Contains(out, "rolled back") {
+		t.Errorf("xl takes longer than the budget: %s; want the move rolled back", out)
+	}
+	same("rolled back", hostB)
+	if err := s.Bed.Host(hostB).PowerCut(); err != nil {
+		t.Fatal(err)
+	}
+	if b := s.runsOnlyOn(hostA); b == boot {
+		t.Error("the guest runs on after its host lost power; want it started anew")
+	}
+}

@@ -65,7 +65,7 @@ func TestARemovedHostHasNoPartInTheSite(t *testing.T) {
 	if r := l.try(hostOrder("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "c", Epoch: 1, Reason: "test"}}); r.Code != replicated.NotInService {
 		t.Errorf("Assign to a removed host = %+v; want %s", r, replicated.NotInService)
 	}
-	l.do(operator, replicated.Command{AddHost: &replicated.AddHost{RegisterHost: replicated.RegisterHost{Name: "c", Role: replicated.Server, MemoryMiB: 4096}, LogAddresses: []string{"10.0.0.3:7001"}}})
+	l.do(operator, replicated.Command{AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: "c", Role: replicated.Server, MemoryMiB: 4096}, LogAddresses: []string{"10.0.0.3:7001"}}})
 	if got := l.state.Hosts["c"]; got.Service != replicated.InService || len(got.LogAddresses) != 1 {
 		t.Errorf("after AddHost host c is %+v; want it in service, with its address", got)
 	}

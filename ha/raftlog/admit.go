@@ -61,6 +61,9 @@ func (l *Log) admit(r *replica, m store.Member, q question) (joined, refused str
 	if state.Hosts[m.Name()].Service == replicated.Removed {
 		return "", fmt.Sprintf("host %s was removed from the site: `bumpless host add %s` takes it in again", m.Name(), m.Name())
 	}
+	if _, member := state.Hosts[m.Name()]; !member && state.Config.Revision > 0 {
+		return "", fmt.Sprintf("host %s is not a member of the site: add it to the configuration, then run `bumpless host add %s`", m.Name(), m.Name())
+	}
 	if state.Hosts[m.Name()].Sleep == replicated.Asleep {
 		return "", fmt.Sprintf("host %s is being switched off, to save power: `bumpless resume %s` takes it back into service", m.Name(), m.Name())
 	}

@@ -64,6 +64,10 @@ const (
 	snapshotsKept    = 2
 )
 
+// entriesPerRequest bounds what a lagging follower is sent at once. The request must arrive within one election
+// timeout, and an entry may hold a whole configuration: eight of 256 KiB take 170 ms at 100 Mbit/s.
+const entriesPerRequest = 8
+
 // Log is this host's part in the site's log, for as long as the daemon lives. Its disk may
 // fail and come back meanwhile.
 type Log struct {

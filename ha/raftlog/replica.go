@@ -104,6 +104,7 @@ func (l *Log) raftConfig(self store.Member) *raft.Config {
 	rc.LeaderLeaseTimeout = l.cfg.Election / 2
 	rc.CommitTimeout = min(rc.CommitTimeout, l.cfg.Election/10)
 	rc.SnapshotInterval, rc.SnapshotThreshold, rc.TrailingLogs = snapshotEvery, snapshotCommands, trailingCommands
+	rc.MaxAppendEntries = entriesPerRequest
 	rc.ShutdownOnRemove = false
 	return rc
 }

@@ -51,8 +51,10 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, refusal
 	}
 	switch {
+	case c.SetConfig != nil:
+		return 0, s.setConfig(*c.SetConfig, c.By)
 	case c.RegisterHost != nil:
-		return 0, s.registerHost(*c.RegisterHost, c.By)
+		return 0, s.setHost(*c.RegisterHost, c.By)
 	case c.RegisterGuest != nil:
 		return 0, s.registerGuest(*c.RegisterGuest, c.By)
 	case c.SetWanted != nil:
@@ -145,33 +147,6 @@ func ClipTo(most int, text string) string {
 		return text
 	}
 	return strings.ToValidUTF8(text[:most-3], "") + "..." // a cut rune is dropped
-}
-
-func (s *State) registerHost(c RegisterHost, by Requester) *Refusal {
-	if c.Role != Server && c.Role != Witness {
-		return refuse(Malformed, "host %s has the role %q; a host is a server or a witness", c.Name, c.Role)
-	}
-	if c.MemoryMiB < 0 {
-		return refuse(Malformed, "host %s has %d MiB for guests", c.Name, c.MemoryMiB)
-	}
-	if s.Level < 2 {
-		c.Hypervisor = "" // releases of level 1 know one only
-	}
-	h, known := s.Hosts[c.Name]
-	if known && h.Role == c.Role && h.MemoryMiB == c.MemoryMiB && h.Hypervisor == c.Hypervisor {
-		return nil
-	}
-	if !known && len(s.Hosts) >= MaxHosts {
-		return refuse(LimitExceeded, "host %s is one more than the %d that a site may have", c.Name, MaxHosts)
-	}
-	if !known {
-		h = Host{Name: c.Name, Service: InService, By: by, Level: 1}
-	}
-	h.Role, h.MemoryMiB, h.Hypervisor = c.Role, c.MemoryMiB, c.Hypervisor
-	s.Hosts[c.Name] = h
-	s.Generation++
-	s.note(by, Record{Host: c.Name, What: fmt.Sprintf("%s %s registered", c.Role, c.Name)})
-	return nil
 }
 
 func (s *State) registerGuest(c RegisterGuest, by Requester) *Refusal {

@@ -3,14 +3,17 @@ package replicated
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"unicode"
 	"unicode/utf8"
 )
 
 // Bounds on encoded values, checked before anything is decoded.
 const (
-	MaxCommandBytes = 64 << 10
-	MaxStateBytes   = 64 << 20 // a state at all its bounds has 38 MiB
+	// MaxCommandBytes has room for a SetConfig with 256 KiB of YAML in which JSON escapes every second byte. A
+	// forwarded command must also fit into the body of an API request.
+	MaxCommandBytes = 768 << 10
+	MaxStateBytes   = 64 << 20 // a state at all its bounds has 48 MiB
 )
 
 // Encode returns the JSON of a command, with the present version.
@@ -133,6 +136,16 @@ const (
 func (c Command) strings() (names []string, texts []text) {
 	texts = []text{{"the caller's name", c.By.Name}, {"the caller's role", c.By.Role}, {"the caller's boot", c.Boot}}
 	switch {
+	case c.SetConfig != nil:
+		names, texts = slices.Clone(c.SetConfig.Remove), append(texts, text{"the comment", c.SetConfig.Comment})
+		for _, h := range c.SetConfig.Hosts {
+			names, texts = append(names, h.Name), append(texts, text{"a host's hypervisor", h.Hypervisor})
+		}
+		for _, d := range c.SetConfig.Define {
+			names = append(names, d.Name)
+			texts = append(texts, text{"a guest's group", d.Group}, text{"a guest's preferred host", d.Preferred},
+				text{"a guest's hypervisor", d.Hypervisor}, text{"the host of a guest's disks", d.DiskHost})
+		}
 	case c.RegisterHost != nil:
 		names = []string{c.RegisterHost.Name}
 	case c.RegisterGuest != nil:

@@ -9,6 +9,15 @@ import (
 )
 
 var everyCommand = []Command{
+	{SetConfig: &SetConfig{
+		Base:     1,
+		Settings: "name: s",
+		Timing:   testTiming,
+		Hosts:    []HostSpec{{Name: "a", Role: Server, MemoryMiB: 4096}},
+		Define:   []DefineGuest{{GuestSpec: GuestSpec{Name: "g", MemoryMiB: 512, Group: "p"}, Definition: "name: g", WantRunning: true}},
+		Remove:   []string{"main2"},
+		Comment:  "bay 2",
+	}},
 	{RegisterHost: &RegisterHost{Name: "a", Role: Server, MemoryMiB: 4096}},
 	{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g", Spec: "g", MemoryMiB: 512, Group: "p", BudgetMs: 300, Preferred: "a"}, WantRunning: true}},
 	{SetWanted: &SetWanted{Guest: "g", WantRunning: true}},
@@ -53,7 +62,7 @@ func TestAStateComesBackAsItWas(t *testing.T) {
 
 func TestDecodersRefuseWhatIsTooLongOrTooNew(t *testing.T) {
 	tests := []struct{ name, err, want string }{
-		{"a long command", errorOf(DecodeCommand(make([]byte, MaxCommandBytes+1))), "at most 65536"},
+		{"a long command", errorOf(DecodeCommand(make([]byte, MaxCommandBytes+1))), "at most 786432"},
 		{"a broken command", errorOf(DecodeCommand([]byte(`{"assign":`))), "decode command"},
 		{"a long state", errorOf(DecodeState(make([]byte, MaxStateBytes+1))), "at most 67108864"},
 		{"a state of a later release", errorOf(DecodeState([]byte(`{"version":2}`))), "update this host"},
@@ -170,6 +179,15 @@ func TestTheLargestStateCanBeRead(t *testing.T) {
 		}
 		s.Moves[name] = m
 	}
+	s.Config.Settings = worst(MaxSettings)
+	change := ConfigChange{By: Requester{Name: worst(MaxText), Role: worst(MaxText)}, Comment: worst(MaxText)}
+	for range 2 * MaxGuests {
+		change.Guests = append(change.Guests, GuestChange{Name: worst(MaxGuestName), Kind: GuestRemoved})
+	}
+	for range MaxConfigHistory {
+		s.Config.History = append(s.Config.History, change)
+	}
+	s.Config.History[0].PreviousSettings = worst(max(MaxConfigHistoryBytes, MaxSettings+MaxGuests*MaxDefinition))
 	for range MaxPastMoves {
 		s.PastMoves = append(s.PastMoves, s.Moves["0"])
 	}

@@ -32,6 +32,7 @@ type Command struct {
 	// certificate would say that no copy exists, and mean itself.
 	Boot string `json:"boot,omitempty"`
 
+	SetConfig        *SetConfig        `json:"set_config,omitempty"`
 	RegisterHost     *RegisterHost     `json:"register_host,omitempty"`
 	RegisterGuest    *RegisterGuest    `json:"register_guest,omitempty"`
 	SetWanted        *SetWanted        `json:"set_wanted,omitempty"`
@@ -74,12 +75,7 @@ type Command struct {
 
 // RegisterHost enters or updates a host from the site file. Registering the
 // same host again changes nothing and is not an error.
-type RegisterHost struct {
-	Name       string `json:"name"`
-	Role       Role   `json:"role"`
-	MemoryMiB  int    `json:"memory_mib"`
-	Hypervisor string `json:"hypervisor,omitempty"`
-}
+type RegisterHost = HostSpec
 
 // RegisterGuest enters or updates a guest from the site file. Wanted counts
 // only the first time: later the operator's last order stands.

@@ -55,13 +55,17 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 		return refuse(Stale, "guest %s was removed meanwhile", c.Name)
 	}
 	former := g
-	if g.Running == "" && len(g.MayRun) > 0 {
+	switch {
+	case g.Running == c.Definition:
+		former.startsAnew() // the change that was pending is undone
+	case g.Running == "" && len(g.MayRun) > 0 && g.Definition != c.Definition:
 		former.Running, former.RunningMiB, former.RunningDevice, former.RunningLocalDisk = cmp.Or(g.Definition, c.Former), g.MemoryMiB, g.HostDevice, g.LocalDisk
 	}
 	if refusal := s.enterGuest(c.GuestSpec, c.WantRunning); refusal != nil {
 		return refusal
 	}
 	g = s.Guests[c.Name]
+	changed := g.Definition != c.Definition
 	g.Definition, g.Defined = c.Definition, s.Index
 	if !known && c.LocalDisk {
 		g.DiskHost = c.DiskHost
@@ -69,7 +73,7 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	g.Running, g.RunningMiB, g.RunningDevice, g.RunningLocalDisk = former.Running, former.RunningMiB, former.RunningDevice, former.RunningLocalDisk
 	s.Guests[c.Name] = g
 	what := fmt.Sprintf("guest %s defined, budget %d ms", c.Name, c.BudgetMs)
-	if g.Running != "" {
+	if changed && g.Running != "" {
 		what = fmt.Sprintf("guest %s defined anew: its hardware changes when it is started the next time", c.Name)
 	}
 	s.note(by, Record{Guest: c.Name, What: what})

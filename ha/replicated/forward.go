@@ -10,7 +10,7 @@ func MayForward(s State, host string, c Command) bool {
 	if c.By.Role != RoleHost {
 		return c.BeginMove != nil || c.SetMaintenance != nil || c.SetWanted != nil || c.RevokeCertificate != nil ||
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil ||
-			c.DefineGuest != nil || c.RemoveGuest != nil || c.SetPower != nil || c.SetPause != nil || c.UseReplica != nil || c.RequestSnapshot != nil
+			c.SetConfig != nil || c.DefineGuest != nil || c.RemoveGuest != nil || c.SetPower != nil || c.SetPause != nil || c.UseReplica != nil || c.RequestSnapshot != nil
 	}
 	if c.By.Name != host {
 		return false

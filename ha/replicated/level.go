@@ -25,6 +25,7 @@ var kindsOfCommand = []struct {
 	level int
 	set   func(Command) bool
 }{
+	{1, func(c Command) bool { return c.SetConfig != nil }},
 	{1, func(c Command) bool { return c.RegisterHost != nil }},
 	{1, func(c Command) bool { return c.RegisterGuest != nil }},
 	{1, func(c Command) bool { return c.SetWanted != nil }},

@@ -5,7 +5,7 @@ import "slices"
 // AddHost takes a host into the site, for the first time or again. The addresses are those
 // of the site file where the order was given, so that the others' files need not change.
 type AddHost struct {
-	RegisterHost
+	HostSpec
 	LogAddresses []string `json:"log_addresses,omitempty"`
 	APIAddresses []string `json:"api_addresses,omitempty"`
 }
@@ -21,7 +21,7 @@ func (s *State) addHost(c AddHost, by Requester) *Refusal {
 	if len(c.LogAddresses) > MaxAddresses || len(c.APIAddresses) > MaxAddresses {
 		return refuse(Malformed, "host %s has more than %d addresses", c.Name, MaxAddresses)
 	}
-	if refused := s.registerHost(c.RegisterHost, by); refused != nil {
+	if refused := s.setHost(c.HostSpec, by); refused != nil {
 		return refused
 	}
 	h := s.Hosts[c.Name]

@@ -53,6 +53,7 @@ type State struct {
 	Generation uint64 `json:"generation"`
 	// Level is the site's feature level, see MaxLevel.
 	Level  int              `json:"level"`
+	Config Config           `json:"config"`
 	Hosts  map[string]Host  `json:"hosts"`
 	Guests map[string]Guest `json:"guests"`
 	// Revocations are certificates that every daemon refuses, at most MaxRevoked.

@@ -213,7 +213,7 @@ func (w *World) restore() {
 		if s := state.Hosts[h.name]; s.Service != replicated.InService {
 			again = true
 			w.order(replicated.Command{By: by, SetMaintenance: &replicated.SetMaintenance{Host: h.name}})
-			w.order(replicated.Command{By: by, AddHost: &replicated.AddHost{RegisterHost: registration(h)}})
+			w.order(replicated.Command{By: by, AddHost: &replicated.AddHost{HostSpec: registration(h)}})
 		}
 	}
 	for _, name := range siteGuests {

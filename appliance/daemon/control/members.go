@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
@@ -106,6 +107,6 @@ func (b *Backend) hostOfFile(name string) (*replicated.AddHost, error) {
 		}
 		return nil, &api.Refusal{Code: "membership", Text: fmt.Sprintf("the site file %s of host %s names no host %s, but %s: add it there first", b.SiteFile, b.Self, name, strings.Join(names, ", "))}
 	}
-	return &replicated.AddHost{RegisterHost: replicated.RegisterHost{Name: h.Name, Role: replicated.Role(h.Role), MemoryMiB: h.MemoryForGuestsMiB},
+	return &replicated.AddHost{HostSpec: replicated.HostSpec{Name: h.Name, Role: replicated.Role(h.Role), MemoryMiB: h.MemoryForGuestsMiB, Hypervisor: instances.LogName(h.Hypervisor)},
 		LogAddresses: lan.WithPort(h.ControlAddresses(), h.RaftPort), APIAddresses: lan.WithPort(h.ControlAddresses(), h.APIPort)}, nil
 }

@@ -1,0 +1,312 @@
+package replicated
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// Bounds of the configuration.
+const (
+	MaxSettings      = 256 << 10 // bytes of Config.Settings
+	MaxConfigHistory = 64        // entries of Config.History
+	// MaxConfigHistoryBytes bounds the previous texts in Config.History. The newest entry is kept whatever its size.
+	MaxConfigHistoryBytes = 1 << 20
+)
+
+// Config is the site's configuration, apart from the guests: the text of each guest is its Guest.Definition. Only
+// SetConfig changes either.
+type Config struct {
+	// Revision counts the changes of the settings and of the guests. It is 0 before the first one.
+	Revision uint64 `json:"revision"`
+	// Settings is the YAML of everything but the guests. This package does not read it.
+	Settings string `json:"settings,omitempty"`
+	// Timing is the timing section of Settings, with its defaults filled in.
+	Timing Timing `json:"timing,omitzero"`
+	// History holds the latest changes, oldest first and without gaps. It is never modified in place.
+	History []ConfigChange `json:"history,omitempty"`
+}
+
+// Timing holds the site's lease timing. Package agent documents the effect of each field.
+type Timing struct {
+	LeaseMs           int `json:"lease_ms"`
+	LeaderLeaseMs     int `json:"leader_lease_ms"`
+	ClockDriftPPM     int `json:"clock_drift_ppm"`
+	WatchdogTimeoutMs int `json:"watchdog_timeout_ms"`
+	ResetTimeMs       int `json:"reset_time_ms"`
+	PetIntervalMs     int `json:"pet_interval_ms"`
+	ElectionMs        int `json:"election_ms"`
+}
+
+// HostSpec is the part of a host's configuration that the replicated state decides by.
+type HostSpec struct {
+	Name string `json:"name"`
+	Role Role   `json:"role"`
+	// MemoryMiB is the memory set aside for guests; 0 is unknown.
+	MemoryMiB int `json:"memory_mib"`
+	// Hypervisor is as in Host.
+	Hypervisor string `json:"hypervisor,omitempty"`
+}
+
+// SetConfig changes the configuration atomically: if any part is refused, nothing changes. A command that changes
+// nothing succeeds and does not raise Config.Revision.
+type SetConfig struct {
+	// Base is the Config.Revision that the change was made against. Any other is refused as Stale.
+	Base uint64 `json:"base"`
+	// Settings replaces Config.Settings; "" keeps them, and Timing and Hosts are then ignored. The first revision
+	// needs settings.
+	Settings string `json:"settings,omitempty"`
+	Timing   Timing `json:"timing,omitzero"`
+	// Hosts lists every host in Settings. The first revision makes all of them members. Later revisions update the
+	// members and must list all of them; a new name becomes a member through AddHost.
+	Hosts []HostSpec `json:"hosts,omitempty"`
+	// Define adds or changes guests. Guests that are named neither here nor in Remove stay as they are.
+	Define []DefineGuest `json:"define,omitempty"`
+	// Remove names guests to remove. Each must be stopped. Their disks stay.
+	Remove  []string `json:"remove,omitempty"`
+	Comment string   `json:"comment,omitempty"`
+}
+
+// ConfigChange describes how a revision differs from the one before, and holds the texts that it replaced.
+type ConfigChange struct {
+	Revision uint64    `json:"revision"`
+	By       Requester `json:"by"`
+	Comment  string    `json:"comment,omitempty"`
+	// SettingsChanged reports whether the text of the settings changed. PreviousSettings is set only then.
+	SettingsChanged  bool   `json:"settings_changed,omitempty"`
+	PreviousSettings string `json:"previous_settings,omitempty"`
+	// Guests lists the guests whose definition changed, sorted by name.
+	Guests []GuestChange `json:"guests,omitempty"`
+}
+
+// GuestChange is the change of one guest's definition.
+type GuestChange struct {
+	Name string          `json:"name"`
+	Kind GuestChangeKind `json:"kind"`
+	// Previous is the definition before the change; "" for GuestAdded.
+	Previous string `json:"previous,omitempty"`
+}
+
+// GuestChangeKind is what a revision did to a guest.
+type GuestChangeKind string
+
+// Kinds of a GuestChange.
+const (
+	GuestAdded   GuestChangeKind = "added"
+	GuestChanged GuestChangeKind = "changed"
+	GuestRemoved GuestChangeKind = "removed"
+)
+
+// Summary returns what changed in one line, such as "settings changed, guest main1 added".
+func (c ConfigChange) Summary() string {
+	var parts []string
+	if c.SettingsChanged {
+		parts = append(parts, "settings changed")
+	}
+	for _, g := range c.Guests {
+		parts = append(parts, fmt.Sprintf("guest %s %s", g.Name, g.Kind))
+	}
+	if len(parts) == 0 {
+		return "defaults changed"
+	}
+	return strings.Join(parts, ", ")
+}
+
+func (c ConfigChange) textBytes() int {
+	n := len(c.PreviousSettings)
+	for _, g := range c.Guests {
+		n += len(g.Previous)
+	}
+	return n
+}
+
+// ConfigAt returns the settings and the guests' definitions, by name, as they were at a revision. ok is false for
+// revision 0, for a future revision, and for a revision that Config.History no longer reaches.
+func (s State) ConfigAt(revision uint64) (settings string, guests map[string]string, ok bool) {
+	history := s.Config.History
+	if revision == 0 || revision > s.Config.Revision || s.Config.Revision-revision > uint64(len(history)) {
+		return "", nil, false
+	}
+	settings, guests = s.Config.Settings, make(map[string]string, len(s.Guests))
+	for name, g := range s.Guests {
+		guests[name] = g.Definition
+	}
+	for _, change := range slices.Backward(history[len(history)-int(s.Config.Revision-revision):]) {
+		if change.SettingsChanged {
+			settings = change.PreviousSettings
+		}
+		for _, g := range change.Guests {
+			if g.Kind == GuestAdded {
+				delete(guests, g.Name)
+			} else {
+				guests[g.Name] = g.Previous
+			}
+		}
+	}
+	return settings, guests, true
+}
+
+func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
+	if refusal := c.check(); refusal != nil {
+		return refusal
+	}
+	if c.Base != s.Config.Revision {
+		return refuse(Stale, "the change was made against revision %d of the configuration, but revision %d is in force: "+
+			"review it with `bumpless config show` and repeat the change", c.Base, s.Config.Revision)
+	}
+	// Every step below raises Generation if, and only if, it changes something.
+	generation := s.Generation
+	change := ConfigChange{Revision: c.Base + 1, By: by, Comment: c.Comment}
+	if c.Settings != "" {
+		if refusal := s.setHosts(c.Hosts, by); refusal != nil {
+			return refusal
+		}
+		if c.Settings != s.Config.Settings {
+			change.SettingsChanged, change.PreviousSettings = true, s.Config.Settings
+		}
+		if change.SettingsChanged || c.Timing != s.Config.Timing {
+			s.Config.Settings, s.Config.Timing = c.Settings, c.Timing
+			s.Generation++
+		}
+	}
+	for _, name := range c.Remove { // before Define, to make room
+		change.Guests = append(change.Guests, GuestChange{Name: name, Kind: GuestRemoved, Previous: s.Guests[name].Definition})
+		if refusal := s.removeGuest(RemoveGuest{Guest: name}, by); refusal != nil {
+			return refusal
+		}
+	}
+	for _, d := range c.Define {
+		switch g, known := s.Guests[d.Name]; {
+		case !known:
+			change.Guests = append(change.Guests, GuestChange{Name: d.Name, Kind: GuestAdded})
+		case g.Definition != d.Definition:
+			change.Guests = append(change.Guests, GuestChange{Name: d.Name, Kind: GuestChanged, Previous: g.Definition})
+		}
+		d.PrevIndex, d.Former = s.Guests[d.Name].Defined, ""
+		if refusal := s.defineGuest(d, by); refusal != nil {
+			return refusal
+		}
+	}
+	if s.Generation != generation {
+		s.addRevision(change)
+	}
+	return nil
+}
+
+// check refuses a command that is malformed in any state. Command.check has checked its names.
+func (c SetConfig) check() *Refusal {
+	switch {
+	case c.Base == 0 && c.Settings == "":
+		return refuse(Malformed, "the first revision of the configuration has no settings")
+	case len(c.Settings) > MaxSettings || !utf8.ValidString(c.Settings):
+		return refuse(Malformed, "the settings have %d bytes: want at most %d bytes of UTF-8", len(c.Settings), MaxSettings)
+	case c.Settings != "" && (len(c.Hosts) == 0 || len(c.Hosts) > MaxHosts):
+		return refuse(Malformed, "the settings have %d hosts: want 1 to %d", len(c.Hosts), MaxHosts)
+	}
+	var hosts []string
+	for _, h := range c.Hosts {
+		hosts = append(hosts, h.Name)
+	}
+	if name, found := duplicate(hosts); found {
+		return refuse(Malformed, "host %s is listed twice", name)
+	}
+	guests := slices.Clone(c.Remove)
+	for _, d := range c.Define {
+		guests = append(guests, d.Name)
+	}
+	if name, found := duplicate(guests); found {
+		return refuse(Malformed, "guest %s is listed twice", name)
+	}
+	return nil
+}
+
+// duplicate sorts names and returns the first one that occurs twice.
+func duplicate(names []string) (name string, found bool) {
+	slices.Sort(names)
+	for i := 1; i < len(names); i++ {
+		if names[i] == names[i-1] {
+			return names[i], true
+		}
+	}
+	return "", false
+}
+
+// setHosts brings the members in line with the hosts of new settings.
+func (s *State) setHosts(specs []HostSpec, by Requester) *Refusal {
+	for _, name := range sortedKeys(s.Hosts) {
+		listed := slices.ContainsFunc(specs, func(h HostSpec) bool { return h.Name == name })
+		if !listed && s.Hosts[name].Service != Removed {
+			return refuse(NotAllowed, "host %s is a member of the site and cannot be dropped from the configuration: "+
+				"run `bumpless host remove %s` first", name, name)
+		}
+	}
+	for _, spec := range specs {
+		if refusal := spec.check(); refusal != nil {
+			return refusal
+		}
+		if _, known := s.Hosts[spec.Name]; !known && s.Config.Revision > 0 {
+			continue
+		}
+		if refusal := s.setHost(spec, by); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+func (h HostSpec) check() *Refusal {
+	if h.Role != Server && h.Role != Witness {
+		return refuse(Malformed, "host %s has the role %q; a host is a server or a witness", h.Name, h.Role)
+	}
+	if h.MemoryMiB < 0 {
+		return refuse(Malformed, "host %s has %d MiB for guests", h.Name, h.MemoryMiB)
+	}
+	return nil
+}
+
+// setHost adds a member or updates one.
+func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
+	if refusal := spec.check(); refusal != nil {
+		return refusal
+	}
+	h, known := s.Hosts[spec.Name]
+	sameKind := h.Role == spec.Role && h.Hypervisor == spec.Hypervisor
+	what := "updated"
+	switch {
+	case !known && len(s.Hosts) >= MaxHosts:
+		return refuse(LimitExceeded, "host %s is one more than the %d that a site may have", spec.Name, MaxHosts)
+	case !known:
+		h, what = Host{Name: spec.Name, Service: InService, By: by, Level: 1}, "registered"
+	case sameKind && h.MemoryMiB == spec.MemoryMiB:
+		return nil
+	case !sameKind && !s.empty(spec.Name):
+		return refuse(MayStillRun, "the role and the hypervisor of host %s cannot change while guests may run on it: "+
+			"run `bumpless drain %s` first", spec.Name, spec.Name)
+	}
+	h.Role, h.MemoryMiB, h.Hypervisor = spec.Role, spec.MemoryMiB, spec.Hypervisor
+	s.Hosts[spec.Name] = h
+	s.Generation++
+	s.note(by, Record{Host: spec.Name, What: fmt.Sprintf("%s %s %s", spec.Role, spec.Name, what)})
+	return nil
+}
+
+// addRevision makes change the newest revision and drops the oldest history beyond the bounds.
+func (s *State) addRevision(change ConfigChange) {
+	slices.SortFunc(change.Guests, func(a, b GuestChange) int { return strings.Compare(a.Name, b.Name) })
+	history := s.Config.History
+	first, size := len(history), change.textBytes()
+	for first > 0 && len(history)-first+1 < MaxConfigHistory {
+		if size += history[first-1].textBytes(); size > MaxConfigHistoryBytes {
+			break
+		}
+		first--
+	}
+	s.Config.Revision = change.Revision
+	s.Config.History = append(slices.Clone(history[first:]), change)
+	what := fmt.Sprintf("configuration revision %d: %s", change.Revision, change.Summary())
+	if change.Comment != "" {
+		what += " (" + change.Comment + ")"
+	}
+	s.note(change.By, Record{What: what})
+}

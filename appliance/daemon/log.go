@@ -48,7 +48,8 @@ func (n *Node) followLog(ctx context.Context) {
 				if n.certs.note(u.State.Revocations) {
 					n.raft.Reconnect() // its connections may have been made with the revoked certificate
 				}
-				n.copies.FollowDefinitions(*u.State) // first: an action may need them
+				n.config.Follow(*u.State) // first: the actions for this state need its configuration
+				n.copies.FollowConfig()
 				n.recorder.Presence.FollowPauses(*u.State)
 				n.loop.Post(ctx, agent.StateChanged{State: *u.State})
 			}

@@ -21,6 +21,7 @@ import (
 	"bumpless/appliance/daemon/moves"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/replication"
+	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/daemon/snapshots"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
@@ -35,8 +36,9 @@ import (
 
 // Node is one host's daemon: its parts, and what connects them.
 type Node struct {
-	site    config.Site
-	self    config.Host
+	config  *siteconfig.Store
+	site    config.Site // as at the start: only for what cannot change while the daemon runs
+	self    config.Host // likewise
 	timing  agent.Timing
 	log     *slog.Logger
 	ctx     context.Context // ends with the daemon
@@ -85,7 +87,7 @@ type Options struct {
 }
 
 // Frontend serves one interface for people or programs until ctx ends.
-type Frontend func(ctx context.Context, site config.Site, self config.Host, backend api.Backend, log *slog.Logger)
+type Frontend func(ctx context.Context, cfg *config.Live, self string, backend api.Backend, log *slog.Logger)
 
 // Run is the daemon; it returns when ctx ends or something it cannot live
 // without fails. Guests live on.
@@ -96,7 +98,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	n := &Node{site: o.Site, self: self, timing: timing(o.Site.Timing), log: o.Log.With("host", self.Name), ctx: ctx, stop: cancel}
+	n := &Node{config: siteconfig.New(o.Site, o.Log), site: o.Site, self: self, timing: timing(o.Site.Timing), log: o.Log.With("host", self.Name), ctx: ctx, stop: cancel}
 	if err := n.timing.Validate(); err != nil {
 		return err
 	}
@@ -140,28 +142,28 @@ func (n *Node) build(o Options) error {
 	if err := instances.CheckHypervisor(n.self); err != nil {
 		return err
 	}
-	hypervisor := instances.NewHypervisor(n.site, n.self, n.log)
+	hypervisor := instances.NewHypervisor(n.config.Live, n.self.Name, n.log)
 	n.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(n.self.Watchdog, n.site.RunDir, binary, n.timing.WatchdogTimeout), n.timing, n.log)
-	n.fences = &fencing.Fences{Ctx: n.ctx, Log: n.log, Hosts: n.site.Hosts, Self: n.self.Name, StateDir: n.site.StateDir, Warn: n.warnings.Set}
+	n.fences = &fencing.Fences{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Warn: n.warnings.Set}
 	n.fences.Open()
 	if n.raft, err = n.openLog(tls, hypervisor); err != nil {
 		return err
 	}
 	n.loop = loop.New(agent.New(agent.Config{Self: n.self.Name, Role: replicated.Role(n.self.Role), Timing: n.timing, Boot: n.machine.boot, Fences: n.fences.Any(), Wakes: n.fences.Wakes(),
 		Automation: automation(n.site.Automation)}, clock.Now()))
-	n.cluster = cluster.New(cluster.Options{Ctx: n.ctx, Log: n.log, Site: n.site, Self: n.self.Name, Role: replicated.Role(n.self.Role), Timing: n.timing, TLS: tls,
+	n.cluster = cluster.New(cluster.Options{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Role: replicated.Role(n.self.Role), Timing: n.timing, TLS: tls,
 		Raft: n.raft, Loop: n.loop, Boot: n.machine.boot, Hardware: n.machine.hardware, WatchdogTrouble: n.watchdog.Trouble, Warn: n.warnings.Set})
 	n.fences.Loop, n.fences.Answers, n.fences.Confirm, n.fences.Term, n.fences.Members = n.loop, n.cluster.Answers, n.raft.Confirm, n.raft.Term, n.raft.Members
 	n.fences.SleepAt = func(ctx context.Context, host string) error { return n.cluster.Peer(host).Sleep(ctx) }
 	n.buildGuests(hypervisor, binary)
 	n.buildRecorder(o)
-	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Site: n.site, SiteFile: o.File, Self: n.self.Name, Timing: n.timing,
+	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, FileGuests: n.site.Guests, SiteFile: o.File, Self: n.self.Name, Timing: n.timing,
 		Cert: n.certs.files.Cert, Binary: binary, Cluster: n.cluster, Copies: n.copies, Moves: n.moves, Power: n.fences, Observers: control.Observers{
-			CPUs: &instances.CPUComparison{Host: n.copies, Servers: servers(n.site)}, Warnings: n.warnings, Hardware: monitor.NewHardware(n.site, n.self, n.machine.boot), Heard: n.heard,
+			CPUs: &instances.CPUComparison{Host: n.copies}, Warnings: n.warnings, Hardware: monitor.NewHardware(n.site, n.self, n.machine.boot), Heard: n.heard,
 			VCPUs: &monitor.VCPUWait{Copies: n.observed}, Beats: &monitor.Heartbeats{Copies: n.observed, Socket: hypervisor.HeartbeatSocket, Cycles: cycles(n.site),
 				Clock: func(ctx context.Context) string { return sensors.PTPState(ctx, n.self.HealthFixture) }}},
 		Recorder: n.recorder}
-	n.orders.Runner = &runner.Runner{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Site: n.site, Self: n.self.Name, Binary: binary, Orders: n.orders,
+	n.orders.Runner = &runner.Runner{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, Self: n.self.Name, Binary: binary, Orders: n.orders,
 		Cluster: n.cluster, Copies: n.copies, Power: n.fences, Recorder: n.recorder, Warn: n.warnings.Set, Hang: n.watchdog.Hang}
 	n.recorder.Progress = n.orders.Progress
 	return nil
@@ -174,17 +176,17 @@ func (n *Node) buildGuests(hypervisor vm.Hypervisor, binary string) {
 		n.log.Warn("begin anew: the site's move.resume_latency_ms counts", "error", err)
 	}
 	n.heard = stationbus.New(n.site, n.self.BusBridge, n.log)
-	n.partner = &replication.Partner{Self: n.self.Name, RunDir: n.site.RunDir, Hypervisor: hypervisor, ImageTool: vm.ImageTool(n.site.QEMU.Binary), State: n.loop.State}
-	n.replicas = &replication.Keeper{Ctx: n.ctx, Log: n.log, Site: n.site, Self: n.self, Hypervisor: hypervisor, State: n.loop.State, Copies: n.observed,
+	n.partner = &replication.Partner{Self: n.self.Name, Config: n.config.Live, Hypervisor: hypervisor, State: n.loop.State}
+	n.replicas = &replication.Keeper{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Hypervisor: hypervisor, State: n.loop.State, Copies: n.observed,
 		Peer: n.cluster.Peer, Say: n.say, Warn: n.warnings.Set}
-	n.snapshots = &snapshots.Service{Ctx: n.ctx, Log: n.log, Self: n.self.Name, Servers: servers(n.site), ImageTool: vm.ImageTool(n.site.QEMU.Binary), Hypervisor: hypervisor,
+	n.snapshots = &snapshots.Service{Ctx: n.ctx, Log: n.log, Self: n.self.Name, Config: n.config.Live, Hypervisor: hypervisor,
 		Cluster: n.cluster, State: n.loop.State, Copies: n.observed, ClockIsRight: snapshots.ClockIsRight}
-	n.copies = &instances.Host{ReleaseDisks: n.partner.Release, Ctx: n.ctx, Log: n.log, Loop: n.loop, Site: n.site, Self: n.self, Hypervisor: hypervisor, LeaseTime: n.timing.Lease, MayStart: n.watchdog.MayStart,
-		ResumeLatencyMs: func(guest string) int { return resumeLatencies.Keep(guest, n.site.Move.ResumeLatencyMs) }, Peer: n.cluster.Peer, Say: n.say,
+	n.copies = &instances.Host{ReleaseDisks: n.partner.Release, Ctx: n.ctx, Log: n.log, Loop: n.loop, Config: n.config.Live, Self: n.self.Name, Hypervisor: hypervisor, LeaseTime: n.timing.Lease, MayStart: n.watchdog.MayStart,
+		ResumeLatencyMs: func(guest string) int { return resumeLatencies.Keep(guest, n.config.Current().Move.ResumeLatencyMs) }, Peer: n.cluster.Peer, Say: n.say,
 		PartnersNotReady: func(ctx context.Context, guests []string) map[string]string {
 			return n.heard.UnableOf(ctx, n.loop.State(), guests)
 		}}
-	n.moves = &moves.Host{EndReplica: n.replicas.Suspend, Ctx: n.ctx, Log: n.log, Loop: n.loop, Self: n.self, Site: n.site, Binary: binary,
+	n.moves = &moves.Host{EndReplica: n.replicas.Suspend, Ctx: n.ctx, Log: n.log, Loop: n.loop, Self: n.self.Name, Config: n.config.Live, Binary: binary,
 		PrepareTimeout: n.timing.PrepareTimeout, TLS: n.certs.forGateway,
 		LastMoves: func(of func(guest string) bool, last int) []gatewayapi.Result {
 			return n.recorder.LastMoves(of, last, time.Now().UnixMilli())
@@ -209,15 +211,6 @@ func cycles(s config.Site) map[string]time.Duration {
 		}
 	}
 	return list
-}
-
-func servers(s config.Site) (names []string) {
-	for _, h := range s.Hosts {
-		if replicated.Role(h.Role) == replicated.Server {
-			names = append(names, h.Name)
-		}
-	}
-	return names
 }
 
 // armIdle opens the watchdog at start-up when no guest runs here, so that a

@@ -32,7 +32,7 @@ func (n *Node) buildRecorder(o Options) {
 		n.log.Warn("records of other hosts are not kept", "error", err)
 		authority = x509.NewCertPool()
 	}
-	n.recorder = &recorder.Recorder{Ctx: n.ctx, Log: n.log, Site: n.site, Self: n.self.Name, Loop: n.loop, Timing: n.timing,
+	n.recorder = &recorder.Recorder{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Loop: n.loop, Timing: n.timing,
 		Leader: n.raft.Leader, Others: n.cluster.Others, Peer: n.cluster.Peer, Facts: factsOf(n.self.Name, o),
 		Presence: stationbus.NewPresence(n.site, n.self, n.log), Store: store, Signer: signer, Authority: authority}
 }

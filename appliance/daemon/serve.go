@@ -66,7 +66,7 @@ func (n *Node) serve(ctx context.Context, frontends []Frontend) error {
 	wait.Go(func() { n.cluster.WatchNeighbours(ctx) })
 	wait.Go(func() { n.cluster.WatchLeadership(ctx) })
 	for _, serve := range frontends {
-		wait.Go(func() { serve(ctx, n.site, n.self, n.orders, n.log) })
+		wait.Go(func() { serve(ctx, n.config.Live, n.self.Name, n.orders, n.log) })
 	}
 	select {
 	case <-ctx.Done():
@@ -124,8 +124,7 @@ func (n *Node) listen(failed chan<- error) (*rpc.Server, error) {
 	server.Revoking(n.certs.isRevoked)
 	server.Disks(n.partner)
 	server.Snapshots(n.snapshots)
-	server.Images(&diskimage.Service{Store: &diskimage.Store{Dir: filepath.Join(n.site.StateDir, "images")}, Self: n.self.Name, Site: n.site, Servers: servers(n.site), Peer: n.cluster.Peer,
-		Parse: func(text string) (config.Guest, error) { return n.site.ParseGuest("definition", []byte(text), nil) }})
+	server.Images(&diskimage.Service{Store: &diskimage.Store{Dir: filepath.Join(n.site.StateDir, "images")}, Self: n.self.Name, Config: n.config.Live, Peer: n.cluster.Peer})
 	server.Views(n.orders)
 	server.Machine(rpc.NewLocalClient(api.MachineSocket))
 	tlsConfig, err := n.certs.files.LoadRevoking(n.certs.isRevoked)

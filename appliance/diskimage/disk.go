@@ -19,12 +19,12 @@ import (
 // use makes the disks of a new guest out of their images, on the host that the guest begins on:
 // the preferred one, or the asked one.
 func (s *Service) use(ctx context.Context, by api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
-	g, err := s.Parse(r.Definition)
+	g, err := s.Config.Current().ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
 		return refuse("malformed", "%v", err)
 	}
 	host := g.PreferredHost
-	if host == "" && slices.Contains(s.Servers, s.Self) {
+	if host == "" && slices.Contains(s.Config.Current().Servers(), s.Self) {
 		host = s.Self
 	}
 	if host == "" {

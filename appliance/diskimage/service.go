@@ -17,12 +17,9 @@ import (
 // Service answers people and other hosts about images.
 type Service struct {
 	*Store
-	Self    string
-	Site    config.Site
-	Servers []string // of the site, this one included
-	Peer    func(host string) *rpc.Client
-	// Parse a guest's definition.
-	Parse func(text string) (config.Guest, error)
+	Self   string
+	Config *config.Live
+	Peer   func(host string) *rpc.Client
 }
 
 var _ api.ImageBackend = (*Service)(nil)
@@ -39,7 +36,7 @@ func (s *Service) Images(ctx context.Context, r api.ImagesRequest) ([]api.Image,
 	if err != nil || r.Local {
 		return list, err
 	}
-	for _, host := range s.Servers {
+	for _, host := range s.Config.Current().Servers() {
 		if host == s.Self {
 			continue
 		}
@@ -68,7 +65,7 @@ func (s *Service) listOf(ctx context.Context, host string) ([]api.Image, error) 
 
 // TakeImage implements api.ImageBackend.
 func (s *Service) TakeImage(_ context.Context, _ api.Caller, i api.Image) (func(io.ReadWriteCloser), error) {
-	if !slices.Contains(s.Servers, s.Self) {
+	if !slices.Contains(s.Config.Current().Servers(), s.Self) {
 		return nil, refuse("not-in-service", "host %s runs no guests and keeps no images: ask a server", s.Self)
 	}
 	return s.Take(i)
@@ -175,7 +172,7 @@ func (s *Service) copyAround(ctx context.Context, r api.ImageRequest, tell func(
 		return err
 	}
 	var errs []error
-	for _, host := range s.Servers {
+	for _, host := range s.Config.Current().Servers() {
 		if host == s.Self {
 			continue
 		}
@@ -199,7 +196,7 @@ func (s *Service) copyAround(ctx context.Context, r api.ImageRequest, tell func(
 
 // copyTo a host, at the pace that its LAN has left.
 func (s *Service) copyTo(ctx context.Context, host string, i api.Image, tell func(api.ImageLine)) error {
-	at, known := s.Site.Host(host)
+	at, known := s.Config.Current().Host(host)
 	if !known {
 		return fmt.Errorf("this host's site file does not have it")
 	}
@@ -209,7 +206,7 @@ func (s *Service) copyTo(ctx context.Context, host string, i api.Image, tell fun
 	}
 	defer to.Close()
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // whoever follows the copy has gone
-	pacer := rpc.Pace(to.Socket, at, s.Site.Links)
+	pacer := rpc.Pace(to.Socket, at, s.Config.Current().Links)
 	defer pacer.Close()
 	return Send(to, i, s.Path(i), everySecond(api.ImageLine{Host: host, Phase: "copy", Total: i.Bytes}, tell))
 }

@@ -88,7 +88,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 		return
 	}
 	open := func(who config.User) console.Appliance { return m.warned(m.siteConsole(site, host, who, p)) }
-	console.ServeAppliance(ctx, p.device, host.Console.Baud, console.NewLogin(site, host, m.log), open, m.log)
+	console.ServeAppliance(ctx, p.device, host.Console.Baud, console.NewLogin(config.NewLive(site), host.Name, m.log), open, m.log)
 }
 
 // siteConsole of a host that belongs to a site, for a person or for whoever sits there.

@@ -14,7 +14,7 @@ import (
 
 func loginOfTwo(log io.Writer) *session {
 	site := config.Site{Users: []config.User{{Name: "alice", Role: "ENGINEER", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
-	return &session{entrance: entrance{login: NewLogin(site, config.Host{Name: "host-a"}, slog.New(slog.NewTextHandler(log, nil)))}}
+	return &session{entrance: entrance{login: NewLogin(config.NewLive(site), "host-a", slog.New(slog.NewTextHandler(log, nil)))}}
 }
 
 // A VIEWER guesses four times at an ENGINEER's password, logs in as himself, and goes on.

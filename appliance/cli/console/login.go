@@ -14,21 +14,21 @@ import (
 // Login lets people say who they are before a port takes their commands. It outlives the
 // sessions of its port: who unplugs the cable gets no new tries.
 type Login struct {
-	site config.Site
-	host string
-	idle time.Duration // without a command ends a session; 0: none does
-	log  *slog.Logger
+	config *config.Live
+	host   string
+	idle   time.Duration // without a command ends a session; 0: none does
+	log    *slog.Logger
 
 	tries tries
 }
 
 // NewLogin for a host's port; nil where the site has no people: whoever sits there is
 // taken for granted.
-func NewLogin(site config.Site, host config.Host, log *slog.Logger) *Login {
-	if len(site.Users) == 0 {
+func NewLogin(cfg *config.Live, host string, log *slog.Logger) *Login {
+	if len(cfg.Current().Users) == 0 {
 		return nil
 	}
-	return &Login{site: site, host: host.Name, idle: time.Duration(host.Console.LogoutS) * time.Second, log: log}
+	return &Login{config: cfg, host: host, idle: time.Duration(cfg.Host(host).Console.LogoutS) * time.Second, log: log}
 }
 
 // tries are the wrong passwords in a row at one port. The port is the last way in, so
@@ -95,7 +95,7 @@ func (s *session) identify(ctx context.Context, line string, err error) {
 // check a password. It takes a moment, so that the session goes on meanwhile.
 func (s *session) check(out io.Writer, name, password string) int {
 	l := s.login
-	who, ok := l.site.LogIn(name, password)
+	who, ok := l.config.Current().LogIn(name, password)
 	if !ok {
 		l.tries = l.tries.failed(time.Now())
 		l.log.Warn("serial console: a log-in failed", "name", name, "in_a_row", l.tries.wrong, "locked_for", l.tries.locked(time.Now()).Round(time.Second))

@@ -20,7 +20,8 @@ func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
 	p := newPTY(t)
 	site := config.Site{Site: "north", Users: []config.User{{Name: "alice", Role: "OPERATOR", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	login := NewLogin(site, config.Host{Name: "host-a", Console: config.Console{LogoutS: logoutS}}, log)
+	site.Hosts = []config.Host{{Name: "host-a", Console: config.Console{LogoutS: logoutS}}}
+	login := NewLogin(config.NewLive(site), "host-a", log)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {

@@ -179,7 +179,7 @@ func (s *session) greet() {
 	s.warned, s.person, s.entry = "", "", entry{}
 	if s.outside() {
 		s.offer = offer{}
-		s.say("\nBumpless, site %s\n", s.login.site.Site)
+		s.say("\nBumpless, site %s\n", s.login.config.Current().Site.Site)
 	} else {
 		s.offer = s.offers(config.User{})
 		s.say("\n%s\n", s.greeting)

@@ -29,7 +29,7 @@ func (m *Member) AskLease(a agent.AskLease) {
 	if leader := m.Raft.Leader(); leader == m.Self {
 		got = m.serveLease(ctx, m.Self, request) // of the same site file
 	} else {
-		desks := leaseDesks{relayAfter: max(relayAfter, config.Ms(m.Site.Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
+		desks := leaseDesks{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 			return m.Peer(host).Lease(ctx, r)
 		}}
 		answer, err := desks.lease(ctx, request)

@@ -17,7 +17,7 @@ import (
 type Options struct {
 	Ctx    context.Context // ends with the daemon
 	Log    *slog.Logger
-	Site   config.Site
+	Config *config.Live
 	Self   string // this host
 	Role   replicated.Role
 	Timing agent.Timing
@@ -46,7 +46,7 @@ type Member struct {
 
 // New Member; its log is open.
 func New(o Options) *Member {
-	m := &Member{Options: o, peers: newPeers(o.Site, o.Self, o.TLS)}
+	m := &Member{Options: o, peers: newPeers(o.Config.Current().Site, o.Self, o.TLS)}
 	m.gate = m.newOrderGate()
 	return m
 }

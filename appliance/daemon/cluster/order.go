@@ -14,7 +14,7 @@ import (
 // Order enters a person's order into the log; a refusal says why. It returns when this
 // host has applied it.
 func (m *Member) Order(ctx context.Context, c replicated.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, m.Site.Timing.Patience(ProposeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
 	r, err := m.enter(ctx, c, false)
 	if errors.Is(err, errNotEntered) {
@@ -35,7 +35,7 @@ func (m *Member) Order(ctx context.Context, c replicated.Command) error {
 func (m *Member) StateForOrder(ctx context.Context) (replicated.State, error) {
 	state := m.NewestState(ctx)
 	if m.Raft.Leader() == "" {
-		return state, &api.Refusal{Code: "no-leader", Text: raftlog.NoLeader(len(m.Site.Hosts))}
+		return state, &api.Refusal{Code: "no-leader", Text: raftlog.NoLeader(len(m.Config.Current().Hosts))}
 	}
 	return state, nil
 }
@@ -45,7 +45,7 @@ func (m *Member) StateForOrder(ctx context.Context) (replicated.State, error) {
 // it. When the leader does not answer, what is known here has to do; the log
 // judges every order once more.
 func (m *Member) NewestState(ctx context.Context) replicated.State {
-	ctx, cancel := context.WithTimeout(ctx, m.Site.Timing.Patience(ProposeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
 	if leader := m.AwaitLeader(ctx); leader != "" && leader != m.Self {
 		if s, err := m.Peer(leader).Status(ctx); err == nil {

@@ -24,7 +24,7 @@ type orderGate struct {
 }
 
 func (m *Member) newOrderGate() *orderGate {
-	return &orderGate{term: m.Raft.Term, state: m.Raft.State, propose: m.Raft.Propose, mayLeave: m.Raft.MayLeave, wait: m.Site.Timing.Patience(ProposeTimeout),
+	return &orderGate{term: m.Raft.Term, state: m.Raft.State, propose: m.Raft.Propose, mayLeave: m.Raft.MayLeave, wait: m.Config.Current().Timing.Patience(ProposeTimeout),
 		silent: func() []string { return m.SilentServers(context.Background(), m.Self) }}
 }
 

@@ -23,7 +23,7 @@ var errNotEntered = errors.New("not entered into the log")
 // CarryProposal enters the command into the log. Only a fate that is certain is
 // reported: a refusal, or a command that never entered.
 func (m *Member) CarryProposal(a agent.Propose) {
-	ctx, cancel := context.WithTimeout(m.Ctx, m.Site.Timing.Patience(ProposeTimeout))
+	ctx, cancel := context.WithTimeout(m.Ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
 	a.Command.By.AtMs = time.Now().UnixMilli()
 	result, err := m.enter(ctx, a.Command, a.LocalOnly)
@@ -55,7 +55,7 @@ func (m *Member) enter(ctx context.Context, c replicated.Command, localOnly bool
 		}
 		return r, err
 	case leader == "":
-		return replicated.Result{}, fmt.Errorf("%w: %s", errNotEntered, raftlog.NoLeader(len(m.Site.Hosts)))
+		return replicated.Result{}, fmt.Errorf("%w: %s", errNotEntered, raftlog.NoLeader(len(m.Config.Current().Hosts)))
 	}
 	return m.enterThrough(ctx, leader, c)
 }

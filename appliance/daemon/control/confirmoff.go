@@ -59,7 +59,7 @@ const goneEvery = 5 * time.Millisecond
 
 // awaitGone waits until the log holds no copy on the host any more.
 func (b *Backend) awaitGone(ctx context.Context, host string) error {
-	ctx, cancel := context.WithTimeout(ctx, b.Site.Timing.Patience(cluster.ProposeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))
 	defer cancel()
 	for {
 		if !mayRunOn(b.Loop.State(), host) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -43,19 +42,16 @@ func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by ap
 	if r.Change == api.AddGuest && r.Guest != "" {
 		return api.Accepted{}, refuse(replicated.Malformed, "guest %.80q: a new guest has its name in its definition", r.Guest) // it would hide one whose disks the new one takes
 	}
-	others := b.others(state, r.Guest)
-	g, err := b.Site.ParseGuest(r.File, []byte(r.Definition), others)
+	others := b.others(r.Guest)
+	g, err := b.Config.Current().ParseGuest(r.File, []byte(r.Definition), others)
 	if err != nil {
 		return api.Accepted{}, refuse(replicated.Malformed, "%v", err)
 	}
 	if r.Change == api.EditGuest && g.Name != r.Guest {
 		return api.Accepted{}, refuse(replicated.Malformed, "the definition is of guest %s, not of %s: a guest keeps its name", g.Name, r.Guest)
 	}
-	if err := mayGive(by, b.known(state, r.Guest), g); err != nil {
+	if err := mayGive(by, b.known(r.Guest), g); err != nil {
 		return api.Accepted{}, err
-	}
-	if in, _ := b.inSiteFile(g.Name); in.HeartbeatMs != g.HeartbeatMs || !reflect.DeepEqual(in.Streams, g.Streams) {
-		return api.Accepted{}, refuse(replicated.Malformed, "guest %s: streams and heartbeat_ms are watched for guests of the site file only, as it has them: define the guest there, or leave them out", g.Name)
 	}
 	if state.Level < replicated.PauseLevel && slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.Vhost }) {
 		return api.Accepted{}, refuse(replicated.UpdateRequired, "guest %s: vhost needs the feature level %d, the site has %d: update every host first", g.Name, replicated.PauseLevel, state.Level)
@@ -83,12 +79,12 @@ func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by ap
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
-	for _, partner := range b.Site.StopNeedlessly(g, others) {
+	for _, partner := range b.Config.Current().StopNeedlessly(g, others) {
 		plan = append(plan, fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: say when_isolated: run (`bumpless guest edit %s`)", partner, partner))
 	}
-	if kept := b.Site.Move.MarginMs + b.Site.Move.ResumeLatencyMs; g.BudgetMs <= kept {
+	if kept := b.Config.Current().Move.MarginMs + b.Config.Current().Move.ResumeLatencyMs; g.BudgetMs <= kept {
 		plan = append(plan, fmt.Sprintf("it is not moved within %d ms: %d ms of a budget are kept as move.margin_ms, and %d ms for its resume until moves have measured that: say more than %d",
-			g.BudgetMs, b.Site.Move.MarginMs, b.Site.Move.ResumeLatencyMs, kept))
+			g.BudgetMs, b.Config.Current().Move.MarginMs, b.Config.Current().Move.ResumeLatencyMs, kept))
 	}
 	a := api.Accepted{Text: defined(state, r, g, define.WantRunning), Plan: plan}
 	if r.DryRun {
@@ -111,38 +107,23 @@ func defined(s replicated.State, r api.GuestRequest, g config.Guest, starts bool
 	return fmt.Sprintf("guest %s is part of the site: `bumpless start %s` starts it", g.Name, g.Name)
 }
 
-// others are the site's guests but one, as far as they can be read.
-func (b *Backend) others(s replicated.State, but string) (list []config.Guest) {
-	for _, name := range slices.Sorted(maps.Keys(s.Guests)) {
-		if name == but {
-			continue
-		}
-		if text := s.Guests[name].Definition; text != "" {
-			if g, err := b.Site.ParseGuest(name, []byte(text), nil); err == nil {
-				list = append(list, g)
-			}
-		} else if g, is := b.inSiteFile(name); is {
-			list = append(list, g)
-		}
-	}
-	return list
+// others returns the newest definitions of all guests except one.
+func (b *Backend) others(except string) []config.Guest {
+	return slices.DeleteFunc(slices.Clone(b.Config.Current().Guests), func(g config.Guest) bool { return g.Name == except })
 }
 
-// known is a guest as it is defined now; one without fields where there is none.
-func (b *Backend) known(s replicated.State, name string) config.Guest {
-	all := b.others(s, "")
-	if i := slices.IndexFunc(all, func(g config.Guest) bool { return g.Name == name }); i >= 0 {
-		return all[i]
-	}
-	return config.Guest{}
+// known returns the newest definition of the named guest, or the zero Guest.
+func (b *Backend) known(name string) config.Guest {
+	g, _ := b.Config.Current().Guest(name)
+	return g
 }
 
 func (b *Backend) inSiteFile(name string) (config.Guest, bool) {
-	i := slices.IndexFunc(b.Site.Guests, func(g config.Guest) bool { return g.Name == name })
+	i := slices.IndexFunc(b.FileGuests, func(g config.Guest) bool { return g.Name == name })
 	if i < 0 {
 		return config.Guest{}, false
 	}
-	return b.Site.Guests[i], true
+	return b.FileGuests[i], true
 }
 
 // whoCanRun asks each server. A guest that none can run is refused. A new guest with local disks
@@ -151,7 +132,7 @@ func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replica
 	var able, withDisks, written []string
 	fresh := define.PrevIndex == 0 && define.Former == ""
 	devices := map[string]api.GuestCheck{} // by host
-	for _, host := range b.CPUs.Servers {
+	for _, host := range b.Config.Current().Servers() {
 		check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: define.Definition, New: fresh, DisksPending: dryRun})
 		if unfit := unfitDisks(host, g.Name, check, define.WantRunning); unfit != nil {
 			return plan, unfit
@@ -233,16 +214,16 @@ func unfitDisks(host, guest string, check api.GuestCheck, starts bool) error {
 // lacks refuses a move to a host that could not run the guest. A host that does not answer is
 // judged by its daemon when the move comes.
 func (b *Backend) lacks(ctx context.Context, host string, g replicated.Guest) error {
-	text := g.Runs()
-	if text == "" {
-		in, _ := b.inSiteFile(g.Name)
-		written, err := in.Definition()
-		if err != nil {
-			return err
-		}
-		text = string(written)
+	guests := b.Config.Current().Instances()
+	i := slices.IndexFunc(guests, func(c config.Guest) bool { return c.Name == g.Name })
+	if i < 0 {
+		return nil // the destination refuses a guest that it does not know
 	}
-	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: text})
+	text, err := guests[i].Definition()
+	if err != nil {
+		return err
+	}
+	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: string(text)})
 	if err != nil || len(check.Missing) == 0 {
 		return nil
 	}
@@ -250,7 +231,7 @@ func (b *Backend) lacks(ctx context.Context, host string, g replicated.Guest) er
 }
 
 func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestRequest) (api.GuestCheck, error) {
-	ctx, cancel := context.WithTimeout(ctx, b.Site.Timing.Patience(instances.AskWait))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.AskWait))
 	defer cancel()
 	if host == b.Self {
 		return b.Copies.CheckGuest(ctx, r)

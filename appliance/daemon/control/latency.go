@@ -28,7 +28,7 @@ func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyReque
 	}
 	b.Log.Info("latency", "seconds", r.Seconds, "by", by.Name, "role", by.Role)
 	tell(api.LatencyLine{Phase: "measure"})
-	self, _ := b.Site.Host(b.Self) // the daemon's own
+	self, _ := b.Config.Current().Host(b.Self) // the daemon's own
 	cpus, err := b.measureLatency(ctx, self.GuestCPUs, r.Seconds)
 	if err == nil {
 		tell(api.LatencyLine{Phase: "done", CPUs: cpus, Final: true})

@@ -57,7 +57,7 @@ func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replic
 
 // runsOn tells whether the host answers that the guest runs there.
 func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, b.Site.Timing.Patience(instances.AskWait))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.AskWait))
 	defer cancel()
 	status := b.Status
 	if host != b.Self {

@@ -14,7 +14,7 @@ import (
 
 // resizeGuest edits the sizes in a guest's definition.
 func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	was := b.known(state, r.Guest)
+	was := b.known(r.Guest)
 	if was.Name == "" {
 		return api.Accepted{}, cluster.Refusal(replicated.UnknownGuest(r.Guest))
 	}

@@ -32,7 +32,7 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 
 func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWriteCloser, error) {
 	if g.Owner != b.Self {
-		host, _ := b.Site.Host(g.Owner) // one that this site file lacks has no addresses
+		host, _ := b.Config.Current().Host(g.Owner) // one that this site file lacks has no addresses
 		return b.Cluster.Peer(g.Owner).Screen(ctx, api.GuestNameRequest{Guest: g.Name}, len(host.Addresses()))
 	}
 	screen, err := b.Copies.Screen(g.Name, g.Instance)

@@ -36,7 +36,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for i := range hosts {
 		hosts[i].Votes = votes[hosts[i].Name]
 	}
-	return api.Status{Site: b.Site.Site, Host: b.Self, Leader: leader, AtMs: time.Now().UnixMilli(), Index: state.Index, LeaseLeftS: view.LeaseLeft.Seconds(),
+	return api.Status{Site: b.Config.Current().Site.Site, Host: b.Self, Leader: leader, AtMs: time.Now().UnixMilli(), Index: state.Index, LeaseLeftS: view.LeaseLeft.Seconds(),
 		LeaseShort: view.LeaseShort, WatchdogWithheld: view.Withheld, FailoverDelayS: b.Timing.FailoverDelay().Seconds(), FailoverDelay: b.Timing.ExplainFailoverDelay(),
 		Warnings: slices.Concat(b.Warnings.List(), leaseWarnings(view), b.logTrouble(), sickHosts(state), pausedGuests(state)), Notes: slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)), Hosts: hosts, Paths: b.Cluster.Paths(), Guests: guests}, nil
 }

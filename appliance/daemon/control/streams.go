@@ -16,11 +16,11 @@ type unable struct{ error }
 
 // Streams implements api.Backend.
 func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
-	if host, _ := b.Site.Host(b.Self); host.Role == config.Witness {
+	if host, _ := b.Config.Current().Host(b.Self); host.Role == config.Witness {
 		return nil, &api.Refusal{Code: "wrong-host", Text: "host " + b.Self + " is a witness and does not hear the station bus: ask a server"}
 	}
 	list := []api.GuestStreams{}
-	for _, g := range b.Site.Guests {
+	for _, g := range b.Config.Current().Guests {
 		if r.Guest != "" && g.Name != r.Guest {
 			continue
 		}
@@ -38,7 +38,7 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 		list = append(list, line)
 	}
 	if r.Guest != "" && len(list) == 0 {
-		return nil, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no guest %q in the site file: see `bumpless guests`", r.Guest)}
+		return nil, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no guest is named %q: see `bumpless guests`", r.Guest)}
 	}
 	return list, nil
 }

@@ -89,7 +89,7 @@ func (b *Backend) traceable(ctx context.Context, r api.TraceRequest) (epoch uint
 }
 
 func (b *Backend) traceDir(guest string) (string, error) {
-	parent := filepath.Join(b.Site.RunDir, "traces")
+	parent := filepath.Join(b.Config.Current().RunDir, "traces")
 	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return "", fmt.Errorf("trace guest %s: %w", guest, err)
 	}

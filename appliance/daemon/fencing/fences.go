@@ -21,12 +21,11 @@ import (
 
 // Fences are the devices that switch the hosts' power.
 type Fences struct {
-	Ctx      context.Context // ends with the daemon
-	Log      *slog.Logger
-	Loop     *loop.Loop
-	Hosts    []config.Host // of the site
-	Self     string        // this host
-	StateDir string
+	Ctx    context.Context // ends with the daemon
+	Log    *slog.Logger
+	Loop   *loop.Loop
+	Config *config.Live
+	Self   string // this host
 	// Warn replaces the warnings of one source.
 	Warn func(source string, texts ...string)
 	// Answers tells whether a host's daemon lives right now.
@@ -72,7 +71,7 @@ const mostSessions = 3
 // out: the waiting period holds for its host.
 func (fs *Fences) Open() {
 	fs.devices = map[string]*fenceDevice{}
-	for _, h := range fs.Hosts {
+	for _, h := range fs.Config.Current().Hosts {
 		if h.Fence.Kind == "" {
 			continue
 		}
@@ -136,7 +135,7 @@ func (fs *Fences) try(ctx context.Context, d *fenceDevice) {
 			f.Usable = f.Power != string(fence.Unknown) && d.proves()
 		}
 		fs.warn(ctx, f)
-		if len(fs.Hosts) > mostSessions && fs.Term() == 0 {
+		if len(fs.Config.Current().Hosts) > mostSessions && fs.Term() == 0 {
 			d.device.Close()
 		}
 		fs.pause(ctx, d, f.Usable)
@@ -208,7 +207,7 @@ func (fs *Fences) Fence(a agent.Fence) {
 // fencedMark exists from before a host is switched off until it is on again, so that this
 // daemon's next life, or this host's next boot, still switches it on.
 func (fs *Fences) fencedMark(host string) string {
-	return filepath.Join(fs.StateDir, "fenced-"+host)
+	return filepath.Join(fs.Config.Current().StateDir, "fenced-"+host)
 }
 
 func (fs *Fences) forgetFenced(host string) {
@@ -277,10 +276,10 @@ func (fs *Fences) Power(ctx context.Context, host string) (fence.Power, bool) {
 
 // List each server's device, read now, by host.
 func (fs *Fences) List(ctx context.Context) []api.Fence {
-	list := make([]api.Fence, 0, len(fs.Hosts))
+	list := make([]api.Fence, 0, len(fs.Config.Current().Hosts))
 	var mu sync.Mutex
 	var wait sync.WaitGroup
-	for _, h := range fs.Hosts {
+	for _, h := range fs.Config.Current().Hosts {
 		if h.Role == config.Witness {
 			continue
 		}

@@ -62,7 +62,7 @@ func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 	d := &fenceDevice{host: config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}}, device: f}
 	return &Fences{Ctx: t.Context(), Log: log, Self: "host-a", devices: map[string]*fenceDevice{"host-b": d},
 		Loop:    loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
-		Hosts:   []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}},
+		Config:  config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}}}),
 		Answers: func(context.Context, string) bool { return true }}, d
 }
 
@@ -138,7 +138,7 @@ func TestABrokenFenceIsWarnedOfBeforeItIsNeeded(t *testing.T) {
 func TestAHostThatWasFencedIsSwitchedOnByTheNextDaemonToo(t *testing.T) {
 	f := &fakeFence{power: fence.On}
 	fs, _ := newTestFences(t, f)
-	fs.StateDir = t.TempDir()
+	fs.Config.Current().StateDir = t.TempDir()
 	if fs.restore(); len(fs.told()) != 0 {
 		t.Error("a host is to be switched on that nobody switched off")
 	}
@@ -184,7 +184,7 @@ func TestOfManyHostsOnlyTheLeaderKeepsItsSession(t *testing.T) {
 	}{{3, 0, true}, {5, 0, false}, {5, 7, true}} {
 		f := &fakeFence{power: fence.On, closed: make(chan struct{}, 2)}
 		fs, d := newTestFences(t, f)
-		fs.Hosts = make([]config.Host, c.hosts)
+		fs.Config.Current().Hosts = make([]config.Host, c.hosts)
 		fs.Term = func() uint64 { return c.term }
 		read := make(chan struct{})
 		fs.Warn = func(string, ...string) { close(read) }

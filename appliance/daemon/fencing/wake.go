@@ -23,7 +23,7 @@ import (
 // Wakes are the hosts that the others can switch on.
 func (fs *Fences) Wakes() map[string]bool {
 	list := map[string]bool{}
-	for _, h := range fs.Hosts {
+	for _, h := range fs.Config.Current().Hosts {
 		list[h.Name] = fs.devices[h.Name] != nil || h.WakeMAC != ""
 	}
 	return list
@@ -31,7 +31,7 @@ func (fs *Fences) Wakes() map[string]bool {
 
 // wakeMAC of a host's port; nil for none.
 func (fs *Fences) wakeMAC(host string) net.HardwareAddr {
-	for _, h := range fs.Hosts {
+	for _, h := range fs.Config.Current().Hosts {
 		if h.Name == host && h.WakeMAC != "" {
 			mac, _ := net.ParseMAC(h.WakeMAC) // the site file was checked
 			return mac
@@ -48,7 +48,7 @@ func (fs *Fences) wake(host string) {
 		return
 	}
 	fs.Log.Info("wake a host over the LANs", "host", host, "port", mac)
-	for _, h := range fs.Hosts {
+	for _, h := range fs.Config.Current().Hosts {
 		if h.Name != fs.Self {
 			continue
 		}

@@ -31,6 +31,6 @@ func TestAHostSwitchesItselfOffOnlyWhenItIsEmptyAndCanBeWoken(t *testing.T) {
 	refuses("guest main1 runs here")
 	is(replicated.Asleep)
 	refuses("no wake_mac")
-	fs.Hosts[0].WakeMAC = "02:de:ad:be:ef:01"
+	fs.Config.Current().Hosts[0].WakeMAC = "02:de:ad:be:ef:01"
 	refuses("no port of this machine has the address")
 }

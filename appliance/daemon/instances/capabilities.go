@@ -26,10 +26,10 @@ func (h *Host) checkIncoming(ctx context.Context, name, from string) error {
 	}
 	spec, ok := h.Hypervisor.Spec(name)
 	if !ok {
-		return fmt.Errorf("guest %s is not in the site file of host %s", name, h.Self.Name)
+		return fmt.Errorf("guest %s is not in the site file of host %s", name, h.Self)
 	}
 	if missing, _ := h.Hypervisor.Missing(spec); len(missing) > 0 {
-		return fmt.Errorf("host %s cannot run guest %s: %s", h.Self.Name, name, strings.Join(missing, "; "))
+		return fmt.Errorf("host %s cannot run guest %s: %s", h.Self, name, strings.Join(missing, "; "))
 	}
 	there, err := h.CapabilitiesOf(ctx, from)
 	if err != nil {
@@ -65,7 +65,7 @@ const AskWait = 5 * time.Second
 
 // CapabilitiesOf asks a host, this one or another.
 func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities, err error) {
-	if host == h.Self.Name {
+	if host == h.Self {
 		return h.capabilities(ctx)
 	}
 	raw, err := h.Peer(host).Capabilities(ctx)
@@ -75,7 +75,7 @@ func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities,
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return a, fmt.Errorf("capabilities of host %s: %w", host, err)
 	}
-	if err := compat.Learn(compat.FileIn(h.Site.StateDir), a.Tested); err != nil {
+	if err := compat.Learn(compat.FileIn(h.Config.Current().StateDir), a.Tested); err != nil {
 		h.Log.Warn("a host knows more than this one", "host", host, "error", err)
 	}
 	return a, nil
@@ -87,7 +87,7 @@ func (h *Host) capabilities(ctx context.Context) (Capabilities, error) {
 	for name := range h.Hypervisor.AllSpecs() {
 		latency[name] = h.ResumeLatencyMs(name)
 	}
-	bus, unknown := bridge.Inspect(h.Self.BusBridge)
+	bus, unknown := bridge.Inspect(h.Config.Host(h.Self).BusBridge)
 	if unknown != nil {
 		h.Log.Warn("a move is judged without the station bus's bridge", "error", unknown)
 		return Capabilities{Capabilities: a, ResumeLatencyMs: latency, PartnersNotReady: h.PartnersNotReady(ctx, h.running())}, err
@@ -106,7 +106,7 @@ func (h *Host) Capabilities(ctx context.Context) (json.RawMessage, error) {
 
 // CheckGuest implements api.HostBackend.
 func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.GuestCheck, error) {
-	g, err := h.Site.ParseGuest("definition", []byte(r.Definition), nil)
+	g, err := h.Config.Current().ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
 		return api.GuestCheck{Missing: []string{err.Error()}}, nil
 	}
@@ -115,7 +115,7 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 		asked = foldersOfLater(g)
 	}
 	missing, hasDisks := h.CheckSpec(asked)
-	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, SpecOf(h.Site, h.Self, g)
+	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, h.specOf(g)
 	if q, ok := h.Hypervisor.(*qemu.Runner); ok {
 		if can, err := q.Program(ctx); err != nil {
 			check.Missing = append(check.Missing, err.Error())

@@ -97,7 +97,7 @@ func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, incomin
 func (h *Host) growDisks(ctx context.Context, name string) {
 	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has none
 	for _, d := range spec.Disks {
-		if err := vm.Grow(ctx, d, vm.ImageTool(h.Site.QEMU.Binary)); err != nil {
+		if err := vm.Grow(ctx, d, vm.ImageTool(h.Config.Current().QEMU.Binary)); err != nil {
 			h.Log.Error("a disk is smaller than its size_mib, and its guest cannot be moved", "guest", name, "disk", d.Path, "error", err)
 		}
 	}
@@ -160,7 +160,7 @@ func (h *Host) ResumeSource(a agent.ResumeSource) {
 // dropMissedFrames of a guest that was paused. It would take them for new ones, and might trip on a
 // fault that is long over. Xen's ports are no taps: they drop what has waited for 10 s.
 func (h *Host) dropMissedFrames(name string, epoch uint64) {
-	if h.Self.Hypervisor == config.XenHypervisor {
+	if h.Config.Host(h.Self).Hypervisor == config.XenHypervisor {
 		return
 	}
 	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has no ports

@@ -39,9 +39,9 @@ func newTestHost(t *testing.T) *Host {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	timing, self := agent.DefaultTiming(), config.Host{Name: "host-a"}
-	return &Host{Ctx: t.Context(), Log: slog.New(slog.DiscardHandler), Self: self, LeaseTime: timing.Lease, Hypervisor: NewHypervisor(config.Site{RunDir: dir}, self, nil),
-		Loop: loop.New(agent.New(agent.Config{Self: self.Name, Role: replicated.Server, Timing: timing}, clock.Now()))}
+	timing, self, cfg := agent.DefaultTiming(), "host-a", config.NewLive(config.Site{RunDir: dir})
+	return &Host{Ctx: t.Context(), Log: slog.New(slog.DiscardHandler), Config: cfg, Self: self, LeaseTime: timing.Lease, Hypervisor: NewHypervisor(cfg, self, nil),
+		Loop: loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now()))}
 }
 
 func TestContinuingASourceEndsWithItsOrder(t *testing.T) {

@@ -19,8 +19,7 @@ import (
 // that are started now: people hear of it before somebody has to move them. It implements
 // observe.Source.
 type CPUComparison struct {
-	Host    *Host
-	Servers []string // of the site file
+	Host *Host
 
 	mu       sync.Mutex
 	differ   map[string]string // by guest; none: it has the same CPU everywhere
@@ -68,8 +67,8 @@ func (c *CPUComparison) Of(guest string) string {
 // ask all servers with QEMU; an error when one does not say.
 func (c *CPUComparison) ask(ctx context.Context) (map[string]vm.CPUs, error) {
 	servers := map[string]vm.CPUs{}
-	for _, host := range c.Servers {
-		if h, known := c.Host.Site.Host(host); known && h.Hypervisor != config.QEMUHypervisor {
+	for _, host := range c.Host.Config.Current().Servers() {
+		if h, known := c.Host.Config.Current().Host(host); known && h.Hypervisor != config.QEMUHypervisor {
 			continue
 		}
 		within, cancel := context.WithTimeout(ctx, AskWait)

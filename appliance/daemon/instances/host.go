@@ -21,8 +21,8 @@ type Host struct {
 	Ctx        context.Context // ends with the daemon
 	Log        *slog.Logger
 	Loop       *loop.Loop
-	Site       config.Site
-	Self       config.Host
+	Config     *config.Live
+	Self       string // name of this host
 	Hypervisor vm.Hypervisor
 	LeaseTime  time.Duration // timing.lease_ms: bounds a look at the copies
 	// MayStart says why this host may start no guest now, or nil.
@@ -39,7 +39,7 @@ type Host struct {
 	Peer func(host string) *rpc.Client
 
 	observing sync.Mutex
-	defined   definitions
+	followed  *config.Snapshot // last passed to the hypervisor
 	failed    failedStarts
 }
 
@@ -73,13 +73,13 @@ func (h *Host) OnBridge(name string) (list []bridge.Guest) {
 }
 
 // OnBus are the copies on the station bus.
-func (h *Host) OnBus() []bridge.Guest { return h.OnBridge(h.Self.BusBridge) }
+func (h *Host) OnBus() []bridge.Guest { return h.OnBridge(h.Config.Host(h.Self).BusBridge) }
 
 // BusMAC is the address of the guest's first port on the station bus; "" when it has none.
 func (h *Host) BusMAC(guest string) string {
 	spec, _ := h.Hypervisor.Spec(guest)
 	for _, p := range spec.Ports {
-		if p.Bridge == h.Self.BusBridge {
+		if p.Bridge == h.Config.Host(h.Self).BusBridge {
 			return p.MAC
 		}
 	}

@@ -22,13 +22,11 @@ func CheckHypervisor(self config.Host) error {
 	return nil
 }
 
-// NewHypervisor is this host's, with the guests of the site file. Those of the log come by
-// Host.FollowDefinitions. log is told what a guest is started without.
-func NewHypervisor(s config.Site, self config.Host, log *slog.Logger) vm.Hypervisor {
-	specs := map[string]vm.Spec{}
-	for _, g := range s.Guests {
-		specs[g.Name] = SpecOf(s, self, g)
-	}
+// NewHypervisor returns the hypervisor of the named host, with the guests of the current configuration.
+// Host.FollowConfig keeps them up to date.
+func NewHypervisor(cfg *config.Live, host string, log *slog.Logger) vm.Hypervisor {
+	s, self := cfg.Current(), cfg.Host(host)
+	specs := specsOf(s, host)
 	if self.Hypervisor == config.XenHypervisor {
 		return &xen.Runner{Store: vm.Store{RunDir: s.RunDir, Specs: specs}, Binary: xen.Program}
 	}
@@ -53,7 +51,7 @@ func (h *Host) Serial(name string, epoch uint64) (*qemu.SerialLine, error) {
 	q, ok := h.Hypervisor.(*qemu.Runner)
 	if !ok {
 		domain, _ := h.Hypervisor.Domain(name, epoch)
-		return nil, fmt.Errorf("guest %s runs under Xen, whose consoles are not read yet: say `xl console %s` on host %s", name, domain, h.Self.Name)
+		return nil, fmt.Errorf("guest %s runs under Xen, whose consoles are not read yet: say `xl console %s` on host %s", name, domain, h.Self)
 	}
 	return q.Serial(name, epoch), nil
 }

@@ -4,12 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/config"
 	"bumpless/appliance/vm/xen"
 )
 
 func TestTheConsoleOfAGuestUnderXenIsNamedAsXlTakesIt(t *testing.T) {
-	h := &Host{Self: config.Host{Name: "host-a"}, Hypervisor: &xen.Runner{}}
+	h := &Host{Self: "host-a", Hypervisor: &xen.Runner{}}
 	const want = "`xl console bumpless.prot1.4` on host host-a"
 	if _, err := h.Serial("prot1", 4); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Serial() = %v; want %q", err, want)

@@ -2,7 +2,6 @@ package instances
 
 import (
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -73,61 +72,46 @@ func HasLocalDisk(g config.Guest) bool {
 	return slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal })
 }
 
-// definitions are the guests of the newest state.
-type definitions struct {
-	runs   map[string]string // by guest: the text that its copies are made from
-	parsed map[string]config.Guest
+// specsOf returns the virtual hardware of every guest's instances on the host, by guest.
+func specsOf(s *config.Snapshot, host string) map[string]vm.Spec {
+	self, _ := s.Host(host) // a host that was removed from the site has no bridges or devices
+	specs := map[string]vm.Spec{}
+	for _, g := range s.Instances() {
+		specs[g.Name] = SpecOf(s.Site, self, g)
+	}
+	return specs
 }
 
-// FollowDefinitions makes the log's definitions count on this host: those of the copies that exist,
-// or that are to be made. The site file's guests stay where the log has none of that name.
-// It is called with each new state, from one goroutine.
-func (h *Host) FollowDefinitions(s replicated.State) {
-	runs := map[string]string{}
-	for name, g := range s.Guests {
-		if text := g.Runs(); text != "" {
-			runs[name] = text
-		}
+// specOf returns the virtual hardware that g would have on this host now.
+func (h *Host) specOf(g config.Guest) vm.Spec {
+	return SpecOf(h.Config.Current().Site, h.Config.Host(h.Self), g)
+}
+
+// FollowConfig passes the current configuration to the hypervisor. Call it from one goroutine, before
+// the agent acts on the cluster state that contains this configuration.
+func (h *Host) FollowConfig() {
+	if s := h.Config.Current(); s != h.followed {
+		h.followed = s
+		h.Hypervisor.SetSpecs(specsOf(s, h.Self))
 	}
-	if maps.Equal(runs, h.defined.runs) {
-		return
-	}
-	specs, parsed := map[string]vm.Spec{}, map[string]config.Guest{}
-	for _, g := range h.Site.Guests {
-		specs[g.Name] = SpecOf(h.Site, h.Self, g)
-	}
-	for name, text := range runs {
-		g, known := h.defined.parsed[name]
-		if !known || h.defined.runs[name] != text {
-			var err error
-			if g, err = h.Site.ParseGuest(name, []byte(text), nil); err != nil {
-				h.Log.Error("a guest's definition does not fit this host's site file: it is not started here", "guest", name, "error", err)
-				delete(specs, name)
-				continue
-			}
-		}
-		parsed[name], specs[name] = g, SpecOf(h.Site, h.Self, g)
-	}
-	h.defined = definitions{runs: runs, parsed: parsed}
-	h.Hypervisor.SetSpecs(specs)
 }
 
 // CheckSpec says what this host lacks to run the guest.
 func (h *Host) CheckSpec(g config.Guest) (missing []string, hasDisks bool) {
-	if here, made := plan.HypervisorName(LogName(h.Self.Hypervisor)), plan.HypervisorName(LogName(g.Hypervisor)); here != made {
+	if here, made := plan.HypervisorName(LogName(h.Config.Host(h.Self).Hypervisor)), plan.HypervisorName(LogName(g.Hypervisor)); here != made {
 		return []string{fmt.Sprintf("it runs %s, and the guest is made for %s", here, made)}, false
 	}
 	for _, p := range g.AllPorts() {
-		if h.Self.BridgeOf(p.Network) == "" {
+		if h.Config.Host(h.Self).BridgeOf(p.Network) == "" {
 			missing = append(missing, fmt.Sprintf("network %s: name its bridge in hosts[].networks", p.Network))
 		}
 	}
 	for _, device := range g.Devices {
-		if h.Self.Devices[device] == "" {
+		if h.Config.Host(h.Self).Devices[device] == "" {
 			missing = append(missing, fmt.Sprintf("device %s: name its PCI address in hosts[].devices", device))
 		}
 	}
-	more, hasDisks := h.Hypervisor.Missing(SpecOf(h.Site, h.Self, g))
+	more, hasDisks := h.Hypervisor.Missing(h.specOf(g))
 	return append(missing, more...), hasDisks
 }
 

@@ -39,11 +39,11 @@ func (h *Host) KeepVariables() {
 		}
 		for _, c := range h.Loop.View().Instances {
 			g, spec := state.Guests[c.Guest], h.Hypervisor.AllSpecs()[c.Guest]
-			if c.Status != agent.Running || g.Owner != h.Self.Name || g.Instance != c.Epoch || len(spec.FirmwareFiles()) == 0 {
+			if c.Status != agent.Running || g.Owner != h.Self || g.Instance != c.Epoch || len(spec.FirmwareFiles()) == 0 {
 				continue
 			}
 			changed := newest(spec)
-			if changed.Equal(seen[c.Guest]) && g.VariablesOf == h.Self.Name {
+			if changed.Equal(seen[c.Guest]) && g.VariablesOf == h.Self {
 				continue
 			}
 			if err := h.keepVariables(g, spec); err != nil {
@@ -66,13 +66,13 @@ func newest(s vm.Spec) (at time.Time) {
 
 func (h *Host) keepVariables(g replicated.Guest, s vm.Spec) error {
 	packed, err := pack(s.StateDir, s.FirmwareFiles())
-	if err != nil || g.VariablesOf == h.Self.Name && bytes.Equal(packed, g.Variables) {
+	if err != nil || g.VariablesOf == h.Self && bytes.Equal(packed, g.Variables) {
 		return err
 	}
 	if len(packed) > replicated.MaxVariables {
 		return fmt.Errorf("they have %d bytes when they are compressed, the log takes %d", len(packed), replicated.MaxVariables)
 	}
-	h.Say("variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self.Name, Guest: g.Name, Instance: g.Instance, Variables: packed}})
+	h.Say("variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed}})
 	return nil
 }
 
@@ -80,7 +80,7 @@ func (h *Host) keepVariables(g replicated.Guest, s vm.Spec) error {
 // is started here. What this host itself has is as new as what it said.
 func (h *Host) restoreVariables(name string) error {
 	g, spec := h.Loop.State().Guests[name], h.Hypervisor.AllSpecs()[name]
-	if len(g.Variables) == 0 || g.VariablesOf == h.Self.Name || len(spec.FirmwareFiles()) == 0 {
+	if len(g.Variables) == 0 || g.VariablesOf == h.Self || len(spec.FirmwareFiles()) == 0 {
 		return nil
 	}
 	if err := unpack(g.Variables, spec.StateDir, spec.FirmwareFiles()); err != nil {

@@ -42,15 +42,15 @@ func notNow(m replicated.Move) replicated.Outcome {
 }
 
 func (h *Host) beforeStop(m replicated.Move) error {
-	program := h.Site.Move.BeforeStop
+	program := h.Config.Current().Move.BeforeStop
 	if program == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(h.Ctx, config.Ms(h.Site.Move.BeforeStopMs))
+	ctx, cancel := context.WithTimeout(h.Ctx, config.Ms(h.Config.Current().Move.BeforeStopMs))
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, m.Guest, m.From, m.To).CombinedOutput()
 	if ctx.Err() != nil {
-		return fmt.Errorf("move.before_stop: it did not end within %d ms (move.before_stop_ms)", h.Site.Move.BeforeStopMs)
+		return fmt.Errorf("move.before_stop: it did not end within %d ms (move.before_stop_ms)", h.Config.Current().Move.BeforeStopMs)
 	}
 	if err != nil {
 		return fmt.Errorf("move.before_stop: %w: %.200s", err, bytes.TrimSpace(out))

@@ -57,8 +57,8 @@ func (h *Host) commitAgain(m replicated.Move) bool {
 // nothing of the gateways.
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)
-	if !ok || m.From != host || m.To != h.Self.Name {
-		return api.CommitAnswer{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self.Name)}
+	if !ok || m.From != host || m.To != h.Self {
+		return api.CommitAnswer{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self)}
 	}
 	if h.underXen(m) { // its xl may just be running the guest, and destroys it if the gateway is replaced
 		return api.CommitAnswer{Runs: h.ran(m), Reason: "nobody but its gateway can tell xl to run the guest: the log decides"}, nil
@@ -87,7 +87,7 @@ func (h *Host) ran(m replicated.Move) bool {
 // guests counts as of now: this process may not have been run for long.
 func (h *Host) runIncoming(m replicated.Move) error {
 	if h.Loop.View().LeaseLeft <= 0 {
-		return fmt.Errorf("host %s holds no lease", h.Self.Name)
+		return fmt.Errorf("host %s holds no lease", h.Self)
 	}
 	if h.underXen(m) {
 		return errors.New("xl has destroyed the copy with its gateway")

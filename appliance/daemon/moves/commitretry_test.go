@@ -80,7 +80,7 @@ func newArriving(t *testing.T, phase replicated.Phase, script string) *arriving 
 func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string) *arriving {
 	t.Helper()
 	h := newTestHost(t)
-	h.Site.Move.MarginMs = 20
+	h.Config.Current().Move.MarginMs = 20
 	h.runs(t, "read config\n"+script)
 	a := &arriving{Host: h, copy: &copyHere{status: "paused"}, results: make(chan agent.MoveResult, 1),
 		move: replicated.Move{ID: "g-2", Guest: "g", From: "host-b", To: "host-a", Epoch: 2, BudgetMs: 300, Phase: phase}}

@@ -20,8 +20,8 @@ type Host struct {
 	Ctx    context.Context // ends with the daemon
 	Log    *slog.Logger
 	Loop   *loop.Loop
-	Self   config.Host
-	Site   config.Site
+	Self   string // name of this host
+	Config *config.Live
 	Binary string // this program, for gateways
 	// PrepareTimeout of the agent: a destination is not waited for any longer.
 	PrepareTimeout  time.Duration

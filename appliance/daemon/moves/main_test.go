@@ -67,12 +67,13 @@ func newTestHost(t *testing.T) *Host {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	log, self, timing := slog.New(slog.DiscardHandler), config.Host{Name: "host-a"}, agent.DefaultTiming()
-	l := loop.New(agent.New(agent.Config{Self: self.Name, Role: replicated.Server, Timing: timing}, clock.Now()))
-	return &Host{Ctx: ctx, Log: log, Loop: l, Self: self, Site: config.Site{RunDir: dir}, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
+	log, self, timing := slog.New(slog.DiscardHandler), "host-a", agent.DefaultTiming()
+	cfg := config.NewLive(config.Site{RunDir: dir})
+	l := loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now()))
+	return &Host{Ctx: ctx, Log: log, Loop: l, Self: self, Config: cfg, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
 		LastMoves:  func(func(string) bool, int) []gatewayapi.Result { return nil },
 		EndReplica: func(context.Context, string) error { return nil },
-		Copies:     &instances.Host{ReleaseDisks: func(string) error { return nil }, Ctx: ctx, Log: log, Loop: l, Self: self, Hypervisor: instances.NewHypervisor(config.Site{RunDir: dir}, self, nil), LeaseTime: timing.Lease}}
+		Copies:     &instances.Host{ReleaseDisks: func(string) error { return nil }, Ctx: ctx, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil), LeaseTime: timing.Lease}}
 }
 
 // runs the script as its gateways.
@@ -90,3 +91,11 @@ func (h *Host) logSays(m replicated.Move) {
 }
 
 const patience = 5 * time.Second
+
+// configure changes the configuration of h.
+func (h *Host) configure(change func(*config.Site)) {
+	next := *h.Config.Current()
+	change(&next.Site)
+	h.Config.Set(&next)
+	h.Copies.FollowConfig()
+}

@@ -22,7 +22,7 @@ import (
 type moveDir string
 
 func (h *Host) moveDir(id string) moveDir {
-	return moveDir(filepath.Join(h.Site.RunDir, "moves", id))
+	return moveDir(filepath.Join(h.Config.Current().RunDir, "moves", id))
 }
 
 // oldMove is when the run directory of a move is removed that the log does not list any more.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -85,8 +84,9 @@ func TestACommitMarkerThatCannotBeLookedForCountsAsThere(t *testing.T) {
 
 func TestASourceRunsTheCopyOfItsOrderAndBoundsItsMemory(t *testing.T) {
 	h := newTestHost(t)
-	h.Copies.Hypervisor = instances.NewHypervisor(config.Site{RunDir: h.Site.RunDir, Guests: []config.Guest{{Name: "g", MemoryMiB: 100}}}, h.Self, nil)
-	h.Site.Move.ResumeLatencyMs, h.Copies.ResumeLatencyMs = 40, func(string) int { return 70 }
+	h.configure(func(s *config.Site) { s.Guests = []config.Guest{{Name: "g", MemoryMiB: 100}} })
+	h.configure(func(s *config.Site) { s.Move.ResumeLatencyMs = 40 })
+	h.Copies.ResumeLatencyMs = func(string) int { return 70 }
 	m := replicated.Move{ID: "g-9", Guest: "g", From: "host-a", To: "host-b", Epoch: 9}
 	c := h.sourceConfig(agent.RunMove{Move: m, Epoch: 7}, vm.Capabilities{})
 	if want := h.Copies.Hypervisor.MoveSocket("g", 7); c.QMP != want {
@@ -103,7 +103,7 @@ func TestASourceRunsTheCopyOfItsOrderAndBoundsItsMemory(t *testing.T) {
 func TestAGuestsLocalDiskReachesBothGateways(t *testing.T) {
 	h := newTestHost(t)
 	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"}, {Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64}}}
-	h.Copies.Hypervisor = instances.NewHypervisor(config.Site{RunDir: h.Site.RunDir, Guests: []config.Guest{g}}, h.Self, nil)
+	h.configure(func(s *config.Site) { s.Guests = []config.Guest{g} })
 	h.Copies.ResumeLatencyMs = func(string) int { return 0 }
 	m := replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Epoch: 2}
 	source, destination := h.sourceConfig(agent.RunMove{Move: m, Epoch: 1}, vm.Capabilities{}).LocalDisks, h.destinationConfig(m).LocalDisks

@@ -81,7 +81,7 @@ func (h *Host) runGateway(m replicated.Move, role string, cfg any) error {
 	if h.underXen(m) {
 		unheard = func() {} // see Commit
 	}
-	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Site.Move.MarginMs, func() { h.endSilentGateway(m) }, unheard)
+	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.endSilentGateway(m) }, unheard)
 	if h.underXen(m) {
 		f.guard.LetRollBack(xen.EndWait + time.Second)
 	}

@@ -22,7 +22,7 @@ exec sleep 60
 
 func TestAGatewayThatHangsWithItsGuestStoppedEndsWithinTheBudget(t *testing.T) {
 	h := newTestHost(t)
-	h.Site.Move.MarginMs = 200
+	h.Config.Current().Move.MarginMs = 200
 	h.runs(t, hangs)
 	began := time.Now()
 	if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000}, source, gatewayapi.SourceConfig{}); err != nil {
@@ -51,7 +51,7 @@ func TestAGatewayThatHangsWithItsGuestStoppedEndsWithinTheBudget(t *testing.T) {
 // looked at all copies of the host, one of which does not answer.
 func TestAStoppedGuestDoesNotWaitForAnotherOnesMonitor(t *testing.T) {
 	h := newTestHost(t)
-	monitor := filepath.Join(h.Site.RunDir, "g", "h.1", "qmp.sock")
+	monitor := filepath.Join(h.Config.Current().RunDir, "g", "h.1", "qmp.sock")
 	if err := os.MkdirAll(filepath.Dir(monitor), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -83,13 +83,13 @@ func TestAStoppedGuestDoesNotWaitForAnotherOnesMonitor(t *testing.T) {
 
 func TestWhatTheSitesOwnCheckSaysIsAReasonOnOneLine(t *testing.T) {
 	h := newTestHost(t)
-	h.Site.Move.BeforeStop = filepath.Join(t.TempDir(), "check")
-	h.Site.Move.BeforeStopMs = 300
+	h.Config.Current().Move.BeforeStop = filepath.Join(t.TempDir(), "check")
+	h.Config.Current().Move.BeforeStopMs = 300
 	for script, want := range map[string]string{
 		"#!/bin/sh\necho 'main2 is not healthy'\nexit 1\n": "move.before_stop: exit status 1: main2 is not healthy",
 		"#!/bin/sh\nexec sleep 60\n":                       "move.before_stop: it did not end within 300 ms (move.before_stop_ms)",
 	} {
-		if err := os.WriteFile(h.Site.Move.BeforeStop, []byte(script), 0o700); err != nil {
+		if err := os.WriteFile(h.Config.Current().Move.BeforeStop, []byte(script), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		if err := h.beforeStop(replicated.Move{Guest: "g"}); err == nil || err.Error() != want {

@@ -132,7 +132,7 @@ func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	tell := func(heard api.FirstFrame) {
 		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "heard", FirstFrame: &heard})
 	}
-	l, err := stationbus.ListenFor(h.Ctx, h.Self.BusBridge, h.Copies.BusMAC(m.Guest), tell, func(ms int) { h.heard(m, ms) })
+	l, err := stationbus.ListenFor(h.Ctx, h.Config.Host(h.Self).BusBridge, h.Copies.BusMAC(m.Guest), tell, func(ms int) { h.heard(m, ms) })
 	if err != nil {
 		h.Log.Warn("the resume latency of a move will not be measured", "move", m.ID, "error", err)
 		return nil

@@ -55,7 +55,7 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 		return refuse("%v", err)
 	case r.Signer == nil:
 		return refuse("host %s has no key to sign records with", r.Self)
-	case rec.Writer != host || rec.Site != r.Site.Site:
+	case rec.Writer != host || rec.Site != r.Config.Current().Site.Site:
 		return refuse("record %s of site %.80q was written by %s: host %s cannot have it signed", rec.ID, rec.Site, rec.Writer, host)
 	}
 	for _, m := range rec.Measured {

@@ -26,7 +26,7 @@ import (
 type Recorder struct {
 	Ctx       context.Context // ends with the daemon
 	Log       *slog.Logger
-	Site      config.Site
+	Config    *config.Live
 	Self      string // this host
 	Loop      *loop.Loop
 	Timing    agent.Timing

@@ -50,7 +50,7 @@ func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	if r.Signer == nil {
 		return d.Record, errors.New("this host has no key to sign records with")
 	}
-	d.Site, d.Writer = r.Site.Site, r.Self
+	d.Site, d.Writer = r.Config.Current().Site.Site, r.Self
 	d.Hosts, d.Measured = r.Measurements(ctx, clock.Now()-d.Since, d.Guests)
 	for i, h := range d.Hosts {
 		d.Hosts[i].UnderTest = slices.Contains(d.UnderTest, h.Name)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
 )
@@ -30,7 +31,7 @@ func TestAHalfMadeCopyNeverTakesThePlaceOfAWholeOne(t *testing.T) {
 	spec := vm.Spec{Name: "g", StateDir: dir, Disks: []vm.Disk{disk}}
 	must(t, os.WriteFile(disk.Path, []byte("whole"), 0o600))
 	must(t, writeMark(wholeMark(spec)))
-	p := &Partner{Self: "b", RunDir: dir, Hypervisor: oneGuest{spec: spec}, ImageTool: "qemu-img",
+	p := &Partner{Self: "b", Config: config.NewLive(config.Site{RunDir: dir}), Hypervisor: oneGuest{spec: spec},
 		State: func() replicated.State {
 			return replicated.State{Guests: map[string]replicated.Guest{"g": {Owner: "a"}}}
 		}}

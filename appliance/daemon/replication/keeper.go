@@ -27,8 +27,8 @@ type Hypervisor interface {
 type Keeper struct {
 	Ctx        context.Context // ends with the daemon
 	Log        *slog.Logger
-	Site       config.Site
-	Self       config.Host
+	Config     *config.Live
+	Self       string // name of this host
 	Hypervisor Hypervisor
 	State      func() replicated.State
 	Copies     func() []agent.Observed // of this host
@@ -88,7 +88,7 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.State() // now: Suspend may have been called for a move that it shows
-	if !wants(s, k.Self.Name, c) {
+	if !wants(s, k.Self, c) {
 		return
 	}
 	r := k.mirrors[c.Guest]
@@ -103,7 +103,7 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	if r != nil && r.epoch == c.Epoch && !r.next.IsZero() {
 		failed = r.to
 	}
-	to := place(s, k.Self.Name, s.Guests[c.Guest], failed)
+	to := place(s, k.Self, s.Guests[c.Guest], failed)
 	if to == "" {
 		k.Warn("replica/"+c.Guest, fmt.Sprintf("guest %s: no other server can have the copy of its disks now", c.Guest))
 		return

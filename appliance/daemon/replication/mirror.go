@@ -120,7 +120,7 @@ func (m *mirror) broken(err error) {
 
 // open the other host's copy of a disk, at the pace that its LAN has left.
 func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStream, error) {
-	host, known := m.keeper.Site.Host(m.to)
+	host, known := m.keeper.Config.Current().Host(m.to)
 	if !known {
 		return rpc.ByteStream{}, fmt.Errorf("host %s is not in this host's site file", m.to)
 	}
@@ -132,7 +132,7 @@ func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStre
 		_ = s.Close()
 		return s, err
 	}
-	s.ReadWriteCloser = &pacedStream{s.ReadWriteCloser, rpc.Pace(s.Socket, host, m.keeper.Site.Links)}
+	s.ReadWriteCloser = &pacedStream{s.ReadWriteCloser, rpc.Pace(s.Socket, host, m.keeper.Config.Current().Links)}
 	return s, nil
 }
 

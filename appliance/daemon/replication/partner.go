@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
 )
@@ -17,9 +18,8 @@ import (
 // Partner keeps copies of other hosts' guests' disks.
 type Partner struct {
 	Self       string
-	RunDir     string
+	Config     *config.Live
 	Hypervisor Hypervisor
-	ImageTool  string // qemu-img
 	State      func() replicated.State
 
 	mu      sync.Mutex
@@ -66,11 +66,11 @@ func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (fun
 		d.Path = copyPath(d)
 	}
 	if r.Stage == api.DiskBegin {
-		if err := vm.MakeImage(d, p.ImageTool); err != nil {
+		if err := vm.MakeImage(d, vm.ImageTool(p.Config.Current().QEMU.Binary)); err != nil {
 			return nil, fmt.Errorf("make the copy of disk %s on host %s: %w", d.Path, p.Self, err)
 		}
 	}
-	s, err := serveImage(ctx, filepath.Join(p.RunDir, key+".nbd"), d.Path, d.Format, node)
+	s, err := serveImage(ctx, filepath.Join(p.Config.Current().RunDir, key+".nbd"), d.Path, d.Format, node)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ const (
 func (m *mirror) say(ctx context.Context, inSync bool) bool {
 	for ctx.Err() == nil {
 		g := m.keeper.State().Guests[m.guest]
-		if g.Owner != m.keeper.Self.Name || g.Instance != m.epoch {
+		if g.Owner != m.keeper.Self || g.Instance != m.epoch {
 			return false
 		}
 		if told(g, m.to, inSync, m.claimed) {
@@ -43,7 +43,7 @@ func (m *mirror) say(ctx context.Context, inSync bool) bool {
 		if inSync {
 			m.claimed = now
 		}
-		m.keeper.Say("replica/"+m.guest, replicated.Command{ReportReplica: &replicated.ReportReplica{Host: m.keeper.Self.Name, Guest: m.guest, To: m.to, InSync: inSync, Epoch: now.epoch, PrevIndex: now.was}})
+		m.keeper.Say("replica/"+m.guest, replicated.Command{ReportReplica: &replicated.ReportReplica{Host: m.keeper.Self, Guest: m.guest, To: m.to, InSync: inSync, Epoch: now.epoch, PrevIndex: now.was}})
 		for end := time.Now().Add(sayPause); now.open(m.keeper.State().Guests[m.guest]) && time.Now().Before(end) && ctx.Err() == nil; {
 			time.Sleep(statePoll)
 		}

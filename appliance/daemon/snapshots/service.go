@@ -32,8 +32,7 @@ type Service struct {
 	Ctx        context.Context // ends with the daemon
 	Log        *slog.Logger
 	Self       string
-	Servers    []string // of the site
-	ImageTool  string   // qemu-img
+	Config     *config.Live
 	Hypervisor Hypervisor
 	Cluster    *cluster.Member
 	State      func() replicated.State
@@ -103,12 +102,12 @@ func (s *Service) place(g replicated.Guest) (string, error) {
 		return g.Owner, nil
 	case len(g.MayRun) > 0:
 		return "", refuse(replicated.MayStillRun, "guest %s may still run on a host that does not answer: see `bumpless explain %s`", g.Name, g.Name)
-	case slices.Contains(s.Servers, s.Self):
+	case slices.Contains(s.Config.Current().Servers(), s.Self):
 		return s.Self, nil
-	case slices.Contains(s.Servers, g.Preferred):
+	case slices.Contains(s.Config.Current().Servers(), g.Preferred):
 		return g.Preferred, nil
 	}
-	return s.Servers[0], nil
+	return s.Config.Current().Servers()[0], nil
 }
 
 func (s *Service) at(ctx context.Context, host string, r api.SnapshotRequest) (api.SnapshotDone, error) {
@@ -127,7 +126,7 @@ func (s *Service) reach(ctx context.Context, name string) (list []disk, at image
 		return nil, nil, 0, end, err
 	}
 	if len(g.MayRun) == 0 {
-		return list, closed(s.ImageTool), 0, end, nil
+		return list, closed(vm.ImageTool(s.Config.Current().QEMU.Binary)), 0, end, nil
 	}
 	if g.Owner != s.Self || !s.runs(name, g.Instance) {
 		return nil, nil, 0, end, refuse(replicated.Stale, "guest %s does not run on host %s now: look again (`bumpless guests`)", name, s.Self)
@@ -185,7 +184,7 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.SnapshotRequest) (done
 		if epoch != 0 {
 			return done, refuse(replicated.MayStillRun, "guest %s runs: `bumpless stop %s` first", r.Guest, r.Guest)
 		}
-		err = closed(s.ImageTool).restore(ctx, disks, r.Name)
+		err = closed(vm.ImageTool(s.Config.Current().QEMU.Binary)).restore(ctx, disks, r.Name)
 	}
 	if err != nil {
 		return api.SnapshotDone{}, fmt.Errorf("%s snapshot %s of guest %s: %w", r.Change, r.Name, r.Guest, err)

@@ -18,7 +18,7 @@ import (
 // secondPerson waits for the approval of a drill, if it needs one. Whoever ordered it withdraws it by
 // going away.
 func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) (approved replicated.Requester, err error) {
-	if c.Site.DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
+	if c.Config.Current().DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
 		return approved, nil
 	}
 	if err := c.rehearse(ctx, by, r, tell); err != nil {
@@ -26,7 +26,7 @@ func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillReq
 	}
 	w := c.approvals.Ask(by, r)
 	defer c.approvals.End(w)
-	limit := time.Duration(c.Site.DrillApprovalS) * time.Second
+	limit := time.Duration(c.Config.Current().DrillApprovalS) * time.Second
 	text := fmt.Sprintf("drill %s, ordered by %s, waits until %s for another person: `bumpless drill approve %s@%s`",
 		drill.Name(r.Kind, r.Target), by.Name, time.Now().Add(limit).Format(time.TimeOnly), w.ID, c.Self)
 	c.Warn("approval "+w.ID, text)

@@ -39,7 +39,7 @@ type Runner struct {
 	Log    *slog.Logger
 	Loop   *loop.Loop
 	Raft   *raftlog.Log
-	Site   config.Site
+	Config *config.Live
 	Self   string // this host
 	Binary string // this program, which puts a LAN up again when the daemon cannot
 
@@ -185,7 +185,7 @@ func (c *Runner) Strike(_ context.Context, host string, r api.StrikeRequest) (ap
 		return api.Nothing{}, err
 	}
 	c.Log.Warn("a drill's fault", "what", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
-	self, _ := c.Site.Host(c.Self)
+	self, _ := c.Config.Current().Host(c.Self)
 	switch r.Fault {
 	case "lan_a":
 		return api.Nothing{}, c.takeLANDown(0, self.LanA, r.Seconds)

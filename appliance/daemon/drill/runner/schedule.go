@@ -18,9 +18,9 @@ const (
 
 // RunSchedule runs the site file's drills at the host that leads, until ctx ends.
 func (c *Runner) RunSchedule(ctx context.Context) {
-	for pause := scheduleEvery; len(c.Site.Drills) > 0 && clock.Pause(ctx, pause); {
+	for pause := scheduleEvery; len(c.Config.Current().Drills) > 0 && clock.Pause(ctx, pause); {
 		pause = scheduleEvery
-		d, due := drill.Due(c.Site.Drills, c.Recorder.Store.List(), time.Now())
+		d, due := drill.Due(c.Config.Current().Drills, c.Recorder.Store.List(), time.Now())
 		if !due || c.Raft.Leader() != c.Self {
 			continue
 		}

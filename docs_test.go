@@ -227,6 +227,24 @@ func TestOperatingNamesEachCheckOfTheDoctor(t *testing.T) {
 	same(t, "checks of bumpless doctor", written, doctor.Names())
 }
 
+func TestOperatingHasEachAlarm(t *testing.T) {
+	var written []string
+	for _, row := range rows(t, operating, "alarm") {
+		written = append(written, strings.Join(row, " | "))
+	}
+	real := []string{"`hardware.RULE` | high or low | A health rule is broken. The priority is high if the component is failing, " +
+		"or degraded by one of `" + strings.Join(api.HighPriorityRules, "`, `") + "`."}
+	for _, a := range api.AlarmCatalogue {
+		real = append(real, fmt.Sprintf("`%s` | %s | %s", a.ID, a.Priority, a.Meaning))
+	}
+	same(t, "alarms", written, real)
+	for _, name := range api.HighPriorityRules {
+		if !slices.ContainsFunc(health.Rules, func(r health.Rule) bool { return r.Name == name }) {
+			t.Errorf("api.HighPriorityRules has %q, which is not a health rule", name)
+		}
+	}
+}
+
 // The thresholds that are written down are those that count.
 func TestOperatingHasEachRuleOfHealth(t *testing.T) {
 	var written, real []string

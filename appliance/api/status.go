@@ -15,13 +15,8 @@ type Status struct {
 	// LeaseLeftS: for how long the host may still run guests, in seconds; it
 	// is renewed all the time.
 	LeaseLeftS float64 `json:"lease_left_s"`
-	// LeaseShort says why less than a whole lease is counted, as where site files
-	// differ; "" when all of it is.
-	LeaseShort string `json:"lease_short,omitempty"`
-	// WatchdogWithheld says why the watchdog is not petted, "" when it is.
-	WatchdogWithheld string `json:"watchdog_withheld,omitempty"`
-	// Warnings of the host: what people should mend although guests run.
-	Warnings []string `json:"warnings"`
+	// Alarms are the conditions that need an operator, as the answering host knows them, the most pressing first.
+	Alarms []Alarm `json:"alarms"`
 	// FailoverDelayS before a silent host's guests are started elsewhere.
 	FailoverDelayS float64      `json:"failover_delay_s"`
 	FailoverDelay  string       `json:"failover_delay"`
@@ -54,6 +49,9 @@ type HostPaths struct {
 	Host  string       `json:"host"`
 	Paths []PathStatus `json:"paths"` // LAN A first
 }
+
+// LANName returns "lan-a" or "lan-b" for an index into HostPaths.Paths.
+func LANName(index int) string { return "lan-" + string(rune('a'+index)) }
 
 // PathStatus is how one LAN's way to a host does.
 type PathStatus struct {

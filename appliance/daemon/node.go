@@ -54,7 +54,7 @@ type Node struct {
 	copies   *instances.Host
 	moves    *moves.Host
 	orders   *control.Backend
-	warnings *alarm.Warnings
+	alarms   *alarm.Registry
 	recorder *recorder.Recorder
 	heard    *stationbus.Monitor // on the station bus
 	guestDisks
@@ -138,13 +138,13 @@ func (n *Node) build(o Options) error {
 	if err != nil {
 		return err
 	}
-	n.warnings = alarm.NewWarnings(n.log)
+	n.alarms = alarm.NewRegistry(n.self.Name, n.log)
 	if err := instances.CheckHypervisor(n.self); err != nil {
 		return err
 	}
 	hypervisor := instances.NewHypervisor(n.config.Live, n.self.Name, n.log)
 	n.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(n.self.Watchdog, n.site.RunDir, binary, n.timing.WatchdogTimeout), n.timing, n.log)
-	n.fences = &fencing.Fences{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Warn: n.warnings.Set}
+	n.fences = &fencing.Fences{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Alarms: n.alarms}
 	n.fences.Open()
 	if n.raft, err = n.openLog(tls, hypervisor); err != nil {
 		return err
@@ -152,19 +152,19 @@ func (n *Node) build(o Options) error {
 	n.loop = loop.New(agent.New(agent.Config{Self: n.self.Name, Role: replicated.Role(n.self.Role), Timing: n.timing, Boot: n.machine.boot, Fences: n.fences.Any(), Wakes: n.fences.Wakes(),
 		Automation: automation(n.site.Automation)}, clock.Now()))
 	n.cluster = cluster.New(cluster.Options{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Role: replicated.Role(n.self.Role), Timing: n.timing, TLS: tls,
-		Raft: n.raft, Loop: n.loop, Boot: n.machine.boot, Hardware: n.machine.hardware, WatchdogTrouble: n.watchdog.Trouble, Warn: n.warnings.Set})
+		Raft: n.raft, Loop: n.loop, Boot: n.machine.boot, Hardware: n.machine.hardware, WatchdogTrouble: n.watchdog.Trouble, Alarms: n.alarms})
 	n.fences.Loop, n.fences.Answers, n.fences.Confirm, n.fences.Term, n.fences.Members = n.loop, n.cluster.Answers, n.raft.Confirm, n.raft.Term, n.raft.Members
 	n.fences.SleepAt = func(ctx context.Context, host string) error { return n.cluster.Peer(host).Sleep(ctx) }
 	n.buildGuests(hypervisor, binary)
 	n.buildRecorder(o)
 	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, FileGuests: n.site.Guests, SiteFile: o.File, Self: n.self.Name, Timing: n.timing,
 		Cert: n.certs.files.Cert, Binary: binary, Cluster: n.cluster, Copies: n.copies, Moves: n.moves, Power: n.fences, Observers: control.Observers{
-			CPUs: &instances.CPUComparison{Host: n.copies}, Warnings: n.warnings, Hardware: monitor.NewHardware(n.site, n.self, n.machine.boot), Heard: n.heard,
+			CPUs: &instances.CPUComparison{Host: n.copies}, Alarms: n.alarms, Hardware: monitor.NewHardware(n.site, n.self, n.machine.boot), Heard: n.heard,
 			VCPUs: &monitor.VCPUWait{Copies: n.observed}, Beats: &monitor.Heartbeats{Copies: n.observed, Socket: hypervisor.HeartbeatSocket, Cycles: cycles(n.site),
 				Clock: func(ctx context.Context) string { return sensors.PTPState(ctx, n.self.HealthFixture) }}},
 		Recorder: n.recorder}
 	n.orders.Runner = &runner.Runner{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, Self: n.self.Name, Binary: binary, Orders: n.orders,
-		Cluster: n.cluster, Copies: n.copies, Power: n.fences, Recorder: n.recorder, Warn: n.warnings.Set, Hang: n.watchdog.Hang}
+		Cluster: n.cluster, Copies: n.copies, Power: n.fences, Recorder: n.recorder, Alarms: n.alarms, Hang: n.watchdog.Hang}
 	n.recorder.Progress = n.orders.Progress
 	return nil
 }
@@ -178,7 +178,7 @@ func (n *Node) buildGuests(hypervisor vm.Hypervisor, binary string) {
 	n.heard = stationbus.New(n.site, n.self.BusBridge, n.log)
 	n.partner = &replication.Partner{Self: n.self.Name, Config: n.config.Live, Hypervisor: hypervisor, State: n.loop.State}
 	n.replicas = &replication.Keeper{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Hypervisor: hypervisor, State: n.loop.State, Copies: n.observed,
-		Peer: n.cluster.Peer, Say: n.say, Warn: n.warnings.Set}
+		Peer: n.cluster.Peer, Say: n.say, Alarms: n.alarms}
 	n.snapshots = &snapshots.Service{Ctx: n.ctx, Log: n.log, Self: n.self.Name, Config: n.config.Live, Hypervisor: hypervisor,
 		Cluster: n.cluster, State: n.loop.State, Copies: n.observed, ClockIsRight: snapshots.ClockIsRight}
 	n.copies = &instances.Host{ReleaseDisks: n.partner.Release, Ctx: n.ctx, Log: n.log, Loop: n.loop, Config: n.config.Live, Self: n.self.Name, Hypervisor: hypervisor, LeaseTime: n.timing.Lease, MayStart: n.watchdog.MayStart,

@@ -44,11 +44,11 @@ func (n *Node) serve(ctx context.Context, frontends []Frontend) error {
 		wait.Go(n.copies.KeepVariables)
 		wait.Go(func() { n.replicas.Run(ctx) })
 		wait.Go(func() { n.snapshots.Run(ctx) })
-		bus := monitor.StationBus{Bridge: n.self.BusBridge, Guests: n.copies.OnBus, Warnings: n.warnings, Log: n.log}
+		bus := monitor.StationBus{Bridge: n.self.BusBridge, Guests: n.copies.OnBus, Alarms: n.alarms, Log: n.log}
 		wait.Go(func() { bus.Keep(ctx) })
 		for _, name := range n.self.Networks {
 			wait.Go(func() {
-				monitor.KeepBridge(ctx, name, func() []bridge.Guest { return n.copies.OnBridge(name) }, n.warnings, n.log)
+				monitor.KeepBridge(ctx, name, func() []bridge.Guest { return n.copies.OnBridge(name) }, n.alarms, n.log)
 			})
 		}
 		wait.Go(func() { n.heard.Run(ctx) })

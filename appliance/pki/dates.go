@@ -14,24 +14,33 @@ import (
 // between two visits to a substation.
 const warnBefore = 180 * 24 * time.Hour
 
-// Warnings says which of these certificate files ends soon, has ended or has not begun at
-// that moment of the machine's clock. A text stays the same while its cause does.
-func Warnings(now time.Time, files ...string) (list []string) {
+// Validity is the state of a certificate file at a given time.
+type Validity int
+
+// The states of a certificate file.
+const (
+	Valid Validity = iota
+	ExpiresSoon
+	Expired
+	NotYetValid
+	Unreadable
+)
+
+// CheckValidity returns the state of the certificate in file at the time now, and a message unless it is Valid.
+func CheckValidity(now time.Time, file string) (Validity, string) {
 	const day = "2006-01-02"
-	for _, file := range files {
-		c, err := Load(file)
-		switch {
-		case err != nil:
-			list = append(list, fmt.Sprintf("%v: a restart of the daemon would fail", err))
-		case now.Before(c.NotBefore):
-			list = append(list, fmt.Sprintf("this host's clock is before %s, the first day of the certificate %s: set the clock right; guests run on", c.NotBefore.UTC().Format(day), file))
-		case now.After(c.NotAfter):
-			list = append(list, fmt.Sprintf("the certificate %s ended on %s, by this host's clock: make a new one (`bumpless pki`), or set the clock right; guests run on", file, c.NotAfter.UTC().Format(day)))
-		case now.Add(warnBefore).After(c.NotAfter):
-			list = append(list, fmt.Sprintf("the certificate %s ends on %s: make a new one (`bumpless pki`)", file, c.NotAfter.UTC().Format(day)))
-		}
+	c, err := Load(file)
+	switch {
+	case err != nil:
+		return Unreadable, fmt.Sprintf("%v: a restart of the daemon would fail", err)
+	case now.Before(c.NotBefore):
+		return NotYetValid, fmt.Sprintf("this host's clock is before %s, the first day of the certificate %s: set the clock right; guests run on", c.NotBefore.UTC().Format(day), file)
+	case now.After(c.NotAfter):
+		return Expired, fmt.Sprintf("the certificate %s ended on %s, by this host's clock: make a new one (`bumpless pki`), or set the clock right; guests run on", file, c.NotAfter.UTC().Format(day))
+	case now.Add(warnBefore).After(c.NotAfter):
+		return ExpiresSoon, fmt.Sprintf("the certificate %s ends on %s: make a new one (`bumpless pki`)", file, c.NotAfter.UTC().Format(day))
 	}
-	return list
+	return Valid, ""
 }
 
 // SerialOf reads the serial number of a certificate's file, as link.Serial writes it.

@@ -7,26 +7,27 @@ import (
 	"time"
 )
 
-func TestWarningsNameWhatEndsSoonOrHasEnded(t *testing.T) {
+func TestCheckValidityReportsWhatEndsSoonOrHasEnded(t *testing.T) {
 	file := filepath.Join(site(t), "host-a.crt")
 	now := time.Now()
 	for _, tt := range []struct {
-		what string
-		at   time.Time
-		want string
+		what  string
+		at    time.Time
+		state Validity
+		want  string
 	}{
-		{"new", now, ""},
-		{"a year before its end", now.AddDate(leafYears-1, 0, 0), ""},
-		{"a month before its end", now.AddDate(leafYears, -1, 0), "ends on"},
-		{"after its end", now.AddDate(leafYears, 0, 1), "ended on"},
-		{"after a GPS week rollover", now.AddDate(0, 0, -1024*7), "clock is before"},
+		{"new", now, Valid, ""},
+		{"a year before its end", now.AddDate(leafYears-1, 0, 0), Valid, ""},
+		{"a month before its end", now.AddDate(leafYears, -1, 0), ExpiresSoon, "ends on"},
+		{"after its end", now.AddDate(leafYears, 0, 1), Expired, "ended on"},
+		{"after a GPS week rollover", now.AddDate(0, 0, -1024*7), NotYetValid, "clock is before"},
 	} {
-		got := strings.Join(Warnings(tt.at, file), "; ")
-		if (tt.want == "") != (got == "") || !strings.Contains(got, tt.want) {
-			t.Errorf("%s: %q; want %q", tt.what, got, tt.want)
+		state, got := CheckValidity(tt.at, file)
+		if state != tt.state || (tt.want == "") != (got == "") || !strings.Contains(got, tt.want) {
+			t.Errorf("%s: CheckValidity() = %v, %q; want %v, %q", tt.what, state, got, tt.state, tt.want)
 		}
 	}
-	if got := Warnings(now, filepath.Join(t.TempDir(), "host-a.crt")); len(got) != 1 {
-		t.Errorf("without a file: %q; want a warning", got)
+	if got, _ := CheckValidity(now, filepath.Join(t.TempDir(), "host-a.crt")); got != Unreadable {
+		t.Errorf("without a file: CheckValidity() = %v; want Unreadable", got)
 	}
 }

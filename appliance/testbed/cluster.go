@@ -291,3 +291,11 @@ func (c *Cluster) Close() error {
 	}
 	return errors.Join(errs...)
 }
+
+// AlarmTexts returns the texts of the alarms in s.
+func AlarmTexts(s api.Status) (texts []string) {
+	for _, a := range s.Alarms {
+		texts = append(texts, a.Text)
+	}
+	return texts
+}

@@ -28,6 +28,7 @@ func (s *step) healthObserved(e HealthObserved) {
 	for i := range s.local.health.Findings {
 		f := &s.local.health.Findings[i]
 		f.Source, f.Cause, f.Text = replicated.ClipTo(replicated.MaxName, f.Source), replicated.ClipTo(replicated.MaxName, f.Cause), replicated.ClipTo(replicated.MaxFindingText, f.Text)
+		f.Rule, f.Component = replicated.ClipTo(replicated.MaxName, f.Rule), replicated.ClipTo(replicated.MaxName, f.Component)
 	}
 }
 

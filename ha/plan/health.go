@@ -24,8 +24,11 @@ const (
 
 // Finding is one named measurement that makes a host's health what it is.
 type Finding struct {
-	Source string      `json:"source"` // such as "nvme" or "bmc"
-	State  HealthState `json:"state"`
+	Source string `json:"source"` // such as "nvme" or "bmc"
+	// Rule is the health rule that was broken, such as "nvme_damage". Component is the part that broke it.
+	Rule      string      `json:"rule,omitempty"`
+	Component string      `json:"component,omitempty"`
+	State     HealthState `json:"state"`
 	// Cause that other hosts of the site may share, such as "heat"; "" for one of this host alone.
 	Cause string `json:"cause,omitempty"`
 	// Text has the component, the value and its threshold.

@@ -206,7 +206,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.ReportHealth != nil:
 		names = []string{c.ReportHealth.Host}
 		for _, f := range c.ReportHealth.Findings {
-			texts = append(texts, text{"a finding's source", f.Source}, text{"a finding's cause", f.Cause}, text{"a finding", f.Text})
+			texts = append(texts, text{"a finding's source", f.Source}, text{"a finding's cause", f.Cause}, text{"a finding", f.Text},
+				text{"a finding's rule", f.Rule}, text{"a finding's component", f.Component})
 		}
 	case c.HoldDrill != nil:
 		names = []string{c.HoldDrill.Kind, c.HoldDrill.Target}

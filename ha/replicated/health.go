@@ -34,6 +34,9 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 		return refuse(Malformed, "host %s reports %d findings, at most %d are kept", c.Host, len(c.Findings), MaxFindings)
 	}
 	for _, f := range c.Findings {
+		if len(f.Rule) > MaxName || len(f.Component) > MaxName {
+			return refuse(Malformed, "host %s reports a finding whose rule or component is longer than %d bytes", c.Host, MaxName)
+		}
 		if len(f.Source)+len(f.Cause) > 2*MaxName || len(f.Text) > MaxFindingText {
 			return refuse(Malformed, "host %s reports a finding of %d bytes, with a source and a cause of %d: at most %d and %d are kept", c.Host, len(f.Text), len(f.Source)+len(f.Cause), MaxFindingText, 2*MaxName)
 		}

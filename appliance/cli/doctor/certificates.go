@@ -25,9 +25,11 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 		return []Finding{notChecked("the certificate", err, "")}
 	}
 	found := judgeCertificate(m.self.Name, own, ca)
-	for _, text := range pki.Warnings(time.Now(), files.Cert, files.CA) {
-		found = append(found, Finding{Severity: Warning, Summary: text, Impact: "people's programs refuse it then; the hosts' daemons do not",
-			Remedy: "look at the date (`timedatectl`), then make a new one where ca.key is"})
+	for _, file := range []string{files.Cert, files.CA} {
+		if state, text := pki.CheckValidity(time.Now(), file); state != pki.Valid {
+			found = append(found, Finding{Severity: Warning, Summary: text, Impact: "people's programs refuse it then; the hosts' daemons do not",
+				Remedy: "look at the date (`timedatectl`), then make a new one where ca.key is"})
+		}
 	}
 	if err := pki.Private(files.Key); err != nil {
 		found = append(found, Finding{Severity: Warning, Summary: err.Error(), Impact: "whoever has the key can act as this host", Remedy: "`chmod 600 " + files.Key + "`"})

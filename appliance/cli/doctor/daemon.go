@@ -30,14 +30,16 @@ func judgeStatus(role string, s api.Status) (found []Finding) {
 	if s.Leader == "" {
 		found = append(found, Finding{Severity: Critical, Summary: "the hosts have no leader", Impact: "no guest is started or moved, and leases end", Remedy: "start the other hosts: more than half of all must reach each other; on a new site say `bumpless init` on one of them, once"})
 	}
-	if s.WatchdogWithheld != "" {
-		found = append(found, Finding{Severity: Critical, Summary: "the watchdog is not petted: " + s.WatchdogWithheld, Impact: "this host will be reset", Remedy: "`bumpless status` and `journalctl -u bumpless`"})
+	if a, active := s.Alarm(api.AlarmWatchdogWithheld); active {
+		found = append(found, Finding{Severity: Critical, Summary: a.Text, Impact: "this host will be reset", Remedy: "`bumpless status` and `journalctl -u bumpless`"})
 	}
 	if role == config.Server && s.LeaseLeftS <= 0 {
 		found = append(found, Finding{Severity: Critical, Summary: "this host has no lease", Impact: "it may start no guest, and kills those that run, but for `when_isolated: run`", Remedy: "look at the findings about LANs, and at `bumpless status` of the leader"})
 	}
-	for _, text := range s.Warnings {
-		found = append(found, Finding{Severity: Warning, Summary: "the daemon warns: " + text})
+	for _, a := range s.Alarms {
+		if a.ID != api.AlarmWatchdogWithheld {
+			found = append(found, Finding{Severity: Warning, Summary: "alarm " + string(a.ID) + " " + a.Subject.String() + ": " + a.Text})
+		}
 	}
 	return ifNone(found, fine("the daemon runs; %s leads", s.Leader))
 }

@@ -280,7 +280,7 @@ func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
 func TestTheDaemonsOwnWordIsJudged(t *testing.T) {
 	expect(t, judgeStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "fine b leads")
 	expect(t, judgeStatus(config.Witness, api.Status{Leader: "b"}), "fine b leads")
-	expect(t, judgeStatus(config.Server, api.Status{WatchdogWithheld: "no lease"}), "critical no leader", "critical not petted: no lease", "critical no lease")
+	expect(t, judgeStatus(config.Server, api.Status{Alarms: []api.Alarm{{ID: api.AlarmWatchdogWithheld, Text: "not petted: no lease"}}}), "critical no leader", "critical not petted: no lease", "critical no lease")
 }
 
 func TestWhatDelaysGuestsIsJudged(t *testing.T) {

@@ -30,14 +30,9 @@ func PrintStatus(w io.Writer, s api.Status) {
 	if runsGuests(s) {
 		fmt.Fprintf(w, "lease: %.1f s left\n", s.LeaseLeftS)
 	}
-	if s.LeaseShort != "" {
-		fmt.Fprintf(w, "lease: SHORT: %s\n", s.LeaseShort)
-	}
-	if s.WatchdogWithheld != "" {
-		fmt.Fprintf(w, "watchdog: WITHHELD, this host will be reset: %s\n", s.WatchdogWithheld)
-	}
-	for _, text := range s.Warnings {
-		fmt.Fprintf(w, "WARNING: %s\n", text)
+	for _, a := range s.Alarms {
+		since := time.UnixMilli(a.SinceMs).Format(time.DateTime)
+		fmt.Fprintf(w, "ALARM %s %s %s, since %s: %s\n", a.Priority, a.ID, a.Subject, since, a.Text)
 	}
 	for _, text := range s.Notes {
 		fmt.Fprintf(w, "note: %s\n", text)

@@ -3,6 +3,7 @@ package output
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
 )
@@ -14,12 +15,18 @@ func shown(s api.Status) string {
 	return b.String()
 }
 
-func TestStatusShowsEachWarning(t *testing.T) {
-	got := shown(api.Status{Site: "north", Host: "host-a", Warnings: []string{"the disk is full", "bridge br0 is down"}})
-	for _, want := range []string{"\nWARNING: the disk is full\n", "\nWARNING: bridge br0 is down\n"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("status = %s\nwant %q in it", got, want)
-		}
+func TestStatusShowsEachAlarm(t *testing.T) {
+	since := time.Date(2026, 3, 1, 14, 5, 0, 0, time.Local).UnixMilli()
+	got := shown(api.Status{Site: "north", Host: "host-a", Alarms: []api.Alarm{
+		{ID: "bridge.silences", Subject: api.Subject{Host: "host-a", Component: "br0"}, Priority: "urgent", SinceMs: since, Text: "it is down"},
+		{ID: "guest.paused", Subject: api.Subject{Guest: "main1"}, Priority: "high", SinceMs: since, Text: "by anna"},
+	}})
+	want := `
+ALARM urgent bridge.silences host-a/br0, since 2026-03-01 14:05:00: it is down
+ALARM high guest.paused main1, since 2026-03-01 14:05:00: by anna
+`
+	if !strings.Contains(got, want) {
+		t.Errorf("status = %s\nwant %q in it", got, want)
 	}
 }
 

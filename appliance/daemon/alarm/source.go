@@ -6,37 +6,16 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/host/clock"
 )
 
-// State is what an observation says of the thing that it is about.
-type State string
-
-// Only Failing is a reason to act. Unknown is never healthy, and never a reason to act.
-const (
-	OK       State = "ok"
-	Degraded State = "degraded"
-	Failing  State = "failing"
-	Unknown  State = "unknown"
-)
-
-// Observation of one thing.
-type Observation struct {
-	About string // "guest main1", "disk sda"; unique within its source
-	State State
-	// Text is for people: what is wrong, and what would help; "" for nothing. It stays as
-	// it is while its cause does: a figure that changes belongs into Value.
-	Text  string
-	Value float64 // what was measured, in Unit
-	Unit  string  // "ms", "°C"; "" for no figure
-}
-
-// Source of observations.
+// Source is something that is polled for alarms.
 type Source interface {
 	Name() string
-	// Read has everything that the source knows now. It is never called again before it
-	// has returned. An error means that the source itself cannot be read.
-	Read(ctx context.Context) ([]Observation, error)
+	// Read returns all alarms of the source that are active now. Calls never overlap.
+	// An error means that the source itself cannot be read.
+	Read(ctx context.Context) ([]api.Alarm, error)
 }
 
 // Schedule of a source.
@@ -46,72 +25,47 @@ type Schedule struct {
 	Limit time.Duration // for one reading; afterwards the source counts as hung
 }
 
-// Observer reads sources.
-type Observer struct {
-	Warnings *Warnings
-	// Changed is told of a source's observations when they differ from its last ones; nil: nobody.
-	// Each source calls it on a goroutine of its own.
-	Changed func(source string, list []Observation)
-}
-
-// Watch reads a source until ctx ends. It does not wait for one that hangs then.
-func (o *Observer) Watch(ctx context.Context, s Source, t Schedule) {
-	var last []Observation
-	tell := func(list []Observation) {
-		o.warn(s.Name(), list)
-		if o.Changed != nil && !slices.Equal(list, last) {
-			o.Changed(s.Name(), list)
-		}
-		last = list
-	}
+// Watch polls s until ctx ends, and returns then even if s hangs. While s hangs, its last alarms stay active.
+func (r *Registry) Watch(ctx context.Context, s Source, t Schedule) {
+	var last []api.Alarm
 	for pause := t.First; clock.Pause(ctx, pause); pause = t.Every {
 		reading := begin(ctx, s, t.Limit)
 		select {
-		case list := <-reading:
-			tell(list)
-			continue
+		case last = <-reading:
 		case <-time.After(t.Limit + limitGrace):
-			tell(unreadable(s, fmt.Sprintf("it has not answered within %v", t.Limit)))
+			last = slices.DeleteFunc(last, func(a api.Alarm) bool { return a.ID == api.AlarmSourceUnreadable })
+			r.Set(s.Name(), append(last, unreadable(s, fmt.Sprintf("it has not answered within %v", t.Limit)))...)
+			select {
+			case last = <-reading: // a late reading is still valid
+			case <-ctx.Done():
+			}
 		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
 			return
 		}
-		select {
-		case list := <-reading: // late, and true all the same
-			tell(list)
-		case <-ctx.Done():
-			return
-		}
+		r.Set(s.Name(), last...)
 	}
 }
 
 // limitGrace is for a source that ends with its context.
 const limitGrace = 100 * time.Millisecond
 
-// begin a reading on a goroutine of its own: one that hangs holds up nothing else.
-func begin(ctx context.Context, s Source, limit time.Duration) <-chan []Observation {
-	reading := make(chan []Observation, 1)
+// begin reads s on its own goroutine, so that a source that hangs blocks nothing else.
+func begin(ctx context.Context, s Source, limit time.Duration) <-chan []api.Alarm {
+	reading := make(chan []api.Alarm, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		list, err := s.Read(ctx)
 		if err != nil {
-			list = append(list, unreadable(s, err.Error())...)
+			list = append(list, unreadable(s, err.Error()))
 		}
 		reading <- list
 	}()
 	return reading
 }
 
-func unreadable(s Source, why string) []Observation {
-	return []Observation{{About: s.Name(), State: Unknown, Text: s.Name() + " cannot be observed: " + why}}
-}
-
-func (o *Observer) warn(source string, list []Observation) {
-	var texts []string
-	for _, seen := range list {
-		if seen.State != OK && seen.Text != "" {
-			texts = append(texts, seen.Text)
-		}
-	}
-	o.Warnings.Set(source, texts...)
+func unreadable(s Source, reason string) api.Alarm {
+	return api.NewAlarm(api.AlarmSourceUnreadable, api.Subject{Component: s.Name()}, "cannot monitor "+s.Name()+": "+reason)
 }

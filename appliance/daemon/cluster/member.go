@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
@@ -30,8 +31,7 @@ type Options struct {
 	Hardware func() []string
 	// WatchdogTrouble says why this host's watchdog does not take its pets, or nil.
 	WatchdogTrouble func() error
-	// Warn replaces the warnings of one source.
-	Warn func(source string, texts ...string)
+	Alarms          *alarm.Registry
 }
 
 // Member is this host among the site's hosts.

@@ -72,7 +72,7 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 				m.tellWaits(host, said)
 			}
 		}
-		m.Warn("paths to "+host, deadPaths(host, m.Raft.Votes()[host], m.Peer(host).Paths(), clock.Now()-began)...)
+		m.Alarms.Set("paths to "+host, deadPaths(host, m.Raft.Votes()[host], m.Peer(host).Paths(), clock.Now()-began)...)
 		if !clock.Pause(ctx, m.Timing.PetInterval) {
 			return
 		}
@@ -85,17 +85,19 @@ const pathIsDead = 10 * time.Second
 
 // deadPaths names the LANs over which a host has not answered for long. Where it answers over
 // none, the host itself is missing: people are told if its vote is.
-func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (texts []string) {
-	for _, p := range paths {
+func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (alarms []api.Alarm) {
+	for i, p := range paths {
 		if p.LastContactS == nil && watched > pathIsDead || p.LastContactS != nil && *p.LastContactS > pathIsDead.Seconds() {
-			texts = append(texts, "no answer from "+p.Address+": look at the cable, the switch and the addresses of that LAN")
+			alarms = append(alarms, api.NewAlarm(api.AlarmLANPathLost, api.Subject{Host: host, Component: api.LANName(i)},
+				"no answer from "+p.Address+": look at the cable, the switch and the addresses of that LAN"))
 		}
 	}
 	switch {
-	case len(texts) < len(paths):
-		return texts
+	case len(alarms) < len(paths):
+		return alarms
 	case votes && len(paths) > 0:
-		return []string{"no answer from host " + host + " over any LAN: is it switched on, and does its daemon run? Until it is back, the site bears one failure less"}
+		return []api.Alarm{api.NewAlarm(api.AlarmHostSilent, api.Subject{Host: host},
+			"no answer from host "+host+" over any LAN: is it switched on, and does its daemon run? Until it is back, the site bears one failure less")}
 	}
 	return nil
 }

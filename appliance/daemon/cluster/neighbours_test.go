@@ -17,22 +17,25 @@ func TestALANThatIsSilentForLongIsNamedWhileTheOtherOneAnswers(t *testing.T) {
 		what    string
 		a, b    *float64
 		watched time.Duration
-		want    int
+		want    string
 	}{
-		{"both answer", &soon, &soon, time.Minute, 0},
-		{"LAN B does not", &soon, &long, time.Minute, 1},
-		{"LAN B never has", &soon, nil, time.Minute, 1},
-		{"LAN B has not yet", &soon, nil, time.Second, 0},
-		{"the host is off", &long, &long, time.Minute, 1},
-		{"the host has not answered yet", nil, nil, time.Second, 0},
+		{"both answer", &soon, &soon, time.Minute, ""},
+		{"LAN B does not", &soon, &long, time.Minute, "lan.path-lost w/lan-b"},
+		{"LAN B never has", &soon, nil, time.Minute, "lan.path-lost w/lan-b"},
+		{"LAN B has not yet", &soon, nil, time.Second, ""},
+		{"the host is off", &long, &long, time.Minute, "host.silent w"},
+		{"the host has not answered yet", nil, nil, time.Second, ""},
 	} {
-		got := deadPaths("w", true, []api.PathStatus{{Address: "a", LastContactS: tt.a}, {Address: "b", LastContactS: tt.b}}, tt.watched)
-		if len(got) != tt.want {
-			t.Errorf("%s: %q; want %d", tt.what, got, tt.want)
+		got := ""
+		for _, a := range deadPaths("w", true, []api.PathStatus{{Address: "a", LastContactS: tt.a}, {Address: "b", LastContactS: tt.b}}, tt.watched) {
+			got += string(a.ID) + " " + a.Subject.String()
+		}
+		if got != tt.want {
+			t.Errorf("%s: deadPaths() = %q; want %q", tt.what, got, tt.want)
 		}
 	}
 	if got := deadPaths("w", false, []api.PathStatus{{Address: "a", LastContactS: &long}}, time.Minute); got != nil {
-		t.Errorf("a host without a vote is off: %q; want nothing", got)
+		t.Errorf("a host without a vote is off: %v; want nothing", got)
 	}
 }
 

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"bumpless/appliance/api"
@@ -44,12 +45,13 @@ type Backend struct {
 	// Conductor of drills, for the verbs that are about them.
 	*runner.Runner
 
-	checked atomic.Pointer[preflight] // what the hosts said last, see CheckMoves; nothing writes to it
+	alarmsMu sync.Mutex                // serialises refreshAlarms
+	checked  atomic.Pointer[preflight] // what the hosts said last, see CheckMoves; nothing writes to it
 }
 
 // Observers know what this host sees of itself, its guests and the station bus.
 type Observers struct {
-	Warnings *alarm.Warnings
+	Alarms   *alarm.Registry
 	Hardware *monitor.Hardware
 	CPUs     *instances.CPUComparison
 	Heard    *stationbus.Monitor // on the station bus

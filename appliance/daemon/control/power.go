@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -97,15 +96,4 @@ func paused(g replicated.Guest, on bool) string {
 		return "guest " + g.Name + " continues; its clock is late until it has synchronised"
 	}
 	return "guest " + g.Name + " is not paused"
-}
-
-// pausedGuests are warnings for status, so that none is forgotten.
-func pausedGuests(s replicated.State) (list []string) {
-	for _, name := range slices.Sorted(maps.Keys(s.Guests)) {
-		if g := s.Guests[name]; g.Paused() {
-			list = append(list, fmt.Sprintf("guest %s was paused by %s on %s: `bumpless unpause %s` lets it run on",
-				name, g.Pause.By.Name, time.UnixMilli(g.Pause.By.AtMs).Format("2006-01-02 15:04:05 MST"), name))
-		}
-	}
-	return list
 }

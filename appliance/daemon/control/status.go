@@ -36,23 +36,28 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for i := range hosts {
 		hosts[i].Votes = votes[hosts[i].Name]
 	}
-	return api.Status{Site: b.Config.Current().Site.Site, Host: b.Self, Leader: leader, AtMs: time.Now().UnixMilli(), Index: state.Index, LeaseLeftS: view.LeaseLeft.Seconds(),
-		LeaseShort: view.LeaseShort, WatchdogWithheld: view.Withheld, FailoverDelayS: b.Timing.FailoverDelay().Seconds(), FailoverDelay: b.Timing.ExplainFailoverDelay(),
-		Warnings: slices.Concat(b.Warnings.List(), leaseWarnings(view), b.logTrouble(), sickHosts(state), pausedGuests(state)), Notes: slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)), Hosts: hosts, Paths: b.Cluster.Paths(), Guests: guests}, nil
+	b.refreshAlarms()
+	return api.Status{
+		Site:           b.Config.Current().Site.Site,
+		Host:           b.Self,
+		Leader:         leader,
+		AtMs:           time.Now().UnixMilli(),
+		Index:          state.Index,
+		LeaseLeftS:     view.LeaseLeft.Seconds(),
+		FailoverDelayS: b.Timing.FailoverDelay().Seconds(),
+		FailoverDelay:  b.Timing.ExplainFailoverDelay(),
+		Alarms:         b.Observers.Alarms.List(),
+		Notes:          slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)),
+		Hosts:          hosts,
+		Paths:          b.Cluster.Paths(),
+		Guests:         guests,
+	}, nil
 }
 
 // machineNotes of an appliance; on other hosts there is no such file.
 func machineNotes(path string) []string {
 	b, _ := os.ReadFile(path)
 	return strings.FieldsFunc(string(b), func(c rune) bool { return c == '\n' })
-}
-
-// leaseWarnings says why the host has no lease, where the leader has said so.
-func leaseWarnings(view agent.View) []string {
-	if view.Leased || view.LeaseRefused == "" {
-		return nil
-	}
-	return []string{"no lease: " + view.LeaseRefused}
 }
 
 // statusLists are sorted by name, and empty rather than nil: in JSON a list is
@@ -212,27 +217,6 @@ func (b *Backend) Events(_ context.Context, r api.EventsRequest) ([]api.Event, e
 		}
 	}
 	return list, nil
-}
-
-// logTrouble is what is wrong with this host's part in the log, for status.
-func (b *Backend) logTrouble() (list []string) {
-	h := b.Raft.Health()
-	for _, text := range []string{h.Waiting, h.Disk, h.SetAside, h.OtherSite, h.Release} {
-		if text != "" {
-			list = append(list, text)
-		}
-	}
-	return list
-}
-
-// sickHosts are degraded or failing, by their own word.
-func sickHosts(s replicated.State) (list []string) {
-	for _, name := range slices.Sorted(maps.Keys(s.Hosts)) {
-		if h := s.Hosts[name].Health; h.Bad() {
-			list = append(list, fmt.Sprintf("host %s is %s", name, h))
-		}
-	}
-	return list
 }
 
 // stranded guests have nowhere to go when their host is drained or fails.

@@ -14,6 +14,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/ha/agent"
 	"bumpless/watchdog/fence"
@@ -26,8 +27,7 @@ type Fences struct {
 	Loop   *loop.Loop
 	Config *config.Live
 	Self   string // this host
-	// Warn replaces the warnings of one source.
-	Warn func(source string, texts ...string)
+	Alarms *alarm.Registry
 	// Answers tells whether a host's daemon lives right now.
 	Answers func(ctx context.Context, host string) bool
 	// Confirm has a quorum confirm that this host leads.
@@ -78,7 +78,7 @@ func (fs *Fences) Open() {
 		d, err := fence.Open(fence.Config{Host: h.Name, Kind: h.Fence.Kind, Address: h.Fence.Address, User: h.Fence.User,
 			PasswordFile: h.Fence.PasswordFile, CAFile: h.Fence.CAFile, Insecure: h.Fence.Insecure, Program: h.Fence.Program})
 		if err != nil {
-			fs.Warn("fence of "+h.Name, err.Error())
+			fs.Alarms.Set("fence of "+h.Name, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
 			continue
 		}
 		fs.devices[h.Name] = &fenceDevice{host: h, device: d}
@@ -134,7 +134,7 @@ func (fs *Fences) try(ctx context.Context, d *fenceDevice) {
 			d.mu.Unlock()
 			f.Usable = f.Power != string(fence.Unknown) && d.proves()
 		}
-		fs.warn(ctx, f)
+		fs.setAlarm(ctx, f)
 		if len(fs.Config.Current().Hosts) > mostSessions && fs.Term() == 0 {
 			d.device.Close()
 		}
@@ -156,16 +156,18 @@ func (fs *Fences) pause(ctx context.Context, d *fenceDevice, usable bool) {
 	}
 }
 
-func (fs *Fences) warn(ctx context.Context, f api.Fence) {
-	source := "fence of " + f.Host
+func (fs *Fences) setAlarm(ctx context.Context, f api.Fence) {
+	source, subject := "fence of "+f.Host, api.Subject{Host: f.Host}
 	switch {
 	case ctx.Err() != nil:
 	case f.Usable:
-		fs.Warn(source)
+		fs.Alarms.Set(source)
 	case f.Power == string(fence.Off):
-		fs.Warn(source, fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\": is its address that of another machine? Until it agrees, a dead %s is taken over after the waiting period only", f.Host, f.Host))
+		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceDisagrees, subject,
+			fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\": is its address that of another machine? Until it agrees, a dead %s is taken over after the waiting period only", f.Host, f.Host)))
 	default:
-		fs.Warn(source, fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, its guests are started elsewhere after the waiting period only; `bumpless fence --status` says why", f.Host))
+		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceUnusable, subject,
+			fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, its guests are started elsewhere after the waiting period only; `bumpless fence --status` says why", f.Host)))
 	}
 }
 

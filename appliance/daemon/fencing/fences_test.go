@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/loop"
@@ -103,34 +104,33 @@ func TestOnlyADeviceThatAgreedWithItsHostProvesAnything(t *testing.T) {
 	fs.ReadPower(agent.ReadPower{Host: "host-c"}) // has none
 }
 
-func TestABrokenFenceIsWarnedOfBeforeItIsNeeded(t *testing.T) {
+func TestABrokenFenceRaisesAnAlarmBeforeItIsNeeded(t *testing.T) {
 	f := &fakeFence{power: fence.Unknown, err: errors.New("no answer")}
 	fs, d := newTestFences(t, f)
-	warnings := alarm.NewWarnings(fs.Log)
-	fs.Warn = warnings.Set
+	fs.Alarms = alarm.NewRegistry("host-a", fs.Log)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	try := func() {
 		go func() { defer close(done); fs.try(ctx, d) }()
 	}
 	try()
-	for end := time.Now().Add(patience); len(warnings.List()) == 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(patience); len(fs.Alarms.List()) == 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
 	}
 	cancel()
 	<-done
-	if list := warnings.List(); len(list) != 1 || !strings.Contains(list[0], "cannot be used") {
-		t.Errorf("warnings: %q; want the device that does not answer", list)
+	if list := fs.Alarms.List(); len(list) != 1 || list[0].ID != api.AlarmFenceUnusable {
+		t.Errorf("alarms: %v; want the device that does not answer", list)
 	}
 	f.says(fence.On, nil)
 	ctx, cancel = context.WithCancel(t.Context())
 	done = make(chan struct{})
 	try()
-	for end := time.Now().Add(patience); len(warnings.List()) > 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(patience); len(fs.Alarms.List()) > 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
 	}
 	cancel()
 	<-done
-	if list := warnings.List(); len(list) != 0 {
-		t.Errorf("warnings: %q; want none once it reads \"on\"", list)
+	if list := fs.Alarms.List(); len(list) != 0 {
+		t.Errorf("alarms: %v; want none once it reads \"on\"", list)
 	}
 }
 
@@ -187,7 +187,8 @@ func TestOfManyHostsOnlyTheLeaderKeepsItsSession(t *testing.T) {
 		fs.Config.Current().Hosts = make([]config.Host, c.hosts)
 		fs.Term = func() uint64 { return c.term }
 		read := make(chan struct{})
-		fs.Warn = func(string, ...string) { close(read) }
+		fs.Alarms = alarm.NewRegistry("host-a", fs.Log)
+		fs.Answers = func(context.Context, string) bool { close(read); return true }
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); fs.try(ctx, d) }()

@@ -10,14 +10,14 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/vm"
 )
 
 // CPUComparison observes what differs between the CPUs of the servers with QEMU, for guests
 // that are started now: people hear of it before somebody has to move them. It implements
-// observe.Source.
+// alarm.Source.
 type CPUComparison struct {
 	Host *Host
 
@@ -29,12 +29,12 @@ type CPUComparison struct {
 // compareCPUsEvery: a server may come back with another CPU.
 const compareCPUsEvery = 10 * time.Minute
 
-// Name implements observe.Source.
+// Name implements alarm.Source.
 func (c *CPUComparison) Name() string { return "CPU models" }
 
-// Read implements observe.Source. While a server does not answer, the last comparison
+// Read implements alarm.Source. While a server does not answer, the last comparison
 // stands, and each call tries again.
-func (c *CPUComparison) Read(ctx context.Context) (list []alarm.Observation, err error) {
+func (c *CPUComparison) Read(ctx context.Context) (list []api.Alarm, err error) {
 	if time.Since(c.compared) > compareCPUsEvery {
 		if servers, err := c.ask(ctx); err == nil {
 			specs := maps.Clone(c.Host.Hypervisor.AllSpecs())
@@ -46,7 +46,7 @@ func (c *CPUComparison) Read(ctx context.Context) (list []alarm.Observation, err
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.differ)) {
-		list = append(list, alarm.Observation{About: "guest " + name, State: alarm.Degraded, Text: c.differ[name]})
+		list = append(list, api.NewAlarm(api.AlarmGuestCPUDiffers, api.Subject{Guest: name}, c.differ[name]))
 	}
 	return list, nil
 }

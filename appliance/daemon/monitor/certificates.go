@@ -3,9 +3,10 @@ package monitor
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 	"time"
 
-	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/api"
 	"bumpless/appliance/pki"
 )
 
@@ -21,22 +22,29 @@ type Certificates struct {
 // remindEvery: the log says again what still stands.
 const remindEvery = 24 * time.Hour
 
+var certificateAlarms = map[pki.Validity]api.AlarmID{
+	pki.ExpiresSoon: api.AlarmCertificateEnds,
+	pki.Expired:     api.AlarmCertificateEnded,
+	pki.NotYetValid: api.AlarmClockOutside,
+	pki.Unreadable:  api.AlarmCertificateUnreadable,
+}
+
 // Name implements Source.
 func (c *Certificates) Name() string { return "certificates" }
 
 // Read implements Source.
-func (c *Certificates) Read(context.Context) (list []alarm.Observation, err error) {
+func (c *Certificates) Read(context.Context) (list []api.Alarm, err error) {
 	now := time.Now()
 	if c.reminded.IsZero() {
-		c.reminded = now // Warnings says it now
+		c.reminded = now // the registry logs new alarms
 	}
 	remind := now.Sub(c.reminded) >= remindEvery
 	if remind {
 		c.reminded = now
 	}
 	for _, file := range []string{c.Cert, c.CA} {
-		for _, text := range pki.Warnings(now, file) {
-			list = append(list, alarm.Observation{About: "certificate " + file, State: alarm.Degraded, Text: text})
+		if state, text := pki.CheckValidity(now, file); state != pki.Valid {
+			list = append(list, api.NewAlarm(certificateAlarms[state], api.Subject{Component: filepath.Base(file)}, text))
 			if remind {
 				c.Log.Warn("a certificate needs attention", "text", text)
 			}

@@ -2,14 +2,14 @@ package monitor
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/host/lan"
+	"bumpless/ha/plan"
 	"bumpless/watchdog/fence"
 	"bumpless/watchdog/health"
 	"bumpless/watchdog/sensors"
@@ -17,8 +17,10 @@ import (
 
 // Hardware watches this host's own hardware.
 type Hardware struct {
-	// Tell is given the report of each look; nil: nobody.
-	Tell func(health.Report)
+	// Tell receives the result of each poll. It may be nil.
+	Tell func(plan.Health)
+
+	host string
 
 	looking sync.Mutex // guards poller and tracker: one look at a time
 	poller  *sensors.Poller
@@ -37,7 +39,7 @@ func NewHardware(site config.Site, self config.Host, boot string) *Hardware {
 	o := sensors.Options{Root: self.HealthFixture, StateDir: site.StateDir, Links: linksOf(self), Watch: true,
 		BMC: fence.Config{Host: self.Name, Kind: self.Fence.Kind, Address: self.Fence.Address, User: self.Fence.User,
 			PasswordFile: self.Fence.PasswordFile, CAFile: self.Fence.CAFile, Insecure: self.Fence.Insecure}}
-	h := &Hardware{poller: sensors.NewPoller(sensors.All(o), 0), memory: healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
+	h := &Hardware{host: self.Name, poller: sensors.NewPoller(sensors.All(o), 0), memory: healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
 		tracker: health.NewTracker(site.Health.Rules(), time.Duration(site.Health.HealthyAfterS)*time.Second)}
 	h.memory.recall(h.tracker)
 	return h
@@ -47,14 +49,26 @@ func NewHardware(site config.Site, self config.Host, boot string) *Hardware {
 func (h *Hardware) Name() string { return "hardware" }
 
 // Read implements Source.
-func (h *Hardware) Read(ctx context.Context) (list []alarm.Observation, _ error) {
+func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 	r := h.look(ctx)
-	if h.Tell != nil {
-		h.Tell(r)
-	}
+	facts := plan.Health{State: plan.HealthState(r.State)}
 	for _, f := range r.Findings {
-		text := fmt.Sprintf("the hardware is %s: %s: %s; see `bumpless health`", f.State, f.Component, f.What)
-		list = append(list, alarm.Observation{About: f.Component + " " + f.Rule, State: alarm.State(f.State), Text: text, Value: f.Value, Unit: f.Unit})
+		// The finding leaves out the measured value, so that it changes in the Raft log only when its cause does.
+		finding := plan.Finding{
+			Source:    f.Source,
+			Rule:      f.Rule,
+			Component: f.Component,
+			State:     plan.HealthState(f.State),
+			Cause:     f.Cause,
+			Text:      f.Component + ": " + f.What,
+		}
+		facts.Findings = append(facts.Findings, finding)
+		a := api.HardwareAlarm(h.host, finding)
+		a.SinceMs = f.Since.UnixMilli()
+		list = append(list, a)
+	}
+	if h.Tell != nil {
+		h.Tell(facts)
 	}
 	return list, nil
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/alarm"
 	"bumpless/watchdog/health"
 )
 
@@ -36,7 +36,7 @@ func TestHardwareOfAFixtureIsReadAndJudged(t *testing.T) {
 	const readOnly = 8
 	write(readOnly)
 	list, _ := h.Read(t.Context())
-	if len(list) != 1 || list[0].State != alarm.Failing || !strings.Contains(list[0].Text, "nvme0: it can only be read") {
+	if len(list) != 1 || list[0].ID != "hardware.nvme_damage" || list[0].Priority != api.PriorityHigh || !strings.Contains(list[0].Text, "nvme0: it can only be read") {
 		t.Errorf("Read() of a disk that can only be read = %+v; want it failing", list)
 	}
 	if r, _, known := h.Last(); !known || r.State != health.Failing {

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/api"
 	"bumpless/ha/agent"
 )
 
@@ -30,8 +30,8 @@ type vcpuReading struct {
 func (*VCPUWait) Name() string { return "virtual CPUs" }
 
 // Read implements Source. How much waiting is too much only the guest's own deadlines say, so
-// that none of it is a warning.
-func (w *VCPUWait) Read(context.Context) (list []alarm.Observation, err error) {
+// that none of it is an alarm.
+func (w *VCPUWait) Read(context.Context) (_ []api.Alarm, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.last
@@ -49,10 +49,9 @@ func (w *VCPUWait) Read(context.Context) (list []alarm.Observation, err error) {
 		w.last[c.PID] = now
 		if earlier, known := before[c.PID]; known {
 			w.percent[c.Guest] = t.WaitedPercent(earlier.time, now.at.Sub(earlier.at))
-			list = append(list, alarm.Observation{About: "guest " + c.Guest, State: alarm.OK, Value: w.percent[c.Guest], Unit: "%"})
 		}
 	}
-	return list, err
+	return nil, err
 }
 
 // Percent of a guest at the last reading; nil: it does not run here, or was read once only.

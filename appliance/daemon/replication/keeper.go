@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -34,9 +36,8 @@ type Keeper struct {
 	Copies     func() []agent.Observed // of this host
 	Peer       func(host string) *rpc.Client
 	// Say enters this host's own word into the log.
-	Say func(key string, c replicated.Command)
-	// Warn replaces the warnings of a source.
-	Warn func(source string, texts ...string)
+	Say    func(key string, c replicated.Command)
+	Alarms *alarm.Registry
 
 	mu      sync.Mutex
 	mirrors map[string]*running // by guest
@@ -105,7 +106,7 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	}
 	to := place(s, k.Self, s.Guests[c.Guest], failed)
 	if to == "" {
-		k.Warn("replica/"+c.Guest, fmt.Sprintf("guest %s: no other server can have the copy of its disks now", c.Guest))
+		k.raiseAlarm(api.AlarmNoReplica, c.Guest, fmt.Sprintf("guest %s: no other server can have the copy of its disks now", c.Guest))
 		return
 	}
 	ctx, cancel := context.WithCancel(k.Ctx)
@@ -140,19 +141,26 @@ func (k *Keeper) keep(ctx context.Context, m *mirror, r *running) {
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, errPlace) || err == nil || !k.runs(m.guest, m.epoch) {
 		r.next = time.Time{} // by order, or the guest's end: nothing is wrong
-		k.Warn("replica/" + m.guest)
+		k.clearAlarm(m.guest)
 		return
 	}
 	k.Log.Warn("the copy of a guest's disks is given up", "guest", m.guest, "on", m.to, "error", err, "next_in", r.pause)
-	k.Warn("replica/"+m.guest, fmt.Sprintf("guest %s: the copy of its disks on host %s is not in sync; this host's log says why", m.guest, m.to))
+	k.raiseAlarm(api.AlarmReplicaBehind, m.guest, fmt.Sprintf("guest %s: the copy of its disks on host %s is not in sync; this host's log says why", m.guest, m.to))
 }
 
-// progress of a copy, from 0 to 1. The warning stays as it is while the copy is made.
+// raiseAlarm replaces the alarm about the guest's replica.
+func (k *Keeper) raiseAlarm(id api.AlarmID, guest, text string) {
+	k.Alarms.Set("replica/"+guest, api.NewAlarm(id, api.Subject{Guest: guest}, text))
+}
+
+func (k *Keeper) clearAlarm(guest string) { k.Alarms.Set("replica/" + guest) }
+
+// progress updates the alarm of a replica that is being synchronised. part runs from 0 to 1.
 func (k *Keeper) progress(m *mirror, part float64) {
 	if part < 1 {
-		k.Warn("replica/"+m.guest, fmt.Sprintf("guest %s: its disks are being copied to host %s, and are on this host only until then", m.guest, m.to))
+		k.raiseAlarm(api.AlarmReplicaSyncing, m.guest, fmt.Sprintf("guest %s: its disks are being copied to host %s, and are on this host only until then", m.guest, m.to))
 	} else if told(k.State().Guests[m.guest], m.to, true, m.claimed) {
-		k.Warn("replica/" + m.guest)
+		k.clearAlarm(m.guest)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 type Hearing struct {
 	Bridge string
 	Guests func() []Guest
-	Report func([]Problem)
+	Report func(byGuest map[string]Problem)
 	Log    *slog.Logger
 
 	known map[string]*hearing // by the guest's interface
@@ -67,14 +67,14 @@ func (h *Hearing) round() {
 		all.Go(func() { h.judge(g, known, uplink) })
 	}
 	all.Wait()
-	var list []Problem
+	unheard := map[string]Problem{}
 	for _, g := range guests {
 		if h.known[g.Tap].mute {
-			list = append(list, Problem{Silences, "guest " + g.Name + " runs, but is not heard on the station bus",
-				"bridge " + h.Bridge + " does not pass on what it sends", "see the other warnings, `bridge link` and the firewall"})
+			unheard[g.Name] = Problem{Silences, "guest " + g.Name + " runs, but is not heard on the station bus",
+				"bridge " + h.Bridge + " does not pass on what it sends", "see the other alarms, `bridge link` and the firewall"}
 		}
 	}
-	h.Report(list)
+	h.Report(unheard)
 }
 
 func (h *Hearing) judge(g Guest, known *hearing, uplink string) {

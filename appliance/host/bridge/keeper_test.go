@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -100,7 +101,8 @@ func TestAGuestJoinsABridgeThatWasMadeAnew(t *testing.T) {
 func TestAGuestThatTheBridgeSwallowsIsReported(t *testing.T) {
 	newBridge(t)
 	guest, said := newGuest(t), &reports{}
-	h := Hearing{Bridge: "br0", Guests: func() []Guest { return []Guest{guest} }, Report: said.report, Log: slog.New(slog.DiscardHandler)}
+	h := Hearing{Bridge: "br0", Guests: func() []Guest { return []Guest{guest} }, Log: slog.New(slog.DiscardHandler)}
+	h.Report = func(byGuest map[string]Problem) { said.report(slices.Collect(maps.Values(byGuest))) }
 	run(t, h.Run)
 	said.until(t, "", 10*time.Second)
 	t.Run("firewall", func(t *testing.T) {

@@ -29,8 +29,8 @@ func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillReq
 	limit := time.Duration(c.Config.Current().DrillApprovalS) * time.Second
 	text := fmt.Sprintf("drill %s, ordered by %s, waits until %s for another person: `bumpless drill approve %s@%s`",
 		drill.Name(r.Kind, r.Target), by.Name, time.Now().Add(limit).Format(time.TimeOnly), w.ID, c.Self)
-	c.Warn("approval "+w.ID, text)
-	defer c.Warn("approval " + w.ID)
+	c.Alarms.Set("approval "+w.ID, api.NewAlarm(api.AlarmDrillAwaitsApproval, api.Subject{Component: w.ID}, text))
+	defer c.Alarms.Set("approval " + w.ID)
 	tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "waiting", Text: text, Approve: w.ID + "@" + c.Self})
 	timer := time.NewTimer(limit)
 	defer timer.Stop()

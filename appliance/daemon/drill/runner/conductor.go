@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/drill"
 	"bumpless/appliance/daemon/fencing"
@@ -48,8 +49,7 @@ type Runner struct {
 	Copies   *instances.Host
 	Power    *fencing.Fences
 	Recorder *recorder.Recorder
-	// Warn replaces the warnings of one source; none: all is well there.
-	Warn func(source string, texts ...string)
+	Alarms   *alarm.Registry
 	// Hang: this host's watchdog is not petted any more.
 	Hang func(why string)
 

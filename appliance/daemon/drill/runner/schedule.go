@@ -24,15 +24,17 @@ func (c *Runner) RunSchedule(ctx context.Context) {
 		if !due || c.Raft.Leader() != c.Self {
 			continue
 		}
+		name := drill.Name(d.Kind, d.Target)
 		by := api.Caller{Name: c.Self, Role: replicated.RoleHost}
 		err := c.Drill(ctx, by, api.DrillRequest{Kind: d.Kind, Target: d.Target, Reason: "schedule"}, func(l api.DrillLine) {
-			c.Log.Info("drill", "name", drill.Name(d.Kind, d.Target), "text", l.Text)
+			c.Log.Info("drill", "name", name, "text", l.Text)
 		})
 		if err != nil {
-			c.Warn("drill "+drill.Name(d.Kind, d.Target), "the scheduled drill "+drill.Name(d.Kind, d.Target)+" was not done: "+err.Error())
+			text := "the scheduled drill " + name + " was not done: " + err.Error()
+			c.Alarms.Set("drill "+name, api.NewAlarm(api.AlarmDrillNotDone, api.Subject{Component: name}, text))
 			pause = drillAgain
 			continue
 		}
-		c.Warn("drill " + drill.Name(d.Kind, d.Target))
+		c.Alarms.Set("drill " + name)
 	}
 }

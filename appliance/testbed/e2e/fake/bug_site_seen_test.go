@@ -26,12 +26,12 @@ func (c *fakeCluster) allWarn(word string, patience time.Duration, hosts ...stri
 		for {
 			s, err := c.Client(host).Status(within(c.t))
 			must(c.t, err)
-			if slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, word) }) {
-				c.t.Logf("%s: %q", host, s.Warnings)
+			if slices.ContainsFunc(AlarmTexts(s), func(w string) bool { return strings.Contains(w, word) }) {
+				c.t.Logf("%s: %q", host, AlarmTexts(s))
 				break
 			}
 			if time.Now().After(end) {
-				c.t.Errorf("%s says nothing of %q: warnings %q, notes %q", host, word, s.Warnings, s.Notes)
+				c.t.Errorf("%s says nothing of %q: warnings %q, notes %q", host, word, AlarmTexts(s), s.Notes)
 				break
 			}
 			time.Sleep(time.Second)

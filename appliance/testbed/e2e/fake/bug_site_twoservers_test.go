@@ -61,7 +61,7 @@ func TestE2EWhatTheSiteFileSaysOfAnAddedGuestIsNotDroppedSilently(t *testing.T) 
 	said, err := c.typedAt(hostA, "status")
 	must(t, err)
 	for line := range strings.Lines(said) {
-		if strings.Contains(line, "prot2") && (strings.Contains(line, "bay-1") || strings.HasPrefix(line, "WARNING")) {
+		if strings.Contains(line, "prot2") && (strings.Contains(line, "bay-1") || strings.HasPrefix(line, "ALARM")) {
 			return
 		}
 	}

@@ -59,9 +59,9 @@ func TestE2EFirmwareStateThatIsTooLargeForTheLogIsTold(t *testing.T) {
 	time.Sleep(12 * time.Second)
 	s, err := c.Client(hostA).Status(within(t))
 	must(t, err)
-	told := strings.Contains(strings.Join(s.Warnings, " "), "TPM")
+	told := strings.Contains(strings.Join(AlarmTexts(s), " "), "TPM")
 	stopAndStartOnB(c)
 	if got, _ := os.ReadFile(tpmFile(c, hostB)); !bytes.Equal(got, large) && !told {
-		t.Errorf("the guest was started with the TPM of earlier days (%.20q), and status had no warning: %q", got, s.Warnings)
+		t.Errorf("the guest was started with the TPM of earlier days (%.20q), and status had no warning: %q", got, AlarmTexts(s))
 	}
 }

@@ -28,7 +28,9 @@ func TestE2EDatesOfCertificatesStopNoGuest(t *testing.T) {
 			from := time.Now()
 			time.Sleep(2 * ShippedTiming().Lease)
 			c.undisturbed(1, from)
-			_, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool { return strings.Contains(strings.Join(s.Warnings, "\n"), tt.warning) })
+			_, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool {
+				return strings.Contains(strings.Join(AlarmTexts(s), "\n"), tt.warning)
+			})
 			must(t, err)
 		})
 	}

@@ -31,7 +31,7 @@ func (c *fakeCluster) warns(host, text string, not bool) {
 		if err != nil {
 			continue
 		}
-		if got = s.Warnings; slices.ContainsFunc(got, func(w string) bool { return strings.Contains(w, text) }) != not {
+		if got = AlarmTexts(s); slices.ContainsFunc(got, func(w string) bool { return strings.Contains(w, text) }) != not {
 			return
 		}
 	}

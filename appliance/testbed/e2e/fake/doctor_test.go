@@ -55,7 +55,7 @@ func TestE2EDoctorFindsWhatIsWrongWithAHostAndNothingElse(t *testing.T) {
 			on(host, "ip link set "+BusBridge+" type bridge group_fwd_mask 0x4000")
 		}
 		_, err := c.Wait(time.Minute, host+" to have a leader and a lease, and nothing to warn of", func(s api.Status) bool {
-			return s.Host == host && s.Leader != "" && (s.LeaseLeftS > 0 || host == WitnessHost) && len(s.Warnings) == 0
+			return s.Host == host && s.Leader != "" && (s.LeaseLeftS > 0 || host == WitnessHost) && len(s.Alarms) == 0
 		})
 		must(t, err)
 		if found := c.findings(host); len(found) > 0 {

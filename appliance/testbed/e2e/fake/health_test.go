@@ -35,7 +35,7 @@ func TestE2EAnyHostTellsOfAnothersFailingHardware(t *testing.T) {
 	must(t, c.WarnOfDisk(hostA, DiskReadOnly))
 	await(health.Failing)
 	_, err := c.Wait(10*time.Second, "a warning", func(s api.Status) bool {
-		return s.Host == hostA && strings.Contains(strings.Join(s.Warnings, "\n"), "nvme0: it can only be read")
+		return s.Host == hostA && strings.Contains(strings.Join(AlarmTexts(s), "\n"), "nvme0: it can only be read")
 	})
 	must(t, err)
 	must(t, c.WarnOfDisk(hostA, 0))

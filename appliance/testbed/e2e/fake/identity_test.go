@@ -40,7 +40,7 @@ func TestE2ETwoMachinesWithOneHostsIdentityRunOneCopy(t *testing.T) {
 	s, err := c.Client(spare).Status(within(t))
 	must(t, err)
 	if !warned("another machine")(s) || s.LeaseLeftS > 0 {
-		t.Errorf("the spare says %q and has a lease for %.1f s; want none, and its reason", s.Warnings, s.LeaseLeftS)
+		t.Errorf("the spare says %q and has a lease for %.1f s; want none, and its reason", AlarmTexts(s), s.LeaseLeftS)
 	}
 }
 

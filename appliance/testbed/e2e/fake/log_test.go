@@ -34,7 +34,7 @@ func (c *fakeCluster) status(host, what string, ok func(api.Status) bool) api.St
 }
 
 func warned(of string) func(api.Status) bool {
-	return func(s api.Status) bool { return strings.Contains(strings.Join(s.Warnings, "\n"), of) }
+	return func(s api.Status) bool { return strings.Contains(strings.Join(AlarmTexts(s), "\n"), of) }
 }
 
 func (c *fakeCluster) restart(host string) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/testbed"
 )
 
 // With real guests: the bridge looks good, and what leaves by its port is lost.
@@ -21,7 +22,7 @@ func TestE2EAMoveSaysWhetherTheStationBusHearsTheGuest(t *testing.T) {
 		t.Errorf("a move to where nobody hears the guest = %+v, heard %+v; want moved, and not heard", last, last.FirstFrame)
 	}
 	_, err := c.Wait(20*time.Second, "a warning", func(s api.Status) bool {
-		return s.Host == hostB && strings.Contains(strings.Join(s.Warnings, "\n"), "guest prot1 runs, but is not heard on the station bus")
+		return s.Host == hostB && strings.Contains(strings.Join(testbed.AlarmTexts(s), "\n"), "guest prot1 runs, but is not heard on the station bus")
 	})
 	must(t, err)
 	lose("del")

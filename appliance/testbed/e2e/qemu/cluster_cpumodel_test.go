@@ -53,9 +53,9 @@ func TestE2EAGuestIsNotMovedToACPUThatLacksWhatItWasStartedWith(t *testing.T) {
 	drain, err := k.Drain(within(t), api.Caller{}, api.HostRequest{Host: hostA, DryRun: true})
 	must(t, err)
 	says("a drain's dry run", strings.Join(drain.Plan, "\n"))
-	st, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool { return s.Host == hostA && len(s.Warnings) > 0 })
+	st, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool { return s.Host == hostA && len(s.Alarms) > 0 })
 	must(t, err)
-	says("status", strings.Join(st.Warnings, "\n"))
+	says("status", strings.Join(AlarmTexts(st), "\n"))
 	var text string
 	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(text, "avx"); time.Sleep(time.Second) {
 		list, err := k.Explain(within(t), api.ExplainRequest{Guest: guest1})

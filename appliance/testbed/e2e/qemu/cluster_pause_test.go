@@ -22,7 +22,7 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].LocalState == "paused" && s.Guests[0].Paused
 	})
 	must(t, err)
-	if warnings := strings.Join(s.Warnings, "\n"); !strings.Contains(warnings, "guest prot1 was paused by root@host-a") {
+	if warnings := strings.Join(AlarmTexts(s), "\n"); !strings.Contains(warnings, "guest prot1 was paused by root@host-a") {
 		t.Errorf("status warns of %q; want who paused the guest", warnings)
 	}
 	_, err = c.Client(hostA).Drain(within(t), api.Caller{}, api.HostRequest{Host: hostA, Reason: "test"})

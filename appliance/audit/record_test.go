@@ -147,8 +147,8 @@ func TestAMeasurementCountsOnlyWithTheSignatureOfItsHost(t *testing.T) {
 		record     Record
 	}{
 		{"by one that signed", "", measured("host-b")},
-		{"by one that did not", "host host-c, which measured silence of guest g, has not signed it", measured("host-c")},
-		{"without its measurement", "it has no measurement of host host-b for silence of guest g", invented},
+		{"by one that did not", "host host-c, which measured blackout of guest g, has not signed it", measured("host-c")},
+		{"without its measurement", "it has no measurement of host host-b for blackout of guest g", invented},
 	} {
 		e, err := open(t, t.TempDir()).Write(c.record, s.by(s.a, s.b))
 		if err != nil {

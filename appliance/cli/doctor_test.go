@@ -16,9 +16,9 @@ func TestADoctorsReportIsShownAndEndsWithItsWorstFinding(t *testing.T) {
 		{Check: "clock", Severity: doctor.NotChecked, Summary: "dates", Impact: "no answer"},
 		{Check: "memory", Severity: doctor.OK, Summary: "enough"},
 	}
-	const want = `host-a of north: COSTS A GUEST 1, warning 0, not checked 1, fine 1
+	const want = `host-a of north: CRITICAL 1, warning 0, not checked 1, fine 1
 
-COSTS A GUEST  watchdog: it does not exist
+CRITICAL       watchdog: it does not exist
                why: no reset
                do:  load its driver
 not checked    clock: dates

@@ -163,7 +163,7 @@ func complete(out io.Writer) error {
 	}
 	for _, name := range []string{"ca.crt", c.Name + ".crt", c.Name + ".key"} {
 		if _, err := os.Stat(configDir + "/pki/" + name); err != nil {
-			return fmt.Errorf("%s is missing: see `authority`, `request` and `certificate`", name)
+			return fmt.Errorf("%s is missing: see `ca`, `csr` and `certificate`", name)
 		}
 	}
 	if err := showRecoveryKeyOnce(out); err != nil {

@@ -148,7 +148,7 @@ func enrollKeys(out io.Writer, _ []string) error {
 // installFile installs a bundle that lies on the guests' disk.
 func (m *machine) installFile(out io.Writer, args []string) error {
 	if len(args) == 0 || len(args) > 2 || len(args) == 2 && args[1] != "retry" {
-		return errors.New("say `install FILE`, or `install FILE again` for a version that was given up")
+		return errors.New("say `install FILE`, or `install FILE retry` for a version that was given up")
 	}
 	if err := idle("/proc"); err != nil {
 		return err

@@ -130,7 +130,7 @@ func (f *Daemon) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestSt
 }
 
 func (f *Daemon) Explain(_ context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
-	return []api.Explanation{{Guest: "main1", Text: "stays where it is", Detail: json.RawMessage(`{"why":"stays"}`)}}, f.note("explain", api.Caller{}, r)
+	return []api.Explanation{{Guest: "main1", Text: "stays where it is", Detail: json.RawMessage(`{"reason":"stays"}`)}}, f.note("explain", api.Caller{}, r)
 }
 
 func (f *Daemon) Advise(context.Context) (api.Advice, error) {

@@ -61,7 +61,7 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 // guestRuns tells whether the daemon has a lease and knows the guest as running.
 func (m *machine) guestRuns() bool {
 	out, err := m.run("bumpless", "--json", "guests", "--site", m.dir+"/site.yaml")
-	return err == nil && strings.Contains(out, `"here":"running"`)
+	return err == nil && strings.Contains(out, `"local_state":"running"`)
 }
 
 // holdWatchdog starts the process that keeps a watchdog's device open, in the unit's

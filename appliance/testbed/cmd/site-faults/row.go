@@ -25,7 +25,7 @@ type Effect struct {
 	From      string  `json:"from"`
 	To        string  `json:"to"`
 	Restarted bool    `json:"restarted,omitempty"`
-	SilentS   float64 `json:"last_contact_s"` // the largest gap
+	SilentS   float64 `json:"silent_s"` // the largest gap
 	CopiesMax int     `json:"copies_max"`
 }
 

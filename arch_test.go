@@ -2,58 +2,103 @@ package bumpless
 
 import (
 	"errors"
+	"fmt"
 	"go/build"
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// rule forbids every package under pkg to import anything under one of
-// the paths in not.
-type rule struct {
-	pkg string
-	not []string
-	why string
+// In the tables of this file, a path stands for a package and all packages below it. Paths of this module
+// omit the module name. "p." stands for package p alone, and "p/*" for the packages below p without p itself.
+// The rules apply to product code; test files may import anything.
+
+// parts are the top-level folders that do not import each other or appliance. Only appliance connects them.
+var parts = []string{"ha", "iec61850", "image", "migrate", "watchdog"}
+
+// layers lists the folders of appliance, from the bottom up, with the other folders that each may import.
+// Only package main, in appliance itself, may import all of them.
+var layers = map[string][]string{
+	"host":       {},
+	"config":     {"host"},
+	"audit":      {"host"},
+	"pki":        {"host", "config"},
+	"vm":         {"host", "config"},
+	"api":        {"host", "config", "audit"},
+	"stationbus": {"host", "config", "audit", "api"},
+	"diskimage":  {"host", "config", "vm", "api"},
+	"daemon":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage"},
+	"cli":        {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage"},
+	"system":     {"host", "config", "pki", "api", "cli"},
+	"testbed":    {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "cli"},
 }
 
-var pureNot = []string{"net", "os", "sync", "math/rand", "crypto/rand", "golang.org/x/sys", "syscall", "io/ioutil"}
-
-const pureWhy = "pure: time, randomness and effects come in as values, so that the simulator can drive it"
-
-var noHypervisor = []string{"bumpless/migrate/qmp", "bumpless/migrate/qemu", "bumpless/migrate/libxc", "bumpless/migrate/xen"}
-
-const noHypervisorWhy = "migrate/qemu alone speaks to QEMU, migrate/xen to Xen: whatever moves a guest fits both"
+// A rule forbids the packages in from, other than those in except, to import the packages in deny.
+type rule struct {
+	from, except, deny []string
+	reason             string
+}
 
 var rules = []rule{
-	{"ha", []string{"bumpless/appliance", "bumpless/migrate", "bumpless/iec61850", "bumpless/watchdog", "bumpless/image"}, "the five parts meet in appliance only"},
-	{"migrate", []string{"bumpless/appliance", "bumpless/ha", "bumpless/iec61850", "bumpless/watchdog", "bumpless/image"}, "the five parts meet in appliance only"},
-	{"iec61850", []string{"bumpless/appliance", "bumpless/ha", "bumpless/migrate", "bumpless/watchdog", "bumpless/image"}, "the five parts meet in appliance only"},
-	{"watchdog", []string{"bumpless/appliance", "bumpless/ha", "bumpless/migrate", "bumpless/iec61850", "bumpless/image"}, "the five parts meet in appliance only"},
-	{"image", []string{"bumpless/appliance", "bumpless/ha", "bumpless/migrate", "bumpless/iec61850", "bumpless/watchdog"}, "the five parts meet in appliance only"},
-	{"migrate/move", noHypervisor, noHypervisorWhy},
-	{"migrate/disks", noHypervisor, noHypervisorWhy},
-	{"migrate/trace", noHypervisor, noHypervisorWhy},
-	{"migrate/send", noHypervisor, noHypervisorWhy},
-	{"migrate/receive", noHypervisor, noHypervisorWhy},
-	{"appliance/cli/console", []string{"bumpless/appliance/cli"}, "whoever types at a serial port reads and writes no files of the host"},
-	{"ha/agent", pureNot, pureWhy},
-	{"ha/replicated", pureNot, pureWhy},
-	{"ha/replicated", []string{"bumpless/ha/agent"}, "what all hosts agree about does not depend on one host's clock"},
-	{"ha/plan", pureNot, pureWhy},
-	{"migrate/pages", pureNot, pureWhy},
-	{"migrate/policy", pureNot, pureWhy},
-	{"migrate/replay", pureNot, pureWhy},
-	{"watchdog/deadline", pureNot, pureWhy},
-	{"watchdog/health", pureNot, pureWhy},
-	{"image/slot", pureNot, pureWhy},
+	{
+		from: []string{
+			"ha/agent", "ha/plan", "ha/replicated", "image/slot", "migrate/pages", "migrate/policy", "migrate/replay",
+			"watchdog/deadline", "watchdog/health",
+		},
+		deny:   []string{"net", "os", "sync", "syscall", "math/rand", "crypto/rand", "io/ioutil", "golang.org/x/sys"},
+		reason: "the package is pure: it receives time and randomness as values, so that a simulator can drive it",
+	},
+	{
+		from:   []string{"ha/replicated"},
+		deny:   []string{"ha/agent"},
+		reason: "the replicated state must not depend on the clock of one host",
+	},
+	{
+		from:   []string{"migrate/disks", "migrate/move", "migrate/receive", "migrate/send", "migrate/trace"},
+		deny:   []string{"migrate/libxc", "migrate/qemu", "migrate/qmp", "migrate/xen"},
+		reason: "the migration protocol must work with every hypervisor",
+	},
+	{
+		from:   []string{"appliance/api"},
+		except: []string{"appliance/api/apitest", "appliance/api/rpc"},
+		deny:   []string{"net/http", "crypto/tls", "appliance/api/rpc"},
+		reason: "API types must not depend on the transport",
+	},
+	{
+		from: []string{"appliance"},
+		except: []string{
+			"appliance.", "appliance/cli", "appliance/daemon", "appliance/testbed", "appliance/vm/qemu",
+		},
+		deny:   []string{"appliance/vm/qemu"},
+		reason: "package vm and the Xen driver must not depend on the QEMU driver",
+	},
+	{
+		from:   []string{"appliance"},
+		except: []string{"appliance/cli/doctor", "appliance/daemon/instances", "appliance/testbed", "appliance/vm/xen"},
+		deny:   []string{"appliance/vm/xen"},
+		reason: "use the interfaces of package vm instead of the Xen driver",
+	},
+	{
+		from:   []string{"appliance/cli/*", "appliance/daemon/*"},
+		except: []string{"appliance/cli/doctor", "appliance/daemon/instances"},
+		deny:   []string{"appliance/vm/qemu."},
+		reason: "use the interfaces of package vm instead of the QEMU driver",
+	},
+	{
+		from:   []string{"appliance/cli/console"},
+		deny:   []string{"appliance/cli."},
+		reason: "package cli reads and writes files of the host, which users of the serial console must not do",
+	},
 }
 
-// home says which one package may import a third-party module. golang.org/x/sys
-// is the standard library's own system-call layer and may be used at any edge.
-var home = map[string]string{
+// moduleOwners maps each third-party module to the one folder that may import it. All packages may import
+// golang.org/x/sys.
+var moduleOwners = map[string]string{
 	"github.com/hashicorp/raft":           "ha/raftlog",
 	"github.com/hashicorp/raft-boltdb/v2": "ha/raftlog",
 	"github.com/hashicorp/go-hclog":       "ha/raftlog", // raft takes its logger as this type
@@ -61,18 +106,18 @@ var home = map[string]string{
 	"go.bug.st/serial":                    "appliance/cli/console",
 	"github.com/goccy/go-yaml":            "appliance/config",
 	"libvirt.org/go/libvirtxml":           "appliance/vm/importer",
-	"github.com/spf13/cobra":              "appliance/cli/commands",
-	"github.com/spf13/pflag":              "appliance/cli/commands",
+	"github.com/spf13/cobra":              "appliance/cli",
+	"github.com/spf13/pflag":              "appliance/cli",
 	"github.com/klauspost/compress":       "migrate/link",
 	"github.com/DataDog/zstd":             "migrate/link", // libzstd, where there is cgo: twice as fast on guest RAM
 	"github.com/google/gopacket":          "iec61850/ether",
 	"github.com/bougou/go-ipmi":           "watchdog/fence",
 	"github.com/stmcginnis/gofish":        "watchdog/fence",
-	"github.com/mdlayher/ethtool":         "watchdog/fence",   // Wake-on-LAN of a port
+	"github.com/mdlayher/ethtool":         "watchdog/fence",       // Wake-on-LAN of a port
 	"golang.org/x/net":                    "appliance/cli/doctor", // ICMP echo
 	"github.com/prometheus/procfs":        "watchdog/sensors",
 	"github.com/jsimonetti/rtnetlink":     "appliance/host/bridge",
-	"github.com/mdlayher/genetlink":       "watchdog/sensors", // PRP's nodes
+	"github.com/mdlayher/genetlink":       "watchdog/sensors",      // PRP's nodes
 	"github.com/mdlayher/netlink":         "appliance/host/bridge", // rtnetlink's socket, for its events
 	"github.com/google/nftables":          "appliance/host/bridge",
 	"github.com/diskfs/go-diskfs":         "image/disk", // GPT
@@ -81,12 +126,60 @@ var home = map[string]string{
 	"github.com/google/go-tpm":            "image/tpm",
 }
 
-func under(path, root string) bool {
-	return path == root || strings.HasPrefix(path, root+"/")
+// matches reports whether the package path matches any of the patterns.
+func matches(path string, patterns ...string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		if exact, ok := strings.CutSuffix(pattern, "."); ok {
+			return path == exact
+		}
+		if parent, ok := strings.CutSuffix(pattern, "*"); ok {
+			return strings.HasPrefix(path, parent)
+		}
+		return path == pattern || strings.HasPrefix(path, pattern+"/")
+	})
 }
 
-func TestNoPackageImportsWhatTheHouseForbids(t *testing.T) {
-	packages := 0
+// layerOf returns the folder of appliance that contains the package, or "" if there is none.
+func layerOf(path string) string {
+	rest, ok := strings.CutPrefix(path, "appliance/")
+	if !ok {
+		return ""
+	}
+	layer, _, _ := strings.Cut(rest, "/")
+	return layer
+}
+
+// checkImport returns an error if the package in dir must not import importPath.
+func checkImport(dir, importPath string) error {
+	path, internal := strings.CutPrefix(importPath, "bumpless/")
+	part, _, _ := strings.Cut(dir, "/")
+	if internal && slices.Contains(parts, part) && !matches(path, part) {
+		return errors.New("only appliance may import another top-level folder")
+	}
+	if from, to := layerOf(dir), layerOf(path); from != "" && to != "" && from != to && !slices.Contains(layers[from], to) {
+		return fmt.Errorf("appliance/%s may import only these folders of appliance: %v", from, layers[from])
+	}
+	for _, r := range rules {
+		if matches(dir, r.from...) && !matches(dir, r.except...) && matches(path, r.deny...) {
+			return errors.New(r.reason)
+		}
+	}
+	domain, _, _ := strings.Cut(importPath, "/")
+	if !strings.Contains(domain, ".") || matches(path, "golang.org/x/sys") {
+		return nil
+	}
+	for module, owner := range moduleOwners {
+		if matches(path, module) && matches(dir, owner) {
+			return nil
+		}
+	}
+	return errors.New("only the folder listed in moduleOwners may import a third-party module")
+}
+
+// packages returns all packages of the module by directory.
+func packages(t *testing.T) map[string]*build.Package {
+	t.Helper()
+	all := map[string]*build.Package{}
 	err := filepath.WalkDir(".", func(dir string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
 			return err
@@ -95,62 +188,81 @@ func TestNoPackageImportsWhatTheHouseForbids(t *testing.T) {
 			return fs.SkipDir
 		}
 		p, err := build.ImportDir(dir, 0)
-		if err != nil {
-			if _, none := err.(*build.NoGoError); none {
-				return nil
-			}
-			return err
+		if _, empty := err.(*build.NoGoError); empty {
+			return nil
 		}
-		packages++
-		checkImports(t, dir, p.Imports)
-		checkDoc(t, filepath.Join(dir, "doc.go"))
-		return nil
+		all[dir] = p
+		return err
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || len(all) == 0 {
+		t.Fatalf("found %d packages: %v", len(all), err)
 	}
-	if packages == 0 {
-		t.Fatal("no package was read")
-	}
+	return all
 }
 
-func checkImports(t *testing.T, dir string, imports []string) {
-	for _, imp := range imports {
-		for _, r := range rules {
-			if !under(dir, r.pkg) {
-				continue
-			}
-			for _, not := range r.not {
-				if under(imp, not) {
-					t.Errorf("%s imports %s: %s", dir, imp, r.why)
-				}
+func TestImportsFollowTheRules(t *testing.T) {
+	all := packages(t)
+	for _, dir := range slices.Sorted(maps.Keys(all)) {
+		if layer := layerOf(dir); layer != "" && layers[layer] == nil {
+			t.Errorf("%s is not listed in layers", dir)
+		}
+		for _, path := range all[dir].Imports {
+			if err := checkImport(dir, path); err != nil {
+				t.Errorf("%s imports %s: %v", dir, path, err)
 			}
 		}
-		checkHome(t, dir, imp)
 	}
 }
 
-func checkHome(t *testing.T, dir, imp string) {
-	if !strings.Contains(strings.Split(imp, "/")[0], ".") || under(imp, "golang.org/x/sys") {
-		return
-	}
-	for module, room := range home {
-		if under(imp, module) && under(dir, room) {
-			return
+// The boundaries below are design decisions. This test fails if an edit of the tables removes one.
+func TestRulesRejectForbiddenImports(t *testing.T) {
+	for _, c := range []struct{ name, dir, path string }{
+		{"the daemon does not import the command line", "appliance/daemon", "bumpless/appliance/cli/console"},
+		{"the command line does not import the daemon", "appliance/cli/doctor", "bumpless/appliance/daemon/control"},
+		{"vm does not import the QEMU driver", "appliance/vm", "bumpless/appliance/vm/qemu"},
+		{"vm does not import the Xen driver", "appliance/vm", "bumpless/appliance/vm/xen"},
+		{"the Xen driver does not import the QEMU driver", "appliance/vm/xen", "bumpless/appliance/vm/qemu"},
+		{"moves use no driver", "appliance/daemon/moves", "bumpless/appliance/vm/qemu"},
+		{"config stays below vm", "appliance/config", "bumpless/appliance/vm"},
+		{"API types do not import the transport", "appliance/api", "net/http"},
+		{"the serial console has no file commands", "appliance/cli/console", "bumpless/appliance/cli"},
+		{"parts do not import each other", "ha/raftlog", "bumpless/migrate/link"},
+		{"parts do not import appliance", "migrate/move", "bumpless/appliance/config"},
+		{"pure packages do no I/O", "ha/agent", "os/exec"},
+		{"a module has one owner", "appliance/daemon", "github.com/hashicorp/raft"},
+		{"a new module needs an owner", "appliance/daemon", "example.org/module"},
+	} {
+		if checkImport(c.dir, c.path) == nil {
+			t.Errorf("%s: checkImport(%q, %q) = nil; want an error", c.name, c.dir, c.path)
 		}
 	}
-	t.Errorf("%s imports %s: a third-party module has one home, listed in arch_test.go", dir, imp)
 }
 
-// checkDoc wants words only in a doc.go: nobody looks for code there.
-func checkDoc(t *testing.T, path string) {
-	f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-	if errors.Is(err, fs.ErrNotExist) {
-		return
+// A rule that names a moved or deleted package would check nothing.
+func TestRulesNameExistingPackages(t *testing.T) {
+	dirs := slices.Collect(maps.Keys(packages(t)))
+	for _, r := range rules {
+		for _, pattern := range slices.Concat(r.from, r.except, r.deny) {
+			top, _, _ := strings.Cut(pattern, "/")
+			internal := top == "appliance" || slices.Contains(parts, top)
+			if internal && !slices.ContainsFunc(dirs, func(dir string) bool { return matches(dir, pattern) }) {
+				t.Errorf("no package matches %q", pattern)
+			}
+		}
 	}
-	if err != nil {
-		t.Error(err)
-	} else if len(f.Decls) > 0 {
-		t.Errorf("%s holds code: a file that is named after it is found", path)
+}
+
+func TestDocFilesContainNoCode(t *testing.T) {
+	for dir, p := range packages(t) {
+		if !slices.Contains(p.GoFiles, "doc.go") {
+			continue
+		}
+		path := filepath.Join(dir, "doc.go")
+		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Error(err)
+		} else if len(f.Decls) > 0 {
+			t.Errorf("%s contains declarations; move them to a file that is named after them", path)
+		}
 	}
 }

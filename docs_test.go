@@ -292,19 +292,13 @@ func TestCommandLinesThatAreWrittenDownAreUnderstood(t *testing.T) {
 // OPERATING.md and in the program's own help.
 func TestEachCodeOfARefusalIsWrittenDown(t *testing.T) {
 	real := map[string]bool{"usage": true}
-	for _, source := range []struct{ pattern, code string }{
-		{"ha/replicated/command.go", `Code = "([a-z-]+)"`},
-		{"appliance/*/*.go", `(?:Refusal\{Code: |refuse\()"([a-z-]+)"`},
-	} {
-		files, err := filepath.Glob(source.pattern)
-		if err != nil {
-			t.Fatal(err)
+	pattern := regexp.MustCompile(`(?:\bCode = |Refusal\{Code: |[rR]efuse\()"([a-z-]+)"`)
+	for dir, p := range packages(t) {
+		if !matches(dir, "appliance", "ha/replicated") || matches(dir, "appliance/testbed") {
+			continue
 		}
-		for _, path := range files {
-			if strings.HasSuffix(path, "_test.go") {
-				continue
-			}
-			for _, m := range regexp.MustCompile(source.code).FindAllStringSubmatch(read(t, path), -1) {
+		for _, name := range p.GoFiles {
+			for _, m := range pattern.FindAllStringSubmatch(read(t, filepath.Join(dir, name)), -1) {
 				real[m[1]] = true
 			}
 		}
@@ -327,8 +321,8 @@ func TestTheDesignNamesEachPolicy(t *testing.T) {
 	same(t, "policies", column(rows(t, design, "policy")), policy.Names())
 }
 
-// The picture of the house has every folder of the house and no other.
-func TestTheHouseThatIsDrawnIsTheHouse(t *testing.T) {
+// DESIGN.md lists exactly the folders of the first two levels.
+func TestDesignListsEveryFolder(t *testing.T) {
 	var drawn, real []string
 	room := ""
 	for line := range strings.Lines(read(t, design)) {
@@ -354,7 +348,7 @@ func TestTheHouseThatIsDrawnIsTheHouse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, "house", drawn, real)
+	same(t, "folders", drawn, real)
 }
 
 func TestSecurityNamesTheRolesOfEachVerb(t *testing.T) {

@@ -16,14 +16,14 @@ func TestADoctorsReportIsShownAndEndsWithItsWorstFinding(t *testing.T) {
 		{Check: "clock", Severity: doctor.NotChecked, Summary: "dates", Impact: "no answer"},
 		{Check: "memory", Severity: doctor.OK, Summary: "enough"},
 	}
-	const want = `host-a of north: CRITICAL 1, warning 0, not checked 1, fine 1
+	const want = `host-a of north: CRITICAL 1, warning 0, not checked 1, ok 1
 
 CRITICAL       watchdog: it does not exist
                why: no reset
                do:  load its driver
 not checked    clock: dates
                why: no answer
-fine           memory: enough
+ok             memory: enough
 `
 	for i, status := range []int{commands.Failed, commands.Warned, commands.Done} {
 		var out bytes.Buffer

@@ -9,7 +9,7 @@ import (
 )
 
 // marks of the findings, in a column of their own.
-var marks = map[doctor.Severity]string{doctor.Critical: "CRITICAL", doctor.Warning: "warning", doctor.NotChecked: "not checked", doctor.OK: "fine"}
+var marks = map[doctor.Severity]string{doctor.Critical: "CRITICAL", doctor.Warning: "warning", doctor.NotChecked: "not checked", doctor.OK: "ok"}
 
 // PrintReport of the doctor: counts, then each finding.
 func PrintReport(w io.Writer, r doctor.Report) {

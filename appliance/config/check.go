@@ -112,7 +112,7 @@ func (c *checker) site(s Site) {
 		c.guest(fmt.Sprintf("$.guests[%d]", i), g, s, seen)
 	}
 	c.groups(s)
-	c.people(s)
+	c.users(s)
 	c.drills(s)
 }
 

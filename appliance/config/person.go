@@ -26,11 +26,11 @@ type User struct {
 // maxUsers bounds the list.
 const maxUsers = 64
 
-func (c *checker) people(s Site) {
-	c.must(len(s.Users) <= maxUsers, "$.people", "%d people, at most %d", len(s.Users), maxUsers)
+func (c *checker) users(s Site) {
+	c.must(len(s.Users) <= maxUsers, "$.users", "%d users, at most %d", len(s.Users), maxUsers)
 	seen := map[string]string{}
 	for i, p := range s.Users {
-		at := fmt.Sprintf("$.people[%d]", i)
+		at := fmt.Sprintf("$.users[%d]", i)
 		c.must(name.MatchString(p.Name), at+".name", "%.60q: %s", p.Name, nameRule)
 		c.unique(at+".name", "person", p.Name, seen)
 		c.must(slices.Contains(roles, p.Role), at+".role", "%.60q, want one of %v", p.Role, roles)

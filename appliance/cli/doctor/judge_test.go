@@ -63,13 +63,13 @@ func TestAddressesAreJudged(t *testing.T) {
 		nics []nic
 		want []string
 	}{
-		{"all is well", self, []nic{a, b}, []string{"fine LAN A 10.1.0.1 on eth0"}},
+		{"all is well", self, []nic{a, b}, []string{"ok LAN A 10.1.0.1 on eth0"}},
 		{"one is missing", self, []nic{a}, []string{"warning no interface has the address 10.2.0.1 (LAN B)"}},
 		{"both are missing", self, nil, []string{"critical 10.1.0.1", "critical 10.2.0.1"}},
 		{"down", self, []nic{a, down}, []string{"warning interface eth1 (LAN B) is down"}},
 		{"no cable", self, []nic{a, unplugged}, []string{"warning interface eth1 (LAN B) has no link"}},
 		{"one port for both", self, []nic{both}, []string{"warning both on interface eth0"}},
-		{"on the station bus", self, []nic{a, port("br-bus", "10.2.0.1")}, []string{"warning LAN B is on the station bus", "fine LAN A"}},
+		{"on the station bus", self, []nic{a, port("br-bus", "10.2.0.1")}, []string{"warning LAN B is on the station bus", "ok LAN A"}},
 		{"one LAN", config.Host{LanA: "10.1.0.1"}, []nic{a}, []string{"warning one LAN"}},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, judgeAddresses(c.self, c.nics), c.want...) })
@@ -92,24 +92,24 @@ func TestPathsToOtherHostsAreJudged(t *testing.T) {
 		paths []*path
 		want  []string
 	}{
-		{"all is well", []*path{over("b", "LAN A", nil), over("b", "LAN B", nil)}, []string{"fine LAN A", "fine LAN B"}},
-		{"one LAN is dead", []*path{over("b", "LAN A", dead), over("b", "LAN B", nil)}, []string{"warning no answer from host b over LAN A", "fine LAN B"}},
-		{"one host is off", []*path{over("b", "LAN A", dead), over("c", "LAN A", nil)}, []string{"warning host b does not answer over any LAN", "fine host c"}},
+		{"all is well", []*path{over("b", "LAN A", nil), over("b", "LAN B", nil)}, []string{"ok LAN A", "ok LAN B"}},
+		{"one LAN is dead", []*path{over("b", "LAN A", dead), over("b", "LAN B", nil)}, []string{"warning no answer from host b over LAN A", "ok LAN B"}},
+		{"one host is off", []*path{over("b", "LAN A", dead), over("c", "LAN A", nil)}, []string{"warning host b does not answer over any LAN", "ok host c"}},
 		{"no host answers", []*path{over("b", "LAN A", dead), over("c", "LAN A", dead)}, []string{"critical host b", "critical host c"}},
-		{"large frames are lost on one LAN", []*path{over("b", "LAN A", small), over("b", "LAN B", nil)}, []string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; those of 1400 bytes pass", "fine LAN B"}},
+		{"large frames are lost on one LAN", []*path{over("b", "LAN A", small), over("b", "LAN B", nil)}, []string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; those of 1400 bytes pass", "ok LAN B"}},
 		{"large frames are lost on both", []*path{over("b", "LAN A", small), over("b", "LAN B", small)}, []string{"critical LAN A", "critical LAN B"}},
 		{"ICMP is blocked", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{0, 0, 0} })}, []string{"not-checked the size of frames"}},
-		{"the API is blocked on one LAN", []*path{over("b", "LAN A", func(p *path) { p.api = refused }), over("b", "LAN B", nil)}, []string{"warning the port of the control API", "fine LAN B"}},
+		{"the API is blocked on one LAN", []*path{over("b", "LAN A", func(p *path) { p.api = refused }), over("b", "LAN B", nil)}, []string{"warning the port of the control API", "ok LAN B"}},
 		{"the log's port is blocked", []*path{over("b", "LAN A", func(p *path) { p.raft = refused })}, []string{"warning the port of the replicated log"}},
 		{"packets are lost", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{5, 6, 7} })}, []string{"warning 3 of 8 small packets"}},
-		{"the daemon does not run", []*path{over("b", "LAN A", func(p *path) { p.api = refused })}, []string{"fine LAN A", "not-checked the daemon of host b"}},
+		{"the daemon does not run", []*path{over("b", "LAN A", func(p *path) { p.api = refused })}, []string{"ok LAN A", "not-checked the daemon of host b"}},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, judgeLANs(c.paths), c.want...) })
 	}
 }
 
 func TestClocksAreJudged(t *testing.T) {
-	expect(t, judgeClocks(clocks{true, map[string]time.Duration{"b": -time.Second, "c": time.Second}}), "fine agrees with 2 other hosts")
+	expect(t, judgeClocks(clocks{true, map[string]time.Duration{"b": -time.Second, "c": time.Second}}), "ok agrees with 2 other hosts")
 	expect(t, judgeClocks(clocks{false, map[string]time.Duration{"b": -1024 * 7 * 24 * time.Hour}}), "warning not synchronised", "warning b by -172032h")
 }
 
@@ -122,8 +122,8 @@ func TestStateDirIsJudged(t *testing.T) {
 		v    volume
 		want string
 	}{
-		{"a disk", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: quickly}, "fine 9999 MiB free"},
-		{"not made yet", volume{dir: "/s", kind: ext4, freeMiB: 9999}, "fine will be made"},
+		{"a disk", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: quickly}, "ok 9999 MiB free"},
+		{"not made yet", volume{dir: "/s", kind: ext4, freeMiB: 9999}, "ok will be made"},
 		{"tmpfs", volume{dir: "/s", exists: true, kind: unix.TMPFS_MAGIC, freeMiB: 9999, syncs: quickly}, "critical (tmpfs)"},
 		{"live system", volume{dir: "/s", kind: unix.OVERLAYFS_SUPER_MAGIC, freeMiB: 9999}, "critical (overlay)"},
 		{"read-only", volume{dir: "/s", exists: true, kind: ext4, readOnly: true, freeMiB: 9999}, "critical read-only"},
@@ -134,7 +134,7 @@ func TestStateDirIsJudged(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) { expect(t, judgeState(c.v), c.want) })
 	}
 	expect(t, judgeRun(volume{dir: "/r", kind: ext4}), "critical not on a tmpfs")
-	expect(t, judgeRun(volume{dir: "/r", kind: unix.TMPFS_MAGIC}), "fine tmpfs")
+	expect(t, judgeRun(volume{dir: "/r", kind: unix.TMPFS_MAGIC}), "ok tmpfs")
 }
 
 func TestPeersThatCouldNotBeAskedAreNotBlamed(t *testing.T) {
@@ -151,8 +151,8 @@ func TestPeersThatCouldNotBeAskedAreNotBlamed(t *testing.T) {
 
 func TestConsolePortIsJudged(t *testing.T) {
 	getty := []devusers.Process{{ID: 12, Words: []string{"/sbin/agetty", "ttyS0"}}}
-	expect(t, judgeConsole(port{name: "/dev/ttyS0"}), "fine free")
-	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true, masked: true}), "fine free")
+	expect(t, judgeConsole(port{name: "/dev/ttyS0"}), "ok free")
+	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true, masked: true}), "ok free")
 	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true}), "warning login prompt on /dev/ttyS0 at each boot")
 	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true, usedBy: getty}), "warning used by agetty (process 12)")
 	expect(t, judgeConsole(port{name: "/dev/ttyS9", err: unix.EIO}), "warning cannot be used")
@@ -168,8 +168,8 @@ func TestWatchdogIsJudged(t *testing.T) {
 		users []devusers.Process
 		want  []string
 	}{
-		{"free", good, nil, []string{"fine iTCO_wdt"}},
-		{"held by us", good, ours, []string{"fine iTCO_wdt"}},
+		{"free", good, nil, []string{"ok iTCO_wdt"}},
+		{"held by us", good, ours, []string{"ok iTCO_wdt"}},
 		{"held by systemd", good, systemd, []string{"critical used by init (process 1)"}},
 		{"disarms when closed", with(func(d *device.Description) { d.Disarms = errors.New("stops the countdown") }), nil, []string{"critical stops the countdown"}},
 		{"too slow", with(func(d *device.Description) { d.Min = 10 * time.Second }), nil, []string{"critical waits for 10s at least"}},
@@ -182,9 +182,9 @@ func TestWatchdogIsJudged(t *testing.T) {
 }
 
 func TestMemoryAndKVMAreJudged(t *testing.T) {
-	expect(t, judgeMemory(1024, 4096), "fine 1024 of 4096 MiB")
+	expect(t, judgeMemory(1024, 4096), "ok 1024 of 4096 MiB")
 	expect(t, judgeMemory(4000, 4096), "critical memory_for_guests_mib is 4000")
-	expect(t, judgeKVM(nil), "fine KVM")
+	expect(t, judgeKVM(nil), "ok KVM")
 	expect(t, judgeKVM(fs.ErrNotExist), "critical KVM cannot be used")
 }
 
@@ -196,8 +196,8 @@ func TestCPUsAreJudged(t *testing.T) {
 		cpus   cpus
 		want   []string
 	}{
-		{"shared", nil, cpus{online: all, services: all}, []string{"fine share all 4"}},
-		{"their own", []int{2, 3}, cpus{online: all, services: []int{0, 1}}, []string{"fine the guests' alone"}},
+		{"shared", nil, cpus{online: all, services: all}, []string{"ok share all 4"}},
+		{"their own", []int{2, 3}, cpus{online: all, services: []int{0, 1}}, []string{"ok the guests' alone"}},
 		{"not there", []int{3, 4}, cpus{online: all, services: all}, []string{"critical CPUs [4]"}},
 		{"with services", []int{2, 3}, cpus{online: all, services: all}, []string{"warning services of this host run on the guests' CPUs [2 3]"}},
 		{"none left", all, cpus{online: all, services: all}, []string{"warning names all CPUs"}},
@@ -217,11 +217,11 @@ func TestVersionsOfQEMUAreJudged(t *testing.T) {
 	judge := func(here vm.Capabilities, b peer) []Finding {
 		return judgeVersions(here, guests, map[string]peer{"b": b})
 	}
-	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.0.2")}), "fine QEMU 10.0.2 here, and on b")
-	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.1.0")}), "warning QEMU is 10.0.2 here, and 10.1.0 on host b", "fine QEMU 10.0.2 here")
-	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3")}), "warning QEMU is 10.0.2 here, and 10.0.3 on host b", "fine QEMU 10.0.2 here")
-	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3", back)}), "fine QEMU is 10.0.2 here, and 10.0.3 on host b: moves between them were tested", "fine QEMU 10.0.2 here")
-	expect(t, judge(with("10.0.2"), peer{unable: errors.New("no QEMU")}), "not-checked the QEMU of host b", "fine QEMU 10.0.2 here")
+	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.0.2")}), "ok QEMU 10.0.2 here, and on b")
+	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.1.0")}), "warning QEMU is 10.0.2 here, and 10.1.0 on host b", "ok QEMU 10.0.2 here")
+	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3")}), "warning QEMU is 10.0.2 here, and 10.0.3 on host b", "ok QEMU 10.0.2 here")
+	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3", back)}), "ok QEMU is 10.0.2 here, and 10.0.3 on host b: moves between them were tested", "ok QEMU 10.0.2 here")
+	expect(t, judge(with("10.0.2"), peer{unable: errors.New("no QEMU")}), "not-checked the QEMU of host b", "ok QEMU 10.0.2 here")
 }
 
 func TestDisksAreJudged(t *testing.T) {
@@ -262,7 +262,7 @@ func TestADiskInCephThatCannotBeOpenedCostsAGuest(t *testing.T) {
 func TestBridgeIsJudgedByItsOwnRules(t *testing.T) {
 	good := bridge.State{Name: "br-bus", Exists: true, IsBridge: true, Up: true, GroupForwardMask: 0x4000,
 		Ports: []bridge.Port{{Name: "eth2", Up: true, Carrier: true, State: driver.BridgePortStateForwarding}}}
-	expect(t, judgeBridge(good), "fine br-bus passes the guests' frames to eth2")
+	expect(t, judgeBridge(good), "ok br-bus passes the guests' frames to eth2")
 	expect(t, judgeBridge(bridge.State{Name: "br-bus"}), "critical does not exist")
 	bad := good
 	bad.STP, bad.ForwardDelay, bad.GroupForwardMask, bad.Firewall.NotChecked = true, 15*time.Second, 0, "permission denied"
@@ -278,14 +278,14 @@ func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
 }
 
 func TestTheDaemonsOwnWordIsJudged(t *testing.T) {
-	expect(t, judgeStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "fine b leads")
-	expect(t, judgeStatus(config.Witness, api.Status{Leader: "b"}), "fine b leads")
+	expect(t, judgeStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "ok b leads")
+	expect(t, judgeStatus(config.Witness, api.Status{Leader: "b"}), "ok b leads")
 	expect(t, judgeStatus(config.Server, api.Status{Alarms: []api.Alarm{{ID: api.AlarmWatchdogWithheld, Text: "not petted: no lease"}}}), "critical no leader", "critical not petted: no lease", "critical no lease")
 }
 
 func TestWhatDelaysGuestsIsJudged(t *testing.T) {
 	good := timing{governors: map[string][]int{"performance": {2, 3}}, slowest: wake{2, "C1"}, clock: "tsc", throttled: -1}
-	expect(t, judgeTiming(good), "fine nothing is known")
+	expect(t, judgeTiming(good), "ok nothing is known")
 	expect(t, judgeTiming(timing{governors: map[string][]int{"performance": {2}, "powersave": {3}}, slowest: wake{133, "C6"}, siblings: []int{6}, clock: "hpet", throttled: 950000, virtual: true}),
 		"warning CPUs [3] is powersave", "warning C6, and need 133 µs", "warning CPUs [6] share cores", "warning clocksource is hpet", "warning 950000 µs", "warning virtual machine")
 }
@@ -329,7 +329,7 @@ func TestThePortThatWakesTheHostIsJudged(t *testing.T) {
 		{fence.WakePort{Name: "eth0"}, errors.New("not permitted"), "not-checked whether a magic packet wakes this host"},
 		{fence.WakePort{Name: "eth0"}, nil, "not-checked whether a magic packet wakes this host"},
 		{fence.WakePort{Name: "eth0", Known: true}, nil, "warning port eth0 does not listen for magic packets"},
-		{fence.WakePort{Name: "eth0", Known: true, Armed: true}, nil, "fine port eth0 wakes this host"},
+		{fence.WakePort{Name: "eth0", Known: true, Armed: true}, nil, "ok port eth0 wakes this host"},
 	} {
 		expect(t, []Finding{judgeWake(mac, c.port, c.err)}, c.want)
 	}

@@ -73,7 +73,7 @@ func TestCertificatesAreJudged(t *testing.T) {
 		own  *x509.Certificate
 		want []string
 	}{
-		{"good", load(sites[0], "host-a"), []string{"fine good until"}},
+		{"good", load(sites[0], "host-a"), []string{"ok good until"}},
 		{"of another site", load(sites[1], "host-a"), []string{"critical is not accepted"}},
 		{"of a person", load(sites[0], "eva"), []string{"critical is not accepted"}},
 	} {

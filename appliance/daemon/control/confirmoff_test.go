@@ -15,9 +15,9 @@ func TestConfirmOffNeedsTheRoleAtTheLeaderToo(t *testing.T) {
 	timing := agent.DefaultTiming()
 	b := &Backend{Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing}, clock.Now()))}
 	for name, r := range map[string]api.ConfirmOffRequest{
-		"role":      {By: api.Caller{Name: "bob", Role: api.Operator}},
-		"malformed": {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Force: true}},
-		"unknown":   {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Host: "host-z"}},
+		"permission-denied": {By: api.Caller{Name: "bob", Role: api.Operator}},
+		"malformed":         {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Force: true}},
+		"unknown":           {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Host: "host-z"}},
 	} {
 		var refused *api.Refusal
 		if _, err := b.LeaderConfirmOff(t.Context(), r); !errors.As(err, &refused) || refused.Code != name {

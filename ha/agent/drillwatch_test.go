@@ -8,7 +8,7 @@ import (
 )
 
 func TestALeaderTakesOverADrillWhoseConductorIsSilent(t *testing.T) {
-	b := newBench(t, site(t).atLevel(replicated.MaxLevel), "a")
+	b := newBench(t, site(t), "a")
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
 	state, r := replicated.Apply(b.state, replicated.Command{By: hostOrder("b"), HoldDrill: &replicated.HoldDrill{Number: 1, Kind: "power", Target: "c"}})
 	if !r.OK() {

@@ -17,12 +17,13 @@ func TestPlanAndTheLogAgreeOnWhatIsPossible(t *testing.T) {
 	possible, not := 0, 0
 	for seed := range uint64(300) {
 		l := site(t)
-		l.state.Level = replicated.MaxLevel
 		wander(l, rand.New(rand.NewPCG(seed, 1)))
 		f := leading(t, l, "a", "b", "c").agent.Facts(2 * s)
-		for _, g := range l.state.Guests {
-			for host := range l.state.Hosts {
-				blockers := slices.DeleteFunc(plan.Blockers(f, g.Name, host), func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "back-off" })
+		for _, planned := range f.Guests {
+			g, choice := l.state.Guests[planned.Name], plan.Choose(f, planned)
+			for _, candidate := range choice.Candidates {
+				host := candidate.Host
+				blockers := slices.DeleteFunc(slices.Concat(choice.Blockers, candidate.Blockers), func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "back-off" })
 				c := replicated.Command{By: hostOrder("w"), Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch}}
 				if len(g.MayRun) > 0 {
 					c = replicated.Command{By: hostOrder("w"), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name, To: host, Epoch: g.Epoch}}
@@ -59,7 +60,7 @@ func wander(l *log, r *rand.Rand) {
 				spec.Hypervisor = "xen"
 			}
 			spec.HostDevice, spec.MemoryMiB = r.IntN(3) == 0, 1024*(1+r.IntN(3))
-			l.try(operator, replicated.Command{DefineGuest: &replicated.DefineGuest{GuestSpec: spec, Definition: fmt.Sprint(l.state.Index), Former: "site file", PrevIndex: g.Defined}})
+			l.try(operator, replicated.Command{SetConfig: l.defining(spec, fmt.Sprint(l.state.Index))})
 		case 11:
 			l.try(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: replicated.PowerRestart}})
 		case 12: // it is started anew in its place
@@ -79,7 +80,8 @@ func wander(l *log, r *rand.Rand) {
 		case 6:
 			l.try(operator, replicated.Command{SetMaintenance: &replicated.SetMaintenance{Host: host, On: r.IntN(2) == 0}})
 		case 7:
-			l.try(operator, replicated.Command{SetWanted: &replicated.SetWanted{Guest: guest, WantRunning: r.IntN(3) > 0}})
+			to := []replicated.Power{replicated.PowerOff, replicated.PowerOn, replicated.PowerOn}[r.IntN(3)]
+			l.try(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: to}})
 		case 8:
 			l.try(hostOrder(host), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: host, Guest: guest, Epoch: g.Epoch}})
 		}

@@ -37,7 +37,7 @@ func (s *step) healthObserved(e HealthObserved) {
 func (s *step) sayHealth() {
 	h, known := s.state.Hosts[s.cfg.Self]
 	mine := s.local.health
-	if !known || mine.State == "" || s.state.Level < replicated.HealthLevel || s.cfg.level() < replicated.HealthLevel {
+	if !known || mine.State == "" {
 		return
 	}
 	if h.Health.State == mine.State && slices.Equal(h.Health.Findings, mine.Findings) {

@@ -14,7 +14,7 @@ func TestAHostAcceptsOnlyUnderALeaseThatItsGuestNeedsOne(t *testing.T) {
 	register := func(when replicated.Isolation) {
 		spec := l.state.Guests["scada"].GuestSpec
 		spec.WhenIsolated = when
-		l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec, WantRunning: true}})
+		l.setSpec(spec)
 	}
 	register(replicated.RunIsolated)
 	b := newBench(t, l, "a")

@@ -85,7 +85,7 @@ func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timin
 	l := site(t)
 	spec := l.state.Guests["scada"].GuestSpec
 	spec.BudgetMs = budgetMs
-	l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec, WantRunning: true}})
+	l.setSpec(spec)
 	b := newBench(t, l.place("scada", "a"), "a")
 	change(&b.agent.cfg.Timing)
 	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheLeaderWaitsBeforeItRaisesTheLevel(t *testing.T) {
-	l := site(t).atLevel(1)
+	l := site(t)
 	for _, host := range []string{"a", "b", "c", "w"} {
 		l.do(hostOrder(host), replicated.Command{ReportLevel: &replicated.ReportLevel{Host: host, Level: 2}})
 	}

@@ -128,7 +128,7 @@ func (s *step) restart(g replicated.Guest) {
 	if !s.mayStart(s.now) {
 		return
 	}
-	if t.failed >= startsBeforeLeaving && g.DiskHost == "" && s.state.Level >= 2 {
+	if t.failed >= startsBeforeLeaving && g.DiskHost == "" {
 		s.leaveUnfit(g, t.why)
 		return
 	}

@@ -25,28 +25,52 @@ var (
 // guests; main1 and main2 are partners. Nothing runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: replicated.NewState()}
-	for _, name := range []string{"a", "b", "c"} {
-		l.do(hostOrder("a"), replicated.Command{RegisterHost: &replicated.RegisterHost{Name: name, Role: replicated.Server, MemoryMiB: 4096}})
+	l.configure(replicated.SetConfig{Settings: "site", Timing: siteTiming, Hosts: []replicated.HostSpec{server("a", 4096)}})
+	for _, spec := range []replicated.HostSpec{server("b", 4096), server("c", 4096), {Name: "w", Role: replicated.Witness}} {
+		l.do(operator, replicated.Command{AddHost: &replicated.AddHost{HostSpec: spec}})
 	}
-	l.do(hostOrder("a"), replicated.Command{RegisterHost: &replicated.RegisterHost{Name: "w", Role: replicated.Witness}})
 	for _, name := range []string{"main1", "main2", "scada"} {
-		spec := replicated.GuestSpec{Name: name, Spec: name, MemoryMiB: 1024, BudgetMs: 300}
+		spec := replicated.GuestSpec{Name: name, MemoryMiB: 1024, BudgetMs: 300}
 		if name != "scada" {
 			spec.Group = "protection"
 		}
-		l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec, WantRunning: true}})
+		l.setSpec(spec)
 	}
 	return l
 }
 
-// atLevel makes it the site's feature level, and all that its hosts can do.
-func (l *log) atLevel(level int) *log {
-	l.state.Level = level
-	for name, h := range l.state.Hosts {
-		h.Level = level
-		l.state.Hosts[name] = h
-	}
-	return l
+// siteTiming is DefaultTiming as the configuration has it.
+var siteTiming = replicated.Timing{
+	LeaseMs:           3000,
+	LeaderLeaseMs:     1000,
+	ClockDriftPPM:     500,
+	WatchdogTimeoutMs: 4000,
+	ResetTimeMs:       2000,
+	PetIntervalMs:     500,
+	ElectionMs:        500,
+}
+
+func server(name string, memoryMiB int) replicated.HostSpec {
+	return replicated.HostSpec{Name: name, Role: replicated.Server, MemoryMiB: memoryMiB}
+}
+
+// configure applies c to the current revision.
+func (l *log) configure(c replicated.SetConfig) {
+	l.t.Helper()
+	c.Base = l.state.Config.Revision
+	l.do(operator, replicated.Command{SetConfig: &c})
+}
+
+// defining returns the change that adds a guest that is to run, or changes a guest.
+func (l *log) defining(spec replicated.GuestSpec, definition string) *replicated.SetConfig {
+	define := replicated.DefineGuest{GuestSpec: spec, Definition: definition, WantRunning: true}
+	return &replicated.SetConfig{Base: l.state.Config.Revision, Define: []replicated.DefineGuest{define}}
+}
+
+// setSpec adds a guest, or changes the spec of a guest without changing its definition.
+func (l *log) setSpec(spec replicated.GuestSpec) {
+	l.t.Helper()
+	l.configure(*l.defining(spec, spec.Name))
 }
 
 func (l *log) try(by replicated.Requester, c replicated.Command) replicated.Result {
@@ -99,7 +123,11 @@ func (l *log) gone(host string) *log {
 
 func (l *log) want(guest string, wanted bool) *log {
 	l.t.Helper()
-	l.do(operator, replicated.Command{SetWanted: &replicated.SetWanted{Guest: guest, WantRunning: wanted}})
+	to := replicated.PowerOff
+	if wanted {
+		to = replicated.PowerOn
+	}
+	l.do(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: to}})
 	return l
 }
 
@@ -108,6 +136,6 @@ func (l *log) withDisk(guest string) *log {
 	l.t.Helper()
 	spec := l.state.Guests[guest].GuestSpec
 	spec.LocalDisk = true
-	l.do(hostOrder("a"), replicated.Command{RegisterGuest: &replicated.RegisterGuest{GuestSpec: spec}})
+	l.setSpec(spec)
 	return l
 }

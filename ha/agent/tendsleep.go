@@ -67,7 +67,7 @@ func (s *step) saveHost(host string, to replicated.Sleep, why string) {
 // saves enters what plan wants of a whole host.
 func (s *step) saves(p plan.Proposal) {
 	switch h := s.state.Hosts[p.From]; {
-	case p.Situation == plan.Consolidate && p.From != s.cfg.Self && s.state.Level >= replicated.DrillLevel:
+	case p.Situation == plan.Consolidate && p.From != s.cfg.Self:
 		s.saveHost(p.From, replicated.Emptying, p.Reason)
 	case p.Situation == plan.Wake && h.Sleep == replicated.Emptying:
 		s.saveHost(p.From, "", p.Reason)

@@ -10,7 +10,7 @@ import (
 
 // saved is a leader a whose host c sleeps, or is woken.
 func saved(t *testing.T, to ...replicated.Sleep) *bench {
-	b := leading(t, site(t).atLevel(replicated.MaxLevel), "a", "b")
+	b := leading(t, site(t), "a", "b")
 	b.agent.cfg.Wakes = map[string]bool{"c": true}
 	for _, s := range to {
 		b.do(hostOrder("a"), replicated.Command{SaveHost: &replicated.SaveHost{Host: "c", To: s}})

@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "write the transcripts of testdata anew"
 // start with #. What happens is one of:
 //
 //	log BY COMMAND ARGS        a command enters the log of the site() of the tests
-//	TIME daemon HOST [fences] [prepare=TIMEOUT] [level=N]  a new daemon begins
+//	TIME daemon HOST [fences] [prepare=TIMEOUT]  a new daemon begins
 //	TIME state                 the log so far reaches the daemon
 //	TIME tick
 //	TIME leads TERM | TIME follows
@@ -100,15 +100,12 @@ func (p *player) line(line string) {
 	}
 	now := p.duration(words[0])
 	if words[1] == "daemon" {
-		cfg := Config{Self: words[2], Role: p.state.Hosts[words[2]].Role, Timing: DefaultTiming(), Level: 1}
+		cfg := Config{Self: words[2], Role: p.state.Hosts[words[2]].Role, Timing: DefaultTiming()}
 		for _, w := range words[3:] {
 			if d, ok := strings.CutPrefix(w, "prepare="); ok {
 				cfg.Timing.PrepareTimeout = p.duration(d)
 			}
 			cfg.Fences = cfg.Fences || w == "fences"
-			if n, ok := strings.CutPrefix(w, "level="); ok {
-				cfg.Level = int(p.number(n))
-			}
 		}
 		p.agent = New(cfg, now)
 		p.pet = ""
@@ -262,19 +259,17 @@ func (p *player) command(by, kind string, args []string) {
 	case "when-isolated": // GUEST run|stop
 		spec := p.state.Guests[arg(0)].GuestSpec
 		spec.WhenIsolated = replicated.Isolation(arg(1))
-		c.RegisterGuest = &replicated.RegisterGuest{GuestSpec: spec}
+		c.SetConfig = p.defining(spec, spec.Name)
 	case "device": // GUEST: it has a device of its host
 		spec := p.state.Guests[arg(0)].GuestSpec
 		spec.HostDevice = true
-		c.RegisterGuest = &replicated.RegisterGuest{GuestSpec: spec}
+		c.SetConfig = p.defining(spec, spec.Name)
 	case "memory": // HOST MIB
-		c.RegisterHost = &replicated.RegisterHost{Name: arg(0), Role: replicated.Server, MemoryMiB: int(p.number(arg(1)))}
+		c.AddHost = &replicated.AddHost{HostSpec: server(arg(0), int(p.number(arg(1))))}
 	case "accepts": // GUEST INDEX
 		c.AcceptIsolation = &replicated.AcceptIsolation{Host: by, Guest: arg(0), Index: p.number(arg(1))}
 	case "boot": // HOST BOOT [PORT ...]
 		c.AdmitBoot = &replicated.AdmitBoot{Host: arg(0), Boot: arg(1), Hardware: args[min(2, len(args)):], PrevIndex: p.state.Hosts[arg(0)].BootIndex}
-	case "want", "unwant": // GUEST
-		c.SetWanted = &replicated.SetWanted{Guest: arg(0), WantRunning: kind == "want"}
 	case "on", "off", "restart": // GUEST [GRACE]
 		c.SetPower = &replicated.SetPower{Guest: arg(0), To: replicated.Power(kind)}
 		if len(args) > 1 {
@@ -282,11 +277,6 @@ func (p *player) command(by, kind string, args []string) {
 		}
 	case "pause", "unpause": // GUEST
 		c.SetPause = &replicated.SetPause{Guest: arg(0), Instance: p.state.Guests[arg(0)].Instance, On: kind == "pause"}
-	case "site-level": // N, which every host can do
-		for _, host := range sortedKeys(p.state.Hosts) {
-			p.do(hostOrder(host), replicated.Command{ReportLevel: &replicated.ReportLevel{Host: host, Level: int(p.number(arg(0)))}})
-		}
-		c.SetLevel = &replicated.SetLevel{Level: int(p.number(arg(0)))}
 	case "health": // STATE [SOURCE:FINDING ...]
 		c.ReportHealth = &replicated.ReportHealth{Host: by, Health: health(args)}
 	case "drain", "resume": // HOST

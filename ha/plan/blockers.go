@@ -35,21 +35,6 @@ type rule struct {
 	says  func(pair) Reason
 }
 
-// Blockers says all that keeps a guest from going to a host; nothing when it can go. It is
-// the one place that knows: a move, a drain, a dry run, `explain` and the leader ask it.
-func Blockers(f Facts, guest, host string) []Reason {
-	s := newSite(&f)
-	g, h := s.guests[guest], s.places[host]
-	if g == nil {
-		return []Reason{{Name: "unknown", Text: fmt.Sprintf("no guest is named %q", guest), Help: "see `bumpless guests`"}}
-	}
-	if h == nil {
-		return []Reason{{Name: "unknown", Text: fmt.Sprintf("no host is named %q", host), Help: "see `bumpless status`"}}
-	}
-	p := pair{s, g, h}
-	return append(p.reasons(guestRules), p.reasons(hostRules)...)
-}
-
 func (p pair) reasons(rules []rule) (list []Reason) {
 	for _, r := range rules {
 		if r.holds(p) {

@@ -1,5 +1,5 @@
-// Package plan decides which guest should run where: Blockers says why a guest cannot go to
-// a host, Choose picks a host for it, Next says what should happen now and why. It is pure:
+// Package plan decides which guest should run where: Choose picks a host for a guest and lists
+// what rules out the others, Next says what should happen now and why. It is pure:
 // what a leader knows goes in as Facts, proposals with their whole reasoning come out. A
 // proposal is a wish: the log judges each of them by the rules of safety in ha/replicated, as it
 // judges an operator's order.

@@ -195,7 +195,7 @@ func must(t *testing.T, err error) {
 }
 
 func register(name string) replicated.Command {
-	return replicated.Command{By: replicated.Requester{Name: "test", Role: replicated.RoleHost}, RegisterHost: &replicated.RegisterHost{Name: name, Role: replicated.Server}}
+	return replicated.Command{By: replicated.Requester{Name: "test", Role: replicated.RoleHost}, AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: name, Role: replicated.Server}}}
 }
 
 func TestACommandReachesEveryHost(t *testing.T) {

@@ -57,8 +57,6 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.setHost(*c.RegisterHost, c.By)
 	case c.RegisterGuest != nil:
 		return 0, s.registerGuest(*c.RegisterGuest, c.By)
-	case c.SetWanted != nil:
-		return 0, s.setWanted(*c.SetWanted, c.By)
 	case c.SetMaintenance != nil:
 		return 0, s.setMaintenance(*c.SetMaintenance, c.By)
 	case c.Assign != nil:
@@ -150,11 +148,6 @@ func ClipTo(most int, text string) string {
 }
 
 func (s *State) registerGuest(c RegisterGuest, by Requester) *Refusal {
-	// Releases of level 1 do not know it, and would let such a guest move.
-	c.HostDevice = c.HostDevice && s.Level >= 2
-	if s.Level < 2 {
-		c.Hypervisor = ""
-	}
 	if g, known := s.Guests[c.Name]; known && (g.Definition != "" || g.GuestSpec == c.GuestSpec) {
 		return nil // what people have defined in the log counts, not the site file
 	}
@@ -199,24 +192,6 @@ func (s *State) enterGuest(c GuestSpec, wanted bool) *Refusal {
 	}
 	s.Guests[c.Name] = g
 	s.Generation++
-	return nil
-}
-
-func (s *State) setWanted(c SetWanted, by Requester) *Refusal {
-	g, ok := s.Guests[c.Guest]
-	if !ok {
-		return UnknownGuest(c.Guest)
-	}
-	if _, moving := s.Moves[c.Guest]; moving && !c.WantRunning {
-		return refuse(Moving, "guest %s is being moved: stop it when the move has ended", c.Guest)
-	}
-	if g.WantRunning == c.WantRunning {
-		return nil
-	}
-	g.WantRunning, g.Pause.On = c.WantRunning, false
-	s.Guests[c.Guest] = g
-	s.Generation++
-	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, map[bool]string{true: "run", false: "stop"}[c.WantRunning])})
 	return nil
 }
 
@@ -271,7 +246,7 @@ func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 		return refuse(Stale, "host %s stopped guest %s up to epoch %d, but a copy of epoch %d may exist there", c.Host, c.Guest, c.Epoch, tag)
 	}
 	delete(g.MayRun, c.Host)
-	if c.StartFailed && s.Level >= 2 && !slices.Contains(g.StartFailedOn, c.Host) {
+	if c.StartFailed && !slices.Contains(g.StartFailedOn, c.Host) {
 		g.StartFailedOn = append(slices.Clone(g.StartFailedOn), c.Host)
 		s.Guests[c.Guest] = g
 	}

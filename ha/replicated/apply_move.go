@@ -76,7 +76,7 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	if refusal := s.canTake(c.To, copied, c.BesidePartner); refusal != nil {
 		return 0, refusal
 	}
-	// No state below HealthLevel has a health. A person may know better.
+	// A user may move a guest to an unhealthy host; the leader may not.
 	if h := s.Hosts[c.To]; by.Role == RoleHost && h.Health.Bad() {
 		return 0, refuse(Unhealthy, "guest %s is not moved to host %s by itself, which is %s", g.Name, c.To, h.Health)
 	}

@@ -25,28 +25,26 @@ var (
 // guests; main1 and main2 are partners. Nothing runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: NewState()}
-	for _, name := range []string{"a", "b", "c"} {
-		l.do(hostOrder("a"), Command{RegisterHost: &RegisterHost{Name: name, Role: Server, MemoryMiB: 4096}})
-	}
-	l.do(hostOrder("a"), Command{RegisterHost: &RegisterHost{Name: "w", Role: Witness}})
+	l.configure(settings("site", server("a"), server("b"), server("c"), HostSpec{Name: "w", Role: Witness}))
 	for _, name := range []string{"main1", "main2", "scada"} {
-		spec := GuestSpec{Name: name, Spec: name, MemoryMiB: 1024, BudgetMs: 300}
+		spec := GuestSpec{Name: name, MemoryMiB: 1024, BudgetMs: 300}
 		if name != "scada" {
 			spec.Group = "protection"
 		}
-		l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, WantRunning: true}})
+		l.setSpec(spec)
 	}
 	return l
 }
 
-// atLevel makes it the site's feature level, and all that its hosts can do.
-func (l *log) atLevel(level int) *log {
-	l.state.Level = level
-	for name, h := range l.state.Hosts {
-		h.Level = level
-		l.state.Hosts[name] = h
-	}
-	return l
+// setSpec adds a guest that is to run, or changes the spec of a guest without changing its definition.
+func (l *log) setSpec(spec GuestSpec) *log {
+	l.t.Helper()
+	return l.configure(SetConfig{Define: []DefineGuest{{GuestSpec: spec, Definition: spec.Name, WantRunning: true}}})
+}
+
+// defining returns the command that defines a guest in the given revision.
+func defining(base uint64, d DefineGuest) Command {
+	return Command{SetConfig: &SetConfig{Base: base, Define: []DefineGuest{d}}}
 }
 
 func (l *log) try(by Requester, c Command) Result {
@@ -112,7 +110,11 @@ func (l *log) maintain(host string) *log {
 
 func (l *log) want(guest string, wanted bool) *log {
 	l.t.Helper()
-	l.do(operator, Command{SetWanted: &SetWanted{Guest: guest, WantRunning: wanted}})
+	to := PowerOff
+	if wanted {
+		to = PowerOn
+	}
+	l.do(operator, Command{SetPower: &SetPower{Guest: guest, To: to}})
 	return l
 }
 
@@ -132,31 +134,31 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 		text  string
 	}{
 		{"an empty command", nil, operator, Command{}, Malformed, "update this host"},
-		{"a command of a later release", nil, operator, Command{Version: 2, SetWanted: &SetWanted{Guest: "scada"}}, Malformed, "update this host"},
-		{"two commands at once", nil, operator, Command{SetWanted: &SetWanted{Guest: "scada"}, SetMaintenance: &SetMaintenance{Host: "a"}}, Malformed, "2 things at once"},
-		{"a name with a space", nil, operator, Command{SetWanted: &SetWanted{Guest: "sca da"}}, Malformed, "without spaces"},
-		{"a name that is too long", nil, operator, Command{SetWanted: &SetWanted{Guest: long}}, Malformed, "1 to 64"},
+		{"a command of a later release", nil, operator, Command{Version: 2, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Malformed, "update this host"},
+		{"two commands at once", nil, operator, Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}, SetMaintenance: &SetMaintenance{Host: "a"}}, Malformed, "2 things at once"},
+		{"a name with a space", nil, operator, Command{SetPower: &SetPower{Guest: "sca da", To: PowerOff}}, Malformed, "without spaces"},
+		{"a name that is too long", nil, operator, Command{SetPower: &SetPower{Guest: long, To: PowerOff}}, Malformed, "1 to 64"},
 		{"a reason that is too long", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "a", Reason: strings.Repeat("x", MaxText+1)}}, Malformed, "the reason (--reason) has 1025 bytes: want at most 1024"},
 		{"a reason that is no UTF-8", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "a", Reason: "\xff"}}, Malformed, "UTF-8"},
 
-		{"a host of an unknown role", nil, operator, Command{RegisterHost: &RegisterHost{Name: "d", Role: "router"}}, Malformed, "a server or a witness"},
-		{"a host with negative memory", nil, operator, Command{RegisterHost: &RegisterHost{Name: "d", Role: Server, MemoryMiB: -1}}, Malformed, "-1 MiB"},
+		{"a host of an unknown role", nil, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: "router"}}}, Malformed, "a server or a witness"},
+		{"a host with negative memory", nil, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server, MemoryMiB: -1}}}, Malformed, "-1 MiB"},
 		{"the 17th host", func(l *log) {
 			for i := range MaxHosts - 4 {
-				l.do(operator, Command{RegisterHost: &RegisterHost{Name: fmt.Sprint("h", i), Role: Server}})
+				l.do(operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: fmt.Sprint("h", i), Role: Server}}})
 			}
-		}, operator, Command{RegisterHost: &RegisterHost{Name: "d", Role: Server}}, LimitExceeded, "one more than the 16"},
-		{"a guest with a negative budget", nil, operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g", BudgetMs: -1}}}, Malformed, "neither may be negative"},
-		{"a guest whose name leaves no room for a move's id", nil, operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: long[:MaxGuestName+1]}}}, Malformed, "more than 40 bytes"},
+		}, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}}, LimitExceeded, "one more than the 16"},
+		{"a guest with a negative budget", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: "g", BudgetMs: -1}, Definition: "g"}), Malformed, "neither may be negative"},
+		{"a guest whose name leaves no room for a move's id", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: long[:MaxGuestName+1]}, Definition: "g"}), Malformed, "more than 40 bytes"},
 		{"the 65th guest", func(l *log) {
 			for i := range MaxGuests - 3 {
-				l.do(operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: fmt.Sprint("g", i)}}})
+				l.setSpec(GuestSpec{Name: fmt.Sprint("g", i)})
 			}
-		}, operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g"}}}, LimitExceeded, "one more than the 64"},
+		}, operator, defining(1+MaxGuests, guest("g", "g")), LimitExceeded, "one more than the 64"},
 
-		{"stopping an unknown guest", nil, operator, Command{SetWanted: &SetWanted{Guest: "nobody"}}, Unknown, "see `bumpless guests`"},
+		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "nobody", To: PowerOff}}, Unknown, "see `bumpless guests`"},
 		{"stopping a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
-			Command{SetWanted: &SetWanted{Guest: "scada"}}, Moving, "stop it when the move has ended"},
+			Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Moving, "order it when the move has ended"},
 		{"draining an unknown host", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "z", On: true}}, Unknown, "see `bumpless status`"},
 
 		{"assigning an unknown guest", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "nobody", To: "a"}}, Unknown, "see `bumpless guests`"},
@@ -177,7 +179,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 		{"assigning beside a partner", func(l *log) { l.place("main1", "a") }, hostOrder("a"),
 			Command{Assign: &Assign{Guest: "main2", To: "a"}}, AntiAffinity, "its partner main1"},
 		{"assigning to a full host", func(l *log) {
-			l.do(operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "big", MemoryMiB: 4000}, WantRunning: true}})
+			l.setSpec(GuestSpec{Name: "big", MemoryMiB: 4000})
 			l.place("big", "a")
 		}, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources, "has 96 MiB free for guests, guest scada needs 1024"},
 
@@ -185,7 +187,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1), AlreadyExists, "already on host a"},
 		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning, "does not run in exactly one known place, so it cannot be moved; see `bumpless explain scada`"},
 		{"moving a guest that is off", func(l *log) {
-			l.do(operator, Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "spare", MemoryMiB: 64}}})
+			l.setSpec(GuestSpec{Name: "spare", MemoryMiB: 64}).want("spare", false)
 		}, operator, begin("spare", "a", 0), NotRunning, "guest spare is off: `bumpless start spare` first"},
 		{"a second move of the same guest", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator, begin("scada", "c", 2), Moving, "wait for its end"},
 		{"a move's id for the second time", func(l *log) {
@@ -386,20 +388,20 @@ func TestADrainedHostIsInMaintenanceOnceItIsEmpty(t *testing.T) {
 	}
 }
 
-func TestRegisteringAgainKeepsTheOperatorsOrder(t *testing.T) {
+func TestDefiningAGuestAgainKeepsItOff(t *testing.T) {
 	l := site(t).want("scada", false)
 	index := l.state.Generation
 	spec := l.state.Guests["scada"].GuestSpec
-	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, WantRunning: true}})
+	l.setSpec(spec)
 	if l.state.Guests["scada"].WantRunning || l.state.Generation != index {
 		t.Error("the same guest registered again changed something")
 	}
 	spec.BudgetMs = 100
-	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec, WantRunning: true}})
+	l.setSpec(spec)
 	if g := l.state.Guests["scada"]; g.WantRunning || g.BudgetMs != 100 {
 		t.Errorf("guest = %+v; want the new budget and the old order", g)
 	}
-	l.do(hostOrder("a"), Command{RegisterHost: &RegisterHost{Name: "a", Role: Server, MemoryMiB: 8192}})
+	l.do(hostOrder("a"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "a", Role: Server, MemoryMiB: 8192}}})
 	if h := l.state.Hosts["a"]; h.MemoryMiB != 8192 || h.Service != InService {
 		t.Errorf("host = %+v; want the new memory", h)
 	}

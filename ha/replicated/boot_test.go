@@ -42,7 +42,7 @@ func TestALateAdmissionOfABootIsStale(t *testing.T) {
 func TestAServerThatBecameAWitnessStillSpeaks(t *testing.T) {
 	l := site(t)
 	l.do(hostOrder("b"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "server"}})
-	l.do(hostOrder("b"), Command{RegisterHost: &RegisterHost{Name: "a", Role: Witness}})
+	l.do(hostOrder("b"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "a", Role: Witness}}})
 	place := Command{Boot: "witness", Assign: &Assign{Guest: "scada", To: "b"}}
 	if r := l.try(hostOrder("a"), place); !r.OK() {
 		t.Errorf("the witness places a guest: %s; want it carried out", r.Text)

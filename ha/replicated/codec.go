@@ -151,8 +151,6 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.RegisterGuest != nil:
 		names = []string{c.RegisterGuest.Name}
 		texts = append(texts, text{"the guest's specification", c.RegisterGuest.Spec}, text{"its group", c.RegisterGuest.Group}, text{"its preferred host", c.RegisterGuest.Preferred})
-	case c.SetWanted != nil:
-		names = []string{c.SetWanted.Guest}
 	case c.SetMaintenance != nil:
 		names, texts = []string{c.SetMaintenance.Host}, append(texts, text{theReason, c.SetMaintenance.Reason})
 	case c.Assign != nil:

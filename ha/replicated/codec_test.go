@@ -18,9 +18,8 @@ var everyCommand = []Command{
 		Remove:   []string{"main2"},
 		Comment:  "bay 2",
 	}},
-	{RegisterHost: &RegisterHost{Name: "a", Role: Server, MemoryMiB: 4096}},
-	{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "g", Spec: "g", MemoryMiB: 512, Group: "p", BudgetMs: 300, Preferred: "a"}, WantRunning: true}},
-	{SetWanted: &SetWanted{Guest: "g", WantRunning: true}},
+	{AddHost: &AddHost{HostSpec: server("d"), LogAddresses: []string{"192.0.2.4:7000"}}},
+	{SetPower: &SetPower{Guest: "g", To: PowerOff}},
 	{SetMaintenance: &SetMaintenance{Host: "a", On: true, Reason: "fans"}},
 	{Assign: &Assign{Guest: "g", To: "a", Epoch: 3, Reason: "first start"}},
 	{BeginMove: &BeginMove{ID: "g-4", Guest: "g", To: "b", Epoch: 3, Reason: "drain", Force: true}},
@@ -171,7 +170,7 @@ func TestTheLargestStateCanBeRead(t *testing.T) {
 	s := NewState()
 	for i := range MaxGuests {
 		name := fmt.Sprint(i)
-		s.Guests[name] = Guest{GuestSpec: GuestSpec{Name: name, Spec: worst(MaxText), Group: worst(MaxText), Preferred: worst(MaxText)}, MayRun: map[string]uint64{},
+		s.Guests[name] = Guest{GuestSpec: GuestSpec{Name: name, Group: worst(MaxText), Preferred: worst(MaxText)}, MayRun: map[string]uint64{},
 			Definition: worst(MaxDefinition), Running: worst(MaxDefinition), Variables: make([]byte, MaxVariables)}
 		m := Move{ID: name, OutcomeReason: worst(MaxText), Reason: worst(MaxText)}
 		for range MaxAddresses {

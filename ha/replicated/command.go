@@ -35,7 +35,6 @@ type Command struct {
 	SetConfig        *SetConfig        `json:"set_config,omitempty"`
 	RegisterHost     *RegisterHost     `json:"register_host,omitempty"`
 	RegisterGuest    *RegisterGuest    `json:"register_guest,omitempty"`
-	SetWanted        *SetWanted        `json:"set_wanted,omitempty"`
 	SetMaintenance   *SetMaintenance   `json:"set_maintenance,omitempty"`
 	Assign           *Assign           `json:"assign,omitempty"`
 	BeginMove        *BeginMove        `json:"begin_move,omitempty"`
@@ -84,12 +83,6 @@ type RegisterGuest struct {
 	WantRunning bool `json:"want_running"`
 }
 
-// SetWanted starts or stops a guest for good (until the next order).
-type SetWanted struct {
-	Guest       string `json:"guest"`
-	WantRunning bool   `json:"want_running"`
-}
-
 // SetMaintenance takes a host out of service (its guests are drained) or back.
 // Insist does so although no quorum is left in service, and needs the role
 // ENGINEER; it counts where the order is admitted and changes nothing in the state.
@@ -121,8 +114,7 @@ type BeginMove struct {
 	Epoch  uint64 `json:"epoch"`
 	Reason string `json:"reason"`
 	Force  bool   `json:"force,omitempty"`
-	// BesidePartner: the guest leaves a failing host for one that its partner is on. Below
-	// HealthLevel no host is failing, and it is refused.
+	// BesidePartner: the guest leaves a failing host for one that its partner is on.
 	BesidePartner bool `json:"beside_partner,omitempty"`
 	// Generation is State.Landscape on which the leader decided; 0 for a person's order. An
 	// entry can wait in the log of a leader that is cut off until it leads again: by then the

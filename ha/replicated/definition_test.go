@@ -5,20 +5,23 @@ import (
 	"testing"
 )
 
-// defined is site() with the guest hmi, whose definition is in the log.
+// defined is site() with the guest hmi.
 func defined(t *testing.T) *log {
-	l := site(t).atLevel(MaxLevel)
-	l.do(operator, Command{DefineGuest: define("hmi", "v1", 1024, 0)})
-	return l
+	return site(t).define(define("hmi", "v1", 1024))
 }
 
-func define(name, definition string, memory int, was uint64) *DefineGuest {
-	return &DefineGuest{GuestSpec: GuestSpec{Name: name, Spec: name, MemoryMiB: memory, BudgetMs: 300}, Definition: definition, WantRunning: true, PrevIndex: was}
+func define(name, definition string, memory int) DefineGuest {
+	return DefineGuest{GuestSpec: GuestSpec{Name: name, MemoryMiB: memory, BudgetMs: 300}, Definition: definition, WantRunning: true}
+}
+
+func (l *log) define(d DefineGuest) *log {
+	l.t.Helper()
+	return l.configure(SetConfig{Define: []DefineGuest{d}})
 }
 
 func TestACopyKeepsTheDefinitionThatItWasStartedWith(t *testing.T) {
 	l := defined(t).place("hmi", "a")
-	l.do(operator, Command{DefineGuest: define("hmi", "v2", 512, l.state.Guests["hmi"].Defined)})
+	l.define(define("hmi", "v2", 512))
 	if g := l.state.Guests["hmi"]; g.Runs() != "v1" || g.Definition != "v2" || l.state.FreeMiB("a", "") != 4096-1024 {
 		t.Errorf("a guest that runs: Runs() = %q, Definition = %q, free on its host = %d; want v1, v2, 3072", g.Runs(), g.Definition, l.state.FreeMiB("a", ""))
 	}
@@ -36,9 +39,9 @@ func TestACopyKeepsTheDefinitionThatItWasStartedWith(t *testing.T) {
 
 func TestAGuestWithADeviceOfItsHostIsRestartedElsewhereAndNeverMoved(t *testing.T) {
 	l := defined(t).place("hmi", "a")
-	with := define("hmi", "with a card", 1024, l.state.Guests["hmi"].Defined)
+	with := define("hmi", "with a card", 1024)
 	with.HostDevice = true
-	l.do(operator, Command{DefineGuest: with})
+	l.define(with)
 	move := func() Code {
 		epoch := l.state.Guests["hmi"].Epoch
 		return Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: MoveID("hmi", epoch+1), Guest: "hmi", To: "b", Epoch: epoch}}).Code
@@ -47,7 +50,7 @@ func TestAGuestWithADeviceOfItsHostIsRestartedElsewhereAndNeverMoved(t *testing.
 		t.Errorf("a copy that was started without the device: move = %q; want it allowed", got)
 	}
 	l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "hmi", To: "a", Epoch: 1}})
-	l.do(operator, Command{DefineGuest: define("hmi", "without again", 1024, l.state.Guests["hmi"].Defined)})
+	l.define(define("hmi", "without again", 1024))
 	if got := move(); got != HostDevice {
 		t.Errorf("a copy that has the device: move = %q; want %q", got, HostDevice)
 	}
@@ -55,37 +58,6 @@ func TestAGuestWithADeviceOfItsHostIsRestartedElsewhereAndNeverMoved(t *testing.
 	l.do(hostOrder("c"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: 2}})
 	if got := move(); got != AlreadyExists {
 		t.Errorf("started on b, without it: move to b = %q; want %q", got, AlreadyExists)
-	}
-}
-
-func TestAGuestOfTheSiteFileIsTakenOver(t *testing.T) {
-	l := defined(t).place("scada", "a")
-	c := define("scada", "new", 1024, 0)
-	c.Former = "as in the site file"
-	l.do(operator, Command{DefineGuest: c})
-	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: GuestSpec{Name: "scada", Spec: "scada", MemoryMiB: 64, BudgetMs: 1}}})
-	if g := l.state.Guests["scada"]; g.Runs() != "as in the site file" || g.Definition != "new" || g.MemoryMiB != 1024 {
-		t.Errorf("Runs() = %q, Definition = %q, MemoryMiB = %d; want the site file's, the new one, 1024", g.Runs(), g.Definition, g.MemoryMiB)
-	}
-}
-
-func TestWhatIsWrongWithADefinitionIsRefused(t *testing.T) {
-	l := defined(t)
-	was := l.state.Guests["hmi"].Defined
-	for _, c := range []struct {
-		command *DefineGuest
-		code    Code
-	}{
-		{define("hmi", "other", 1024, 0), AlreadyExists},
-		{define("hmi", "other", 1024, was+1), Stale},
-		{define("gone", "other", 1024, was), Stale},
-		{define("big", strings.Repeat("x", MaxDefinition+1), 1024, 0), Malformed},
-		{define("none", "", 1024, 0), Malformed},
-		{define("hmi", "v1", 1024, 0), ""}, // the same once more
-	} {
-		if r := l.try(operator, Command{DefineGuest: c.command}); r.Code != c.code {
-			t.Errorf("define %s, was %d = %q %s; want %q", c.command.Name, c.command.PrevIndex, r.Code, r.Text, c.code)
-		}
 	}
 }
 
@@ -113,7 +85,7 @@ func TestOnlyTheGuestsHostSaysWhichVariablesItHas(t *testing.T) {
 
 func TestARemovedGuestsEpochsAreNeverGivenOutAgain(t *testing.T) {
 	l := defined(t).place("hmi", "a")
-	remove := Command{RemoveGuest: &RemoveGuest{Guest: "hmi"}}
+	remove := Command{SetConfig: &SetConfig{Base: l.state.Config.Revision, Remove: []string{"hmi"}}}
 	if r := l.try(operator, remove); r.Code != MayStillRun {
 		t.Errorf("remove a guest that runs = %q; want %q", r.Code, MayStillRun)
 	}
@@ -123,7 +95,7 @@ func TestARemovedGuestsEpochsAreNeverGivenOutAgain(t *testing.T) {
 	}
 	l.do(hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "hmi", Epoch: 1}})
 	l.do(operator, remove)
-	l.do(operator, Command{DefineGuest: define("hmi", "v1", 1024, 0)})
+	l.define(define("hmi", "v1", 1024))
 	if got := l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: l.state.Guests["hmi"].Epoch}}).Epoch; got != 2 {
 		t.Errorf("the first epoch of a new guest of that name = %d; want 2", got)
 	}
@@ -132,12 +104,12 @@ func TestARemovedGuestsEpochsAreNeverGivenOutAgain(t *testing.T) {
 func TestACopyTakesTheMemoryThatItWasStartedWith(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	for i, mib := range []int{4096, 512} { // the first was a slip
-		l.do(operator, Command{DefineGuest: define("hmi", strings.Repeat("v", i+3), mib, l.state.Guests["hmi"].Defined)})
+		l.define(define("hmi", strings.Repeat("v", i+3), mib))
 	}
 	if free := l.state.FreeMiB("a", ""); free != 4096-1024 {
 		t.Errorf("free on its host = %d MiB; want 3072", free)
 	}
-	l.do(operator, Command{DefineGuest: define("large", "v1", 3584, 0)})
+	l.define(define("large", "v1", 3584))
 	l.place("large", "b")
 	if r := Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: "hmi-2", Guest: "hmi", To: "b", Epoch: 1}}); r.Code != InsufficientResources {
 		t.Errorf("a copy of 1024 MiB moves to a host with 512 MiB: %q; want %q", r.Code, InsufficientResources)
@@ -147,11 +119,11 @@ func TestACopyTakesTheMemoryThatItWasStartedWith(t *testing.T) {
 func TestAGuestIsNotRestartedWhereItCouldNotStartAgain(t *testing.T) {
 	restart := Command{SetPower: &SetPower{Guest: "hmi", To: PowerRestart}}
 	l := defined(t).place("hmi", "a").place("scada", "a")
-	l.do(operator, Command{DefineGuest: define("hmi", "too large", 4096, l.state.Guests["hmi"].Defined)})
+	l.define(define("hmi", "too large", 4096))
 	if r := l.try(operator, restart); r.Code != InsufficientResources {
 		t.Errorf("restart a guest whose new definition has no room on its host: %q %s; want %q", r.Code, r.Text, InsufficientResources)
 	}
-	l.do(operator, Command{DefineGuest: define("hmi", "fits", 2048, l.state.Guests["hmi"].Defined)})
+	l.define(define("hmi", "fits", 2048))
 	l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "a", On: true}})
 	if r := l.try(operator, restart); r.Code != NotInService {
 		t.Errorf("restart a guest whose host is drained: %q %s; want %q", r.Code, r.Text, NotInService)
@@ -162,9 +134,9 @@ func TestAGuestIsNotRestartedWhereItCouldNotStartAgain(t *testing.T) {
 
 func TestALocalDiskThatACopyDoesNotHaveStaysWhereItIs(t *testing.T) {
 	l := defined(t).place("hmi", "a")
-	with := define("hmi", "with a local disk", 1024, l.state.Guests["hmi"].Defined)
+	with := define("hmi", "with a local disk", 1024)
 	with.LocalDisk = true
-	l.do(operator, Command{DefineGuest: with})
+	l.define(with)
 	l.move("hmi", "b")
 	l.do(hostOrder("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
 	l.do(hostOrder("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: Moved}})

@@ -9,7 +9,7 @@ func (l *log) withDisk(guest string) *log {
 	l.t.Helper()
 	spec := l.state.Guests[guest].GuestSpec
 	spec.LocalDisk = true
-	l.do(hostOrder("a"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec}})
+	l.setSpec(spec)
 	return l
 }
 
@@ -44,6 +44,6 @@ func TestADiskThatIsGivenUpInTheSiteFileFreesTheGuest(t *testing.T) {
 	l := site(t).withDisk("scada").place("scada", "a").gone("a")
 	spec := l.state.Guests["scada"].GuestSpec
 	spec.LocalDisk = false
-	l.do(hostOrder("b"), Command{RegisterGuest: &RegisterGuest{GuestSpec: spec}})
+	l.setSpec(spec)
 	l.place("scada", "b")
 }

@@ -12,7 +12,7 @@ func conducts(host string, c Command) Command {
 }
 
 func TestTheSiteHasOneDrillAtATime(t *testing.T) {
-	state := site(t).atLevel(MaxLevel).state
+	state := site(t).state
 	hold := func(host string, number uint64, target string) Command {
 		return conducts(host, Command{HoldDrill: &HoldDrill{Number: number, Kind: "power", Target: target, RequestedBy: Requester{Name: "eva", Role: "ENGINEER"}}})
 	}

@@ -8,7 +8,7 @@ package replicated
 // state.
 func MayForward(s State, host string, c Command) bool {
 	if c.By.Role != RoleHost {
-		return c.BeginMove != nil || c.SetMaintenance != nil || c.SetWanted != nil || c.RevokeCertificate != nil ||
+		return c.BeginMove != nil || c.SetMaintenance != nil || c.RevokeCertificate != nil ||
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil ||
 			c.SetConfig != nil || c.DefineGuest != nil || c.RemoveGuest != nil || c.SetPower != nil || c.SetPause != nil || c.UseReplica != nil || c.RequestSnapshot != nil
 	}

@@ -8,16 +8,7 @@ import (
 // MaxLevel is the feature level that this release can do. A new kind of command, or a
 // changed rule of Apply, is a new level: hosts of two releases would otherwise hold
 // different states for the same log, and disagree about who may run a guest.
-const MaxLevel = PauseLevel
-
-// HealthLevel is the first with ReportHealth.
-const HealthLevel = 2
-
-// DrillLevel is the first with HoldDrill, and with SaveHost.
-const DrillLevel = 3
-
-// PauseLevel is the first with SetPause, and whose hosts read vhost in a definition.
-const PauseLevel = 4
+const MaxLevel = 1
 
 // kindsOfCommand holds each kind with the feature level from which on it is carried out.
 // Below that every host refuses it: older releases do not know it.
@@ -28,7 +19,6 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.SetConfig != nil }},
 	{1, func(c Command) bool { return c.RegisterHost != nil }},
 	{1, func(c Command) bool { return c.RegisterGuest != nil }},
-	{1, func(c Command) bool { return c.SetWanted != nil }},
 	{1, func(c Command) bool { return c.SetMaintenance != nil }},
 	{1, func(c Command) bool { return c.Assign != nil }},
 	{1, func(c Command) bool { return c.BeginMove != nil }},
@@ -46,19 +36,19 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.RemoveHost != nil }},
 	{1, func(c Command) bool { return c.ReplaceHost != nil }},
 	{1, func(c Command) bool { return c.RevokeCertificate != nil }},
-	{2, func(c Command) bool { return c.DefineGuest != nil }},
-	{2, func(c Command) bool { return c.RemoveGuest != nil }},
-	{2, func(c Command) bool { return c.SetPower != nil }},
-	{2, func(c Command) bool { return c.KeepVariables != nil }},
-	{HealthLevel, func(c Command) bool { return c.ReportHealth != nil }},
-	{DrillLevel, func(c Command) bool { return c.HoldDrill != nil }},
-	{DrillLevel, func(c Command) bool { return c.TakeDrill != nil }},
-	{DrillLevel, func(c Command) bool { return c.EndDrill != nil }},
-	{DrillLevel, func(c Command) bool { return c.SaveHost != nil }},
-	{DrillLevel, func(c Command) bool { return c.ReportReplica != nil }},
-	{DrillLevel, func(c Command) bool { return c.UseReplica != nil }},
-	{DrillLevel, func(c Command) bool { return c.RequestSnapshot != nil }},
-	{PauseLevel, func(c Command) bool { return c.SetPause != nil }},
+	{1, func(c Command) bool { return c.DefineGuest != nil }},
+	{1, func(c Command) bool { return c.RemoveGuest != nil }},
+	{1, func(c Command) bool { return c.SetPower != nil }},
+	{1, func(c Command) bool { return c.KeepVariables != nil }},
+	{1, func(c Command) bool { return c.ReportHealth != nil }},
+	{1, func(c Command) bool { return c.HoldDrill != nil }},
+	{1, func(c Command) bool { return c.TakeDrill != nil }},
+	{1, func(c Command) bool { return c.EndDrill != nil }},
+	{1, func(c Command) bool { return c.SaveHost != nil }},
+	{1, func(c Command) bool { return c.ReportReplica != nil }},
+	{1, func(c Command) bool { return c.UseReplica != nil }},
+	{1, func(c Command) bool { return c.RequestSnapshot != nil }},
+	{1, func(c Command) bool { return c.SetPause != nil }},
 }
 
 // Level is the feature level from which on the command is carried out; 0 when this

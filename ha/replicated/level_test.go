@@ -18,7 +18,7 @@ func newRelease(t *testing.T) {
 
 func TestHostsOfTwoReleasesHoldOneStateForOneLog(t *testing.T) {
 	newRelease(t)
-	l := site(t).atLevel(1).place("scada", "a").move("scada", "b")
+	l := site(t).place("scada", "a").move("scada", "b")
 	newer, older := l.state, l.state
 	finish := Command{By: hostOrder("b"), FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}
 	newer, said := Apply(newer, finish)
@@ -30,7 +30,7 @@ func TestHostsOfTwoReleasesHoldOneStateForOneLog(t *testing.T) {
 
 func TestTheFeatureLevelRisesWhenEveryHostCanDoIt(t *testing.T) {
 	newRelease(t)
-	l := site(t).atLevel(1).place("scada", "a").move("scada", "b")
+	l := site(t).place("scada", "a").move("scada", "b")
 	for _, host := range []string{"a", "b", "c"} {
 		l.do(hostOrder(host), Command{ReportLevel: &ReportLevel{Host: host, Level: 2}})
 	}

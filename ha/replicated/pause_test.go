@@ -12,7 +12,7 @@ func (l *log) moveTo(guest, host string) Command {
 }
 
 func runningPartners(t *testing.T) *log {
-	return site(t).atLevel(PauseLevel).place("main1", "a").place("main2", "b")
+	return site(t).place("main1", "a").place("main2", "b")
 }
 
 func TestAPauseLeavesNoGroupWithoutARunningGuest(t *testing.T) {

@@ -9,10 +9,7 @@ import (
 // three is the usual site: two servers and a witness.
 func three(t testing.TB, out ...string) State {
 	l := &log{t: t, state: NewState()}
-	for _, name := range []string{"a", "b"} {
-		l.do(hostOrder("a"), Command{RegisterHost: &RegisterHost{Name: name, Role: Server, MemoryMiB: 4096}})
-	}
-	l.do(hostOrder("a"), Command{RegisterHost: &RegisterHost{Name: "w", Role: Witness}})
+	l.configure(settings("site", server("a"), server("b"), HostSpec{Name: "w", Role: Witness}))
 	for _, name := range out {
 		l.maintain(name)
 	}
@@ -44,7 +41,7 @@ func TestNoMoreHostsAreTakenOutOfServiceThanTheQuorumAllows(t *testing.T) {
 		{"the second of four", site(t).maintain("a").state, nil, drain(operator, "b", false), NoQuorum, "2 of 4 hosts would be left in service and 3 are needed"},
 		{"back into service", three(t, "a", "b"), nil, Command{By: operator, SetMaintenance: &SetMaintenance{Host: "a"}}, "", ""},
 		{"no such host", three(t, "a"), nil, drain(operator, "x", false), "", ""}, // Apply says so
-		{"another order", three(t, "a"), nil, Command{By: operator, SetWanted: &SetWanted{Guest: "scada"}}, "", ""},
+		{"another order", three(t, "a"), nil, Command{By: operator, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, "", ""},
 	} {
 		r := Admit(c.state, c.silent, c.order)
 		if r == nil {
@@ -79,7 +76,7 @@ func TestWhatAHostThatIsOutOfServiceMeansForTheOthers(t *testing.T) {
 		{"two of three", three(t, "a", "w"), false, "with w out of service too, 1 of 3 hosts would be left in service and 2 are needed"},
 		{"one of five", func() State {
 			l := site(t)
-			l.do(hostOrder("a"), Command{RegisterHost: &RegisterHost{Name: "d", Role: Server}})
+			l.do(hostOrder("a"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}})
 			return l.maintain("a").state
 		}(), true, ""},
 	} {

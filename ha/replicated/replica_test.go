@@ -4,7 +4,7 @@ import "testing"
 
 // replicated is scada on host a, whose disks are copied to host b.
 func replicated(t *testing.T) *log {
-	l := site(t).atLevel(MaxLevel).withDisk("scada").place("scada", "a")
+	l := site(t).withDisk("scada").place("scada", "a")
 	l.do(hostOrder("a"), l.says("b", false))
 	return l
 }

@@ -8,7 +8,6 @@ import (
 
 func TestARevokedCertificateStaysRevoked(t *testing.T) {
 	s, by := NewState(), Requester{Name: "kim", Role: "ENGINEER"}
-	s.Level = MaxLevel
 	revoke := func(serial string) Result {
 		var r Result
 		s, r = Apply(s, Command{By: by, RevokeCertificate: &RevokeCertificate{Serial: serial, Name: "olga", Reason: "laptop stolen"}})

@@ -26,7 +26,7 @@ func TestAHostSleepsAndIsWoken(t *testing.T) {
 		{"the leader may not wake what a person took out", []Command{order(true), save("")}, "", Maintenance, "", true},
 		{"nor have it sleep", []Command{order(true), save(Emptying)}, Stale, Maintenance, "", true},
 	} {
-		state := site(t).atLevel(MaxLevel).state
+		state := site(t).state
 		var r Result
 		for _, c := range tt.play {
 			state, r = Apply(state, c)

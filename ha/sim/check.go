@@ -122,8 +122,8 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 		if p := cmd.SetPause; p != nil && p.On {
 			c.pauses[copyID{p.Guest, p.Instance}] = true
 		}
-		if cmd.RemoveGuest != nil {
-			c.w.Stats.Removed++
+		if cmd.SetConfig != nil {
+			c.w.Stats.Removed += len(cmd.SetConfig.Remove)
 		}
 	}
 	for name, g := range after.Guests {

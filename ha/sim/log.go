@@ -230,7 +230,7 @@ func (l *raftLog) commit() {
 }
 
 func (l *raftLog) apply(e *entry) {
-	next, result := replicated.ApplyEntry(l.state(), e.command, e.term)
+	next, result := applyAs(newRelease, l.state(), e)
 	if l.w.Trace != nil {
 		verdict := "ok"
 		if !result.OK() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -14,41 +15,46 @@ var groups = map[string]string{"main1": "protection", "main2": "protection", "sc
 
 var siteGuests = slices.Sorted(maps.Keys(groups))
 
-// registerSite enters the site file, as a leader's daemon does.
+// registerSite proposes the first revision of the configuration, as a leader's daemon does.
 func (d *daemon) registerSite() {
-	by := replicated.Requester{Name: d.h.name, Role: replicated.RoleHost}
-	state := d.h.w.log.states[d.h.raft.applied]
-	for _, h := range d.h.w.hosts {
-		if _, known := state.Hosts[h.name]; !known {
-			site := registration(h)
-			d.enter(replicated.Command{By: by, RegisterHost: &site}, true, func(bool, replicated.Result) {})
-		}
+	w := d.h.w
+	if w.log.states[d.h.raft.applied].Config.Revision > 0 {
+		return
 	}
+	c := w.settings(0, w.Timing)
 	for _, name := range siteGuests {
-		if _, known := state.Guests[name]; !known {
-			d.enter(replicated.Command{By: by, RegisterGuest: &replicated.RegisterGuest{GuestSpec: d.h.w.spec(name), WantRunning: true}}, true, func(bool, replicated.Result) {})
-		}
+		c.Define = append(c.Define, w.definition(name))
 	}
+	by := replicated.Requester{Name: d.h.name, Role: replicated.RoleHost}
+	d.enter(replicated.Command{By: by, SetConfig: c}, true, func(bool, replicated.Result) {})
 }
 
-func registration(h *host) replicated.RegisterHost {
-	return replicated.RegisterHost{Name: h.name, Role: h.role, MemoryMiB: 8192}
+// settings returns a change of the settings to the given timing.
+func (w *World) settings(base uint64, t agent.Timing) *replicated.SetConfig {
+	c := &replicated.SetConfig{Base: base, Settings: fmt.Sprintf("%+v", t)}
+	for _, h := range w.hosts {
+		if !h.spare {
+			c.Hosts = append(c.Hosts, registration(h))
+		}
+	}
+	return c
+}
+
+func registration(h *host) replicated.HostSpec {
+	return replicated.HostSpec{Name: h.name, Role: h.role, MemoryMiB: 8192}
 }
 
 // spec is what the site file says of a guest now.
 func (w *World) spec(name string) replicated.GuestSpec {
-	return replicated.GuestSpec{Name: name, Spec: name, MemoryMiB: 1024, Group: groups[name], BudgetMs: 300, WhenIsolated: w.isolated[name]}
+	return replicated.GuestSpec{Name: name, MemoryMiB: 1024, Group: groups[name], BudgetMs: 300, WhenIsolated: w.isolated[name]}
 }
 
-// changeIsolation in the site file, which the leader enters.
-func (w *World) changeIsolation(name string) {
-	h := w.log.leader
-	if h == nil || h.d == nil {
-		return
-	}
-	w.isolated[name] = pick(w, []replicated.Isolation{replicated.StopIsolated, replicated.RunIsolated})
-	h.d.enter(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, RegisterGuest: &replicated.RegisterGuest{GuestSpec: w.spec(name), WantRunning: true}},
-		true, func(bool, replicated.Result) {})
+// changeIsolation returns a change of a guest's when_isolated that keeps its definition, as a changed default does.
+func (w *World) changeIsolation(g replicated.Guest, s replicated.State) *replicated.SetConfig {
+	w.isolated[g.Name] = pick(w, []replicated.Isolation{replicated.StopIsolated, replicated.RunIsolated})
+	c := w.define(g.Name, s)
+	c.Define[0].Definition = g.Definition
+	return c
 }
 
 // operate gives operators' orders through any host.
@@ -94,18 +100,20 @@ func (w *World) operate() {
 		if len(g.MayRun) > 0 && w.chance(0.6) {
 			c.SetPower = &replicated.SetPower{Guest: name, To: replicated.PowerOff}
 		} else {
-			c.RemoveGuest = &replicated.RemoveGuest{Guest: name}
+			c.SetConfig = &replicated.SetConfig{Base: state.Config.Revision, Remove: []string{name}}
 		}
 	case 16:
-		c.DefineGuest = w.define(name, state)
+		c.SetConfig = w.define(name, state)
 	case 11:
-		w.changeIsolation(name)
-		return
+		c.SetConfig = w.changeIsolation(g, state)
 	case 10:
 		w.wish(g)
 		return
 	case 0:
-		c.SetWanted = &replicated.SetWanted{Guest: name, WantRunning: w.chance(0.8)}
+		c.SetPower = &replicated.SetPower{Guest: name, To: replicated.PowerOn}
+		if w.chance(0.2) {
+			c.SetPower.To = replicated.PowerOff
+		}
 	case 1, 2, 3:
 		c.SetMaintenance = &replicated.SetMaintenance{Host: pick(w, w.hosts).name, On: w.chance(0.4)}
 	default:
@@ -220,13 +228,13 @@ func (w *World) restore() {
 		switch g, known := state.Guests[name]; {
 		case !known:
 			again = true
-			w.order(replicated.Command{By: by, DefineGuest: w.define(name, state)})
+			w.order(replicated.Command{By: by, SetConfig: w.define(name, state)})
 		case g.Paused():
 			again = true
 			w.order(pauseOrder(by, g, false))
 		case !g.WantRunning:
 			again = true
-			w.order(replicated.Command{By: by, SetWanted: &replicated.SetWanted{Guest: name, WantRunning: true}})
+			w.order(replicated.Command{By: by, SetPower: &replicated.SetPower{Guest: name, To: replicated.PowerOn}})
 		}
 	}
 	if again {
@@ -243,6 +251,11 @@ func (w *World) power(guest string) *replicated.SetPower {
 }
 
 // define changes a guest's definition, or brings back one that was removed.
-func (w *World) define(guest string, s replicated.State) *replicated.DefineGuest {
-	return &replicated.DefineGuest{GuestSpec: w.spec(guest), Definition: fmt.Sprintf("%s as of %v", guest, w.now), WantRunning: true, PrevIndex: s.Guests[guest].Defined}
+func (w *World) define(guest string, s replicated.State) *replicated.SetConfig {
+	return &replicated.SetConfig{Base: s.Config.Revision, Define: []replicated.DefineGuest{w.definition(guest)}}
+}
+
+// definition returns a definition of the guest that differs from all earlier ones.
+func (w *World) definition(guest string) replicated.DefineGuest {
+	return replicated.DefineGuest{GuestSpec: w.spec(guest), Definition: fmt.Sprintf("%s as of %v", guest, w.now), WantRunning: true}
 }

@@ -7,12 +7,25 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Feature levels of two releases: one that knows every kind of command, and the one
-// before, to which newer kinds are empty. Hosts are updated one by one.
+// Feature levels of two releases. Hosts are updated one by one. The new release is imaginary: the simulator pretends
+// that SetPause came with it.
 const (
-	oldRelease = 1
-	newRelease = replicated.MaxLevel
+	oldRelease = replicated.MaxLevel
+	newRelease = replicated.MaxLevel + 1
 )
+
+// applyAs applies an entry as a release does. A command that is newer than the release is empty to it. A command
+// that is newer than the site's level is refused, like an empty one.
+func applyAs(release int, s replicated.State, e *entry) (replicated.State, replicated.Result) {
+	c, level := e.command, e.command.Level()
+	if c.SetPause != nil {
+		level = newRelease
+	}
+	if level > release || level > s.Level {
+		c = replicated.Command{By: c.By, Term: c.Term}
+	}
+	return replicated.ApplyEntry(s, c, e.term)
+}
 
 // enough entries show that a snapshot was whole.
 const enough = 30
@@ -27,11 +40,7 @@ func (l *raftLog) follow(h *host, upTo int) replicated.State {
 			h.raft.replica = &own
 			return own // it stops applying, and says so
 		}
-		c := e.command
-		if c.Level() > h.release {
-			c = replicated.Command{By: c.By, Term: c.Term}
-		}
-		own, _ = replicated.ApplyEntry(own, c, e.term)
+		own, _ = applyAs(h.release, own, e)
 	}
 	l.w.check.agree(h, own, l.states[upTo])
 	h.raft.followed += upTo - h.raft.applied

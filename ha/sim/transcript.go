@@ -37,9 +37,9 @@ func (d *daemon) tell(arrow string, what any) {
 
 // describe is a command in one line.
 func describe(c replicated.Command) string {
-	for _, part := range []any{c.RegisterHost, c.RegisterGuest, c.SetWanted, c.SetMaintenance, c.Assign, c.BeginMove,
+	for _, part := range []any{c.SetConfig, c.SetMaintenance, c.Assign, c.BeginMove,
 		c.DestinationReady, c.FinishMove, c.MoveInDoubt, c.ReportStopped, c.HostGone,
-		c.AcceptIsolation, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause, c.DefineGuest, c.RemoveGuest, c.ReportHealth, c.AddHost, c.RemoveHost} {
+		c.AcceptIsolation, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause, c.ReportHealth, c.AddHost, c.RemoveHost} {
 		if text := fmt.Sprintf("%+v", part); text != "<nil>" {
 			return strings.TrimPrefix(fmt.Sprintf("%T", part), "*replicated.") + strings.TrimPrefix(text, "&") + " by " + c.By.Name
 		}

@@ -53,9 +53,6 @@ func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by ap
 	if err := mayGive(by, b.known(r.Guest), g); err != nil {
 		return api.Accepted{}, err
 	}
-	if state.Level < replicated.PauseLevel && slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.Vhost }) {
-		return api.Accepted{}, refuse(replicated.UpdateRequired, "guest %s: vhost needs the feature level %d, the site has %d: update every host first", g.Name, replicated.PauseLevel, state.Level)
-	}
 	text, err := g.Definition()
 	if err != nil {
 		return api.Accepted{}, err

@@ -34,9 +34,6 @@ const maxVariables = 4 << 20
 func (h *Host) KeepVariables() {
 	for seen := map[string]time.Time{}; clock.Pause(h.Ctx, variablesEvery); {
 		state := h.Loop.State()
-		if state.Level < (replicated.Command{KeepVariables: &replicated.KeepVariables{}}).Level() {
-			continue // some host's release does not know it
-		}
 		for _, c := range h.Loop.View().Instances {
 			g, spec := state.Guests[c.Guest], h.Hypervisor.AllSpecs()[c.Guest]
 			if c.Status != agent.Running || g.Owner != h.Self || g.Instance != c.Epoch || len(spec.FirmwareFiles()) == 0 {

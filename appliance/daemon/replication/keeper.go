@@ -82,7 +82,7 @@ func wants(s replicated.State, self string, c agent.Observed) bool {
 	g := s.Guests[c.Guest]
 	_, moving := s.Moves[c.Guest]
 	settled := c.Status == agent.Running || c.Status == agent.Paused && g.Paused()
-	return settled && g.Owner == self && g.Instance == c.Epoch && !moving && s.Level >= replicated.DrillLevel
+	return settled && g.Owner == self && g.Instance == c.Epoch && !moving
 }
 
 func (k *Keeper) begin(c agent.Observed, nodes []string) {

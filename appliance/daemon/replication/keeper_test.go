@@ -38,7 +38,7 @@ func TestTheCopyStaysWhereItIsIfThatHostCanTakeTheGuest(t *testing.T) {
 func TestTheDisksOfAGuestThatIsPausedByOrderAreCopied(t *testing.T) {
 	for _, ordered := range []bool{true, false} {
 		g := replicated.Guest{WantRunning: true, Owner: "a", Instance: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: ordered}}
-		s := replicated.State{Level: replicated.MaxLevel, Guests: map[string]replicated.Guest{"g": g}}
+		s := replicated.State{Guests: map[string]replicated.Guest{"g": g}}
 		if got := wants(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != ordered {
 			t.Errorf("wants() = %v for a guest that is paused, by order: %v", got, ordered)
 		}

@@ -34,12 +34,6 @@ func TestE2EAGuestsDiskIsMadeOfAnImage(t *testing.T) {
 
 	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir + "/prot2.img, kind: local, size_mib: 4, image: small}]\n"
 	must(t, os.WriteFile(filepath.Join(folder, "prot2.yaml"), []byte(definition), 0o600))
-	for { // a new site is not ready for it yet
-		out, err := c.Bed.Host(hostA).Exec(within(t), c.Options().Binary, "--site", c.SiteFile(), "guest", "add", "--dry-run", DiskDir+"/prot2.yaml")
-		if err == nil || !strings.Contains(string(out), "feature level") {
-			break
-		}
-	}
 	run(hostA, "guest", "add", DiskDir+"/prot2.yaml")
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA })
 	disk, err := os.ReadFile(filepath.Join(folder, "prot2.img"))

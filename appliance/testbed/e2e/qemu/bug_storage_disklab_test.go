@@ -123,7 +123,7 @@ func (l *diskLab) try(host string, words ...string) (string, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		out, err := l.Bed.Host(host).Exec(ctx, append([]string{l.Options().Binary, "--site", l.SiteFile()}, words...)...)
 		cancel()
-		if err != nil && time.Now().Before(end) && regexp.MustCompile(`feature level|no leader|is being elected`).Match(out) {
+		if err != nil && time.Now().Before(end) && regexp.MustCompile(`no leader|is being elected`).Match(out) {
 			continue // a new site is not ready for it yet
 		}
 		l.logf("%s$ bumpless %s\n%s", host, strings.Join(words, " "), out)

@@ -30,11 +30,8 @@ func TestE2EASnapshotOfAGuestsDiskOutlivesItsMoveAndIsRestored(t *testing.T) {
 	}
 
 	c.diskVerified(hostA)
-	for out := ""; !strings.Contains(out, "held still for"); { // a new site is not ready for it yet
-		var err error
-		if out, err = run(hostB, "guest", "snapshot", guest1, "before"); err != nil && !strings.Contains(out+err.Error(), "feature level") {
-			t.Fatal(err)
-		}
+	if out, err := run(hostB, "guest", "snapshot", guest1, "before"); err != nil || !strings.Contains(out, "held still for") {
+		t.Fatalf("guest snapshot = %q, %v; want the length of the pause", out, err)
 	}
 	if last := c.move(hostB); last.Outcome != "moved" {
 		t.Fatalf("the move ended %q (%s); want moved", last.Outcome, last.Reason)

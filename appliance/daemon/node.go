@@ -160,8 +160,7 @@ func (n *Node) build(o Options) error {
 	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, FileGuests: n.site.Guests, SiteFile: o.File, Self: n.self.Name, Timing: n.timing,
 		Cert: n.certs.files.Cert, Binary: binary, Cluster: n.cluster, Copies: n.copies, Moves: n.moves, Power: n.fences, Observers: control.Observers{
 			CPUs: &instances.CPUComparison{Host: n.copies}, Alarms: n.alarms, Hardware: monitor.NewHardware(n.site, n.self, n.machine.boot), Heard: n.heard,
-			VCPUs: &monitor.VCPUWait{Copies: n.observed}, Beats: &monitor.Heartbeats{Copies: n.observed, Socket: hypervisor.HeartbeatSocket, Cycles: cycles(n.site),
-				Clock: func(ctx context.Context) string { return sensors.PTPState(ctx, n.self.HealthFixture) }}},
+			VCPUs: &monitor.VCPUWait{Copies: n.observed}, Beats: monitor.NewHeartbeats(n.config.Live, n.observed, hypervisor.HeartbeatSocket, func(ctx context.Context) string { return sensors.PTPState(ctx, n.self.HealthFixture) })},
 		Recorder: n.recorder}
 	n.orders.Runner = &runner.Runner{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, Self: n.self.Name, Binary: binary, Orders: n.orders,
 		Cluster: n.cluster, Copies: n.copies, Power: n.fences, Recorder: n.recorder, Alarms: n.alarms, Hang: n.watchdog.Hang}
@@ -175,7 +174,7 @@ func (n *Node) buildGuests(hypervisor vm.Hypervisor, binary string) {
 	if err := resumeLatencies.Open(filepath.Join(n.site.StateDir, "resume-latency.json")); err != nil {
 		n.log.Warn("begin anew: the site's move.resume_latency_ms counts", "error", err)
 	}
-	n.heard = stationbus.New(n.site, n.self.BusBridge, n.log)
+	n.heard = stationbus.NewMonitor(n.config.Live, n.self.Name, n.log)
 	n.partner = &replication.Partner{Self: n.self.Name, Config: n.config.Live, Hypervisor: hypervisor, State: n.loop.State}
 	n.replicas = &replication.Keeper{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Hypervisor: hypervisor, State: n.loop.State, Copies: n.observed,
 		Peer: n.cluster.Peer, Say: n.say, Alarms: n.alarms}
@@ -201,17 +200,6 @@ func (n *Node) buildGuests(hypervisor vm.Hypervisor, binary string) {
 
 // observed are the copies of this host as it saw them last.
 func (n *Node) observed() []agent.Observed { return n.loop.View().Instances }
-
-// cycles of the guests that have a heartbeat.
-func cycles(s config.Site) map[string]time.Duration {
-	list := map[string]time.Duration{}
-	for _, g := range s.Guests {
-		if g.HeartbeatMs > 0 {
-			list[g.Name] = config.Ms(g.HeartbeatMs)
-		}
-	}
-	return list
-}
 
 // armIdle opens the watchdog at start-up when no guest runs here, so that a
 // daemon whose watchdog cannot be used fails before it takes any. With guests

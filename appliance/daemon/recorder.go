@@ -34,7 +34,7 @@ func (n *Node) buildRecorder(o Options) {
 	}
 	n.recorder = &recorder.Recorder{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Loop: n.loop, Timing: n.timing,
 		Leader: n.raft.Leader, Others: n.cluster.Others, Peer: n.cluster.Peer, Facts: factsOf(n.self.Name, o),
-		Presence: stationbus.NewPresence(n.site, n.self, n.log), Store: store, Signer: signer, Authority: authority}
+		Presence: stationbus.NewPresence(n.config.Live, n.self.Name, n.log), Store: store, Signer: signer, Authority: authority}
 }
 
 // factsOf this host's program and site file. They are read once: what is updated counts after

@@ -146,11 +146,7 @@ func TestStreamsComeOutOfAnSCLFile(t *testing.T) {
 		t.Errorf("expect() = %+v, %+v", trip, samples)
 	}
 	site := config.Site{Guests: []config.Guest{{Name: "main2", Streams: []config.Stream{{SCD: file, IED: "MAIN3"}}}}}
-	m := New(site, "none", slog.New(slog.DiscardHandler))
-	if why := m.Unable("g", []string{"main2"}); !strings.Contains(why, "not read yet") {
-		t.Errorf("a partner whose file has not been read yet: %q; want an objection", why)
-	}
-	m.read()
+	m := NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler))
 	if why := m.Unable("g", []string{"main2"}); !strings.Contains(why, "main2") || !strings.Contains(why, `no IED "MAIN3"; it has MAIN2`) {
 		t.Errorf("a partner whose file does not have it: %q", why)
 	}

@@ -20,7 +20,7 @@ func (m *Monitor) PartnerOutside(guest string) []deadline.Result {
 }
 
 func (m *Monitor) published(publisher string) []deadline.Result {
-	m.mu.Lock()
+	m.lock()
 	defer m.mu.Unlock()
 	list := []deadline.Result{}
 	blind := m.blind()
@@ -49,7 +49,7 @@ func (m *Monitor) blind() string {
 }
 
 // Unable says why one of a guest's partners, or the one outside of the site, is not proved able
-// to trip, "" when all are. A partner without streams in the site file is not judged here.
+// to trip, "" when all are. A partner without streams is not judged here.
 func (m *Monitor) Unable(guest string, partners []string) string {
 	for _, p := range append(slices.Clip(partners), publisher(guest, true)) {
 		if why := deadline.Able(p, m.published(p)); why != "" {
@@ -61,7 +61,7 @@ func (m *Monitor) Unable(guest string, partners []string) string {
 
 // burst says why the guest should not be stopped now for so long.
 func (m *Monitor) burst(guest string, stop time.Duration) string {
-	m.mu.Lock()
+	m.lock()
 	defer m.mu.Unlock()
 	for _, f := range m.guests[guest] {
 		if why := f.Burst(m.now(), stop); why != "" {

@@ -26,8 +26,7 @@ func newListening(t *testing.T) *listening {
 	for _, name := range []string{"MAIN1", "MAIN2"} {
 		guests = append(guests, config.Guest{Name: strings.ToLower(name), Streams: []config.Stream{{GOOSE: name + "LD0/LLN0$GO$gcbTrip", MaxTimeMs: 60_000}}})
 	}
-	m := New(config.Site{Guests: guests}, "none", slog.New(slog.DiscardHandler))
-	m.read()
+	m := NewMonitor(config.NewLive(config.Site{Guests: guests}), "host-a", slog.New(slog.DiscardHandler))
 	m.begin()
 	return &listening{m, t, 0}
 }
@@ -73,8 +72,7 @@ func TestAStopWaitsForThePartnerAndForTheEndOfABurst(t *testing.T) {
 
 func TestAPartnerOutsideOfTheSiteIsLookedAt(t *testing.T) {
 	relay := config.Stream{GOOSE: "MAIN2LD0/LLN0$GO$gcbTrip", OfPartner: true}
-	m := New(config.Site{Guests: []config.Guest{{Name: "main1", Streams: []config.Stream{relay}}}}, "none", slog.New(slog.DiscardHandler))
-	m.read()
+	m := NewMonitor(config.NewLive(config.Site{Guests: []config.Guest{{Name: "main1", Streams: []config.Stream{relay}}}}), "host-a", slog.New(slog.DiscardHandler))
 	m.begin()
 	l := &listening{m, t, 0}
 	if why := l.Unable("main1", nil); !strings.Contains(why, "its partner outside the site (of main1) is not proved able to trip") {

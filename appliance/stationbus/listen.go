@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/bridge"
+	"bumpless/appliance/host/clock"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
@@ -30,85 +32,105 @@ const (
 	retryAfter  = time.Second
 )
 
-// Monitor follows the streams of all guests of the site.
+// Monitor supervises the streams of all guests of the site, as their newest definitions name them.
 type Monitor struct {
-	site   []config.Guest
-	bridge string
+	config *config.Live
+	host   string
 	log    *slog.Logger
 	start  time.Time
-	types  []uint16     // of Run alone, as to is
-	to     []ether.Addr // nil: some stream may come to any address
 
-	mu     sync.Mutex
-	guests map[string][]*followed
-	broken map[string]error       // by guest: its SCL file cannot be read
-	goose  map[string][]*followed // by gocbRef
-	sv     map[string][]*followed // by svID, which may repeat with another address
-	looked time.Duration          // every frame that came before has been taken in
-	deaf   error                  // nothing is heard
+	mu       sync.Mutex
+	snapshot *config.Snapshot // from which the following fields were built
+	filter   streamFilter
+	guests   map[string][]*followed
+	broken   map[string]error       // by guest: its SCL file cannot be read
+	goose    map[string][]*followed // by gocbRef
+	sv       map[string][]*followed // by svID, which may repeat with another address
+
+	looked time.Duration // every frame that came before has been taken in
+	deaf   error         // nothing is heard
 }
 
-// New returns a Monitor that has not begun: until it has, no guest with streams is proved able
+// streamFilter selects the frames that the kernel passes to a Monitor.
+type streamFilter struct {
+	types []uint16
+	to    []ether.Addr // nil if some stream may have any destination
+}
+
+func (f streamFilter) equal(g streamFilter) bool {
+	return slices.Equal(f.types, g.types) && slices.Equal(f.to, g.to)
+}
+
+var errNotListening = errors.New("it has not begun to listen")
+
+// NewMonitor returns the Monitor of the named host. Until Run listens, no guest with streams is proved able
 // to trip.
-func New(site config.Site, busBridge string, log *slog.Logger) *Monitor {
-	m := &Monitor{site: site.Guests, bridge: busBridge, log: log, start: time.Now(), guests: map[string][]*followed{}, broken: map[string]error{},
-		goose: map[string][]*followed{}, sv: map[string][]*followed{}, deaf: errors.New("it has not begun to listen")}
-	for _, g := range site.Guests {
-		for _, s := range g.Streams {
-			m.broken[publisher(g.Name, s.OfPartner)] = errors.New("which streams it has is not read yet")
-		}
-	}
-	return m
+func NewMonitor(cfg *config.Live, host string, log *slog.Logger) *Monitor {
+	return &Monitor{config: cfg, host: host, log: log, start: time.Now(), deaf: errNotListening}
 }
 
-// read which streams the guests publish. An SCL file of some MB takes a second. One that cannot
-// be read is logged, and keeps the guest from being proved able to trip.
-func (m *Monitor) read() {
-	anywhere := false
-	for _, g := range m.site {
+// lock locks m.mu and applies the current configuration. A stream therefore counts from the moment at which
+// it is configured, even if the listener has not run since.
+func (m *Monitor) lock() {
+	m.mu.Lock()
+	if s := m.config.Current(); s != m.snapshot {
+		m.configure(s)
+	}
+}
+
+// configure builds the stream tables from s. Streams that are unchanged keep their state.
+func (m *Monitor) configure(s *config.Snapshot) {
+	if len(m.goose)+len(m.sv) == 0 {
+		m.looked = m.now()
+	}
+	previous, anywhere := m.guests, false
+	m.snapshot, m.filter, m.broken = s, streamFilter{}, map[string]error{}
+	m.guests, m.goose, m.sv = map[string][]*followed{}, map[string][]*followed{}, map[string][]*followed{}
+	for _, g := range s.Guests {
 		for _, ofPartner := range []bool{false, true} {
+			name := publisher(g.Name, ofPartner)
 			list, err := expect(g, ofPartner)
 			if err != nil {
 				m.log.Warn("streams of a guest are not known", "guest", g.Name, "error", err)
+				m.broken[name] = err
 			}
-			m.add(publisher(g.Name, ofPartner), list, err)
 			for _, e := range list {
-				if anywhere = anywhere || e.address == nil; e.address != nil && !slices.Contains(m.to, *e.address) {
-					m.to = append(m.to, *e.address)
+				f := follow(e, m.looked)
+				if i := slices.IndexFunc(previous[name], func(f *followed) bool { return reflect.DeepEqual(f.expected, e) }); i >= 0 {
+					f = previous[name][i]
+					previous[name] = slices.Delete(previous[name], i, i+1)
+				}
+				m.add(name, f)
+				if anywhere = anywhere || e.address == nil; e.address != nil && !slices.Contains(m.filter.to, *e.address) {
+					m.filter.to = append(m.filter.to, *e.address)
 				}
 			}
 		}
 	}
-	m.mu.Lock()
-	m.looked = m.now()
-	m.mu.Unlock()
 	if anywhere {
-		m.to = nil
+		m.filter.to = nil
 	}
 	if len(m.goose) > 0 {
-		m.types = append(m.types, goose.EtherType)
+		m.filter.types = append(m.filter.types, goose.EtherType)
 	}
 	if len(m.sv) > 0 {
-		m.types = append(m.types, sv.EtherType)
+		m.filter.types = append(m.filter.types, sv.EtherType)
 	}
 }
 
-// add the streams of a publisher, as far as they are known.
-func (m *Monitor) add(publisher string, list []expected, err error) {
-	m.mu.Lock()
+func (m *Monitor) add(publisher string, f *followed) {
+	m.guests[publisher] = append(m.guests[publisher], f)
+	if e := f.expected; e.Kind == deadline.GOOSE {
+		m.goose[e.Ref] = append(m.goose[e.Ref], f)
+	} else {
+		m.sv[e.Ref] = append(m.sv[e.Ref], f)
+	}
+}
+
+func (m *Monitor) currentFilter() streamFilter {
+	m.lock()
 	defer m.mu.Unlock()
-	if delete(m.broken, publisher); err != nil {
-		m.broken[publisher] = err
-	}
-	for _, e := range list {
-		f := follow(e, m.now())
-		m.guests[publisher] = append(m.guests[publisher], f)
-		if e.Kind == deadline.GOOSE {
-			m.goose[e.Ref] = append(m.goose[e.Ref], f)
-		} else {
-			m.sv[e.Ref] = append(m.sv[e.Ref], f)
-		}
-	}
+	return m.filter
 }
 
 // publisher is a guest, or its partner outside of the site, which no guest is called like.
@@ -121,30 +143,41 @@ func publisher(guest string, ofPartner bool) string {
 
 func (m *Monitor) now() time.Duration { return time.Since(m.start) }
 
-// Run listens until ctx ends. A site without streams costs nothing.
-func (m *Monitor) Run(ctx context.Context) {
-	if m.read(); len(m.types) == 0 {
-		return
-	}
-	for ctx.Err() == nil {
-		err := m.listen(ctx)
-		m.mu.Lock()
-		m.deaf = err
-		m.mu.Unlock()
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryAfter):
+// Run listens until ctx ends. It opens no socket while the site has no streams.
+func (m *Monitor) Run(ctx context.Context) error {
+	return config.Follow(ctx, m.config, m.bridge, func(ctx context.Context, bridge string) error {
+		defer m.setDeaf(errNotListening)
+		for bridge != "" && ctx.Err() == nil {
+			m.setDeaf(m.listen(ctx, bridge))
+			clock.Pause(ctx, retryAfter)
 		}
-	}
+		return nil
+	})
 }
 
-// listen at the bridge's uplink, until it is another one or an error comes.
-func (m *Monitor) listen(ctx context.Context) error {
-	uplink, err := bridge.Uplink(m.bridge)
+// bridge returns the bridge to listen at, or "" if no guest has streams.
+func (m *Monitor) bridge(s *config.Snapshot) string {
+	if !slices.ContainsFunc(s.Guests, func(g config.Guest) bool { return len(g.Streams) > 0 }) {
+		return ""
+	}
+	self, _ := s.Host(m.host)
+	return self.BusBridge
+}
+
+func (m *Monitor) setDeaf(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.deaf = err
+}
+
+// listen receives at the uplink of the named bridge until the uplink changes or an error occurs.
+func (m *Monitor) listen(ctx context.Context, name string) error {
+	uplink, err := bridge.Uplink(name)
 	if err != nil {
 		return err
 	}
-	conn, err := ether.OpenStreams(uplink, m.to, m.types...)
+	filter := m.currentFilter()
+	conn, err := ether.OpenStreams(uplink, filter.to, filter.types...)
 	if err != nil {
 		return err
 	}
@@ -152,14 +185,20 @@ func (m *Monitor) listen(ctx context.Context) error {
 	m.begin()
 	checked := time.Now()
 	for ctx.Err() == nil {
+		if next := m.currentFilter(); !next.equal(filter) {
+			filter = next
+			if err := conn.SetStreams(filter.to, filter.types...); err != nil {
+				return err
+			}
+		}
 		from := time.Now()
 		if from.Sub(checked) > reopenAfter {
-			now, err := bridge.Uplink(m.bridge)
+			now, err := bridge.Uplink(name)
 			if err != nil {
 				return err
 			}
 			if now != uplink {
-				return fmt.Errorf("bridge %s has another port to the station bus than before: %s", m.bridge, now)
+				return fmt.Errorf("bridge %s has another port to the station bus than before: %s", name, now)
 			}
 			checked = from
 		}
@@ -178,7 +217,7 @@ func (m *Monitor) listen(ctx context.Context) error {
 
 // begin to hear: for as long as nobody listened nothing can be said.
 func (m *Monitor) begin() {
-	m.mu.Lock()
+	m.lock()
 	defer m.mu.Unlock()
 	now := m.now()
 	m.starve(now - m.looked)
@@ -207,7 +246,7 @@ func (m *Monitor) nothing(from time.Time) {
 // hear a frame. The kernel's time stamp says when it came, on a clock that may be set
 // meanwhile: only its age is used, and only as far as it can be true.
 func (m *Monitor) hear(f ether.Frame) {
-	m.mu.Lock()
+	m.lock()
 	defer m.mu.Unlock()
 	now := m.now()
 	at := max(m.looked, now-max(0, time.Since(f.Received)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -22,36 +23,59 @@ import (
 // its own guests leave and those of the others' come in.
 type Presence struct {
 	host   string
-	bridge string
+	config *config.Live
 	log    *slog.Logger
 
-	mu     sync.Mutex
-	guests map[ether.Addr]*heardGuest
-	heard  time.Duration // by the clock of loop.Now: what came before has been taken in
+	mu       sync.Mutex
+	snapshot *config.Snapshot // from which guests was built
+	guests   map[ether.Addr]*heardGuest
+	heard    time.Duration // by the clock of loop.Now: what came before has been taken in
 	// offset of that clock from the wall clock, by which the kernel stamps frames.
 	offset time.Duration
 }
 
-// NewPresence of the site file's guests on this host, each by its first port on the station bus.
-func NewPresence(site config.Site, self config.Host, log *slog.Logger) *Presence {
-	p := &Presence{host: self.Name, bridge: self.BusBridge, log: log, guests: map[ether.Addr]*heardGuest{}}
-	for _, g := range site.Guests {
+// NewPresence returns the Presence of the named host. It knows each guest by its first port on the station bus.
+func NewPresence(cfg *config.Live, host string, log *slog.Logger) *Presence {
+	return &Presence{host: host, config: cfg, log: log}
+}
+
+// lock locks p.mu and applies the current configuration. A guest keeps its measurements across changes.
+func (p *Presence) lock() {
+	p.mu.Lock()
+	s := p.config.Current()
+	if s == p.snapshot {
+		return
+	}
+	previous := map[string]*heardGuest{}
+	for _, g := range p.guests {
+		previous[g.name] = g
+	}
+	p.snapshot, p.guests = s, map[ether.Addr]*heardGuest{}
+	for _, g := range s.Instances() {
 		ports := g.AllPorts()
 		i := slices.IndexFunc(ports, func(p config.Port) bool { return p.Network == config.StationNetwork })
 		if i < 0 {
 			continue
 		}
-		if a, err := ether.ParseAddr(ports[i].MAC); err == nil { // the site file's checks let no other pass
-			p.guests[a] = &heardGuest{name: g.Name}
+		if a, err := ether.ParseAddr(ports[i].MAC); err == nil { // the configuration was validated
+			if p.guests[a] = previous[g.Name]; p.guests[a] == nil {
+				p.guests[a] = &heardGuest{name: g.Name}
+			}
 		}
 	}
-	return p
+}
+
+// stations returns the addresses of the guests, and the Snapshot that they are from.
+func (p *Presence) stations() ([]ether.Addr, *config.Snapshot) {
+	p.lock()
+	defer p.mu.Unlock()
+	return slices.Collect(maps.Keys(p.guests)), p.snapshot
 }
 
 // FollowPauses leaves ordered pauses out of the guests' silences: they are no cost of the move or
 // the drain that follows them. It is called with each new state.
 func (p *Presence) FollowPauses(s replicated.State) {
-	p.mu.Lock()
+	p.lock()
 	defer p.mu.Unlock()
 	for _, g := range p.guests {
 		if g.paused = s.Guests[g.name].Paused(); g.paused {
@@ -61,34 +85,34 @@ func (p *Presence) FollowPauses(s replicated.State) {
 }
 
 const (
-	presenceLook  = time.Second     // between two looks at whether the bridge has another uplink
-	presenceRetry = 2 * time.Second // after a bridge without one
+	presenceLook  = time.Second            // between two looks at whether the bridge has another uplink
+	presenceRetry = 2 * time.Second        // after a bridge without one
+	presenceWait  = 100 * time.Millisecond // for a frame; bounds the delay of a new filter and of the shutdown
 )
 
 // Run listens until ctx ends. A witness without a port on the station bus hears nothing.
-func (p *Presence) Run(ctx context.Context) {
-	if p.bridge == "" || len(p.guests) == 0 {
-		return
+func (p *Presence) Run(ctx context.Context) error {
+	busBridge := func(s *config.Snapshot) string {
+		self, _ := s.Host(p.host)
+		return self.BusBridge
 	}
-	said := ""
-	for ctx.Err() == nil {
-		if err := p.listen(ctx); err != nil && err.Error() != said {
-			said = err.Error()
-			p.log.Info("the guests' silences are not measured", "error", err)
+	return config.Follow(ctx, p.config, busBridge, func(ctx context.Context, bridge string) error {
+		for logged := ""; bridge != "" && ctx.Err() == nil; clock.Pause(ctx, presenceRetry) {
+			if err := p.listen(ctx, bridge); err != nil && err.Error() != logged {
+				logged = err.Error()
+				p.log.Info("the guests' blackouts are not measured", "error", err)
+			}
 		}
-		clock.Pause(ctx, presenceRetry)
-	}
+		return nil
+	})
 }
 
-func (p *Presence) listen(ctx context.Context) error {
-	uplink, err := bridge.Uplink(p.bridge)
+func (p *Presence) listen(ctx context.Context, name string) error {
+	uplink, err := bridge.Uplink(name)
 	if err != nil {
 		return err
 	}
-	var stations []ether.Addr
-	for a := range p.guests {
-		stations = append(stations, a)
-	}
+	stations, filtered := p.stations()
 	conn, err := ether.OpenStations(uplink, stations)
 	if err != nil {
 		return err
@@ -97,16 +121,21 @@ func (p *Presence) listen(ctx context.Context) error {
 	p.begin()
 	for looked := time.Now(); ctx.Err() == nil; {
 		if time.Since(looked) > presenceLook {
-			if now, err := bridge.Uplink(p.bridge); err != nil || now != uplink {
-				return errors.Join(errors.New("bridge "+p.bridge+" has another port to the station bus"), err)
+			if now, err := bridge.Uplink(name); err != nil || now != uplink {
+				return errors.Join(errors.New("bridge "+name+" has another port to the station bus"), err)
 			}
 			looked = time.Now()
 			p.setClock()
 		}
-		f, err := conn.Receive(looked.Add(presenceLook))
+		if p.config.Current() != filtered {
+			stations, filtered = p.stations()
+			if err := conn.SetStations(stations); err != nil {
+				return err
+			}
+		}
+		f, err := conn.Receive(time.Now().Add(presenceWait))
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			looked = looked.Add(-time.Millisecond) // time for a look
 		case err != nil:
 			return err
 		case bridge.IsOfGuest(f.EtherType):
@@ -174,7 +203,7 @@ func (p *Presence) hear(f ether.Frame) {
 
 // Since so long ago, how each of the guests was heard here; nil on a host that hears nothing.
 func (p *Presence) Since(ago time.Duration, guests []string) (list []audit.Measurement) {
-	p.mu.Lock()
+	p.lock()
 	defer p.mu.Unlock()
 	now := clock.Now()
 	for _, g := range p.guests {

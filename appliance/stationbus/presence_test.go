@@ -68,7 +68,8 @@ func TestAGuestThatSendsSeldomSaysNothingBySilence(t *testing.T) {
 func TestAnOrderedPauseIsNoSilence(t *testing.T) {
 	ports := []config.Port{{Network: "process", MAC: "02:00:00:00:00:01"}, {Network: config.StationNetwork, MAC: "02:00:00:00:00:02"}}
 	for ordered, wantMs := range map[bool]float64{true: 10, false: 500} {
-		p := NewPresence(config.Site{Guests: []config.Guest{{Name: "g", Ports: ports}}}, config.Host{}, nil)
+		p := NewPresence(config.NewLive(config.Site{Guests: []config.Guest{{Name: "g", Ports: ports}}}), "host-a", nil)
+		p.stations()
 		station := ether.Addr{2, 0, 0, 0, 0, 2}
 		p.guests[station].play(true, 100, 200, 10)
 		g := replicated.Guest{WantRunning: true, Owner: "a", Instance: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: ordered}}

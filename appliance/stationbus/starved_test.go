@@ -87,7 +87,8 @@ func TestStarvedIsNotDead(t *testing.T) {
 	}
 	defer conn.Close()
 	site := config.Site{Guests: []config.Guest{{Name: "main2", Streams: []config.Stream{{GOOSE: ref, MaxTimeMs: int(period.Milliseconds())}}}}}
-	m, n := New(site, "br0", slog.New(slog.DiscardHandler)), &neighbour{}
+	site.Hosts = []config.Host{{Name: "host-a", BusBridge: "br0"}}
+	m, n := NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler)), &neighbour{}
 	ctx, cancel := context.WithCancel(context.Background())
 	var ended sync.WaitGroup
 	ended.Go(func() { m.Run(ctx) })
@@ -95,9 +96,6 @@ func TestStarvedIsNotDead(t *testing.T) {
 	defer ended.Wait()
 	defer cancel()
 
-	for len(m.Guest("main2")) != 1 || m.Guest("main2")[0].Ref == "" {
-		time.Sleep(time.Millisecond) // it is not read yet
-	}
 	until := func(what string, want deadline.State) {
 		t.Helper()
 		for end := time.Now().Add(10 * time.Second); m.Guest("main2")[0].State != want; time.Sleep(time.Millisecond) {

@@ -72,10 +72,41 @@ func OpenPort(name string, src Addr, to Direction) (*Conn, error) {
 // directions. Without addresses, or with more than maxAddresses, it hears every frame of the
 // EtherTypes. Nothing of the interface is changed, as in OpenPort.
 func OpenStreams(name string, to []Addr, etherTypes ...uint16) (*Conn, error) {
-	if len(to) == 0 || len(to) > maxAddresses {
-		return openWith(name, typeProgram(etherTypes), false)
+	return openWith(name, streamsProgram(to, etherTypes), false)
+}
+
+// SetStreams replaces the filter of a Conn from OpenStreams. Frames that both filters accept are not lost.
+func (c *Conn) SetStreams(to []Addr, etherTypes ...uint16) error {
+	return c.setFilter(streamsProgram(to, etherTypes))
+}
+
+// SetStations replaces the filter of a Conn from OpenStations. Frames that both filters accept are not lost.
+func (c *Conn) SetStations(src []Addr) error {
+	if len(src) > MaxStations {
+		return fmt.Errorf("filter interface %s: %d stations, at most %d", c.name, len(src), MaxStations)
 	}
-	return openWith(name, addressProgram(to), false)
+	return c.setFilter(stationsProgram(src))
+}
+
+func streamsProgram(to []Addr, etherTypes []uint16) []unix.SockFilter {
+	if len(to) == 0 || len(to) > maxAddresses {
+		return typeProgram(etherTypes)
+	}
+	return addressProgram(to)
+}
+
+func (c *Conn) setFilter(filter []unix.SockFilter) error {
+	var attach error
+	control := c.raw.Control(func(fd uintptr) { attach = attachFilter(int(fd), filter) })
+	if err := errors.Join(control, attach); err != nil {
+		return fmt.Errorf("filter interface %s: %w", c.name, err)
+	}
+	return nil
+}
+
+func attachFilter(fd int, filter []unix.SockFilter) error {
+	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog)
 }
 
 // maxAddresses keeps a filter below the kernel's 4096 instructions.
@@ -106,8 +137,7 @@ func openWith(name string, filter []unix.SockFilter, multicast bool) (*Conn, err
 
 func configure(fd, index int, filter []unix.SockFilter, multicast bool) error {
 	// Filter first, bind last: no frame of another kind slips in between.
-	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog); err != nil {
+	if err := attachFilter(fd, filter); err != nil {
 		return fmt.Errorf("attach the filter: %w", err)
 	}
 	if err := unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_AUXDATA, 1); err != nil {

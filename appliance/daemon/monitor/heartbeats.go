@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/watchdog/deadline"
@@ -18,19 +20,31 @@ import (
 // its cycle time, as it says itself. What it sends on the station bus says less: a publisher
 // may repeat an old state while the protection hangs.
 type Heartbeats struct {
-	Copies func() []agent.Observed // of this host
-	Socket func(guest string, epoch uint64) string
-	Cycles map[string]time.Duration // by guest; others have no heartbeat
-	// Clock says how this host's clock is. A guest that writes the line "clock" is told so.
-	Clock func(context.Context) string
+	config     *config.Live
+	instances  func() []agent.Observed
+	socket     func(guest string, epoch uint64) string
+	clockState func(context.Context) string
 
 	mu    sync.Mutex
 	beats map[string]*beats // by guest
 }
 
+// NewHeartbeats returns the Heartbeats of the instances on this host. socket returns the path of an instance's
+// heartbeat port. clockState describes this host's clock to a guest that writes the line "clock".
+func NewHeartbeats(cfg *config.Live, instances func() []agent.Observed, socket func(guest string, epoch uint64) string,
+	clockState func(context.Context) string) *Heartbeats {
+	return &Heartbeats{config: cfg, instances: instances, socket: socket, clockState: clockState, beats: map[string]*beats{}}
+}
+
+// heartbeat identifies an instance and the cycle time that its guest's newest definition demands.
+type heartbeat struct {
+	guest string
+	epoch uint64
+	cycle time.Duration
+}
+
 // beats of one copy.
 type beats struct {
-	epoch  uint64
 	stream deadline.Stream
 	looked time.Duration
 }
@@ -43,45 +57,45 @@ const (
 	beatWait = 50 * time.Millisecond
 )
 
-// Run until ctx ends.
-func (h *Heartbeats) Run(ctx context.Context) {
-	h.beats = map[string]*beats{}
-	for len(h.Cycles) > 0 && clock.Pause(ctx, heartbeatsEvery) {
-		for _, c := range h.Copies() {
-			if cycle := h.Cycles[c.Guest]; cycle > 0 && c.Status == agent.Running {
-				h.follow(ctx, c, cycle)
-			}
-		}
-	}
+// Run supervises the heartbeats until ctx ends.
+func (h *Heartbeats) Run(ctx context.Context) error {
+	service.ForEach(ctx, heartbeatsEvery, h.wanted, h.follow)
+	return nil
 }
 
-// follow a copy, unless it is followed.
-func (h *Heartbeats) follow(ctx context.Context, c agent.Observed, cycle time.Duration) {
+func (h *Heartbeats) wanted() (list []heartbeat) {
+	site := h.config.Current()
+	for _, c := range h.instances() {
+		if g, _ := site.Guest(c.Guest); g.HeartbeatMs > 0 && c.Status == agent.Running {
+			list = append(list, heartbeat{c.Guest, c.Epoch, config.Ms(g.HeartbeatMs)})
+		}
+	}
+	return list
+}
+
+// follow reads the heartbeat of an instance until the instance or ctx ends.
+func (h *Heartbeats) follow(ctx context.Context, of heartbeat) {
+	conn, err := net.Dial("unix", h.socket(of.guest, of.epoch))
+	if err != nil {
+		return // the instance was started without a heartbeat port
+	}
+	defer conn.Close()
+	expected := deadline.Expected{Kind: deadline.Heartbeat, Ref: "cycle of " + of.cycle.String(), MaxTime: of.cycle}
+	b := &beats{looked: clock.Now(), stream: deadline.Watch(expected, clock.Now())}
+	h.mu.Lock()
+	h.beats[of.guest] = b
+	h.mu.Unlock()
+	h.read(ctx, conn, b, beatsLives*of.cycle)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if b := h.beats[c.Guest]; b != nil && b.epoch == c.Epoch {
-		return
+	if h.beats[of.guest] == b {
+		delete(h.beats, of.guest)
 	}
-	conn, err := net.Dial("unix", h.Socket(c.Guest, c.Epoch))
-	if err != nil {
-		return // it was started before it was to have a heartbeat
-	}
-	b := &beats{epoch: c.Epoch, looked: clock.Now(),
-		stream: deadline.Watch(deadline.Expected{Kind: deadline.Heartbeat, Ref: "cycle of " + cycle.String(), MaxTime: cycle}, clock.Now())}
-	h.beats[c.Guest] = b
-	go h.read(ctx, conn, c.Guest, b, beatsLives*cycle)
 }
 
-// read until the copy has ended.
-func (h *Heartbeats) read(ctx context.Context, conn net.Conn, guest string, b *beats, lives time.Duration) {
-	defer conn.Close()
-	defer func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if h.beats[guest] == b {
-			delete(h.beats, guest)
-		}
-	}()
+func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives time.Duration) {
+	var answers sync.WaitGroup
+	defer answers.Wait()
 	buffer := make([]byte, 4096)
 	for ctx.Err() == nil {
 		from := clock.Now()
@@ -94,7 +108,7 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, guest string, b *b
 			b.stream.Receive(now, deadline.Frame{Lives: lives})
 			b.looked = now
 			if bytes.Contains(buffer[:n], []byte("clock\n")) {
-				go h.tellClock(ctx, conn)
+				answers.Go(func() { h.tellClock(ctx, conn) })
 			}
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			b.looked = from
@@ -114,7 +128,7 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, guest string, b *b
 func (h *Heartbeats) tellClock(ctx context.Context, guest net.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, clockWait)
 	defer cancel()
-	line := "clock " + h.Clock(ctx) + "\n"
+	line := "clock " + h.clockState(ctx) + "\n"
 	_ = guest.SetWriteDeadline(time.Now().Add(beatWait)) // fails on a closed one, as Write does
 	_, _ = guest.Write([]byte(line))
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/ha/agent"
 	"bumpless/watchdog/deadline"
 )
@@ -19,16 +20,19 @@ func TestAGuestThatMissesItsCyclesIsNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	const cycle = 400 * time.Millisecond
-	h := &Heartbeats{Copies: func() []agent.Observed {
+	cfg := config.NewLive(config.Site{})
+	setCycle := func(ms int) {
+		cfg.Set(&config.Snapshot{Site: config.Site{Guests: []config.Guest{{Name: "g", HeartbeatMs: ms}, {Name: "other"}}}})
+	}
+	instances := func() []agent.Observed {
 		return []agent.Observed{{Guest: "g", Epoch: 2, Status: agent.Running}, {Guest: "other", Epoch: 1, Status: agent.Running}}
-	},
-		Socket: func(string, uint64) string { return socket }, Cycles: map[string]time.Duration{"g": cycle},
-		Clock: func(context.Context) string { return "locked -12" }}
+	}
+	h := NewHeartbeats(cfg, instances, func(string, uint64) string { return socket }, func(context.Context) string { return "locked -12" })
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { defer close(ended); h.Run(ctx) }()
 	defer func() { cancel(); <-ended }()
+	setCycle(400) // the guest is added while Run is running
 	guest, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -60,6 +64,18 @@ func TestAGuestThatMissesItsCyclesIsNoticed(t *testing.T) {
 	if _, known := h.Of("other"); known {
 		t.Error("a guest without a heartbeat has one")
 	}
+	setCycle(60_000)
+	if guest, err = l.Accept(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := guest.Write([]byte("\n")); err != nil {
+		t.Fatal(err)
+	}
+	until(deadline.OnTime)
+	if r, _ := h.Of("g"); r.Ref != "cycle of 1m0s" {
+		t.Errorf("after a change of heartbeat_ms, Ref = %q; want the new cycle", r.Ref)
+	}
+	l.Close()
 	guest.Close()
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		if _, known := h.Of("g"); !known {

@@ -99,7 +99,7 @@ func (h *hosts) start(name string) {
 			return list
 		},
 		Facts:    func() audit.Host { return audit.Host{Name: name, Release: "1", Program: strings.Repeat("0", 64)} },
-		Presence: stationbus.NewPresence(site, config.Host{Name: name}, log)}
+		Presence: stationbus.NewPresence(config.NewLive(site), name, log)}
 	if r.Store, err = audit.Open(filepath.Join(h.dir, "records-"+name)); err == nil {
 		r.Signer, err = audit.LoadSigner(files.Cert, files.Key)
 	}

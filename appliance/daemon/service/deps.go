@@ -1,0 +1,18 @@
+package service
+
+import (
+	"fmt"
+	"reflect"
+)
+
+// Require returns deps, a struct with the dependencies of a part. It panics if a field has its zero value,
+// so that a forgotten dependency stops the daemon when it is built, not when the field is first used.
+func Require[T any](deps T) T {
+	v := reflect.ValueOf(deps)
+	for i := range v.NumField() {
+		if v.Field(i).IsZero() {
+			panic(fmt.Sprintf("%T.%s is not set", deps, v.Type().Field(i).Name))
+		}
+	}
+	return deps
+}

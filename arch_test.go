@@ -110,10 +110,11 @@ var moduleOwners = map[string]string{
 	"github.com/spf13/pflag":              "appliance/cli",
 	"github.com/klauspost/compress":       "migrate/link",
 	"github.com/DataDog/zstd":             "migrate/link", // libzstd, where there is cgo: twice as fast on guest RAM
-	"github.com/google/gopacket":          "iec61850/ether",
+	"github.com/gopacket/gopacket":        "iec61850/ether",
 	"github.com/bougou/go-ipmi":           "watchdog/fence",
 	"github.com/stmcginnis/gofish":        "watchdog/fence",
-	"github.com/mdlayher/ethtool":         "watchdog/fence",       // Wake-on-LAN of a port
+	"github.com/mdlayher/ethtool":         "watchdog/fence", // Wake-on-LAN of a port
+	"golang.org/x/term":                   "appliance/cli/terminal",
 	"golang.org/x/net":                    "appliance/cli/doctor", // ICMP echo
 	"github.com/prometheus/procfs":        "watchdog/sensors",
 	"github.com/jsimonetti/rtnetlink":     "appliance/host/bridge",

@@ -3,8 +3,6 @@
 //
 //	            first pet                    no pet for the timeout
 //	(disarmed) -----------> armed, petted ---------------------------> reset
-//	     ^                       |
-//	     +--- disarm: a verb of its own, refused while guests run
 //
 // The watchdog is the fence of last resort: a host that may not run guests and
 // cannot get rid of them must be reset. So it is petted only on an order that
@@ -63,13 +61,4 @@ func (p Policy) Decide(now time.Duration, o Order, beats map[string]time.Duratio
 		}
 	}
 	return Decision{Pet: true}
-}
-
-// MayDisarm says whether the watchdog may be disarmed: never while a guest
-// runs here, or might.
-func MayDisarm(copies int) error {
-	if copies > 0 {
-		return fmt.Errorf("disarm the watchdog: refused while %d guests run here: drain this host first", copies)
-	}
-	return nil
 }

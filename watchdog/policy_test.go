@@ -30,9 +30,3 @@ func TestThePetNeedsAValidFreshOrderAndLiveParts(t *testing.T) {
 		}
 	}
 }
-
-func TestDisarmingIsRefusedWhileGuestsRun(t *testing.T) {
-	if MayDisarm(1) == nil || MayDisarm(0) != nil {
-		t.Error("MayDisarm must refuse with a guest and allow without one")
-	}
-}

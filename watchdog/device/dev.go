@@ -3,8 +3,6 @@ package device
 import (
 	"fmt"
 	"os"
-
-	"golang.org/x/sys/unix"
 )
 
 // Device is a watchdog that can be petted.
@@ -29,13 +27,3 @@ func (w *Watchdog) Pet() error {
 // Close leaves the watchdog armed and does not pet: the holder's descriptor is
 // still open.
 func (w *Watchdog) Close() error { return w.file.Close() }
-
-// Disarm stops the countdown until the holder is asked for the device again. A
-// driver with nowayout stays armed, which is an error. Ask watchdog.MayDisarm
-// first.
-func (w *Watchdog) Disarm() error {
-	if err := (linux{int(w.file.Fd())}).setOptions(unix.WDIOS_DISABLECARD); err != nil {
-		return fmt.Errorf("disarm the watchdog: %w", err)
-	}
-	return nil
-}

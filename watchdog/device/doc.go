@@ -21,9 +21,8 @@
 //	    |                                    |
 //	    |                                    +-- no pet for the timeout --> reset
 //	    |                                    |
-//	    +--- refused driver, no guest -------+-- Disarm (a verb of its own, never while
-//	         here: stopped and closed               guests run) --> stopped, until it is
-//	                                                asked for again
+//	    +--- refused driver, no guest -------+
+//	         here: stopped and closed
 //
 // The daemon asks the holder for a descriptor (SCM_RIGHTS over a unix socket)
 // when it carries out its first order to pet, or when no guest runs on its

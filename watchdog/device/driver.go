@@ -112,7 +112,7 @@ func (a attributes) ready(device string, d driver, want time.Duration) error {
 	if err := setTimeout(device, d, want); err != nil {
 		return err
 	}
-	// After Disarm; otherwise the driver says that it is enabled already.
+	// Enable a device that giveUp has stopped. For an enabled device this has no effect.
 	err = d.setOptions(unix.WDIOS_ENABLECARD)
 	if err != nil && !notThere(err) {
 		return fmt.Errorf("arm watchdog %s: %w", device, err)

@@ -6,60 +6,65 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
-// maxAnswer bounds what is typed at a question, in bytes.
+// maxAnswer is the maximum length of an answer to a prompt, in bytes.
 const maxAnswer = 4096
 
-// Asker returns what puts a question and reads the answer, if in is a terminal; else nil.
+// Asker returns a function that shows a question and reads the answer from in. It returns nil if in is not a
+// terminal.
 func Asker(in io.Reader, show func(question string)) func(context.Context, string) (string, error) {
-	f, ok := in.(*os.File)
-	if !ok {
-		return nil
-	}
-	if _, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS); err != nil {
+	if _, ok := descriptor(in); !ok {
 		return nil
 	}
 	return func(ctx context.Context, question string) (string, error) {
 		show(question)
-		return Interruptible(ctx, func() (string, error) {
-			line, err := bufio.NewReader(io.LimitReader(f, maxAnswer)).ReadString('\n')
-			return strings.TrimSpace(line), err
-		})
+		line, err := readLine(ctx, in)
+		return strings.TrimSpace(line), err
 	}
 }
 
-// Password asks twice at a terminal, without showing what is typed. Elsewhere it takes
-// one line.
-func Password(ctx context.Context, in io.Reader, questions io.Writer) (string, error) {
-	lines := bufio.NewReader(io.LimitReader(in, maxAnswer))
-	line := func(question string) (string, error) {
-		return Interruptible(ctx, func() (string, error) {
-			fmt.Fprint(questions, question)
-			text, err := lines.ReadString('\n')
-			if errors.Is(err, io.EOF) && text != "" {
-				err = nil
-			}
-			return strings.TrimRight(text, "\r\n"), err
-		})
-	}
-	hidden, restore := set(in, func(t *unix.Termios) { t.Lflag &^= unix.ECHO })
+// readLine returns the next line of in, of at most maxAnswer bytes. It may consume input after that line.
+func readLine(ctx context.Context, in io.Reader) (string, error) {
+	return Interruptible(ctx, func() (string, error) {
+		return bufio.NewReader(io.LimitReader(in, maxAnswer)).ReadString('\n')
+	})
+}
+
+// Password reads a new password. If in is a terminal, it prompts twice without echo and returns an error if the
+// answers differ; Ctrl-C returns context.Canceled. Otherwise it reads one line.
+func Password(ctx context.Context, in io.Reader, prompts io.Writer) (string, error) {
+	// Raw mode spans both prompts, so that input typed between them is not echoed.
+	isTerminal, restore := Raw(in)
 	defer restore()
-	if !hidden {
-		return line("")
+	if !isTerminal {
+		line, err := readLine(ctx, in)
+		if errors.Is(err, io.EOF) && line != "" {
+			err = nil
+		}
+		return strings.TrimRight(line, "\r\n"), err
 	}
-	defer fmt.Fprintln(questions)
-	first, err := line("Password: ")
-	if err != nil {
-		return "", err
+	editor := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, prompts}, "")
+	var answers [2]string
+	for i, prompt := range []string{"Password: ", "Repeat password: "} {
+		answer, err := Interruptible(ctx, func() (string, error) { return editor.ReadPassword(prompt) })
+		if errors.Is(err, io.EOF) { // Ctrl-C or Ctrl-D
+			err = context.Canceled
+		}
+		if err != nil {
+			fmt.Fprint(prompts, "\r\n")
+			return "", err
+		}
+		answers[i] = answer
 	}
-	second, err := line("\nOnce more: ")
-	if err == nil && first != second {
-		err = errors.New("the two passwords differ: nothing was made")
+	if answers[0] != answers[1] {
+		return "", errors.New("the passwords do not match")
 	}
-	return first, err
+	return answers[0], nil
 }

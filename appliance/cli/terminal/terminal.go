@@ -1,5 +1,4 @@
-// Package terminal is the person's terminal, where a command line is typed: questions,
-// passwords, single keys, its size, and the editor that the person likes.
+// Package terminal interacts with the user's terminal: prompts, passwords, raw input and the external editor.
 package terminal
 
 import (
@@ -7,48 +6,38 @@ import (
 	"io"
 	"os"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
-// Columns of the terminal that w is; ok is false when it is none.
+// descriptor returns the file descriptor of stream and reports whether stream is a terminal.
+func descriptor(stream any) (fd int, ok bool) {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return 0, false
+	}
+	fd = int(f.Fd())
+	return fd, term.IsTerminal(fd)
+}
+
+// Columns returns the width of the terminal w. ok is false if w is not a terminal, or if TERM is "dumb".
 func Columns(w io.Writer) (columns int, ok bool) {
-	f, ok := w.(*os.File)
+	fd, ok := descriptor(w)
 	if !ok || os.Getenv("TERM") == "dumb" {
 		return 0, false
 	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return 0, false
-	}
-	return int(size.Col), true
+	columns, _, err := term.GetSize(fd)
+	return columns, err == nil
 }
 
-// Raw passes each key on at once, if in is a terminal.
-func Raw(in io.Reader) (is bool, restore func()) {
-	return set(in, func(t *unix.Termios) { // cfmakeraw(3)
-		t.Iflag &^= unix.IGNBRK | unix.BRKINT | unix.PARMRK | unix.ISTRIP | unix.INLCR | unix.IGNCR | unix.ICRNL | unix.IXON
-		t.Oflag &^= unix.OPOST
-		t.Lflag &^= unix.ECHO | unix.ECHONL | unix.ICANON | unix.ISIG | unix.IEXTEN
-		t.Cflag = t.Cflag&^(unix.CSIZE|unix.PARENB) | unix.CS8
-	})
-}
-
-// set changes the terminal that in is, until restore is called.
-func set(in io.Reader, change func(*unix.Termios)) (is bool, restore func()) {
-	f, file := in.(*os.File)
-	if !file {
-		return false, func() {}
+// Raw puts the terminal in into raw mode until restore is called. If in is not a terminal, ok is false and
+// restore does nothing.
+func Raw(in io.Reader) (ok bool, restore func()) {
+	if fd, ok := descriptor(in); ok {
+		if previous, err := term.MakeRaw(fd); err == nil {
+			return true, func() { _ = term.Restore(fd, previous) }
+		}
 	}
-	before, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	if err != nil {
-		return false, func() {}
-	}
-	after := *before
-	change(&after)
-	if err := unix.IoctlSetTermios(int(f.Fd()), unix.TCSETS, &after); err != nil {
-		return false, func() {}
-	}
-	return true, func() { _ = unix.IoctlSetTermios(int(f.Fd()), unix.TCSETS, before) }
+	return false, func() {}
 }
 
 // Interruptible does what may never end, such as reading from a medium that does

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -45,11 +44,6 @@ const (
 // Node is the name of the i-th disk's block node in QEMU. Both ends of a move
 // name it so.
 func Node(i int) string { return fmt.Sprintf("d%d", i) }
-
-// onCeph tells whether Ceph has one of the guest's disks.
-func (s Spec) OnCeph() bool {
-	return slices.ContainsFunc(s.Disks, func(d Disk) bool { return d.Ceph != nil })
-}
 
 // LocalNodes are the nodes of the disks whose content must go along.
 func (s Spec) LocalNodes() (nodes []string) {

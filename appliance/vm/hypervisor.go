@@ -4,7 +4,7 @@ import (
 	"context"
 )
 
-// Hypervisor runs the copies of guests on this host: QEMU in package guest, Xen in guest/xen.
+// Hypervisor runs the copies of guests on this host: QEMU in vm/qemu, Xen in vm/xen.
 type Hypervisor interface {
 	// Find lists the copies that live. What cannot be looked at is an error: it may be a copy.
 	Find() ([]Instance, error)
@@ -27,7 +27,7 @@ type Hypervisor interface {
 	// Domain of a copy under Xen: its name, and those of its interfaces; "" under QEMU.
 	Domain(guest string, epoch uint64) (name string, interfaces []string)
 
-	// The rest is guest.Store's.
+	// The rest is Store's.
 	Spec(guest string) (Spec, bool)
 	AllSpecs() map[string]Spec
 	SetSpecs(map[string]Spec)
@@ -39,4 +39,38 @@ type Hypervisor interface {
 	DaemonSocket(guest string, epoch uint64) string
 	AgentSocket(guest string, epoch uint64) string
 	ReplicaSocket(guest string, epoch uint64, node string) string
+}
+
+// Instance is a live process of a guest, or a live domain.
+type Instance struct {
+	Guest string
+	Epoch uint64
+	PID   int // 0: no process of this system runs it
+	Dir   string
+	// Incoming: it was created to receive a move and has not run yet.
+	Incoming bool
+	// RunsIsolated: it may run on without a lease, see MarkIsolation.
+	RunsIsolated bool
+	// Arrived: it came by a move.
+	Arrived bool
+	CPU     string // model that it was started with, and its options
+	// State, where looking for copies tells it; "" where each is asked.
+	State State
+}
+
+// State of a copy's virtual machine, as QEMU tells it.
+type State string
+
+// States that matter here; QEMU has more (qapi/run-state.json).
+const (
+	Running  State = "running"
+	Paused   State = "paused"
+	Incoming State = "incoming" // waits for a move, or received one and has not run
+	Unclear  State = "unclear"  // the process lives and its monitor does not answer
+)
+
+// GuestProcess is what a guest's load is read from.
+type GuestProcess struct {
+	PID int
+	Tap string // interface; "" for none
 }

@@ -41,3 +41,48 @@ type Spec struct {
 // FirmwareFiles are the files of this host that hold what the guest's firmware and TPM remember,
 // below StateDir.
 func (s Spec) FirmwareFiles() []string { return firmware.Files(s.Firmware, s.TPM) }
+
+// Processors that a guest's vCPUs have.
+type Processors string
+
+// Shared CPUs are balanced by the kernel. Own ones are one for each vCPU. Realtime ones are so, too,
+// and nothing but the kernel's own interrupts a vCPU; the guest's memory stays in RAM.
+const (
+	Shared   Processors = "shared"
+	Own      Processors = "own"
+	Realtime Processors = "realtime"
+)
+
+// Actions of a guest's own watchdog, an Intel 6300ESB.
+const (
+	WatchdogReset    = "reset"
+	WatchdogPowerOff = "poweroff"
+)
+
+// Port of a guest: a network card on a bridge of the host.
+type Port struct {
+	MAC    string
+	Bridge string // "" in a test: the guest has no such port
+	VLAN   int    // its only one, without a tag for the guest; 0: whatever the bridge passes
+	Model  string // VirtioNet, or E1000e for a system without virtio drivers
+	Vhost  bool   // the kernel carries the frames of a VirtioNet, and not QEMU
+	// StandsIn is the PCI address of the device that this port takes the place of while the guest
+	// moves: QEMU's net_failover. "" for none.
+	StandsIn string
+}
+
+// Models of network cards.
+const (
+	VirtioNet = "virtio"
+	E1000e    = "e1000e"
+)
+
+// ports that the guest has on this host.
+func (s Spec) AllPorts() (list []Port) {
+	for _, p := range s.Ports {
+		if p.Bridge != "" {
+			list = append(list, p)
+		}
+	}
+	return list
+}

@@ -1,5 +1,10 @@
 package vm
 
+import (
+	"slices"
+	"strings"
+)
+
 // What a move's stop takes beside the guest's pages is mostly QEMU's loading its devices. For
 // each PCI function it makes its maps of memory anew, and each function has such a map: twice
 // as many functions take four times as long (vmstate_downtime_load; MEASUREMENTS.md, "What
@@ -52,4 +57,10 @@ func (s Spec) pciFunctions() int {
 		}
 	}
 	return n
+}
+
+// bareChipset tells whether a q35 machine does without its SATA controller and its SMBus. Nothing
+// uses them in a guest without SATA disks, and each makes the stop of a move longer.
+func (s Spec) BareChipset() bool {
+	return strings.Contains(s.Machine, "q35") && !slices.ContainsFunc(s.Disks, func(d Disk) bool { return d.Bus == SATA })
 }

@@ -3,6 +3,7 @@ package vm
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -120,13 +121,10 @@ func (s *Store) ReplicaSocket(guest string, epoch uint64, node string) string {
 
 // Files of a copy's directory.
 const (
-	DaemonSocket = "qmp.sock"
-	MoveSocket   = "move.sock"
-	LineSocket   = "line.sock"
-	ScreenSocket = "vnc.sock"
-	AgentSocket  = "agent.sock"
-	TpmSocket    = "tpm.sock"
-	LogFile      = "qemu.log"
+	DaemonSocket    = "qmp.sock"
+	MoveSocket      = "move.sock"
+	AgentSocket     = "agent.sock"
+	HeartbeatSocket = "heartbeat.sock"
 )
 
 // AgentSocket is the port of a copy's guest agent, if it has one.
@@ -137,4 +135,28 @@ func (s *Store) AgentSocket(guest string, epoch uint64) string {
 // MoveSocket is the monitor of a copy that a gateway may use.
 func (s *Store) MoveSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), MoveSocket)
+}
+
+// HeartbeatSocket is where the daemon reads what a copy writes to its HeartbeatPort.
+func (s *Store) HeartbeatSocket(guest string, epoch uint64) string {
+	return filepath.Join(s.Dir(guest, epoch), HeartbeatSocket)
+}
+
+// PortTap is the interface of a copy's i-th port.
+func PortTap(copyDir string, i int) string {
+	if i == 0 {
+		return TapName(copyDir)
+	}
+	return TapName(copyDir + "/" + strconv.Itoa(i))
+}
+
+// Tap is the name of the interface of a copy's i-th port, which is there from Start on for as
+// long as its QEMU lives.
+func (s *Store) Tap(guest string, epoch uint64, i int) string {
+	return PortTap(filepath.Base(s.Dir(guest, epoch)), i)
+}
+
+// tapName is the name of a copy's tap: two copies of a guest never share one.
+func TapName(copyDir string) string {
+	return fmt.Sprintf("tap%08x", crc32.ChecksumIEEE([]byte(copyDir)))
 }

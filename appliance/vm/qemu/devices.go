@@ -14,7 +14,7 @@ import (
 // consoleArguments are those of the serial line: a ring that keeps the last 64 KiB, since a
 // guest that talks for years must not fill the host, and a socket to type at.
 func consoleArguments(dir string) []string {
-	return []string{"-chardev", "ringbuf,id=console,size=65536", "-chardev", socket("line", dir, vm.LineSocket),
+	return []string{"-chardev", "ringbuf,id=console,size=65536", "-chardev", socket("line", dir, lineSocket),
 		"-chardev", "hub,id=serial,chardevs.0=console,chardevs.1=line", "-serial", "chardev:serial"}
 }
 
@@ -28,7 +28,7 @@ func socket(id, dir, name string) string {
 // without them has its ports and disks where they were on the bus.
 func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 	if s.Display {
-		a = append(a, "-device", "VGA", "-vnc", "unix:"+filepath.Join(dir, vm.ScreenSocket), "-device", "qemu-xhci,id=usb", "-device", "usb-tablet,bus=usb.0")
+		a = append(a, "-device", "VGA", "-vnc", "unix:"+filepath.Join(dir, screenSocket), "-device", "qemu-xhci,id=usb", "-device", "usb-tablet,bus=usb.0")
 	}
 	if s.Agent {
 		a = append(a, "-device", "virtio-serial-pci,id=agents", "-chardev", socket("agent", dir, vm.AgentSocket),
@@ -36,7 +36,7 @@ func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 	}
 	a = append(a, hostDevices(s, incoming)...)
 	if s.TPM {
-		a = append(a, firmware.TPMArguments(filepath.Join(dir, vm.TpmSocket))...)
+		a = append(a, firmware.TPMArguments(filepath.Join(dir, tpmSocket))...)
 	}
 	if s.Watchdog != "" {
 		a = append(a, "-device", "i6300esb", "-action", "watchdog="+s.Watchdog)
@@ -52,7 +52,7 @@ func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 // slot: see package cards.
 func hostDevices(s vm.Spec, incoming bool) (a []string) {
 	for i, address := range s.Devices {
-		port := s.StandIn(address)
+		port := standbyPort(s, address)
 		if port < 0 {
 			a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s", i, address))
 			continue
@@ -69,7 +69,7 @@ func hostDevices(s vm.Spec, incoming bool) (a []string) {
 // its command device_add.
 func lateCards(s vm.Spec) (list []nicfailover.Card) {
 	for i, address := range s.Devices {
-		if port := s.StandIn(address); port >= 0 {
+		if port := standbyPort(s, address); port >= 0 {
 			p := s.AllPorts()[port]
 			list = append(list, nicfailover.Card{Address: address, MAC: p.MAC, VLAN: p.VLAN, Device: map[string]string{
 				"driver": "vfio-pci", "id": fmt.Sprintf("host%d", i), "host": address,
@@ -81,7 +81,7 @@ func lateCards(s vm.Spec) (list []nicfailover.Card) {
 
 // Screen of a copy, by VNC. The error is fs.ErrNotExist for one that has none.
 func (r *Runner) Screen(guest string, epoch uint64) (net.Conn, error) {
-	conn, err := net.Dial("unix", filepath.Join(r.Dir(guest, epoch), vm.ScreenSocket))
+	conn, err := net.Dial("unix", filepath.Join(r.Dir(guest, epoch), screenSocket))
 	if err != nil {
 		return nil, fmt.Errorf("see the screen of guest %s: %w", guest, err)
 	}

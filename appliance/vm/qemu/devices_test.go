@@ -52,7 +52,7 @@ func TestQEMUTakesEveryDevice(t *testing.T) {
 			t.Errorf("Start() of %s = %v", s.Name, err)
 			continue
 		}
-		for _, name := range []string{vm.LineSocket, vm.ScreenSocket, vm.AgentSocket} {
+		for _, name := range []string{lineSocket, screenSocket, vm.AgentSocket} {
 			c, err := net.Dial("unix", filepath.Join(r.Dir(s.Name, 1), name))
 			if err != nil {
 				t.Errorf("guest %s: %v", s.Name, err)

@@ -3,6 +3,7 @@ package qemu
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"bumpless/appliance/vm"
 )
@@ -103,4 +104,9 @@ func (r *Runner) makeImages(s vm.Spec) error {
 		}
 	}
 	return nil
+}
+
+// usesCeph reports whether any disk of the guest is a Ceph image.
+func usesCeph(s vm.Spec) bool {
+	return slices.ContainsFunc(s.Disks, func(d vm.Disk) bool { return d.Ceph != nil })
 }

@@ -58,7 +58,7 @@ func (r *Runner) end(ctx context.Context, c vm.Instance) error {
 	if err != nil || !ok || again.Epoch != c.Epoch || again.Guest != c.Guest {
 		return err
 	}
-	if s, _ := r.Spec(c.Guest); s.OnCeph() && unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0) == nil {
+	if s, _ := r.Spec(c.Guest); usesCeph(s) && unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0) == nil {
 		soon, cancel := context.WithTimeout(ctx, closeWait)
 		closed := gone(soon, fd)
 		cancel()

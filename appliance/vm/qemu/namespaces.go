@@ -28,8 +28,21 @@ func (r *Runner) startConfined(s vm.Spec, copyDir string, command func() *exec.C
 	}
 	if r.HostNamespaces {
 		err = start(0)
-	} else if refused := start(s.Namespaces()); refused != nil && start(0) == nil {
+	} else if refused := start(namespaceFlags(s)); refused != nil && start(0) == nil {
 		r.warn(s.Name, "the guest's QEMU runs in the host's namespaces", refused)
 	}
 	return cmd, err
+}
+
+// namespaceFlags returns the clone flags for the namespaces of a guest's QEMU process (namespaces(7)).
+//
+// The network namespace has no interfaces, so a guest that escapes from QEMU cannot reach the LANs or a BMC.
+// QEMU stays in the host's network namespace if it must connect to Ceph. It always shares the host's mounts,
+// and its process IDs, which are needed to pin the vCPUs.
+func namespaceFlags(s vm.Spec) uintptr {
+	const always = syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS
+	if usesCeph(s) {
+		return always
+	}
+	return always | syscall.CLONE_NEWNET
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"bumpless/appliance/host/passthrough"
 	"bumpless/appliance/vm"
@@ -82,4 +83,22 @@ func closeAll(files []*os.File) {
 	for _, f := range files {
 		f.Close()
 	}
+}
+
+// standbyPort returns the index of the standby port for the PCI device at address, or -1 if there is none.
+func standbyPort(s vm.Spec, address string) int {
+	return slices.IndexFunc(s.AllPorts(), func(p vm.Port) bool { return p.StandsIn == address })
+}
+
+// withVhostOfHost leaves vhost out where the host has none: a slower port is better than a guest
+// that is not taken over.
+func (r *Runner) withVhostOfHost(s vm.Spec) vm.Spec {
+	if err := vm.LacksVhost(s); err != nil {
+		r.warn(s.Name, "the guest is started without vhost-net", err)
+		s.Ports = slices.Clone(s.Ports)
+		for i := range s.Ports {
+			s.Ports[i].Vhost = false
+		}
+	}
+	return s
 }

@@ -1,11 +1,21 @@
 package qemu
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 
 	"bumpless/appliance/host/cgroup"
 	"bumpless/appliance/vm"
+)
+
+// Files in an instance's directory that only QEMU uses. Package vm names the others.
+const (
+	lineSocket   = "line.sock"
+	screenSocket = "vnc.sock"
+	tpmSocket    = "tpm.sock"
+	logFile      = "qemu.log"
 )
 
 // Runner keeps the copies of one host.
@@ -43,4 +53,27 @@ func (r *Runner) warn(guest, text string, cause error) {
 	if r.Log != nil {
 		r.Log.Warn(text, "guest", guest, "error", cause)
 	}
+}
+
+// Domain is for Xen: a copy under QEMU has none.
+func (r *Runner) Domain(string, uint64) (name string, interfaces []string) { return "", nil }
+
+// Missing lists what this host lacks to run the guest, as the Store does, and opens its images of
+// Ceph: within 4 s, also where Ceph does not answer.
+func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
+	list, hasDisks = r.Store.Missing(s)
+	lacks := make([]error, len(s.Disks))
+	var looks sync.WaitGroup
+	for i, d := range s.Disks {
+		if d.Ceph != nil {
+			looks.Go(func() { lacks[i] = d.Ceph.Look(context.Background(), vm.ImageTool(r.Binary)) })
+		}
+	}
+	looks.Wait()
+	for i, err := range lacks {
+		if err != nil {
+			list = append(list, fmt.Sprintf("disk %s: %v", s.Disks[i].Path, err))
+		}
+	}
+	return list, hasDisks
 }

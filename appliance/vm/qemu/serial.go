@@ -75,7 +75,7 @@ func (l *SerialLine) Type(text []byte) error {
 	l.typing.Lock()
 	defer l.typing.Unlock()
 	if l.in == nil {
-		conn, err := net.Dial("unix", filepath.Join(l.runner.Dir(l.guest, l.epoch), vm.LineSocket))
+		conn, err := net.Dial("unix", filepath.Join(l.runner.Dir(l.guest, l.epoch), lineSocket))
 		if err != nil {
 			return fmt.Errorf("type at the console of guest %s: %w", l.guest, err)
 		}

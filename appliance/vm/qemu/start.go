@@ -29,7 +29,7 @@ func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming
 	dir := r.Dir(guest, epoch)
 	cmd, err := r.launch(r.withVhostOfHost(spec), dir, incoming)
 	if err != nil {
-		firmware.EndTPM(filepath.Join(dir, vm.TpmSocket))
+		firmware.EndTPM(filepath.Join(dir, tpmSocket))
 		_ = os.RemoveAll(dir) // nothing else was started
 		return fmt.Errorf("start guest %s: %w", guest, err)
 	}
@@ -85,7 +85,7 @@ func dialStarted(ctx context.Context, dir string, gone <-chan error) (*qmp.Clien
 
 // said is the end of QEMU's log, for an error.
 func said(dir string) string {
-	b, err := os.ReadFile(filepath.Join(dir, vm.LogFile))
+	b, err := os.ReadFile(filepath.Join(dir, logFile))
 	text := strings.TrimSpace(string(b))
 	if err != nil || text == "" {
 		return ""
@@ -101,7 +101,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("this epoch was used already: %w", err)
 	}
-	log, err := os.OpenFile(filepath.Join(dir, vm.LogFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	log, err := os.OpenFile(filepath.Join(dir, logFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 		return nil, err
 	}
 	if s.TPM {
-		if err := firmware.StartTPM(s.StateDir, filepath.Join(dir, vm.TpmSocket), incoming); err != nil {
+		if err := firmware.StartTPM(s.StateDir, filepath.Join(dir, tpmSocket), incoming); err != nil {
 			return nil, err
 		}
 	}

@@ -3,6 +3,7 @@ package qemu
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"strings"
 
@@ -11,9 +12,31 @@ import (
 	"bumpless/appliance/vm"
 )
 
+// The UIDs of QEMU processes come from a range that systemd leaves unused (systemd, docs/UIDS-GIDS.md).
+const (
+	firstUID = 1879048192
+	uidCount = 1 << 24
+)
+
+// uid returns the user and group ID of the guest's QEMU process.
+//
+// Each guest has its own ID, so a guest that escapes from QEMU cannot reach the host's files or another guest.
+// QEMU opens its files as root and changes its ID before the guest runs. It reaches sockets that are created
+// later, for disk migration and replication, through a descriptor of the instance's directory.
+//
+// The ID is 0 for a guest with a standby port: QEMU must reopen the VFIO device after each move, which needs root.
+func uid(s vm.Spec) int {
+	for _, p := range s.Ports {
+		if p.StandsIn != "" {
+			return 0
+		}
+	}
+	return firstUID + int(crc32.ChecksumIEEE([]byte(s.Name))%uidCount)
+}
+
 // openFolder of a copy, for its QEMU.
 func openFolder(s vm.Spec, dir string) (*os.File, error) {
-	if user := s.User(); user != 0 && canChangeUser() {
+	if user := uid(s); user != 0 && canChangeUser() {
 		if err := errors.Join(os.Chown(dir, -1, user), os.Chmod(dir, 0o710)); err != nil {
 			return nil, fmt.Errorf("let QEMU enter its folder: %w", err)
 		}
@@ -25,7 +48,7 @@ func openFolder(s vm.Spec, dir string) (*os.File, error) {
 // gain: the process is not root, and may start no program.
 func userArguments(s vm.Spec, canChange bool) []string {
 	const sandbox = "on,obsolete=deny,spawn=deny,resourcecontrol=deny,elevateprivileges="
-	user := s.User()
+	user := uid(s)
 	if user == 0 || !canChange {
 		return []string{"-sandbox", sandbox + "deny"}
 	}
@@ -47,7 +70,7 @@ func canChangeUser() bool {
 func hasUsers(ids string) bool {
 	for line := range strings.Lines(ids) {
 		var inside, outside, count int
-		if _, err := fmt.Sscan(line, &inside, &outside, &count); err == nil && inside <= vm.FirstUser && inside+count >= vm.FirstUser+vm.Users {
+		if _, err := fmt.Sscan(line, &inside, &outside, &count); err == nil && inside <= firstUID && inside+count >= firstUID+uidCount {
 			return true
 		}
 	}

@@ -21,8 +21,8 @@ import (
 
 func TestEachGuestsQEMUHasAUserOfItsOwn(t *testing.T) {
 	a, b, card := vm.Spec{Name: "a"}, vm.Spec{Name: "b", Disks: []vm.Disk{{Local: true}}}, vm.Spec{Name: "c", Ports: []vm.Port{{StandsIn: "0000:07:00.0"}}}
-	if a.User() == b.User() || a.User() < vm.FirstUser || b.User() < vm.FirstUser || card.User() != 0 {
-		t.Errorf("user() = %d, with a local disk %d, with a card that is unplugged %d; want two users, and root", a.User(), b.User(), card.User())
+	if uid(a) == uid(b) || uid(a) < firstUID || uid(b) < firstUID || uid(card) != 0 {
+		t.Errorf("uid() = %d, with a local disk %d, with a card that is unplugged %d; want two users, and root", uid(a), uid(b), uid(card))
 	}
 	for ids, want := range map[string]bool{"         0          0 4294967295\n": true, "0 1000 1\n": false, "0 0 65536\n65536 65536 4294901759\n": true, "": false} {
 		if got := hasUsers(ids); got != want {
@@ -51,7 +51,7 @@ func TestQEMUIsConfined(t *testing.T) {
 		t.Fatalf("Find() = %v, %v; want the copy", copies, err)
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", copies[0].PID))
-	want := fmt.Sprintf("Uid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\n", s.User())
+	want := fmt.Sprintf("Uid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\n", uid(s))
 	if err != nil || canChangeUser() && !strings.Contains(string(status), want) {
 		t.Errorf("its process has %s, %v; want %q", status, err, want)
 	}

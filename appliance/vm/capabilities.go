@@ -3,6 +3,8 @@ package vm
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"bumpless/appliance/host/hostmem"
 	"bumpless/appliance/vm/compat"
@@ -79,6 +81,69 @@ func (a Capabilities) checkRoom(s Spec) error {
 	case a.FreeMiB-a.PromisedMiB < s.NeedMiB()+s.DeltaCacheMiB:
 		return fmt.Errorf("guest %s needs %d MiB, its move's gateway included; %d MiB are free here, of which the guests that are here may still take %d MiB: stop or move another guest",
 			s.Name, s.NeedMiB()+s.DeltaCacheMiB, a.FreeMiB, a.PromisedMiB)
+	}
+	return nil
+}
+
+// LacksMachine says that this QEMU does not have a machine type, and the nearest that it has; nil
+// when it has it. Releases of QEMU drop those that are older than some six years.
+func (a Capabilities) LacksMachine(machine string) error {
+	if slices.Contains(a.Machines, machine) {
+		return nil
+	}
+	text := fmt.Sprintf("QEMU %s has no machine type %s", a.QEMUVersion, machine)
+	family, wanted := machineVersion(machine)
+	best, distance := "", 0
+	for _, m := range a.Machines {
+		f, version := machineVersion(m)
+		if d := max(version-wanted, wanted-version); f == family && version > 0 && (best == "" || d < distance) {
+			best, distance = m, d
+		}
+	}
+	if best == "" {
+		return fmt.Errorf("%s", text)
+	}
+	return fmt.Errorf("%s: say %s in the guest's file", text, best)
+}
+
+// machineVersion of pc-q35-10.1 is pc-q35 and 10001; 0 for a type without one.
+func machineVersion(machine string) (family string, version int) {
+	at := strings.LastIndexByte(machine, '-')
+	major, minor, dotted := strings.Cut(machine[at+1:], ".")
+	a, err := strconv.Atoi(major)
+	b, err2 := strconv.Atoi(minor)
+	if at < 0 || !dotted || err != nil || err2 != nil {
+		return machine, 0
+	}
+	return machine[:at], a*1000 + b
+}
+
+// Version of the QEMU that a guest of this host runs under. A daemon of an earlier
+// release says that of its binary only.
+func (a Capabilities) Version(guest string) (string, error) {
+	if a.Runs == nil {
+		return a.QEMUVersion, nil
+	}
+	if v := a.Runs[guest]; v != "" {
+		return v, nil
+	}
+	return "", fmt.Errorf("QEMU of guest %s does not say its version: is the guest there, and does its monitor answer? see `bumpless guests`", guest)
+}
+
+// checkVersion says why a running guest cannot come here from another version of QEMU, or nil: a
+// move to another point release is one that was tested.
+func (a Capabilities) checkVersion(s Spec, from string, tested []compat.Record) error {
+	differ := fmt.Sprintf("guest %s runs under QEMU %s, here is %s", s.Name, from, a.QEMUVersion)
+	if !compat.Comparable(from, a.QEMUVersion) || !compat.Versioned(s.Machine) {
+		return fmt.Errorf("%s: update the older host first, or start the guest anew where its host was updated under it", differ)
+	}
+	p := compat.Pair{From: from, To: a.QEMUVersion, Machine: s.Machine, Accel: s.Accel}
+	test, tried := compat.Newest(slices.Concat(a.Tested, tested), p)
+	switch {
+	case !tried:
+		return fmt.Errorf("%s, and this move was never tested: `%s` on one of the two hosts tries it with the other one's QEMU, and allows it if all goes well", differ, compat.Command(s.Machine))
+	case test.Failed != "":
+		return fmt.Errorf("%s, and this move has failed when it was tested (%s): install the same version on both hosts", differ, test.Failed)
 	}
 	return nil
 }

@@ -54,6 +54,6 @@ type ImageLine struct {
 type ImageBackend interface {
 	Images(ctx context.Context, r ImagesRequest) ([]Image, error)
 	ChangeImage(ctx context.Context, by Caller, r ImageRequest, tell func(ImageLine)) error
-	// TakeImage returns what reads the file, see package images.
+	// TakeImage returns what reads the file, see package diskimage.
 	TakeImage(ctx context.Context, by Caller, i Image) (func(io.ReadWriteCloser), error)
 }

@@ -1,8 +1,7 @@
-// Package stationbus listens on the station bus to what the site's guests publish, and says which
-// of them are proved able to trip (watchdog/deadline judges, this package hears).
+// Package stationbus monitors the GOOSE and Sampled Values frames that guests publish on the station bus.
 //
-//	expected.go  which streams, out of the site file and its SCL files
-//	listen.go    the socket at the bridge's uplink, and how far it has been read
-//	follow.go    frames of one stream, as watchdog/deadline wants them
-//	gate.go      in front of every planned stop: partners able to trip, no burst under way
+// It supervises the configured streams of each guest; package watchdog/deadline decides whether they are on time.
+// Before a planned stop, it checks that the guest's partners are ready to trip and that no GOOSE event is being
+// retransmitted. It also measures the blackout of a move or failover for the audit records, and the time until a
+// moved guest sends its first frame.
 package stationbus

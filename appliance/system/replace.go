@@ -211,7 +211,7 @@ func (m *machine) offer() string {
 	return fmt.Sprintf("\nIn the place of a lost host: say `replace HOST %s` at its partner's console.", m.code)
 }
 
-// newcomer is this machine for a partner (successor.Machine).
+// newcomer is this machine for a partner (replace.Machine).
 type newcomer struct{ m *machine }
 
 func (n newcomer) Take(p replace.Place) (string, error) {

@@ -16,7 +16,7 @@ const (
 )
 
 // DevicesMs is what a move's stop takes beside the guest's pages, in ms, on the machine on which
-// it was measured. What it takes here the moves tell (gateway.Result.StopFactor).
+// it was measured. What it takes here the moves tell (gatewayapi.Result.StopFactor).
 func (s Spec) DevicesMs() int {
 	n := s.pciFunctions()
 	us := stopUs + pciUs*n*n

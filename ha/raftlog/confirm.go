@@ -29,7 +29,7 @@ const (
 )
 
 // Confirm proves that this host leads at some moment after the call, and that
-// the state up to the returned core.State.Index holds everything that had been
+// the state up to the returned replicated.State.Index holds everything that had been
 // committed by then. It fails with ErrNotLeader when a quorum does not agree
 // before ctx ends.
 func (l *Log) Confirm(ctx context.Context) (index uint64, err error) {

@@ -1,5 +1,5 @@
-// Package raftlog replicates core.State with hashicorp/raft and raft-boltdb.
-// It is a thin bridge: what a command means is decided in core.Apply, and
+// Package raftlog replicates replicated.State with hashicorp/raft and raft-boltdb.
+// It is a thin bridge: what a command means is decided in replicated.Apply, and
 // nothing is decided here but who takes part.
 //
 // What it guarantees to the agents that act upon it:

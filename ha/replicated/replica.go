@@ -3,7 +3,7 @@ package replicated
 import "fmt"
 
 // Replica is a second copy of a guest's local disks, on a host that may take the guest over.
-// The guest's host keeps it (package appliance/replicas) and says here how it is.
+// The guest's host keeps it (package appliance/daemon/replication) and says here how it is.
 //
 //   - In sync: a write is answered to the guest only when both hosts have it. So the guest may
 //     be started on either.

@@ -28,7 +28,7 @@ func (d *daemon) job(key string, do func(end func())) {
 	d.after(pause, func() { do(func() { delete(d.jobs, key) }) })
 }
 
-// do carries out one action as appliance/node does.
+// do carries out one action as appliance/daemon does.
 func (d *daemon) do(a agent.Action) {
 	key := a.Key()
 	switch a := a.(type) {
@@ -115,7 +115,7 @@ func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incom
 		answer("another process exists here")
 	case d.h.clock() > notAfter:
 		answer("the lease ran out")
-	case !d.h.dog.armed: // appliance/fencing: Watchdog.MayStart
+	case !d.h.dog.armed: // appliance/daemon/fencing: Watchdog.MayStart
 		answer("the watchdog is not armed")
 	case !w.calm && w.chance(0.05):
 		answer("QEMU does not start")

@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// The second way of COMMIT, as appliance/moves and migrate/supervise have it. A source
+// The second way of COMMIT, as appliance/daemon/moves and migrate/supervise have it. A source
 // that has committed never runs again by itself, so that COMMIT may be repeated:
 // when no RUNNING follows, the source's daemon tells the destination's, which ends
 // its gateway and lets the copy run in the gateway's place.

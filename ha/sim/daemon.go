@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// daemon is one life of appliance/node on a host. While it is frozen nothing
+// daemon is one life of appliance/daemon on a host. While it is frozen nothing
 // of it runs; what comes meanwhile is done when it thaws.
 type daemon struct {
 	h      *host

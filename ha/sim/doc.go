@@ -4,7 +4,7 @@
 //	    |                      ^
 //	    +------actions---------+---- network (delay, loss, replay, one-way cuts) ---- log
 //
-// Everything around the agents is made here and follows what appliance/node,
+// Everything around the agents is made here and follows what appliance/daemon,
 // migrate/move and ha/raftlog do: which goroutine waits for which, what is
 // dropped, what is written before what. Time is true time; each host sees it
 // through a clock of its own that is wrong by up to Timing.DriftPPM.

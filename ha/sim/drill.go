@@ -6,7 +6,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// conducting is a daemon's part in the site's drills, as appliance/orders plays it.
+// conducting is a daemon's part in the site's drills, as appliance/daemon/drill/runner plays it.
 type conducting struct {
 	number uint64        // of the drill that it conducts, 0 for none
 	held   time.Duration // by the host's clock: when the hold was asked for that was granted last

@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// moves is a daemon's part of them, as in appliance/moves.
+// moves is a daemon's part of them, as in appliance/daemon/moves.
 type moves struct {
 	gates    map[string]*gateway // that this daemon began, by move
 	ended    map[*gateway]bool

@@ -1,4 +1,4 @@
-// package digest proves that two hosts hold the same guest memory: a keyed hash of each
+// Package digest proves that two hosts hold the same guest memory: a keyed hash of each
 // page, and a sum of them that does not depend on the order in which pages came.
 package digest
 

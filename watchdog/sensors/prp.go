@@ -85,7 +85,7 @@ func (l *links) prpNodesOf(use, dir string) (list []health.Observation) {
 }
 
 // redBox is the PRP interface to which this port of a bridge leads, and its end of that cable:
-// guests are bridged to a PRP pair by a veth pair, see appliance/boot. "" for a plain port.
+// guests are bridged to a PRP pair by a veth pair, see appliance/system. "" for a plain port.
 func (l *links) redBox(port string) (device, interlink string) {
 	far, ok := number(l.port(port), "iflink")
 	if own, _ := number(l.port(port), "ifindex"); !ok || far == own {

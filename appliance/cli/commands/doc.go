@@ -7,7 +7,7 @@
 //
 // A verb becomes a call of api.Backend; nothing is decided here. On the command line the
 // backend is a client of the daemon, at the serial console it is the daemon itself (api.As).
-// What is printed is in package tables.
+// What is printed is in package output.
 //
 // # Exit status
 //
@@ -45,13 +45,13 @@
 //	line          ConsoleLine      of `console`, one on each line
 //	address       string           of `screen`: where a VNC viewer finds it
 //	latency       [latency.CPU]    of `latency`
-//	tested        [pointrelease.Record]  of `qemu test` and `qemu list`
+//	tested        [compat.Record]  of `qemu test` and `qemu list`
 //	relay         object           of `relay status`: peer, connections, migrations with their progress and outcome
 //	rules         string           of `relay rules`: for `nft -f -`
 //	report        object           of `doctor`: site, host, findings (check, severity, what, why, do), the worst first;
-//	                               of `drill verify`: record.Report
-//	records       [record.Record]  of `records`
-//	record        record.Record    of `records show`
+//	                               of `drill verify`: audit.Report
+//	records       [audit.Record]  of `records`
+//	record        audit.Record    of `records show`
 //	certificate   string           of `pki`: the file that was made
 //	revocations   string           of `pki`: the list that relays read
 //	person        object           of `pki password`: name, role, password (its hash), for the site file

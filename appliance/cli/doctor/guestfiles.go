@@ -77,7 +77,7 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 	return ifNone(found, fine("the files of all guests are there (%d)", len(m.site.Guests)))
 }
 
-// judgeUser names a guest whose QEMU cannot have a user of its own (package guest, user.go).
+// judgeUser names a guest whose QEMU cannot have a user of its own (see vm/qemu/user.go).
 func judgeUser(g config.Guest) []Finding {
 	if !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor != "" }) {
 		return nil

@@ -19,5 +19,5 @@
 //	records.go        signed records, and what people add to them
 //
 // Each order is judged by replicated.Check here, for a quick answer, and again by the log. Drills are
-// conducted by package drill/conductor.
+// conducted by package drill/runner.
 package control

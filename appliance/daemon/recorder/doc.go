@@ -1,4 +1,4 @@
-// Package recorder writes this site's records (package record): it finds in the replicated
+// Package recorder writes this site's records (package audit): it finds in the replicated
 // log what has happened, asks each host what it measured, has the record signed by a second
 // host, and gives it to all.
 //

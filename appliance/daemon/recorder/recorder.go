@@ -184,5 +184,5 @@ func steps(s replicated.State, e event) (list []audit.Step) {
 	return list
 }
 
-// maxSteps keeps a record below record.MaxBytes: a line of the log has up to 1 KiB.
+// maxSteps keeps a record below audit.MaxBytes: a line of the log has up to 1 KiB.
 const maxSteps = 64

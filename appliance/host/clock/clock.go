@@ -1,3 +1,4 @@
+// Package clock reads the monotonic clock on which leases and watchdog deadlines are measured.
 package clock
 
 import (

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// lookWait is less than another host waits for this one's answer (copies.AskWait).
+// lookWait is less than another host waits for this one's answer (instances.AskWait).
 const lookWait = 3 * time.Second
 
 // Look opens the image from this host, read-only, with the qemu-img of that name: it has the same

@@ -60,7 +60,7 @@ func answer(t testing.TB, file, text string) string {
 }
 
 // testdata/*.txt are files as people have them, each with what becomes of it behind the line
-// =====. `go test ./appliance/definition -update` writes that anew; read the difference.
+// =====. `go test ./appliance/vm/importer -update` writes that anew; read the difference.
 func TestFilesAsPeopleHaveThem(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) < 40 {

@@ -79,7 +79,7 @@ func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 	return vm.Capabilities{XenVersion: info.Version, SwitchoverMs: int(r.speed.switchover().Milliseconds()), FreeMiB: info.FreeMiB}, nil
 }
 
-// Missing lists what this host lacks to run the guest, see guest.Store.
+// Missing lists what this host lacks to run the guest, see vm.Store.
 func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	list, hasDisks = r.Store.Missing(s)
 	if _, err := configuration(s, "", nil); err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // stillAtMost bounds how long the guest's writes may stand still when the other server is lost:
-// package replicas waits 4 s for it, the log takes its time, and this machine is busy.
+// package replication waits 4 s for it, the log takes its time, and this machine is busy.
 const stillAtMost = 8 * time.Second
 
 // interruptions cost the guest no restart, and its writes a pause.

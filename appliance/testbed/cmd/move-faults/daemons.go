@@ -27,7 +27,7 @@ type daemons struct {
 	addresses []string
 }
 
-// Bounds as a daemon's (appliance/moves, commitretry.go).
+// Bounds as a daemon's (appliance/daemon/moves, commitretry.go).
 const (
 	againWait = time.Second
 	secondLAN = 200 * time.Millisecond

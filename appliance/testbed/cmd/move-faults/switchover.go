@@ -248,7 +248,7 @@ func (s *switchover) passes() bool {
 }
 
 // settle does what the daemons and the log do when the source's gateway has
-// ended (appliance/moves, commitretry.go; ha/agent, moves.go): the source's copy goes on
+// ended (appliance/daemon/moves, commitretry.go; ha/agent, moves.go): the source's copy goes on
 // unless it committed. If it did, COMMIT is sent again, by the daemon and then by
 // the log; a copy that does not run for all that is killed before the source's may
 // go on.

@@ -12,7 +12,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// The backend is wired as appliance/boot/console.go wires it.
+// The backend is wired as appliance/system/console.go wires it.
 func TestE2EAnOperatorAtAnAppliancesConsoleIsNoEngineer(t *testing.T) {
 	c := newFakeCluster(t, partners)
 	c.settled()

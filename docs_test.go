@@ -20,6 +20,7 @@ import (
 	"bumpless/appliance/cli/doctor"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon"
+	"bumpless/ha/plan"
 	"bumpless/migrate/policy"
 	"bumpless/watchdog/health"
 )
@@ -225,6 +226,23 @@ func TestOperatingNamesEachCheckOfTheDoctor(t *testing.T) {
 		written = append(written, strings.Fields(strings.NewReplacer("`", "", ",", "").Replace(row[0]))...)
 	}
 	same(t, "checks of bumpless doctor", written, doctor.Names())
+}
+
+func TestOperatingHasEachEventKindAndCause(t *testing.T) {
+	var written, real []string
+	for _, row := range rows(t, operating, "events of") {
+		written = append(written, strings.Fields(strings.NewReplacer("`", "", ",", "").Replace(row[1]))...)
+	}
+	for _, m := range regexp.MustCompile(`EventKind = "([a-z-]+)"`).FindAllStringSubmatch(read(t, "ha/replicated/event.go"), -1) {
+		real = append(real, m[1])
+	}
+	same(t, "kinds of events", written, real)
+
+	var causes []string
+	for _, c := range plan.Causes {
+		causes = append(causes, string(c))
+	}
+	same(t, "causes", column(rows(t, operating, "cause")), causes)
 }
 
 func TestOperatingHasEachAlarm(t *testing.T) {

@@ -2,9 +2,12 @@ package api
 
 // MoveRequest moves one guest.
 type MoveRequest struct {
-	Guest  string `json:"guest"`
-	To     string `json:"to"` // "" lets the leader choose
+	Guest string `json:"guest"`
+	To    string `json:"to"` // "" lets the leader choose
+	// Reason is a free comment for the event and the signed record.
 	Reason string `json:"reason,omitempty"`
+	// Drill marks the move as a step of the drill that the caller has in progress. Without one, the move is refused.
+	Drill bool `json:"drill,omitempty"`
 	// Force on it although the partner in the redundancy group is not able to trip:
 	// needs the role ENGINEER. Never onto the partner's host.
 	Force  bool `json:"force,omitempty"`

@@ -2,6 +2,9 @@ package api
 
 import (
 	"encoding/json"
+
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 // EventsRequest asks for what happened after an index of the log.
@@ -9,16 +12,26 @@ type EventsRequest struct {
 	After uint64 `json:"after,omitempty"`
 }
 
-// Event is a line of the site's log.
+// Event is one thing that was requested or decided. Fields that do not apply to its Kind are empty.
 type Event struct {
-	Index uint64 `json:"index"`
-	AtMs  int64  `json:"at_ms,omitempty"` // wall clock, since 1970
-	By    string `json:"by"`
-	Role  string `json:"role"`
-	What  string `json:"what"`
-	Guest string `json:"guest,omitempty"`
-	Host  string `json:"host,omitempty"`
-	Move  string `json:"move,omitempty"`
+	Index uint64               `json:"index"`
+	AtMs  int64                `json:"at_ms,omitempty"` // wall clock, since 1970
+	By    string               `json:"by"`
+	Role  string               `json:"role"`
+	Kind  replicated.EventKind `json:"kind"`
+	// Cause is set for a start and for the events of a move.
+	Cause plan.Cause `json:"cause,omitempty"`
+	Guest string     `json:"guest,omitempty"`
+	Host  string     `json:"host,omitempty"`
+	Move  string     `json:"move,omitempty"`
+	From  string     `json:"from,omitempty"`
+	To    string     `json:"to,omitempty"`
+	// Outcome is set for a finished move, Proof for a host that is gone, and Health for a change of health.
+	Outcome replicated.Outcome `json:"outcome,omitempty"`
+	Proof   replicated.Proof   `json:"proof,omitempty"`
+	Health  plan.HealthState   `json:"health,omitempty"`
+	// Text describes the event to operators. Programs must not read it.
+	Text string `json:"text"`
 }
 
 // ProgressRequest follows one move, or all of a host's drain.

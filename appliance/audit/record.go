@@ -68,8 +68,10 @@ type Record struct {
 	About       string `json:"about,omitempty"`
 	RequestedBy User   `json:"requested_by"`
 	// ApprovedBy is the second person, where the site demands one.
-	ApprovedBy *User  `json:"approved_by,omitempty"`
-	Reason     string `json:"reason,omitempty"`
+	ApprovedBy *User `json:"approved_by,omitempty"`
+	// Cause of the move or start: see plan.Cause. Reason is free text.
+	Cause  string `json:"cause,omitempty"`
+	Reason string `json:"reason,omitempty"`
 
 	// Claim that was tested, and the limits that were fixed before the beginning.
 	Claim  string  `json:"claim,omitempty"`

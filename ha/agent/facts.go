@@ -64,7 +64,7 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 
 func (a Agent) moveFacts(m replicated.Move) plan.Move {
 	p := plan.Move{ID: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: string(m.Phase), Outcome: plan.Outcome(m.Outcome), Why: m.OutcomeReason,
-		Reason: m.Reason, Automatic: m.By.Role == replicated.RoleHost, Generation: m.Generation}
+		Cause: m.Cause, Generation: m.Generation}
 	p.Ended, p.EndSeen = a.leader.moveEnded[m.ID]
 	return p
 }

@@ -149,7 +149,7 @@ func (s *step) wish() {
 		g := s.state.Guests[p.Guest]
 		if p.From != "" {
 			s.propose("begin/"+replicated.MoveID(g.Name, g.Epoch+1), replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name, To: p.To, Epoch: g.Epoch,
-				Reason: replicated.Clip(p.Reason), BesidePartner: p.BesidePartner, Generation: s.state.Generation}})
+				Cause: p.Situation.MoveCause(), Reason: replicated.Clip(p.Reason), BesidePartner: p.BesidePartner, Generation: s.state.Generation}})
 		} else if !s.beginsAnew() {
 			s.propose(key("place", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{Guest: g.Name, To: p.To, Epoch: g.Epoch, Reason: replicated.Clip(p.Reason)}})
 		}

@@ -100,8 +100,8 @@ func (s *step) start(g replicated.Guest) {
 		return
 	}
 	t := s.local.tries[g.Name]
-	if s.now-t.last > s.cfg.Timing.RetryMax {
-		t.count = 0
+	if s.now-t.last > s.cfg.Timing.RetryMax || !g.StartCause.Unplanned() {
+		t.count = 0 // only losses in quick succession add up to a back-off
 	}
 	t.count, t.last = t.count+1, s.now
 	s.local.tries[g.Name] = t
@@ -110,8 +110,8 @@ func (s *step) start(g replicated.Guest) {
 	s.emit(StartGuest{Guest: g.Name, Epoch: g.Instance, NotAfter: s.lease.until})
 }
 
-// restart asks the log for a new epoch on this host, after a pause that grows
-// when the guest keeps dying; a host that is out of service gives it away.
+// restart proposes a new instance on this host. If the guest keeps crashing, it backs off first; a requested restart
+// is never delayed. A host that is out of service gives the guest up instead.
 func (s *step) restart(g replicated.Guest) {
 	if s.state.Hosts[s.cfg.Self].Service != replicated.InService {
 		s.leave(g, "its copy has died and the host is out of service")
@@ -122,7 +122,8 @@ func (s *step) restart(g replicated.Guest) {
 		return
 	}
 	t := s.local.tries[g.Name]
-	if t.count > 1 && s.now-t.last < s.cfg.Timing.backOff(t.count-1) {
+	crashed := s.state.NextStartCause(g, s.cfg.Self).Unplanned()
+	if crashed && t.count > 1 && s.now-t.last < s.cfg.Timing.backOff(t.count-1) {
 		return
 	}
 	if !s.mayStart(s.now) {
@@ -133,7 +134,7 @@ func (s *step) restart(g replicated.Guest) {
 		return
 	}
 	s.propose(key("restart", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{Guest: g.Name, To: s.cfg.Self, Epoch: g.Epoch,
-		Reason: "no copy is alive on its host: started again there"}})
+		Reason: "its previous instance on this host has ended"}})
 }
 
 // startsBeforeLeaving: what a host lacks, such as a disk's path or a network, another one may have.

@@ -235,9 +235,9 @@ func (p *player) command(by, kind string, args []string) {
 	switch kind {
 	case "assign": // GUEST HOST
 		c.Assign = &replicated.Assign{Guest: arg(0), To: arg(1), Epoch: p.state.Guests[arg(0)].Epoch}
-	case "move": // GUEST HOST [REASON]
+	case "move": // GUEST HOST [CAUSE]
 		epoch := p.state.Guests[arg(0)].Epoch
-		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(arg(0), epoch+1), Guest: arg(0), To: arg(1), Epoch: epoch, Reason: cmp.Or(arg(2), "operator")}
+		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(arg(0), epoch+1), Guest: arg(0), To: arg(1), Epoch: epoch, Cause: plan.Cause(arg(2))}
 	case "ready": // MOVE ADDRESS
 		c.DestinationReady = &replicated.DestinationReady{ID: arg(0), Addresses: args[1:]}
 	case "finish": // MOVE OUTCOME

@@ -144,7 +144,7 @@ func (s *site) tired() bool {
 	lately := 0
 	for i := range s.Past {
 		m := &s.Past[i]
-		if m.Automatic && !m.forHost() && m.EndSeen && s.Now-m.Ended < time.Hour {
+		if m.Cause.Automatic() && !m.forHost() && m.EndSeen && s.Now-m.Ended < time.Hour {
 			lately++
 		}
 	}

@@ -36,7 +36,7 @@ func (f *Facts) shift(guest, to string) {
 	f.host(from).Load.All.CPUs -= g.Load.CPUs
 	f.host(to).Load.All.CPUs += g.Load.CPUs
 	g.Owner, g.On, g.LastMove = to, []string{to}, fmt.Sprintf("%s-%d", guest, len(f.Past))
-	f.Past = append(f.Past, Move{ID: g.LastMove, Guest: guest, From: from, To: to, Outcome: Moved, Reason: "spread", Automatic: true, Ended: f.Now, EndSeen: true})
+	f.Past = append(f.Past, Move{ID: g.LastMove, Guest: guest, From: from, To: to, Outcome: Moved, Cause: CauseSpread, Ended: f.Now, EndSeen: true})
 	f.Now += time.Hour
 }
 

@@ -107,8 +107,7 @@ type Move struct {
 	Phase               string // while it is in progress
 	Outcome             Outcome
 	Why                 string
-	Reason              string // for which it was begun
-	Automatic           bool   // begun by a leader, not by a person
+	Cause               Cause
 	Generation          uint64 // Facts.Generation at its end
 	// Ended is when this leader first saw its end; EndSeen: it did.
 	Ended   time.Duration

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -15,7 +14,7 @@ type Proposal struct {
 	Guest     string    `json:"guest"`
 	From      string    `json:"from,omitempty"`
 	To        string    `json:"to"`
-	// Reason is the reason that the log keeps.
+	// Reason explains the proposal to operators.
 	Reason string `json:"reason"`
 	// BesidePartner: a partner of its redundancy group is on To.
 	BesidePartner bool `json:"beside_partner,omitempty"`
@@ -198,7 +197,7 @@ func (s *site) restoreNext() []Proposal {
 
 // forHost: the guest was moved because of its host, and not for its own sake.
 func (m *Move) forHost() bool {
-	return m.Automatic && (m.Reason == string(Drain) || strings.HasPrefix(m.Reason, string(Evacuate)+":"))
+	return m.Cause == CauseDrain || m.Cause == CauseEvacuation
 }
 
 // mostDoublings bounds the wait of a guest that left a host again and again.

@@ -67,11 +67,11 @@ func mode(s Situation, m Mode) func(*Facts) {
 }
 
 // came: the guest was moved to where it is by the leader, so long ago.
-func came(guest, from, reason string, ago time.Duration) func(*Facts) {
+func came(guest, from string, cause Cause, ago time.Duration) func(*Facts) {
 	return func(f *Facts) {
 		g := f.guest(guest)
 		g.LastMove = fmt.Sprintf("%s-%d", guest, len(f.Past))
-		f.Past = append(f.Past, Move{ID: g.LastMove, Guest: guest, From: from, To: g.Owner, Outcome: Moved, Reason: reason, Automatic: true, Ended: f.Now - ago, EndSeen: true})
+		f.Past = append(f.Past, Move{ID: g.LastMove, Guest: guest, From: from, To: g.Owner, Outcome: Moved, Cause: cause, Ended: f.Now - ago, EndSeen: true})
 	}
 }
 
@@ -115,16 +115,16 @@ func TestNext(t *testing.T) {
 		{"main2 has nowhere to go", two(sick("b", "nvme", Failing)), ""},
 		{"main2 may share main1's host", two(sick("b", "nvme", Failing), func(f *Facts) { f.Automation.PartnersMayShare = true }), "evacuate main2 b to a, act"},
 
-		{"a guest returns", two(came("scada", "b", "evacuate: x", time.Hour)), "restore scada a to b, act"},
-		{"a guest returns after a drain", two(came("scada", "b", "drain", time.Hour)), "restore scada a to b, act"},
-		{"a guest that a person moved stays", two(came("scada", "b", "operator", time.Hour)), ""},
-		{"not before the host has been well for a while", two(came("scada", "b", "drain", time.Hour), func(f *Facts) { f.host("b").WellFor = 9 * time.Minute }), ""},
-		{"later when it left that host before", two(came("scada", "b", "drain", 2*time.Hour), came("scada", "b", "drain", time.Hour), func(f *Facts) { f.host("b").WellFor = 19 * time.Minute }), ""},
-		{"not to a host of unknown health", two(came("scada", "b", "drain", time.Hour), sick("b", "nvme", Unknown)), ""},
+		{"a guest returns", two(came("scada", "b", CauseEvacuation, time.Hour)), "restore scada a to b, act"},
+		{"a guest returns after a drain", two(came("scada", "b", CauseDrain, time.Hour)), "restore scada a to b, act"},
+		{"a guest that a person moved stays", two(came("scada", "b", CauseUser, time.Hour)), ""},
+		{"not before the host has been well for a while", two(came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 9 * time.Minute }), ""},
+		{"later when it left that host before", two(came("scada", "b", CauseDrain, 2*time.Hour), came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 19 * time.Minute }), ""},
+		{"not to a host of unknown health", two(came("scada", "b", CauseDrain, time.Hour), sick("b", "nvme", Unknown)), ""},
 
 		{"an overloaded host is relieved", three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}), load("c", 0.2, nil)), "relieve main1 a to c, advise"},
 		{"but not by overloading another", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.5, nil)), ""},
-		{"nor by a guest that has just come", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), came("scada", "b", "operator", time.Minute)), ""},
+		{"nor by a guest that has just come", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), came("scada", "b", CauseUser, time.Minute)), ""},
 		{"not before it has lasted", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), func(f *Facts) { f.host("a").LoadKnown = false }), ""},
 		{"guests are spread", two(func(f *Facts) {
 			f.Guests = []Guest{running("g1", "a", ""), running("g2", "a", ""), running("g3", "a", ""), running("g4", "a", "")}

@@ -29,8 +29,8 @@ func TestAMoveThatADaemonWouldRefuseIsTheLastChoice(t *testing.T) {
 		"evacuated to the other one":         {three(sick("a", "nvme", Failing), refuses(scada("a", "c"))), "scada to b"},
 		"tried all the same, as a last hope": {two(sick("a", "nvme", Failing), refuses(scada("a", "b"))), "scada to b"},
 		"not relieved":                       {two(busy, refuses(scada("a", "b"))), ""},
-		"does not return":                    {two(came("scada", "b", "drain", time.Hour), refuses(scada("a", "b"))), ""},
-		"another way is open":                {two(came("scada", "b", "drain", time.Hour), refuses(scada("b", "a"))), "scada to b"},
+		"does not return":                    {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("a", "b"))), ""},
+		"another way is open":                {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("b", "a"))), "scada to b"},
 	} {
 		var got []string
 		for _, p := range Next(c.facts) {

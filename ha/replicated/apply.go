@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"bumpless/ha/plan"
 )
 
 // Apply carries out one command in log order. It never changes s; it never
@@ -125,15 +127,6 @@ func refuse(code Code, format string, args ...any) *Refusal {
 	return &Refusal{code, fmt.Sprintf(format, args...)}
 }
 
-// note adds a record to the ring.
-func (s *State) note(by Requester, r Record) {
-	r.Index, r.By, r.What = s.Index, by, Clip(r.What)
-	s.Records = append(s.Records, r)
-	if len(s.Records) > MaxRecords {
-		s.Records = s.Records[len(s.Records)-MaxRecords:]
-	}
-}
-
 // Clip makes any text one that the log takes: UTF-8 of at most MaxText bytes.
 // What QEMU or a gateway said may be anything.
 func Clip(text string) string { return ClipTo(MaxText, text) }
@@ -154,7 +147,7 @@ func (s *State) registerGuest(c RegisterGuest, by Requester) *Refusal {
 	if refusal := s.enterGuest(c.GuestSpec, c.WantRunning); refusal != nil {
 		return refusal
 	}
-	s.note(by, Record{Guest: c.Name, What: fmt.Sprintf("guest %s registered, budget %d ms", c.Name, c.BudgetMs)})
+	s.note(by, Event{Kind: EventGuestDefined, Guest: c.Name, Text: fmt.Sprintf("guest %s registered, budget %d ms", c.Name, c.BudgetMs)})
 	return nil
 }
 
@@ -209,24 +202,24 @@ func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 	}
 	if c.On && h.Service == Draining {
 		s.Generation++ // asked again: refused moves are tried again
-		s.note(by, Record{Host: c.Host, What: "host " + c.Host + " asked again to drain"})
+		s.note(by, Event{Kind: EventHostDraining, Host: c.Host, Text: "host " + c.Host + " asked again to drain"})
 		return nil
 	}
 	if c.On == (h.Service != InService) {
 		return nil
 	}
 	h.Service, h.By = InService, by
-	what := "host " + c.Host + " back in service"
+	kind, what := EventHostResumed, "host "+c.Host+" back in service"
 	if c.On {
 		h.Service = Draining
-		what = "host " + c.Host + " taken out of service: its guests are moved away"
+		kind, what = EventHostDraining, "host "+c.Host+" taken out of service: its guests are moved away"
 	}
 	if c.Reason != "" {
 		what += " (" + c.Reason + ")"
 	}
 	s.Hosts[c.Host] = h
 	s.Generation++
-	s.note(by, Record{Host: c.Host, What: what})
+	s.note(by, Event{Kind: kind, Host: c.Host, Text: what})
 	return nil
 }
 
@@ -250,7 +243,7 @@ func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 		g.StartFailedOn = append(slices.Clone(g.StartFailedOn), c.Host)
 		s.Guests[c.Guest] = g
 	}
-	s.note(by, Record{Guest: c.Guest, Host: c.Host, What: fmt.Sprintf("no copy of guest %s on host %s: %s", c.Guest, c.Host, c.Reason)})
+	s.note(by, Event{Kind: EventGuestStopped, Guest: c.Guest, Host: c.Host, Text: fmt.Sprintf("no copy of guest %s on host %s: %s", c.Guest, c.Host, c.Reason)})
 	s.lostSide(c.Guest, c.Host, c.Reason, by)
 	return nil
 }
@@ -262,7 +255,7 @@ func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 	if c.Proof != DelayElapsed && c.Proof != FencedOff && c.Proof != ConfirmedOff {
 		return refuse(Malformed, "%q is no proof that host %s has stopped", c.Proof, c.Host)
 	}
-	s.note(by, Record{Host: c.Host, What: fmt.Sprintf("host %s proved stopped by %s: %s", c.Host, c.Proof, c.Detail)})
+	s.note(by, Event{Kind: EventHostGone, Host: c.Host, Proof: c.Proof, Text: fmt.Sprintf("host %s proved stopped by %s: %s", c.Host, c.Proof, c.Detail)})
 	for _, name := range sortedKeys(c.Instances) { // sorted: records must be equal on all hosts
 		g, ok := s.Guests[name]
 		tag, there := g.MayRun[c.Host]
@@ -270,6 +263,9 @@ func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 			continue
 		}
 		delete(g.MayRun, c.Host)
+		if g.Owner == c.Host {
+			s.noteHostLost(g)
+		}
 		s.lostSide(name, c.Host, fmt.Sprintf("host %s is gone (%s)", c.Host, c.Proof), by)
 	}
 	return nil
@@ -280,6 +276,10 @@ func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 func (s *State) settle(by Requester) {
 	for _, name := range sortedKeys(s.Guests) {
 		g := s.Guests[name]
+		if !g.WantRunning && len(g.MayRun) == 0 {
+			g.PendingCause = plan.CauseUser
+			s.Guests[name] = g
+		}
 		if _, moving := s.Moves[name]; !moving && len(g.MayRun) == 0 && (g.Owner != "" || g.Isolation != g.WhenIsolated) {
 			g.Owner, g.Isolation = "", g.WhenIsolated
 			g.startsAnew()
@@ -291,7 +291,7 @@ func (s *State) settle(by Requester) {
 		if h.Service == Draining && s.empty(name) {
 			h.Service = Maintenance
 			s.Hosts[name] = h
-			s.note(by, Record{Host: name, What: "host " + name + " is empty"})
+			s.note(by, Event{Kind: EventHostDrained, Host: name, Text: "host " + name + " is empty"})
 		}
 	}
 }

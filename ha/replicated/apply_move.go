@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 
@@ -41,6 +42,7 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	if refusal := s.canTake(c.To, g, restarts); refusal != nil {
 		return 0, refusal
 	}
+	g.StartCause, g.PendingCause = s.NextStartCause(g, c.To), ""
 	g.Epoch++
 	g.replicaAtStart(c.To, s.Index, by)
 	g.diskIsOn(c.To)
@@ -50,7 +52,8 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	g.startsAnew()
 	s.Guests[c.Guest] = g
 	s.Generation++
-	s.note(by, Record{Guest: c.Guest, Host: c.To, What: fmt.Sprintf("guest %s is to start on host %s (epoch %d): %s", c.Guest, c.To, g.Epoch, c.Reason)})
+	s.note(by, Event{Kind: EventGuestAssigned, Guest: c.Guest, Host: c.To, Cause: g.StartCause,
+		Text: fmt.Sprintf("guest %s is to start on host %s (epoch %d): %s", c.Guest, c.To, g.Epoch, c.Reason)})
 	return g.Epoch, nil
 }
 
@@ -58,6 +61,10 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return 0, UnknownGuest(c.Guest)
+	}
+	cause := cmp.Or(c.Cause, plan.CauseUser)
+	if refusal := s.checkMoveCause(cause, by); refusal != nil {
+		return 0, refusal
 	}
 	if refusal := s.canLeave(g, c, by); refusal != nil {
 		return 0, refusal
@@ -84,9 +91,30 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	g.replicaAtStart(c.To, s.Index, by)
 	g.MayRun[c.To] = g.Epoch
 	s.Guests[c.Guest] = g
-	s.Moves[c.Guest] = Move{ID: c.ID, Guest: c.Guest, From: g.Owner, To: c.To, Epoch: g.Epoch, Index: s.Index,
-		BudgetMs: g.BudgetMs, Phase: Preparing, Reason: c.Reason, By: by, Force: c.Force}
-	s.note(by, Record{Guest: c.Guest, Move: c.ID, What: fmt.Sprintf("move %s of guest %s from %s to %s begins: %s", c.ID, c.Guest, g.Owner, c.To, c.Reason)})
+	m := Move{
+		ID:       c.ID,
+		Guest:    c.Guest,
+		From:     g.Owner,
+		To:       c.To,
+		Epoch:    g.Epoch,
+		Index:    s.Index,
+		BudgetMs: g.BudgetMs,
+		Phase:    Preparing,
+		Cause:    cause,
+		Retry:    c.Retry,
+		Reason:   c.Reason,
+		By:       by,
+		Force:    c.Force,
+	}
+	s.Moves[c.Guest] = m
+	text := fmt.Sprintf("move %s of guest %s from %s to %s begins", m.ID, m.Guest, m.From, m.To)
+	if m.Retry {
+		text += " again over the remaining LAN"
+	}
+	if m.Reason != "" {
+		text += ": " + m.Reason
+	}
+	s.note(by, m.event(EventMoveBegun, text))
 	return g.Epoch, nil
 }
 
@@ -197,7 +225,7 @@ func (s *State) destinationReady(c DestinationReady, by Requester) *Refusal {
 	}
 	m.Phase, m.Addresses = Ready, append([]string(nil), c.Addresses...)
 	s.Moves[m.Guest] = m
-	s.note(by, Record{Guest: m.Guest, Move: m.ID, What: fmt.Sprintf("move %s: host %s is ready to receive", m.ID, m.To)})
+	s.note(by, m.event(EventMoveReady, fmt.Sprintf("move %s: host %s is ready to receive", m.ID, m.To)))
 	return nil
 }
 
@@ -244,7 +272,7 @@ func (s *State) moveInDoubt(c MoveInDoubt, by Requester) *Refusal {
 	}
 	m.Phase = InDoubt
 	s.Moves[m.Guest] = m
-	s.note(by, Record{Guest: m.Guest, Move: m.ID, What: fmt.Sprintf("move %s was committed and no answer came back; guest %s waits for proof: %s", m.ID, m.Guest, c.Reason)})
+	s.note(by, m.event(EventMoveInDoubt, fmt.Sprintf("move %s was committed and no answer came back; guest %s waits for proof: %s", m.ID, m.Guest, c.Reason)))
 	s.lostSide(m.Guest, "", c.Reason, by)
 	return nil
 }
@@ -285,7 +313,7 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 			g.diskIsOn(m.To)
 		}
 		delete(g.MayRun, m.From)
-		g.FailedMoves = 0
+		g.FailedMoves, g.PendingCause = 0, ""
 	} else {
 		// COMMIT was never sent, or the destination is proved dead: either
 		// way the destination's copy never runs again.
@@ -303,7 +331,7 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 	if len(s.PastMoves) > MaxPastMoves {
 		s.PastMoves = s.PastMoves[len(s.PastMoves)-MaxPastMoves:]
 	}
-	s.note(by, Record{Guest: m.Guest, Move: m.ID, What: fmt.Sprintf("move %s of guest %s from %s to %s: %s: %s", m.ID, m.Guest, m.From, m.To, outcome, why)})
+	s.note(by, m.event(EventMoveFinished, fmt.Sprintf("move %s of guest %s from %s to %s: %s: %s", m.ID, m.Guest, m.From, m.To, outcome, why)))
 }
 
 func (s *State) active(id string) (Move, *Refusal) {

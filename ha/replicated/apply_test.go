@@ -60,6 +60,11 @@ func (l *log) do(by Requester, c Command) Result {
 	if !r.OK() {
 		l.t.Fatalf("%s: %s", r.Code, r.Text)
 	}
+	for _, e := range l.state.Events {
+		if e.Kind == "" {
+			l.t.Fatalf("the event %q has no kind", e.Text)
+		}
+	}
 	return r
 }
 
@@ -360,9 +365,9 @@ func TestAStopIsReportedOnce(t *testing.T) {
 	l := site(t).place("scada", "a")
 	report := Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}
 	l.do(hostOrder("a"), report)
-	records := len(l.state.Records)
+	records := len(l.state.Events)
 	l.do(hostOrder("a"), report)
-	if len(l.state.Records) != records {
+	if len(l.state.Events) != records {
 		t.Error("the second report is recorded")
 	}
 }
@@ -417,20 +422,20 @@ func TestAnEngineerMayInsistOnMovingAGuestWithoutPartner(t *testing.T) {
 
 func TestTheStateStaysBounded(t *testing.T) {
 	l := site(t).place("scada", "a")
-	for range MaxRecords {
+	for range MaxEvents {
 		epoch := l.state.Guests["scada"].Epoch
 		l.move("scada", "b")
 		l.do(hostOrder("a"), Command{FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused, Reason: strings.Repeat("w", MaxText)}})
 	}
-	if len(l.state.PastMoves) != MaxPastMoves || len(l.state.Records) != MaxRecords {
-		t.Errorf("%d moves and %d records are kept; want %d and %d", len(l.state.PastMoves), len(l.state.Records), MaxPastMoves, MaxRecords)
+	if len(l.state.PastMoves) != MaxPastMoves || len(l.state.Events) != MaxEvents {
+		t.Errorf("%d moves and %d records are kept; want %d and %d", len(l.state.PastMoves), len(l.state.Events), MaxPastMoves, MaxEvents)
 	}
-	if l.state.Guests["scada"].FailedMoves != MaxRecords {
-		t.Errorf("tries = %d; want %d", l.state.Guests["scada"].FailedMoves, MaxRecords)
+	if l.state.Guests["scada"].FailedMoves != MaxEvents {
+		t.Errorf("tries = %d; want %d", l.state.Guests["scada"].FailedMoves, MaxEvents)
 	}
-	for _, r := range l.state.Records {
-		if len(r.What) > MaxText {
-			t.Fatalf("a record has %d bytes", len(r.What))
+	for _, r := range l.state.Events {
+		if len(r.Text) > MaxText {
+			t.Fatalf("a record has %d bytes", len(r.Text))
 		}
 	}
 }
@@ -472,7 +477,7 @@ func TestACloneSharesNothingThatIsWritten(t *testing.T) {
 	c.Guests["x"] = Guest{}
 	c.Moves["x"] = Move{}
 	_ = append(c.PastMoves, Move{ID: "x"})
-	_ = append(c.Records, Record{What: "x"})
+	_ = append(c.Events, Event{Text: "x"})
 	if after, err := s.Encode(); err != nil || !slices.Equal(before, after) {
 		t.Errorf("writing into the clone changed the original (%v)", err)
 	}

@@ -55,6 +55,6 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 	}
 	h.Boot, h.BootIndex, h.Hardware = c.Boot, s.Index, slices.Clone(c.Hardware)
 	s.Hosts[c.Host] = h
-	s.note(by, Record{Host: c.Host, What: fmt.Sprintf("host %s was booted (boot %s)", c.Host, c.Boot)})
+	s.note(by, Event{Kind: EventHostBooted, Host: c.Host, Text: fmt.Sprintf("host %s was booted (boot %s)", c.Host, c.Boot)})
 	return nil
 }

@@ -190,8 +190,8 @@ func TestTheLargestStateCanBeRead(t *testing.T) {
 	for range MaxPastMoves {
 		s.PastMoves = append(s.PastMoves, s.Moves["0"])
 	}
-	for range MaxRecords {
-		s.Records = append(s.Records, Record{What: worst(MaxText), By: Requester{Name: worst(MaxText), Role: worst(MaxText)}})
+	for range MaxEvents {
+		s.Events = append(s.Events, Event{Text: worst(MaxText), By: Requester{Name: worst(MaxText), Role: worst(MaxText)}})
 	}
 	b, err := s.Encode()
 	if err != nil {

@@ -1,6 +1,10 @@
 package replicated
 
-import "fmt"
+import (
+	"fmt"
+
+	"bumpless/ha/plan"
+)
 
 // CommandVersion is the version of the encoding of Command and Result.
 const CommandVersion = 1
@@ -97,6 +101,7 @@ type SetMaintenance struct {
 // epoch: a first start, a takeover, or a restart in place. Epoch is
 // Guest.Epoch as the proposer knew it. While To itself is in MayRun only To
 // may propose it (it alone knows that its former copy is dead).
+// The state determines the cause: see State.NextStartCause. Reason is free text.
 type Assign struct {
 	Guest  string `json:"guest"`
 	To     string `json:"to"`
@@ -108,12 +113,15 @@ type Assign struct {
 // it. Insist goes on although a partner of the redundancy group is not proved
 // to be running; it needs the role ENGINEER.
 type BeginMove struct {
-	ID     string `json:"id"`
-	Guest  string `json:"guest"`
-	To     string `json:"to"`
-	Epoch  uint64 `json:"epoch"`
-	Reason string `json:"reason"`
-	Force  bool   `json:"force,omitempty"`
+	ID    string `json:"id"`
+	Guest string `json:"guest"`
+	To    string `json:"to"`
+	Epoch uint64 `json:"epoch"`
+	// Cause defaults to plan.CauseUser. Retry and Reason are as in Move.
+	Cause  plan.Cause `json:"cause,omitempty"`
+	Retry  bool       `json:"retry,omitempty"`
+	Reason string     `json:"reason"`
+	Force  bool       `json:"force,omitempty"`
 	// BesidePartner: the guest leaves a failing host for one that its partner is on.
 	BesidePartner bool `json:"beside_partner,omitempty"`
 	// Generation is State.Landscape on which the leader decided; 0 for a person's order. An

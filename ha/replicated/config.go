@@ -287,7 +287,7 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 	h.Role, h.MemoryMiB, h.Hypervisor = spec.Role, spec.MemoryMiB, spec.Hypervisor
 	s.Hosts[spec.Name] = h
 	s.Generation++
-	s.note(by, Record{Host: spec.Name, What: fmt.Sprintf("%s %s %s", spec.Role, spec.Name, what)})
+	s.note(by, Event{Kind: EventHostConfigured, Host: spec.Name, Text: fmt.Sprintf("%s %s %s", spec.Role, spec.Name, what)})
 	return nil
 }
 
@@ -308,5 +308,5 @@ func (s *State) addRevision(change ConfigChange) {
 	if change.Comment != "" {
 		what += " (" + change.Comment + ")"
 	}
-	s.note(change.By, Record{What: what})
+	s.note(change.By, Event{Kind: EventConfigChanged, Text: what})
 }

@@ -76,7 +76,7 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	if changed && g.Running != "" {
 		what = fmt.Sprintf("guest %s defined anew: its hardware changes when it is started the next time", c.Name)
 	}
-	s.note(by, Record{Guest: c.Name, What: what})
+	s.note(by, Event{Kind: EventGuestDefined, Guest: c.Name, Text: what})
 	return nil
 }
 
@@ -96,7 +96,7 @@ func (s *State) removeGuest(c RemoveGuest, by Requester) *Refusal {
 	s.RemovedEpoch = max(s.RemovedEpoch, g.Epoch)
 	delete(s.Guests, c.Guest)
 	s.Generation++
-	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s removed; its disks stay", c.Guest)})
+	s.note(by, Event{Kind: EventGuestRemoved, Guest: c.Guest, Text: fmt.Sprintf("guest %s removed; its disks stay", c.Guest)})
 	return nil
 }
 

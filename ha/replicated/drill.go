@@ -21,6 +21,13 @@ const (
 	DrillSilence = 25 * time.Second
 )
 
+// The values of Drill.Kind that stop guests.
+const (
+	DrillFailover = "failover" // kills the guest Target
+	DrillPower    = "power"    // switches the host Target off
+	DrillHang     = "hang"     // lets the watchdog reset the host Target
+)
+
 // Drill is the one that has the site, or the last one that had it.
 type Drill struct {
 	// Number counts the site's drills from 1.
@@ -36,6 +43,8 @@ type Drill struct {
 	RequestedBy Requester `json:"requested_by,omitzero"`
 	// Approved: the second person, where the site demands one.
 	Approved Requester `json:"approved,omitzero"`
+	// Index is State.Index when the drill began.
+	Index uint64 `json:"index,omitempty"`
 	// Renewed is State.Index when the conductor spoke last.
 	Renewed uint64 `json:"renewed,omitempty"`
 }
@@ -80,8 +89,8 @@ func (s *State) holdDrill(c HoldDrill, by Requester) *Refusal {
 	case c.Number != d.Number+1:
 		return refuse(Stale, "drill %d was meant, and the next one is %d", c.Number, d.Number+1)
 	}
-	s.Drill = Drill{Number: c.Number, Kind: c.Kind, Target: c.Target, Runner: by.Name, RequestedBy: c.RequestedBy, Approved: c.Approved, Renewed: s.Index}
-	s.note(c.RequestedBy, Record{What: fmt.Sprintf("drill %s begins, conducted by host %s", s.Drill, by.Name)})
+	s.Drill = Drill{Number: c.Number, Kind: c.Kind, Target: c.Target, Runner: by.Name, RequestedBy: c.RequestedBy, Approved: c.Approved, Index: s.Index, Renewed: s.Index}
+	s.note(c.RequestedBy, Event{Kind: EventDrillBegun, Text: fmt.Sprintf("drill %s begins, conducted by host %s", s.Drill, by.Name)})
 	return nil
 }
 
@@ -95,7 +104,7 @@ func (s *State) takeDrill(c TakeDrill, by Requester) *Refusal {
 	}
 	d.Runner, d.Renewed = by.Name, s.Index
 	s.Drill = d
-	s.note(by, Record{What: fmt.Sprintf("drill %s is ended by host %s: host %s, which conducted it, is not heard of", d, by.Name, c.From)})
+	s.note(by, Event{Kind: EventDrillOrphaned, Text: fmt.Sprintf("drill %s is ended by host %s: host %s, which conducted it, is not heard of", d, by.Name, c.From)})
 	return nil
 }
 
@@ -108,6 +117,6 @@ func (s *State) endDrill(c EndDrill, by Requester) *Refusal {
 		return refuse(NotAllowed, "host %s cannot end drill %s: host %s conducts it", by.Name, d, d.Runner)
 	}
 	s.Drill.Runner = ""
-	s.note(by, Record{What: fmt.Sprintf("drill %s has ended", d)})
+	s.note(by, Event{Kind: EventDrillEnded, Text: fmt.Sprintf("drill %s has ended", d)})
 	return nil
 }

@@ -43,7 +43,7 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 	}
 	if h.Health.State != c.State {
 		s.Generation++
-		s.note(by, Record{Host: c.Host, What: fmt.Sprintf("the health of host %s is %s", c.Host, c.Health)})
+		s.note(by, Event{Kind: EventHostHealth, Host: c.Host, Health: c.State, Text: fmt.Sprintf("the health of host %s is %s", c.Host, c.Health)})
 	}
 	h.Health = plan.Health{State: c.State, Findings: slices.Clone(c.Findings)}
 	s.Hosts[c.Host] = h

@@ -56,6 +56,6 @@ func (s *State) acceptIsolation(c AcceptIsolation, by Requester) *Refusal {
 	}
 	g.Isolation = g.WhenIsolated
 	s.Guests[c.Guest] = g
-	s.note(by, Record{Guest: c.Guest, Host: c.Host, What: fmt.Sprintf("guest %s stops from now on when its host is isolated", c.Guest)})
+	s.note(by, Event{Kind: EventIsolationChanged, Guest: c.Guest, Host: c.Host, Text: fmt.Sprintf("guest %s stops from now on when its host is isolated", c.Guest)})
 	return nil
 }

@@ -129,7 +129,7 @@ func (s *State) setLevel(c SetLevel, by Requester) *Refusal {
 		return refuse(NotAllowed, "host %s can do the feature level %d, and could not follow what it proposes", by.Name, own.Level)
 	}
 	s.Level = c.Level
-	s.note(by, Record{What: fmt.Sprintf("the site's feature level is %d", c.Level)})
+	s.note(by, Event{Kind: EventLevelRaised, Text: fmt.Sprintf("the site's feature level is %d", c.Level)})
 	return nil
 }
 

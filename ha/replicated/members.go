@@ -27,7 +27,7 @@ func (s *State) addHost(c AddHost, by Requester) *Refusal {
 	h := s.Hosts[c.Name]
 	if h.Service == Removed {
 		h.Service, h.By = InService, by
-		s.note(by, Record{Host: c.Name, What: "host " + c.Name + " taken into the site again"})
+		s.note(by, Event{Kind: EventHostAdded, Host: c.Name, Text: "host " + c.Name + " taken into the site again"})
 	}
 	h.LogAddresses, h.APIAddresses = slices.Clone(c.LogAddresses), slices.Clone(c.APIAddresses)
 	s.Hosts[c.Name] = h
@@ -41,7 +41,7 @@ func (s *State) removeHost(c RemoveHost, by Requester) *Refusal {
 		return refused
 	}
 	h.Service, h.Sleep, h.By = Removed, "", by
-	s.changeHost(h, "host "+c.Host+" removed from the site", c.Reason, by)
+	s.changeHost(h, EventHostRemoved, "host "+c.Host+" removed from the site", c.Reason, by)
 	return nil
 }
 
@@ -66,17 +66,17 @@ func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 	if h.Service == Removed {
 		h.Service, h.By = InService, by
 	}
-	s.changeHost(h, "the machine of host "+c.Host+" is given up, another one may take its name", c.Reason, by)
+	s.changeHost(h, EventHostReplaced, "the machine of host "+c.Host+" is given up, another one may take its name", c.Reason, by)
 	return nil
 }
 
-func (s *State) changeHost(h Host, what, reason string, by Requester) {
+func (s *State) changeHost(h Host, kind EventKind, what, reason string, by Requester) {
 	if reason != "" {
 		what += " (" + reason + ")"
 	}
 	s.Hosts[h.Name] = h
 	s.Generation++
-	s.note(by, Record{Host: h.Name, What: what})
+	s.note(by, Event{Kind: kind, Host: h.Name, Text: what})
 }
 
 // emptyHost refuses one on which a copy of a guest may exist.

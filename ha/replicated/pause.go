@@ -44,17 +44,17 @@ func (s *State) setPause(c SetPause, by Requester) *Refusal {
 	case c.On == g.Paused():
 		return nil
 	}
-	what := "run on"
+	kind, what := EventUnpauseRequested, "run on"
 	if c.On {
 		if refusal := s.canPause(g, by); refusal != nil {
 			return refusal
 		}
-		what = "pause"
+		kind, what = EventPauseRequested, "pause"
 	}
 	g.Pause = Pause{Instance: g.Instance, On: c.On, By: by}
 	s.Guests[c.Guest] = g
 	s.Generation++
-	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
+	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
 	return nil
 }
 

@@ -38,6 +38,7 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 	if m, moving := s.Moves[c.Guest]; moving && c.To != PowerOn {
 		return refuse(Moving, "guest %s is being moved to %s (move %s): order it when the move has ended", c.Guest, m.To, m.ID)
 	}
+	var kind EventKind
 	what := ""
 	switch c.To {
 	case PowerOn:
@@ -47,12 +48,12 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		if g.WantRunning {
 			return nil
 		}
-		g.WantRunning, g.StartFailedOn, what = true, nil, "run"
+		g.WantRunning, g.StartFailedOn, kind, what = true, nil, EventStartRequested, "run"
 	case PowerOff:
 		if !g.WantRunning && g.GraceMs == c.GraceMs {
 			return nil
 		}
-		g.WantRunning, what = false, "stop"
+		g.WantRunning, kind, what = false, EventStopRequested, "stop"
 	case PowerRestart:
 		if _, runs := g.MayRun[g.Owner]; !g.WantRunning || !runs {
 			return refuse(NotRunning, "guest %s does not run: `bumpless start %s` starts it", c.Guest, c.Guest)
@@ -60,14 +61,14 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		if refusal := s.CanRestart(g); refusal != nil {
 			return refuse(refusal.Code, "guest %s runs on, since it could not be started again on its host: %s", c.Guest, refusal.Text)
 		}
-		g.StopUpTo, what = g.Instance, "restart"
+		g.StopUpTo, kind, what = g.Instance, EventRestartRequested, "restart"
 	default:
 		return refuse(Malformed, "guest %s is ordered to %q: want on, off or restart", c.Guest, c.To)
 	}
 	g.GraceMs, g.Pause.On = c.GraceMs, false
 	s.Guests[c.Guest] = g
 	s.Generation++
-	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
+	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
 	return nil
 }
 

@@ -71,8 +71,11 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 	g.Replica.Index = s.Index
 	s.Guests[c.Guest] = g
 	if before.InSync != c.InSync {
-		what := map[bool]string{true: "is in sync: the guest can be taken over there", false: "is not in sync any more"}[c.InSync]
-		s.note(by, Record{Guest: c.Guest, Host: c.To, What: fmt.Sprintf("the copy of guest %s's disks on host %s %s", c.Guest, c.To, what)})
+		kind, what := EventReplicaOutOfSync, "is not in sync any more"
+		if c.InSync {
+			kind, what = EventReplicaInSync, "is in sync: the guest can be taken over there"
+		}
+		s.note(by, Event{Kind: kind, Guest: c.Guest, Host: c.To, Text: fmt.Sprintf("the copy of guest %s's disks on host %s %s", c.Guest, c.To, what)})
 	}
 	return nil
 }
@@ -117,7 +120,7 @@ func (s *State) useReplica(c UseReplica, by Requester) *Refusal {
 	if !g.Replica.Consistent || g.DiskHost == "" || g.DiskHost == g.Replica.Host {
 		return refuse(DiskElsewhere, "no other host has a whole copy of guest %s's disks: bring host %s back", c.Guest, g.DiskHost)
 	}
-	s.note(by, Record{Guest: c.Guest, Host: g.Replica.Host, What: fmt.Sprintf("guest %s goes on with the copy of its disks on host %s; what it wrote on host %s since is given up", c.Guest, g.Replica.Host, g.DiskHost)})
+	s.note(by, Event{Kind: EventReplicaPromoted, Guest: c.Guest, Host: g.Replica.Host, Text: fmt.Sprintf("guest %s goes on with the copy of its disks on host %s; what it wrote on host %s since is given up", c.Guest, g.Replica.Host, g.DiskHost)})
 	g.DiskHost, g.Replica = g.Replica.Host, Replica{Index: s.Index}
 	s.Guests[c.Guest] = g
 	s.Generation++

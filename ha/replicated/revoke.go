@@ -51,7 +51,7 @@ func (s *State) revokeCertificate(c RevokeCertificate, by Requester) *Refusal {
 	if c.Reason != "" {
 		what += " (" + c.Reason + ")"
 	}
-	s.note(by, Record{What: what})
+	s.note(by, Event{Kind: EventCertificateRevoked, Text: what})
 	return nil
 }
 

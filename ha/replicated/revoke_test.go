@@ -21,7 +21,7 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 	if !s.Revoked("7a3b") || s.Revoked("7a3") || len(s.Revocations) != 1 {
 		t.Errorf("revoked are %v; want 7a3b alone", s.Revocations)
 	}
-	if last := s.Records[len(s.Records)-1]; last.What != "certificate 7a3b of olga revoked (laptop stolen)" || last.By != by {
+	if last := s.Events[len(s.Events)-1]; last.Text != "certificate 7a3b of olga revoked (laptop stolen)" || last.By != by {
 		t.Errorf("the record is %+v", last)
 	}
 	for _, bad := range []string{"", "7A3B", "07a3", "7a:3b", "kim", strings.Repeat("1", 41)} {

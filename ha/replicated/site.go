@@ -43,11 +43,11 @@ func (s *State) beginSite(c BeginSite, by Requester) *Refusal {
 		return refuse(Malformed, "%d hosts are unheard, a site has %d at most", len(c.Unconfirmed), MaxHosts)
 	}
 	replaced := slices.Clone(s.Site.Replaced)
-	what := "the site's log begins"
+	kind, what := EventSiteBootstrapped, "the site's log begins"
 	if c.Replaces != "" {
 		replaced = append(replaced, c.Replaces)
 		replaced = replaced[max(0, len(replaced)-maxReplaced):]
-		what = "the site's log was recovered on host " + by.Name + " alone"
+		kind, what = EventSiteRecovered, "the site's log was recovered on host "+by.Name+" alone"
 	}
 	if len(c.Unconfirmed) > 0 {
 		what += "; not heard: " + strings.Join(c.Unconfirmed, ", ")
@@ -56,7 +56,7 @@ func (s *State) beginSite(c BeginSite, by Requester) *Refusal {
 		s.Level = max(s.Level, c.Level)
 	}
 	s.Site = Site{ID: c.ID, Unconfirmed: c.Unconfirmed, Index: s.Index, Replaced: replaced}
-	s.note(by, Record{What: Clip(what)})
+	s.note(by, Event{Kind: kind, Text: what})
 	return nil
 }
 

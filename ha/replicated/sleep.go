@@ -55,7 +55,7 @@ func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 		return refuse(Stale, "host %s is %s, %s: it cannot go to %q", c.Host, h.Service, h.Sleep, c.To)
 	}
 	h.Sleep, h.By = c.To, by
-	s.changeHost(h, fmt.Sprintf("host %s %s", c.Host, what), c.Reason, by)
+	s.changeHost(h, h.serviceEvent(), fmt.Sprintf("host %s %s", c.Host, what), c.Reason, by)
 	return nil
 }
 
@@ -73,5 +73,18 @@ func (s *State) overruleSleep(h Host, c SetMaintenance, by Requester) {
 		h.Sleep, what = Waking, "is switched on again"
 	}
 	h.By = by
-	s.changeHost(h, fmt.Sprintf("host %s %s", h.Name, what), c.Reason, by)
+	s.changeHost(h, h.serviceEvent(), fmt.Sprintf("host %s %s", h.Name, what), c.Reason, by)
+}
+
+// serviceEvent returns the kind of the event that brought h into its current state of service and sleep.
+func (h Host) serviceEvent() EventKind {
+	switch {
+	case h.Sleep == Asleep:
+		return EventHostAsleep
+	case h.Sleep == Waking:
+		return EventHostWaking
+	case h.Service == InService:
+		return EventHostResumed
+	}
+	return EventHostDraining
 }

@@ -45,6 +45,11 @@ func (s *State) orderSnapshot(c RequestSnapshot, by Requester) *Refusal {
 	if c.Change != TakeSnapshot && by.Role != roleMayForce {
 		return refuse(NotAllowed, "%s has the role %s: to give up what guest %s's disks hold needs the role %s", by.Name, by.Role, c.Guest, roleMayForce)
 	}
-	s.note(by, Record{Guest: c.Guest, What: fmt.Sprintf(what, c.Name, c.Guest)})
+	kind := map[SnapshotChange]EventKind{
+		TakeSnapshot:    EventSnapshotRequested,
+		RestoreSnapshot: EventSnapshotRestoreRequested,
+		RemoveSnapshot:  EventSnapshotRemovalRequested,
+	}[c.Change]
+	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf(what, c.Name, c.Guest)})
 	return nil
 }

@@ -26,7 +26,7 @@ func TestASnapshotIsRestoredOnlyWhileTheGuestIsProvedStopped(t *testing.T) {
 	if after := l.state.Guests["scada"]; after.Epoch != before.Epoch || after.WantRunning {
 		t.Errorf("the order has changed the guest: %+v", after)
 	}
-	if last := l.state.Records[len(l.state.Records)-1]; last.By.Name != "eve" || last.What != "snapshot before ordered to be guest scada's disks again" {
+	if last := l.state.Events[len(l.state.Events)-1]; last.By.Name != "eve" || last.Text != "snapshot before ordered to be guest scada's disks again" {
 		t.Errorf("the log says %+v; want who ordered what", last)
 	}
 }

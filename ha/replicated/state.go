@@ -15,7 +15,7 @@ const (
 	MaxHosts     = 16
 	MaxGuests    = 64
 	MaxPastMoves = 64   // finished moves that are remembered
-	MaxRecords   = 512  // records in the ring
+	MaxEvents    = 512  // events that are remembered
 	MaxName      = 64   // bytes of a name
 	MaxGuestName = 40   // bytes of a guest's name: a move's id is made of it
 	MaxText      = 1024 // bytes of a reason or an explanation
@@ -66,8 +66,8 @@ type State struct {
 	PastMoves []Move `json:"past_moves"`
 	// Drill is the one that has the site, or the last one.
 	Drill Drill `json:"drill,omitzero"`
-	// Records is the ring of what happened and why, oldest first.
-	Records []Record `json:"records"`
+	// Events holds the newest MaxEvents events, oldest first.
+	Events []Event `json:"events"`
 }
 
 // Host as the log knows it.
@@ -117,6 +117,10 @@ type Guest struct {
 	// InstanceIndex is State.Index when Copy was decided: by Assign or BeginMove. A daemon that
 	// begins later does not create it, since a former one may have done so.
 	InstanceIndex uint64 `json:"instance_index"`
+	// StartCause is the cause of the last Assign.
+	StartCause plan.Cause `json:"start_cause,omitempty"`
+	// PendingCause is the cause of the next Assign, if the guest was stopped or its host was lost.
+	PendingCause plan.Cause `json:"pending_cause,omitempty"`
 	// MayRun maps each host on which a copy may exist to the highest epoch
 	// under which it may have been created.
 	MayRun map[string]uint64 `json:"may_run"`
@@ -214,8 +218,11 @@ type Move struct {
 	BudgetMs int    `json:"budget_ms"`
 	Phase    Phase  `json:"phase"`
 	// Addresses at which the destination's gateway listens, from Ready on.
-	Addresses []string `json:"addresses,omitempty"`
-	// Reason why the move was asked for: "drain", "operator", …
+	Addresses []string   `json:"addresses,omitempty"`
+	Cause     plan.Cause `json:"cause"`
+	// Retry is true if the move repeats one that a LAN failure ended.
+	Retry bool `json:"retry,omitempty"`
+	// Reason is the user's comment or the leader's explanation. No code reads it.
 	Reason string    `json:"reason"`
 	By     Requester `json:"by"`
 	// Force: an ENGINEER takes it on himself that a partner is not proved healthy. For the
@@ -228,18 +235,6 @@ type Move struct {
 	Late          bool    `json:"late,omitempty"`
 	// Generation at the end of the move, see State.
 	Generation uint64 `json:"generation,omitempty"`
-}
-
-// Record is one line of the log of what happened.
-type Record struct {
-	// Index is State.Index of the command that caused it.
-	Index uint64    `json:"index"`
-	By    Requester `json:"by"`
-	// What happened, in words, with its reason.
-	What  string `json:"what"`
-	Guest string `json:"guest,omitempty"`
-	Host  string `json:"host,omitempty"`
-	Move  string `json:"move,omitempty"`
 }
 
 // NewState returns the state before the first command.
@@ -266,7 +261,7 @@ func (s State) Clone() State {
 	// Full slice expressions: a later append copies instead of writing into
 	// the array that this value shares.
 	s.PastMoves = s.PastMoves[:len(s.PastMoves):len(s.PastMoves)]
-	s.Records = s.Records[:len(s.Records):len(s.Records)]
+	s.Events = s.Events[:len(s.Events):len(s.Events)]
 	return s
 }
 

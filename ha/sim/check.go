@@ -28,6 +28,7 @@ type checker struct {
 
 	leaseBook
 	healthBook
+	restartBook
 	share map[[2]string]bool // guest and its partner's host, to which it went because its own was failing
 
 	restored time.Duration // true time at which the last order of the end was in, 0: not yet
@@ -42,7 +43,7 @@ type copyID struct {
 
 func (c *checker) init(w *World) {
 	*c = checker{w: w, given: map[copyID]string{}, made: map[copyID]bool{}, ran: map[copyID]bool{}, pauses: map[copyID]bool{}, highest: map[string]uint64{},
-		barred: map[[2]string]uint64{}, wanted: map[string]time.Duration{}, stops: map[copyID]string{}, leaseBook: newLeaseBook(), healthBook: healthBook{}, share: map[[2]string]bool{}}
+		barred: map[[2]string]uint64{}, wanted: map[string]time.Duration{}, stops: map[copyID]string{}, leaseBook: newLeaseBook(), healthBook: healthBook{}, restartBook: restartBook{}, share: map[[2]string]bool{}}
 }
 
 func (c *checker) fail(format string, args ...any) {
@@ -116,6 +117,7 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 	c.judgeMove(before, cmd, r)
 	if r.OK() {
 		c.order(before, cmd)
+		c.checkStartCause(before, after, cmd)
 		if cmd.SetLevel != nil {
 			c.follows(after)
 		}
@@ -232,7 +234,7 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 			c.w.orderAgain(end)
 		}
 	}
-	if cmd.HostGone != nil && len(after.Records) > 0 {
+	if cmd.HostGone != nil && len(after.Events) > 0 {
 		c.w.Stats.Takeovers++
 	}
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"strings"
 	"time"
 
 	"bumpless/ha/agent"
@@ -125,14 +124,14 @@ func (c *checker) judgeMove(before replicated.State, cmd replicated.Command, r r
 	from := before.Guests[m.Guest].Owner
 	bad, ever := c.healthBook[from]
 	switch {
-	case strings.HasPrefix(m.Reason, string(plan.Restore)):
+	case m.Cause == plan.CauseRestore:
 		c.w.Stats.Restores++
 		if bad, ever := c.healthBook[m.To]; !ever || c.w.now-bad < restoreAfter*3/4 {
 			c.fail("guest %s returns to host %s, which was drained or failing %v ago", m.Guest, m.To, c.w.now-bad)
 		}
 	case !ever || c.w.now-bad > lateEntry:
 		c.fail("guest %s is moved away from host %s without need: %s", m.Guest, from, m.Reason)
-	case strings.HasPrefix(m.Reason, string(plan.Evacuate)):
+	case m.Cause == plan.CauseEvacuation:
 		c.w.Stats.Evacuations++
 	}
 }

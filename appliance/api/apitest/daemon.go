@@ -143,7 +143,7 @@ func (f *Daemon) Events(_ context.Context, r api.EventsRequest) ([]api.Event, er
 	if r.After >= 7 {
 		return []api.Event{}, err
 	}
-	return []api.Event{{Index: 7, AtMs: 1700000000000, By: "eva", Role: "OPERATOR", What: "move main1\x1b[2J\nto host-b", Guest: "main1", Move: "main1-4"}}, err
+	return []api.Event{{Index: 7, AtMs: 1700000000000, By: "eva", Role: "OPERATOR", Kind: "move-begun", Cause: "user", Text: "move main1\x1b[2J\nto host-b", Guest: "main1", Move: "main1-4"}}, err
 }
 
 func (f *Daemon) Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {

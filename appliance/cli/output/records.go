@@ -49,6 +49,7 @@ func PrintRecord(s *Screen, r audit.Record) {
 	if a := r.ApprovedBy; a != nil {
 		line("approved", a.Name+" "+a.Role)
 	}
+	line("cause", r.Cause)
 	line("reason", r.Reason)
 	line("claim", r.Claim)
 	for _, l := range r.Limits {

@@ -142,12 +142,12 @@ func PrintEvent(w io.Writer, e api.Event) {
 		at = time.UnixMilli(e.AtMs).UTC().Format("2006-01-02T15:04:05.000Z")
 	}
 	about := ""
-	for _, f := range []struct{ name, value string }{{"guest", e.Guest}, {"host", e.Host}, {"move", e.Move}} {
+	for _, f := range []struct{ name, value string }{{"guest", e.Guest}, {"host", e.Host}, {"move", e.Move}, {"cause", string(e.Cause)}} {
 		if f.value != "" {
 			about += "  " + f.name + "=" + f.value
 		}
 	}
 	// One event is one line, whatever the operator's reason held.
-	what := strings.ReplaceAll(e.What, "\n", " ")
+	what := strings.ReplaceAll(e.Text, "\n", " ")
 	fmt.Fprintf(w, "%d  %s  %s (%s)  %s%s\n", e.Index, at, e.By, e.Role, what, about)
 }

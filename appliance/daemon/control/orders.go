@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -26,11 +27,12 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	if r.To == "" {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "no destination: say `move GUEST HOST`, or `drain HOST` to let the leader choose"}
 	}
-	if r.Reason == "" {
-		r.Reason = "operator"
+	cause := plan.CauseUser
+	if r.Drill {
+		cause = plan.CauseDrill
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
-		Guest: g.Name, To: r.To, Epoch: g.Epoch, Reason: r.Reason, Force: r.Force}}
+		Guest: g.Name, To: r.To, Epoch: g.Epoch, Cause: cause, Reason: r.Reason, Force: r.Force}}
 	if refused := replicated.Check(state, c); !refused.OK() {
 		return api.Accepted{}, &api.Refusal{Code: string(refused.Code), Text: refused.Text + b.alsoBlocked(ctx, r, refused.Code)}
 	}

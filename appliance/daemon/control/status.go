@@ -211,9 +211,25 @@ func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 // Events implements api.Backend.
 func (b *Backend) Events(_ context.Context, r api.EventsRequest) ([]api.Event, error) {
 	list := []api.Event{}
-	for _, e := range b.Loop.State().Records {
+	for _, e := range b.Loop.State().Events {
 		if e.Index > r.After {
-			list = append(list, api.Event{Index: e.Index, AtMs: e.By.AtMs, By: e.By.Name, Role: e.By.Role, What: e.What, Guest: e.Guest, Host: e.Host, Move: e.Move})
+			list = append(list, api.Event{
+				Index:   e.Index,
+				AtMs:    e.By.AtMs,
+				By:      e.By.Name,
+				Role:    e.By.Role,
+				Kind:    e.Kind,
+				Cause:   e.Cause,
+				Guest:   e.Guest,
+				Host:    e.Host,
+				Move:    e.Move,
+				From:    e.From,
+				To:      e.To,
+				Outcome: e.Outcome,
+				Proof:   e.Proof,
+				Health:  e.Health,
+				Text:    e.Text,
+			})
 		}
 	}
 	return list, nil

@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/host/clock"
+	"bumpless/ha/replicated"
 )
 
 // Site is what a drill works with: the orders of people, faults, and the recorder.
@@ -47,7 +48,13 @@ type plan struct {
 }
 
 // kinds of drills.
-var kinds = map[string]func(ctx context.Context, d *drill) (plan, error){"move": planMove, "link": planLink, "failover": planFailover, "power": planPower, "hang": planHang}
+var kinds = map[string]func(ctx context.Context, d *drill) (plan, error){
+	"move":                   planMove,
+	"link":                   planLink,
+	replicated.DrillFailover: planFailover,
+	replicated.DrillPower:    planPower,
+	replicated.DrillHang:     planHang,
+}
 
 // drill that is being planned, or runs.
 type drill struct {

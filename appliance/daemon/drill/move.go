@@ -57,7 +57,7 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
 	began := clock.Now()
-	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Reason: "drill"})
+	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Drill: true})
 	if err != nil {
 		return err
 	}

@@ -2,15 +2,11 @@ package moves
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 )
-
-// again marks a move that this host ordered once more.
-const again = "again over the LAN that is left: "
 
 // retryPoll is how often the log is looked at meanwhile.
 const retryPoll = 5 * time.Millisecond
@@ -22,7 +18,7 @@ const againWithin = 30 * time.Second
 // most one, in that person's name. What a drain moves is moved again anyway. The
 // connections of a new move leave out a LAN that does not answer.
 func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Result) (replicated.Command, bool) {
-	if !r.LinkBroke || r.Outcome != gatewayapi.Failed || m.By.Role == replicated.RoleHost || strings.HasPrefix(m.Reason, again) {
+	if !r.LinkBroke || r.Outcome != gatewayapi.Failed || m.By.Role == replicated.RoleHost || m.Retry {
 		return replicated.Command{}, false
 	}
 	g, ended := s.Guests[m.Guest], false
@@ -30,7 +26,7 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 		ended = past.Phase == replicated.Finished && past.Outcome == replicated.Failed
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: m.By, BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
-		To: m.To, Epoch: g.Epoch, Reason: again + m.Reason}}
+		To: m.To, Epoch: g.Epoch, Cause: m.Cause, Retry: true, Reason: m.Reason}}
 	// Whoever ordered something else meanwhile is not overruled.
 	return c, ended && g.LastMove == m.ID && g.Owner == m.From && g.WantRunning
 }

@@ -23,7 +23,8 @@ func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
 		{"it was refused", func(a *all) { a.result.Outcome = gatewayapi.Refused }, false},
 		{"the guest was stopped", func(a *all) { a.result.Outcome = gatewayapi.RolledBack }, false},
 		{"it was not the link", func(a *all) { a.result.LinkBroke = false }, false},
-		{"it is the second try", func(a *all) { a.move.Reason = again + a.move.Reason }, false},
+		{"it is the second try", func(a *all) { a.move.Retry = true }, false},
+		{"the reason reads like a retry", func(a *all) { a.move.Reason = "again over the LAN that is left: x" }, true},
 		{"a drain", func(a *all) { a.move.By.Role = replicated.RoleHost }, false},
 		{"the guest is to stop", func(a *all) { a.state.Guests["g"] = replicated.Guest{} }, false},
 		{"another move was ordered meanwhile", func(a *all) {
@@ -32,7 +33,7 @@ func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
 			a.state.Guests["g"] = g
 		}, false},
 	} {
-		a := all{move: replicated.Move{ID: "g-4", Guest: "g", From: "host-a", To: "host-b", Epoch: 4, Reason: "operator", By: replicated.Requester{Name: "jo", Role: "OPERATOR"}},
+		a := all{move: replicated.Move{ID: "g-4", Guest: "g", From: "host-a", To: "host-b", Epoch: 4, Cause: "user", By: replicated.Requester{Name: "jo", Role: "OPERATOR"}},
 			result: gatewayapi.Result{Outcome: gatewayapi.Failed, LinkBroke: true}}
 		ended := a.move
 		ended.Phase, ended.Outcome = replicated.Finished, replicated.Failed
@@ -44,7 +45,7 @@ func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
 		if ok != c.want {
 			t.Errorf("%s: tried again: %v; want %v", c.name, ok, c.want)
 		}
-		if b := got.BeginMove; ok && (b.ID != "g-5" || b.To != "host-b" || b.Epoch != 4 || b.Reason != again+"operator" || got.By != a.move.By) {
+		if b := got.BeginMove; ok && (b.ID != "g-5" || b.To != "host-b" || b.Epoch != 4 || !b.Retry || b.Cause != a.move.Cause || b.Reason != a.move.Reason || got.By != a.move.By) {
 			t.Errorf("%s: %+v by %+v; want move g-5 to host-b by jo", c.name, *b, got.By)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"bumpless/appliance/audit"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -17,6 +18,7 @@ type event struct {
 	began     time.Duration
 	ended     time.Duration
 	by        replicated.Requester
+	cause     plan.Cause
 	reason    string
 	guests    []string // that were touched
 	hosts     []string // that were under test
@@ -72,10 +74,10 @@ func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 			b = beginning{at: now, index: m.Index, before: places(s)}
 		}
 		kind := audit.Move
-		if strings.HasPrefix(m.Reason, "evacuate") {
+		if m.Cause == plan.CauseEvacuation {
 			kind = audit.Evacuation
 		}
-		list = append(list, event{key: "move " + m.ID, kind: kind, began: b.at, ended: now, by: m.By, reason: m.Reason, guests: []string{m.Guest},
+		list = append(list, event{key: "move " + m.ID, kind: kind, began: b.at, ended: now, by: m.By, cause: m.Cause, reason: m.Reason, guests: []string{m.Guest},
 			hosts: []string{m.From, m.To}, before: b.before, from: b.index, move: m})
 		delete(w.moves, m.ID)
 	}
@@ -105,8 +107,8 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 	return list
 }
 
-// restarted finds guests whose copy was lost, and that were started anew. One that was
-// ordered to stop is none of them.
+// restarted returns an event for each guest that was started again after the unplanned loss of its instance.
+// A requested restart is no failover, and a drill writes its own record.
 func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) {
 	for name, g := range s.Guests {
 		was, ran := w.runs[name]
@@ -116,8 +118,8 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 		case g.Owner == "": // lost, and not started yet
 		default:
 			w.runs[name] = g
-			if ran && g.Instance != was.Instance && g.LastMove == "" {
-				list = append(list, event{key: fmt.Sprintf("start %s %d", name, g.Instance), kind: audit.Failover, began: now, ended: now, guests: []string{name},
+			if ran && g.Instance != was.Instance && g.LastMove == "" && g.StartCause.Unplanned() {
+				list = append(list, event{key: fmt.Sprintf("start %s %d", name, g.Instance), kind: audit.Failover, cause: g.StartCause, began: now, ended: now, guests: []string{name},
 					hosts: []string{was.Owner}, before: []audit.Place{{Guest: name, Host: was.Owner}}, from: g.InstanceIndex, taken: was.Owner, to: g.Owner})
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/audit"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -27,11 +28,19 @@ func moving(s *replicated.State) {
 	s.Moves["g"] = replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Index: 5}
 }
 
-func moved(reason string) func(*replicated.State) {
+func moved(cause plan.Cause) func(*replicated.State) {
 	return func(s *replicated.State) {
-		s.PastMoves = []replicated.Move{{ID: "g-2", Guest: "g", From: "a", To: "b", Index: 5, Phase: replicated.Finished, Outcome: replicated.Moved, Reason: reason}}
+		s.PastMoves = []replicated.Move{{ID: "g-2", Guest: "g", From: "a", To: "b", Index: 5, Phase: replicated.Finished, Outcome: replicated.Moved, Cause: cause}}
 		g := s.Guests["g"]
 		g.LastMove = "g-2"
+		s.Guests["g"] = g
+	}
+}
+
+func started(cause plan.Cause) func(*replicated.State) {
+	return func(s *replicated.State) {
+		g := s.Guests["g"]
+		g.StartCause = cause
 		s.Guests["g"] = g
 	}
 }
@@ -55,12 +64,16 @@ func TestWhatHappenedIsFoundInTheLog(t *testing.T) {
 		want   []string
 	}{
 		{"nothing", []replicated.State{site(4, "a", 1), site(5, "a", 1)}, nil},
-		{"a move", []replicated.State{site(4, "a", 1), site(5, "a", 1, moving), site(6, "b", 2, moved("operator"))}, []string{"move: move g-2"}},
-		{"a move between two looks", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved("operator"))}, []string{"move: move g-2"}},
-		{"an evacuation", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved("evacuate: host a is failing"))}, []string{"evacuation: move g-2"}},
-		{"what was before the daemon", []replicated.State{site(6, "b", 2, moved("operator")), site(7, "b", 2, moved("operator"))}, nil},
-		{"a drain", []replicated.State{site(4, "a", 1), site(5, "a", 1, serves(replicated.Draining)), site(6, "b", 2, moved("drain"), serves(replicated.Maintenance))}, []string{"move: move g-2", "drain: drain a 7"}},
-		{"a failover", []replicated.State{site(4, "a", 1), site(5, "", 1), site(6, "b", 2)}, []string{"failover: start g 2"}},
+		{"a move", []replicated.State{site(4, "a", 1), site(5, "a", 1, moving), site(6, "b", 2, moved(plan.CauseUser))}, []string{"move: move g-2"}},
+		{"a move between two looks", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseUser))}, []string{"move: move g-2"}},
+		{"an evacuation", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseEvacuation))}, []string{"evacuation: move g-2"}},
+		{"what was before the daemon", []replicated.State{site(6, "b", 2, moved(plan.CauseUser)), site(7, "b", 2, moved(plan.CauseUser))}, nil},
+		{"a drain", []replicated.State{site(4, "a", 1), site(5, "a", 1, serves(replicated.Draining)), site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance))}, []string{"move: move g-2", "drain: drain a 7"}},
+		{"a failover", []replicated.State{site(4, "a", 1), site(5, "", 1), site(6, "b", 2, started(plan.CauseFailover))}, []string{"failover: start g 2"}},
+		{"a crash", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseCrash))}, []string{"failover: start g 2"}},
+		{"a requested restart", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseRestart))}, nil},
+		{"a drill", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseDrill))}, nil},
+		{"a stop and a start between two polls", []replicated.State{site(4, "a", 1), site(7, "b", 2, started(plan.CauseUser))}, nil},
 		{"a stop and a start", []replicated.State{site(4, "a", 1), site(5, "", 1, unwanted), site(6, "b", 2)}, nil},
 		{"a first start", []replicated.State{site(4, "", 0), site(5, "a", 1)}, nil},
 	} {
@@ -74,6 +87,16 @@ func TestWhatHappenedIsFoundInTheLog(t *testing.T) {
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q; want %q", c.name, got, c.want)
 		}
+	}
+}
+
+func TestAUsersReasonDoesNotMakeAMoveAnEvacuation(t *testing.T) {
+	withReason := func(s *replicated.State) { s.PastMoves[0].Reason = "evacuate the room for painting" }
+	var w watch
+	w.see(site(4, "a", 1), 0)
+	events := w.see(site(6, "b", 2, moved(plan.CauseUser), withReason), 1)
+	if len(events) != 1 || events[0].kind != audit.Move || events[0].cause != plan.CauseUser {
+		t.Errorf("see() = %+v; want one event of kind %q with the cause %q", events, audit.Move, plan.CauseUser)
 	}
 }
 

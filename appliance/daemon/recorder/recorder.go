@@ -85,7 +85,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
 	d := audit.Draft{Since: e.began - listenBefore, Guests: e.guests, UnderTest: e.hosts, Record: audit.Record{Kind: e.kind, BeganMs: began.UnixMilli(), Event: e.key,
-		RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role}, Reason: e.reason, Before: e.before, Steps: steps(s, e)}}
+		RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role}, Cause: string(e.cause), Reason: e.reason, Before: e.before, Steps: steps(s, e)}}
 	for _, g := range e.guests {
 		d.Limits = append(d.Limits, audit.OnBus(g, s.Guests[g].BudgetMs)...)
 	}
@@ -172,13 +172,13 @@ func (r *Recorder) AwaitHeard(ctx context.Context, guest string, limit time.Dura
 
 // steps are the log's own words about the event.
 func steps(s replicated.State, e event) (list []audit.Step) {
-	for _, line := range s.Records {
+	for _, line := range s.Events {
 		about := slices.Contains(e.guests, line.Guest) || slices.Contains(e.hosts, line.Host)
 		if e.move.ID != "" {
 			about = line.Move == e.move.ID
 		}
 		if line.Index >= e.from && about && len(list) < maxSteps {
-			list = append(list, audit.Step{AtMs: line.By.AtMs, Text: strings.TrimSpace(line.What)})
+			list = append(list, audit.Step{AtMs: line.By.AtMs, Text: strings.TrimSpace(line.Text)})
 		}
 	}
 	return list

@@ -3,6 +3,10 @@ package main
 // mutants, by the file whose rule they break. What a host's daemon does around
 // ha/agent is broken in the simulator's model of it (ha/sim/*.go).
 var mutants = []mutant{
+	// --- causes
+	{"a requested restart counts as a crash", "ha/replicated/cause.go",
+		"case g.Restarts():", "case g.Restarts() && !inPlace:",
+		"a requested restart backs off and is recorded as a failover"},
 	// --- leases and the watchdog
 	{"a lease counts from the answer, not from the question", "ha/agent/lease.go",
 		"s.lease.until = max(s.lease.until, e.AskedAt+lease)", "s.lease.until = max(s.lease.until, s.now+lease)",

@@ -73,7 +73,7 @@ func (c *fakeCluster) trail(text string) (lines []string) {
 		}
 		events, _ := c.Client(host).Events(within(c.t), api.EventsRequest{})
 		for _, e := range events {
-			if line := e.By + " " + e.Role + ": " + e.What; strings.Contains(line, text) {
+			if line := e.By + " " + e.Role + ": " + e.Text; strings.Contains(line, text) {
 				lines = append(lines, host+": event: "+line)
 			}
 		}

@@ -56,8 +56,8 @@ func (c *fakeCluster) proved(asked, host string, after uint64) (time.Time, strin
 		list, err := c.Client(asked).Events(within(c.t), api.EventsRequest{After: after})
 		must(c.t, err)
 		for _, e := range list {
-			if strings.HasPrefix(e.What, "host "+host+" proved stopped") {
-				return time.Now(), e.What
+			if strings.HasPrefix(e.Text, "host "+host+" proved stopped") {
+				return time.Now(), e.Text
 			}
 		}
 	}

@@ -103,9 +103,9 @@ func divided(t *testing.T, c *Cluster, situation string) {
 	moved := map[string]int{}
 	for _, e := range events {
 		if e.Move != "" {
-			t.Logf("%5.1f s  %s", time.UnixMilli(e.AtMs).Sub(began).Seconds(), e.What)
+			t.Logf("%5.1f s  %s", time.UnixMilli(e.AtMs).Sub(began).Seconds(), e.Text)
 		}
-		if strings.Contains(e.What, "begins: "+situation) {
+		if strings.Contains(e.Text, "begins: "+situation) {
 			moved[e.Guest]++
 		}
 	}

@@ -44,9 +44,9 @@ func TestE2EAFailingHostIsEmptiedAndItsGuestReturns(t *testing.T) {
 	moves := 0
 	for _, e := range events {
 		if at := time.UnixMilli(e.AtMs).Sub(from); at > 0 && at < damaged { // what the time is made of
-			t.Logf("%4.1f s  %s", at.Seconds(), e.What)
+			t.Logf("%4.1f s  %s", at.Seconds(), e.Text)
 		}
-		if strings.Contains(e.What, "begins: evacuate: host host-a is failing: nvme0: ") || strings.Contains(e.What, "begins: restore: host host-a has been well for") {
+		if strings.Contains(e.Text, "begins: evacuate: host host-a is failing: nvme0: ") || strings.Contains(e.Text, "begins: restore: host host-a has been well for") {
 			moves++
 		}
 	}

@@ -52,7 +52,7 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 	events, _ := c.Client(WitnessHost).Events(within(t), api.EventsRequest{})
 	for _, e := range events {
 		if e.Host == sleeper || e.Move != "" {
-			t.Logf("%5.1f s  %s", time.UnixMilli(e.AtMs).Sub(began).Seconds(), e.What)
+			t.Logf("%5.1f s  %s", time.UnixMilli(e.AtMs).Sub(began).Seconds(), e.Text)
 		}
 	}
 	must(t, err)

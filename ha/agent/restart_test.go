@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"bumpless/ha/replicated"
+)
+
+// restartBench has the guest scada running on host a.
+type restartBench struct {
+	*bench
+	now time.Duration
+}
+
+func newRestartBench(t *testing.T) *restartBench {
+	b := &restartBench{bench: newBench(t, site(t), "a"), now: s}
+	b.lease(b.now)
+	b.place("scada", "a")
+	b.replaceInstance()
+	return b
+}
+
+// replaceInstance reports that no instance is alive, and returns how long the agent takes to start the next one.
+func (b *restartBench) replaceInstance() time.Duration {
+	b.t.Helper()
+	for began := b.now; b.now < began+time.Hour; b.now += s {
+		actions := b.step(b.now, GuestsObserved{Asked: b.now})
+		actions = append(actions, b.step(b.now, StateChanged{State: b.state})...)
+		actions = append(actions, b.lease(b.now)...)
+		for _, p := range find[Propose](actions) {
+			if p.Command.Assign != nil {
+				b.do(hostOrder("a"), p.Command)
+				actions = append(actions, b.step(b.now, StateChanged{State: b.state})...)
+			}
+		}
+		for _, start := range find[StartGuest](actions) {
+			took := b.now - began
+			b.step(b.now, GuestStarted{Guest: start.Guest, Epoch: start.Epoch})
+			b.now += s
+			b.step(b.now, GuestsObserved{Asked: b.now, Copies: []Observed{{Guest: start.Guest, Epoch: start.Epoch, Status: Running}}})
+			b.lease(b.now)
+			return took
+		}
+	}
+	b.t.Fatal("the guest is not started within an hour")
+	return 0
+}
+
+func (b *restartBench) request(c replicated.Command) {
+	b.do(operator, c)
+	b.step(b.now, StateChanged{State: b.state})
+}
+
+var restartScada = replicated.Command{SetPower: &replicated.SetPower{Guest: "scada", To: replicated.PowerRestart}}
+
+func TestRequestedRestartsDoNotBackOff(t *testing.T) {
+	b := newRestartBench(t)
+	for n := 1; n <= 10; n++ {
+		b.request(restartScada)
+		if took := b.replaceInstance(); took != 0 {
+			t.Fatalf("restart %d leaves the guest off for %v; want no delay", n, took)
+		}
+	}
+	if took := b.replaceInstance(); took != 0 {
+		t.Errorf("the first crash after 10 restarts leaves the guest off for %v; want no delay", took)
+	}
+}
+
+func TestCrashesBackOffButARequestedRestartDoesNotWait(t *testing.T) {
+	b := newRestartBench(t)
+	var took time.Duration
+	for range 4 {
+		took = b.replaceInstance()
+	}
+	if took < b.agent.cfg.Timing.RetryMin {
+		t.Fatalf("the fourth crash in a row leaves the guest off for %v; want a back-off", took)
+	}
+	b.request(restartScada)
+	if took := b.replaceInstance(); took != 0 {
+		t.Errorf("a restart during the back-off leaves the guest off for %v; want no delay", took)
+	}
+}

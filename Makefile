@@ -26,7 +26,7 @@ install: build
 	@$(call completion,zsh,zsh/site-functions/_bumpless)
 	@$(call completion,fish,fish/vendor_completions.d/bumpless.fish)
 	install -d -m 700 $(DESTDIR)/etc/bumpless/pki
-	@[ -e $(DESTDIR)/etc/bumpless/site.yaml ] || install -v -m 644 appliance/config/example.yaml $(DESTDIR)/etc/bumpless/site.yaml
+	install -D -m 644 appliance/config/example.yaml $(DESTDIR)$(PREFIX)/share/doc/bumpless/site.example.yaml
 
 completion = $(OUT)/bumpless completion $(1) | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/share/$(2)
 

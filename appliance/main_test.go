@@ -144,7 +144,8 @@ func newSite(t *testing.T, more string) (dir string) {
 	if err := os.WriteFile(dir+"/site.yaml", []byte(site), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{"pki", "init", dir + "/p", "t"}, {"pki", "host", dir + "/p", "h", address}} {
+	for _, args := range [][]string{{"pki", "init", dir + "/p", "t"}, {"pki", "host", dir + "/p", "h", address},
+		{"setup", "--host-file", dir + "/host.yaml", dir + "/site.yaml"}} {
 		if out, err := program(args...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v %s", args, err, out)
 		}
@@ -154,7 +155,7 @@ func newSite(t *testing.T, more string) (dir string) {
 
 func TestADaemonWhoseWatchdogCannotBeUsedDoesNotStart(t *testing.T) {
 	dir := newSite(t, ", watchdog: {kind: device, path: /nonexistent/watchdog}")
-	out, err := program("run", "--site", dir+"/site.yaml", "--host", "h", "--log-level", "error").CombinedOutput()
+	out, err := program("run", "--host-file", dir+"/host.yaml", "--host", "h", "--log-level", "error").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "is its driver loaded?") {
 		t.Errorf("run = %v %s; want it refused for its watchdog", err, out)
 	}
@@ -190,15 +191,15 @@ func TestSIGTERMEndsTheDaemonWithStatus0(t *testing.T) {
 	dir := newSite(t, "")
 	var err error
 	var log bytes.Buffer
-	daemon := program("run", "--site", dir+"/site.yaml", "--host", "h", "--log-level", "error")
+	daemon := program("run", "--host-file", dir+"/host.yaml", "--host", "h", "--log-level", "error")
 	daemon.Stderr = &log
 	if err := daemon.Start(); err != nil {
 		t.Fatal(err)
 	}
 	var out []byte
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		_ = program("init", "--site", dir+"/site.yaml").Run() // refused until the daemon listens, and once it is done
-		out, err = program("status", "--json", "--site", dir+"/site.yaml").CombinedOutput()
+		_ = program("init", "--host-file", dir+"/host.yaml").Run() // refused until the daemon listens, and once it is done
+		out, err = program("status", "--json", "--host-file", dir+"/host.yaml").CombinedOutput()
 		if err == nil && strings.Contains(string(out), `"leader":"h"`) {
 			break
 		}

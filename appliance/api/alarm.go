@@ -101,6 +101,8 @@ var (
 		"The host's local configuration file is invalid. The last good one is in use.")
 	AlarmConfigNotApplied = defineAlarm("config.not-applied", PriorityHigh,
 		"The host cannot read or save the cluster's configuration.")
+	AlarmConfigRestartPending = defineAlarm("config.restart-pending", PriorityLow,
+		"A changed address, role, hypervisor or watchdog takes effect when the host's daemon is restarted.")
 	AlarmCertificateEnded = defineAlarm("certificate.ended", PriorityHigh,
 		"A certificate has expired.")
 	AlarmCertificateUnreadable = defineAlarm("certificate.unreadable", PriorityHigh,

@@ -48,7 +48,7 @@ type GuestNameRequest struct {
 type GuestDefinition struct {
 	Guest string `json:"guest"`
 	Text  string `json:"text"` // YAML
-	// Index of the log at which it was entered; 0: it stands in the site file.
+	// Index of the log at which it was entered.
 	Index uint64 `json:"index"`
 	// PendingRestart: the guest runs with an earlier one, and changes when it is started anew.
 	PendingRestart bool `json:"pending_restart,omitempty"`
@@ -76,6 +76,8 @@ const (
 // CheckGuestRequest asks a host whether it could run a guest.
 type CheckGuestRequest struct {
 	Definition string `json:"definition"`
+	// Site is a proposed configuration, in YAML, whose settings count instead of the current ones.
+	Site string `json:"site,omitempty"`
 	// New: the guest does not run yet, and nobody else may have its disks open.
 	New bool `json:"new,omitempty"`
 	// DisksPending: those that are made of an image need not be there yet.

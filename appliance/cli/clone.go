@@ -40,10 +40,7 @@ func (v *verbs) cloneGuestCommand(t *target) *cobra.Command {
 			if err := v.printNotes(made.Notes); err != nil {
 				return err
 			}
-			text, err := made.Guest.Definition()
-			if err != nil {
-				return err
-			}
+			text := made.Guest.YAML()
 			r := api.GuestRequest{Change: api.AddGuest, Definition: string(text), File: "definition of the clone", Off: !start}
 			if dryRun {
 				r.DryRun = true
@@ -156,10 +153,7 @@ func (v *verbs) addWithDisks(ctx context.Context, g config.Guest, r api.GuestReq
 	for n := range g.Disks {
 		g.Disks[n].Image = ""
 	}
-	text, err := g.Definition()
-	if err != nil {
-		return err
-	}
+	text := g.YAML()
 	r.Definition = string(text)
 	return v.orderGuest(ctx, commands.OrderFlags{}, r)
 }

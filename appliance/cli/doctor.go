@@ -33,9 +33,9 @@ something could not be checked.`,
 				}
 			}
 			if _, ok := site.Host(host); !ok {
-				return commands.Misuse("no host %q in %s, there are %s", host, t.sitePath(), strings.Join(named(site), ", "))
+				return commands.Misuse("no host %q in %s, there are %s", host, t.source(), strings.Join(site.HostNames(), ", "))
 			}
-			r, err := doctor.Run(c.Context(), doctor.Options{Site: site, Host: host, Socket: p.Socket(site)})
+			r, err := doctor.Run(c.Context(), doctor.Options{Site: site, Host: host, Socket: site.Local().Socket()})
 			if err != nil {
 				return err
 			}

@@ -208,7 +208,7 @@ var serialNumber = regexp.MustCompile(`^[0-9a-fA-F]{2}(:?[0-9a-fA-F]{2}){3,19}$`
 // number.
 func (t *target) revocation(what string) (api.RevokeRequest, error) {
 	files := []string{what}
-	if site, err := t.load(); err == nil && !strings.ContainsRune(what, filepath.Separator) {
+	if site, err := t.local(); err == nil && !strings.ContainsRune(what, filepath.Separator) {
 		files = append(files, filepath.Join(site.PKIDir, what+".crt"))
 	}
 	for _, file := range files {

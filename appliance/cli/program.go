@@ -18,15 +18,18 @@ import (
 	"bumpless/appliance/config"
 )
 
-// DefaultSite is where the site file lies, unless --site or BUMPLESS_SITE says
-// otherwise.
-const DefaultSite = "/etc/bumpless/site.yaml"
+// RunOptions are the arguments of `bumpless run`.
+type RunOptions struct {
+	HostFile, Host string
+	NoConsole      bool
+	Log            *slog.Logger
+}
 
 // Program is `bumpless`, with what its parts bring.
 type Program struct {
 	Version string
-	// Run is a host's daemon; it returns when ctx ends. file is where site was read from.
-	Run func(ctx context.Context, file string, site config.Site, host string, log *slog.Logger) error
+	// Run is a host's daemon; it returns when ctx ends.
+	Run func(context.Context, RunOptions) error
 	// Gateway is one end of a move; it returns the exit status.
 	Gateway func(role string, in io.Reader, out io.Writer) int
 	// FailoverDelay says what the site's waiting period consists of, or which
@@ -34,8 +37,6 @@ type Program struct {
 	FailoverDelay func(config.Site) (string, error)
 	// FailoverDelayS is its length, in seconds.
 	WaitingPeriodS func(config.Site) float64
-	// Socket of the daemon of this host.
-	Socket func(config.Site) string
 
 	In       io.Reader
 	Out, Err io.Writer
@@ -71,7 +72,7 @@ func screenOn(w io.Writer) *output.Screen {
 
 // commands that the command line has and the serial console has not.
 func (p Program) commands(v *verbs, t *target) []*cobra.Command {
-	return []*cobra.Command{v.guestCommand(t), v.imageCommand(), v.consoleCommand(p.In), v.screenCommand(), v.latencyCommand(), v.traceCommand(), p.runCommand(t), p.gatewayCommand(), p.checkCommand(v, t), p.doctorCommand(v, t), p.qemuCommand(v, t), p.pkiCommand(v, t), p.relayCommand(v, t), p.updateCommand(v, t), p.versionCommand(v), p.completionCommand()}
+	return []*cobra.Command{v.guestCommand(t), v.imageCommand(), v.consoleCommand(p.In), v.screenCommand(), v.latencyCommand(), v.traceCommand(), p.setupCommand(v, t), p.runCommand(t), p.gatewayCommand(), p.checkCommand(v, t), p.doctorCommand(v, t), p.qemuCommand(v, t), p.pkiCommand(v, t), p.relayCommand(v, t), p.updateCommand(v, t), p.versionCommand(v), p.completionCommand()}
 }
 
 func (p Program) runCommand(t *target) *cobra.Command {
@@ -79,23 +80,17 @@ func (p Program) runCommand(t *target) *cobra.Command {
 	c := &cobra.Command{Use: "run --host NAME", Short: "be the daemon of a host; guests live on when it ends", Args: commands.NothingMore,
 		Long: "--host NAME is required here: the name that this machine has in the site file.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			site, err := t.load()
-			if err != nil {
-				return err
+			if t.site != "" {
+				return commands.Misuse("run: a daemon does not read a site file; run `bumpless setup %s` once, and omit --site", t.site)
 			}
-			if _, ok := site.Host(t.host); !ok {
-				return commands.Misuse("run: say --host NAME, one of %s", strings.Join(named(site), ", "))
+			if t.host == "" {
+				return commands.Misuse("run: pass --host NAME, the name of this machine in the site")
 			}
 			handler, err := p.logTo(level, format)
 			if err != nil {
 				return err
 			}
-			if silent {
-				for i := range site.Hosts {
-					site.Hosts[i].Console.Device = ""
-				}
-			}
-			return p.Run(c.Context(), t.sitePath(), site, t.host, slog.New(handler))
+			return p.Run(c.Context(), RunOptions{HostFile: t.hostFilePath(), Host: t.host, NoConsole: silent, Log: slog.New(handler)})
 		}}
 	c.Flags().StringVar(&level, "log-level", level, "debug, info, warn or error")
 	c.Flags().StringVar(&format, "log-format", format, "text or json")
@@ -146,14 +141,17 @@ func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if site, err = expandSCD(site, t.source()); err != nil {
+				return err
+			}
 			period, err := p.FailoverDelay(site)
 			if err != nil {
-				return fmt.Errorf("site file %s: %w", t.sitePath(), err)
+				return fmt.Errorf("site file %s: %w", t.source(), err)
 			}
 			notes := stranded(site)
-			checked := map[string]any{"notes": notes, "file": t.sitePath(), "site": site.Site, "hosts": len(site.Hosts), "guests": len(site.Guests), "failover_delay": period, "failover_delay_s": p.WaitingPeriodS(site)}
+			checked := map[string]any{"notes": notes, "file": t.source(), "site": site.Site, "hosts": len(site.Hosts), "guests": len(site.Guests), "failover_delay": period, "failover_delay_s": p.WaitingPeriodS(site)}
 			return v.Answer("check", "check", checked, func() {
-				v.Screen.Printf("%s: site %s, %d hosts, %d guests\n%s\n", t.sitePath(), site.Site, len(site.Hosts), len(site.Guests), period)
+				v.Screen.Printf("%s: site %s, %d hosts, %d guests\n%s\n", t.source(), site.Site, len(site.Hosts), len(site.Guests), period)
 				for _, w := range notes {
 					v.Screen.Printf("note: %s\n", w)
 				}

@@ -93,8 +93,8 @@ func (i *installed) write(text string) {
 func (i *installed) enter(line string) (out, errs string, status int) {
 	var o, e bytes.Buffer
 	p := Program{Version: "1.2.3", In: strings.NewReader("config\n"), Out: &o, Err: &e,
-		Run: func(_ context.Context, _ string, site config.Site, host string, log *slog.Logger) error {
-			i.ran, i.log = site.Site+" "+host, log
+		Run: func(_ context.Context, o RunOptions) error {
+			i.ran, i.log = o.HostFile+" "+o.Host, o.Log
 			return nil
 		},
 		Gateway: func(role string, in io.Reader, out io.Writer) int {
@@ -109,7 +109,6 @@ func (i *installed) enter(line string) (out, errs string, status int) {
 			return "waiting period 10s", nil
 		},
 		WaitingPeriodS: func(config.Site) float64 { return 10.01 },
-		Socket:         func(s config.Site) string { return filepath.Join(s.RunDir, "api.sock") },
 	}
 	status = p.Main(context.Background(), strings.Fields(strings.ReplaceAll(line, "$D", i.dir)))
 	return o.String(), e.String(), status
@@ -194,7 +193,7 @@ func TestASiteFileThatCannotBeReadDoesNotHoldTheCommand(t *testing.T) {
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, verb := range []string{"status", "check", "run"} {
+	for _, verb := range []string{"status", "check", "doctor"} {
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		interrupted, stop := context.WithCancel(context.Background())
 		context.AfterFunc(ctx, stop)
@@ -219,11 +218,11 @@ func TestASiteFileThatCannotBeReadDoesNotHoldTheCommand(t *testing.T) {
 	f.Close()
 }
 
-func TestRunHandsOverSiteHostAndLog(t *testing.T) {
+func TestRunPassesOnTheHostFileTheHostAndTheLog(t *testing.T) {
 	i := install(t)
-	_, errs, status := i.enter("run --site $D/site.yaml --host host-a --log-level debug --log-format json")
-	if status != commands.Done || i.ran != "north host-a" {
-		t.Fatalf("run = %d %q, ran %q; want north host-a", status, errs, i.ran)
+	_, errs, status := i.enter("run --host-file h.yaml --host host-a --log-level debug --log-format json")
+	if status != commands.Done || i.ran != "h.yaml host-a" {
+		t.Fatalf("run = %d %q, ran %q; want h.yaml host-a", status, errs, i.ran)
 	}
 	if !i.log.Enabled(context.Background(), slog.LevelDebug) {
 		t.Error("--log-level debug: debug is not logged")
@@ -232,10 +231,10 @@ func TestRunHandsOverSiteHostAndLog(t *testing.T) {
 		t.Errorf("--log-format json: the log is a %T", i.log.Handler())
 	}
 	for line, want := range map[string]string{
-		"run --site $D/site.yaml":                                "say --host NAME, one of host-a",
-		"run --site $D/site.yaml --host b":                       "say --host NAME, one of host-a",
-		"run --site $D/site.yaml --host host-a --log-level loud": "want debug, info, warn or error",
-		"run --site $D/site.yaml --host host-a --log-format xml": "want text or json",
+		"run":                                   "pass --host NAME",
+		"run --site $D/site.yaml --host host-a": "run `bumpless setup ",
+		"run --host-file h.yaml --host host-a --log-level loud": "want debug, info, warn or error",
+		"run --host-file h.yaml --host host-a --log-format xml": "want text or json",
 	} {
 		if _, errs, status := i.enter(line); status != commands.Misused || !strings.Contains(errs, want) {
 			t.Errorf("%q = %d %q; want 2 and %q", line, status, errs, want)

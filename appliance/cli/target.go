@@ -21,14 +21,15 @@ type target struct {
 	program Program
 	ctx     context.Context // of the command line, which the target is for
 
-	socket, site, host string
-	cert, key, ca      string
+	socket, site, hostFile, host string
+	cert, key, ca                string
 }
 
 func (t *target) addFlags(root *cobra.Command) error {
 	f := root.PersistentFlags()
 	f.StringVar(&t.socket, "socket", "", "talk to the daemon at this unix `path`")
-	f.StringVar(&t.site, "site", "", "the site `file`; default $BUMPLESS_SITE, then "+DefaultSite)
+	f.StringVar(&t.site, "site", "", "a site `file`, on a machine that is not a host of the site; default $BUMPLESS_SITE")
+	f.StringVar(&t.hostFile, "host-file", "", "this host's local `file`; default $BUMPLESS_HOST_FILE, then "+config.DefaultHostFile)
 	f.StringVar(&t.host, "host", "", "talk to the daemon of the host `name` by mutual TLS; default: this host's own, by its socket")
 	f.StringVar(&t.cert, "cert", "", "your certificate's `file`")
 	f.StringVar(&t.key, "key", "", "its key's `file`; default: that of --cert, ending in .key")
@@ -36,13 +37,42 @@ func (t *target) addFlags(root *cobra.Command) error {
 	return root.RegisterFlagCompletionFunc("host", t.hosts)
 }
 
-func (t *target) sitePath() string {
-	return cmp.Or(t.site, os.Getenv("BUMPLESS_SITE"), DefaultSite)
+// sitePath returns the site file that the user has named, or "".
+func (t *target) sitePath() string { return cmp.Or(t.site, os.Getenv("BUMPLESS_SITE")) }
+
+func (t *target) hostFilePath() string {
+	return cmp.Or(t.hostFile, os.Getenv("BUMPLESS_HOST_FILE"), config.DefaultHostFile)
 }
 
-// load reads the site file.
+// source names the origin of what load and local return, for messages.
+func (t *target) source() string { return cmp.Or(t.sitePath(), "this host's saved configuration") }
+
+// load returns the site's configuration without asking a daemon: from the site file if the user has
+// named one, otherwise as this host has saved it.
 func (t *target) load() (config.Site, error) {
-	return terminal.Interruptible(t.ctx, func() (config.Site, error) { return config.Load(t.sitePath()) })
+	return terminal.Interruptible(t.ctx, func() (config.Site, error) {
+		if t.sitePath() != "" {
+			return config.Load(t.sitePath())
+		}
+		local, _, err := config.LoadLocal(t.hostFilePath()) // the daemon raises an alarm for a broken file
+		if err != nil {
+			return config.Site{}, err
+		}
+		saved, err := local.Saved()
+		return saved.Site, err
+	})
+}
+
+// local returns the directories and addresses of the site. Unlike load, it needs no saved configuration,
+// which only root can read.
+func (t *target) local() (config.Local, error) {
+	if site, err := t.load(); err == nil || t.sitePath() != "" {
+		return site.Local(), err
+	}
+	return terminal.Interruptible(t.ctx, func() (config.Local, error) {
+		local, _, err := config.LoadLocal(t.hostFilePath())
+		return local, err
+	})
 }
 
 // open chooses the daemon: --socket, this host's own socket, or --host by TLS.
@@ -53,25 +83,25 @@ func (t *target) open() (api.Backend, error) {
 	if t.socket != "" {
 		return rpc.NewLocalClient(t.socket), nil
 	}
-	site, err := t.load()
+	local, err := t.local()
 	if err != nil {
 		return nil, err
 	}
 	if t.host == "" {
-		return rpc.NewLocalClient(t.program.Socket(site)), nil
+		return rpc.NewLocalClient(local.Socket()), nil
 	}
-	h, ok := site.Host(t.host)
-	if !ok {
-		return nil, commands.Misuse("no host %q in %s, there are %s", t.host, t.sitePath(), strings.Join(named(site), ", "))
-	}
-	return t.at(h)
+	return t.at(t.host)
 }
 
-// at is the client of one host, by TLS.
-func (t *target) at(h config.Host) (*rpc.Client, error) {
-	site, err := t.load()
+// at returns a TLS client for the named host.
+func (t *target) at(host string) (*rpc.Client, error) {
+	site, err := t.local()
 	if err != nil {
 		return nil, err
+	}
+	h, ok := site.Peer(host)
+	if !ok {
+		return nil, commands.Misuse("no host %q in %s, there are %s", host, t.source(), strings.Join(named(site), ", "))
 	}
 	if t.cert == "" {
 		return nil, commands.Misuse("host %s wants your certificate: say --cert FILE (`bumpless pki operator` makes one)", h.Name)
@@ -84,20 +114,20 @@ func (t *target) at(h config.Host) (*rpc.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rpc.NewClient(h.Name, h.Addresses(), h.APIPort, tlsConfig).WithFiles(files.Cert, files.CA), nil
+	return rpc.NewClient(h.Name, h.Addresses, h.APIPort, tlsConfig).WithFiles(files.Cert, files.CA), nil
 }
 
 // hosts completes --host.
 func (t *target) hosts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	site, err := t.load()
+	site, err := t.local()
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return named(site), cobra.ShellCompDirectiveNoFileComp
 }
 
-func named(site config.Site) (list []string) {
-	for _, h := range site.Hosts {
+func named(site config.Local) (list []string) {
+	for _, h := range site.Peers {
 		list = append(list, h.Name)
 	}
 	return list

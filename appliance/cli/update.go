@@ -56,7 +56,7 @@ func (t *target) update(v *verbs, args []string, again bool) (*update.Run, error
 		_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) }) // the last answer tells how it ended
 	}}
 	for _, h := range site.Hosts {
-		if r.Clients[h.Name], err = t.at(h); err != nil {
+		if r.Clients[h.Name], err = t.at(h.Name); err != nil {
 			return nil, err
 		}
 	}

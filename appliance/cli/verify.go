@@ -33,7 +33,7 @@ func (v *verbs) verifyCommand(t *target) *cobra.Command {
 func (v *verbs) verify(t *target, files []string, page string) error {
 	ca := t.ca
 	if ca == "" {
-		site, err := t.load()
+		site, err := t.local()
 		if err != nil {
 			return fmt.Errorf("the site's authority is not known, say --ca FILE: %w", err)
 		}

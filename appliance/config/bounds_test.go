@@ -123,6 +123,7 @@ guests:
         max_time_ms: 1000
         of_partner: false
         rate_per_s: 4000
+        conf_rev: 1
       - {sv: MU01, rate_per_s: 4800}
       - {scd: /etc/bumpless/station.scd, ied: MAIN1}
   - {name: main2, memory_mib: 16, kernel: /k, initrd: /i, mac: 52:54:00:00:01:02, budget_ms: 300, redundancy_group: bay-1}
@@ -160,6 +161,7 @@ health:
     - rule: temperature
       degraded: 80
       failing: 95
+revision: 1
 users:
   - name: alice
     role: ENGINEER
@@ -379,7 +381,9 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].streams[0].goose", text(130), "a reference has at most 129"},
 	{"$.guests[0].streams[0].sv", "MU01", "give each stream an entry of its own"},
 	{"$.guests[0].streams[0].scd", "/etc/station.scd", "give each an entry of its own"},
-	{"$.guests[0].streams[0].scd", "station.scd", "want an absolute path"},
+	{"$.guests[0].streams[0].scd", strings.Repeat("s", 256), "a path of 256 bytes"},
+	{"$.guests[0].streams[0].conf_rev", "4294967296", "want 0 to 4294967295"},
+	{"$.revision", "-1", "want the number that `bumpless config show` printed"},
 	{"$.guests[0].streams[0].ied", "MAIN1", "only with scd"},
 	{"$.guests[0].streams[0].address", "01:0c", "is not an Ethernet address"},
 	{"$.guests[0].streams[0].max_time_ms", "-1", "want 0 to 3600000"},

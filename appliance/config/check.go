@@ -59,7 +59,8 @@ func SiteName(n string) error {
 	return nil
 }
 
-func (c *checker) site(s Site) {
+// local checks the fields that the site file and the host file have in common.
+func (c *checker) local(s Local) {
 	c.must(c.has("$.version"), "$.version", "missing: write 'version: %d'", Version)
 	c.must(!c.has("$.version") || s.Version == Version, "$.version", "%d, this release understands %d", s.Version, Version)
 	err := SiteName(s.Site)
@@ -69,6 +70,11 @@ func (c *checker) site(s Site) {
 	c.path("$.run_dir", s.RunDir, maxPath)
 	c.must(!strings.Contains(s.RunDir, ","), "$.run_dir", "%q has a comma, behind which QEMU would read another option of its sockets", s.RunDir)
 	c.path("$.pki_dir", s.PKIDir, maxPath)
+}
+
+func (c *checker) site(s Site) {
+	c.local(s.Local())
+	c.must(s.Revision >= 0, "$.revision", "%d, want the number that `bumpless config show` printed", s.Revision)
 	if s.Syslog != "" {
 		_, err := netip.ParseAddrPort(s.Syslog)
 		c.must(err == nil, "$.syslog", "%.60q, want ADDRESS:PORT, such as 10.1.0.9:6514", s.Syslog)

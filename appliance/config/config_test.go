@@ -132,9 +132,9 @@ func TestUTF16IsNamed(t *testing.T) {
 	}
 }
 
-func TestAMissingSiteFileSaysHowToNameAnother(t *testing.T) {
-	_, err := Load("none.yaml")
-	if err == nil || !strings.HasSuffix(err.Error(), "no such file or directory: say --site FILE, or set BUMPLESS_SITE") {
+func TestAMissingHostFileNamesTheRemedy(t *testing.T) {
+	_, _, err := LoadLocal("none.yaml")
+	if err == nil || !strings.HasSuffix(err.Error(), "no such file or directory: on a host, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE") {
 		t.Errorf("Load() = %v; want the advice", err)
 	}
 }

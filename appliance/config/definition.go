@@ -2,8 +2,6 @@ package config
 
 import (
 	"errors"
-	"fmt"
-	"reflect"
 	"strings"
 
 	"github.com/goccy/go-yaml"
@@ -17,8 +15,7 @@ func (s Site) ParseGuest(name string, b []byte, others []Guest) (Guest, error) {
 	var g Guest
 	d, err := decode(name, b, &g)
 	if err != nil {
-		markDefinition(err)
-		return Guest{}, err
+		return Guest{}, withKind("definition", err)
 	}
 	s.Guests = append([]Guest{g}, others...)
 	s.guestDefaults(&g, "$", d.has)
@@ -39,54 +36,22 @@ func (s Site) ParseGuest(name string, b []byte, others []Guest) (Guest, error) {
 	}
 	c.guest("$", g, s, seen)
 	if err := errors.Join(c.found...); err != nil {
-		markDefinition(err)
-		return Guest{}, err
+		return Guest{}, withKind("definition", err)
 	}
 	return g, nil
 }
 
-// markDefinition notes in each *Error of err that the file is no site file.
-func markDefinition(err error) {
+// withKind sets the Kind of each *Error in err, and returns err.
+func withKind(kind string, err error) error {
 	if joined, is := err.(interface{ Unwrap() []error }); is {
 		for _, one := range joined.Unwrap() {
-			markDefinition(one)
+			withKind(kind, one)
 		}
 	}
 	if e, is := err.(*Error); is {
-		e.Kind = "definition"
+		e.Kind = kind
 	}
-}
-
-// Definition is the guest as a file that ParseGuest reads. What has no value is left out.
-func (g Guest) Definition() ([]byte, error) {
-	b, err := yaml.MarshalWithOptions(written(reflect.ValueOf(g)), yaml.IndentSequence(true))
-	if err != nil {
-		return nil, fmt.Errorf("write the definition of guest %s: %w", g.Name, err)
-	}
-	return b, nil
-}
-
-// written are the fields of a struct that have a value, in their order.
-func written(v reflect.Value) (fields yaml.MapSlice) {
-	for i := range v.NumField() {
-		f := v.Field(i)
-		if f.IsZero() {
-			continue
-		}
-		if f.Kind() == reflect.Pointer {
-			f = f.Elem()
-		}
-		value := f.Interface()
-		if f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct {
-			list := []yaml.MapSlice{}
-			for j := range f.Len() {
-				list = append(list, written(f.Index(j)))
-			}
-			value = list
-		}
-		fields = append(fields, yaml.MapItem{Key: v.Type().Field(i).Tag.Get("yaml"), Value: value})
-	}
-	return fields
+	return err
 }
 
 // ReadTree reads any YAML document of fields, for files of other programs. Aliases are refused:

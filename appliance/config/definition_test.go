@@ -39,10 +39,7 @@ func TestAGuestsDefinitionIsReadAndWritten(t *testing.T) {
 	if g.Firmware != FirmwareUEFI || g.Disks[0].Bus != BusSATA || g.Disks[1].Bus != BusSATA || len(g.AllPorts()) != 2 || g.AllPorts()[0].Model != ModelE1000e {
 		t.Errorf("ParseGuest() = %+v; want UEFI, SATA and two e1000e for windows", g)
 	}
-	text, err := g.Definition()
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := g.YAML()
 	again, err := s.ParseGuest("again.yaml", text, s.Guests)
 	if err != nil || !reflect.DeepEqual(again, g) {
 		t.Errorf("what Definition() wrote is read as %+v, %v; want %+v\n%s", again, err, g, text)
@@ -118,7 +115,7 @@ func FuzzParseGuest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if _, err := g.Definition(); err != nil {
+		if _, err := decode("written", g.YAML(), &Guest{}); err != nil {
 			t.Errorf("a guest that was read cannot be written: %v", err)
 		}
 	})

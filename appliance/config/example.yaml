@@ -1,4 +1,4 @@
-# A substation with two servers and a witness. The same file is on every host.
+# A substation with two servers and a witness. Pass it to `bumpless setup`, later to `bumpless config apply`.
 version: 1
 site: north-substation
 
@@ -58,7 +58,7 @@ guests:
     redundancy_group: bay-1
     preferred_host: host-a
     # What it publishes, so that main2 is moved only while main1 is able to trip:
-    # streams: [{scd: /etc/bumpless/station.scd, ied: MAIN1}]
+    # streams: [{scd: station.scd, ied: MAIN1}]
   - name: main2
     memory_mib: 2048
     vcpus: 2

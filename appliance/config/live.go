@@ -9,32 +9,11 @@ import (
 
 // Snapshot is one version of the site's configuration as a daemon uses it. Callers must not modify it.
 type Snapshot struct {
-	// Site has the settings, the hosts and the newest definition of every guest.
+	// Site has the settings, the hosts and the newest definition of every guest. Its Revision is 0
+	// until the host has received the configuration from the cluster.
 	Site
-	// Revision is the configuration's revision in the Raft log. It is 0 for the initial configuration
-	// of a host that has not received one from the cluster yet.
-	Revision uint64
 	// Running has, by guest name, the older definition of each guest that was changed while it ran.
 	Running map[string]Guest
-}
-
-// Guest returns the newest definition of the named guest.
-func (s Site) Guest(name string) (Guest, bool) {
-	i := slices.IndexFunc(s.Guests, func(g Guest) bool { return g.Name == name })
-	if i < 0 {
-		return Guest{}, false
-	}
-	return s.Guests[i], true
-}
-
-// Servers returns the names of the hosts that run guests.
-func (s Site) Servers() (names []string) {
-	for _, h := range s.Hosts {
-		if h.Role == Server {
-			names = append(names, h.Name)
-		}
-	}
-	return names
 }
 
 // Instances returns every guest with the definition that its instances have: the older one while a

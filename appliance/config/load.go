@@ -5,9 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"reflect"
 	"strings"
 
@@ -46,18 +43,27 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s: %s", file, e.Line, e.Column, e.Field, e.Problem)
 }
 
+// WithoutPositions removes the file and the position from each *Error in err. Use it for a text that the
+// user has not seen.
+func WithoutPositions(err error) error {
+	var problems []error
+	all := []error{err}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		all = joined.Unwrap()
+	}
+	for _, one := range all {
+		if e, ok := one.(*Error); ok {
+			one = errors.New(strings.TrimPrefix(e.Field+": "+e.Problem, ": "))
+		}
+		problems = append(problems, one)
+	}
+	return errors.Join(problems...)
+}
+
 // Load reads and checks a site file of at most 256 KiB. The error is the first
 // *Error in reading it, or joins every *Error that the checks found.
 func Load(path string) (Site, error) {
-	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return Site{}, fmt.Errorf("read the site file: %w: say --site FILE, or set BUMPLESS_SITE", err)
-	}
-	if err != nil {
-		return Site{}, fmt.Errorf("read the site file: %w", err)
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	b, err := readAtMost(path, maxFile)
 	if err != nil {
 		return Site{}, fmt.Errorf("read the site file: %w", err)
 	}

@@ -1,7 +1,11 @@
-// Package config reads the site file: one YAML document, the same on every
-// host, that says what the substation consists of and what its times are.
+// Package config defines a site's configuration and its file formats.
 //
-// It is decoded strictly. A field that is not known, has the wrong type or is
+// The configuration (Site) is replicated state: the Raft log stores it in canonical YAML. Users read and
+// write it as one site file. Each host has a small host file (Local) with what it needs to reach the
+// cluster, and keeps the last applied configuration on disk (Saved). Live publishes the configuration
+// inside a daemon.
+//
+// A file is decoded strictly. A field that is not known, has the wrong type or is
 // out of range is an error with its line and column; a daemon does not start on
 // a file that it only half understands. Anchors, aliases and tags are not read.
 // A file has at most 256 KiB, with lines of at most 4096 bytes; larger ones are
@@ -21,6 +25,9 @@ const Version = 1
 // Site is the whole file. Every field says its effect, its unit, its default
 // and why that default.
 type Site struct {
+	// Revision of the cluster's configuration that the file is based on. `bumpless config show` prints
+	// it, and `config apply` refuses to change a newer one. Default 0: the file replaces any revision.
+	Revision int `yaml:"revision"`
 	// Version of the format, 1. Required, so that a file is never read by the
 	// rules of another release.
 	Version int `yaml:"version"`

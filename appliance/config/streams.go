@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"math"
 	"net"
 )
 
@@ -15,8 +16,9 @@ type Stream struct {
 	GOOSE string `yaml:"goose"`
 	// SV is the svID of Sampled Values.
 	SV string `yaml:"sv"`
-	// SCD file of the station (also CID or ICD), on every server, and the name of the guest's
-	// IED in it. It is read when the daemon starts, and has at most 32 MB.
+	// SCD is the station's SCL file (also CID or ICD) of at most 32 MB, and IED the guest's name in it.
+	// The command line reads the file on the machine where it runs, and replaces the entry by one for
+	// each stream of that IED. The cluster stores those entries, so no server needs the file.
 	SCD string `yaml:"scd"`
 	IED string `yaml:"ied"`
 	// Address that the stream is sent to; default any. With one the kernel drops what is not
@@ -26,6 +28,9 @@ type Stream struct {
 	// much later. Default 0: timeAllowedToLive counts, which is 3 to 40 s at relays in
 	// service. With SCD it is for streams of which the file does not say it.
 	MaxTimeMs int `yaml:"max_time_ms"`
+	// ConfRev is the configuration revision (confRev) that GOOSE frames must have. Default 0: the value
+	// of the first frame.
+	ConfRev int `yaml:"conf_rev"`
 	// OfPartner: not the guest publishes it, but its partner outside of the site, such as a relay
 	// of its own hardware. The guest is moved only while that is able to trip. Default false.
 	OfPartner bool `yaml:"of_partner"`
@@ -52,7 +57,7 @@ func (c *checker) stream(at string, s Stream) {
 	c.must(len(s.GOOSE) <= maxReference, at+".goose", "%d bytes, a reference has at most %d", len(s.GOOSE), maxReference)
 	c.must(len(s.SV) <= maxReference, at+".sv", "%d bytes, an svID has at most %d", len(s.SV), maxReference)
 	if s.SCD != "" {
-		c.path(at+".scd", s.SCD, maxPath)
+		c.must(len(s.SCD) <= maxPath, at+".scd", "a path of %d bytes, at most %d", len(s.SCD), maxPath)
 		c.must(s.IED != "", at+".ied", "missing: want the name of the guest's IED in the file")
 	}
 	c.must(s.IED == "" || s.SCD != "", at+".ied", "only with scd")
@@ -61,5 +66,6 @@ func (c *checker) stream(at string, s Stream) {
 		c.must(err == nil && len(hw) == 6, at+".address", "%.60q is not an Ethernet address, such as 01:0c:cd:01:00:01", s.Address)
 	}
 	c.between(at+".max_time_ms", s.MaxTimeMs, 0, 3_600_000)
+	c.between(at+".conf_rev", s.ConfRev, 0, math.MaxUint32)
 	c.between(at+".rate_per_s", s.RatePerS, 2, 65535)
 }

@@ -69,10 +69,7 @@ func TestADefinitionUnderXenIsReadAsItIsWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := s.Guests[1].Definition()
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := s.Guests[1].YAML()
 	if _, err := s.ParseGuest("x.yaml", text, nil); err != nil {
 		t.Errorf("the site does not take its own guest: %v\n%s", err, text)
 	}

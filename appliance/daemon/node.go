@@ -75,11 +75,10 @@ type guestDisks struct {
 
 // Options of a daemon.
 type Options struct {
-	Site config.Site
-	// File that Site was read from: an order may need it to be read again.
-	File string
-	Host string
-	Log  *slog.Logger
+	// HostFile is the path of the host's local file.
+	HostFile string
+	Host     string
+	Log      *slog.Logger
 	// Release of this program, for records.
 	Release string
 	// Frontends run beside the daemon and use its API in the same process.
@@ -92,13 +91,16 @@ type Frontend func(ctx context.Context, cfg *config.Live, self string, backend a
 // Run is the daemon; it returns when ctx ends or something it cannot live
 // without fails. Guests live on.
 func Run(ctx context.Context, o Options) error {
-	self, ok := o.Site.Host(o.Host)
-	if !ok {
-		return fmt.Errorf("run host %s: the site file does not name it", o.Host)
+	log := o.Log.With("host", o.Host)
+	alarms := alarm.NewRegistry(o.Host, log)
+	store, err := siteconfig.Open(ctx, siteconfig.Options{HostFile: o.HostFile, Self: o.Host, Fetch: fetchConfig, Alarms: alarms, Log: log})
+	if err != nil {
+		return fmt.Errorf("run host %s: %w", o.Host, err)
 	}
+	site, self := store.Current().Site, store.Host(o.Host)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	n := &Node{config: siteconfig.New(o.Site, o.Log), site: o.Site, self: self, timing: timing(o.Site.Timing), log: o.Log.With("host", self.Name), ctx: ctx, stop: cancel}
+	n := &Node{config: store, site: site, self: self, timing: siteconfig.AgentTiming(site.Timing), log: log, alarms: alarms, ctx: ctx, stop: cancel}
 	if err := n.timing.Validate(); err != nil {
 		return err
 	}
@@ -108,7 +110,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := fencing.LockMemory(); err != nil {
 		n.log.Warn("this host may be late when its memory is short", "error", err)
 	}
-	n.log.Info("start", "site", o.Site.Site, "timing", n.timing.ExplainFailoverDelay())
+	n.log.Info("start", "site", site.Site, "revision", site.Revision, "timing", n.timing.ExplainFailoverDelay())
 	for _, g := range n.site.Guests {
 		if err := n.timing.CoversStop(g.BudgetMs); err != nil {
 			n.log.Warn("this guest cannot be moved", "guest", g.Name, "why", err)
@@ -138,7 +140,6 @@ func (n *Node) build(o Options) error {
 	if err != nil {
 		return err
 	}
-	n.alarms = alarm.NewRegistry(n.self.Name, n.log)
 	if err := instances.CheckHypervisor(n.self); err != nil {
 		return err
 	}
@@ -157,7 +158,7 @@ func (n *Node) build(o Options) error {
 	n.fences.SleepAt = func(ctx context.Context, host string) error { return n.cluster.Peer(host).Sleep(ctx) }
 	n.buildGuests(hypervisor, binary)
 	n.buildRecorder(o)
-	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, FileGuests: n.site.Guests, SiteFile: o.File, Self: n.self.Name, Timing: n.timing,
+	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, Self: n.self.Name, Timing: n.timing,
 		Cert: n.certs.files.Cert, Binary: binary, Cluster: n.cluster, Copies: n.copies, Moves: n.moves, Power: n.fences, Observers: control.Observers{
 			CPUs: &instances.CPUComparison{Host: n.copies}, Alarms: n.alarms, Hardware: monitor.NewHardware(n.site, n.self, n.machine.boot), Heard: n.heard,
 			VCPUs: &monitor.VCPUWait{Copies: n.observed}, Beats: monitor.NewHeartbeats(n.config.Live, n.observed, hypervisor.HeartbeatSocket, func(ctx context.Context) string { return sensors.PTPState(ctx, n.self.HealthFixture) })},

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/stationbus"
 )
@@ -33,16 +34,17 @@ func (n *Node) buildRecorder(o Options) {
 		authority = x509.NewCertPool()
 	}
 	n.recorder = &recorder.Recorder{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Loop: n.loop, Timing: n.timing,
-		Leader: n.raft.Leader, Others: n.cluster.Others, Peer: n.cluster.Peer, Facts: factsOf(n.self.Name, o),
+		Leader: n.raft.Leader, Others: n.cluster.Others, Peer: n.cluster.Peer, Facts: factsOf(n.config.Live, o),
 		Presence: stationbus.NewPresence(n.config.Live, n.self.Name, n.log), Store: store, Signer: signer, Authority: authority}
 }
 
-// factsOf this host's program and site file. They are read once: what is updated counts after
-// a restart.
-func factsOf(host string, o Options) func() audit.Host {
-	return sync.OnceValue(func() audit.Host {
-		return audit.Host{Name: host, Release: o.Release, Program: digest("/proc/self/exe"), SiteFile: digest(o.File)}
-	})
+// factsOf returns a function that describes this host's program and configuration for a signed record.
+func factsOf(cfg *config.Live, o Options) func() audit.Host {
+	program := sync.OnceValue(func() string { return digest("/proc/self/exe") })
+	return func() audit.Host {
+		sum := sha256.Sum256(cfg.Current().YAML())
+		return audit.Host{Name: o.Host, Release: o.Release, Program: program(), SiteFile: hex.EncodeToString(sum[:])}
+	}
 }
 
 // digest of a file, "" when it cannot be read.

@@ -36,6 +36,8 @@ func (n *Node) serve(ctx context.Context, frontends []Frontend) error {
 	wait.Go(func() { n.loop.Run(ctx, n.timing.PetInterval/2, n.watchdog.Beat("loop"), n.do) })
 	wait.Go(func() { n.watchdog.Run(ctx) })
 	wait.Go(func() { n.followLog(ctx) })
+	wait.Go(func() { _ = n.config.Run(ctx) })
+	wait.Go(func() { _ = n.config.Bootstrap(ctx, n.raft) })
 	wait.Go(func() { n.fences.Run(ctx) })
 	if replicated.Role(n.self.Role) == replicated.Server {
 		wait.Go(n.copies.ObserveRegularly)

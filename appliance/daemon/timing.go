@@ -4,19 +4,21 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
-	"bumpless/ha/agent"
+	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/ha/plan"
 )
 
 // FailoverDelay says what the site's waiting period consists of; the error
 // lists each inequality of its times that does not hold. Run checks the same.
 func WaitingPeriod(s config.Site) (string, error) {
-	t := timing(s.Timing)
+	t := siteconfig.AgentTiming(s.Timing)
 	return t.ExplainFailoverDelay(), t.Validate()
 }
 
 // FailoverDelayS is the waiting period in seconds.
-func WaitingPeriodS(s config.Site) float64 { return timing(s.Timing).FailoverDelay().Seconds() }
+func WaitingPeriodS(s config.Site) float64 {
+	return siteconfig.AgentTiming(s.Timing).FailoverDelay().Seconds()
+}
 
 // automation of the site file in the form of plan.
 func automation(a config.Automation) plan.Automation {
@@ -25,12 +27,4 @@ func automation(a config.Automation) plan.Automation {
 		modes[plan.Situation(situation)] = plan.Mode(mode)
 	}
 	return plan.Automation{Modes: modes, RestoreAfter: time.Duration(a.RestoreAfterS) * time.Second, LoadLasts: time.Duration(a.SustainedLoadS) * time.Second, PartnersMayShare: a.PartnersMayShare}
-}
-
-// timing of the site file in the form of ha/agent.
-func timing(t config.Timing) agent.Timing {
-	c := agent.DefaultTiming()
-	c.Lease, c.LeaderLease, c.DriftPPM = config.Ms(t.LeaseMs), config.Ms(t.LeaderLeaseMs), t.ClockDriftPPM
-	c.WatchdogTimeout, c.ResetTime, c.PetInterval = config.Ms(t.WatchdogTimeoutMs), config.Ms(t.ResetTimeMs), config.Ms(t.PetIntervalMs)
-	return c
 }

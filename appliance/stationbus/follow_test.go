@@ -137,7 +137,11 @@ func TestStreamsComeOutOfAnSCLFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list, err := expect(config.Guest{Name: "main2", Streams: []config.Stream{{SCD: file, IED: "MAIN2", RatePerS: 4800}}}, false)
+	g, err := ExpandSCD(config.Guest{Name: "main2", Streams: []config.Stream{{SCD: "station.scd", IED: "MAIN2", RatePerS: 4800}}}, filepath.Dir(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err := expect(g, false)
 	if err != nil || len(list) != 2 {
 		t.Fatalf("expect() = %+v, %v", list, err)
 	}
@@ -146,9 +150,12 @@ func TestStreamsComeOutOfAnSCLFile(t *testing.T) {
 		t.Errorf("expect() = %+v, %+v", trip, samples)
 	}
 	site := config.Site{Guests: []config.Guest{{Name: "main2", Streams: []config.Stream{{SCD: file, IED: "MAIN3"}}}}}
+	if _, err := ExpandSCD(site.Guests[0], ""); err == nil || !strings.Contains(err.Error(), `no IED "MAIN3"; it has MAIN2`) {
+		t.Errorf("ExpandSCD() of an unknown IED = %v; want the IEDs of the file", err)
+	}
 	m := NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler))
-	if why := m.Unable("g", []string{"main2"}); !strings.Contains(why, "main2") || !strings.Contains(why, `no IED "MAIN3"; it has MAIN2`) {
-		t.Errorf("a partner whose file does not have it: %q", why)
+	if why := m.Unable("g", []string{"main2"}); !strings.Contains(why, "main2") || !strings.Contains(why, "not imported") {
+		t.Errorf("Unable() of a partner with unknown streams = %q; want an objection", why)
 	}
 	if why := m.Unable("g", []string{"main1"}); why != "" {
 		t.Errorf("a partner without streams: %q; want no objection", why)

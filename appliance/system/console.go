@@ -122,22 +122,6 @@ func (m *machine) warned(a console.Appliance) console.Appliance {
 // installers are the roles that may change what this machine is.
 var installers = []string{"ENGINEER", "INSTALLER"}
 
-// belongs returns the site and the host that this machine was set up for.
-func belongs() (site config.Site, host config.Host, err error) {
-	c, err := readConfig(configFile)
-	if err != nil {
-		return site, host, err
-	}
-	if site, err = config.Load(siteFile); err != nil {
-		return site, host, err
-	}
-	host, ok := site.Host(c.Name)
-	if !ok {
-		return site, host, fmt.Errorf("the site file has no host %s", c.Name)
-	}
-	return site, host, nil
-}
-
 // plainCommands are for everybody at the console.
 func (m *machine) plainCommands() []console.Command {
 	return []console.Command{
@@ -164,7 +148,7 @@ func (m *machine) setupCommands(p *consolePort, who string) []console.Command {
 		{Use: "lan-a PORT ADDRESS/LENGTH", Short: "the port on LAN A, such as eth0 10.1.0.1/24", Run: setLAN(func(c *machineConfig) *port { return &c.LanA })},
 		{Use: "lan-b PORT ADDRESS/LENGTH", Short: "the port on LAN B", Run: setLAN(func(c *machineConfig) *port { return &c.LanB })},
 		{Use: "bus PORT [PORT] BRIDGE", Short: "the port on the station bus, two for PRP, and bus_bridge of the site file", Run: setBus},
-		{Use: "site", Short: "paste the site file", Text: true, Run: setSite},
+		{Use: "site [force]", Short: "paste the site file as this host's initial configuration", Text: true, Run: setSite},
 		{Use: "ca", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
 		{Use: "csr", Short: "a request for this host's certificate, for `bumpless pki sign`", Run: makeRequest},
 		{Use: "certificate", Short: "paste the certificate that was made of it", Text: true, Run: m.setCertificate},

@@ -61,18 +61,16 @@ func (m *machine) unhealthy(ctx context.Context, trial bool) string {
 	if trial && m.problem != nil { // the version before may be able to open it
 		return "data partition: " + m.problem.Error()
 	}
-	c, err := readConfig(configFile)
-	if err != nil {
+	if _, err := readConfig(configFile); err != nil {
 		return "" // not set up: the console is all there is
 	}
-	site, err := config.Load(siteFile)
+	site, host, err := belongs()
 	if err != nil {
 		return err.Error()
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	s, err := rpc.NewLocalClient(config.SocketPath(site)).Status(ctx)
-	host, _ := site.Host(c.Name)
 	switch {
 	case err != nil:
 		return err.Error()

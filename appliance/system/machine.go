@@ -4,17 +4,15 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"bumpless/appliance/host/passthrough"
+	"bumpless/appliance/config"
 	"bumpless/appliance/system/replace"
 )
 
@@ -23,7 +21,6 @@ import (
 const (
 	dataDir   = "/data"
 	configDir = "/etc/bumpless"
-	siteFile  = configDir + "/site.yaml"
 )
 
 // Machine prepares the host, and runs the daemon once the host belongs to a site.
@@ -93,7 +90,7 @@ type machine struct {
 func (m *machine) runDaemon(ctx context.Context) {
 	c, err := readConfig(configFile)
 	if err == nil {
-		_, err = os.Stat(siteFile)
+		_, _, err = config.LoadLocal(config.DefaultHostFile)
 	}
 	if err != nil {
 		m.log.Info("this host belongs to no site yet: set it up at the console", "missing", err)
@@ -105,17 +102,9 @@ func (m *machine) runDaemon(ctx context.Context) {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	// One that cannot be read is the daemon's to complain about.
-	site, host, _ := belongs()
-	if err := setUpNetworks(c, vlansOf(site, host)); err != nil {
-		m.log.Error("networks", "error", err)
-	}
-	if err := passthrough.Prepare(slices.Sorted(maps.Values(host.Devices))); err != nil {
-		m.log.Error("devices for guests", "error", err)
-	}
-	m.plugIn() // since the start
-	m.followClock(ctx, site.PTP, c.Bus)
-	m.forwardLog(ctx)
+	followSite(ctx, belongs, m.siteSettings(c))
+	m.plugIn()              // since the start
+	_, host, _ := belongs() // if that fails, the daemon asks its peers for the configuration
 	go func() {
 		select {
 		case <-m.changed:
@@ -149,9 +138,8 @@ func (m *machine) plugIn() {
 }
 
 // forwardLog to the site's syslog server, if it has one, until ctx ends.
-func (m *machine) forwardLog(ctx context.Context) {
-	site, host, err := belongs()
-	if err != nil || site.Syslog == "" {
+func (m *machine) forwardLog(ctx context.Context, site config.Site, host config.Host) {
+	if site.Syslog == "" {
 		m.logs.forward(nil)
 		return
 	}

@@ -106,12 +106,12 @@ func placeFor(ctx context.Context, partner *replace.Partner, host config.Host) (
 	if err != nil {
 		return p, "", err
 	}
-	text, err := os.ReadFile(siteFile)
+	site, _, err := belongs()
 	if err != nil {
 		return p, "", err
 	}
 	authority, err := os.ReadFile(configDir + "/pki/ca.crt")
-	p.Site, p.CA = string(text), string(authority)
+	p.Site, p.CA = string(site.YAML()), string(authority)
 	return p, found.lanA[0].Version, err
 }
 
@@ -231,7 +231,7 @@ func (n newcomer) Take(p replace.Place) (string, error) {
 	}
 	n.m.log.Warn("a partner gives this machine its place", "site", site.Site, "host", c.Name)
 	if err := errors.Join(atomicfile.Write(configDir+"/pki/ca.crt", []byte(p.CA), 0o644), writeConfig(configFile, c),
-		atomicfile.Write(siteFile, []byte(p.Site), 0o644)); err != nil {
+		config.Setup(config.DefaultHostFile, site, true)); err != nil {
 		return "", err
 	}
 	return requestFor(c)

@@ -96,19 +96,6 @@ func macOf(name string) (string, error) {
 	return ports[i].HardwareAddr.String(), nil
 }
 
-func setSite(out io.Writer, args []string) error {
-	text := args[len(args)-1]
-	site, err := config.Parse("site.yaml", []byte(text))
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.Write(siteFile, []byte(text), 0o644); err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "site %s: %d hosts, %d guests\n", site.Site, len(site.Hosts), len(site.Guests))
-	return nil
-}
-
 // setPEM stores a certificate; that of this host where no name is given.
 func setPEM(name string) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {

@@ -128,6 +128,9 @@ func (c *Cluster) build() error {
 				return err
 			}
 		}
+		if err := c.SetUp(host); err != nil {
+			return err
+		}
 		if c.options.Off {
 			continue
 		}
@@ -189,11 +192,22 @@ func (c *Cluster) Console(host string) *Terminal { return c.consoles[host] }
 
 const daemonWait = 20 * time.Second
 
+// HostFile is the path of the host file on every host.
+const HostFile = DiskDir + "/host.yaml"
+
+// SetUp runs `bumpless setup` with the site file on a host, as an installer does.
+func (c *Cluster) SetUp(host string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), daemonWait)
+	defer cancel()
+	_, err := c.Bed.Host(host).Exec(ctx, c.options.Binary, "setup", "--force", "--host-file", HostFile, c.SiteFile())
+	return err
+}
+
 // StartDaemon starts a host's daemon.
 func (c *Cluster) StartDaemon(host string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), daemonWait)
 	defer cancel()
-	_, err := c.Bed.Host(host).StartDaemon(ctx, c.options.Binary, "run", "--site", c.SiteFile(), "--host", host)
+	_, err := c.Bed.Host(host).StartDaemon(ctx, c.options.Binary, "run", "--host-file", HostFile, "--host", host)
 	return err
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/rbd"
-	"bumpless/appliance/stationbus"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/appliance/vm/qemu"
@@ -53,9 +52,6 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 			if err := readable(path); err != nil {
 				found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("guest %s: %v", g.Name, err), Impact: "it does not start on this host", Remedy: "copy the file from another server: `scp -p HOST:" + path + " " + path + "`"})
 			}
-		}
-		if err := stationbus.Check(g); err != nil {
-			found = append(found, Finding{Severity: Warning, Summary: err.Error(), Impact: "the guest is not proved able to trip, so that its partners are not moved", Remedy: "correct the file, or guests[].streams in the site file"})
 		}
 		found = append(found, judgeUser(g)...)
 		for _, d := range g.Disks {

@@ -24,17 +24,15 @@ import (
 
 // Backend answers people, at this host's console and through its control API.
 type Backend struct {
-	Ctx        context.Context // ends with the daemon
-	Log        *slog.Logger
-	Loop       *loop.Loop
-	Raft       *raftlog.Log
-	Config     *config.Live
-	FileGuests []config.Guest // the guests of the site file
-	SiteFile   string         // of FileGuests: an order may need it to be read again
-	Self       string         // this host
-	Timing     agent.Timing
-	Cert       string // file of this host's certificate
-	Binary     string // this program, for recordings
+	Ctx    context.Context // ends with the daemon
+	Log    *slog.Logger
+	Loop   *loop.Loop
+	Raft   *raftlog.Log
+	Config *config.Live
+	Self   string // this host
+	Timing agent.Timing
+	Cert   string // file of this host's certificate
+	Binary string // this program, for recordings
 
 	Cluster  *cluster.Member
 	Copies   *instances.Host

@@ -21,74 +21,75 @@ func refuse(code replicated.Code, format string, args ...any) error {
 
 // Guest implements api.Backend.
 func (b *Backend) Guest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
-	if err != nil {
-		return api.Accepted{}, err
-	}
 	switch r.Change {
 	case api.AddGuest, api.EditGuest:
-		return b.defineGuest(ctx, state, by, r)
+		return b.defineGuest(ctx, by, r)
 	case api.ResizeGuest:
-		return b.resizeGuest(ctx, state, by, r)
+		return b.resizeGuest(ctx, by, r)
 	case api.RemoveGuest:
-		return b.removeGuest(ctx, state, by, r)
+		return b.removeGuest(ctx, by, r)
 	case api.UseReplica:
-		return b.useReplica(ctx, state, by, r)
+		return b.useReplica(ctx, by, r)
 	}
 	return api.Accepted{}, refuse(replicated.Malformed, "change %q: want add, edit, resize, remove or use-replica", r.Change)
 }
 
-func (b *Backend) defineGuest(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	if r.Change == api.AddGuest && r.Guest != "" {
-		return api.Accepted{}, refuse(replicated.Malformed, "guest %.80q: a new guest has its name in its definition", r.Guest) // it would hide one whose disks the new one takes
+func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (a api.Accepted, err error) {
+	if r.Change == api.AddGuest && r.Guest != "" { // it would hide a guest whose disks the new one takes
+		return a, refuse(replicated.Malformed, "guest %.80q: a new guest has its name in its definition", r.Guest)
 	}
-	others := b.others(r.Guest)
-	g, err := b.Config.Current().ParseGuest(r.File, []byte(r.Definition), others)
-	if err != nil {
-		return api.Accepted{}, refuse(replicated.Malformed, "%v", err)
-	}
-	if r.Change == api.EditGuest && g.Name != r.Guest {
-		return api.Accepted{}, refuse(replicated.Malformed, "the definition is of guest %s, not of %s: a guest keeps its name", g.Name, r.Guest)
-	}
-	if err := mayGive(by, b.known(r.Guest), g); err != nil {
-		return api.Accepted{}, err
-	}
-	text, err := g.Definition()
-	if err != nil {
-		return api.Accepted{}, err
-	}
-	define := &replicated.DefineGuest{GuestSpec: instances.Registration(g), Definition: string(text), WantRunning: g.Starts() && !r.Off, PrevIndex: r.PrevIndex}
-	if was, inSiteFile := b.inSiteFile(g.Name); inSiteFile {
-		if r.Change == api.AddGuest {
-			return api.Accepted{}, refuse(replicated.AlreadyExists, "guest %s is there already: `bumpless guest edit %s` changes it", g.Name, g.Name)
-		}
-		former, err := was.Definition()
+	edit := func(state replicated.State, site config.Site) (config.Site, error) {
+		g, err := site.ParseGuest(r.File, []byte(r.Definition), site.WithoutGuest(r.Guest).Guests)
 		if err != nil {
-			return api.Accepted{}, err
+			return site, refuse(replicated.Malformed, "%v", err)
 		}
-		define.Former = string(former)
+		was, known := state.Guests[g.Name]
+		switch same := was.Definition == string(g.YAML()); {
+		case r.Change == api.EditGuest && g.Name != r.Guest:
+			return site, refuse(replicated.Malformed, "the definition is of guest %s, not of %s: a guest keeps its name", g.Name, r.Guest)
+		case r.Change == api.EditGuest && !known:
+			return site, refuse(replicated.Stale, "guest %s was removed in the meantime", g.Name)
+		case r.Change == api.EditGuest && !same && r.PrevIndex != was.Defined:
+			return site, refuse(replicated.Stale, "guest %s was changed in the meantime: review it, and repeat your change", g.Name)
+		case r.Change == api.AddGuest && known && !same:
+			return site, refuse(replicated.AlreadyExists, "guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
+		}
+		a.Text = defined(state, r, g, g.Starts() && !r.Off)
+		return site.WithGuest(g), nil
 	}
-	plan, err := b.whoCanRun(ctx, g, define, r.DryRun)
-	if err != nil {
-		return api.Accepted{}, err
-	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), DefineGuest: define}
-	if refused := replicated.Check(state, c).Err(); refused != nil {
-		return api.Accepted{}, cluster.Refusal(refused)
-	}
-	for _, partner := range b.Config.Current().StopNeedlessly(g, others) {
-		plan = append(plan, fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: say when_isolated: run (`bumpless guest edit %s`)", partner, partner))
-	}
-	if kept := b.Config.Current().Move.MarginMs + b.Config.Current().Move.ResumeLatencyMs; g.BudgetMs <= kept {
-		plan = append(plan, fmt.Sprintf("it is not moved within %d ms: %d ms of a budget are kept as move.margin_ms, and %d ms for its resume until moves have measured that: say more than %d",
-			g.BudgetMs, b.Config.Current().Move.MarginMs, b.Config.Current().Move.ResumeLatencyMs, kept))
-	}
-	a := api.Accepted{Text: defined(state, r, g, define.WantRunning), Plan: plan}
-	if r.DryRun {
+	result, err := b.changeConfig(ctx, by, configEdit{apply: edit, stopped: r.Off, dryRun: r.DryRun})
+	if a.Plan = result.Notes; len(result.Changes) == 0 {
+		a.Text = "the guest already has this definition; nothing was changed"
+	} else if r.DryRun {
 		a.Text = "would do so: " + a.Text
-		return a, nil
 	}
-	return a, b.Cluster.Order(ctx, c)
+	return a, err
+}
+
+// admitGuest checks a new or changed guest of the configuration next against the servers. It sets
+// define.DiskHost, and returns notes for the user.
+func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api.Caller, old, next config.Site, define *replicated.DefineGuest, dryRun bool) ([]string, error) {
+	g, _ := next.Guest(define.Name)
+	was, known := old.Guest(g.Name)
+	if err := mayGive(by, was, g); err != nil {
+		return nil, err
+	}
+	ask := api.CheckGuestRequest{Definition: define.Definition, New: !known, DisksPending: dryRun}
+	if len(config.Diff(old.WithoutGuests(), next.WithoutGuests())) > 0 {
+		ask.Site = string(next.YAML())
+	}
+	notes, err := b.whoCanRun(ctx, state, g, define, ask)
+	if err != nil {
+		return nil, err
+	}
+	for _, partner := range next.StopNeedlessly(g, next.WithoutGuest(g.Name).Guests) {
+		notes = append(notes, fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: say when_isolated: run (`bumpless guest edit %s`)", partner, partner))
+	}
+	if kept := next.Move.MarginMs + next.Move.ResumeLatencyMs; g.BudgetMs <= kept {
+		notes = append(notes, fmt.Sprintf("it is not moved within %d ms: %d ms of a budget are kept as move.margin_ms, and %d ms for its resume until moves have measured that: say more than %d",
+			g.BudgetMs, next.Move.MarginMs, next.Move.ResumeLatencyMs, kept))
+	}
+	return notes, nil
 }
 
 // defined says what a new definition does.
@@ -104,33 +105,13 @@ func defined(s replicated.State, r api.GuestRequest, g config.Guest, starts bool
 	return fmt.Sprintf("guest %s is part of the site: `bumpless start %s` starts it", g.Name, g.Name)
 }
 
-// others returns the newest definitions of all guests except one.
-func (b *Backend) others(except string) []config.Guest {
-	return slices.DeleteFunc(slices.Clone(b.Config.Current().Guests), func(g config.Guest) bool { return g.Name == except })
-}
-
-// known returns the newest definition of the named guest, or the zero Guest.
-func (b *Backend) known(name string) config.Guest {
-	g, _ := b.Config.Current().Guest(name)
-	return g
-}
-
-func (b *Backend) inSiteFile(name string) (config.Guest, bool) {
-	i := slices.IndexFunc(b.FileGuests, func(g config.Guest) bool { return g.Name == name })
-	if i < 0 {
-		return config.Guest{}, false
-	}
-	return b.FileGuests[i], true
-}
-
 // whoCanRun asks each server. A guest that none can run is refused. A new guest with local disks
 // begins where their images are. In a dry run those that are yet to be made of images may be missing.
-func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replicated.DefineGuest, dryRun bool) (plan []string, err error) {
+func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest, ask api.CheckGuestRequest) (plan []string, err error) {
 	var able, withDisks, written []string
-	fresh := define.PrevIndex == 0 && define.Former == ""
 	devices := map[string]api.GuestCheck{} // by host
 	for _, host := range b.Config.Current().Servers() {
-		check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: define.Definition, New: fresh, DisksPending: dryRun})
+		check, err := b.checkGuest(ctx, host, ask)
 		if unfit := unfitDisks(host, g.Name, check, define.WantRunning); unfit != nil {
 			return plan, unfit
 		}
@@ -151,7 +132,7 @@ func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replica
 			withDisks = append(withDisks, host)
 			written = append(written, fmt.Sprintf("%s (written to last %s)", host, time.UnixMilli(check.DisksModifiedMs).Format("2006-01-02 15:04:05 MST")))
 		}
-		if lacks := lacksMemory(b.Loop.State(), host, g.Name, g.MemoryMiB); lacks != "" {
+		if lacks := lacksMemory(state, host, g.Name, g.MemoryMiB); lacks != "" {
 			plan = append(plan, lacks+": it is neither started nor moved there until there is room")
 		} else {
 			plan = append(plan, host+" can run it")
@@ -163,11 +144,11 @@ func (b *Backend) whoCanRun(ctx context.Context, g config.Guest, define *replica
 	if len(able) == 0 {
 		return plan, refuse("missing-prerequisite", "no server can run guest %s: %s", g.Name, strings.Join(plan, "; "))
 	}
-	if !define.LocalDisk || !fresh {
+	if !define.LocalDisk || !ask.New {
 		return plan, nil
 	}
 	switch {
-	case len(withDisks) == 0 && dryRun && slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }):
+	case len(withDisks) == 0 && ask.DisksPending && slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }):
 		return append(plan, "its disks are made first"), nil
 	case len(withDisks) == 0:
 		return plan, refuse(replicated.DiskElsewhere, "no server has the images of guest %s's local disks: copy them to one", g.Name)
@@ -211,16 +192,7 @@ func unfitDisks(host, guest string, check api.GuestCheck, starts bool) error {
 // lacks refuses a move to a host that could not run the guest. A host that does not answer is
 // judged by its daemon when the move comes.
 func (b *Backend) lacks(ctx context.Context, host string, g replicated.Guest) error {
-	guests := b.Config.Current().Instances()
-	i := slices.IndexFunc(guests, func(c config.Guest) bool { return c.Name == g.Name })
-	if i < 0 {
-		return nil // the destination refuses a guest that it does not know
-	}
-	text, err := guests[i].Definition()
-	if err != nil {
-		return err
-	}
-	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: string(text)})
+	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: g.Runs()})
 	if err != nil || len(check.Missing) == 0 {
 		return nil
 	}
@@ -236,24 +208,25 @@ func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestR
 	return b.Cluster.Peer(host).CheckGuest(ctx, r)
 }
 
-func (b *Backend) removeGuest(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	if _, is := b.inSiteFile(r.Guest); is {
-		return api.Accepted{}, refuse(replicated.NotAllowed, "guest %s stands in the site file: delete it there on every host, restart their daemons, and order it again", r.Guest)
-	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), RemoveGuest: &replicated.RemoveGuest{Guest: r.Guest}}
-	if refused := replicated.Check(state, c).Err(); refused != nil {
-		return api.Accepted{}, cluster.Refusal(refused)
-	}
-	a := api.Accepted{Text: fmt.Sprintf("guest %s is no part of the site any more; its disks stay", r.Guest)}
+func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+	_, err := b.changeConfig(ctx, by, configEdit{dryRun: r.DryRun, apply: func(_ replicated.State, site config.Site) (config.Site, error) {
+		if _, known := site.Guest(r.Guest); !known {
+			return site, cluster.Refusal(replicated.UnknownGuest(r.Guest))
+		}
+		return site.WithoutGuest(r.Guest), nil
+	}})
 	if r.DryRun {
-		a.Text = fmt.Sprintf("would take guest %s out of the site; its disks stay", r.Guest)
-		return a, nil
+		return api.Accepted{Text: fmt.Sprintf("would take guest %s out of the site; its disks stay", r.Guest)}, err
 	}
-	return a, b.Cluster.Order(ctx, c)
+	return api.Accepted{Text: fmt.Sprintf("guest %s is no part of the site any more; its disks stay", r.Guest)}, err
 }
 
 // useReplica is a person's word that an old copy of a lost guest's disks will do.
-func (b *Backend) useReplica(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), UseReplica: &replicated.UseReplica{Guest: r.Guest}}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
@@ -273,15 +246,5 @@ func (b *Backend) Definition(ctx context.Context, r api.GuestNameRequest) (api.G
 	if !known {
 		return api.GuestDefinition{}, refuse(replicated.Unknown, "no guest is named %q: see `bumpless guests`", r.Guest)
 	}
-	d := api.GuestDefinition{Guest: g.Name, Text: g.Definition, Index: g.Defined, PendingRestart: g.Running != "", DiskHost: g.DiskHost}
-	if d.Text != "" {
-		return d, nil
-	}
-	in, is := b.inSiteFile(g.Name)
-	if !is {
-		return d, refuse(replicated.Unknown, "the site file of host %s does not have guest %s: put the same file on every host", b.Self, g.Name)
-	}
-	text, err := in.Definition()
-	d.Text = string(text)
-	return d, err
+	return api.GuestDefinition{Guest: g.Name, Text: g.Definition, Index: g.Defined, PendingRestart: g.Running != "", DiskHost: g.DiskHost}, nil
 }

@@ -11,7 +11,8 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
-	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
@@ -42,20 +43,33 @@ func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (ap
 	if len(unheard) > 0 || r.Recover {
 		done += fmt.Sprintf(". No guest is started before the waiting period of %v is over", b.Timing.FailoverDelay().Round(time.Second))
 	}
+	// A script's next command needs the first revision of the configuration, which the leader commits.
+	wait, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))
+	defer cancel()
+	for !r.DryRun && b.Loop.State().Config.Revision == 0 && clock.Pause(wait, 10*time.Millisecond) {
+	}
 	return api.Accepted{Text: done}, nil
 }
 
 // Member implements api.Backend.
 func (b *Backend) Member(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by)}
 	text := ""
 	switch r.Change {
 	case api.AddMember:
-		add, err := b.hostOfFile(r.Host)
+		site, err := newestConfig(state)
 		if err != nil {
 			return api.Accepted{}, err
 		}
-		c.AddHost, text = add, "host "+r.Host+" may take part: start its daemon, with a certificate and the site file"
+		add, err := hostToAdd(site, r.Host)
+		if err != nil {
+			return api.Accepted{}, err
+		}
+		c.AddHost, text = add, "host "+r.Host+" can join: give it a certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
 	case api.RemoveMember:
 		if err := b.Raft.MayLeave(r.Host); err != nil { // as the leader will say
 			return api.Accepted{}, &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
@@ -66,13 +80,9 @@ func (b *Backend) Member(ctx context.Context, by api.Caller, r api.MemberRequest
 			return api.Accepted{}, err
 		}
 		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason}
-		text = "the old machine of host " + r.Host + " is given up: start the daemon of the new one, with a certificate of its own and the site file"
+		text = "the old machine of host " + r.Host + " is given up: give the new one its own certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
 	default:
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: fmt.Sprintf("%.60q is no change of a host: want %s, %s or %s", r.Change, api.AddMember, api.RemoveMember, api.ReplaceMember)}
-	}
-	state, err := b.Cluster.StateForOrder(ctx)
-	if err != nil {
-		return api.Accepted{}, err
 	}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
@@ -93,20 +103,16 @@ func (b *Backend) switchedOff(ctx context.Context, host string) error {
 	return nil
 }
 
-// hostOfFile reads the site file again: a host that is added stands in it since a moment ago.
-func (b *Backend) hostOfFile(name string) (*replicated.AddHost, error) {
-	site, err := config.Load(b.SiteFile)
-	if err != nil {
-		return nil, &api.Refusal{Code: "membership", Text: err.Error()}
-	}
+// hostToAdd returns the command that makes a host of the configuration a member.
+func hostToAdd(site config.Site, name string) (*replicated.AddHost, error) {
 	h, ok := site.Host(name)
 	if !ok {
-		var names []string
-		for _, h := range site.Hosts {
-			names = append(names, h.Name)
-		}
-		return nil, &api.Refusal{Code: "membership", Text: fmt.Sprintf("the site file %s of host %s names no host %s, but %s: add it there first", b.SiteFile, b.Self, name, strings.Join(names, ", "))}
+		return nil, &api.Refusal{Code: "membership", Text: fmt.Sprintf("the configuration has no host %s, only %s: add it with `bumpless config edit` first",
+			name, strings.Join(site.HostNames(), ", "))}
 	}
-	return &replicated.AddHost{HostSpec: replicated.HostSpec{Name: h.Name, Role: replicated.Role(h.Role), MemoryMiB: h.MemoryForGuestsMiB, Hypervisor: instances.LogName(h.Hypervisor)},
-		LogAddresses: lan.WithPort(h.ControlAddresses(), h.RaftPort), APIAddresses: lan.WithPort(h.ControlAddresses(), h.APIPort)}, nil
+	return &replicated.AddHost{
+		HostSpec:     siteconfig.HostSpec(h),
+		LogAddresses: lan.WithPort(h.ControlAddresses(), h.RaftPort),
+		APIAddresses: lan.WithPort(h.ControlAddresses(), h.APIPort),
+	}, nil
 }

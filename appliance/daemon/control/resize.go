@@ -13,9 +13,17 @@ import (
 )
 
 // resizeGuest edits the sizes in a guest's definition.
-func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	was := b.known(r.Guest)
-	if was.Name == "" {
+func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	site, err := newestConfig(state)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	was, known := site.Guest(r.Guest)
+	if !known {
 		return api.Accepted{}, cluster.Refusal(replicated.UnknownGuest(r.Guest))
 	}
 	g, changes, err := resized(was, r.Size)
@@ -30,16 +38,13 @@ func (b *Backend) resizeGuest(ctx context.Context, state replicated.State, by ap
 			return api.Accepted{}, err
 		}
 	}
-	text, err := g.Definition()
-	if err != nil {
-		return api.Accepted{}, err
-	}
+	text := g.YAML()
 	for _, host := range neededHosts(state.Guests[g.Name]) {
 		if err := b.lacks(ctx, host, replicated.Guest{GuestSpec: replicated.GuestSpec{Name: g.Name}, Definition: string(text)}); err != nil {
 			return api.Accepted{}, err
 		}
 	}
-	a, err := b.defineGuest(ctx, state, by, api.GuestRequest{Change: api.EditGuest, Guest: g.Name, Definition: string(text),
+	a, err := b.defineGuest(ctx, by, api.GuestRequest{Change: api.EditGuest, Guest: g.Name, Definition: string(text),
 		File: g.Name, PrevIndex: state.Guests[g.Name].Defined, DryRun: r.DryRun})
 	a.Plan = append(changes, a.Plan...)
 	return a, err

@@ -106,7 +106,16 @@ func (h *Host) Capabilities(ctx context.Context) (json.RawMessage, error) {
 
 // CheckGuest implements api.HostBackend.
 func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.GuestCheck, error) {
-	g, err := h.Config.Current().ParseGuest("definition", []byte(r.Definition), nil)
+	site := h.Config.Current().Site
+	if r.Site != "" {
+		proposed, err := config.Parse("proposed configuration", []byte(r.Site))
+		if err != nil {
+			return api.GuestCheck{Missing: []string{err.Error()}}, nil
+		}
+		site = proposed.On(site.Local())
+	}
+	self, _ := site.Host(h.Self)
+	g, err := site.ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
 		return api.GuestCheck{Missing: []string{err.Error()}}, nil
 	}
@@ -114,8 +123,8 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 	if r.DisksPending {
 		asked = foldersOfLater(g)
 	}
-	missing, hasDisks := h.CheckSpec(asked)
-	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, h.specOf(g)
+	missing, hasDisks := h.CheckSpec(site, asked)
+	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, SpecOf(site, self, g)
 	if q, ok := h.Hypervisor.(*qemu.Runner); ok {
 		if can, err := q.Program(ctx); err != nil {
 			check.Missing = append(check.Missing, err.Error())

@@ -82,11 +82,6 @@ func specsOf(s *config.Snapshot, host string) map[string]vm.Spec {
 	return specs
 }
 
-// specOf returns the virtual hardware that g would have on this host now.
-func (h *Host) specOf(g config.Guest) vm.Spec {
-	return SpecOf(h.Config.Current().Site, h.Config.Host(h.Self), g)
-}
-
 // FollowConfig passes the current configuration to the hypervisor. Call it from one goroutine, before
 // the agent acts on the cluster state that contains this configuration.
 func (h *Host) FollowConfig() {
@@ -96,22 +91,23 @@ func (h *Host) FollowConfig() {
 	}
 }
 
-// CheckSpec says what this host lacks to run the guest.
-func (h *Host) CheckSpec(g config.Guest) (missing []string, hasDisks bool) {
-	if here, made := plan.HypervisorName(LogName(h.Config.Host(h.Self).Hypervisor)), plan.HypervisorName(LogName(g.Hypervisor)); here != made {
+// CheckSpec returns what this host lacks to run the guest under the settings of site.
+func (h *Host) CheckSpec(site config.Site, g config.Guest) (missing []string, hasDisks bool) {
+	self, _ := site.Host(h.Self)
+	if here, made := plan.HypervisorName(LogName(self.Hypervisor)), plan.HypervisorName(LogName(g.Hypervisor)); here != made {
 		return []string{fmt.Sprintf("it runs %s, and the guest is made for %s", here, made)}, false
 	}
 	for _, p := range g.AllPorts() {
-		if h.Config.Host(h.Self).BridgeOf(p.Network) == "" {
+		if self.BridgeOf(p.Network) == "" {
 			missing = append(missing, fmt.Sprintf("network %s: name its bridge in hosts[].networks", p.Network))
 		}
 	}
 	for _, device := range g.Devices {
-		if h.Config.Host(h.Self).Devices[device] == "" {
+		if self.Devices[device] == "" {
 			missing = append(missing, fmt.Sprintf("device %s: name its PCI address in hosts[].devices", device))
 		}
 	}
-	more, hasDisks := h.Hypervisor.Missing(h.specOf(g))
+	more, hasDisks := h.Hypervisor.Missing(SpecOf(site, self, g))
 	return append(missing, more...), hasDisks
 }
 

@@ -38,7 +38,7 @@ func TestOfASharedDiskToBeMadeItsFolderMustBeThere(t *testing.T) {
 
 func TestAHostLacksTheOtherHypervisor(t *testing.T) {
 	h := Host{Self: "a", Config: config.NewLive(config.Site{Hosts: []config.Host{{Name: "a", Hypervisor: config.QEMUHypervisor}}})}
-	missing, hasDisks := h.CheckSpec(config.Guest{Name: "g", Hypervisor: config.XenHypervisor})
+	missing, hasDisks := h.CheckSpec(h.Config.Current().Site, config.Guest{Name: "g", Hypervisor: config.XenHypervisor})
 	if hasDisks || len(missing) != 1 || missing[0] != "it runs QEMU, and the guest is made for Xen" {
 		t.Errorf("CheckSpec() of a guest for Xen on a host with QEMU = %q, %v; want that it runs QEMU", missing, hasDisks)
 	}

@@ -1,55 +1,300 @@
-// Package siteconfig is the only reader of the configuration in the Raft log. It parses the
-// configuration once for each change and publishes it as a config.Live, which all other parts of the
-// daemon read or watch.
 package siteconfig
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
+	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
 
-// Store keeps a config.Live up to date with the cluster state.
-type Store struct {
-	*config.Live
-	file  config.Site
-	log   *slog.Logger
-	texts map[string][2]string
+// retryInterval separates attempts to fetch, save or bootstrap the configuration. It is also how often
+// the host file is checked.
+const retryInterval = time.Second
+
+// Options are the dependencies of a Store.
+type Options struct {
+	// HostFile is the path of the host file, and Self the name of this host.
+	HostFile, Self string
+	// Fetch asks another host for the configuration. Open calls it only if this host has none saved.
+	Fetch  func(context.Context, config.Local, config.Peer) (config.Site, error)
+	Alarms *alarm.Registry
+	Log    *slog.Logger
 }
 
-// New returns a Store that starts with site.
-func New(site config.Site, log *slog.Logger) *Store {
-	return &Store{Live: config.NewLive(site), file: site, log: log}
+// Store keeps a config.Live, and its copy on disk, up to date with the cluster state.
+type Store struct {
+	*config.Live
+	o       Options
+	local   config.Local
+	started config.Site
+
+	// followed identifies the last state that Follow has processed.
+	followed version
+
+	mu      sync.Mutex
+	applied config.Saved
+	unsaved bool
+	changed chan struct{} // wakes Run
+}
+
+// version identifies the content of a Snapshot.
+type version struct {
+	logID    string
+	revision uint64
+	running  map[string]string // Guest.Running by name
+}
+
+// Open loads the host file and the last applied configuration. If the host has none, as after the loss
+// of its disk, Open asks the peers until one answers or ctx ends.
+func Open(ctx context.Context, o Options) (*Store, error) {
+	local, _, err := config.LoadLocal(o.HostFile) // Run reports a broken file
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{o: o, local: local, changed: make(chan struct{}, 1)}
+	if s.applied, err = local.Saved(); err != nil {
+		o.Log.Warn("this host has no usable configuration and waits for another host to send it", "error", err)
+		if s.applied.Site, err = s.fetch(ctx); err != nil {
+			return nil, err
+		}
+		s.unsaved = true
+	}
+	s.started = s.applied.Site
+	if _, ok := s.started.Host(o.Self); !ok {
+		return nil, fmt.Errorf("the configuration of site %s has no host %q: pass --host with one of %s, or run "+
+			"`bumpless setup --force` with a site file that has this host", s.started.Site, o.Self, strings.Join(s.started.HostNames(), ", "))
+	}
+	s.Live = config.NewLive(s.started)
+	return s, nil
+}
+
+func (s *Store) fetch(ctx context.Context) (config.Site, error) {
+	for attempt := 0; ; attempt++ {
+		var errs []error
+		for _, p := range s.local.Peers {
+			if p.Name == s.o.Self {
+				continue
+			}
+			site, err := s.o.Fetch(ctx, s.local, p)
+			if err == nil {
+				s.o.Log.Info("received the configuration", "from", p.Name, "revision", site.Revision)
+				return site.On(s.local), nil
+			}
+			errs = append(errs, err)
+		}
+		if len(errs) == 0 {
+			return config.Site{}, errors.New("this host has no configuration and no peer to ask: run `bumpless setup SITE-FILE`")
+		}
+		if attempt%60 == 0 {
+			s.o.Log.Warn("no host sends the configuration; in a new site, run `bumpless setup SITE-FILE`", "error", errors.Join(errs...))
+		}
+		if !clock.Pause(ctx, retryInterval) {
+			return config.Site{}, ctx.Err()
+		}
+	}
+}
+
+// Applied returns the last configuration that this host has applied. Unlike Current, it has the new
+// values of settings that take effect only after a restart of the daemon.
+func (s *Store) Applied() config.Site { return s.saved().Site }
+
+func (s *Store) saved() config.Saved {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.applied
 }
 
 // Follow publishes the configuration of state if it has changed. Call it with each new state, from one
-// goroutine, before anything acts on that state.
+// goroutine, before anything acts on that state. It does not wait for the disk.
 func (s *Store) Follow(state replicated.State) {
-	texts := map[string][2]string{}
+	v := version{logID: state.Site.ID, revision: state.Config.Revision, running: map[string]string{}}
 	for name, g := range state.Guests {
-		if g.Definition != "" {
-			texts[name] = [2]string{g.Definition, g.Running}
+		if g.Running != "" {
+			v.running[name] = g.Running
 		}
 	}
-	if maps.Equal(texts, s.texts) {
+	sameRevision := v.logID == s.followed.logID && v.revision == s.followed.revision
+	if sameRevision && maps.Equal(v.running, s.followed.running) {
 		return
 	}
-	s.texts = texts
-	next := &config.Snapshot{Site: s.file, Running: map[string]config.Guest{}}
-	next.Guests = slices.DeleteFunc(slices.Clone(s.file.Guests), func(g config.Guest) bool { return texts[g.Name][0] != "" })
-	for _, name := range slices.Sorted(maps.Keys(texts)) {
-		g, err := s.file.ParseGuest(name, []byte(texts[name][0]), nil)
-		if err != nil {
-			s.log.Error("cannot read a guest's definition", "guest", name, "error", err)
-			continue
+	s.followed = v
+	if !sameRevision && supersedes(state, s.saved()) {
+		s.apply(state)
+	}
+	s.publish(state)
+}
+
+// supersedes reports whether state has a configuration that is at least as new as the saved one. A
+// daemon that has just started can see older states while it replays its log.
+func supersedes(state replicated.State, saved config.Saved) bool {
+	switch {
+	case state.Config.Revision == 0:
+		return false
+	case state.Site.ID == saved.LogID:
+		return state.Config.Revision >= uint64(saved.Site.Revision)
+	}
+	return !slices.Contains(saved.ReplacedLogs, state.Site.ID)
+}
+
+func (s *Store) apply(state replicated.State) {
+	site, err := Read(state, state.Config.Revision)
+	if err != nil {
+		s.o.Alarms.Set("config/read", api.NewAlarm(api.AlarmConfigNotApplied, api.Subject{}, fmt.Sprintf(
+			"this host cannot read revision %d of the configuration and keeps its previous settings; "+
+				"update this host or run `bumpless config rollback`: %v", state.Config.Revision, err)))
+		return
+	}
+	s.o.Alarms.Set("config/read")
+	site = site.On(s.local)
+	s.mu.Lock()
+	old := s.applied
+	s.applied = config.Saved{Site: site, LogID: state.Site.ID, ReplacedLogs: state.Site.Replaced}
+	s.unsaved = s.unsaved || old.LogID != state.Site.ID || old.Site.Revision != site.Revision
+	s.mu.Unlock()
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+	if old.Site.Revision != site.Revision {
+		s.o.Log.Info("applied the configuration", "revision", site.Revision, "changed_fields", len(config.Diff(old.Site, site)))
+	}
+}
+
+// publish combines the applied settings with the guests' definitions in state. The agent acts on that
+// state, so a guest's instances must never be made from the definition of another revision.
+func (s *Store) publish(state replicated.State) {
+	applied := s.saved()
+	next := &config.Snapshot{Site: applied.Site.KeepStartupSettings(s.started, s.o.Self), Running: map[string]config.Guest{}}
+	inSync := applied.LogID == state.Site.ID && uint64(applied.Site.Revision) == state.Config.Revision
+	if !inSync && state.Config.Revision > 0 {
+		next.Guests = nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(state.Guests)) {
+		g := state.Guests[name]
+		var err error
+		if g.Running != "" {
+			next.Running[name], err = applied.Site.ParseGuest(name, []byte(g.Running), nil)
 		}
-		next.Guests = append(next.Guests, g)
-		if older, err := s.file.ParseGuest(name, []byte(texts[name][1]), nil); err == nil {
-			next.Running[name] = older
+		if !inSync && err == nil {
+			var parsed config.Guest
+			parsed, err = applied.Site.ParseGuest(name, []byte(g.Definition), nil)
+			next.Guests = append(next.Guests, parsed)
+		}
+		if err != nil {
+			s.o.Log.Error("cannot read a guest's definition; this host will not start the guest", "guest", name, "error", err)
+			delete(next.Running, name)
+			next.Guests = slices.DeleteFunc(slices.Clone(next.Guests), func(g config.Guest) bool { return g.Name == name || g.Name == "" })
 		}
 	}
 	s.Set(next)
+
+	var restart []api.Alarm
+	if pending := config.Diff(next.Site.WithoutGuests(), applied.Site.WithoutGuests()); len(pending) > 0 {
+		restart = append(restart, api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, fmt.Sprintf(
+			"the change of %s takes effect when this host's daemon is restarted; restart one daemon at a time, guests keep running",
+			pending[0].Field)))
+	}
+	s.o.Alarms.Set("config/restart", restart...)
+}
+
+// Run saves each applied configuration and checks the host file, until ctx ends. Failures raise alarms.
+func (s *Store) Run(ctx context.Context) error {
+	tick := time.NewTicker(retryInterval)
+	defer tick.Stop()
+	for {
+		s.save()
+		s.checkHostFile()
+		select {
+		case <-ctx.Done():
+			s.save()
+			return nil
+		case <-s.changed:
+		case <-tick.C:
+		}
+	}
+}
+
+func (s *Store) save() {
+	s.mu.Lock()
+	saved, unsaved := s.applied, s.unsaved
+	s.unsaved = false
+	s.mu.Unlock()
+	if !unsaved {
+		return
+	}
+	err := s.local.Save(saved)
+	if err == nil {
+		s.o.Alarms.Set("config/save")
+		return
+	}
+	s.mu.Lock()
+	s.unsaved = true
+	s.mu.Unlock()
+	s.o.Alarms.Set("config/save", api.NewAlarm(api.AlarmConfigNotApplied, api.Subject{}, fmt.Sprintf(
+		"this host uses revision %d of the configuration but cannot save it, and would start with an older one after a reboot; "+
+			"check its disk: %v", saved.Site.Revision, err)))
+}
+
+// checkHostFile reports a broken host file before the next start needs it. The last good copy is the
+// file that this daemon has started with.
+func (s *Store) checkHostFile() {
+	l, problem, err := config.LoadLocal(s.o.HostFile)
+	if problem = errors.Join(problem, err); problem != nil {
+		s.o.Alarms.Set("config/host-file", api.NewAlarm(api.AlarmConfigLocalFile, api.Subject{}, fmt.Sprintf(
+			"the host file is invalid, so the daemon uses its last good copy; guests are not affected; correct the file: %v", problem)))
+		return
+	}
+	s.o.Alarms.Set("config/host-file")
+	if string(l.YAML()) == string(s.local.YAML()) {
+		if err := l.KeepAsLastGood(s.o.HostFile); err != nil {
+			s.o.Log.Debug("cannot update the last good copy of the host file", "error", err)
+		}
+	}
+}
+
+// Raft is the part of the Raft log that Bootstrap uses.
+type Raft interface {
+	State() replicated.State
+	Leader() string
+	Propose(context.Context, replicated.Command) (replicated.Result, error)
+}
+
+// Bootstrap commits this host's configuration as revision 1 if the host leads a cluster that has none. It
+// runs until ctx ends, because a host can become a member of a new log at any time.
+func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
+	const pollInterval = 100 * time.Millisecond
+	for pause := pollInterval; clock.Pause(ctx, pause); {
+		if pause = pollInterval; raft.State().Config.Revision > 0 {
+			pause = retryInterval
+			continue
+		}
+		if raft.Leader() != s.o.Self {
+			continue
+		}
+		c := replicated.Command{
+			Version:   replicated.CommandVersion,
+			By:        replicated.Requester{Name: s.o.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()},
+			SetConfig: Command(config.Site{}, s.Applied()),
+		}
+		c.SetConfig.Comment = "initial configuration"
+		proposal, cancel := context.WithTimeout(ctx, s.started.Timing.Patience(5*time.Second))
+		r, err := raft.Propose(proposal, c)
+		cancel()
+		if err != nil || !r.OK() && r.Code != replicated.Stale { // Stale: the log had not been replayed yet
+			s.o.Log.Warn("cannot commit the initial configuration", "error", errors.Join(err, r.Err()))
+			pause = retryInterval
+		}
+	}
+	return nil
 }

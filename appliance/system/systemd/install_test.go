@@ -35,7 +35,7 @@ func read(t *testing.T, path ...string) string {
 	return string(b)
 }
 
-func TestInstallPutsEachFileInItsPlaceAndKeepsTheSiteFile(t *testing.T) {
+func TestInstallPutsEachFileInItsPlaceAndKeepsTheHostFile(t *testing.T) {
 	folder := install(t, "PREFIX=/opt/bumpless")
 	for path, mode := range map[string]os.FileMode{
 		"opt/bumpless/bin/bumpless":                                  0o755,
@@ -45,7 +45,7 @@ func TestInstallPutsEachFileInItsPlaceAndKeepsTheSiteFile(t *testing.T) {
 		"opt/bumpless/share/bash-completion/completions/bumpless":    0o644,
 		"opt/bumpless/share/zsh/site-functions/_bumpless":            0o644,
 		"opt/bumpless/share/fish/vendor_completions.d/bumpless.fish": 0o644,
-		"etc/bumpless/site.yaml":                                     0o644,
+		"opt/bumpless/share/doc/bumpless/site.example.yaml":          0o644,
 	} {
 		info, err := os.Stat(filepath.Join(folder, path))
 		if err != nil {
@@ -58,13 +58,13 @@ func TestInstallPutsEachFileInItsPlaceAndKeepsTheSiteFile(t *testing.T) {
 	if want := "ExecStart=/opt/bumpless/bin/bumpless run"; !strings.Contains(unit, want) {
 		t.Errorf("the unit has no %q:\n%s", want, unit)
 	}
-	site := filepath.Join(folder, "etc/bumpless/site.yaml")
+	site := filepath.Join(folder, "etc/bumpless/host.yaml")
 	if err := os.WriteFile(site, []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	makeInstall(t, folder)
 	if got := read(t, site); got != "mine" {
-		t.Errorf("a second make install replaced the site file by %q; want it kept", got)
+		t.Errorf("a second make install replaced the host file by %q; want it kept", got)
 	}
 }
 

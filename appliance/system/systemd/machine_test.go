@@ -34,7 +34,8 @@ mount -t sysfs sysfs /sys
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 mount --bind "$INSTALLED/usr/local" /usr/local
 mkdir -p /run/systemd/system/bumpless.service.d
-printf '[Service]\nEnvironment=BUMPLESS_SITE=%s\nStandardError=append:%s/daemon.log\n' "$DIR/site.yaml" "$DIR" >/run/systemd/system/bumpless.service.d/site.conf
+printf '[Service]\nEnvironment=BUMPLESS_HOST_FILE=%s\nStandardError=append:%s/daemon.log\n' "$DIR/host.yaml" "$DIR" >/run/systemd/system/bumpless.service.d/site.conf
+/usr/local/bin/bumpless setup --force --host-file "$DIR/host.yaml" "$DIR/site.yaml"
 ip link set lo up
 ip addr add 10.77.1.1/32 dev lo
 ip link add br-bus type bridge

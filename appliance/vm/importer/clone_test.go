@@ -39,18 +39,13 @@ func TestACloneHasWhatTwoGuestsCanHave(t *testing.T) {
 			t.Errorf("%s: %v", c.what, err)
 			continue
 		}
-		text, err := made.Guest.Definition()
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := made.Guest.YAML()
 		clone, err := site(t).ParseGuest("clone", text, []config.Guest{was})
 		if err != nil {
 			t.Errorf("%s: beside the old guest the site does not take\n%s%v", c.what, text, err)
 			continue
 		}
-		if text, err = clone.Definition(); err != nil {
-			t.Fatal(err)
-		}
+		text = clone.YAML()
 		if got := string(text); !strings.Contains(got, c.has) || c.lacks != "" && strings.Contains(got, c.lacks) || !strings.Contains(fmt.Sprint(made.Notes), c.notes) {
 			t.Errorf("%s: the clone is\n%s%v\nwant %q, not %q, and the note %q", c.what, got, made.Notes, c.has, c.lacks, c.notes)
 		}

@@ -44,10 +44,8 @@ func answer(t testing.TB, file, text string) string {
 	}
 	var out strings.Builder
 	for _, one := range list {
-		b, err := one.Guest.Definition()
-		if err == nil {
-			_, err = o.Site.ParseGuest(file, b, nil)
-		}
+		b := one.Guest.YAML()
+		_, err := o.Site.ParseGuest(file, b, nil)
 		if err != nil {
 			fmt.Fprintf(&out, "the site does not take it: %v\n", err)
 		}

@@ -27,10 +27,7 @@ func Import(name string, text []byte, only string, o Options) ([]Text, error) {
 	}
 	var all []Text
 	for _, one := range list {
-		yaml, err := one.Guest.Definition()
-		if err != nil {
-			return nil, err
-		}
+		yaml := one.Guest.YAML()
 		all = append(all, Text{string(yaml), one.Notes})
 	}
 	return all, nil

@@ -33,12 +33,12 @@ func TestE2ETwoMachinesThatShareOnePortAddressRunOneCopy(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	time.Sleep(2 * time.Second)
 	from := time.Now()
-	if out, err := exec.Command("cp", "-a", filepath.Join(c.Options().Dir, hostA, "state"), filepath.Join(c.Options().Dir, spare, "state")).CombinedOutput(); err != nil {
+	if out, err := exec.Command("cp", "-aT", filepath.Join(c.Options().Dir, hostA, "state"), filepath.Join(c.Options().Dir, spare, "state")).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
 	}
 	// The image has host-a's addresses, too.
 	c.shell(spare, "ip addr flush dev lana; ip addr flush dev lanb; ip addr add "+Address(1, LANA)+"/24 dev lana; ip addr add "+Address(1, LANB)+"/24 dev lanb")
-	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--site", c.SiteFile(), "--host", hostA)
+	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--host-file", HostFile, "--host", hostA)
 	must(t, err)
 	time.Sleep(25 * time.Second)
 	c.undisturbed(1, from)

@@ -30,10 +30,10 @@ func TestE2ETwoMachinesWithOneHostsIdentityRunOneCopy(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	image := filepath.Join(c.Options().Dir, spare, "state")
-	if out, err := exec.Command("cp", "-a", filepath.Join(c.Options().Dir, hostA, "state"), image).CombinedOutput(); err != nil {
+	if out, err := exec.Command("cp", "-aT", filepath.Join(c.Options().Dir, hostA, "state"), image).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
 	}
-	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--site", c.SiteFile(), "--host", hostA)
+	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--host-file", HostFile, "--host", hostA)
 	must(t, err)
 	time.Sleep(30 * time.Second)
 	c.undisturbed(1, from)

@@ -1,12 +1,14 @@
 package image
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 
+	"bumpless/appliance/config"
 	. "bumpless/appliance/testbed/emulator"
 	"bumpless/image/disk"
 )
@@ -35,16 +37,28 @@ func prepared(t *testing.T) *Machine {
 	program(t, "pki", "init", pki, "alone")
 	program(t, "pki", "host", pki, "host-a", "10.77.1.1", "10.77.2.1")
 	const machine = `{"version":1,"name":"host-a","lan_a":{"mac":"%[1]s1","address":"10.77.1.1/24"},"lan_b":{"mac":"%[1]s2","address":"10.77.2.1/24"},"bus":{"mac":"%[1]s3","bridge":"br-bus"}}`
-	for name, text := range map[string]string{"machine.json": fmt.Sprintf(machine, firstMAC[:len(firstMAC)-1]), "site.yaml": alone} {
-		if err := os.WriteFile(filepath.Join(files, "etc", name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	configure(t, files, fmt.Sprintf(machine, firstMAC[:len(firstMAC)-1]), alone)
 	fillData(t, o, files)
 	m := switchOn(t, dir)
 	awaitConsole(t, m, alonePrompt)
 	eventually(t, m, "init", "log begins")
 	return m
+}
+
+// configure writes what the setup console would write into the files of a data partition.
+func configure(t *testing.T, files, machine, siteFile string) {
+	t.Helper()
+	site, err := config.Parse("site.yaml", []byte(siteFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(
+		os.WriteFile(filepath.Join(files, "etc/machine.json"), []byte(machine), 0o600),
+		site.Local().Write(filepath.Join(files, "etc/host.yaml")),
+		config.Saved{Site: site}.Write(filepath.Join(files, site.StateDir)),
+	); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // fillData puts files on the data partition of a machine that is off.

@@ -48,11 +48,7 @@ func startHost(t *testing.T, pki, name string, number int, lans []*LAN) *Machine
 		}
 	}
 	const machine = `{"version":1,"name":"%[1]s","lan_a":{"mac":"%[2]s1","address":"10.77.1.%[3]d/24"},"lan_b":{"mac":"%[2]s2","address":"10.77.2.%[3]d/24"},"bus":{"mac":"%[2]s3","bridge":"br-bus"}}`
-	for file, text := range map[string]string{"machine.json": fmt.Sprintf(machine, name, o.MAC[:len(o.MAC)-1], number), "site.yaml": lostSite} {
-		if err := os.WriteFile(filepath.Join(files, "etc", file), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	configure(t, files, fmt.Sprintf(machine, name, o.MAC[:len(o.MAC)-1], number), lostSite)
 	fillData(t, o, files)
 	return run(t, o)
 }

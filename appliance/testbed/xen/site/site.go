@@ -148,7 +148,7 @@ const (
 	// DaemonLog of a host, in dom0.
 	DaemonLog = "/var/log/bumpless"
 	// Bumpless is how a command begins there.
-	Bumpless = "bumpless --site /etc/bumpless/site.yaml "
+	Bumpless = "bumpless "
 )
 
 func (s *Site) startDaemons(ctx context.Context) error {
@@ -157,7 +157,11 @@ func (s *Site) startDaemons(ctx context.Context) error {
 		return err
 	}
 	defer log.Close()
-	s.witness = (&emulator.Site{LANs: s.lans}).Operator(s.binary, "run", "--site", s.file("witness.yaml"), "--host", witness)
+	hostFile := s.file("witness-host.yaml")
+	if out, err := exec.CommandContext(ctx, s.binary, "setup", "--force", "--host-file", hostFile, s.file("witness.yaml")).CombinedOutput(); err != nil {
+		return fmt.Errorf("set up the witness: %w: %s", err, out)
+	}
+	s.witness = (&emulator.Site{LANs: s.lans}).Operator(s.binary, "run", "--host-file", hostFile, "--host", witness)
 	s.witness.Stdout, s.witness.Stderr = log, log
 	s.witness.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	if err := s.witness.Start(); err != nil {
@@ -185,7 +189,8 @@ mkdir -p /var/lib/bumpless
 mount -t tmpfs -o size=1g tmpfs /var/lib/bumpless # a host with a full disk takes no guests
 chmod 700 /bin/bumpless /etc/bumpless/pki
 chmod 600 /etc/bumpless/pki/*.key
-setsid bumpless run --site /etc/bumpless/site.yaml --host %s >%s 2>&1 </dev/null &`, i+1, i+1, name, DaemonLog))
+bumpless setup --force /etc/bumpless/site.yaml
+setsid bumpless run --host %s >%s 2>&1 </dev/null &`, i+1, i+1, name, DaemonLog))
 		return err
 	})
 }

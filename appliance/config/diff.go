@@ -1,0 +1,105 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Change is one difference between two configurations.
+type Change struct {
+	// Field is the path of the field. List items are named by their name if they have one, otherwise by
+	// their index: guests[main1].disks[0].path.
+	Field string `json:"field"`
+	// Old and New are the values as text; "" if the field is not set. Password hashes are replaced by
+	// Redacted.
+	Old string `json:"old,omitempty"`
+	New string `json:"new,omitempty"`
+}
+
+// String returns the change as one line, which starts with "+" (added), "-" (removed) or "~" (changed).
+func (c Change) String() string {
+	switch {
+	case c.Old == "":
+		return fmt.Sprintf("+ %s: %s", c.Field, c.New)
+	case c.New == "":
+		return fmt.Sprintf("- %s: %s", c.Field, c.Old)
+	}
+	return fmt.Sprintf("~ %s: %s -> %s", c.Field, c.Old, c.New)
+}
+
+// Redacted replaces a password hash for callers that may not read it. It has the form of a hash, so that
+// the configuration still parses, but no password matches it and the cluster refuses to store it.
+var Redacted = fmt.Sprintf("%s:%d:%s:%s", hashScheme, hashRounds, "redacted"+strings.Repeat("A", 14), strings.Repeat("A", 43))
+
+// Redact returns the site without its password hashes.
+func (s Site) Redact() Site {
+	s.Users = slices.Clone(s.Users)
+	for i := range s.Users {
+		s.Users[i].Password = Redacted
+	}
+	return s
+}
+
+// Diff returns the differences between two configurations, sorted by field. It ignores the revision.
+func Diff(from, to Site) (changes []Change) {
+	from.Revision, to.Revision = 0, 0
+	before, after := map[string]string{}, map[string]string{}
+	flatten(reflect.ValueOf(from), "", before)
+	flatten(reflect.ValueOf(to), "", after)
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	for _, field := range slices.Sorted(maps.Keys(all)) {
+		c := Change{Field: field, Old: before[field], New: after[field]}
+		if c.Old == c.New || (c.Old == "" || c.New == "") && (all[field] == "0" || all[field] == "false") {
+			continue // equal, or an unset field of an item that is added or removed
+		}
+		if strings.HasSuffix(field, "].password") {
+			c.Old, c.New = hide(c.Old), hide(c.New)
+		}
+		changes = append(changes, c)
+	}
+	return changes
+}
+
+func hide(secret string) string {
+	if secret == "" {
+		return ""
+	}
+	return "(hidden)"
+}
+
+// flatten stores each scalar below v in fields, by its path.
+func flatten(v reflect.Value, path string, fields map[string]string) {
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			flatten(v.Field(i), strings.TrimPrefix(path+"."+v.Type().Field(i).Tag.Get("yaml"), "."), fields)
+		}
+	case reflect.Map:
+		for key, value := range v.Seq2() {
+			flatten(value, path+"."+key.String(), fields)
+		}
+	case reflect.Slice:
+		if v.Type().Elem().Kind() != reflect.Struct && v.Len() > 0 {
+			fields[path] = fmt.Sprint(v)
+			return
+		}
+		for i := range v.Len() {
+			item := strconv.Itoa(i)
+			if name := v.Index(i).FieldByName("Name"); name.IsValid() {
+				item = name.String()
+			}
+			flatten(v.Index(i), path+"["+item+"]", fields)
+		}
+	case reflect.Pointer:
+		if !v.IsNil() && v.Elem().IsZero() { // autostart, which is true unless it is set to false
+			fields[path] = "no"
+		}
+	default:
+		fields[path] = fmt.Sprint(v)
+	}
+}

@@ -1,0 +1,64 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// KeepStartupSettings returns s with the settings that the daemon of host self reads only at its start,
+// as they were in started: the addresses and ports of the hosts that it knew then, and its own role,
+// hypervisor and watchdog. A running daemon cannot give up its listeners or its watchdog safely. All
+// other settings take effect at once.
+func (s Site) KeepStartupSettings(started Site, self string) Site {
+	s.Hosts = slices.Clone(s.Hosts)
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		old, ok := started.Host(h.Name)
+		if !ok {
+			continue
+		}
+		h.LanA, h.LanB, h.BusAddress, h.RaftPort, h.APIPort = old.LanA, old.LanB, old.BusAddress, old.RaftPort, old.APIPort
+		if h.Name == self {
+			h.Role, h.Hypervisor, h.Watchdog = old.Role, old.Hypervisor, old.Watchdog
+		}
+	}
+	if _, ok := s.Host(self); !ok { // it was removed from the site, and still runs
+		if old, ok := started.Host(self); ok {
+			s.Hosts = append(s.Hosts, old)
+		}
+	}
+	return s
+}
+
+// NeedRestart returns the hosts whose daemons must be restarted for a change from old to s to take effect.
+func (s Site) NeedRestart(old Site) (hosts []string) {
+	for _, h := range s.Hosts {
+		if len(Diff(s.KeepStartupSettings(old, h.Name), s)) > 0 {
+			hosts = append(hosts, h.Name)
+		}
+	}
+	return hosts
+}
+
+// CheckChange returns an error if a running site cannot change from old to s: its name and directories
+// are fixed, and each host for which isMember is true must stay reachable while daemons are restarted one
+// at a time.
+func (s Site) CheckChange(old Site, isMember func(host string) bool) error {
+	var errs []error
+	for _, c := range Diff(Site{Site: old.Site}.On(old.Local()), Site{Site: s.Site}.On(s.Local())) {
+		errs = append(errs, fmt.Errorf("%s cannot change from %s to %s: it is set when the site is installed", c.Field, c.Old, c.New))
+	}
+	for _, h := range s.Hosts {
+		was, known := old.Host(h.Name)
+		if !known || !isMember(h.Name) {
+			continue
+		}
+		keepsAddress := slices.ContainsFunc(h.ControlAddresses(), func(a string) bool { return slices.Contains(was.ControlAddresses(), a) })
+		if !keepsAddress || h.RaftPort != was.RaftPort || h.APIPort != was.APIPort {
+			errs = append(errs, fmt.Errorf("hosts[%[1]s] would be unreachable during the change: keep its ports and change one LAN at a time, "+
+				"or run `bumpless host remove %[1]s` first", h.Name))
+		}
+	}
+	return errors.Join(errs...)
+}

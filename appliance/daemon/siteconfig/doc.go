@@ -1,0 +1,6 @@
+// Package siteconfig is the only reader and writer of the configuration in the Raft log.
+//
+// Read and Command convert between the replicated state and config.Site. A Store parses the
+// configuration once for each change, publishes it as a config.Live for all other parts of the daemon,
+// and saves it on disk, so that the daemon can start without a quorum.
+package siteconfig

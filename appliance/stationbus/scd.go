@@ -1,0 +1,74 @@
+package stationbus
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"bumpless/appliance/config"
+	"bumpless/iec61850/scl"
+)
+
+// samplesPerPeriod converts a stream's rate_per_s to the network frequency, for SCL files that count
+// samples per period: 4000 means 50 Hz, 4800 means 60 Hz.
+const samplesPerPeriod = 80
+
+// ExpandSCD returns g with each stream that refers to an SCL file replaced by the streams that its IED
+// publishes (IEC 61850-6). Relative paths start at dir. The cluster stores only expanded streams.
+func ExpandSCD(g config.Guest, dir string) (config.Guest, error) {
+	var streams []config.Stream
+	for i, s := range g.Streams {
+		if s.SCD == "" {
+			streams = append(streams, s)
+			continue
+		}
+		if !filepath.IsAbs(s.SCD) {
+			s.SCD = filepath.Join(dir, s.SCD)
+		}
+		list, err := published(s)
+		if err != nil {
+			return g, fmt.Errorf("guest %s, streams[%d]: %w", g.Name, i, err)
+		}
+		streams = append(streams, list...)
+	}
+	g.Streams = streams
+	return g, nil
+}
+
+// published reads the streams of ref.IED from the file ref.SCD. The other fields of ref are defaults.
+func published(ref config.Stream) (streams []config.Stream, err error) {
+	f, err := os.Open(ref.SCD)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	blocks, err := scl.Published(f, ref.IED)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", ref.SCD, err)
+	}
+	if blocks = inUse(blocks); len(blocks) == 0 {
+		return nil, fmt.Errorf("%s: IED %s publishes no GOOSE and no Sampled Values", ref.SCD, ref.IED)
+	}
+	for _, b := range blocks {
+		s := config.Stream{OfPartner: ref.OfPartner, RatePerS: ref.RatePerS}
+		if b.Address != nil {
+			s.Address = b.Address.MAC.String()
+		}
+		if b.Kind == scl.SV {
+			s.SV, s.RatePerS = b.ID, cmp.Or(b.RatePerS(ref.RatePerS/samplesPerPeriod), ref.RatePerS)
+		} else {
+			s.GOOSE, s.ConfRev, s.MaxTimeMs = b.Ref, int(b.ConfRev), cmp.Or(int(b.MaxTime.Milliseconds()), ref.MaxTimeMs)
+		}
+		streams = append(streams, s)
+	}
+	return streams, nil
+}
+
+// inUse removes the control blocks that an engineering tool has created and that are not used: those
+// without a data set, and those without an address if others of the IED have one.
+func inUse(blocks []scl.Stream) []scl.Stream {
+	addressed := slices.ContainsFunc(blocks, func(b scl.Stream) bool { return b.Address != nil })
+	return slices.DeleteFunc(blocks, func(b scl.Stream) bool { return b.DatSet == "" || addressed && b.Address == nil })
+}

@@ -1,0 +1,120 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/passthrough"
+)
+
+// followInterval is how often the appliance reads the configuration that its daemon has saved.
+const followInterval = 2 * time.Second
+
+// belongs returns the last applied configuration and this machine's host in it. It fails if the machine
+// has not been set up.
+func belongs() (site config.Site, host config.Host, err error) {
+	c, err := readConfig(configFile)
+	if err != nil {
+		return site, host, err
+	}
+	local, _, err := config.LoadLocal(config.DefaultHostFile) // the daemon reports a broken file
+	if err != nil {
+		return site, host, err
+	}
+	saved, err := local.Saved()
+	if err != nil {
+		return site, host, err
+	}
+	host, ok := saved.Site.Host(c.Name)
+	if !ok {
+		return site, host, fmt.Errorf("the site's configuration has no host %s", c.Name)
+	}
+	return saved.Site, host, nil
+}
+
+// setSite takes a pasted site file as the initial configuration of a new machine.
+func setSite(out io.Writer, args []string) error {
+	site, err := config.Parse("site.yaml", []byte(args[len(args)-1]))
+	if err != nil {
+		return err
+	}
+	if err := config.Setup(config.DefaultHostFile, site, len(args) == 2 && args[0] == "force"); errors.Is(err, config.ErrAlreadyMember) {
+		return fmt.Errorf("%w: change it with `config apply`; `site force` replaces it on this host only", err)
+	} else if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "site %s: %d hosts, %d guests\n", site.Site, len(site.Hosts), len(site.Guests))
+	return nil
+}
+
+// siteSetting is a part of the site's configuration that the appliance implements outside the daemon.
+type siteSetting struct {
+	// value returns the fields that the part depends on.
+	value func(config.Site, config.Host) any
+	// apply puts them into effect. Its context ends when they change.
+	apply func(context.Context, config.Site, config.Host)
+}
+
+func (m *machine) siteSettings(c machineConfig) []siteSetting {
+	return []siteSetting{{
+		value: func(s config.Site, h config.Host) any { return vlansOf(s, h) },
+		apply: func(_ context.Context, s config.Site, h config.Host) {
+			if err := setUpNetworks(c, vlansOf(s, h)); err != nil {
+				m.log.Error("networks", "error", err)
+			}
+		},
+	}, {
+		value: func(_ config.Site, h config.Host) any { return h.Devices },
+		apply: func(_ context.Context, _ config.Site, h config.Host) {
+			if err := passthrough.Prepare(slices.Sorted(maps.Values(h.Devices))); err != nil {
+				m.log.Error("devices for guests", "error", err)
+			}
+		},
+	}, {
+		value: func(s config.Site, _ config.Host) any { return s.PTP },
+		apply: func(ctx context.Context, s config.Site, _ config.Host) { m.followClock(ctx, s.PTP, c.Bus) },
+	}, {
+		value: func(s config.Site, _ config.Host) any { return s.Syslog },
+		apply: m.forwardLog,
+	}}
+}
+
+// followSite applies the settings before it returns. Until ctx ends, it applies each one again when its
+// value changes. load returns the configuration. While load fails, the settings stay as they are; at the
+// start they are applied with zero values, so that a host without a configuration can reach its peers.
+func followSite(ctx context.Context, load func() (config.Site, config.Host, error), settings []siteSetting) {
+	values := make([]any, len(settings))
+	stops := make([]context.CancelFunc, len(settings))
+	update := func(site config.Site, host config.Host) {
+		for i, s := range settings {
+			value := s.value(site, host)
+			if stops[i] != nil {
+				if reflect.DeepEqual(value, values[i]) {
+					continue
+				}
+				stops[i]()
+			}
+			var applied context.Context
+			applied, stops[i] = context.WithCancel(ctx)
+			values[i] = value
+			s.apply(applied, site, host)
+		}
+	}
+	site, host, _ := load()
+	update(site, host)
+	go func() {
+		for clock.Pause(ctx, followInterval) {
+			if site, host, err := load(); err == nil {
+				update(site, host)
+			}
+		}
+	}()
+}

@@ -326,7 +326,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].machine", "pc,usb=on", "is not a machine type"},
 	{"$.guests[0].machine", `""`, "is not a machine type"},
 	{"$.guests[0].cpu", `"a b"`, "is not a CPU model"},
-	{"$.guests[0].cpus", "mine", `"mine", want shared, own or realtime`},
+	{"$.guests[0].cpus", "mine", `"mine", want shared, dedicated or realtime`},
 	{"$.guests[0].cpus", "realtime", "realtime, but server host-b has 0 CPUs for guests alone, and the guest has 2 vCPUs"},
 	{"$.guests[0].huge_pages", "4K", `"4K", want 2M or 1G`},
 	{"$.guests[0].kernel", "vmlinuz", "want an absolute path"},

@@ -31,7 +31,7 @@ type Guest struct {
 	// CPU model; default max with tcg, host with kvm. Servers with different
 	// CPUs need a named model. None under Xen.
 	CPU string `yaml:"cpu"`
-	// CPUs that its vCPUs have of the host's guest_cpus: shared, with other guests; own, one for each
+	// CPUs that its vCPUs have of the host's guest_cpus: shared, with other guests; dedicated, one for each
 	// vCPU; realtime, the same, where nothing but the kernel interrupts them, and with the guest's
 	// memory locked. Default shared.
 	CPUs string `yaml:"cpus"`
@@ -124,9 +124,9 @@ const (
 	Linux   = "linux"
 	Windows = "windows"
 
-	CPUsShared   = "shared"
-	CPUsOwn      = "own"
-	CPUsRealtime = "realtime"
+	CPUsShared    = "shared"
+	CPUsDedicated = "dedicated"
+	CPUsRealtime  = "realtime"
 
 	StationNetwork = "station"
 	ModelVirtio    = "virtio"
@@ -257,7 +257,7 @@ func (c *checker) knownDevices(field string, g Guest, s Site) {
 
 // ownCPUs: each server must have as many as the guest wants for itself.
 func (c *checker) ownCPUs(field string, g Guest, s Site) {
-	c.oneOf(field, g.CPUs, CPUsShared, CPUsOwn, CPUsRealtime)
+	c.oneOf(field, g.CPUs, CPUsShared, CPUsDedicated, CPUsRealtime)
 	if g.CPUs == CPUsShared || g.CPUs == CPUsRealtime && g.Hypervisor == XenHypervisor { // which cannot have them
 		return
 	}

@@ -158,7 +158,7 @@ func (m *machine) setupCommands(p *consolePort, who string) []console.Command {
 		{Use: "unlock KEY", Short: "open the data partition with that key, after the main board was replaced", Run: m.unlock},
 		{Use: "firmware-update", Short: "say this before one: it may change what the TPM goes by when it opens the data", Run: expectChange},
 		{Use: "secure-boot", Short: "let the firmware start nothing but signed releases from now on", Run: enrollKeys},
-		{Use: "reboot", Short: "restart this host", Run: m.whenIdle(func() error { return m.restart(slot.Ordered) })},
+		{Use: "reboot", Short: "restart this host", Run: m.whenIdle(func() error { return m.restart(slot.Requested) })},
 		{Use: "poweroff", Short: "switch this host off", Run: m.whenIdle(powerOff)},
 		{Use: "rescue", Short: "root's shell at this port, once the machine's power button is pressed", Run: m.rescue(p, who)},
 		{Use: "install FILE [retry]", Short: "install a version from the guests' disk, and restart into it", Run: m.installFile},

@@ -65,7 +65,7 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 		return version, err
 	}
 	// The other slot's version is gone from here on: nothing may start it.
-	state.Trial, state.Before, after.Before = "", "", ""
+	state.Trial, state.Previous, after.Previous = "", "", ""
 	if err := efivars.Save(efivars.Dir, state); err != nil {
 		return version, err
 	}
@@ -198,7 +198,7 @@ func versions() string {
 		return err.Error()
 	}
 	text := fmt.Sprintf("running %s, good %s", runningVersion(), s.Good)
-	for _, part := range [][2]string{{"before it", s.Before}, {"on trial", s.Trial}, {"given up", strings.Join(s.Refused, ", ")}, {"the last run ended by", string(s.Ended)}} {
+	for _, part := range [][2]string{{"before it", s.Previous}, {"on trial", s.Trial}, {"given up", strings.Join(s.Refused, ", ")}, {"the last run ended by", string(s.Ended)}} {
 		if part[1] != "" {
 			text += ", " + part[0] + " " + part[1]
 		}

@@ -40,7 +40,7 @@ func (m *machine) factoryReset(_ io.Writer, args []string) error {
 	if err := atomicfile.Write(filepath.Join(dataDir, data.ResetMark), nil, 0o600); err != nil {
 		return err
 	}
-	return m.restart(slot.Ordered)
+	return m.restart(slot.Requested)
 }
 
 // wipeBroken clears a data partition that cannot be mounted, so that the
@@ -53,7 +53,7 @@ func (m *machine) wipeBroken() error {
 	if err := data.Wipe(p.Device); err != nil {
 		return err
 	}
-	return m.restart(slot.Ordered)
+	return m.restart(slot.Requested)
 }
 
 // unlock the data partition of a host whose TPM does not open it.

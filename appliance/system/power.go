@@ -40,7 +40,7 @@ func (m *machine) restartIdle() error {
 	if err := idle("/proc"); err != nil {
 		return err
 	}
-	return m.restart(slot.Ordered)
+	return m.restart(slot.Requested)
 }
 
 // restart the host in order. Why is kept in the firmware's variables.

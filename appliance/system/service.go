@@ -66,7 +66,7 @@ func (s *service) Versions(context.Context) (api.Versions, error) {
 	turn, _ := os.ReadFile(turnFile) // mostly there is none
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return api.Versions{UpdatingTo: string(turn), Running: runningVersion(), Good: state.Good, Previous: state.Before, Trial: state.Trial, Refused: state.Refused,
+	return api.Versions{UpdatingTo: string(turn), Running: runningVersion(), Good: state.Good, Previous: state.Previous, Trial: state.Trial, Refused: state.Refused,
 		Ended: string(state.Ended), Installing: s.installing, Problem: s.problem, Boot: s.boot}, nil
 }
 

@@ -20,10 +20,10 @@ type Capabilities struct {
 	// pages, by how quick xl is on this host; see DevicesMs.
 	SwitchoverMs int      `json:"switchover_ms,omitempty"`
 	Machines     []string `json:"machines"`
-	// Runs is, by guest, the version of the QEMU that it runs under, which an update
+	// GuestVersions is, by guest, the version of the QEMU that it runs under, which an update
 	// of the package leaves as it is; "" where QEMU did not answer. nil from a daemon
 	// of an earlier release.
-	Runs map[string]string `json:"runs"`
+	GuestVersions map[string]string `json:"guest_versions"`
 	// Tested are the records of moves between QEMU's point releases that this host knows.
 	Tested []compat.Record `json:"tested,omitempty"`
 	CPUs   CPUs            `json:"cpus"`
@@ -121,10 +121,10 @@ func machineVersion(machine string) (family string, version int) {
 // Version of the QEMU that a guest of this host runs under. A daemon of an earlier
 // release says that of its binary only.
 func (a Capabilities) Version(guest string) (string, error) {
-	if a.Runs == nil {
+	if a.GuestVersions == nil {
 		return a.QEMUVersion, nil
 	}
-	if v := a.Runs[guest]; v != "" {
+	if v := a.GuestVersions[guest]; v != "" {
 		return v, nil
 	}
 	return "", fmt.Errorf("QEMU of guest %s does not say its version: is the guest there, and does its monitor answer? see `bumpless guests`", guest)

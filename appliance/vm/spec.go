@@ -45,12 +45,12 @@ func (s Spec) FirmwareFiles() []string { return firmware.Files(s.Firmware, s.TPM
 // Processors that a guest's vCPUs have.
 type Processors string
 
-// Shared CPUs are balanced by the kernel. Own ones are one for each vCPU. Realtime ones are so, too,
+// Shared CPUs are balanced by the kernel. Dedicated ones are one for each vCPU. Realtime ones are so, too,
 // and nothing but the kernel's own interrupts a vCPU; the guest's memory stays in RAM.
 const (
-	Shared   Processors = "shared"
-	Own      Processors = "own"
-	Realtime Processors = "realtime"
+	Shared    Processors = "shared"
+	Dedicated Processors = "dedicated"
+	Realtime  Processors = "realtime"
 )
 
 // Actions of a guest's own watchdog, an Intel 6300ESB.
@@ -66,9 +66,9 @@ type Port struct {
 	VLAN   int    // its only one, without a tag for the guest; 0: whatever the bridge passes
 	Model  string // VirtioNet, or E1000e for a system without virtio drivers
 	Vhost  bool   // the kernel carries the frames of a VirtioNet, and not QEMU
-	// StandsIn is the PCI address of the device that this port takes the place of while the guest
+	// StandbyFor is the PCI address of the device that this port takes the place of while the guest
 	// moves: QEMU's net_failover. "" for none.
-	StandsIn string
+	StandbyFor string
 }
 
 // Models of network cards.

@@ -68,8 +68,8 @@ const (
 	isolatedFlag = "isolated"
 )
 
-// Copy as its marks describe it. Whether it lives its hypervisor says.
-func (s *Store) Copy(guest string, epoch uint64) Instance {
+// Instance as its marks describe it. Whether it lives its hypervisor says.
+func (s *Store) Instance(guest string, epoch uint64) Instance {
 	c := Instance{Guest: guest, Epoch: epoch, Dir: s.Dir(guest, epoch)}
 	_, err := os.Lstat(filepath.Join(c.Dir, IncomingFlag))
 	c.Incoming = err == nil

@@ -31,7 +31,7 @@ const (
 const (
 	kindRaft    = 'R' // raft's own RPCs, to a member
 	kindConfirm = 'C' // see confirm.go, to a member
-	kindAsk     = 'A' // see ask.go, to a host by its name
+	kindAsk     = 'A' // see query.go, to a host by its name
 	agreed      = 'Y'
 	refused     = 'N'
 )

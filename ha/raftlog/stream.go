@@ -29,7 +29,7 @@ type stream struct {
 	stop      chan struct{}
 	closing   sync.Once
 	slots     chan struct{}
-	// asked answers questions of other hosts, see ask.go.
+	// asked answers questions of other hosts, see query.go.
 	asked func(peer string, q question) answer
 
 	mu    sync.Mutex

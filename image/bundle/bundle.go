@@ -50,9 +50,9 @@ type Manifest struct {
 	// Security counts up with each release that closes a hole. A host takes no bundle
 	// with a smaller number than its own.
 	Security int `json:"security"`
-	// Least version from which this one can be installed; "" for any.
-	Least string `json:"least,omitempty"`
-	Files []File `json:"files"`
+	// MinVersion version from which this one can be installed; "" for any.
+	MinVersion string `json:"min_version,omitempty"`
+	Files      []File `json:"files"`
 }
 
 // File of a bundle.
@@ -249,8 +249,8 @@ func (m Manifest) Fits(h Host) error {
 		return fmt.Errorf("the bundle is for %.40q, this host is %s", m.Hardware, Hardware)
 	case m.Security < h.Security:
 		return fmt.Errorf("version %s has security level %d, this host has %d: it would open holes that are closed", m.Version, m.Security, h.Security)
-	case m.Least != "" && older(h.Version, m.Least):
-		return fmt.Errorf("version %s can be installed from %s on, this host has %s: install that one first", m.Version, m.Least, h.Version)
+	case m.MinVersion != "" && older(h.Version, m.MinVersion):
+		return fmt.Errorf("version %s can be installed from %s on, this host has %s: install that one first", m.Version, m.MinVersion, h.Version)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func public(keys ...ed25519.PrivateKey) (list []ed25519.PublicKey) {
 func made(t testing.TB, key ed25519.PrivateKey) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	m := Manifest{Version: "1.2.0", Hardware: Hardware, Security: 3, Least: "1.0.0"}
+	m := Manifest{Version: "1.2.0", Hardware: Hardware, Security: 3, MinVersion: "1.0.0"}
 	if err := Write(&b, m, []byte("a kernel"), []byte("a root file system"), key); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestABundleOfAnotherKeyIsRefused(t *testing.T) {
 }
 
 func TestAHostTakesWhatFits(t *testing.T) {
-	m := Manifest{Version: "1.2.0", Hardware: Hardware, Security: 3, Least: "1.0.0"}
+	m := Manifest{Version: "1.2.0", Hardware: Hardware, Security: 3, MinVersion: "1.0.0"}
 	for _, c := range []struct {
 		host Host
 		want string

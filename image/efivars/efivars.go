@@ -61,7 +61,7 @@ func Save(dir string, s slot.State) error {
 		err = write(dir, defaultVariable, text(disk.KernelFile(s.Good)))
 	}
 	once := []byte(nil) // removes the variable
-	if s.Asked && s.Starting != s.Good {
+	if s.BootRequested && s.Starting != s.Good {
 		once = text(disk.KernelFile(s.Starting))
 	}
 	if err == nil {

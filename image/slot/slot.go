@@ -26,7 +26,7 @@ const (
 	Power     End = "power"
 	Watchdog  End = "watchdog"
 	Unhealthy End = "unhealthy" // the health check of a new version
-	Ordered   End = "ordered"
+	Requested End = "requested"
 )
 
 // Bounds of tries. Only a start that is known to have failed counts against a
@@ -42,17 +42,17 @@ const (
 type State struct {
 	// Good was healthy, and starts when nothing else is said. Before was good
 	// before it.
-	Good   string `json:"good"`
-	Before string `json:"before,omitempty"`
+	Good     string `json:"good"`
+	Previous string `json:"previous,omitempty"`
 	// Trial is installed and not healthy yet.
 	Trial string `json:"trial,omitempty"`
 	// Starting was not healthy yet. Asked: the firmware was asked to start it, and it
 	// has not written a word yet.
-	Starting string `json:"starting,omitempty"`
-	Asked    bool   `json:"asked,omitempty"`
+	Starting      string `json:"starting,omitempty"`
+	BootRequested bool   `json:"boot_requested,omitempty"`
 	// Failures and Cuts of Trial, or of Good when there is no trial.
-	Failures int `json:"failures,omitempty"`
-	Cuts     int `json:"cuts,omitempty"`
+	Failures  int `json:"failures,omitempty"`
+	PowerCuts int `json:"power_cuts,omitempty"`
 	// Refused versions were given up. They are not installed again until told.
 	Refused []string `json:"refused,omitempty"`
 	// Ending is how the present run ends, if that is known before: Ordered or
@@ -72,7 +72,7 @@ func (s State) Install(version string, again bool) (State, error) {
 		return s, fmt.Errorf("version %s was tried on this host and given up", version)
 	}
 	s.Refused = slices.DeleteFunc(slices.Clone(s.Refused), func(v string) bool { return v == version })
-	s.Trial, s.Starting, s.Asked, s.Failures, s.Cuts = version, version, true, 0, 0
+	s.Trial, s.Starting, s.BootRequested, s.Failures, s.PowerCuts = version, version, true, 0, 0
 	return s, nil
 }
 
@@ -90,14 +90,14 @@ func (s State) Start(running string, bitten bool) (after State, next string) {
 	if s.Trial != "" {
 		next = s.Trial
 	}
-	s.Starting, s.Asked = next, next != running
+	s.Starting, s.BootRequested = next, next != running
 	return s, next
 }
 
 func (s State) ended(running string, bitten bool) End {
 	switch {
-	case s.Asked && s.Starting == running:
-		return Ordered
+	case s.BootRequested && s.Starting == running:
+		return Requested
 	case s.Ending != "":
 		return s.Ending
 	case bitten:
@@ -110,30 +110,30 @@ func (s State) ended(running string, bitten bool) End {
 // and begins now is none; one that was asked for and left no word was refused by the
 // firmware, or died early.
 func (s *State) count(running string) {
-	if s.Starting == "" || s.Asked && s.Starting == running {
+	if s.Starting == "" || s.BootRequested && s.Starting == running {
 		return
 	}
 	switch s.Ended {
 	case Watchdog, Unhealthy:
 		s.Failures++
 	case Power:
-		s.Cuts++
+		s.PowerCuts++
 	}
 }
 
 // giveUp leaves a version that has failed too often, if there is another one.
 func (s *State) giveUp() {
 	switch {
-	case s.Trial != "" && (s.Failures >= maxFailures || s.Cuts >= maxCuts):
+	case s.Trial != "" && (s.Failures >= maxFailures || s.PowerCuts >= maxCuts):
 		s.refuse(s.Trial)
 		s.Trial = ""
-	case s.Trial == "" && s.Before != "" && s.Failures >= maxGoodFailures:
+	case s.Trial == "" && s.Previous != "" && s.Failures >= maxGoodFailures:
 		s.refuse(s.Good)
-		s.Good, s.Before = s.Before, ""
+		s.Good, s.Previous = s.Previous, ""
 	default:
 		return
 	}
-	s.Failures, s.Cuts = 0, 0
+	s.Failures, s.PowerCuts = 0, 0
 }
 
 func (s *State) refuse(version string) {
@@ -143,7 +143,7 @@ func (s *State) refuse(version string) {
 
 // Suspect tells, before Start, whether the last start of this version did not come to
 // its end. Its root file system is worth a look then.
-func (s State) Suspect(running string) bool { return s.Starting == running && !s.Asked }
+func (s State) Suspect(running string) bool { return s.Starting == running && !s.BootRequested }
 
 // Damaged gives up a version whose files are not what was installed: no further try
 // would help. next is the version to restart into; where there is no other it is the
@@ -151,27 +151,27 @@ func (s State) Suspect(running string) bool { return s.Starting == running && !s
 func (s State) Damaged(running string) (after State, next string) {
 	other := s.Good
 	if running == s.Good {
-		other = s.Before
+		other = s.Previous
 	}
 	if other == "" {
 		return s, running
 	}
 	if running == s.Good {
-		s.Good, s.Before = other, ""
+		s.Good, s.Previous = other, ""
 	}
 	s.refuse(running)
-	s.Trial, s.Starting, s.Asked, s.Failures, s.Cuts = "", other, true, 0, 0
+	s.Trial, s.Starting, s.BootRequested, s.Failures, s.PowerCuts = "", other, true, 0, 0
 	return s, other
 }
 
 // Healthy blesses the version that runs.
 func (s State) Healthy(running string) State {
 	if running != s.Good {
-		s.Before, s.Good = s.Good, running
+		s.Previous, s.Good = s.Good, running
 	}
 	if running == s.Trial {
 		s.Trial = ""
 	}
-	s.Starting, s.Asked, s.Failures, s.Cuts = "", false, 0, 0
+	s.Starting, s.BootRequested, s.Failures, s.PowerCuts = "", false, 0, 0
 	return s
 }

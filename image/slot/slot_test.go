@@ -69,7 +69,7 @@ func TestAHealthyTrialBecomesGood(t *testing.T) {
 		t.Fatalf("started %s; want the trial", got)
 	}
 	h.state = h.state.Healthy("2")
-	if got := h.start(false); got != "2" || h.state.Before != "1" || h.state.Trial != "" {
+	if got := h.start(false); got != "2" || h.state.Previous != "1" || h.state.Trial != "" {
 		t.Errorf("started %s with %+v; want 2, with 1 before it", got, h.state)
 	}
 }
@@ -154,7 +154,7 @@ func TestTheOnlyVersionIsNeverGivenUp(t *testing.T) {
 }
 
 func TestADamagedVersionIsLeftAtOnce(t *testing.T) {
-	s := State{Good: "2", Before: "1", Starting: "2"}
+	s := State{Good: "2", Previous: "1", Starting: "2"}
 	if !s.Suspect("2") || s.Suspect("1") {
 		t.Error("the version whose start did not end is not suspect, or another is")
 	}
@@ -180,7 +180,7 @@ func TestTheLastEndIsKept(t *testing.T) {
 		ending End
 		bitten bool
 		want   End
-	}{{"", false, Power}, {"", true, Watchdog}, {Ordered, false, Ordered}, {Unhealthy, true, Unhealthy}} {
+	}{{"", false, Power}, {"", true, Watchdog}, {Requested, false, Requested}, {Unhealthy, true, Unhealthy}} {
 		s.Ending = c.ending
 		if after, _ := s.Start("1", c.bitten); after.Ended != c.want || after.Ending != "" {
 			t.Errorf("Start(%q, %v) = %+v; want it ended by %s", c.ending, c.bitten, after, c.want)

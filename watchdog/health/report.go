@@ -37,8 +37,8 @@ type Observation struct {
 	Value     float64
 	// Text of a value that is no number, such as "Redundancy Lost". It stays while its cause does.
 	Text string
-	// Shown to people in the place of the value, such as "42 degrees C"; "" for the value.
-	Shown string
+	// DisplayValue to people in the place of the value, such as "42 degrees C"; "" for the value.
+	DisplayValue string
 	// Degraded and Failing are the device's own thresholds; 0: it names none, and the rule's
 	// count.
 	Degraded, Failing float64
@@ -62,18 +62,18 @@ type Finding struct {
 	State     State  `json:"state"`
 	// Rule by which it was judged: a name of Rules, and of the site file's health.thresholds.
 	Rule string `json:"rule"`
-	// What is wrong, or what was measured, in words that stay the same while the cause does.
-	What string `json:"what"`
-	// Shown is the value now, as people read it.
-	Shown string  `json:"shown"`
-	Value float64 `json:"value"`
-	Unit  string  `json:"unit,omitempty"`
+	// Summary is wrong, or what was measured, in words that stay the same while the cause does.
+	Summary string `json:"summary"`
+	// DisplayValue is the value now, as people read it.
+	DisplayValue string  `json:"display_value"`
+	Value        float64 `json:"value"`
+	Unit         string  `json:"unit,omitempty"`
 	// Threshold that makes the state, 0 for none.
 	Threshold float64 `json:"threshold,omitempty"`
 	// Since when the state has been so.
 	Since time.Time `json:"since"`
-	// Advice says what a person should do.
-	Advice string `json:"advice,omitempty"`
+	// Remedy says what a person should do.
+	Remedy string `json:"remedy,omitempty"`
 	// Cause that other hosts of the site may share, such as "heat"; "" for one of this host alone.
 	Cause string `json:"cause,omitempty"`
 }
@@ -96,8 +96,8 @@ type Report struct {
 	State State `json:"state"`
 	// Findings that are not ok, the worst first.
 	Findings []Finding `json:"findings"`
-	// Fine are the components that are ok.
-	Fine    []Finding      `json:"fine"`
+	// Healthy are the components that are ok.
+	Healthy []Finding      `json:"healthy"`
 	Sources []SourceStatus `json:"sources"`
 }
 
@@ -106,11 +106,11 @@ func report(all []Finding, sources []SourceStatus) Report {
 	slices.SortStableFunc(all, func(a, b Finding) int {
 		return cmp.Or(slices.Index(States, b.State)-slices.Index(States, a.State), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Component, b.Component), cmp.Compare(a.Rule, b.Rule))
 	})
-	r := Report{State: OK, Findings: []Finding{}, Fine: []Finding{}, Sources: sources}
+	r := Report{State: OK, Findings: []Finding{}, Healthy: []Finding{}, Sources: sources}
 	for _, f := range all {
 		r.State = Worse(r.State, f.State)
 		if f.State == OK {
-			r.Fine = append(r.Fine, f)
+			r.Healthy = append(r.Healthy, f)
 		} else {
 			r.Findings = append(r.Findings, f)
 		}

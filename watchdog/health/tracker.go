@@ -135,18 +135,18 @@ func (s *track) observe(o Observation, wellAfter time.Duration, now time.Time) {
 
 func (s *track) describe(o Observation, value, threshold float64) {
 	r, f := s.rule, &s.finding
-	f.Value, f.Unit, f.Threshold, f.Cause, f.Advice = value, r.Unit, threshold, r.Cause, ""
-	f.Shown = cmp.Or(o.Shown, r.amount(value))
+	f.Value, f.Unit, f.Threshold, f.Cause, f.Remedy = value, r.Unit, threshold, r.Cause, ""
+	f.DisplayValue = cmp.Or(o.DisplayValue, r.amount(value))
 	if r.Window > 0 {
-		f.Shown += fmt.Sprintf(" in %g h, %g in all", r.Window.Hours(), o.Value)
+		f.DisplayValue += fmt.Sprintf(" in %g h, %g in all", r.Window.Hours(), o.Value)
 	}
 	name := strings.ReplaceAll(r.Name, "_", " ")
-	if f.What = cmp.Or(o.Text, name); f.State == OK {
+	if f.Summary = cmp.Or(o.Text, name); f.State == OK {
 		return
 	}
-	f.Advice = r.Advice
+	f.Remedy = r.Advice
 	if o.Text == "" {
-		f.What = name + " " + r.reached(threshold)
+		f.Summary = name + " " + r.reached(threshold)
 	}
 }
 
@@ -160,7 +160,7 @@ func (s *track) become(state State, now time.Time) {
 func (s *track) unknown(what, shown string, now time.Time) {
 	if s.finding.State == OK || s.finding.State == Unknown {
 		s.become(Unknown, now)
-		s.finding.What, s.finding.Shown = what, shown
+		s.finding.Summary, s.finding.DisplayValue = what, shown
 	}
 }
 

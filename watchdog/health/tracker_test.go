@@ -112,8 +112,8 @@ func TestWhatIsWrongIsSaidInTheSameWordsEachTime(t *testing.T) {
 		t.Fatalf("findings %+v, then %+v; want the CPU and the BMC", first.Findings, second.Findings)
 	}
 	for i, f := range second.Findings {
-		if was := first.Findings[i]; f.What != was.What || f.Shown == was.Shown {
-			t.Errorf("%q (now %s), then %q (now %s); want the same words, and the new value", was.What, was.Shown, f.What, f.Shown)
+		if was := first.Findings[i]; f.Summary != was.Summary || f.DisplayValue == was.DisplayValue {
+			t.Errorf("%q (now %s), then %q (now %s); want the same words, and the new value", was.Summary, was.DisplayValue, f.Summary, f.DisplayValue)
 		}
 	}
 }

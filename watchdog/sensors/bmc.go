@@ -84,7 +84,7 @@ func (b *remoteBMC) Read(ctx context.Context) (_ []health.Observation, err error
 
 func judgeBMC(sensors []fence.Sensor) (list []health.Observation) {
 	for _, s := range sensors {
-		o := health.Observation{Rule: "bmc_sensor", Component: s.Name, Value: float64(s.Severity), Text: s.State, Shown: s.State}
+		o := health.Observation{Rule: "bmc_sensor", Component: s.Name, Value: float64(s.Severity), Text: s.State, DisplayValue: s.State}
 		if s.Kind == fence.SensorTemperature {
 			o.Rule, o.Text = "bmc_temperature", severities[min(max(0, s.Severity), len(severities)-1)]
 		}

@@ -96,7 +96,7 @@ func (l nvmeLog) observations() []health.Observation {
 
 // condition is 1 with its text, or 0 without.
 func condition(rule, component, text string) health.Observation {
-	o := health.Observation{Rule: rule, Component: component, Text: text, Shown: cmp.Or(text, "fine")}
+	o := health.Observation{Rule: rule, Component: component, Text: text, DisplayValue: cmp.Or(text, "fine")}
 	if text != "" {
 		o.Value = 1
 	}

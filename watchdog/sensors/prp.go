@@ -74,10 +74,10 @@ func (l *links) prpNodesOf(use, dir string) (list []health.Observation) {
 			continue
 		}
 		slices.Sort(lost)
-		o := health.Observation{Rule: "prp_nodes", Component: use + " leg (" + leg + ")", Value: float64(100 * len(lost) / all), Shown: fmt.Sprintf("hears %d of %d nodes", all-len(lost), all)}
+		o := health.Observation{Rule: "prp_nodes", Component: use + " leg (" + leg + ")", Value: float64(100 * len(lost) / all), DisplayValue: fmt.Sprintf("hears %d of %d nodes", all-len(lost), all)}
 		if len(lost) > 0 {
 			o.Text = "it does not hear nodes that the other leg hears"
-			o.Shown += ", not " + strings.Join(lost[:min(len(lost), named)], ", ")
+			o.DisplayValue += ", not " + strings.Join(lost[:min(len(lost), named)], ", ")
 		}
 		list = append(list, o)
 	}

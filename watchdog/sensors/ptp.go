@@ -151,7 +151,7 @@ func parsePTP(b []byte) (s ptpStatus, err error) {
 // that has gone.
 func (s ptpStatus) observations() []health.Observation {
 	if !s.grandmaster {
-		return []health.Observation{condition("ptp_source", "ptp4l", "no grandmaster"), {Rule: "ptp_offset", Component: "ptp4l", Shown: "not known without a grandmaster"}}
+		return []health.Observation{condition("ptp_source", "ptp4l", "no grandmaster"), {Rule: "ptp_offset", Component: "ptp4l", DisplayValue: "not known without a grandmaster"}}
 	}
 	return []health.Observation{condition("ptp_source", "ptp4l", ""), {Rule: "ptp_offset", Component: "ptp4l", Value: math.Abs(float64(s.offset))}}
 }

@@ -21,14 +21,14 @@ func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
 		fmt.Fprintf(w, ": %s\n", h.Reason)
 		return
 	}
-	fmt.Fprintf(w, "; values that are fine: %d\n", len(h.Fine))
+	fmt.Fprintf(w, "; values that are fine: %d\n", len(h.Healthy))
 	for _, f := range h.Findings {
 		printFinding(w, f)
 	}
 	if all {
 		rows := [][]string{}
-		for _, f := range h.Fine {
-			rows = append(rows, []string{"  ok", f.Source, f.Component, strings.ReplaceAll(f.Rule, "_", " "), f.Shown})
+		for _, f := range h.Healthy {
+			rows = append(rows, []string{"  ok", f.Source, f.Component, strings.ReplaceAll(f.Rule, "_", " "), f.DisplayValue})
 		}
 		Table(w, rows)
 	}
@@ -38,16 +38,16 @@ func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
 }
 
 func printFinding(w io.Writer, f health.Finding) {
-	fmt.Fprintf(w, "  %-9s %s: %s", f.State, f.Component, f.What)
-	if f.Shown != "" && f.Shown != f.What {
-		fmt.Fprintf(w, " (now %s)", f.Shown)
+	fmt.Fprintf(w, "  %-9s %s: %s", f.State, f.Component, f.Summary)
+	if f.DisplayValue != "" && f.DisplayValue != f.Summary {
+		fmt.Fprintf(w, " (now %s)", f.DisplayValue)
 	}
 	if since := time.Since(f.Since); since >= time.Second {
 		fmt.Fprintf(w, ", for %v", since.Round(time.Second))
 	}
 	fmt.Fprintln(w)
-	if f.Advice != "" {
-		fmt.Fprintf(w, "  %-9s do: %s\n", "", f.Advice)
+	if f.Remedy != "" {
+		fmt.Fprintf(w, "  %-9s do: %s\n", "", f.Remedy)
 	}
 }
 

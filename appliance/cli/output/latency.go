@@ -16,7 +16,7 @@ func PrintLatency(s *Screen, list []latency.CPU) {
 			continue
 		}
 		us := func(n int) string { return strconv.Itoa(n) + " µs" }
-		rows = append(rows, []string{strconv.Itoa(c.CPU), strconv.Itoa(c.Wakes), us(c.MedianUs), us(c.P999Us), us(c.MaxUs)})
+		rows = append(rows, []string{strconv.Itoa(c.CPU), strconv.Itoa(c.Samples), us(c.MedianUs), us(c.P999Us), us(c.MaxUs)})
 		late = late || c.MaxUs > latency.VendorsUs
 	}
 	if len(rows) > 1 {

@@ -56,5 +56,5 @@ func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
 }
 
 func unknownHealth(host, why string) api.HostHealth {
-	return api.HostHealth{Host: host, Reason: why, Report: health.Report{State: health.Unknown, Findings: []health.Finding{}, Fine: []health.Finding{}, Sources: []health.SourceStatus{}}}
+	return api.HostHealth{Host: host, Reason: why, Report: health.Report{State: health.Unknown, Findings: []health.Finding{}, Healthy: []health.Finding{}, Sources: []health.SourceStatus{}}}
 }

@@ -17,7 +17,7 @@ import (
 func twoHosts() map[string]instances.Capabilities {
 	started := map[string]string{"prot1": "max", "prot2": "max"}
 	cpus := vm.CPUs{Started: started, Flags: map[string][]string{"max": {"avx", "sse2"}}, Models: map[string]int{"Penryn": 50, "Haswell": 90}}
-	can := vm.Capabilities{CPUs: cpus, QEMUVersion: "10.0.2", Machines: []string{"q35"}, FreeMiB: 1000, Runs: map[string]string{"prot1": "10.0.2", "prot2": "10.0.2"}}
+	can := vm.Capabilities{CPUs: cpus, QEMUVersion: "10.0.2", Machines: []string{"q35"}, FreeMiB: 1000, GuestVersions: map[string]string{"prot1": "10.0.2", "prot2": "10.0.2"}}
 	return map[string]instances.Capabilities{"host-a": {Capabilities: can}, "host-b": {Capabilities: can, ResumeLatencyMs: map[string]int{"prot1": 90}}}
 }
 

@@ -11,8 +11,8 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// Deserted is a drill whose conductor was lost before its end.
-type Deserted struct {
+// Orphaned is a drill whose conductor was lost before its end.
+type Orphaned struct {
 	Kind, Target string
 	By           api.Caller // who ordered it
 	BeganMs      int64      // since 1970, by the clock of the host that began it
@@ -27,7 +27,7 @@ const (
 
 // End a deserted drill: put back what it took away, and write its record. Guests stay where they
 // run: nobody knows any more where the drill found them.
-func (l Deserted) End(ctx context.Context, s Site) error {
+func (l Orphaned) End(ctx context.Context, s Site) error {
 	d := &drill{Site: s, by: l.By, tell: func(api.DrillLine) {}}
 	d.step("host %s, which conducted the drill, was lost: another daemon ends it", l.Conductor)
 	began := clock.Now() - time.Since(time.UnixMilli(l.BeganMs))
@@ -61,7 +61,7 @@ func (l Deserted) End(ctx context.Context, s Site) error {
 }
 
 // putBack what does not come back by itself: a host that was switched off.
-func (d *drill) putBack(ctx context.Context, l Deserted) error {
+func (d *drill) putBack(ctx context.Context, l Orphaned) error {
 	if l.Kind == "power" {
 		if err := d.switchOn(ctx, l.Target); err != nil {
 			return err

@@ -27,7 +27,7 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 		}
 	}
 	for _, p := range g.AllPorts() {
-		spec.Ports = append(spec.Ports, vm.Port{MAC: p.MAC, Bridge: self.BridgeOf(p.Network), VLAN: p.VLAN, Model: p.Model, Vhost: p.Vhost, StandsIn: self.Devices[p.StandbyFor]})
+		spec.Ports = append(spec.Ports, vm.Port{MAC: p.MAC, Bridge: self.BridgeOf(p.Network), VLAN: p.VLAN, Model: p.Model, Vhost: p.Vhost, StandbyFor: self.Devices[p.StandbyFor]})
 	}
 	return spec
 }

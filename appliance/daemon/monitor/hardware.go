@@ -60,7 +60,7 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 			Component: f.Component,
 			State:     plan.HealthState(f.State),
 			Cause:     f.Cause,
-			Text:      f.Component + ": " + f.What,
+			Text:      f.Component + ": " + f.Summary,
 		}
 		facts.Findings = append(facts.Findings, finding)
 		a := api.HardwareAlarm(h.host, finding)

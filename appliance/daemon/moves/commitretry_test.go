@@ -195,8 +195,8 @@ func TestACopyThatAMoveHasBroughtIsNotWaitedFor(t *testing.T) {
 	}
 	a.loaded(t)
 	a.AbortMove(agent.AbortMove{Move: "g-2", Why: "the destination's copy is no longer wanted"})
-	if r := a.result(t); r.Outcome != replicated.Moved || store.Copy("g", 2).Incoming {
-		t.Errorf("the agent is told %+v, and the copy counts as incoming: %v; want moved, and not", r, store.Copy("g", 2).Incoming)
+	if r := a.result(t); r.Outcome != replicated.Moved || store.Instance("g", 2).Incoming {
+		t.Errorf("the agent is told %+v, and the copy counts as incoming: %v; want moved, and not", r, store.Instance("g", 2).Incoming)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 // CPU is what was measured on one.
 type CPU struct {
 	CPU      int `json:"cpu"`
-	Wakes    int `json:"wakes"`
+	Samples  int `json:"samples"`
 	MedianUs int `json:"median_us"`
 	P999Us   int `json:"p99_9_us"` // 99.9 % were not later
 	MaxUs    int `json:"max_us"`
@@ -104,7 +104,7 @@ func (h *histogram) summary(cpu int, err error) CPU {
 	for _, n := range h.us {
 		all += n
 	}
-	return CPU{CPU: cpu, Wakes: all, MedianUs: h.within(0.5, all), P999Us: h.within(0.999, all), MaxUs: int(h.most.Microseconds())}
+	return CPU{CPU: cpu, Samples: all, MedianUs: h.within(0.5, all), P999Us: h.within(0.999, all), MaxUs: int(h.most.Microseconds())}
 }
 
 // within is the time in µs that a part of all wakes, from 0 to 1, was not later than.

@@ -68,7 +68,7 @@ func (i *importer) end() (Imported, error) {
 	return i.Imported, nil
 }
 
-// ownCPUs for the guest, config.CPUsOwn or CPUsRealtime, where each server has enough for it.
+// ownCPUs for the guest, config.CPUsDedicated or CPUsRealtime, where each server has enough for it.
 func (i *importer) ownCPUs(element, cpus string) {
 	for _, h := range i.Site.Hosts {
 		if h.Role == config.Server && len(h.GuestCPUs) < i.Guest.VCPUs {

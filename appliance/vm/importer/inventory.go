@@ -130,7 +130,7 @@ func (i *importer) features(of map[string]any) {
 			i.ownCPUs("vm_features", config.CPUsRealtime)
 		case "isolated":
 			if i.Guest.CPUs == "" {
-				i.ownCPUs("vm_features", config.CPUsOwn)
+				i.ownCPUs("vm_features", config.CPUsDedicated)
 			}
 		case "memballoon":
 			i.note("vm_features", "memballoon: left out, a guest keeps all of its memory")

@@ -204,7 +204,7 @@ func (i *importer) size(d libvirtxml.Domain) {
 	case len(t.VCPUSched) > 0:
 		i.ownCPUs("cputune", config.CPUsRealtime)
 	case len(t.VCPUPin) > 0:
-		i.ownCPUs("cputune", config.CPUsOwn)
+		i.ownCPUs("cputune", config.CPUsDedicated)
 	}
 	if d.Memory == nil {
 		i.reject("memory", "missing")

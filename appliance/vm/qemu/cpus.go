@@ -90,7 +90,7 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		return err
 	}
 	isolated := parseCPUs(string(text))
-	own := s.Processors == vm.Own || s.Processors == vm.Realtime
+	own := s.Processors == vm.Dedicated || s.Processors == vm.Realtime
 	r.pinning.Lock() // until the threads show what they have
 	defer r.pinning.Unlock()
 	used, err := r.pinned()

@@ -79,7 +79,7 @@ func TestQEMUTakesEveryDevice(t *testing.T) {
 // brings has the same slot, and gets the card once it runs.
 func TestACardThatAPortStandsInForComesAfterTheMove(t *testing.T) {
 	const card, other = "0000:07:10.0", "0000:08:00.0"
-	s := vm.Spec{Machine: "pc-q35-10.0", Devices: []string{other, card}, Ports: []vm.Port{{MAC: "m0", Bridge: "br"}, {MAC: "m1", VLAN: 7, Bridge: "br", StandsIn: card}}}
+	s := vm.Spec{Machine: "pc-q35-10.0", Devices: []string{other, card}, Ports: []vm.Port{{MAC: "m0", Bridge: "br"}, {MAC: "m1", VLAN: 7, Bridge: "br", StandbyFor: card}}}
 	slot := []string{"-device", "pcie-root-port,id=unplugged1,chassis=2"}
 	first := append([]string{"-device", "vfio-pci,id=host0,host=" + other}, slot...)
 	started := append(first[:4:4], "-device", "vfio-pci,id=host1,host="+card+",bus=unplugged1,failover_pair_id=standin1")

@@ -62,7 +62,7 @@ func (r *Runner) copyOf(pid int) (vm.Instance, bool, error) {
 		}
 		base, _, _ := strings.Cut(rest, "/")
 		guest, epoch, ok := vm.ParseDir(base)
-		c := r.Copy(guest, epoch)
+		c := r.Instance(guest, epoch)
 		c.PID = pid
 		c.Arrived = slices.ContainsFunc(words, func(w []byte) bool { return string(w) == "-incoming" })
 		if i := slices.IndexFunc(words, func(w []byte) bool { return string(w) == "-cpu" }); i >= 0 && i+1 < len(words) {

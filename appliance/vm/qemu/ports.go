@@ -24,7 +24,7 @@ const firstTap = 3
 
 func portArguments(i int, p vm.Port) []string {
 	device := map[string]string{"": virtioNet, vm.VirtioNet: virtioNet, vm.E1000e: "e1000e"}[p.Model]
-	if p.StandsIn != "" {
+	if p.StandbyFor != "" {
 		device += fmt.Sprintf(",failover=on,id=standin%d", i)
 	}
 	tap := fmt.Sprintf("tap,id=n%d,fd=%d", i, firstTap+i)
@@ -52,10 +52,10 @@ func (r *Runner) plugInAll(s vm.Spec, copyDir string) (taps []*os.File, err erro
 // which two belong together, and their VLANs.
 func assignCards(s vm.Spec) error {
 	for _, p := range s.AllPorts() {
-		if p.StandsIn == "" {
+		if p.StandbyFor == "" {
 			continue
 		}
-		if err := passthrough.Assign(p.StandsIn, p.MAC, p.VLAN); err != nil {
+		if err := passthrough.Assign(p.StandbyFor, p.MAC, p.VLAN); err != nil {
 			return err
 		}
 	}
@@ -66,8 +66,8 @@ func assignCards(s vm.Spec) error {
 func releaseCards(s vm.Spec) error {
 	var problems error
 	for _, p := range s.Ports {
-		if p.StandsIn != "" {
-			problems = errors.Join(problems, passthrough.Release(p.StandsIn))
+		if p.StandbyFor != "" {
+			problems = errors.Join(problems, passthrough.Release(p.StandbyFor))
 		}
 	}
 	return problems
@@ -87,7 +87,7 @@ func closeAll(files []*os.File) {
 
 // standbyPort returns the index of the standby port for the PCI device at address, or -1 if there is none.
 func standbyPort(s vm.Spec, address string) int {
-	return slices.IndexFunc(s.AllPorts(), func(p vm.Port) bool { return p.StandsIn == address })
+	return slices.IndexFunc(s.AllPorts(), func(p vm.Port) bool { return p.StandbyFor == address })
 }
 
 // withVhostOfHost leaves vhost out where the host has none: a slower port is better than a guest

@@ -61,7 +61,7 @@ func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 	if err != nil {
 		return a, err
 	}
-	a.Runs, a.CPUs = r.runningVersions(ctx, copies), r.learnCPUs(ctx, a.QEMUVersion, copies)
+	a.GuestVersions, a.CPUs = r.runningVersions(ctx, copies), r.learnCPUs(ctx, a.QEMUVersion, copies)
 	return a, nil
 }
 

@@ -27,7 +27,7 @@ const (
 // The ID is 0 for a guest with a standby port: QEMU must reopen the VFIO device after each move, which needs root.
 func uid(s vm.Spec) int {
 	for _, p := range s.Ports {
-		if p.StandsIn != "" {
+		if p.StandbyFor != "" {
 			return 0
 		}
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 func TestEachGuestsQEMUHasAUserOfItsOwn(t *testing.T) {
-	a, b, card := vm.Spec{Name: "a"}, vm.Spec{Name: "b", Disks: []vm.Disk{{Local: true}}}, vm.Spec{Name: "c", Ports: []vm.Port{{StandsIn: "0000:07:00.0"}}}
+	a, b, card := vm.Spec{Name: "a"}, vm.Spec{Name: "b", Disks: []vm.Disk{{Local: true}}}, vm.Spec{Name: "c", Ports: []vm.Port{{StandbyFor: "0000:07:00.0"}}}
 	if uid(a) == uid(b) || uid(a) < firstUID || uid(b) < firstUID || uid(card) != 0 {
 		t.Errorf("uid() = %d, with a local disk %d, with a card that is unplugged %d; want two users, and root", uid(a), uid(b), uid(card))
 	}

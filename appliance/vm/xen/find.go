@@ -27,7 +27,7 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 		if !ours {
 			continue
 		}
-		c := r.Copy(name, epoch)
+		c := r.Instance(name, epoch)
 		c.State = d.state()
 		if c.State == "" || d.isSuspended() && r.isAbandoned(ctx, d) {
 			r.clear(ctx, d, c)

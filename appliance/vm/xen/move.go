@@ -49,7 +49,7 @@ func (r *Runner) withoutDomain(found []vm.Instance) (copies []vm.Instance, err e
 		if !ours || hasCopy(found, name, epoch) {
 			continue
 		}
-		c := r.Copy(name, epoch)
+		c := r.Instance(name, epoch)
 		if c.Incoming {
 			c.State = vm.Incoming
 			copies = append(copies, c)

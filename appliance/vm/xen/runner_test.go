@@ -178,7 +178,7 @@ func TestACopyThatAMoveBringsIsThereBeforeItsDomain(t *testing.T) {
 	see := func(want vm.State, incoming bool) {
 		t.Helper()
 		copies := find(t, r)
-		if len(copies) != 1 || copies[0].Epoch != 4 || copies[0].State != want || r.Copy("g", 4).Incoming != incoming {
+		if len(copies) != 1 || copies[0].Epoch != 4 || copies[0].State != want || r.Instance("g", 4).Incoming != incoming {
 			t.Errorf("Find() = %+v; want the copy of epoch 4, %s", copies, want)
 		}
 	}

@@ -125,7 +125,7 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 		return
 	}
 	defer end()
-	lost := drill.Deserted{Kind: d.Kind, Target: d.Target, By: api.Caller{Name: d.RequestedBy.Name, Role: d.RequestedBy.Role}, BeganMs: d.RequestedBy.AtMs, Conductor: d.Orphaned}
+	lost := drill.Orphaned{Kind: d.Kind, Target: d.Target, By: api.Caller{Name: d.RequestedBy.Name, Role: d.RequestedBy.Role}, BeganMs: d.RequestedBy.AtMs, Conductor: d.Orphaned}
 	if lost.Conductor == "" {
 		lost.Conductor = c.Self
 	}

@@ -55,7 +55,7 @@ func TestE2EALegOfAPRPPairThatHearsNobodyIsSeen(t *testing.T) {
 			}
 			for _, f := range r.Findings {
 				if f.Rule == "prp_nodes" && f.Component == "LAN A leg (a1)" && f.State == health.Degraded {
-					t.Logf("%v after the start: %s: %s", time.Since(began).Round(time.Second), f.Component, f.What)
+					t.Logf("%v after the start: %s: %s", time.Since(began).Round(time.Second), f.Component, f.Summary)
 					return
 				}
 				if f.Rule == "prp_nodes" && f.State == health.Degraded {

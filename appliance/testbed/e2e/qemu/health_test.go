@@ -104,7 +104,7 @@ func TestE2EADiskThatReportsDamageIsAFailingHost(t *testing.T) {
 	s.warn(spareLow | unreliable)
 	r, took := s.await(health.Failing, 20*time.Second)
 	f := r.Findings[0]
-	t.Logf("%s %s: %s; seen after %v", f.State, f.Component, f.What, took.Round(time.Millisecond))
+	t.Logf("%s %s: %s; seen after %v", f.State, f.Component, f.Summary, took.Round(time.Millisecond))
 	if f.Component != "nvme0" || f.Rule != "nvme_damage" {
 		t.Errorf("the worst finding is %+v; want the disk's damage", f)
 	}

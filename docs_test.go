@@ -369,15 +369,23 @@ func TestDesignListsEveryFolder(t *testing.T) {
 	same(t, "folders", drawn, real)
 }
 
-func TestSecurityNamesTheRolesOfEachVerb(t *testing.T) {
-	table := rows(t, security, "verb")
-	var verbs []string
-	for verb := range api.Verbs {
-		verbs = append(verbs, verb)
+// The table of endpoints is generated from their declarations. UPDATE=1 rewrites it.
+func TestSecurityListsEachEndpoint(t *testing.T) {
+	const head = "| endpoint | effect | roles | summary |\n|---|---|---|---|\n"
+	table := head
+	for _, r := range api.Routes() {
+		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", r.Name, r.Effect, strings.Join(r.Roles, " "), r.Summary)
 	}
-	same(t, "verbs of the control API", column(table), verbs)
-	for _, row := range table {
-		same(t, "roles of "+firstCode(row[0]), strings.Fields(row[1]), slices.Clone(api.Verbs[firstCode(row[0])]))
+	page := read(t, security)
+	written := regexp.MustCompile(regexp.QuoteMeta(head) + `(\|.*\n)*`).FindString(page)
+	switch {
+	case written == table:
+	case written != "" && os.Getenv("UPDATE") != "":
+		if err := os.WriteFile(security, []byte(strings.Replace(page, written, table, 1)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	default:
+		t.Errorf("the table of endpoints in %s is out of date; run UPDATE=1 go test . -run %s", security, t.Name())
 	}
 }
 

@@ -1,8 +1,15 @@
 package api
 
-import (
-	"context"
-	"io"
+// Requests that replicate disks.
+var (
+	PeerOpenReplica = stream[DiskRequest](Route{
+		Name: "peer/open-replica", Effect: EffectInternal, Roles: hosts,
+		Summary: "connect to this host's replica of a guest's disk by NBD",
+	})
+	PeerCommitReplica = endpoint[GuestNameRequest, Nothing](Route{
+		Name: "peer/commit-replica", Effect: EffectInternal, Roles: hosts,
+		Summary: "replace a guest's old replicas by the new, complete ones",
+	})
 )
 
 // DiskRequest is of a guest's host to the one that keeps a second copy of its local disks. The
@@ -21,11 +28,3 @@ const (
 	DiskContinue = "continue"
 	DiskComplete = "complete"
 )
-
-// DiskBackend keeps copies of other hosts' guests' disks.
-type DiskBackend interface {
-	// Disk returns what serves the stream.
-	Disk(ctx context.Context, host string, r DiskRequest) (func(io.ReadWriteCloser), error)
-	// DisksWhole: the new images are whole, and take the place of the old copy.
-	DisksWhole(ctx context.Context, host string, r GuestNameRequest) (Nothing, error)
-}

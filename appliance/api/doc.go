@@ -1,16 +1,21 @@
-// Package api is how hosts and people talk to a host's daemon: JSON over HTTP,
-// mutual TLS 1.3 between machines, and a unix socket for whoever is root on the
-// host itself.
+// Package api declares the requests that users and hosts send to a daemon, with their types. It has no transport;
+// package rpc carries the requests over mutual TLS and over a unix socket.
 //
-// Who may do what follows from the certificate: its common name says who calls,
-// its organisational unit with which role (IEC 62351-8, or HOST for a daemon).
-// The table Verbs says which roles each verb needs; a refusal names them.
+// Each request is one value of type Endpoint, Watch or Stream. Its Route gives the name, the effect and the roles:
 //
-// A host is reached over each of its LANs. A request goes over one whose last exchange
-// completed, and over the next one too when no answer comes within 200 ms. Its copies have
-// one id, and the server carries them out once, so that orders are as safe to repeat as
-// questions. Answers that come line by line (progress, trace) go over one LAN.
+//	var Drain = endpoint[HostRequest, Accepted](Route{Name: "host/drain", Effect: EffectOperate, Roles: operators, ...})
 //
-// Requests are bounded in size and time. A field that this release does not
-// know is an error: a "dry run" must never be ignored by an older host.
+//	api.Handle(mux, api.Drain, b.Drain)           // in the Register method of the part that handles it
+//	accepted, err := api.Drain.Call(ctx, conn, r) // conn is an *rpc.Client, or mux.As(caller)
+//
+// The Mux authorises and logs every request, whichever way it arrives. A request with a field that this release does
+// not know is refused, so that an older host never ignores a field such as dry_run.
+//
+// To add a request:
+//
+//  1. Declare it in this package, next to its types.
+//  2. Write the handler, and register it in the Register method of its package. A daemon does not start while a
+//     declared request has no handler.
+//  3. Add its command to package commands, which serves the command line and the serial console.
+//  4. Run `UPDATE=1 go test . -run TestSecurityListsEachEndpoint` in the root folder to regenerate SECURITY.md.
 package api

@@ -1,5 +1,21 @@
 package api
 
+// Requests about fencing.
+var (
+	ListFences = endpoint[Nothing, []Fence](Route{
+		Name: "host/fences", Effect: EffectRead, Roles: everyone,
+		Summary: "read the fence device of each host",
+	})
+	ConfirmOff = endpoint[HostRequest, Accepted](Route{
+		Name: "host/confirm-off", Effect: EffectInterrupt, Roles: engineers,
+		Summary: "confirm that a host is powered off; a false confirmation causes split brain",
+	})
+	PeerConfirmOff = endpoint[ConfirmOffRequest, Accepted](Route{
+		Name: "peer/confirm-off", Effect: EffectInternal, Roles: hosts,
+		Summary: "forward a user's confirmation to the leader",
+	})
+)
+
 // Fence is what the answering host reads at another host's fence device.
 type Fence struct {
 	Host string `json:"host"`

@@ -1,7 +1,31 @@
 package api
 
-import (
-	"context"
+// Requests about guests.
+var (
+	GetDefinition = endpoint[GuestNameRequest, GuestDefinition](Route{
+		Name: "guest/definition", Effect: EffectRead, Roles: everyone,
+		Summary: "show the definition of a guest",
+	})
+	ChangeGuest = endpoint[GuestRequest, Accepted](Route{
+		Name: "guest/change", Effect: EffectConfigure, Roles: operators,
+		Summary: "add, change or remove a guest",
+	})
+	SetPower = endpoint[PowerRequest, Accepted](Route{
+		Name: "guest/power", Effect: EffectInterrupt, Roles: operators,
+		Summary: "start, stop, restart or pause a guest",
+	})
+	WatchConsole = watch[ConsoleRequest, ConsoleLine](Route{
+		Name: "guest/console", Effect: EffectAccess, Roles: operatorsOrHosts, Frequent: true,
+		Summary: "follow a guest's serial output, also across moves",
+	})
+	WriteConsole = endpoint[TypeRequest, Nothing](Route{
+		Name: "guest/console-input", Effect: EffectAccess, Roles: operatorsOrHosts, Frequent: true,
+		Summary: "write to a guest's serial line",
+	})
+	PeerCheckGuest = endpoint[CheckGuestRequest, GuestCheck](Route{
+		Name: "peer/check-guest", Effect: EffectInternal, Roles: hosts,
+		Summary: "check whether this host can run a guest",
+	})
 )
 
 // GuestRequest changes which guests the site has.
@@ -122,46 +146,12 @@ type ConsoleRequest struct {
 type ConsoleLine struct {
 	Text []byte `json:"text,omitempty"`
 	// Host that the guest runs on, when that has changed.
-	Host string `json:"host,omitempty"`
-	// Phase is error with its Reason, "" otherwise.
-	Phase  string `json:"phase,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	Final  bool   `json:"final,omitempty"`
+	Host  string `json:"host,omitempty"`
+	Final bool   `json:"final,omitempty"`
 }
 
 // TypeRequest types at a guest's serial line.
 type TypeRequest struct {
 	Guest string `json:"guest"`
 	Text  []byte `json:"text"`
-}
-
-// GuestBackend is what people do with guests, beside moving them.
-type GuestBackend interface {
-	Guest(ctx context.Context, by Caller, r GuestRequest) (Accepted, error)
-	Definition(ctx context.Context, r GuestNameRequest) (GuestDefinition, error)
-	PowerGuest(ctx context.Context, by Caller, r PowerRequest) (Accepted, error)
-	// Console calls tell for each line until the last one, or ctx ends. It follows the guest
-	// through its moves.
-	Console(ctx context.Context, by Caller, r ConsoleRequest, tell func(ConsoleLine)) error
-	Type(ctx context.Context, by Caller, r TypeRequest) (Nothing, error)
-}
-
-func (a as) Guest(ctx context.Context, _ Caller, r GuestRequest) (Accepted, error) {
-	return checked(a, "guest", r, func(r GuestRequest) (Accepted, error) { return a.b.Guest(ctx, a.c, r) })
-}
-
-func (a as) Definition(ctx context.Context, r GuestNameRequest) (GuestDefinition, error) {
-	return checked(a, "definition", r, func(r GuestNameRequest) (GuestDefinition, error) { return a.b.Definition(ctx, r) })
-}
-
-func (a as) PowerGuest(ctx context.Context, _ Caller, r PowerRequest) (Accepted, error) {
-	return checked(a, "power", r, func(r PowerRequest) (Accepted, error) { return a.b.PowerGuest(ctx, a.c, r) })
-}
-
-func (a as) Console(ctx context.Context, _ Caller, r ConsoleRequest, tell func(ConsoleLine)) error {
-	return a.checked("console", func() error { return a.b.Console(ctx, a.c, r, tell) })
-}
-
-func (a as) Type(ctx context.Context, _ Caller, r TypeRequest) (Nothing, error) {
-	return checked(a, "type", r, func(r TypeRequest) (Nothing, error) { return a.b.Type(ctx, a.c, r) })
 }

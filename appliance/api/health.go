@@ -4,6 +4,14 @@ import (
 	"bumpless/watchdog/health"
 )
 
+// Requests about hardware health.
+var (
+	GetHealth = endpoint[HealthRequest, []HostHealth](Route{
+		Name: "host/health", Effect: EffectRead, Roles: everyone,
+		Summary: "show the hardware health of hosts",
+	})
+)
+
 // HealthRequest asks how the hardware of a host is; "" for all hosts of the site.
 type HealthRequest struct {
 	Host string `json:"host,omitempty"`

@@ -1,8 +1,19 @@
 package api
 
-import (
-	"context"
-	"io"
+// Requests about disk images.
+var (
+	ListImages = endpoint[ImagesRequest, []Image](Route{
+		Name: "image/list", Effect: EffectRead, Roles: everyone,
+		Summary: "list the disk images and the servers that have them",
+	})
+	UploadImage = stream[Image](Route{
+		Name: "image/upload", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Summary: "upload a disk image to this host",
+	})
+	ChangeImage = watch[ImageRequest, ImageLine](Route{
+		Name: "image/change", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Summary: "copy, verify, remove or use a disk image",
+	})
 )
 
 // Image of a disk, of which guests' disks are made. Every server keeps it under its hash.
@@ -42,18 +53,9 @@ type ImageRequest struct {
 // ImageLine is a line about an image; the last one is Final.
 type ImageLine struct {
 	Host string `json:"host,omitempty"`
-	// Phase is copy, verify, remove, make, done, or error with its Reason.
-	Phase  string `json:"phase"`
-	Reason string `json:"reason,omitempty"`
-	Bytes  int64  `json:"bytes,omitempty"` // done so far
-	Total  int64  `json:"total,omitempty"`
-	Final  bool   `json:"final,omitempty"`
-}
-
-// ImageBackend keeps images.
-type ImageBackend interface {
-	Images(ctx context.Context, r ImagesRequest) ([]Image, error)
-	ChangeImage(ctx context.Context, by Caller, r ImageRequest, tell func(ImageLine)) error
-	// TakeImage returns what reads the file, see package diskimage.
-	TakeImage(ctx context.Context, by Caller, i Image) (func(io.ReadWriteCloser), error)
+	// Phase is copy, verify, remove, make or done.
+	Phase string `json:"phase"`
+	Bytes int64  `json:"bytes,omitempty"` // done so far
+	Total int64  `json:"total,omitempty"`
+	Final bool   `json:"final,omitempty"`
 }

@@ -1,7 +1,27 @@
 package api
 
-import (
-	"context"
+// Requests about an appliance. The daemon authorises them and forwards them to MachineSocket.
+var (
+	GetVersions = endpoint[Nothing, Versions](Route{
+		Name: "machine/versions", Effect: EffectRead, Roles: everyone,
+		Summary: "show the installed versions of an appliance",
+	})
+	MarkUpdating = endpoint[TurnRequest, Nothing](Route{
+		Name: "machine/mark-updating", Effect: EffectConfigure, Roles: maintainers,
+		Summary: "record which update has taken this host out of service",
+	})
+	UploadBundle = endpoint[BundlePart, Nothing](Route{
+		Name: "machine/upload-bundle", Effect: EffectConfigure, Roles: maintainers, Frequent: true,
+		Summary: "upload the next part of an update bundle, or an earlier part again",
+	})
+	InstallBundle = endpoint[InstallRequest, Nothing](Route{
+		Name: "machine/install", Effect: EffectConfigure, Roles: maintainers,
+		Summary: "start to install the uploaded bundle; machine/versions shows the result",
+	})
+	Reboot = endpoint[Nothing, Nothing](Route{
+		Name: "machine/reboot", Effect: EffectOperate, Roles: maintainers,
+		Summary: "reboot into the next version; refused while guests run on this host",
+	})
 )
 
 // MachineSocket is where an appliance's own process listens. On a host that was
@@ -10,22 +30,6 @@ const MachineSocket = "/run/machine.sock"
 
 // MachineNotes has what `status` says of an appliance, a line each.
 const MachineNotes = "/run/machine.notes"
-
-// Machine is an appliance beside its daemon: what it runs, and how it is updated. The
-// daemon passes these calls on, so that one door with one list of rights leads in.
-type Machine interface {
-	Versions(context.Context) (Versions, error)
-	// Turn notes which update takes this host out of service, so that the update and
-	// nobody else takes it back.
-	Turn(context.Context, TurnRequest) (Nothing, error)
-	// WriteBundle takes a part of a bundle. Parts come in order; one that came already
-	// is taken again.
-	WriteBundle(context.Context, BundlePart) (Nothing, error)
-	// Install begins to install the bundle that was written. Versions tells how it ends.
-	Install(context.Context, InstallRequest) (Nothing, error)
-	// Restart the host into the version that is to start next. Refused where guests run.
-	Restart(context.Context) (Nothing, error)
-}
 
 // Versions of an appliance.
 type Versions struct {

@@ -1,5 +1,33 @@
 package api
 
+// Requests that move guests and change the cluster.
+var (
+	Move = endpoint[MoveRequest, Accepted](Route{
+		Name: "guest/move", Effect: EffectOperate, Roles: operators,
+		Summary: "move a guest within its downtime budget",
+	})
+	Drain = endpoint[HostRequest, Accepted](Route{
+		Name: "host/drain", Effect: EffectOperate, Roles: operators,
+		Summary: "take a host out of service and move its guests away",
+	})
+	Resume = endpoint[HostRequest, Accepted](Route{
+		Name: "host/resume", Effect: EffectOperate, Roles: operators,
+		Summary: "return a host to service",
+	})
+	Init = endpoint[InitRequest, Accepted](Route{
+		Name: "cluster/init", Effect: EffectConfigure, Roles: installers,
+		Summary: "bootstrap the Raft log on this host, or recover it",
+	})
+	ChangeMember = endpoint[MemberRequest, Accepted](Route{
+		Name: "host/change", Effect: EffectConfigure, Roles: installers,
+		Summary: "add, remove or replace a host",
+	})
+	Revoke = endpoint[RevokeRequest, Accepted](Route{
+		Name: "certificate/revoke", Effect: EffectInterrupt, Roles: []string{Engineer, SecurityAdmin},
+		Summary: "revoke a certificate; a host loses its lease with its certificate",
+	})
+)
+
 // MoveRequest moves one guest.
 type MoveRequest struct {
 	Guest string `json:"guest"`

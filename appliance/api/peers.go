@@ -1,11 +1,38 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
 	"time"
 
 	"bumpless/ha/plan"
+)
+
+// Requests that daemons send to each other.
+var (
+	PeerLease = endpoint[LeaseRequest, LeaseAnswer](Route{
+		Name: "peer/lease", Effect: EffectInternal, Roles: hosts, Urgent: true,
+		Summary: "request a lease from the leader",
+	})
+	PeerPing = endpoint[Nothing, Pong](Route{
+		Name: "peer/ping", Effect: EffectInternal, Roles: hosts, Urgent: true,
+		Summary: "check a path, and report load and connectivity",
+	})
+	PeerPropose = endpoint[ProposeRequest, ProposeAnswer](Route{
+		Name: "peer/propose", Effect: EffectInternal, Roles: hosts,
+		Summary: "propose a Raft command through the leader",
+	})
+	PeerCommit = endpoint[CommitRequest, CommitAnswer](Route{
+		Name: "peer/commit-move", Effect: EffectInternal, Roles: hosts, Urgent: true,
+		Summary: "repeat the COMMIT of a move, bypassing its gateways",
+	})
+	PeerCapabilities = endpoint[Nothing, json.RawMessage](Route{
+		Name: "peer/capabilities", Effect: EffectInternal, Roles: hosts,
+		Summary: "report this host's hypervisor and CPU capabilities",
+	})
+	PeerSleep = endpoint[Nothing, Nothing](Route{
+		Name: "peer/sleep", Effect: EffectInternal, Roles: hosts,
+		Summary: "power this host off if it is empty and not needed",
+	})
 )
 
 // LeaseRequest of a host to the leader.
@@ -70,23 +97,4 @@ type CommitRequest struct {
 type CommitAnswer struct {
 	Runs   bool   `json:"runs"`
 	Reason string `json:"reason,omitempty"` // it does not
-}
-
-// HostBackend is what hosts' daemons ask of each other.
-type HostBackend interface {
-	Lease(ctx context.Context, host string, r LeaseRequest) (LeaseAnswer, error)
-	Propose(ctx context.Context, host string, r ProposeRequest) (ProposeAnswer, error)
-	Ping(ctx context.Context, host string) (Pong, error)
-	Capabilities(ctx context.Context) (json.RawMessage, error)
-	CheckGuest(ctx context.Context, r CheckGuestRequest) (GuestCheck, error)
-	// LeaderConfirmOff is ConfirmOff at the leader, for a person whom the host has identified.
-	LeaderConfirmOff(ctx context.Context, r ConfirmOffRequest) (Accepted, error)
-	// Commit is COMMIT of a move once more, past its gateways.
-	Commit(ctx context.Context, host string, r CommitRequest) (CommitAnswer, error)
-	// Sleep switches the called host off, if it is empty and nobody needs it.
-	Sleep(ctx context.Context) (Nothing, error)
-	// LocalProgress is Progress for gateways on this host only.
-	LocalProgress(ctx context.Context, r ProgressRequest, tell func(Progress)) error
-
-	RecordHostBackend
 }

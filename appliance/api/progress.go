@@ -7,6 +7,22 @@ import (
 	"bumpless/ha/replicated"
 )
 
+// Requests about events and moves in progress.
+var (
+	ListEvents = endpoint[EventsRequest, []Event](Route{
+		Name: "events", Effect: EffectRead, Roles: everyone,
+		Summary: "list the events of the Raft log",
+	})
+	WatchProgress = watch[ProgressRequest, Progress](Route{
+		Name: "progress", Effect: EffectRead, Roles: everyone,
+		Summary: "follow a move or a drain to its end",
+	})
+	PeerProgress = watch[ProgressRequest, Progress](Route{
+		Name: "peer/progress", Effect: EffectInternal, Roles: hosts,
+		Summary: "follow the gateways of a move on this host",
+	})
+)
+
 // EventsRequest asks for what happened after an index of the log.
 type EventsRequest struct {
 	After uint64 `json:"after,omitempty"`

@@ -1,9 +1,51 @@
 package api
 
 import (
-	"context"
-
 	"bumpless/appliance/audit"
+)
+
+// Requests about audit records and drills.
+var (
+	ListRecords = endpoint[RecordsRequest, []audit.Envelope](Route{
+		Name: "record/list", Effect: EffectRead, Roles: everyone, LargeResponse: true,
+		Summary: "fetch signed audit records",
+	})
+	AddNote = endpoint[NoteRequest, Accepted](Route{
+		Name: "record/note", Effect: EffectOperate, Roles: []string{Operator, Engineer, SecurityAuditor},
+		Summary: "append a note to an audit record, which stays unchanged",
+	})
+	RunDrill = watch[DrillRequest, DrillLine](Route{
+		Name: "drill/run", Effect: EffectInterrupt, Roles: operators,
+		Summary: "run a drill; it continues if the caller disconnects",
+	})
+	ApproveDrill = endpoint[ApproveRequest, Accepted](Route{
+		Name: "drill/approve", Effect: EffectInterrupt, Roles: operators,
+		Summary: "approve another user's drill",
+	})
+	PeerApproveDrill = endpoint[HostApproveRequest, Accepted](Route{
+		Name: "peer/approve-drill", Effect: EffectInternal, Roles: hosts,
+		Summary: "forward a user's approval to the host on which the drill waits",
+	})
+	PeerInjectFault = endpoint[StrikeRequest, Nothing](Route{
+		Name: "peer/inject-fault", Effect: EffectInternal, Roles: hosts,
+		Summary: "inject a drill's fault on this host",
+	})
+	PeerMeasure = endpoint[MeasureRequest, MeasureAnswer](Route{
+		Name: "peer/measure", Effect: EffectInternal, Roles: hosts,
+		Summary: "report the frames of guests that this host received on the station bus",
+	})
+	PeerSignRecord = endpoint[audit.Envelope, audit.Signature](Route{
+		Name: "peer/sign-record", Effect: EffectInternal, Roles: hosts,
+		Summary: "countersign the calling host's audit record",
+	})
+	PeerStoreRecord = endpoint[audit.Envelope, Nothing](Route{
+		Name: "peer/store-record", Effect: EffectInternal, Roles: hosts,
+		Summary: "store a copy of an audit record",
+	})
+	PeerMissedRecords = endpoint[MissedRequest, []audit.Envelope](Route{
+		Name: "peer/missed-records", Effect: EffectInternal, Roles: hosts, LargeResponse: true,
+		Summary: "fetch the audit records that the calling host lacks",
+	})
 )
 
 // RecordsRequest asks for signed records: one by its name, or the newest.
@@ -46,7 +88,7 @@ type HostApproveRequest struct {
 // DrillLine is a line about a drill; the last one is Final.
 type DrillLine struct {
 	AtMs  int64  `json:"at_ms"` // wall clock, since 1970
-	Phase string `json:"phase"` // plan, waiting, step, error, finished
+	Phase string `json:"phase"` // plan, waiting, step, finished
 	Text  string `json:"text"`
 	// Approve is the ID of a drill that waits for the approval of a second person.
 	Approve string `json:"approve,omitempty"`
@@ -79,41 +121,4 @@ type StrikeRequest struct {
 	Fault   string `json:"fault"` // hang; failover of Guest; lan_a or lan_b is down for Seconds
 	Guest   string `json:"guest,omitempty"`
 	Seconds int    `json:"seconds,omitempty"`
-}
-
-// RecordBackend has what people ask about records and drills; part of Backend.
-type RecordBackend interface {
-	Records(ctx context.Context, r RecordsRequest) ([]audit.Envelope, error)
-	Note(ctx context.Context, by Caller, r NoteRequest) (Accepted, error)
-	// Drill calls tell for each line until the last one. It runs to its end when ctx ends.
-	Drill(ctx context.Context, by Caller, r DrillRequest, tell func(DrillLine)) error
-	ApproveDrill(ctx context.Context, by Caller, r ApproveRequest) (Accepted, error)
-}
-
-// RecordHostBackend has what hosts ask of each other for them; part of HostBackend.
-type RecordHostBackend interface {
-	Measure(ctx context.Context, r MeasureRequest) (MeasureAnswer, error)
-	// Sign a record that the calling host has written.
-	Sign(ctx context.Context, host string, e audit.Envelope) (audit.Signature, error)
-	Keep(ctx context.Context, e audit.Envelope) (Nothing, error)
-	Missed(ctx context.Context, r MissedRequest) ([]audit.Envelope, error)
-	Strike(ctx context.Context, host string, r StrikeRequest) (Nothing, error)
-	// ApproveHere approves a drill that waits on this host.
-	ApproveHere(ctx context.Context, r HostApproveRequest) (Accepted, error)
-}
-
-func (a as) Records(ctx context.Context, r RecordsRequest) ([]audit.Envelope, error) {
-	return checked(a, "records", r, func(r RecordsRequest) ([]audit.Envelope, error) { return a.b.Records(ctx, r) })
-}
-
-func (a as) Note(ctx context.Context, _ Caller, r NoteRequest) (Accepted, error) {
-	return checked(a, "note", r, func(r NoteRequest) (Accepted, error) { return a.b.Note(ctx, a.c, r) })
-}
-
-func (a as) Drill(ctx context.Context, _ Caller, r DrillRequest, tell func(DrillLine)) error {
-	return a.checked("drill", func() error { return a.b.Drill(ctx, a.c, r, tell) })
-}
-
-func (a as) ApproveDrill(ctx context.Context, _ Caller, r ApproveRequest) (Accepted, error) {
-	return checked(a, "drill/approve", r, func(r ApproveRequest) (Accepted, error) { return a.b.ApproveDrill(ctx, a.c, r) })
 }

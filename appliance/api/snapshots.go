@@ -1,7 +1,23 @@
 package api
 
-import (
-	"context"
+// Requests about snapshots.
+var (
+	ListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
+		Name: "snapshot/list", Effect: EffectRead, Roles: everyone,
+		Summary: "list the snapshots of a guest's disks",
+	})
+	ChangeSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
+		Name: "snapshot/change", Effect: EffectConfigure, Roles: operators,
+		Summary: "take, restore or remove a snapshot",
+	})
+	PeerListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
+		Name: "peer/list-snapshots", Effect: EffectInternal, Roles: hosts,
+		Summary: "list the snapshots of disks that this host can open",
+	})
+	PeerSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
+		Name: "peer/snapshot", Effect: EffectInternal, Roles: hosts,
+		Summary: "take, restore or remove a snapshot on this host",
+	})
 )
 
 // SnapshotRequest does something with a snapshot of a guest's disks.
@@ -35,14 +51,4 @@ type SnapshotDone struct {
 	// and NotFrozen says why, unless the guest did not run.
 	FrozenMs  float64 `json:"frozen_ms,omitempty"`
 	NotFrozen string  `json:"not_frozen,omitempty"`
-}
-
-// SnapshotBackend keeps snapshots.
-type SnapshotBackend interface {
-	Snapshots(ctx context.Context, r GuestNameRequest) ([]Snapshot, error)
-	Snapshot(ctx context.Context, by Caller, r SnapshotRequest) (SnapshotDone, error)
-	// SnapshotsHere and SnapshotHere are for the guest's host, or another one that reaches
-	// its disks.
-	SnapshotsHere(ctx context.Context, r GuestNameRequest) ([]Snapshot, error)
-	SnapshotHere(ctx context.Context, r SnapshotRequest) (SnapshotDone, error)
 }

@@ -4,6 +4,22 @@ import (
 	"encoding/json"
 )
 
+// Requests about the state of the site.
+var (
+	GetStatus = endpoint[Nothing, Status](Route{
+		Name: "status", Effect: EffectRead, Roles: everyone,
+		Summary: "show the hosts and guests as this host knows them",
+	})
+	Explain = endpoint[ExplainRequest, []Explanation](Route{
+		Name: "guest/explain", Effect: EffectRead, Roles: everyone,
+		Summary: "explain the placement of guests",
+	})
+	Advise = endpoint[Nothing, Advice](Route{
+		Name: "advice", Effect: EffectRead, Roles: everyone,
+		Summary: "list the moves that the leader recommends",
+	})
+)
+
 // Status of a host, and of the site as that host knows it.
 type Status struct {
 	Site   string `json:"site"`

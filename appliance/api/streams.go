@@ -1,5 +1,13 @@
 package api
 
+// Requests about the station bus.
+var (
+	ListStreams = endpoint[StreamsRequest, []GuestStreams](Route{
+		Name: "guest/streams", Effect: EffectRead, Roles: everyone,
+		Summary: "show the GOOSE and Sampled Values streams of guests",
+	})
+)
+
 // StreamsRequest asks for one guest's streams, or for all.
 type StreamsRequest struct {
 	Guest string `json:"guest,omitempty"`
@@ -9,15 +17,15 @@ type StreamsRequest struct {
 type GuestStreams struct {
 	Guest string `json:"guest"`
 	// ReadyToTrip: the guest is proved able to trip, so that its partners may be moved.
-	ReadyToTrip bool     `json:"ready_to_trip"`
-	Streams     []Stream `json:"streams"`
+	ReadyToTrip bool           `json:"ready_to_trip"`
+	Streams     []StreamStatus `json:"streams"`
 	// VCPUWaitPercent of the last seconds in which the guest's virtual CPUs wanted to run and
 	// had no CPU of the host; null on hosts where it does not run.
 	VCPUWaitPercent *float64 `json:"vcpu_wait_percent"`
 }
 
-// Stream is one GOOSE or Sampled Values stream. Its counters begin with the host's daemon.
-type Stream struct {
+// StreamStatus is one GOOSE or Sampled Values stream. Its counters begin with the host's daemon.
+type StreamStatus struct {
 	Kind string `json:"kind"` // goose, sv; heartbeat, where the guest runs
 	Ref  string `json:"ref"`  // gocbRef, svID, or the cycle
 	// OfPartner: the guest's partner outside of the site publishes it, not the guest.

@@ -1,5 +1,13 @@
 package api
 
+// Requests that record a guest.
+var (
+	Trace = watch[TraceRequest, TraceLine](Route{
+		Name: "guest/trace", Effect: EffectOperate, Roles: operators,
+		Summary: "record which pages a guest writes; takes one CPU core of the host",
+	})
+)
+
 // TraceRequest records what a guest of the asked host dirties.
 type TraceRequest struct {
 	Guest   string `json:"guest"`
@@ -9,9 +17,8 @@ type TraceRequest struct {
 // TraceLine is a line about a recording; the last one is Final. The guest runs on
 // all the time.
 type TraceLine struct {
-	// Phase is connect, stream, file, or error with its Reason.
-	Phase  string `json:"phase"`
-	Reason string `json:"reason,omitempty"`
+	// Phase is connect, stream or file.
+	Phase string `json:"phase"`
 	// Pass over the guest's memory, from 1, and the pages that it brought.
 	Pass  uint32 `json:"pass,omitempty"`
 	Pages int    `json:"pages,omitempty"`

@@ -1,10 +1,19 @@
 package api
 
 import (
-	"context"
-	"io"
-
 	"bumpless/appliance/host/latency"
+)
+
+// Requests that observe a host or a guest.
+var (
+	MeasureLatency = watch[LatencyRequest, LatencyLine](Route{
+		Name: "host/latency", Effect: EffectOperate, Roles: operatorsOrHosts,
+		Summary: "measure wake-up latency; wakes each of the guests' CPUs 1000 times a second",
+	})
+	OpenScreen = stream[GuestNameRequest](Route{
+		Name: "guest/screen", Effect: EffectAccess, Roles: operatorsOrHosts,
+		Summary: "connect to a guest's screen by VNC (RFC 6143), until the guest leaves its host",
+	})
 )
 
 // LatencyRequest measures how late a host's CPUs wake up.
@@ -18,18 +27,8 @@ const MaxLatencySeconds = 3600
 
 // LatencyLine is a line about a measurement; the last one is Final, and has the result.
 type LatencyLine struct {
-	// Phase is measure, done, or error with its Reason.
-	Phase  string        `json:"phase"`
-	Reason string        `json:"reason,omitempty"`
-	CPUs   []latency.CPU `json:"cpus,omitempty"`
-	Final  bool          `json:"final,omitempty"`
-}
-
-// ViewBackend has what people look at from the command line alone.
-type ViewBackend interface {
-	// Latency calls tell for each line until the last one, or ctx ends.
-	Latency(ctx context.Context, by Caller, r LatencyRequest, tell func(LatencyLine)) error
-	// Screen returns what serves the stream, which speaks VNC (RFC 6143). It ends when the guest
-	// leaves its host.
-	Screen(ctx context.Context, by Caller, r GuestNameRequest) (func(io.ReadWriteCloser), error)
+	// Phase is measure or done.
+	Phase string        `json:"phase"`
+	CPUs  []latency.CPU `json:"cpus,omitempty"`
+	Final bool          `json:"final,omitempty"`
 }

@@ -61,8 +61,8 @@ func (v *verbs) cloneOf(ctx context.Context, t *target, name, as string) (made i
 	}
 	var status api.Status
 	var was api.GuestDefinition
-	err = v.Call(ctx, func(ctx context.Context, b api.Backend) (err error) {
-		if was, err = b.Definition(ctx, api.GuestNameRequest{Guest: name}); err == nil {
+	err = v.Call(ctx, func(ctx context.Context, b api.Conn) (err error) {
+		if was, err = api.GetDefinition.Call(ctx, b, api.GuestNameRequest{Guest: name}); err == nil {
 			status, err = v.Status(ctx, b)
 		}
 		return err
@@ -161,12 +161,12 @@ func (v *verbs) addWithDisks(ctx context.Context, g config.Guest, r api.GuestReq
 // sendCopy of a disk to this host's daemon, as an image. A name that is taken is not taken over:
 // the image goes in the end.
 func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
-	err := v.Call(ctx, func(ctx context.Context, _ api.Backend) error {
-		b, err := v.client()
+	err := v.Call(ctx, func(ctx context.Context, _ api.Conn) error {
+		b, err := v.Open()
 		if err != nil {
 			return err
 		}
-		list, err := b.Images(ctx, api.ImagesRequest{})
+		list, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
 		if slices.ContainsFunc(list, func(i api.Image) bool { return i.Name == c.Image }) {
 			return commands.Refuse("already-exists", "there is an image %s, as a clone that was broken off leaves it: say `%simage remove %s` first", c.Image, v.Prefix, c.Image)
 		}
@@ -185,10 +185,10 @@ func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
 // dropImages that the clone's disks were made of.
 func (v *verbs) dropImages(ctx context.Context, names []string) (err error) {
 	for _, name := range names {
-		b, failed := v.client()
+		b, failed := v.Open()
 		if failed == nil {
 			ctx, cancel := context.WithTimeout(ctx, commands.CallWait)
-			failed = b.ChangeImage(ctx, api.Caller{}, api.ImageRequest{Change: api.DropImage, Image: name}, func(api.ImageLine) {})
+			failed = api.ChangeImage.Call(ctx, b, api.ImageRequest{Change: api.DropImage, Image: name}, func(api.ImageLine) {})
 			cancel()
 		}
 		if failed != nil {

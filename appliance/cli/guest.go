@@ -89,8 +89,8 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 }
 
 func (v *verbs) orderGuest(ctx context.Context, o commands.OrderFlags, r api.GuestRequest) error {
-	return v.Order(ctx, "guest", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-		a, err := b.Guest(ctx, api.Caller{}, r)
+	return v.Order(ctx, "guest", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+		a, err := api.ChangeGuest.Call(ctx, b, r)
 		return a, api.ProgressRequest{}, err
 	})
 }
@@ -231,8 +231,8 @@ func (v *verbs) exportGuestCommand() *cobra.Command {
 			if err := v.Need(c, args, commands.AGuest); err != nil {
 				return err
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
-				d, err := b.Definition(ctx, api.GuestNameRequest{Guest: args[0]})
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				d, err := api.GetDefinition.Call(ctx, b, api.GuestNameRequest{Guest: args[0]})
 				if err != nil {
 					return err
 				}
@@ -277,8 +277,8 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 				return err
 			}
 			var was api.GuestDefinition
-			err := v.Call(c.Context(), func(ctx context.Context, b api.Backend) (err error) {
-				was, err = b.Definition(ctx, api.GuestNameRequest{Guest: args[0]})
+			err := v.Call(c.Context(), func(ctx context.Context, b api.Conn) (err error) {
+				was, err = api.GetDefinition.Call(ctx, b, api.GuestNameRequest{Guest: args[0]})
 				return err
 			})
 			if err != nil {

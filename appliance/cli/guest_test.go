@@ -26,7 +26,7 @@ func guestLine(t *testing.T, f *apitest.Daemon, in string, words ...string) (out
 	var o bytes.Buffer
 	screen := &output.Screen{Out: &o, Now: time.Now}
 	at := &target{ctx: context.Background(), site: site, program: Program{In: strings.NewReader(in)}}
-	v := &verbs{&commands.Verbs{Screen: screen, Prefix: "bumpless ", Open: func() (api.Backend, error) { return f, nil }}}
+	v := &verbs{&commands.Verbs{Screen: screen, Prefix: "bumpless ", Open: func() (api.Conn, error) { return f.Conn(), nil }}}
 	status = v.Execute(context.Background(), v.Root("test", v.guestCommand(at), v.consoleCommand(at.program.In)), words, screen)
 	return o.String(), status
 }

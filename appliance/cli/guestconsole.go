@@ -43,7 +43,7 @@ func (v *verbs) consoleCommand(in io.Reader) *cobra.Command {
 }
 
 // talk until the person leaves, or input ends.
-func (v *verbs) talk(ctx context.Context, b api.Backend, in io.Reader, r api.ConsoleRequest) error {
+func (v *verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	typed, restore := terminal.Raw(in)
@@ -61,7 +61,7 @@ func (v *verbs) talk(ctx context.Context, b api.Backend, in io.Reader, r api.Con
 			leave()
 		}()
 	}
-	err := b.Console(ctx, api.Caller{}, r, func(l api.ConsoleLine) {
+	err := api.WatchConsole.Call(ctx, b, r, func(l api.ConsoleLine) {
 		switch {
 		case v.JSON:
 			_ = v.Screen.Emit("console", "line", l)
@@ -85,7 +85,7 @@ func (v *verbs) talk(ctx context.Context, b api.Backend, in io.Reader, r api.Con
 }
 
 // pass what is typed to the guest, until leaveKey or the end of in.
-func (v *verbs) pass(ctx context.Context, b api.Backend, in io.Reader, guest string) error {
+func (v *verbs) pass(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
 	buffer := make([]byte, 1024)
 	for ctx.Err() == nil {
 		n, err := in.Read(buffer)
@@ -96,7 +96,7 @@ func (v *verbs) pass(ctx context.Context, b api.Backend, in io.Reader, guest str
 			}
 		}
 		if n > 0 {
-			if _, err := b.Type(ctx, api.Caller{}, api.TypeRequest{Guest: guest, Text: buffer[:n]}); err != nil {
+			if _, err := api.WriteConsole.Call(ctx, b, api.TypeRequest{Guest: guest, Text: buffer[:n]}); err != nil {
 				return err
 			}
 		}

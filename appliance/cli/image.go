@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
 	"bumpless/appliance/diskimage"
@@ -31,29 +29,16 @@ func (v *verbs) imageCommand() *cobra.Command {
 	return c
 }
 
-// client of the daemon, for what the serial console does not have.
-func (v *verbs) client() (*rpc.Client, error) {
-	b, err := v.Open()
-	if err != nil {
-		return nil, err
-	}
-	c, is := b.(*rpc.Client)
-	if !is {
-		return nil, errors.New("this is for the command line only")
-	}
-	return c, nil
-}
-
 func (v *verbs) listImagesCommand() *cobra.Command {
 	return &cobra.Command{Use: "list", Short: "the images, and the servers that have them", Args: commands.NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
-			b, err := v.client()
+			b, err := v.Open()
 			if err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
 			defer cancel()
-			list, err := b.Images(ctx, api.ImagesRequest{})
+			list, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
 			if err != nil {
 				return err
 			}
@@ -103,13 +88,13 @@ func (v *verbs) hashed(path, name string) (api.Image, error) {
 }
 
 func (v *verbs) sendImage(ctx context.Context, i api.Image, path string) error {
-	client, err := v.client()
+	client, err := v.Open()
 	if err != nil {
 		return err
 	}
 	opening, cancel := context.WithTimeout(ctx, commands.CallWait)
 	defer cancel()
-	to, err := client.SendImage(opening, i, anyLAN)
+	to, err := api.UploadImage.Open(opening, client, i)
 	if err != nil {
 		return err
 	}
@@ -117,9 +102,6 @@ func (v *verbs) sendImage(ctx context.Context, i api.Image, path string) error {
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // Ctrl-C
 	return diskimage.Send(to, i, path, func(bytes int64) { v.part("send", "", bytes, i.Bytes) })
 }
-
-// anyLAN: a person's file may come by whichever way the host is reached.
-const anyLAN = 1 << 10
 
 // part shows how far a file is.
 func (v *verbs) part(what, host string, bytes, total int64) {
@@ -143,12 +125,12 @@ func (v *verbs) changeImageCommand(use, change, short string) *cobra.Command {
 
 // changeImage follows a change to its end.
 func (v *verbs) changeImage(ctx context.Context, r api.ImageRequest) error {
-	b, err := v.client()
+	b, err := v.Open()
 	if err != nil {
 		return err
 	}
 	would := map[bool]string{true: "would "}[r.DryRun]
-	err = b.ChangeImage(ctx, api.Caller{}, r, func(l api.ImageLine) {
+	err = api.ChangeImage.Call(ctx, b, r, func(l api.ImageLine) {
 		switch {
 		case v.JSON:
 			_ = v.Screen.Emit("image", "progress", l) // the command's end tells how it ended
@@ -180,8 +162,8 @@ func (v *verbs) makeDisks(ctx context.Context, r api.GuestRequest) error {
 // wouldTake asks whether the site would take a guest's definition.
 func (v *verbs) wouldTake(ctx context.Context, r api.GuestRequest) error {
 	r.DryRun = true
-	return v.Call(ctx, func(ctx context.Context, b api.Backend) error {
-		_, err := b.Guest(ctx, api.Caller{}, r)
+	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
+		_, err := api.ChangeGuest.Call(ctx, b, r)
 		return err
 	})
 }

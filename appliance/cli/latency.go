@@ -31,12 +31,12 @@ func (v *verbs) latencyCommand() *cobra.Command {
 			if err := v.Need(c, args, commands.AServer); err != nil {
 				return err
 			}
-			client, err := v.client()
+			client, err := v.Open()
 			if err != nil {
 				return err
 			}
 			var list []latency.CPU
-			err = client.Latency(c.Context(), api.Caller{}, api.LatencyRequest{Host: args[0], Seconds: seconds}, func(l api.LatencyLine) {
+			err = api.MeasureLatency.Call(c.Context(), client, api.LatencyRequest{Host: args[0], Seconds: seconds}, func(l api.LatencyLine) {
 				if list = l.CPUs; !l.Final && !v.JSON {
 					v.Screen.Printf("%s is measured for %d s\n", args[0], seconds)
 				}

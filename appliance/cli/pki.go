@@ -162,8 +162,8 @@ func (v *verbs) revokeCommand(t *target) *cobra.Command {
 				return err
 			}
 			r.Reason, r.Force, r.DryRun = o.Reason, insist, o.DryRun
-			return v.Order(c.Context(), "pki", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-				a, err := b.Revoke(ctx, api.Caller{}, r)
+			return v.Order(c.Context(), "pki", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.Revoke.Call(ctx, b, r)
 				return a, api.ProgressRequest{}, err
 			})
 		}}

@@ -19,7 +19,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/cli/commands"
@@ -41,9 +40,6 @@ type installed struct {
 	log *slog.Logger
 }
 
-// hostBackend is there because a server needs one; nobody asks it here.
-type hostBackend struct{ api.HostBackend }
-
 func install(t *testing.T) *installed {
 	t.Helper()
 	t.Setenv("BUMPLESS_SITE", "")
@@ -61,7 +57,7 @@ func install(t *testing.T) *installed {
 	if err := errors.Join(a.Host("host-a", net.IPv4(127, 0, 0, 1)), a.Operator("eva", "OPERATOR"), a.Operator("vic", "VIEWER")); err != nil {
 		t.Fatal(err)
 	}
-	server := rpc.NewServer("host-a", i.fake, hostBackend{}, slog.New(slog.NewTextHandler(io.Discard, nil)))
+	server := rpc.NewServer("host-a", i.fake.Mux(), slog.New(slog.NewTextHandler(io.Discard, nil)))
 	t.Cleanup(func() { server.Close() })
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -152,7 +148,7 @@ func TestATargetThatCannotBeReachedSaysWhatWouldHelp(t *testing.T) {
 		{"status --socket $D/api.sock --site $D/site.yaml --host host-a --cert $D/pki/eva.crt", "say --socket or --host, not both", commands.Misused},
 		{"status --site $D/site.yaml --host host-a --cert $D/other/eve.crt --ca $D/pki/ca.crt", "host-a does not take $D/other/eve.crt: it is not of this site's authority\n", commands.Failed},
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/eva.crt --ca $D/other/ca.crt", "host-a's certificate is not of $D/other/ca.crt: is --ca this site's?\n", commands.Failed},
-		{"drain host-a --site $D/site.yaml --host host-a --cert $D/pki/vic.crt", "vic has the role VIEWER; drain needs one of [OPERATOR ENGINEER]", commands.Refused},
+		{"drain host-a --site $D/site.yaml --host host-a --cert $D/pki/vic.crt", "vic has the role VIEWER; host/drain needs one of [OPERATOR ENGINEER]", commands.Refused},
 	} {
 		want := strings.ReplaceAll(c.want, "$D", i.dir)
 		if out, errs, status := i.enter(c.line); status != c.status || !strings.Contains(errs, want) || out != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 
@@ -30,14 +31,14 @@ func (v *verbs) screenCommand() *cobra.Command {
 
 // serveScreen to viewers until ctx ends.
 func (v *verbs) serveScreen(ctx context.Context, r api.GuestNameRequest, address string) error {
-	client, err := v.client()
+	client, err := v.Open()
 	if err != nil {
 		return err
 	}
-	open := func() (rpc.ByteStream, error) {
+	open := func() (io.ReadWriteCloser, error) {
 		ctx, cancel := context.WithTimeout(ctx, commands.CallWait)
 		defer cancel()
-		return client.Screen(ctx, r, anyLAN)
+		return api.OpenScreen.Open(ctx, client, r)
 	}
 	first, err := open() // a refusal is told now, not to the viewer
 	if err != nil {

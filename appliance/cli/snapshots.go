@@ -37,13 +37,13 @@ func (v *verbs) snapshotCommand(change, use, short string) *cobra.Command {
 			default:
 				r.Name = v.Screen.Now().Format("at-20060102-150405")
 			}
-			b, err := v.client()
+			b, err := v.Open()
 			if err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
 			defer cancel()
-			done, err := b.Snapshot(ctx, api.Caller{}, r)
+			done, err := api.ChangeSnapshot.Call(ctx, b, r)
 			if err != nil {
 				return err
 			}
@@ -59,13 +59,13 @@ func (v *verbs) listSnapshotsCommand() *cobra.Command {
 			if err := v.Need(c, args, commands.AGuest); err != nil {
 				return err
 			}
-			b, err := v.client()
+			b, err := v.Open()
 			if err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
 			defer cancel()
-			list, err := b.Snapshots(ctx, api.GuestNameRequest{Guest: args[0]})
+			list, err := api.ListSnapshots.Call(ctx, b, api.GuestNameRequest{Guest: args[0]})
 			if err != nil {
 				return err
 			}

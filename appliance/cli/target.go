@@ -76,7 +76,7 @@ func (t *target) local() (config.Local, error) {
 }
 
 // open chooses the daemon: --socket, this host's own socket, or --host by TLS.
-func (t *target) open() (api.Backend, error) {
+func (t *target) open() (api.Conn, error) {
 	if t.socket != "" && t.host != "" {
 		return nil, commands.Misuse("say --socket or --host, not both")
 	}

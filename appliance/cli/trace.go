@@ -86,7 +86,7 @@ func (v *verbs) trace(ctx context.Context, r api.TraceRequest, path string) erro
 }
 
 // record has the guest recorded; what comes must be whole.
-func (v *verbs) record(ctx context.Context, b api.Backend, r api.TraceRequest) ([]byte, replay.Trace, error) {
+func (v *verbs) record(ctx context.Context, b api.Conn, r api.TraceRequest) ([]byte, replay.Trace, error) {
 	file, err := v.receive(ctx, b, r)
 	v.Screen.Settle()
 	if err != nil {
@@ -100,11 +100,11 @@ func (v *verbs) record(ctx context.Context, b api.Backend, r api.TraceRequest) (
 }
 
 // receive takes the trace in, and shows how far it is.
-func (v *verbs) receive(ctx context.Context, b api.Backend, r api.TraceRequest) ([]byte, error) {
+func (v *verbs) receive(ctx context.Context, b api.Conn, r api.TraceRequest) ([]byte, error) {
 	var file bytes.Buffer
 	var began time.Time
 	var told error
-	err := b.Trace(ctx, api.Caller{}, r, func(l api.TraceLine) {
+	err := api.Trace.Call(ctx, b, r, func(l api.TraceLine) {
 		if l.Phase == "file" {
 			if file.Len()+len(l.Chunk) <= replay.MaxFile {
 				file.Write(l.Chunk)

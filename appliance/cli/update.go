@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/update"
 	"bumpless/image/bundle"
@@ -52,7 +53,7 @@ func (t *target) update(v *verbs, args []string, again bool) (*update.Run, error
 	if err != nil {
 		return nil, err
 	}
-	r := &update.Run{Clients: map[string]update.Client{}, Site: site, Again: again, Patience: updatePatience, Tell: func(step update.Step) {
+	r := &update.Run{Clients: map[string]api.Conn{}, Site: site, Again: again, Patience: updatePatience, Tell: func(step update.Step) {
 		_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) }) // the last answer tells how it ended
 	}}
 	for _, h := range site.Hosts {

@@ -86,7 +86,7 @@ type Options struct {
 }
 
 // Frontend serves one interface for people or programs until ctx ends.
-type Frontend func(ctx context.Context, cfg *config.Live, self string, backend api.Backend, log *slog.Logger)
+type Frontend func(ctx context.Context, cfg *config.Live, self string, mux *api.Mux, log *slog.Logger)
 
 // Run is the daemon; it returns when ctx ends or something it cannot live
 // without fails. Guests live on.
@@ -155,7 +155,12 @@ func (n *Node) build(o Options) error {
 	n.cluster = cluster.New(cluster.Options{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Role: replicated.Role(n.self.Role), Timing: n.timing, TLS: tls,
 		Raft: n.raft, Loop: n.loop, Boot: n.machine.boot, Hardware: n.machine.hardware, WatchdogTrouble: n.watchdog.Trouble, Alarms: n.alarms})
 	n.fences.Loop, n.fences.Answers, n.fences.Confirm, n.fences.Term, n.fences.Members = n.loop, n.cluster.Answers, n.raft.Confirm, n.raft.Term, n.raft.Members
-	n.fences.SleepAt = func(ctx context.Context, host string) error { return n.cluster.Peer(host).Sleep(ctx) }
+	n.fences.SleepAt = func(ctx context.Context, host string) error {
+
+		_, err := api.PeerSleep.Call(ctx, n.cluster.Peer(host), api.Nothing{})
+		return err
+
+	}
 	n.buildGuests(hypervisor, binary)
 	n.buildRecorder(o)
 	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, Self: n.self.Name, Timing: n.timing,

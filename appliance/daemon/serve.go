@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/monitor"
-	"bumpless/appliance/diskimage"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/replicated"
@@ -23,7 +21,11 @@ import (
 // serve runs everything until ctx ends.
 func (n *Node) serve(ctx context.Context, frontends []Frontend) error {
 	failed := make(chan error, 4)
-	server, err := n.listen(failed)
+	mux, err := n.mux()
+	if err != nil {
+		return err
+	}
+	server, err := n.listen(mux, failed)
 	if err != nil {
 		return err
 	}
@@ -68,7 +70,7 @@ func (n *Node) serve(ctx context.Context, frontends []Frontend) error {
 	wait.Go(func() { n.cluster.WatchNeighbours(ctx) })
 	wait.Go(func() { n.cluster.WatchLeadership(ctx) })
 	for _, serve := range frontends {
-		wait.Go(func() { serve(ctx, n.config.Live, n.self.Name, n.orders, n.log) })
+		wait.Go(func() { serve(ctx, n.config.Live, n.self.Name, mux, n.log) })
 	}
 	select {
 	case <-ctx.Done():
@@ -121,14 +123,9 @@ func within(limit time.Duration, f func()) bool {
 
 // listen opens the control API at the unix socket, and at each address as soon as this
 // machine has it.
-func (n *Node) listen(failed chan<- error) (*rpc.Server, error) {
-	server := rpc.NewServer(n.self.Name, n.orders, hostBackend{n.cluster, n.copies, n.moves, n.orders, n.recorder}, n.log.With("part", "api"))
+func (n *Node) listen(mux *api.Mux, failed chan<- error) (*rpc.Server, error) {
+	server := rpc.NewServer(n.self.Name, mux, n.log.With("part", "api"))
 	server.Revoking(n.certs.isRevoked)
-	server.Disks(n.partner)
-	server.Snapshots(n.snapshots)
-	server.Images(&diskimage.Service{Store: &diskimage.Store{Dir: filepath.Join(n.site.StateDir, "images")}, Self: n.self.Name, Config: n.config.Live, Peer: n.cluster.Peer})
-	server.Views(n.orders)
-	server.Machine(rpc.NewLocalClient(api.MachineSocket))
 	tlsConfig, err := n.certs.files.LoadRevoking(n.certs.isRevoked)
 	if err != nil {
 		return nil, err

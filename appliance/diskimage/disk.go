@@ -32,7 +32,7 @@ func (s *Service) use(ctx context.Context, by api.Caller, r api.ImageRequest, te
 	}
 	if host != s.Self && !r.Local {
 		r.Local = true
-		return s.Peer(host).ChangeImage(ctx, by, r, tell)
+		return api.ChangeImage.Call(ctx, s.Peer(host), r, tell)
 	}
 	for _, d := range g.Disks {
 		if d.Image == "" {

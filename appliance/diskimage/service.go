@@ -22,12 +22,10 @@ type Service struct {
 	Peer   func(host string) *rpc.Client
 }
 
-var _ api.ImageBackend = (*Service)(nil)
-
 // askWait is for another host's list.
 const askWait = 5 * time.Second
 
-// Images implements api.ImageBackend.
+// Images handles api.ListImages.
 func (s *Service) Images(ctx context.Context, r api.ImagesRequest) ([]api.Image, error) {
 	list, err := s.List()
 	for n := range list {
@@ -60,10 +58,10 @@ func (s *Service) Images(ctx context.Context, r api.ImagesRequest) ([]api.Image,
 func (s *Service) listOf(ctx context.Context, host string) ([]api.Image, error) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
-	return s.Peer(host).Images(ctx, api.ImagesRequest{Local: true})
+	return api.ListImages.Call(ctx, s.Peer(host), api.ImagesRequest{Local: true})
 }
 
-// TakeImage implements api.ImageBackend.
+// TakeImage handles api.UploadImage.
 func (s *Service) TakeImage(_ context.Context, _ api.Caller, i api.Image) (func(io.ReadWriteCloser), error) {
 	if !slices.Contains(s.Config.Current().Servers(), s.Self) {
 		return nil, refuse("not-in-service", "host %s runs no guests and keeps no images: ask a server", s.Self)
@@ -71,7 +69,7 @@ func (s *Service) TakeImage(_ context.Context, _ api.Caller, i api.Image) (func(
 	return s.Take(i)
 }
 
-// ChangeImage implements api.ImageBackend. What goes wrong on one host does not keep the others
+// ChangeImage handles api.ChangeImage. What goes wrong on one host does not keep the others
 // from theirs.
 func (s *Service) ChangeImage(ctx context.Context, by api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
 	var here func(context.Context, api.ImageRequest, func(api.ImageLine)) error
@@ -113,7 +111,7 @@ func (s *Service) ChangeImage(ctx context.Context, by api.Caller, r api.ImageReq
 		if host == s.Self {
 			err = here(ctx, there, tell)
 		} else {
-			err = s.Peer(host).ChangeImage(ctx, by, there, func(l api.ImageLine) {
+			err = api.ChangeImage.Call(ctx, s.Peer(host), there, func(l api.ImageLine) {
 				if !l.Final {
 					tell(l)
 				}
@@ -200,7 +198,7 @@ func (s *Service) copyTo(ctx context.Context, host string, i api.Image, tell fun
 	if !known {
 		return fmt.Errorf("this host's site file does not have it")
 	}
-	to, err := s.Peer(host).SendImage(ctx, i, len(at.Addresses()))
+	to, err := rpc.OpenOverLAN(ctx, s.Peer(host), api.UploadImage, i, len(at.Addresses()))
 	if err != nil {
 		return err
 	}

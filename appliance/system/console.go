@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
@@ -96,7 +95,7 @@ func (m *machine) siteConsole(site config.Site, host config.Host, who config.Use
 	caller := console.Identity{Host: host.Name, Role: host.Console.Role}.Caller(who)
 	a := console.Appliance{Prompt: host.Name,
 		Greeting: fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", site.Site, host.Name, caller.Role),
-		Backend:  api.As(rpc.NewLocalClient(config.SocketPath(site)), caller, m.log)}
+		Backend:  rpc.NewLocalClientAs(config.SocketPath(site), caller)}
 	if !slices.Contains(installers, caller.Role) {
 		a.Commands = m.plainCommands()
 		return a

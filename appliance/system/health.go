@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/image/disk"
@@ -70,7 +71,7 @@ func (m *machine) unhealthy(ctx context.Context, trial bool) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	s, err := rpc.NewLocalClient(config.SocketPath(site)).Status(ctx)
+	s, err := api.GetStatus.Call(ctx, rpc.NewLocalClient(config.SocketPath(site)), api.Nothing{})
 	switch {
 	case err != nil:
 		return err.Error()

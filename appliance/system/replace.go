@@ -32,7 +32,7 @@ type replacement struct {
 
 // replaceHost gives a lost host's place to the new machine that has the code. Nothing is sent, and
 // nothing changes in the site, before that machine is found and the site agrees.
-func (m *machine) replaceHost(site config.Site, backend api.Backend, by api.Caller) func(io.Writer, []string) error {
+func (m *machine) replaceHost(site config.Site, backend api.Conn, by api.Caller) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		if len(args) < 2 {
 			return errors.New("say `replace HOST CODE`; the new machine's console shows the code")
@@ -48,7 +48,7 @@ func (m *machine) replaceHost(site config.Site, backend api.Backend, by api.Call
 		ctx, cancel := context.WithTimeout(context.Background(), replaceWait)
 		defer cancel()
 		order := api.MemberRequest{Host: host.Name, Change: api.ReplaceMember, Reason: "by a new machine in the LAN", DryRun: true}
-		if _, err := backend.Member(ctx, by, order); err != nil {
+		if _, err := api.ChangeMember.Call(ctx, backend, order); err != nil {
 			return err
 		}
 		partner, err := replace.NewPartner(code)
@@ -60,7 +60,7 @@ func (m *machine) replaceHost(site config.Site, backend api.Backend, by api.Call
 			return err
 		}
 		order.DryRun = false
-		if _, err := backend.Member(ctx, by, order); err != nil {
+		if _, err := api.ChangeMember.Call(ctx, backend, order); err != nil {
 			return err
 		}
 		request, err := partner.Give(ctx, place)

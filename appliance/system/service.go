@@ -31,8 +31,7 @@ const maxBundle = disk.RootSize + disk.ESPSize
 // answerWait lets the answer leave before the host restarts.
 const answerWait = time.Second
 
-// service is this machine for the daemon, which passes on what people ask of it
-// (api.Machine).
+// service handles the requests about this machine, which the daemon forwards to it.
 type service struct {
 	machine *machine
 	boot    string
@@ -55,7 +54,17 @@ func (m *machine) serve() error {
 	if err != nil {
 		return err
 	}
-	return rpc.NewMachineServer("this machine", &service{machine: m, boot: string(id[:len(id)-1])}, m.log).Serve(l, nil)
+	mux := api.NewMux(m.log)
+	(&service{machine: m, boot: string(id[:len(id)-1])}).register(mux)
+	return rpc.NewServer("this machine", mux, m.log).Serve(l, nil)
+}
+
+func (s *service) register(mux *api.Mux) {
+	api.Handle(mux, api.GetVersions, api.IgnoreRequest(s.Versions))
+	api.Handle(mux, api.MarkUpdating, api.IgnoreCaller(s.Turn))
+	api.Handle(mux, api.UploadBundle, api.IgnoreCaller(s.WriteBundle))
+	api.Handle(mux, api.InstallBundle, api.IgnoreCaller(s.Install))
+	api.Handle(mux, api.Reboot, api.IgnoreRequest(s.Restart))
 }
 
 func (s *service) Versions(context.Context) (api.Versions, error) {

@@ -150,7 +150,7 @@ func (c *Cluster) Begin() error {
 	var err error
 	for end := time.Now().Add(daemonWait); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), daemonWait)
-		_, err = c.Client(c.options.Hosts[0]).Init(ctx, api.Caller{}, api.InitRequest{})
+		_, err = api.Init.Call(ctx, c.Client(c.options.Hosts[0]), api.InitRequest{})
 		cancel()
 		if err == nil {
 			return nil
@@ -230,7 +230,12 @@ func (c *Cluster) PowerOn(host string) error {
 // Client talks to a host's daemon as the host's root would, through the
 // host's own file system.
 func (c *Cluster) Client(host string) *rpc.Client {
-	return rpc.NewLocalClient(fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).PID(), RunDir))
+	return rpc.NewLocalClient(c.Socket(host))
+}
+
+// Socket returns the path of a daemon's unix socket, as the test process sees it.
+func (c *Cluster) Socket(host string) string {
+	return fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).PID(), RunDir)
 }
 
 // Wait asks the hosts' daemons for their status until one says what ok wants.
@@ -243,7 +248,7 @@ func (c *Cluster) Wait(limit time.Duration, what string, ok func(api.Status) boo
 				continue
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-			s, err := c.Client(host).Status(ctx)
+			s, err := api.GetStatus.Call(ctx, c.Client(host), api.Nothing{})
 			cancel()
 			if err != nil {
 				lastErr = err

@@ -17,9 +17,7 @@ import (
 )
 
 // desk answers each request for a lease with as many bytes as it was sent.
-type desk struct{ api.HostBackend }
-
-func (desk) Lease(_ context.Context, _ string, r api.LeaseRequest) (api.LeaseAnswer, error) {
+func desk(_ context.Context, _ api.Caller, r api.LeaseRequest) (api.LeaseAnswer, error) {
 	return api.LeaseAnswer{Granted: true, Reason: r.Boot}, nil
 }
 
@@ -46,7 +44,9 @@ func exchangeBed(t *testing.T) (*Bed, *rpc.Client) {
 		listener, err = lan.Listen([]string{"10.77.1.1:7002", "10.77.2.1:7002"}, slog.New(slog.DiscardHandler))
 		return err
 	}))
-	server := rpc.NewServer(hostA, struct{ api.Backend }{}, desk{}, slog.New(slog.DiscardHandler))
+	mux := api.NewMux(slog.New(slog.DiscardHandler))
+	api.Handle(mux, api.PeerLease, desk)
+	server := rpc.NewServer(hostA, mux, slog.New(slog.DiscardHandler))
 	go func() { _ = server.Serve(listener, served) }()
 	t.Cleanup(func() { server.Close() })
 	return bed, rpc.NewClient(hostA, []string{"10.77.1.1", "10.77.2.1"}, 7002, calling)
@@ -128,7 +128,7 @@ func exchanges(t *testing.T, c *rpc.Client, n, bytes int, rest time.Duration) (w
 	for range n {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		began := time.Now()
-		a, err := c.Lease(ctx, api.LeaseRequest{Boot: text})
+		a, err := api.PeerLease.Call(ctx, c, api.LeaseRequest{Boot: text})
 		cancel()
 		if err != nil || a.Reason != text {
 			t.Fatalf("after %v: %v, %d bytes; want an answer", time.Since(began), err, len(a.Reason))

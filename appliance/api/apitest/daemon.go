@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"sync"
 
 	"bumpless/appliance/api"
@@ -27,12 +28,54 @@ type Daemon struct {
 	Hold bool
 }
 
+// Register adds the handlers of the fake to mux.
+func (f *Daemon) Register(mux *api.Mux) {
+	api.Handle(mux, api.GetStatus, api.IgnoreRequest(f.Status))
+	api.Handle(mux, api.Explain, api.IgnoreCaller(f.Explain))
+	api.Handle(mux, api.Advise, api.IgnoreRequest(f.Advise))
+	api.Handle(mux, api.ListEvents, api.IgnoreCaller(f.Events))
+	api.Handle(mux, api.GetHealth, api.IgnoreCaller(f.Health))
+	api.Handle(mux, api.ListStreams, api.IgnoreCaller(f.Streams))
+	api.Handle(mux, api.ListFences, api.IgnoreRequest(f.Fences))
+	api.Handle(mux, api.Move, f.Move)
+	api.Handle(mux, api.Drain, f.Drain)
+	api.Handle(mux, api.Resume, f.Resume)
+	api.Handle(mux, api.WatchProgress, f.Progress)
+	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(f.Definition))
+	api.Handle(mux, api.ChangeGuest, f.Guest)
+	api.Handle(mux, api.SetPower, f.PowerGuest)
+	api.Handle(mux, api.WatchConsole, f.Console)
+	api.Handle(mux, api.WriteConsole, f.Type)
+	api.Handle(mux, api.Trace, f.Trace)
+	api.Handle(mux, api.Init, f.Init)
+	api.Handle(mux, api.ChangeMember, f.Member)
+	api.Handle(mux, api.Revoke, f.Revoke)
+	api.Handle(mux, api.ConfirmOff, f.ConfirmOff)
+	api.Handle(mux, api.ListRecords, api.IgnoreCaller(f.Records))
+	api.Handle(mux, api.AddNote, f.Note)
+	api.Handle(mux, api.RunDrill, f.Drill)
+	api.Handle(mux, api.ApproveDrill, f.ApproveDrill)
+}
+
+// Mux returns a Mux with the handlers of the fake, which logs nothing.
+func (f *Daemon) Mux() *api.Mux {
+	mux := api.NewMux(slog.New(slog.DiscardHandler))
+	f.Register(mux)
+	return mux
+}
+
+// Conn returns a connection to the fake for an engineer without a name. Asked omits the role of that caller.
+func (f *Daemon) Conn() api.Conn { return f.Mux().As(api.Caller{Role: api.Engineer}) }
+
 func (f *Daemon) note(verb string, by api.Caller, r any) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b, err := json.Marshal(r)
 	if err != nil {
 		panic(err)
+	}
+	if by.Name == "" {
+		by.Role = ""
 	}
 	f.Asked = append(f.Asked, fmt.Sprintf("%s %s%s", verb, by.Role, b))
 	return f.Refuse
@@ -123,10 +166,10 @@ func (f *Daemon) Health(_ context.Context, r api.HealthRequest) ([]api.HostHealt
 func (f *Daemon) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
 	wait := 1.5
 	return []api.GuestStreams{
-		{Guest: "main1", VCPUWaitPercent: &wait, Streams: []api.Stream{
+		{Guest: "main1", VCPUWaitPercent: &wait, Streams: []api.StreamStatus{
 			{Kind: "goose", Ref: "MAIN1LD0/LLN0$GO$gcbTrip", State: "on-time", LastFrameMs: 12, IntervalMs: 1000, DeadlineMs: 1500, Frames: 9},
 			{Kind: "sv", Ref: "MU01", State: "late", Reason: "5 samples are missing", LastFrameMs: 0.25, IntervalMs: 0.25, DeadlineMs: 100, Missed: 5}}},
-		{Guest: "main2", Streams: []api.Stream{}}}, f.note("streams", api.Caller{}, r)
+		{Guest: "main2", Streams: []api.StreamStatus{}}}, f.note("streams", api.Caller{}, r)
 }
 
 func (f *Daemon) Explain(_ context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
@@ -146,7 +189,7 @@ func (f *Daemon) Events(_ context.Context, r api.EventsRequest) ([]api.Event, er
 	return []api.Event{{Index: 7, AtMs: 1700000000000, By: "eva", Role: "OPERATOR", Kind: "move-begun", Cause: "user", Text: "move main1\x1b[2J\nto host-b", Guest: "main1", Move: "main1-4"}}, err
 }
 
-func (f *Daemon) Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
+func (f *Daemon) Progress(ctx context.Context, _ api.Caller, r api.ProgressRequest, tell func(api.Progress)) error {
 	if err := f.note("progress", api.Caller{}, r); err != nil {
 		return err
 	}
@@ -258,7 +301,6 @@ func (f *Daemon) Records(_ context.Context, r api.RecordsRequest) ([]audit.Envel
 	return nil, f.note("records", api.Caller{}, r)
 }
 
-// ApproveDrill implements api.Backend.
 func (f *Daemon) ApproveDrill(_ context.Context, by api.Caller, r api.ApproveRequest) (api.Accepted, error) {
 	return api.Accepted{Text: "drill move main1, ordered by anna (OPERATOR), begins"}, f.note("drill/approve", by, r)
 }

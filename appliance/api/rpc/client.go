@@ -1,16 +1,15 @@
 package rpc
 
 import (
-	"bufio"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"time"
@@ -70,6 +69,14 @@ func NewLocalClient(socket string) *Client {
 		var d net.Dialer
 		return d.DialContext(ctx, "unix", socket)
 	})}}
+}
+
+// NewLocalClientAs is NewLocalClient for a front end that runs as root and has authenticated its user. The daemon
+// authorises and logs each request as one of that user.
+func NewLocalClientAs(socket string, user api.Caller) *Client {
+	c := NewLocalClient(socket)
+	c.paths[0].onBehalfOf = url.Values{"name": {user.Name}, "role": {user.Role}}.Encode()
+	return c
 }
 
 // NewAbsentClient stands for a host that the site file does not have: no call
@@ -139,7 +146,7 @@ func (c *Client) Ping(ctx context.Context) (api.Pong, error) {
 	for range c.paths {
 		o := <-outcomes
 		if o.err == nil && !answered {
-			if o.err = c.refused("host/ping", o.answer); o.err == nil {
+			if o.err = c.refused(api.PeerPing.Route, o.answer); o.err == nil {
 				o.err = json.Unmarshal(o.body, &pong)
 			}
 			answered = o.err == nil
@@ -149,13 +156,13 @@ func (c *Client) Ping(ctx context.Context) (api.Pong, error) {
 	if answered {
 		return pong, nil
 	}
-	return pong, c.unreached("host/ping", errors.Join(errs...))
+	return pong, c.unreached(api.PeerPing.Route, errors.Join(errs...))
 }
 
 // ask sends a request over the best path, and over the others too when no answer comes
 // soon. The first answer counts; connections that did not answer are dropped. The
 // server carries the copies of a request out once (see replays).
-func (c *Client) ask(ctx context.Context, verb string, body []byte) (answer, error) {
+func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
@@ -172,7 +179,7 @@ func (c *Client) ask(ctx context.Context, verb string, body []byte) (answer, err
 		i := sent % len(paths)
 		sent, open = sent+1, open+1
 		go func() {
-			a, err := paths[i].exchange(ctx, verb, id, body)
+			a, err := paths[i].exchange(ctx, route, id, body)
 			outcomes <- outcome{a, err, i}
 		}()
 	}
@@ -204,197 +211,30 @@ func (c *Client) ask(ctx context.Context, verb string, body []byte) (answer, err
 }
 
 // refused is the error in an answer, nil when there is none.
-func (c *Client) refused(verb string, a answer) error {
+func (c *Client) refused(route *api.Route, a answer) error {
 	if a.status == http.StatusOK {
 		return nil
 	}
 	var refusal api.Refusal
 	if json.Unmarshal(a.body, &refusal) != nil || refusal.Text == "" {
-		return fmt.Errorf("%s on %s: HTTP status %s", verb, c.name, a.text)
+		return fmt.Errorf("%s on %s: HTTP status %s", route.Name, c.name, a.text)
 	}
-	if refusal.Code == "failed" {
-		return fmt.Errorf("%s on %s: %s", verb, c.name, refusal.Text)
+	if refusal.Code == failedCode {
+		return fmt.Errorf("%s on %s: %s", route.Name, c.name, refusal.Text)
 	}
 	return &refusal
 }
 
-func call[Out any](ctx context.Context, c *Client, verb string, in any) (Out, error) {
-	var out Out
-	body, err := json.Marshal(in)
+var _ api.Conn = (*Client)(nil)
+
+// Call implements api.Conn.
+func (c *Client) Call(ctx context.Context, route *api.Route, request []byte) ([]byte, error) {
+	a, err := c.ask(ctx, route, request)
 	if err != nil {
-		return out, fmt.Errorf("%s on %s: %w", verb, c.name, err)
+		return nil, c.unreached(route, err)
 	}
-	a, err := c.ask(ctx, verb, body)
-	if err != nil {
-		return out, c.unreached(verb, err)
+	if err := c.refused(route, a); err != nil {
+		return nil, err
 	}
-	if err := c.refused(verb, a); err != nil {
-		return out, err
-	}
-	if err := json.Unmarshal(a.body, &out); err != nil {
-		return out, fmt.Errorf("%s on %s: the answer: %w", verb, c.name, err)
-	}
-	return out, nil
-}
-
-// Status implements Backend, as do the methods below.
-func (c *Client) Status(ctx context.Context) (api.Status, error) {
-	return call[api.Status](ctx, c, "status", api.Nothing{})
-}
-
-// Move begins a move. The caller is who the connection proves.
-func (c *Client) Move(ctx context.Context, _ api.Caller, r api.MoveRequest) (api.Accepted, error) {
-	return call[api.Accepted](ctx, c, "move", r)
-}
-
-// Drain takes a host out of service.
-func (c *Client) Drain(ctx context.Context, _ api.Caller, r api.HostRequest) (api.Accepted, error) {
-	return call[api.Accepted](ctx, c, "drain", r)
-}
-
-// Resume takes a host back into service.
-func (c *Client) Resume(ctx context.Context, _ api.Caller, r api.HostRequest) (api.Accepted, error) {
-	return call[api.Accepted](ctx, c, "resume", r)
-}
-
-// Init begins the site's log on the called host.
-func (c *Client) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (api.Accepted, error) {
-	return call[api.Accepted](ctx, c, "init", r)
-}
-
-// Member changes which hosts belong to the site.
-func (c *Client) Member(ctx context.Context, _ api.Caller, r api.MemberRequest) (api.Accepted, error) {
-	return call[api.Accepted](ctx, c, "member", r)
-}
-
-// Revoke makes every daemon refuse a certificate.
-func (c *Client) Revoke(ctx context.Context, _ api.Caller, r api.RevokeRequest) (api.Accepted, error) {
-	return call[api.Accepted](ctx, c, "revoke", r)
-}
-
-// Explain asks why.
-func (c *Client) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
-	return call[[]api.Explanation](ctx, c, "explain", r)
-}
-
-// Advise asks what should be moved now.
-func (c *Client) Advise(ctx context.Context) (api.Advice, error) {
-	return call[api.Advice](ctx, c, "advise", api.Nothing{})
-}
-
-// Events asks for what happened.
-func (c *Client) Events(ctx context.Context, r api.EventsRequest) ([]api.Event, error) {
-	return call[[]api.Event](ctx, c, "events", r)
-}
-
-// Progress follows a move.
-func (c *Client) Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
-	return eachLine(ctx, c, "progress", r, tell, endOfProgress)
-}
-
-// LocalProgress follows gateways on the called host.
-func (c *Client) LocalProgress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
-	return eachLine(ctx, c, "host/progress", r, tell, endOfProgress)
-}
-
-// Trace records a guest of the called host. The caller is who the connection
-// proves.
-func (c *Client) Trace(ctx context.Context, _ api.Caller, r api.TraceRequest, tell func(api.TraceLine)) error {
-	return eachLine(ctx, c, "trace", r, tell, func(l api.TraceLine) (bool, string) { return l.Final, failure(l.Phase, l.Reason) })
-}
-
-func endOfProgress(p api.Progress) (final bool, failed string) {
-	return p.Final, failure(p.Phase, p.Reason)
-}
-
-// failure that a line tells, "" for none.
-func failure(phase, reason string) string {
-	if phase != "error" {
-		return ""
-	}
-	return reason
-}
-
-// follow begins an answer that comes line by line. Nobody can tell one that is slow from
-// one that is lost, so it goes over one path: one that has just answered a question.
-func (c *Client) follow(ctx context.Context, verb string, in any) (*http.Response, error) {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return nil, fmt.Errorf("%s on %s: %w", verb, c.name, err)
-	}
-	if len(c.paths) > 1 {
-		if _, err := c.Status(ctx); err != nil {
-			return nil, err
-		}
-	}
-	p := c.inOrder()[0]
-	response, err := p.post(ctx, p.followed, verb, rand.Text(), body)
-	if err != nil {
-		return nil, c.unreached(verb, err)
-	}
-	if response.StatusCode == http.StatusOK {
-		return response, nil
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, maxBody))
-	if err != nil {
-		return nil, c.unreached(verb, err)
-	}
-	return nil, c.refused(verb, answer{status: response.StatusCode, text: response.Status, body: text})
-}
-
-// eachLine hands on lines of JSON until the last one; end says whether a line is
-// it, or tells of a failure.
-func eachLine[Line any](ctx context.Context, c *Client, verb string, r any, tell func(Line), end func(Line) (final bool, failed string)) error {
-	response, err := c.follow(ctx, verb, r)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	lines := bufio.NewScanner(response.Body)
-	lines.Buffer(make([]byte, 0, 64<<10), maxBody)
-	for lines.Scan() {
-		var l Line
-		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
-			return fmt.Errorf("%s on %s: %w", verb, c.name, err)
-		}
-		final, failed := end(l)
-		if failed != "" {
-			return errors.New(failed)
-		}
-		tell(l)
-		if final {
-			return nil
-		}
-	}
-	if err := lines.Err(); err != nil {
-		return fmt.Errorf("%s on %s: %w", verb, c.name, err)
-	}
-	return fmt.Errorf("%s on %s: %w", verb, c.name, io.ErrUnexpectedEOF)
-}
-
-// Commit tells the move's destination that its source has committed.
-func (c *Client) Commit(ctx context.Context, r api.CommitRequest) (api.CommitAnswer, error) {
-	return call[api.CommitAnswer](ctx, c, "host/commit", r)
-}
-
-// Sleep has the called host switch itself off, if it is empty and nobody needs it.
-func (c *Client) Sleep(ctx context.Context) error {
-	_, err := call[api.Nothing](ctx, c, "host/sleep", api.Nothing{})
-	return err
-}
-
-// Lease asks the leader for a lease.
-func (c *Client) Lease(ctx context.Context, r api.LeaseRequest) (api.LeaseAnswer, error) {
-	return call[api.LeaseAnswer](ctx, c, "host/lease", r)
-}
-
-// Propose enters a command through the leader.
-func (c *Client) Propose(ctx context.Context, r api.ProposeRequest) (api.ProposeAnswer, error) {
-	return call[api.ProposeAnswer](ctx, c, "host/propose", r)
-}
-
-// Capabilities of the called host.
-func (c *Client) Capabilities(ctx context.Context) (json.RawMessage, error) {
-	return call[json.RawMessage](ctx, c, "host/capabilities", api.Nothing{})
+	return a.body, nil
 }

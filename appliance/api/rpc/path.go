@@ -22,6 +22,8 @@ import (
 type path struct {
 	address string // "ip:port", "" of a socket
 	url     string
+	// onBehalfOf is the value of callerHeader, or "" to send none.
+	onBehalfOf string
 	// Each kind of request has connections of its own, and waits for no other kind: urgent
 	// ones, answers that are followed for as long as they last, and all else.
 	http, urgent, followed *http.Client
@@ -47,6 +49,9 @@ type answer struct {
 // requestID marks the copies of one request, see replays.
 const requestID = "Bumpless-Request"
 
+// callerHeader names the user for whom root sends a request over the unix socket, as a URL-encoded name and role.
+const callerHeader = "Bumpless-Caller"
+
 // maxAnswer bounds an answer that is not followed line by line, in bytes.
 const maxAnswer = 16 * maxBody
 
@@ -55,9 +60,6 @@ const maxAnswer = 16 * maxBody
 // connections, whose handshakes keep them slow: three emulated servers made 90 a second
 // and never got to an answer.
 const connsPerPath = 8 * attemptsPerPath
-
-// urgentVerbs are requests whose delay costs a guest.
-var urgentVerbs = map[string]bool{"host/lease": true, "host/ping": true, "host/commit": true}
 
 func newPath(address string, config *tls.Config) *path {
 	client := func(most int) *http.Client {
@@ -72,28 +74,31 @@ func newPath(address string, config *tls.Config) *path {
 }
 
 // client for a request that has one answer.
-func (p *path) client(verb string) *http.Client {
-	if urgentVerbs[verb] {
+func (p *path) client(route *api.Route) *http.Client {
+	if route.Urgent {
 		return p.urgent
 	}
 	return p.http
 }
 
-func (p *path) post(ctx context.Context, client *http.Client, verb, id string, body []byte) (*http.Response, error) {
-	return p.send(ctx, client, verb, body, http.Header{requestID: {id}})
+func (p *path) post(ctx context.Context, client *http.Client, route *api.Route, id string, body []byte) (*http.Response, error) {
+	return p.send(ctx, client, route, body, http.Header{requestID: {id}})
 }
 
 // upgrade asks for a stream.
-func (p *path) upgrade(ctx context.Context, verb, id string, body []byte) (*http.Response, error) {
-	return p.send(ctx, p.followed, verb, body, http.Header{requestID: {id}, "Connection": {"Upgrade"}, "Upgrade": {streamProtocol}})
+func (p *path) upgrade(ctx context.Context, route *api.Route, id string, body []byte) (*http.Response, error) {
+	return p.send(ctx, p.followed, route, body, http.Header{requestID: {id}, "Connection": {"Upgrade"}, "Upgrade": {streamProtocol}})
 }
 
-func (p *path) send(ctx context.Context, client *http.Client, verb string, body []byte, header http.Header) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url+verb, bytes.NewReader(body))
+func (p *path) send(ctx context.Context, client *http.Client, route *api.Route, body []byte, header http.Header) (*http.Response, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url+route.Name, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	r.Header = header
+	if p.onBehalfOf != "" {
+		header.Set(callerHeader, p.onBehalfOf)
+	}
 	response, err := client.Do(r)
 	var failed *url.Error
 	if errors.As(err, &failed) {
@@ -105,7 +110,7 @@ func (p *path) send(ctx context.Context, client *http.Client, verb string, body 
 // exchange sends a request and reads the whole answer. Only that shows that a path
 // works: on one that drops large frames, or all frames in one direction, a connection
 // may well be made.
-func (p *path) exchange(ctx context.Context, verb, id string, body []byte) (answer, error) {
+func (p *path) exchange(ctx context.Context, route *api.Route, id string, body []byte) (answer, error) {
 	type outcome struct {
 		answer
 		err error
@@ -113,7 +118,7 @@ func (p *path) exchange(ctx context.Context, verb, id string, body []byte) (answ
 	began, done := time.Now(), make(chan outcome, 1)
 	open, drop := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
-		a, err := p.whole(open, verb, id, body)
+		a, err := p.whole(open, route, id, body)
 		if open.Err() == nil {
 			p.note(began, a, err, ctx.Err() != nil)
 		}
@@ -140,8 +145,8 @@ func (p *path) exchange(ctx context.Context, verb, id string, body []byte) (answ
 const lateAnswers = 3
 
 // whole answer to a request.
-func (p *path) whole(ctx context.Context, verb, id string, body []byte) (answer, error) {
-	response, err := p.post(ctx, p.client(verb), verb, id, body)
+func (p *path) whole(ctx context.Context, route *api.Route, id string, body []byte) (answer, error) {
+	response, err := p.post(ctx, p.client(route), route, id, body)
 	if err != nil {
 		return answer{}, err
 	}
@@ -195,7 +200,7 @@ func (p *path) suspected() bool {
 
 // ping tries this path alone, and says what came back.
 func (p *path) ping(ctx context.Context) (answer, error) {
-	a, err := p.exchange(ctx, "host/ping", "", []byte("{}"))
+	a, err := p.exchange(ctx, api.PeerPing.Route, "", []byte("{}"))
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -24,7 +24,7 @@ func TestALeaseIsAskedForWhateverElseIsOnTheWay(t *testing.T) {
 	lines := make(chan struct{}, 2*connsPerPath)
 	for range 2 * connsPerPath {
 		go func() {
-			_ = host.LocalProgress(ctx, api.ProgressRequest{Move: "endless"}, func(api.Progress) { lines <- struct{}{} }) // ends with the test
+			_ = api.PeerProgress.Call(ctx, host, api.ProgressRequest{Move: "endless"}, func(api.Progress) { lines <- struct{}{} }) // ends with the test
 		}()
 	}
 	for range 2 * connsPerPath {
@@ -36,7 +36,7 @@ func TestALeaseIsAskedForWhateverElseIsOnTheWay(t *testing.T) {
 	}
 	asking, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
-	if a, err := host.Lease(asking, api.LeaseRequest{}); err != nil || !a.Granted {
+	if a, err := api.PeerLease.Call(asking, host, api.LeaseRequest{}); err != nil || !a.Granted {
 		t.Errorf("Lease() while %d people follow a move = %+v, %v; want it granted", 2*connsPerPath, a, err)
 	}
 	if _, err := host.Ping(asking); err != nil {
@@ -68,7 +68,7 @@ func TestAHostThatAnswersLateKeepsItsConnections(t *testing.T) {
 			patience = hedgeAfter // whoever asked gives up
 		}
 		asking, stop := context.WithTimeout(t.Context(), patience)
-		a, err := client.Lease(asking, api.LeaseRequest{})
+		a, err := api.PeerLease.Call(asking, client, api.LeaseRequest{})
 		stop()
 		if i%2 == 0 && (err != nil || !a.Granted) {
 			t.Fatalf("Lease() = %+v, %v; want it granted", a, err)
@@ -93,7 +93,7 @@ func TestARequestThatFailsSaysWhyOfEachPath(t *testing.T) {
 	client := &Client{name: "host-b", paths: []*path{newPath(silent.Addr().String(), &tls.Config{}), newPath(closed.Addr().String(), &tls.Config{})}}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*hedgeAfter)
 	defer cancel()
-	_, err = client.Lease(ctx, api.LeaseRequest{})
+	_, err = api.PeerLease.Call(ctx, client, api.LeaseRequest{})
 	if err == nil || !strings.Contains(err.Error(), silent.Addr().String()+": no answer within") || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("Lease() = %v; want the silent path and the closed one named", err)
 	}
@@ -113,7 +113,7 @@ func TestALANThatAnswersLateIsNotPreferred(t *testing.T) {
 	late := 0
 	for range 5 {
 		began := time.Now()
-		if a, err := client.Lease(t.Context(), api.LeaseRequest{}); err != nil || !a.Granted {
+		if a, err := api.PeerLease.Call(t.Context(), client, api.LeaseRequest{}); err != nil || !a.Granted {
 			t.Fatalf("Lease() = %+v, %v; want it granted", a, err)
 		}
 		if time.Since(began) >= hedgeAfter {

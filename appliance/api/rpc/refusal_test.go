@@ -41,7 +41,7 @@ func TestRootIsNamedAsSuch(t *testing.T) {
 func TestARefusalIsLoggedOnceWithWhoWasRefusedWhat(t *testing.T) {
 	s, ctx := newSite(t), context.Background()
 	var console logged
-	port := api.As(s.fake, api.Caller{Name: "console@host-a", Role: api.Operator}, slog.New(slog.NewTextHandler(&console, nil)))
+	port := s.fake.mux(slog.New(slog.NewTextHandler(&console, nil))).As(api.Caller{Name: "console@host-a", Role: api.Operator})
 	for _, c := range []struct {
 		what string
 		log  *logged
@@ -49,24 +49,24 @@ func TestARefusalIsLoggedOnceWithWhoWasRefusedWhat(t *testing.T) {
 		want []string
 	}{
 		{"a move that the backend refuses, over TLS", &s.log, func() error {
-			_, err := s.client("operator").Move(ctx, api.Caller{}, api.MoveRequest{Guest: "none", Force: true})
+			_, err := api.Move.Call(ctx, s.client("operator"), api.MoveRequest{Guest: "none", Force: true})
 			return err
-		}, []string{"request refused", "verb=move", "caller=operator", "role=OPERATOR", "no guest none"}},
+		}, []string{"request refused", "endpoint=guest/move", "caller=operator", "role=OPERATOR", "no guest none"}},
 		{"a role that may not", &s.log, func() error {
-			_, err := s.client("viewer").Drain(ctx, api.Caller{}, api.HostRequest{Host: "host-a"})
+			_, err := api.Drain.Call(ctx, s.client("viewer"), api.HostRequest{Host: "host-a"})
 			return err
-		}, []string{"request refused", "verb=drain", "caller=viewer", "role=VIEWER"}},
+		}, []string{"request refused", "endpoint=host/drain", "caller=viewer", "role=VIEWER"}},
 		{"a move that fails", &s.log, func() error {
-			_, err := s.client("operator").Move(ctx, api.Caller{}, api.MoveRequest{Guest: "broken"})
+			_, err := api.Move.Call(ctx, s.client("operator"), api.MoveRequest{Guest: "broken"})
 			return err
 		}, []string{"request failed", "caller=operator", "the disk is full"}},
-		{"a trace that is refused", &s.log, func() error {
-			return s.client("operator").Trace(ctx, api.Caller{}, api.TraceRequest{Guest: "none"}, func(api.TraceLine) {})
-		}, []string{"request refused", "verb=trace", "caller=operator"}},
+		{"a watch that is refused", &s.log, func() error {
+			return api.WatchProgress.Call(ctx, s.client("operator"), api.ProgressRequest{Host: "none"}, func(api.Progress) {})
+		}, []string{"request refused", "endpoint=progress", "caller=operator"}},
 		{"a move that the backend refuses, at the serial port", &console, func() error {
-			_, err := port.Move(ctx, api.Caller{}, api.MoveRequest{Guest: "none"})
+			_, err := api.Move.Call(ctx, port, api.MoveRequest{Guest: "none"})
 			return err
-		}, []string{"request refused", "verb=move", "caller=console@host-a", "role=OPERATOR", "no guest none"}},
+		}, []string{"request refused", "endpoint=guest/move", "caller=console@host-a", "role=OPERATOR", "no guest none"}},
 	} {
 		c.log.take()
 		if err := c.do(); err == nil {

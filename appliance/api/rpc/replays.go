@@ -3,18 +3,17 @@ package rpc
 import (
 	"sync"
 	"time"
+
+	"bumpless/appliance/api"
 )
 
 const (
 	// replayFor is how long the answer to a request is kept for its copies: longer than
 	// any client sends them.
-	replayFor = 2 * requestWait
+	replayFor = 2 * api.CallTimeout
 	// maxReplays bounds the kept answers. Hosts ask some ten times a second.
 	maxReplays = 4096
 )
-
-// large answers, of up to MaxRecordsBytes, are not kept: a copy of such a question is answered anew.
-var large = map[string]bool{"records": true, "host/missed": true}
 
 // replays lets a request that comes several times, over several LANs, be carried out
 // once: each copy gets the same answer. So an order for a move is as safe to repeat as a
@@ -28,13 +27,13 @@ type replays struct {
 type replay struct {
 	at   time.Time
 	done chan struct{}
-	out  any
+	out  []byte
 	err  error
 }
 
 // once carries do out for the first request with this key; "" stands for a request that
 // has no copies.
-func (r *replays) once(key string, do func() (any, error)) (any, error) {
+func (r *replays) once(key string, do func() ([]byte, error)) ([]byte, error) {
 	if key == "" {
 		return do()
 	}

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -28,7 +29,6 @@ const (
 	headerWait    = 15 * time.Second // handshake included, which takes a host without CPU time long
 	idleWait      = 60 * time.Second
 	maxHeader     = 16 << 10
-	requestWait   = 30 * time.Second
 	maxPerRequest = "the request is longer than 1 MiB"
 )
 
@@ -36,7 +36,7 @@ const (
 type Server struct {
 	host    string // whose daemon this is
 	http    *http.Server
-	log     *slog.Logger
+	mux     *api.Mux
 	replays replays
 	revoked func(serial string) bool
 	now     func() time.Time
@@ -61,67 +61,20 @@ func (s *Server) Revoking(revoked func(serial string) bool) { s.revoked = revoke
 
 type callerKey struct{}
 
-// newServer has no verbs yet.
-func newServer(host string, log *slog.Logger) *Server {
-	mux := http.NewServeMux()
-	s := &Server{host: host, log: log, revoked: func(string) bool { return false }, now: time.Now, http: &http.Server{
-		Handler: mux, ReadHeaderTimeout: headerWait, IdleTimeout: idleWait, MaxHeaderBytes: maxHeader,
-		ErrorLog: stdlog.New(complaints{log}, "", 0),
-	}}
-	s.http.ConnContext = s.identify
-	return s
-}
-
-// NewServer makes the server of a host's daemon, for both kinds of callers.
-func NewServer(host string, people api.Backend, peers api.HostBackend, log *slog.Logger) *Server {
-	s := newServer(host, log)
-	mux := s.http.Handler.(*http.ServeMux)
-	serve(s, mux, "status", func(ctx context.Context, _ api.Caller, _ api.Nothing) (api.Status, error) { return people.Status(ctx) })
-	serve(s, mux, "explain", func(ctx context.Context, _ api.Caller, r api.ExplainRequest) ([]api.Explanation, error) {
-		return people.Explain(ctx, r)
-	})
-	serve(s, mux, "advise", func(ctx context.Context, _ api.Caller, _ api.Nothing) (api.Advice, error) { return people.Advise(ctx) })
-	serve(s, mux, "events", func(ctx context.Context, _ api.Caller, r api.EventsRequest) ([]api.Event, error) {
-		return people.Events(ctx, r)
-	})
-	serve(s, mux, "move", people.Move)
-	serve(s, mux, "drain", people.Drain)
-	serve(s, mux, "resume", people.Resume)
-	serve(s, mux, "init", people.Init)
-	serve(s, mux, "member", people.Member)
-	serve(s, mux, "confirm-off", people.ConfirmOff)
-	serve(s, mux, "fence", func(ctx context.Context, _ api.Caller, _ api.Nothing) ([]api.Fence, error) { return people.Fences(ctx) })
-	serve(s, mux, "health", func(ctx context.Context, _ api.Caller, r api.HealthRequest) ([]api.HostHealth, error) {
-		return people.Health(ctx, r)
-	})
-	serve(s, mux, "streams", func(ctx context.Context, _ api.Caller, r api.StreamsRequest) ([]api.GuestStreams, error) {
-		return people.Streams(ctx, r)
-	})
-	serve(s, mux, "revoke", people.Revoke)
-	follow(s, mux, "progress", progressOf(people.Progress), failedProgress)
-	follow(s, mux, "trace", people.Trace, func(text string) api.TraceLine { return api.TraceLine{Phase: "error", Reason: text, Final: true} })
-	serve(s, mux, "host/lease", func(ctx context.Context, c api.Caller, r api.LeaseRequest) (api.LeaseAnswer, error) {
-		return peers.Lease(ctx, c.Name, r)
-	})
-	serve(s, mux, "host/propose", func(ctx context.Context, c api.Caller, r api.ProposeRequest) (api.ProposeAnswer, error) {
-		return peers.Propose(ctx, c.Name, r)
-	})
-	serve(s, mux, "host/ping", func(ctx context.Context, c api.Caller, _ api.Nothing) (api.Pong, error) {
-		return peers.Ping(ctx, c.Name)
-	})
-	serve(s, mux, "host/capabilities", func(ctx context.Context, _ api.Caller, _ api.Nothing) (json.RawMessage, error) {
-		return peers.Capabilities(ctx)
-	})
-	serve(s, mux, "host/confirm-off", func(ctx context.Context, _ api.Caller, r api.ConfirmOffRequest) (api.Accepted, error) {
-		return peers.LeaderConfirmOff(ctx, r)
-	})
-	serve(s, mux, "host/commit", func(ctx context.Context, c api.Caller, r api.CommitRequest) (api.CommitAnswer, error) {
-		return peers.Commit(ctx, c.Name, r)
-	})
-	serve(s, mux, "host/sleep", func(ctx context.Context, _ api.Caller, _ api.Nothing) (api.Nothing, error) { return peers.Sleep(ctx) })
-	serveGuests(s, mux, people, peers)
-	follow(s, mux, "host/progress", progressOf(peers.LocalProgress), failedProgress)
-	serveRecords(s, mux, people, peers)
+// NewServer returns a server that authenticates callers and passes their requests to mux. log receives the errors
+// of connections; mux logs the requests.
+func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
+	s := &Server{host: host, mux: mux, revoked: func(string) bool { return false }, now: time.Now}
+	paths := http.NewServeMux()
+	paths.HandleFunc("POST /v1/{route...}", s.serveRequest)
+	s.http = &http.Server{
+		Handler:           paths,
+		ConnContext:       s.identify,
+		ReadHeaderTimeout: headerWait,
+		IdleTimeout:       idleWait,
+		MaxHeaderBytes:    maxHeader,
+		ErrorLog:          stdlog.New(complaints{log}, "", 0),
+	}
 	return s
 }
 
@@ -174,7 +127,7 @@ func userName(uid uint32) string {
 
 func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 	if c, ok := r.Context().Value(callerKey{}).(api.Caller); ok {
-		return c, nil
+		return onBehalfOf(c, r.Header.Get(callerHeader))
 	}
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the caller has not proved who it is"}
@@ -185,7 +138,24 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the certificate of " + subject.CommonName + " names no role"}
 	}
 	c := api.Caller{Name: subject.CommonName, Role: subject.OrganizationalUnit[0]}
+	if r.Header.Get(callerHeader) != "" {
+		return c, &api.Refusal{Code: "permission-denied", Text: "only root at the unix socket may send a request for another user"}
+	}
 	return c, s.valid(c, leaf)
+}
+
+// onBehalfOf returns the user that root names in header, or root if header is empty. The user cannot be a host:
+// only a certificate proves that.
+func onBehalfOf(root api.Caller, header string) (api.Caller, error) {
+	if header == "" {
+		return root, nil
+	}
+	values, err := url.ParseQuery(header)
+	user := api.Caller{Name: values.Get("name"), Role: values.Get("role")}
+	if err != nil || user.Name == "" || user.Role == "" || user.Role == api.HostRole {
+		return root, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("%s %.80q: want the name and the role of a user", callerHeader, header)}
+	}
+	return user, nil
 }
 
 // valid refuses a revoked certificate, and a person's outside its dates. A host's dates
@@ -207,129 +177,76 @@ func (s *Server) valid(c api.Caller, leaf *x509.Certificate) error {
 	return nil
 }
 
-func prepare[In any](s *Server, w http.ResponseWriter, r *http.Request, verb string) (api.Caller, In, bool) {
-	var in In
-	c, err := s.callerOf(r)
-	if err == nil {
-		err = api.Allow(c, verb)
+// serveRequest authenticates the caller, reads the request and passes it to the Mux.
+func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
+	route, kind := s.mux.Lookup(r.PathValue("route"))
+	if route == nil {
+		http.NotFound(w, r)
+		return
 	}
+	caller, err := s.callerOf(r)
 	if err == nil {
-		err = decode(http.MaxBytesReader(w, r.Body, maxBody), &in)
+		err = route.Allow(caller) // the Mux checks it too; this avoids reading the body
 	}
+	var request []byte
+	if err == nil {
+		request, err = readRequest(w, r)
+	}
+	session := s.mux.As(caller, "from", r.RemoteAddr)
 	if err != nil {
-		s.refused(r, verb, c, err)
+		session.Reject(r.Context(), route, err)
 		fail(w, err)
-		return c, in, false
+		return
 	}
-	return c, in, true
-}
-
-func (s *Server) refused(r *http.Request, verb string, c api.Caller, err error) {
-	api.LogRefusal(s.log.With("from", r.RemoteAddr), verb, c, err)
-}
-
-func decode(body io.Reader, into any) error {
-	d := json.NewDecoder(body)
-	d.DisallowUnknownFields()
-	err := d.Decode(into)
-	if err == nil {
-		// What follows the request would be an order that nobody carries out.
-		if _, err = d.Token(); err == nil {
-			err = errors.New("something follows it")
-		} else if errors.Is(err, io.EOF) {
-			return nil
-		}
-	}
-	var long *http.MaxBytesError
-	if errors.As(err, &long) {
-		return &api.Refusal{Code: "malformed", Text: maxPerRequest}
-	}
-	return &api.Refusal{Code: "malformed", Text: "the request is not understood: " + err.Error()}
-}
-
-func serve[In, Out any](s *Server, mux *http.ServeMux, verb string, do func(context.Context, api.Caller, In) (Out, error)) {
-	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
-		c, in, ok := prepare[In](s, w, r, verb)
-		if !ok {
-			return
-		}
-		out, err := s.replays.once(copyKey(c, r), func() (any, error) {
-			// Not the connection's context: a copy of the request may wait for the answer.
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), requestWait)
-			defer cancel()
-			return do(ctx, c, in)
+	switch kind {
+	case api.KindEndpoint:
+		response, err := s.replays.once(duplicateKey(caller, route, r), func() ([]byte, error) {
+			// The handler outlives this connection: a duplicate of the request may wait for its response.
+			return session.Call(context.WithoutCancel(r.Context()), route, request)
 		})
 		if err != nil {
-			s.refused(r, verb, c, err)
 			fail(w, err)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(out) // the caller went away
-	})
+		_, _ = w.Write(response) // the caller went away
+	case api.KindWatch:
+		serveWatch(w, r, session, route, request)
+	case api.KindStream:
+		serveStream(w, r, session, route, request)
+	}
 }
 
-// copyKey is the same for all copies of one request, "" for one that has none.
-func copyKey(c api.Caller, r *http.Request) string {
+func readRequest(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	request, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
+	var long *http.MaxBytesError
+	switch {
+	case errors.As(err, &long):
+		return nil, &api.Refusal{Code: "malformed", Text: maxPerRequest}
+	case err != nil:
+		return nil, &api.Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
+	}
+	return request, nil
+}
+
+// duplicateKey returns the key that all duplicates of a request share, or "" if its response is not cached.
+func duplicateKey(c api.Caller, route *api.Route, r *http.Request) string {
 	id := r.Header.Get(requestID)
-	if id == "" || large[strings.TrimPrefix(r.URL.Path, "/v1/")] {
+	if id == "" || route.LargeResponse {
 		return ""
 	}
-	return c.Role + " " + c.Name + " " + id
+	return c.Role + " " + c.Name + " " + route.Name + " " + id
 }
 
-// progressOf is for those who tell everybody the same.
-func progressOf(do func(context.Context, api.ProgressRequest, func(api.Progress)) error) func(context.Context, api.Caller, api.ProgressRequest, func(api.Progress)) error {
-	return func(ctx context.Context, _ api.Caller, r api.ProgressRequest, tell func(api.Progress)) error {
-		return do(ctx, r, tell)
-	}
-}
-
-func failedProgress(text string) api.Progress {
-	return api.Progress{AtMs: time.Now().UnixMilli(), Phase: "error", Reason: text, Final: true}
-}
-
-// follow answers with a line of JSON each time that do tells something. What fails
-// before the first line is answered as by serve; later it is a line, made by
-// failed.
-func follow[In, Line any](s *Server, mux *http.ServeMux, verb string, do func(context.Context, api.Caller, In, func(Line)) error, failed func(text string) Line) {
-	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
-		c, in, ok := prepare[In](s, w, r, verb)
-		if !ok {
-			return
-		}
-		out := json.NewEncoder(w)
-		control := http.NewResponseController(w)
-		begun := false
-		tell := func(l Line) {
-			if !begun {
-				begun = true
-				w.Header().Set("Content-Type", "application/jsonl")
-				w.WriteHeader(http.StatusOK)
-			}
-			_ = out.Encode(l) // the caller went away
-			_ = control.Flush()
-		}
-		err := do(r.Context(), c, in, tell)
-		if err == nil || r.Context().Err() != nil {
-			return
-		}
-		s.refused(r, verb, c, err)
-		switch {
-		case begun:
-			tell(failed(err.Error()))
-		default:
-			fail(w, err)
-		}
-	})
-}
+// failedCode marks an error on the wire that is a failure and no refusal.
+const failedCode = "failed"
 
 // fail answers with the error; a Refusal keeps its code.
 func fail(w http.ResponseWriter, err error) {
 	var refusal *api.Refusal
 	status := http.StatusConflict
 	if !errors.As(err, &refusal) {
-		refusal, status = &api.Refusal{Code: "failed", Text: err.Error()}, http.StatusInternalServerError
+		refusal, status = &api.Refusal{Code: failedCode, Text: err.Error()}, http.StatusInternalServerError
 	}
 	switch refusal.Code {
 	case "permission-denied", "invalid-certificate":

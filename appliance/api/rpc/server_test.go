@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,38 +23,10 @@ import (
 	"bumpless/migrate/link"
 )
 
-// fake is both backends; it notes who asked for what.
+// fake notes who asked for what.
 type fake struct {
 	mu    sync.Mutex
 	asked []string
-}
-
-func (f *fake) Guest(_ context.Context, by api.Caller, _ api.GuestRequest) (api.Accepted, error) {
-	f.note("guest", by)
-	return api.Accepted{}, nil
-}
-
-func (f *fake) Definition(context.Context, api.GuestNameRequest) (api.GuestDefinition, error) {
-	return api.GuestDefinition{}, nil
-}
-
-func (f *fake) PowerGuest(_ context.Context, by api.Caller, _ api.PowerRequest) (api.Accepted, error) {
-	f.note("power", by)
-	return api.Accepted{}, nil
-}
-
-func (f *fake) Console(_ context.Context, _ api.Caller, _ api.ConsoleRequest, tell func(api.ConsoleLine)) error {
-	tell(api.ConsoleLine{Final: true})
-	return nil
-}
-
-func (f *fake) Type(_ context.Context, by api.Caller, _ api.TypeRequest) (api.Nothing, error) {
-	f.note("type", by)
-	return api.Nothing{}, nil
-}
-
-func (f *fake) CheckGuest(context.Context, api.CheckGuestRequest) (api.GuestCheck, error) {
-	return api.GuestCheck{}, nil
 }
 
 func (f *fake) note(verb string, by api.Caller) {
@@ -70,111 +41,75 @@ func (f *fake) all() []string {
 	return slices.Clone(f.asked)
 }
 
-func (f *fake) Status(context.Context) (api.Status, error) { return api.Status{Site: "north"}, nil }
-func (f *fake) Move(_ context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {
-	f.note("move", by)
-	if r.Guest == "none" {
-		return api.Accepted{}, &api.Refusal{Code: "unknown", Text: "no guest none"}
-	}
-	if r.Guest == "broken" {
-		return api.Accepted{}, errors.New("the disk is full")
-	}
-	return api.Accepted{Move: r.Guest + "-1"}, nil
+// mux has the handlers that the tests need: at least one for each kind of request and each option of a route.
+func (f *fake) mux(log *slog.Logger) *api.Mux {
+	mux := api.NewMux(log)
+	answers(f, mux, api.Drain, api.Accepted{})
+	answers(f, mux, api.ConfirmOff, api.Accepted{})
+	answers(f, mux, api.AddNote, api.Accepted{})
+	answers(f, mux, api.ListRecords, nil)
+	answers(f, mux, api.PeerMissedRecords, nil)
+	answers(f, mux, api.PeerLease, api.LeaseAnswer{Granted: true})
+	answers(f, mux, api.PeerCommit, api.CommitAnswer{Runs: true})
+	answers(f, mux, api.PeerPing, api.Pong{})
+	api.Handle(mux, api.GetStatus, api.IgnoreRequest(func(context.Context) (api.Status, error) { return api.Status{Site: "north"}, nil }))
+	api.Handle(mux, api.Move, func(_ context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {
+		f.note(api.Move.Name, by)
+		return api.Accepted{Move: r.Guest + "-1"}, problemOf(r.Guest)
+	})
+	api.Handle(mux, api.WatchProgress, progress)
+	api.Handle(mux, api.PeerProgress, progress)
+	api.Handle(mux, api.PeerOpenReplica, func(_ context.Context, _ api.Caller, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
+		return echo(r.Guest)
+	})
+	api.Handle(mux, api.OpenScreen, func(_ context.Context, _ api.Caller, r api.GuestNameRequest) (func(io.ReadWriteCloser), error) {
+		return echo(r.Guest)
+	})
+	return mux
 }
-func (f *fake) Drain(_ context.Context, by api.Caller, _ api.HostRequest) (api.Accepted, error) {
-	f.note("drain", by)
-	return api.Accepted{}, nil
-}
-func (f *fake) Resume(_ context.Context, by api.Caller, _ api.HostRequest) (api.Accepted, error) {
-	f.note("resume", by)
-	return api.Accepted{}, nil
-}
-func (f *fake) Init(_ context.Context, by api.Caller, _ api.InitRequest) (api.Accepted, error) {
-	f.note("init", by)
-	return api.Accepted{}, nil
-}
-func (f *fake) Member(_ context.Context, by api.Caller, _ api.MemberRequest) (api.Accepted, error) {
-	f.note("member", by)
-	return api.Accepted{}, nil
-}
-func (f *fake) ConfirmOff(_ context.Context, by api.Caller, _ api.HostRequest) (api.Accepted, error) {
-	f.note("confirm-off", by)
-	return api.Accepted{}, nil
-}
-func (f *fake) Fences(context.Context) ([]api.Fence, error) {
-	return []api.Fence{{Host: "host-b", Power: "on"}}, nil
-}
-func (f *fake) Health(_ context.Context, r api.HealthRequest) ([]api.HostHealth, error) {
-	return []api.HostHealth{{Host: r.Host}}, nil
-}
-func (f *fake) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
-	return []api.GuestStreams{{Guest: r.Guest, Streams: []api.Stream{}}}, nil
-}
-func (f *fake) Sleep(context.Context) (api.Nothing, error) { return api.Nothing{}, nil }
 
-func (f *fake) LeaderConfirmOff(_ context.Context, r api.ConfirmOffRequest) (api.Accepted, error) {
-	f.note("host/confirm-off "+r.Host+" for", r.By)
-	return api.Accepted{}, nil
+func answers[In, Out any](f *fake, mux *api.Mux, e api.Endpoint[In, Out], out Out) {
+	api.Handle(mux, e, func(_ context.Context, by api.Caller, _ In) (Out, error) {
+		f.note(e.Name, by)
+		return out, nil
+	})
 }
-func (f *fake) Revoke(_ context.Context, by api.Caller, _ api.RevokeRequest) (api.Accepted, error) {
-	f.note("revoke", by)
-	return api.Accepted{}, nil
-}
-func (f *fake) Explain(context.Context, api.ExplainRequest) ([]api.Explanation, error) {
-	return nil, nil
-}
-func (f *fake) Advise(context.Context) (api.Advice, error)                     { return api.Advice{}, nil }
-func (f *fake) Events(context.Context, api.EventsRequest) ([]api.Event, error) { return nil, nil }
-func (f *fake) Progress(_ context.Context, _ api.ProgressRequest, tell func(api.Progress)) error {
-	tell(api.Progress{Phase: "stream", Pass: &api.Pass{Number: 1}})
-	tell(api.Progress{Phase: "finished", Outcome: "moved", Final: true})
-	return nil
-}
-func (f *fake) Trace(_ context.Context, by api.Caller, r api.TraceRequest, tell func(api.TraceLine)) error {
-	f.note("trace", by)
-	if r.Guest == "none" {
+
+func problemOf(name string) error {
+	switch name {
+	case "none":
 		return &api.Refusal{Code: "unknown", Text: "no guest none"}
+	case "broken":
+		return errors.New("the disk is full")
 	}
-	tell(api.TraceLine{Phase: "stream", Pass: 1, Pages: 100})
-	if r.Guest == "broken" {
-		return errors.New("the guest was stopped")
-	}
-	tell(api.TraceLine{Phase: "file", Chunk: []byte("BT")})
-	tell(api.TraceLine{Phase: "file", Chunk: []byte("RC"), Final: true})
 	return nil
 }
-func (f *fake) Lease(_ context.Context, host string, _ api.LeaseRequest) (api.LeaseAnswer, error) {
-	f.note("host/lease", api.Caller{Name: host, Role: api.HostRole})
-	return api.LeaseAnswer{Granted: true}, nil
-}
-func (f *fake) Propose(context.Context, string, api.ProposeRequest) (api.ProposeAnswer, error) {
-	return api.ProposeAnswer{}, nil
-}
-func (f *fake) Ping(context.Context, string) (api.Pong, error) {
-	return api.Pong{FailoverDelay: 1}, nil
-}
-func (f *fake) Capabilities(context.Context) (json.RawMessage, error) {
-	return json.RawMessage(`{}`), nil
-}
-func (f *fake) Commit(_ context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
-	f.note("host/commit of "+r.Move, api.Caller{Name: host, Role: api.HostRole})
-	return api.CommitAnswer{Runs: true}, nil
-}
-func (f *fake) LocalProgress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
-	if r.Move == "endless" {
-		tell(api.Progress{Phase: "stream"})
-		<-ctx.Done()
+
+// progress fails before its first line according to r.Host, and after it according to r.Move.
+func progress(ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress)) error {
+	if err := problemOf(r.Host); err != nil {
+		return err
 	}
-	return f.Progress(ctx, r, tell)
+	send(api.Progress{Phase: "stream", Pass: &api.Pass{Number: 1}})
+	if err := problemOf(r.Move); err != nil {
+		return err
+	}
+	if r.Move == "endless" {
+		<-ctx.Done()
+		return nil
+	}
+	send(api.Progress{Phase: "finished", Outcome: "moved", Final: true})
+	return nil
 }
 
 // site is a server on loopback with the certificates of a site.
 type site struct {
-	t    *testing.T
-	pki  string
-	port int
-	fake *fake
-	log  logged
+	t      *testing.T
+	pki    string
+	port   int
+	fake   *fake
+	server *Server
+	log    logged
 
 	clock   atomic.Pointer[time.Time] // of the server; nil for the machine's
 	revoked atomic.Pointer[string]    // a serial number
@@ -202,12 +137,9 @@ func newSite(t *testing.T) *site {
 		t.Fatal(err)
 	}
 	s.port = l.Addr().(*net.TCPAddr).Port
-	server := NewServer("host-a", s.fake, s.fake, slog.New(slog.NewTextHandler(&s.log, nil)))
-	server.Machine(NewLocalClient(s.pki + "/none"))
-	server.Disks(echo{})
-	server.Images(echo{})
-	server.Snapshots(echo{})
-	server.Views(echo{})
+	log := slog.New(slog.NewTextHandler(&s.log, nil))
+	server := NewServer("host-a", s.fake.mux(log), log)
+	s.server = server
 	server.now = func() time.Time {
 		if at := s.clock.Load(); at != nil {
 			return *at
@@ -243,31 +175,33 @@ func (s *site) client(name string) *Client {
 	return NewClient("host-a", []string{"127.0.0.1"}, s.port, s.tls(s.pki, name))
 }
 
-// call one verb with an empty request; nil when it was allowed.
-func (c *Client) try(verb string) error {
-	a, err := c.ask(context.Background(), verb, []byte("{}"))
-	if err != nil {
-		return c.unreached(verb, err)
-	}
-	return c.refused(verb, a)
+var discard = slog.New(slog.DiscardHandler)
+
+// try sends an empty request, and returns nil if it was allowed.
+func (c *Client) try(route *api.Route) error {
+	_, err := c.Call(context.Background(), route, []byte("{}"))
+	return err
 }
 
-func TestEveryVerbNeedsARoleOfTheTable(t *testing.T) {
+func TestTheRoleOfTheCertificateMustBeOneOfTheRoute(t *testing.T) {
 	s := newSite(t)
 	callers := map[string]*Client{api.HostRole: s.client("host-b")}
 	for _, role := range pki.Roles {
 		callers[role] = s.client(strings.ToLower(role))
 	}
-	for verb, roles := range api.Verbs {
+	for _, route := range api.Routes() {
+		if handled, _ := s.server.mux.Lookup(route.Name); handled == nil {
+			continue
+		}
 		for role, c := range callers {
-			err := c.try(verb)
+			err := c.try(route)
 			var r *api.Refusal
 			forbidden := errors.As(err, &r) && r.Code == "permission-denied"
-			if want := !slices.Contains(roles, role); forbidden != want {
-				t.Errorf("%s as %s = %v; want refused = %v", verb, role, err, want)
+			if want := !slices.Contains(route.Roles, role); forbidden != want {
+				t.Errorf("%s as %s = %v; want refused = %v", route.Name, role, err, want)
 			}
-			if forbidden && !strings.Contains(r.Text, fmt.Sprint(roles)) {
-				t.Errorf("%s as %s = %q; want the roles %v named", verb, role, r.Text, roles)
+			if forbidden && !strings.Contains(r.Text, fmt.Sprint(route.Roles)) {
+				t.Errorf("%s as %s = %q; want the roles %v named", route.Name, role, r.Text, route.Roles)
 			}
 		}
 	}
@@ -275,38 +209,35 @@ func TestEveryVerbNeedsARoleOfTheTable(t *testing.T) {
 
 func TestTheCertificateSaysWhoCalls(t *testing.T) {
 	s := newSite(t)
-	// What the client says of itself does not count.
-	if _, err := s.client("operator").Move(context.Background(), api.Caller{Name: "root", Role: api.Engineer}, api.MoveRequest{Guest: "main1", To: "host-b"}); err != nil {
-		t.Fatal(err)
+	for _, tt := range []struct {
+		who   string
+		route *api.Route
+	}{{"operator", api.Move.Route}, {"host-b", api.PeerLease.Route}, {"host-a", api.PeerCommit.Route}, {"engineer", api.ConfirmOff.Route}} {
+		if err := s.client(tt.who).try(tt.route); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if _, err := s.client("host-b").Lease(context.Background(), api.LeaseRequest{}); err != nil {
-		t.Fatal(err)
+	impostor := s.client("operator")
+	impostor.paths[0].onBehalfOf = "name=eva&role=ENGINEER"
+	var r *api.Refusal
+	if err := impostor.try(api.Move.Route); !errors.As(err, &r) || r.Code != "permission-denied" {
+		t.Errorf("a request over TLS for another user = %v; want it refused", err)
 	}
-	if a, err := s.client("host-a").Commit(context.Background(), api.CommitRequest{Move: "main1-4"}); err != nil || !a.Runs {
-		t.Fatalf("Commit() = %+v, %v; want the backend's answer", a, err)
-	}
-	if _, err := s.client("engineer").ConfirmOff(context.Background(), api.Caller{Name: "root"}, api.HostRequest{Host: "host-b"}); err != nil {
-		t.Fatal(err)
-	}
-	eva := api.ConfirmOffRequest{By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Host: "host-b"}}
-	if _, err := s.client("host-b").LeaderConfirmOff(context.Background(), eva); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := s.fake.all(), []string{"move by operator OPERATOR", "host/lease by host-b HOST", "host/commit of main1-4 by host-a HOST",
-		"confirm-off by engineer ENGINEER", "host/confirm-off host-b for by eva ENGINEER"}; !slices.Equal(got, want) {
-		t.Errorf("the backend saw %q; want %q", got, want)
+	if got, want := s.fake.all(), []string{"guest/move by operator OPERATOR", "peer/lease by host-b HOST", "peer/commit-move by host-a HOST",
+		"host/confirm-off by engineer ENGINEER"}; !slices.Equal(got, want) {
+		t.Errorf("the handlers saw %q; want %q", got, want)
 	}
 }
 
 func TestARefusalKeepsItsCodeAndAFailureIsNone(t *testing.T) {
 	s := newSite(t)
 	c := s.client("operator")
-	_, err := c.Move(context.Background(), api.Caller{}, api.MoveRequest{Guest: "none"})
+	_, err := api.Move.Call(context.Background(), c, api.MoveRequest{Guest: "none"})
 	var r *api.Refusal
 	if !errors.As(err, &r) || r.Code != "unknown" || r.Text != "no guest none" {
 		t.Errorf("Move(none) = %v; want the refusal", err)
 	}
-	_, err = c.Move(context.Background(), api.Caller{}, api.MoveRequest{Guest: "broken"})
+	_, err = api.Move.Call(context.Background(), c, api.MoveRequest{Guest: "broken"})
 	if errors.As(err, &r) && r.Code != "unknown" || err == nil || !strings.Contains(err.Error(), "the disk is full") {
 		t.Errorf("Move(broken) = %v; want a failure with its cause", err)
 	}
@@ -315,31 +246,38 @@ func TestARefusalKeepsItsCodeAndAFailureIsNone(t *testing.T) {
 func TestProgressComesLineByLineToItsEnd(t *testing.T) {
 	s := newSite(t)
 	var phases []string
-	err := s.client("viewer").Progress(context.Background(), api.ProgressRequest{Move: "main1-1"}, func(p api.Progress) { phases = append(phases, p.Phase) })
+	err := api.WatchProgress.Call(context.Background(), s.client("viewer"), api.ProgressRequest{Move: "main1-1"}, func(p api.Progress) { phases = append(phases, p.Phase) })
 	if want := []string{"stream", "finished"}; err != nil || !slices.Equal(phases, want) {
 		t.Errorf("Progress() told %q, %v; want %q", phases, err, want)
 	}
 }
 
-func TestATraceComesInChunksAndARefusalKeepsItsCode(t *testing.T) {
+func TestAWatchReturnsTheErrorOfItsHandler(t *testing.T) {
+	c := newSite(t).client("viewer")
+	for _, tt := range []struct {
+		request    api.ProgressRequest
+		lines      int
+		code, text string
+	}{
+		{api.ProgressRequest{Host: "none"}, 0, "unknown", "no guest none"},
+		{api.ProgressRequest{Host: "broken"}, 0, "", "the disk is full"},
+		{api.ProgressRequest{Move: "none"}, 1, "unknown", "no guest none"},
+		{api.ProgressRequest{Move: "broken"}, 1, "", "the disk is full"},
+	} {
+		lines, refusal := 0, &api.Refusal{}
+		err := api.WatchProgress.Call(t.Context(), c, tt.request, func(api.Progress) { lines++ })
+		errors.As(err, &refusal)
+		if err == nil || lines != tt.lines || refusal.Code != tt.code || !strings.Contains(err.Error(), tt.text) {
+			t.Errorf("Call(%+v) = %v after %d lines; want %q with the code %q after %d", tt.request, err, lines, tt.text, tt.code, tt.lines)
+		}
+	}
+}
+
+func TestAWatchThatIsCutOffIsAnError(t *testing.T) {
 	s := newSite(t)
-	c := s.client("operator")
-	trace := func(guest string) (file string, err error) {
-		err = c.Trace(context.Background(), api.Caller{}, api.TraceRequest{Guest: guest, Seconds: 3}, func(l api.TraceLine) { file += string(l.Chunk) })
-		return file, err
-	}
-	if file, err := trace("main1"); err != nil || file != "BTRC" {
-		t.Errorf("Trace() = %q, %v; want the whole file", file, err)
-	}
-	var r *api.Refusal
-	if _, err := trace("none"); !errors.As(err, &r) || r.Code != "unknown" {
-		t.Errorf("Trace(none) = %v; want the refusal", err)
-	}
-	if _, err := trace("broken"); err == nil || errors.As(err, &r) && r.Code != "unknown" || !strings.Contains(err.Error(), "was stopped") {
-		t.Errorf("Trace(broken) = %v; want a failure with its cause", err)
-	}
-	if got := s.fake.all(); len(got) != 3 || got[0] != "trace by operator OPERATOR" {
-		t.Errorf("the backend saw %q; want three traces by operator", got)
+	err := api.WatchProgress.Call(t.Context(), s.client("viewer"), api.ProgressRequest{Move: "endless"}, func(api.Progress) { s.server.Close() })
+	if err == nil {
+		t.Error("Call() = nil after the server closed; want an error")
 	}
 }
 
@@ -369,14 +307,14 @@ func TestWhatIsNotUnderstoodIsRefusedAndNotOrdered(t *testing.T) {
 		status           int
 		want             string
 	}{
-		{"unknown field", "move", `{"guest":"main1","to":"host-b","rehearse":true}`, 400, `unknown field \"rehearse\"`},
-		{"another field's type", "move", `{"guest":7}`, 400, "malformed"},
-		{"no JSON", "move", `guest=main1`, 400, "malformed"},
-		{"nothing", "move", ``, 400, "malformed"},
-		{"cut off", "move", `{"guest":"main1","to":"ho`, 400, "malformed"},
-		{"two requests", "drain", `{"host":"host-a"}{"host":"host-b"}`, 400, "malformed"},
-		{"oversized", "move", `{"guest":"` + strings.Repeat("x", 2*maxBody) + `"}`, 400, "longer than 1 MiB"},
-		{"oversized blanks", "drain", `{"host":"host-a"}` + strings.Repeat(" ", 2*maxBody), 400, "longer than 1 MiB"},
+		{"unknown field", "guest/move", `{"guest":"main1","to":"host-b","rehearse":true}`, 400, `unknown field \"rehearse\"`},
+		{"another field's type", "guest/move", `{"guest":7}`, 400, "malformed"},
+		{"no JSON", "guest/move", `guest=main1`, 400, "malformed"},
+		{"nothing", "guest/move", ``, 400, "malformed"},
+		{"cut off", "guest/move", `{"guest":"main1","to":"ho`, 400, "malformed"},
+		{"two requests", "host/drain", `{"host":"host-a"}{"host":"host-b"}`, 400, "malformed"},
+		{"oversized", "guest/move", `{"guest":"` + strings.Repeat("x", 2*maxBody) + `"}`, 400, "longer than 1 MiB"},
+		{"oversized blanks", "host/drain", `{"host":"host-a"}` + strings.Repeat(" ", 2*maxBody), 400, "longer than 1 MiB"},
 		{"unknown verb", "format", `{}`, 404, ""},
 	} {
 		answer, text, err := s.raw(c.verb, strings.NewReader(c.body))
@@ -405,11 +343,11 @@ func TestStrangersDoNotGetIn(t *testing.T) {
 	old := s.tls(s.pki, "operator")
 	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
 	for what, config := range map[string]*tls.Config{"another authority": stranger, "no certificate": nobody, "TLS 1.2": old} {
-		if err := NewClient("host-a", []string{"127.0.0.1"}, s.port, config).try("status"); err == nil {
+		if err := NewClient("host-a", []string{"127.0.0.1"}, s.port, config).try(api.GetStatus.Route); err == nil {
 			t.Errorf("%s: status is answered; want it refused", what)
 		}
 	}
-	if err := NewClient("host-b", []string{"127.0.0.1"}, s.port, s.tls(s.pki, "operator")).try("status"); err == nil {
+	if err := NewClient("host-b", []string{"127.0.0.1"}, s.port, s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
 		t.Error("a client that wants host-b talks to host-a")
 	}
 	// An operator's certificate must not do as a host's: its key lies on a laptop.
@@ -417,10 +355,10 @@ func TestStrangersDoNotGetIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := NewServer("host-a", s.fake, s.fake, slog.New(slog.NewTextHandler(io.Discard, nil)))
+	server := NewServer("host-a", s.fake.mux(discard), discard)
 	go server.Serve(l, s.tls(s.pki, "engineer"))
 	defer server.Close()
-	if err := NewClient("engineer", []string{"127.0.0.1"}, l.Addr().(*net.TCPAddr).Port, s.tls(s.pki, "operator")).try("status"); err == nil {
+	if err := NewClient("engineer", []string{"127.0.0.1"}, l.Addr().(*net.TCPAddr).Port, s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
 		t.Error("an engineer's certificate serves as a host's")
 	}
 }
@@ -432,16 +370,45 @@ func TestRootOfTheHostIsAnEngineerAtTheSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := NewServer("host-a", f, f, slog.New(slog.NewTextHandler(io.Discard, nil)))
+	server := NewServer("host-a", f.mux(discard), discard)
 	go server.Serve(l, nil)
 	defer server.Close()
-	if _, err := NewLocalClient(path).Drain(context.Background(), api.Caller{}, api.HostRequest{Host: "host-a"}); err != nil {
+	if _, err := api.Drain.Call(context.Background(), NewLocalClient(path), api.HostRequest{Host: "host-a"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := NewLocalClient(path).try("host/lease"); err == nil {
+	if err := NewLocalClient(path).try(api.PeerLease.Route); err == nil {
 		t.Error("the socket gives leases; want hosts only")
 	}
-	if got, want := f.all(), []string{"drain by " + userName(uint32(os.Getuid())) + "@host-a ENGINEER"}; !slices.Equal(got, want) {
+	if got, want := f.all(), []string{"host/drain by " + userName(uint32(os.Getuid())) + "@host-a ENGINEER"}; !slices.Equal(got, want) {
 		t.Errorf("the backend saw %q; want %q", got, want)
+	}
+}
+
+func TestRootNamesTheUserOfAFrontEndAtTheSocket(t *testing.T) {
+	f := &fake{}
+	path := filepath.Join(t.TempDir(), "api.sock")
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := NewServer("host-a", f.mux(discard), discard)
+	go server.Serve(l, nil)
+	defer server.Close()
+	for _, tt := range []struct {
+		user    api.Caller
+		route   *api.Route
+		allowed bool
+	}{
+		{api.Caller{Name: "olga o&o@host-a", Role: api.Operator}, api.Drain.Route, true},
+		{api.Caller{Name: "olga@host-a", Role: api.Operator}, api.ConfirmOff.Route, false},
+		{api.Caller{Name: "host-b", Role: api.HostRole}, api.PeerLease.Route, false},
+		{api.Caller{}, api.Drain.Route, false},
+	} {
+		if err := NewLocalClientAs(path, tt.user).try(tt.route); (err == nil) != tt.allowed {
+			t.Errorf("%s as %+v = %v; want allowed = %v", tt.route.Name, tt.user, err, tt.allowed)
+		}
+	}
+	if got, want := f.all(), []string{"host/drain by olga o&o@host-a OPERATOR"}; !slices.Equal(got, want) {
+		t.Errorf("the handlers saw %q; want %q", got, want)
 	}
 }

@@ -29,39 +29,31 @@ type ByteStream struct {
 	Socket link.Conn
 }
 
-// stream answers a request by taking over its connection. accept may refuse; what it returns
-// runs until the stream ends.
-func stream[In any](s *Server, mux *http.ServeMux, verb string, accept func(context.Context, api.Caller, In) (func(io.ReadWriteCloser), error)) {
-	mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, r *http.Request) {
-		c, in, ok := prepare[In](s, w, r, verb)
-		if !ok {
-			return
-		}
-		if r.Header.Get("Upgrade") != streamProtocol {
-			fail(w, &api.Refusal{Code: "malformed", Text: verb + " is a stream: ask for an upgrade to " + streamProtocol})
-			return
-		}
-		serve, err := accept(r.Context(), c, in)
-		if err != nil {
-			s.refused(r, verb, c, err)
-			fail(w, err)
-			return
-		}
-		conn, buffered, err := http.NewResponseController(w).Hijack()
-		if err != nil {
-			s.refused(r, verb, c, err)
-			fail(w, err)
-			serve(closed{})
-			return
-		}
-		defer conn.Close()
-		_, err = conn.Write([]byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + streamProtocol + "\r\n\r\n"))
-		if err != nil {
-			serve(closed{})
-			return
-		}
-		serve(taken{Conn: conn, in: buffered})
-	})
+// serveStream takes over the connection of a request, and returns when the stream ends.
+func serveStream(w http.ResponseWriter, r *http.Request, session *api.Session, route *api.Route, request []byte) {
+	if r.Header.Get("Upgrade") != streamProtocol {
+		fail(w, &api.Refusal{Code: "malformed", Text: route.Name + " is a stream: ask for an upgrade to " + streamProtocol})
+		return
+	}
+	serve, err := session.Accept(r.Context(), route, request)
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	conn, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		session.Reject(r.Context(), route, err)
+		fail(w, err)
+		serve(closed{})
+		return
+	}
+	defer conn.Close()
+	_, err = conn.Write([]byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + streamProtocol + "\r\n\r\n"))
+	if err != nil {
+		serve(closed{})
+		return
+	}
+	serve(taken{Conn: conn, in: buffered})
 }
 
 // taken is a connection whose first bytes the HTTP server may have read.
@@ -79,19 +71,33 @@ func (closed) Read([]byte) (int, error)  { return 0, io.EOF }
 func (closed) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 func (closed) Close() error              { return nil }
 
-// openStream over one of the LANs, never over the station bus: those whose last exchange
-// completed come first. ctx bounds the beginning only.
-func (c *Client) openStream(ctx context.Context, verb string, in any, lans int) (ByteStream, error) {
-	body, err := json.Marshal(in)
+// Open implements api.Conn. It may use any address of the host, so daemons use OpenOverLAN instead.
+func (c *Client) Open(ctx context.Context, route *api.Route, request []byte) (io.ReadWriteCloser, error) {
+	s, err := c.openStream(ctx, route, request, len(c.paths))
 	if err != nil {
-		return ByteStream{}, fmt.Errorf("%s on %s: %w", verb, c.name, err)
+		return nil, err
 	}
+	return s, nil
+}
+
+// OpenOverLAN opens a stream over one of the host's first lans addresses, which keeps it off the station bus.
+// ctx bounds only the opening.
+func OpenOverLAN[In any](ctx context.Context, c *Client, s api.Stream[In], in In, lans int) (ByteStream, error) {
+	request, err := json.Marshal(in)
+	if err != nil {
+		return ByteStream{}, fmt.Errorf("%s on %s: %w", s.Name, c.name, err)
+	}
+	return c.openStream(ctx, s.Route, request, lans)
+}
+
+// openStream tries the first lans paths, starting with those whose last exchange completed.
+func (c *Client) openStream(ctx context.Context, route *api.Route, body []byte, lans int) (ByteStream, error) {
 	var errs []error
 	for _, p := range c.inOrder() {
 		if c.indexOf(p) >= lans && c.socket == "" {
 			continue
 		}
-		s, err := c.openStreamOver(ctx, p, verb, body)
+		s, err := c.openStreamOver(ctx, p, route, body)
 		var refusal *api.Refusal
 		if err == nil || errors.As(err, &refusal) {
 			return s, err
@@ -101,7 +107,7 @@ func (c *Client) openStream(ctx context.Context, verb string, in any, lans int) 
 	if len(errs) == 0 {
 		errs = append(errs, errors.New("it has no address in a LAN"))
 	}
-	return ByteStream{}, c.unreached(verb, errors.Join(errs...))
+	return ByteStream{}, c.unreached(route, errors.Join(errs...))
 }
 
 // indexOf a path among the host's addresses: LAN A, LAN B, station bus.
@@ -114,10 +120,10 @@ func (c *Client) indexOf(p *path) int {
 	return len(c.paths)
 }
 
-func (c *Client) openStreamOver(ctx context.Context, p *path, verb string, body []byte) (ByteStream, error) {
+func (c *Client) openStreamOver(ctx context.Context, p *path, route *api.Route, body []byte) (ByteStream, error) {
 	var under net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { under = i.Conn }})
-	response, err := p.upgrade(ctx, verb, rand.Text(), body)
+	response, err := p.upgrade(ctx, route, rand.Text(), body)
 	if err != nil {
 		return ByteStream{}, err
 	}
@@ -127,7 +133,7 @@ func (c *Client) openStreamOver(ctx context.Context, p *path, verb string, body 
 		if err != nil {
 			return ByteStream{}, err
 		}
-		return ByteStream{}, c.refused(verb, answer{status: response.StatusCode, text: response.Status, body: text})
+		return ByteStream{}, c.refused(route, answer{status: response.StatusCode, text: response.Status, body: text})
 	}
 	both, ok := response.Body.(io.ReadWriteCloser)
 	if !ok {

@@ -10,10 +10,12 @@ import (
 	"net"
 	"strings"
 	"syscall"
+
+	"bumpless/appliance/api"
 )
 
 // unreached says why a daemon did not answer, and what the caller can look at.
-func (c *Client) unreached(verb string, err error) error {
+func (c *Client) unreached(route *api.Route, err error) error {
 	switch {
 	case c.socket != "" && errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("only root may use %s: be root, or say --host NAME --cert FILE", c.socket)
@@ -23,7 +25,7 @@ func (c *Client) unreached(verb string, err error) error {
 	if mistrust := c.mistrust(err); mistrust != nil {
 		return mistrust
 	}
-	return fmt.Errorf("%s on %s: %w", verb, c.name, err)
+	return fmt.Errorf("%s on %s: %w", route.Name, c.name, err)
 }
 
 // mistrust is about certificates that one side did not take from the other, nil

@@ -26,7 +26,7 @@ func TestPeopleAreHeldToTheDatesOfTheirCertificatesAndHostsAreNot(t *testing.T) 
 		{"a host after the end", "host-b", time.Date(2099, 1, 2, 3, 4, 0, 0, time.UTC), ""},
 	} {
 		s.clock.Store(&tt.clock)
-		err := s.client(tt.who).try("status")
+		err := s.client(tt.who).try(api.GetStatus.Route)
 		var r *api.Refusal
 		if tt.want == "" && err != nil || tt.want != "" && (!errors.As(err, &r) || r.Code != "invalid-certificate" || !strings.Contains(r.Text, tt.want)) {
 			t.Errorf("%s: %v; want %q", tt.what, err, tt.want)
@@ -38,7 +38,7 @@ func TestARevokedCertificateIsRefusedOnAConnectionThatExists(t *testing.T) {
 	s := newSite(t)
 	for _, who := range []string{"engineer", "host-b"} {
 		c := s.client(who)
-		if err := c.try("status"); err != nil {
+		if err := c.try(api.GetStatus.Route); err != nil {
 			t.Fatal(err)
 		}
 		serial, err := pki.SerialOf(s.pki + "/" + who + ".crt")
@@ -46,7 +46,7 @@ func TestARevokedCertificateIsRefusedOnAConnectionThatExists(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.revoked.Store(&serial)
-		if err := c.try("status"); err == nil || !strings.Contains(err.Error(), "revoked") {
+		if err := c.try(api.GetStatus.Route); err == nil || !strings.Contains(err.Error(), "revoked") {
 			t.Errorf("%s: status = %v; want it refused as revoked", who, err)
 		}
 	}
@@ -59,18 +59,18 @@ func TestTheCopiesOfARequestAreCarriedOutOnce(t *testing.T) {
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
-			out, err := r.once("OPERATOR kim 1", func() (any, error) {
+			out, err := r.once("OPERATOR kim 1", func() ([]byte, error) {
 				time.Sleep(20 * time.Millisecond)
-				return int(done.Add(1)), nil
+				return []byte{byte(done.Add(1))}, nil
 			})
-			if out != 1 || err != nil {
+			if string(out) != "\x01" || err != nil {
 				t.Errorf("once() = %v, %v; want the first answer", out, err)
 			}
 		})
 	}
 	all.Wait()
 	for _, key := range []string{"", "", "OPERATOR eva 1"} {
-		if _, err := r.once(key, func() (any, error) { done.Add(1); return nil, nil }); err != nil {
+		if _, err := r.once(key, func() ([]byte, error) { done.Add(1); return nil, nil }); err != nil {
 			t.Error(err)
 		}
 	}
@@ -78,7 +78,7 @@ func TestTheCopiesOfARequestAreCarriedOutOnce(t *testing.T) {
 		t.Errorf("%d requests were carried out; want 4", done.Load())
 	}
 	for i := range 2 * maxReplays {
-		if _, err := r.once(strings.Repeat("x", i+1), func() (any, error) { return nil, nil }); err != nil {
+		if _, err := r.once(strings.Repeat("x", i+1), func() ([]byte, error) { return nil, nil }); err != nil {
 			t.Error(err)
 		}
 	}
@@ -93,7 +93,7 @@ func TestARequestGoesOverTheOtherAddressWhenOneIsSilent(t *testing.T) {
 	dead := NewClient("host-a", []string{"127.0.0.2"}, s.port, s.tls(s.pki, "host-b")).paths[0] // nobody listens there
 	c.paths = append([]*path{dead}, c.paths...)
 	for range 3 {
-		if _, err := c.Lease(context.Background(), api.LeaseRequest{}); err != nil {
+		if _, err := api.PeerLease.Call(context.Background(), c, api.LeaseRequest{}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -30,7 +30,7 @@ func (v *Verbs) Complete(each ...func(api.Status) []string) cobra.CompletionFunc
 		}
 		ctx, cancel := context.WithTimeout(ctx, completeWait)
 		defer cancel()
-		s, err := b.Status(ctx)
+		s, err := api.GetStatus.Call(ctx, b, api.Nothing{})
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
@@ -40,7 +40,7 @@ func (v *Verbs) Complete(each ...func(api.Status) []string) cobra.CompletionFunc
 
 // Completions of the last word of a line that is being typed at the serial console:
 // commands, flags and the names that the daemon knows.
-func Completions(ctx context.Context, backend api.Backend, words []string) (list []string) {
+func Completions(ctx context.Context, backend api.Conn, words []string) (list []string) {
 	var out bytes.Buffer
 	Run(ctx, backend, &out, append([]string{"__completeNoDesc"}, words...))
 	for found := range strings.Lines(out.String()) {

@@ -5,7 +5,7 @@
 //	move GUEST HOST   drain HOST   resume HOST   help [TOPIC]
 //	start GUEST   stop GUEST   restart GUEST   pause GUEST   unpause GUEST
 //
-// A verb becomes a call of api.Backend; nothing is decided here. On the command line the
+// A verb becomes a call of api.Conn; nothing is decided here. On the command line the
 // backend is a client of the daemon, at the serial console it is the daemon itself (api.As).
 // What is printed is in package output.
 //

@@ -40,8 +40,8 @@ func (v *Verbs) approveCommand() *cobra.Command {
 			return Misuse("drill approve: ID is missing; `%sdrill` tells it to who orders one, and `%sstatus` shows it on the same host", v.Prefix, v.Prefix)
 		}
 		r.ID, r.DryRun = args[0], o.DryRun
-		return v.Order(c.Context(), "drill", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-			a, err := b.ApproveDrill(ctx, api.Caller{}, r)
+		return v.Order(c.Context(), "drill", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+			a, err := api.ApproveDrill.Call(ctx, b, r)
 			return a, api.ProgressRequest{}, err
 		})
 	}
@@ -77,7 +77,7 @@ func (v *Verbs) drill(ctx context.Context, r api.DrillRequest) error {
 	began := v.Screen.Now()
 	var last api.DrillLine
 	var told error
-	err = b.Drill(ctx, api.Caller{}, r, func(l api.DrillLine) {
+	err = api.RunDrill.Call(ctx, b, r, func(l api.DrillLine) {
 		last = l
 		if v.JSON {
 			told = errors.Join(told, v.Screen.Emit("drill", "progress", l))

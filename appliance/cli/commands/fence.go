@@ -14,8 +14,8 @@ func (v *Verbs) fenceCommand() *cobra.Command {
 	c := &cobra.Command{Use: "fence", Short: "the fence devices, read now: whether each can be used, and the power of its host", Args: NothingMore,
 		Long: "A fence device (a BMC, a power strip) tells the other hosts that a silent one is off, so that\nits guests are started elsewhere at once and not after the waiting period. It is read from\nthe host that answers.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
-				list, err := b.Fences(ctx)
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				list, err := api.ListFences.Call(ctx, b, api.Nothing{})
 				if err != nil {
 					return err
 				}
@@ -42,8 +42,8 @@ func (v *Verbs) confirmOffCommand() *cobra.Command {
 					return err
 				}
 			}
-			return v.Order(c.Context(), "confirm-off", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-				a, err := b.ConfirmOff(ctx, api.Caller{}, r)
+			return v.Order(c.Context(), "confirm-off", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.ConfirmOff.Call(ctx, b, r)
 				return a, api.ProgressRequest{}, err
 			})
 		}}
@@ -59,7 +59,7 @@ func (v *Verbs) confirm(ctx context.Context, r api.HostRequest) error {
 	}
 	r.DryRun = true
 	question := fmt.Sprintf("If it runs, these guests run twice. Have you seen that host %s is off?", r.Host)
-	return v.askBack(ctx, "confirm-off", question, r.Host, func(ctx context.Context, b api.Backend) (api.Accepted, error) {
-		return b.ConfirmOff(ctx, api.Caller{}, r)
+	return v.askBack(ctx, "confirm-off", question, r.Host, func(ctx context.Context, b api.Conn) (api.Accepted, error) {
+		return api.ConfirmOff.Call(ctx, b, r)
 	})
 }

@@ -23,7 +23,7 @@ func TestFenceShowsWhatCannotBeUsed(t *testing.T) {
 // answering runs `confirm-off` where a person gives that answer.
 func answering(f *apitest.Daemon, answer string, words ...string) (out string, status int) {
 	var o bytes.Buffer
-	v := &Verbs{Screen: &output.Screen{Out: &o, Now: time.Now}, Prefix: "bumpless ", Open: func() (api.Backend, error) { return f, nil },
+	v := &Verbs{Screen: &output.Screen{Out: &o, Now: time.Now}, Prefix: "bumpless ", Open: func() (api.Conn, error) { return f.Conn(), nil },
 		Ask: func(_ context.Context, question string) (string, error) { o.WriteString(question); return answer, nil }}
 	status = v.Execute(context.Background(), v.Root("test"), append([]string{"confirm-off"}, words...), v.Screen)
 	return o.String(), status

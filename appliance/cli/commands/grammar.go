@@ -21,7 +21,7 @@ const (
 // Verbs are the operator's grammar, for one command.
 type Verbs struct {
 	// Open reaches the daemon; it is called once a command is understood.
-	Open   func() (api.Backend, error)
+	Open   func() (api.Conn, error)
 	Screen *output.Screen
 	JSON   bool // print JSON, one object on a line
 	// Machine: commands may look at the machine that they are typed on; not at the serial console.
@@ -40,7 +40,7 @@ func (v *Verbs) commands() []*cobra.Command {
 }
 
 // Call runs do with the backend and a bounded time.
-func (v *Verbs) Call(ctx context.Context, do func(context.Context, api.Backend) error) error {
+func (v *Verbs) Call(ctx context.Context, do func(context.Context, api.Conn) error) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -51,10 +51,10 @@ func (v *Verbs) Call(ctx context.Context, do func(context.Context, api.Backend) 
 }
 
 // Status asks for it; its lists are never null, for those who read JSON.
-func (v *Verbs) Status(ctx context.Context, b api.Backend) (api.Status, error) {
+func (v *Verbs) Status(ctx context.Context, b api.Conn) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallWait)
 	defer cancel()
-	s, err := b.Status(ctx)
+	s, err := api.GetStatus.Call(ctx, b, api.Nothing{})
 	if s.Hosts == nil {
 		s.Hosts = []api.HostStatus{}
 	}
@@ -94,7 +94,7 @@ func (v *Verbs) answerAsOf(command string, s api.Status, kind string, value any,
 func (v *Verbs) statusCommand() *cobra.Command {
 	return &cobra.Command{Use: "status", Short: "the site as this host knows it: hosts, guests, lease, waiting period", Args: NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				s, err := v.Status(ctx, b)
 				if err != nil {
 					return err
@@ -108,7 +108,7 @@ func (v *Verbs) statusCommand() *cobra.Command {
 func (v *Verbs) GuestsCommand() *cobra.Command {
 	return &cobra.Command{Use: "guests", Short: "the guests: where they run, their budgets, moves in progress", Args: NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				s, err := v.Status(ctx, b)
 				if err != nil {
 					return err
@@ -127,14 +127,14 @@ func (v *Verbs) explainCommand() *cobra.Command {
 			if len(args) == 1 {
 				r.Guest = args[0]
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				s, err := v.Status(ctx, b)
 				if err != nil {
 					return err
 				}
 				list := []api.Explanation{}
 				if s.Index > 0 { // no guest is known by name before
-					list, err = b.Explain(ctx, r)
+					list, err = api.Explain.Call(ctx, b, r)
 				}
 				if err != nil {
 					return err
@@ -155,8 +155,8 @@ func (v *Verbs) adviseCommand() *cobra.Command {
 	return &cobra.Command{Use: "advise", Short: "which guests should be moved now, and why", Args: NothingMore,
 		Long: "It shows each server's health and load, the hosts that were considered for a guest, and guests that\nno other host can take. It changes nothing. Which of the moves are made without an order, the site file\nsays under `automation`.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
-				a, err := b.Advise(ctx)
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				a, err := api.Advise.Call(ctx, b, api.Nothing{})
 				if err != nil {
 					return err
 				}
@@ -178,8 +178,8 @@ func (v *Verbs) streamsCommand() *cobra.Command {
 			if len(args) == 1 {
 				r.Guest = args[0]
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
-				list, err := b.Streams(ctx, r)
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				list, err := api.ListStreams.Call(ctx, b, r)
 				if err != nil {
 					return err
 				}
@@ -196,8 +196,8 @@ func (v *Verbs) eventsCommand() *cobra.Command {
 			if follow {
 				return v.followEvents(c.Context(), after)
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
-				list, err := b.Events(ctx, api.EventsRequest{After: after})
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				list, err := api.ListEvents.Call(ctx, b, api.EventsRequest{After: after})
 				if err != nil {
 					return err
 				}
@@ -220,7 +220,7 @@ func (v *Verbs) followEvents(ctx context.Context, after uint64) error {
 		return err
 	}
 	for {
-		list, err := b.Events(ctx, api.EventsRequest{After: after})
+		list, err := api.ListEvents.Call(ctx, b, api.EventsRequest{After: after})
 		if ctx.Err() != nil {
 			return nil // the way to end it
 		}

@@ -20,7 +20,7 @@ func enterLine(f *apitest.Daemon, words ...string) (out, errs string, status int
 	var o, e bytes.Buffer
 	clock := time.Unix(0, 0)
 	now := func() time.Time { clock = clock.Add(100 * time.Millisecond); return clock }
-	v := &Verbs{Screen: &output.Screen{Out: &o, Now: now}, Prefix: "bumpless ", Open: func() (api.Backend, error) { return f, nil }}
+	v := &Verbs{Screen: &output.Screen{Out: &o, Now: now}, Prefix: "bumpless ", Open: func() (api.Conn, error) { return f.Conn(), nil }}
 	status = v.Execute(context.Background(), v.Root("test"), words, &output.Screen{Out: &e, Now: now})
 	return o.String(), e.String(), status
 }

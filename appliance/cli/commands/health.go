@@ -45,8 +45,8 @@ Exit status: 0 ok; 1 a host is failing; 4 one is degraded or unknown.`,
 				return v.showHealth([]api.HostHealth{lookHere(c.Context(), root)}, all, true)
 			}
 			var list []api.HostHealth
-			err := v.Call(c.Context(), func(ctx context.Context, b api.Backend) (err error) {
-				list, err = b.Health(ctx, r)
+			err := v.Call(c.Context(), func(ctx context.Context, b api.Conn) (err error) {
+				list, err = api.GetHealth.Call(ctx, b, r)
 				return err
 			})
 			if err != nil {

@@ -18,8 +18,8 @@ take part by themselves. It is refused when another host has the site's log alre
 runs guests, or does not answer.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r.DryRun = o.DryRun
-			return v.Order(c.Context(), "init", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-				a, err := b.Init(ctx, api.Caller{}, r)
+			return v.Order(c.Context(), "init", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.Init.Call(ctx, b, r)
 				return a, api.ProgressRequest{}, err
 			})
 		}}
@@ -50,8 +50,8 @@ func (v *Verbs) memberCommand(change, short, long string) *cobra.Command {
 				return err
 			}
 			r := api.MemberRequest{Host: args[0], Change: change, Reason: o.Reason, DryRun: o.DryRun}
-			return v.Order(c.Context(), "host", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-				a, err := b.Member(ctx, api.Caller{}, r)
+			return v.Order(c.Context(), "host", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.ChangeMember.Call(ctx, b, r)
 				return a, api.ProgressRequest{}, err
 			})
 		}}

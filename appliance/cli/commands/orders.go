@@ -39,8 +39,8 @@ func (v *Verbs) moveCommand() *cobra.Command {
 				return err
 			}
 			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: insist, DryRun: o.DryRun}
-			return v.Order(c.Context(), "move", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-				a, err := b.Move(ctx, api.Caller{}, r)
+			return v.Order(c.Context(), "move", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.Move.Call(ctx, b, r)
 				return a, api.ProgressRequest{Move: a.Move}, err
 			})
 		}}
@@ -59,8 +59,8 @@ func (v *Verbs) drainCommand() *cobra.Command {
 				return err
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: insist, DryRun: o.DryRun}
-			return v.Order(c.Context(), "drain", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-				a, err := b.Drain(ctx, api.Caller{}, r)
+			return v.Order(c.Context(), "drain", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.Drain.Call(ctx, b, r)
 				return a, api.ProgressRequest{Host: r.Host}, err
 			})
 		}}
@@ -78,8 +78,8 @@ func (v *Verbs) resumeCommand() *cobra.Command {
 				return err
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
-			return v.Order(c.Context(), "resume", o, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-				a, err := b.Resume(ctx, api.Caller{}, r)
+			return v.Order(c.Context(), "resume", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.Resume.Call(ctx, b, r)
 				return a, api.ProgressRequest{}, err
 			})
 		}}
@@ -89,7 +89,7 @@ func (v *Verbs) resumeCommand() *cobra.Command {
 
 // Order gives one, shows the answer, and follows it when there is something to
 // follow.
-func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give func(context.Context, api.Backend) (api.Accepted, api.ProgressRequest, error)) error {
+func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give func(context.Context, api.Conn) (api.Accepted, api.ProgressRequest, error)) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -169,7 +169,7 @@ func ServerNames(s api.Status) (list []string) {
 
 // follow shows the order's progress until its end. The order goes on when the
 // follower is interrupted.
-func (v *Verbs) follow(ctx context.Context, b api.Backend, command string, r api.ProgressRequest) error {
+func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.ProgressRequest) error {
 	budgets := map[string]int{}
 	f := output.NewFollower(v.Screen, v.JSON, command, budgets)
 	if s, err := v.Status(ctx, b); err == nil {
@@ -178,7 +178,7 @@ func (v *Verbs) follow(ctx context.Context, b api.Backend, command string, r api
 		}
 	}
 	var told error
-	err := b.Progress(ctx, r, func(p api.Progress) { told = errors.Join(told, f.Tell(p)) })
+	err := api.WatchProgress.Call(ctx, b, r, func(p api.Progress) { told = errors.Join(told, f.Tell(p)) })
 	v.Screen.Settle()
 	if ctx.Err() != nil {
 		return errors.New(v.stands(r))
@@ -208,8 +208,8 @@ func (v *Verbs) stands(r api.ProgressRequest) string {
 }
 
 // askBack shows what an order would do, and returns nil when the person has typed the name of its object.
-func (v *Verbs) askBack(ctx context.Context, command, question, name string, dryRun func(context.Context, api.Backend) (api.Accepted, error)) error {
-	err := v.Call(ctx, func(ctx context.Context, b api.Backend) error {
+func (v *Verbs) askBack(ctx context.Context, command, question, name string, dryRun func(context.Context, api.Conn) (api.Accepted, error)) error {
+	err := v.Call(ctx, func(ctx context.Context, b api.Conn) error {
 		a, err := dryRun(ctx, b)
 		if err == nil {
 			v.Screen.Printf("%s\n", a.Text)

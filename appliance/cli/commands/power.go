@@ -42,8 +42,8 @@ func (v *Verbs) confirmPause(ctx context.Context, r api.PowerRequest) error {
 		return Misuse("pause cannot ask back here: say --yes if guest %s shall stop working until `%sunpause %s`", r.Guest, v.Prefix, r.Guest)
 	}
 	r.DryRun = true
-	return v.askBack(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest, func(ctx context.Context, b api.Backend) (api.Accepted, error) {
-		return b.PowerGuest(ctx, api.Caller{}, r)
+	return v.askBack(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest, func(ctx context.Context, b api.Conn) (api.Accepted, error) {
+		return api.SetPower.Call(ctx, b, r)
 	})
 }
 
@@ -89,8 +89,8 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, r api.P
 	if err != nil {
 		return err
 	}
-	err = v.Order(ctx, command, OrderFlags{DryRun: o.DryRun}, func(ctx context.Context, b api.Backend) (api.Accepted, api.ProgressRequest, error) {
-		a, err := b.PowerGuest(ctx, api.Caller{}, r)
+	err = v.Order(ctx, command, OrderFlags{DryRun: o.DryRun}, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+		a, err := api.SetPower.Call(ctx, b, r)
 		return a, api.ProgressRequest{}, err
 	})
 	if err != nil || o.DryRun || o.noWait {
@@ -120,7 +120,7 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, r api.P
 const powerSlack = 30 * time.Second
 
 // guest as the answering host knows it.
-func (v *Verbs) guest(ctx context.Context, b api.Backend, name string) (g api.Guest, host string, known bool, err error) {
+func (v *Verbs) guest(ctx context.Context, b api.Conn, name string) (g api.Guest, host string, known bool, err error) {
 	s, err := v.Status(ctx, b)
 	i := slices.IndexFunc(s.Guests, func(g api.Guest) bool { return g.Name == name })
 	if err != nil || i < 0 {

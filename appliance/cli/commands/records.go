@@ -60,8 +60,8 @@ func oneRecord(args []string) api.RecordsRequest {
 }
 
 func (v *Verbs) withRecords(ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error) error {
-	return v.Call(ctx, func(ctx context.Context, b api.Backend) error {
-		envelopes, err := b.Records(ctx, r)
+	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
+		envelopes, err := api.ListRecords.Call(ctx, b, r)
 		if err != nil {
 			return err
 		}
@@ -84,8 +84,8 @@ func (v *Verbs) noteCommand() *cobra.Command {
 			if len(args) < 2 {
 				return Misuse("drill note: say `%sdrill note ID TEXT`; `%srecords` lists them", v.Prefix, v.Prefix)
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Backend) error {
-				a, err := b.Note(ctx, api.Caller{}, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				a, err := api.AddNote.Call(ctx, b, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
 				if err != nil {
 					return err
 				}

@@ -91,9 +91,9 @@ func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string,
 
 // Run carries out one line of the serial console, and returns its exit status. It answers
 // no more once ctx has ended.
-func Run(ctx context.Context, backend api.Backend, out io.Writer, words []string) int {
+func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) int {
 	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
-	v := &Verbs{Screen: screen, Open: func() (api.Backend, error) { return backend, nil }}
+	v := &Verbs{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
 	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words, &output.Screen{Out: out, Now: time.Now})
 }
 

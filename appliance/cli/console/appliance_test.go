@@ -29,7 +29,7 @@ func newAppliance(t *testing.T, backend *apitest.Daemon, got *[]string) *pty {
 		}},
 	}}
 	if backend != nil {
-		a.Backend = backend
+		a.Backend = backend.Conn()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -67,7 +66,7 @@ func serveWire(t *testing.T, w *wire, host string, f *apitest.Daemon) (stop func
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = serveSession(ctx, w, Identity{Site: "north", Host: host, Role: "OPERATOR"}, f, noWarning, slog.New(slog.DiscardHandler))
+		_ = serveSession(ctx, w, Identity{Site: "north", Host: host, Role: "OPERATOR"}, f.Mux(), noWarning)
 	}()
 	stop = func() { cancel(); <-done }
 	t.Cleanup(stop)

@@ -26,7 +26,7 @@ func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Serve(ctx, p.device, 115200, Identity{Site: "north", Host: "host-a", Role: "ENGINEER", Login: login}, f, log)
+		Serve(ctx, p.device, 115200, Identity{Site: "north", Host: "host-a", Role: "ENGINEER", Login: login}, f.Mux(), log)
 	}()
 	t.Cleanup(func() { cancel(); <-done })
 	return p

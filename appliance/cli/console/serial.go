@@ -28,11 +28,11 @@ const (
 
 // Serve is the console on a serial device, until ctx ends. It survives a device
 // that is absent, or goes away and comes back.
-func Serve(ctx context.Context, device string, baud int, id Identity, backend api.Backend, log *slog.Logger) {
+func Serve(ctx context.Context, device string, baud int, id Identity, mux *api.Mux, log *slog.Logger) {
 	others := &portUsers{device: device}
 	others.look(log)
 	go others.watch(ctx, log)
-	serveAgain(ctx, device, log, func(ctx context.Context) error { return serveDevice(ctx, device, baud, id, backend, others, log) })
+	serveAgain(ctx, device, log, func(ctx context.Context) error { return serveDevice(ctx, device, baud, id, mux, others) })
 }
 
 // serveAgain serves a device again whenever it went away, until ctx ends.
@@ -60,13 +60,13 @@ func serveAgain(ctx context.Context, device string, log *slog.Logger, serve func
 	}
 }
 
-func serveDevice(ctx context.Context, device string, baud int, id Identity, backend api.Backend, others *portUsers, log *slog.Logger) error {
+func serveDevice(ctx context.Context, device string, baud int, id Identity, mux *api.Mux, others *portUsers) error {
 	port, err := openSerial(device, baud)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", device, err)
 	}
 	defer port.Close()
-	if err := serveSession(ctx, port, id, backend, others.text, log); err != nil {
+	if err := serveSession(ctx, port, id, mux, others.text); err != nil {
 		return fmt.Errorf("%s: %w", device, err)
 	}
 	return nil

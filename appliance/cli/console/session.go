@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"time"
 
 	"bumpless/appliance/api"
@@ -64,11 +63,11 @@ type session struct {
 // serveSession talks over the port until it fails or ctx ends. The port's Read
 // must return (0, nil) now and then. What warning returns is said before a
 // prompt when it has changed, and to each new person.
-func serveSession(ctx context.Context, port io.ReadWriter, id Identity, backend api.Backend, warning func() string, log *slog.Logger) error {
+func serveSession(ctx context.Context, port io.ReadWriter, id Identity, mux *api.Mux, warning func() string) error {
 	return serveEntrance(ctx, port, entrance{login: id.Login, warning: warning, offers: func(who config.User) offer {
 		caller := id.Caller(who)
 		greeting := fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", id.Site, id.Host, caller.Role)
-		return offer{greeting, id.Host, operator{api.As(backend, caller, log)}}
+		return offer{greeting, id.Host, operator{mux.As(caller)}}
 	}})
 }
 

@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
 )
 
@@ -26,7 +25,7 @@ func console(t *testing.T, device, role string, f *apitest.Daemon) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Serve(ctx, device, 115200, Identity{Site: "north", Host: "host-a", Role: role}, f, slog.New(slog.NewTextHandler(io.Discard, nil)))
+		Serve(ctx, device, 115200, Identity{Site: "north", Host: "host-a", Role: role}, f.Mux(), slog.New(slog.NewTextHandler(io.Discard, nil)))
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -205,7 +204,7 @@ func TestAFullPortDoesNotHoldUpTheEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() {
-		done <- serveSession(ctx, port, Identity{Host: strings.Repeat("h", 64<<10)}, &apitest.Daemon{}, noWarning, slog.New(slog.DiscardHandler))
+		done <- serveSession(ctx, port, Identity{Host: strings.Repeat("h", 64<<10)}, new(apitest.Daemon).Mux(), noWarning)
 	}()
 	time.Sleep(20 * time.Millisecond)
 	cancel()
@@ -264,5 +263,3 @@ func TestSplitPortWritesArriveWhole(t *testing.T) {
 type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
-
-var _ api.Backend = (*apitest.Daemon)(nil)

@@ -24,7 +24,7 @@ type grammar interface {
 }
 
 // operator is the grammar of a host that belongs to a site.
-type operator struct{ backend api.Backend }
+type operator struct{ backend api.Conn }
 
 func (o operator) run(ctx context.Context, out io.Writer, words []string) int {
 	return commands.Run(ctx, o.backend, out, words)
@@ -76,7 +76,7 @@ func (c Command) verb() string { return strings.Fields(c.Use)[0] }
 type Appliance struct {
 	Greeting, Prompt string
 	Commands         []Command
-	Backend          api.Backend // nil before the host belongs to a site
+	Backend          api.Conn // nil before the host belongs to a site
 }
 
 // ServeAppliance is the console on a serial device, as Serve. open says what a person who

@@ -32,7 +32,7 @@ func (s *session) complete(ctx context.Context) {
 
 // completions of the last word of a line that is being typed: commands, flags
 // and the names that the daemon knows.
-func completions(ctx context.Context, backend api.Backend, line string) (last string, list []string) {
+func completions(ctx context.Context, backend api.Conn, line string) (last string, list []string) {
 	words, err := split(line)
 	if err != nil {
 		return "", nil

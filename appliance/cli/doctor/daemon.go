@@ -15,7 +15,7 @@ const answerWait = 3 * time.Second
 func (m *machine) checkDaemon(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
-	s, err := rpc.NewLocalClient(m.socket).Status(ctx)
+	s, err := api.GetStatus.Call(ctx, rpc.NewLocalClient(m.socket), api.Nothing{})
 	if err != nil {
 		found := []Finding{{Severity: Warning, Summary: "this host's daemon does not answer", Impact: "without it this host neither runs guests nor votes", Remedy: "`systemctl enable --now bumpless`; its log: `journalctl -u bumpless`"}}
 		if m.self.Role == config.Server { // the daemon compares them, and warns

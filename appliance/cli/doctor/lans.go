@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 )
@@ -87,7 +88,7 @@ func (m *machine) tryPorts(ctx context.Context, h config.Host, p *path) {
 		p.api = err
 		return
 	}
-	_, p.api = rpc.NewClient(h.Name, []string{p.to}, h.APIPort, tls).Status(ctx)
+	_, p.api = api.GetStatus.Call(ctx, rpc.NewClient(h.Name, []string{p.to}, h.APIPort, tls), api.Nothing{})
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(p.to, strconv.Itoa(h.RaftPort)))
 	if p.raft = err; err == nil {

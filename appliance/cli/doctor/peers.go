@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/vm"
 )
@@ -49,12 +50,12 @@ func (m *machine) askPeers(ctx context.Context) map[string]peer {
 }
 
 func askPeer(ctx context.Context, c *rpc.Client) (p peer) {
-	s, err := c.Status(ctx)
+	s, err := api.GetStatus.Call(ctx, c, api.Nothing{})
 	if err != nil {
 		return peer{err: err}
 	}
 	p.ahead = time.Until(time.UnixMilli(s.AtMs)) // it was written right before the answer
-	raw, err := c.Capabilities(ctx)
+	raw, err := api.PeerCapabilities.Call(ctx, c, api.Nothing{})
 	if err == nil {
 		err = json.Unmarshal(raw, &p.capabilities)
 	}

@@ -13,18 +13,9 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Client of one host.
-type Client interface {
-	api.Machine
-	Status(context.Context) (api.Status, error)
-	Drain(context.Context, api.Caller, api.HostRequest) (api.Accepted, error)
-	Resume(context.Context, api.Caller, api.HostRequest) (api.Accepted, error)
-	Explain(context.Context, api.ExplainRequest) ([]api.Explanation, error)
-}
-
 // Run updates a site.
 type Run struct {
-	Clients map[string]Client
+	Clients map[string]api.Conn
 	Site    config.Site
 	Bundle  io.ReaderAt
 	Version string
@@ -53,9 +44,9 @@ func (r *Run) Look(ctx context.Context) Site {
 	for _, host := range r.Site.Hosts {
 		h := Host{Name: host.Name, Witness: host.Role == config.Witness}
 		ctx, cancel := context.WithTimeout(ctx, askWait)
-		status, err := r.Clients[host.Name].Status(ctx)
+		status, err := api.GetStatus.Call(ctx, r.Clients[host.Name], api.Nothing{})
 		if err == nil {
-			h.Versions, err = r.Clients[host.Name].Versions(ctx)
+			h.Versions, err = api.GetVersions.Call(ctx, r.Clients[host.Name], api.Nothing{})
 		}
 		cancel()
 		if err != nil {
@@ -90,7 +81,7 @@ func (r *Run) stays(ctx context.Context, s Site) string {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, askWait)
-		all, err := r.Clients[s.Leader].Explain(ctx, api.ExplainRequest{Guest: g.Name})
+		all, err := api.Explain.Call(ctx, r.Clients[s.Leader], api.ExplainRequest{Guest: g.Name})
 		cancel()
 		if err != nil {
 			continue // the next look asks again
@@ -163,19 +154,19 @@ func (r *Run) do(ctx context.Context, s Step) error {
 	defer cancel()
 	switch s.Action {
 	case Drain:
-		if _, err := c.Turn(ctx, api.TurnRequest{Version: r.Version}); err != nil {
+		if _, err := api.MarkUpdating.Call(ctx, c, api.TurnRequest{Version: r.Version}); err != nil {
 			return err
 		}
-		_, err := c.Drain(ctx, api.Caller{}, order)
+		_, err := api.Drain.Call(ctx, c, order)
 		return err
 	case Resume:
-		if _, err := c.Resume(ctx, api.Caller{}, order); err != nil {
+		if _, err := api.Resume.Call(ctx, c, order); err != nil {
 			return err
 		}
-		_, err := c.Turn(ctx, api.TurnRequest{})
+		_, err := api.MarkUpdating.Call(ctx, c, api.TurnRequest{})
 		return err
 	case Restart:
-		_, err := c.Restart(ctx)
+		_, err := api.Reboot.Call(ctx, c, api.Nothing{})
 		if err == nil {
 			err = r.awaitSilence(ctx, s.Host)
 		}
@@ -189,13 +180,13 @@ func (r *Run) do(ctx context.Context, s Step) error {
 // awaitSilence until a host that restarts no longer answers as it did: otherwise it
 // would be asked to restart again.
 func (r *Run) awaitSilence(ctx context.Context, host string) error {
-	before, err := r.Clients[host].Versions(ctx)
+	before, err := api.GetVersions.Call(ctx, r.Clients[host], api.Nothing{})
 	if err != nil {
 		return nil // it is gone already
 	}
 	for {
 		ask, cancel := context.WithTimeout(ctx, askWait)
-		now, err := r.Clients[host].Versions(ask)
+		now, err := api.GetVersions.Call(ask, r.Clients[host], api.Nothing{})
 		cancel()
 		if err != nil || now.Boot != before.Boot {
 			return nil
@@ -209,7 +200,7 @@ func (r *Run) awaitSilence(ctx context.Context, host string) error {
 }
 
 // install sends the bundle, and waits until it is written.
-func (r *Run) install(ctx context.Context, c Client) error {
+func (r *Run) install(ctx context.Context, c api.Conn) error {
 	part := make([]byte, api.MaxBundlePart)
 	for at := int64(0); ; {
 		n, err := r.Bundle.ReadAt(part, at)
@@ -219,16 +210,16 @@ func (r *Run) install(ctx context.Context, c Client) error {
 		if n == 0 {
 			break
 		}
-		if _, err := c.WriteBundle(ctx, api.BundlePart{Offset: at, Data: part[:n]}); err != nil {
+		if _, err := api.UploadBundle.Call(ctx, c, api.BundlePart{Offset: at, Data: part[:n]}); err != nil {
 			return err
 		}
 		at += int64(n)
 	}
-	if _, err := c.Install(ctx, api.InstallRequest{Retry: r.Again}); err != nil {
+	if _, err := api.InstallBundle.Call(ctx, c, api.InstallRequest{Retry: r.Again}); err != nil {
 		return err
 	}
 	for {
-		v, err := c.Versions(ctx)
+		v, err := api.GetVersions.Call(ctx, c, api.Nothing{})
 		if err == nil && !v.Installing {
 			if v.Problem != "" {
 				return errors.New(v.Problem)

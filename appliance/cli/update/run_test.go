@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -40,6 +41,20 @@ type appliance struct {
 type at struct {
 	*world
 	name string
+}
+
+func (c at) conn() api.Conn {
+	mux := api.NewMux(slog.New(slog.DiscardHandler))
+	api.Handle(mux, api.GetStatus, api.IgnoreRequest(c.Status))
+	api.Handle(mux, api.Explain, api.IgnoreCaller(c.Explain))
+	api.Handle(mux, api.Drain, c.Drain)
+	api.Handle(mux, api.Resume, c.Resume)
+	api.Handle(mux, api.GetVersions, api.IgnoreRequest(c.Versions))
+	api.Handle(mux, api.MarkUpdating, api.IgnoreCaller(c.Turn))
+	api.Handle(mux, api.UploadBundle, api.IgnoreCaller(c.WriteBundle))
+	api.Handle(mux, api.InstallBundle, api.IgnoreCaller(c.Install))
+	api.Handle(mux, api.Reboot, api.IgnoreRequest(c.Restart))
+	return mux.As(api.Caller{Name: "eva", Role: api.Engineer})
 }
 
 func call[T any](c at, order string, carryOut func(*appliance) T) (answer T, err error) {
@@ -148,14 +163,14 @@ func newWorld(t *testing.T) *world {
 
 // update as one command does.
 func (w *world) update() error {
-	r := &Run{Clients: map[string]Client{}, Bundle: bytes.NewReader([]byte("a bundle")), Version: "2", Tell: func(s Step) { w.told = append(w.told, s) }, Patience: 10 * time.Minute}
+	r := &Run{Clients: map[string]api.Conn{}, Bundle: bytes.NewReader([]byte("a bundle")), Version: "2", Tell: func(s Step) { w.told = append(w.told, s) }, Patience: 10 * time.Minute}
 	for _, name := range []string{"a", "b", "w"} {
 		role := config.Server
 		if name == "w" {
 			role = config.Witness
 		}
 		r.Site.Hosts = append(r.Site.Hosts, config.Host{Name: name, Role: role})
-		r.Clients[name] = at{w, name}
+		r.Clients[name] = at{w, name}.conn()
 	}
 	return r.All(w.t.Context())
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"bumpless/appliance/api"
 )
 
 // silenceWait bounds the question to the leader: a status is asked for when
@@ -42,7 +44,7 @@ func (m *Member) Silences(ctx context.Context, leader string) map[string]float64
 	}
 	ctx, cancel := context.WithTimeout(ctx, silenceWait)
 	defer cancel()
-	s, err := m.Peer(leader).Status(ctx)
+	s, err := api.GetStatus.Call(ctx, m.Peer(leader), api.Nothing{})
 	if err != nil {
 		m.Log.Debug("ask the leader how long the hosts have been silent", "leader", leader, "error", err)
 		return nil

@@ -14,8 +14,6 @@ import (
 
 // leaderFake answers a status, or does not answer.
 type leaderFake struct {
-	api.Backend
-	api.HostBackend
 	status api.Status
 	hangs  bool
 }
@@ -35,7 +33,9 @@ func (f *leaderFake) peerOf(t *testing.T, m *Member, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := rpc.NewServer("host-b", f, f, slog.New(slog.DiscardHandler))
+	mux := api.NewMux(slog.New(slog.DiscardHandler))
+	api.Handle(mux, api.GetStatus, api.IgnoreRequest(f.Status))
+	server := rpc.NewServer("host-b", mux, slog.New(slog.DiscardHandler))
 	go server.Serve(l, nil)
 	t.Cleanup(func() { server.Close() })
 	m.peers = &peers{file: map[string]*rpc.Client{name: rpc.NewLocalClient(socket)}}

@@ -78,7 +78,7 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 	}
 }
 
-// Lease implements api.HostBackend: the leader grants, another host passes the request on
+// Lease handles api.PeerLease: the leader grants, another host passes the request on
 // when it is asked to.
 //
 // Passing on changes nothing about safety. The leader counts its waiting period from its
@@ -103,7 +103,7 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 			return api.LeaseAnswer{Reason: m.Self + " knows no other leader"}, nil
 		}
 		r.Forward, r.OnBehalfOf = false, host
-		return m.Peer(leader).Lease(ctx, r)
+		return api.PeerLease.Call(ctx, m.Peer(leader), r)
 	}
 	a := m.serveLease(ctx, host, r)
 	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.why, FailoverDelay: m.Timing.FailoverDelay()}, nil

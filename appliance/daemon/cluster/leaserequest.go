@@ -30,7 +30,7 @@ func (m *Member) AskLease(a agent.AskLease) {
 		got = m.serveLease(ctx, m.Self, request) // of the same site file
 	} else {
 		desks := leaseDesks{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
-			return m.Peer(host).Lease(ctx, r)
+			return api.PeerLease.Call(ctx, m.Peer(host), r)
 		}}
 		answer, err := desks.lease(ctx, request)
 		if err != nil {

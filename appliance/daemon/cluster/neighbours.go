@@ -119,7 +119,7 @@ func (m *Member) Answers(ctx context.Context, host string) bool {
 	return err == nil
 }
 
-// Ping implements api.HostBackend.
+// Ping handles api.PeerPing.
 func (m *Member) Ping(context.Context, string) (api.Pong, error) {
 	pong := api.Pong{FailoverDelay: m.Timing.FailoverDelay(), Reaches: []string{}}
 	if l := m.load.Load(); l != nil {

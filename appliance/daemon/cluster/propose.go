@@ -65,7 +65,7 @@ func (m *Member) enterThrough(ctx context.Context, leader string, c replicated.C
 	if err != nil {
 		return replicated.Result{}, fmt.Errorf("%w: %w", errNotEntered, err)
 	}
-	answer, err := m.Peer(leader).Propose(ctx, api.ProposeRequest{Command: b})
+	answer, err := api.PeerPropose.Call(ctx, m.Peer(leader), api.ProposeRequest{Command: b})
 	if err != nil {
 		return replicated.Result{}, err
 	}
@@ -82,7 +82,7 @@ func (m *Member) enterThrough(ctx context.Context, leader string, c replicated.C
 	return r, nil
 }
 
-// Propose implements api.HostBackend: another host's command enters this
+// Propose handles api.PeerPropose: another host's command enters this
 // leader's log. A host speaks for itself and for the people it has identified,
 // never for another host; what a leader knows by itself is never forwarded.
 func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest) (api.ProposeAnswer, error) {

@@ -48,7 +48,7 @@ func (m *Member) NewestState(ctx context.Context) replicated.State {
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
 	if leader := m.AwaitLeader(ctx); leader != "" && leader != m.Self {
-		if s, err := m.Peer(leader).Status(ctx); err == nil {
+		if s, err := api.GetStatus.Call(ctx, m.Peer(leader), api.Nothing{}); err == nil {
 			m.applied(ctx, s.Index)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
@@ -56,5 +55,3 @@ type Observers struct {
 	VCPUs    *monitor.VCPUWait   // of the guests here
 	Beats    *monitor.Heartbeats
 }
-
-var _ api.Backend = (*Backend)(nil)

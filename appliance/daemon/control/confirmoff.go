@@ -14,19 +14,19 @@ import (
 	"bumpless/watchdog/fence"
 )
 
-// ConfirmOff implements api.Backend: a person is the fence. Only the leader knows what it
+// ConfirmOff handles api.ConfirmOff: a person is the fence. Only the leader knows what it
 // granted to the host, so that it decides.
 func (b *Backend) ConfirmOff(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	request := api.ConfirmOffRequest{By: by, HostRequest: r}
 	if leader := b.Cluster.AwaitLeader(ctx); leader != "" && leader != b.Self {
-		return b.Cluster.Peer(leader).LeaderConfirmOff(ctx, request)
+		return api.PeerConfirmOff.Call(ctx, b.Cluster.Peer(leader), request)
 	}
 	return b.LeaderConfirmOff(ctx, request)
 }
 
-// LeaderConfirmOff implements api.HostBackend.
+// LeaderConfirmOff handles api.PeerConfirmOff.
 func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest) (api.Accepted, error) {
-	if err := api.Allow(r.By, "confirm-off"); err != nil {
+	if err := api.ConfirmOff.Allow(r.By); err != nil {
 		return api.Accepted{}, err
 	}
 	if r.Force {
@@ -82,5 +82,5 @@ func mayRunOn(s replicated.State, host string) bool {
 	return false
 }
 
-// Fences implements api.Backend.
+// Fences handles api.ListFences.
 func (b *Backend) Fences(ctx context.Context) ([]api.Fence, error) { return b.Power.List(ctx), nil }

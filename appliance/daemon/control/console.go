@@ -16,7 +16,7 @@ const (
 	ownerWait = 200 * time.Millisecond
 )
 
-// Console implements api.Backend. It follows the guest from host to host.
+// Console handles api.WatchConsole. It follows the guest from host to host.
 func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
 	if r.Local {
 		return b.consoleHere(ctx, r, tell)
@@ -47,7 +47,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			if owner == b.Self {
 				err = b.consoleHere(ctx, here, pass)
 			} else {
-				err = b.Cluster.Peer(owner).Console(ctx, api.Caller{}, here, pass)
+				err = api.WatchConsole.Call(ctx, b.Cluster.Peer(owner), here, pass)
 			}
 			if r.NoFollow {
 				if err == nil {
@@ -97,7 +97,7 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell fu
 	return nil
 }
 
-// Type implements api.Backend.
+// Type handles api.WriteConsole.
 func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (api.Nothing, error) {
 	g := b.Loop.State().Guests[r.Guest]
 	switch g.Owner {
@@ -113,5 +113,5 @@ func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (a
 	if by.Role == api.HostRole {
 		return api.Nothing{}, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
-	return b.Cluster.Peer(g.Owner).Type(ctx, by, r)
+	return api.WriteConsole.Call(ctx, b.Cluster.Peer(g.Owner), r)
 }

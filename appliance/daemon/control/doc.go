@@ -1,4 +1,4 @@
-// Package control is the api.Backend of this host: what people order, ask and follow.
+// Package control handles users' queries and commands. endpoints.go lists its handlers.
 //
 //	status.go         status, events, explain
 //	health.go         how the hosts' hardware is

@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Drain implements api.Backend. What the log would refuse is refused here, before anything is
+// Drain handles api.Drain. What the log would refuse is refused here, before anything is
 // planned.
 func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
@@ -40,7 +40,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	return a, nil
 }
 
-// Resume implements api.Backend.
+// Resume handles api.Resume.
 func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	if r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "to take a host back into service nobody has to insist: leave it out"}

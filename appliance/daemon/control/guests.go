@@ -19,7 +19,7 @@ func refuse(code replicated.Code, format string, args ...any) error {
 	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
 }
 
-// Guest implements api.Backend.
+// Guest handles api.ChangeGuest.
 func (b *Backend) Guest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
 	switch r.Change {
 	case api.AddGuest, api.EditGuest:
@@ -205,7 +205,7 @@ func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestR
 	if host == b.Self {
 		return b.Copies.CheckGuest(ctx, r)
 	}
-	return b.Cluster.Peer(host).CheckGuest(ctx, r)
+	return api.PeerCheckGuest.Call(ctx, b.Cluster.Peer(host), r)
 }
 
 func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
@@ -240,7 +240,7 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestRequ
 	return a, b.Cluster.Order(ctx, c)
 }
 
-// Definition implements api.Backend.
+// Definition handles api.GetDefinition.
 func (b *Backend) Definition(ctx context.Context, r api.GuestNameRequest) (api.GuestDefinition, error) {
 	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
 	if !known {

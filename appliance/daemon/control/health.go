@@ -16,7 +16,7 @@ import (
 // healthWait for another host's answer.
 const healthWait = 3 * time.Second
 
-// Health implements api.Backend: each host knows its own hardware, and is asked.
+// Health handles api.GetHealth: each host knows its own hardware, and is asked.
 func (b *Backend) Health(ctx context.Context, r api.HealthRequest) ([]api.HostHealth, error) {
 	hosts := append(b.Cluster.Others(), b.Self)
 	if r.Host != "" {
@@ -45,7 +45,7 @@ func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthWait)
 	defer cancel()
-	list, err := b.Cluster.Peer(host).Health(ctx, api.HealthRequest{Host: host})
+	list, err := api.GetHealth.Call(ctx, b.Cluster.Peer(host), api.HealthRequest{Host: host})
 	switch {
 	case err != nil:
 		return unknownHealth(host, strings.ReplaceAll(err.Error(), "\n", "; "))

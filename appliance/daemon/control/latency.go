@@ -15,7 +15,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Latency implements api.ViewBackend: each host measures its own CPUs.
+// Latency handles api.MeasureLatency: each host measures its own CPUs.
 func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, tell func(api.LatencyLine)) error {
 	if r.Seconds < 1 || r.Seconds > api.MaxLatencySeconds {
 		return refuse(replicated.Malformed, "%d seconds, want 1 to %d", r.Seconds, api.MaxLatencySeconds)
@@ -24,7 +24,7 @@ func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyReque
 		return refuse(replicated.Unknown, "no host %q: there are %s", r.Host, strings.Join(hosts, ", "))
 	}
 	if r.Host != b.Self {
-		return b.Cluster.Peer(r.Host).Latency(ctx, api.Caller{}, r, tell)
+		return api.MeasureLatency.Call(ctx, b.Cluster.Peer(r.Host), r, tell)
 	}
 	b.Log.Info("latency", "seconds", r.Seconds, "by", by.Name, "role", by.Role)
 	tell(api.LatencyLine{Phase: "measure"})

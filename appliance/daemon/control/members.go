@@ -18,7 +18,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Init implements api.Backend.
+// Init handles api.Init.
 func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (api.Accepted, error) {
 	begin, done := b.Raft.Begin, "the site's log begins on host "+b.Self+"; the other hosts take part by themselves"
 	if r.Recover {
@@ -51,7 +51,7 @@ func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (ap
 	return api.Accepted{Text: done}, nil
 }
 
-// Member implements api.Backend.
+// Member handles api.ChangeMember.
 func (b *Backend) Member(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {
@@ -97,7 +97,7 @@ func (b *Backend) Member(ctx context.Context, by api.Caller, r api.MemberRequest
 func (b *Backend) switchedOff(ctx context.Context, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if _, err := b.Cluster.Peer(host).Status(ctx); err == nil || host == b.Self {
+	if _, err := api.GetStatus.Call(ctx, b.Cluster.Peer(host), api.Nothing{}); err == nil || host == b.Self {
 		return &api.Refusal{Code: "membership", Text: fmt.Sprintf("the machine of host %s answers: `bumpless drain %s`, then switch it off", host, host)}
 	}
 	return nil

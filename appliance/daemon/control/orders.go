@@ -14,7 +14,7 @@ func order(by api.Caller) replicated.Requester {
 	return replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}
 }
 
-// Move implements api.Backend.
+// Move handles api.Move.
 func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// PowerGuest implements api.Backend.
+// PowerGuest handles api.SetPower.
 func (b *Backend) PowerGuest(ctx context.Context, by api.Caller, r api.PowerRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {
@@ -60,7 +60,9 @@ func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
 	defer cancel()
 	status := b.Status
 	if host != b.Self {
-		status = b.Cluster.Peer(host).Status
+		status = func(ctx context.Context) (api.Status, error) {
+			return api.GetStatus.Call(ctx, b.Cluster.Peer(host), api.Nothing{})
+		}
 	}
 	s, err := status(ctx)
 	return err == nil && slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Name == guest && g.LocalState == string(agent.Running) })

@@ -18,7 +18,7 @@ const (
 	resultWait = time.Second
 )
 
-// Progress implements api.Backend.
+// Progress handles api.WatchProgress.
 func (b *Backend) Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
 	if r.Host != "" {
 		return b.followDrain(ctx, r.Host, tell)
@@ -130,7 +130,9 @@ func (b *Backend) linesOf(host string) func(context.Context, api.ProgressRequest
 	if host == b.Self {
 		return b.Moves.LocalProgress
 	}
-	return b.Cluster.Peer(host).LocalProgress
+	return func(ctx context.Context, r api.ProgressRequest, onLine func(api.Progress)) error {
+		return api.PeerProgress.Call(ctx, b.Cluster.Peer(host), r, onLine)
+	}
 }
 
 // sourceLines brings the lines of the source's gateway, wherever it is.

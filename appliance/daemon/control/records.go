@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Records implements api.Backend.
+// Records handles api.ListRecords.
 func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Envelope, error) {
 	if r.ID != "" {
 		e, err := b.Recorder.Store.Get(r.ID)
@@ -35,7 +35,7 @@ func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Enve
 	return list, nil
 }
 
-// Note implements api.Backend: the record itself stays as it is.
+// Note handles api.AddNote: the record itself stays as it is.
 func (b *Backend) Note(ctx context.Context, by api.Caller, r api.NoteRequest) (api.Accepted, error) {
 	text := strings.TrimSpace(r.Text)
 	if text == "" || len(text) > audit.MaxNote {

@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Revoke implements api.Backend.
+// Revoke handles api.Revoke.
 func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest) (api.Accepted, error) {
 	serial := strings.TrimLeft(strings.ToLower(strings.ReplaceAll(r.Serial, ":", "")), "0")
 	if host := b.userOf(serial); host != "" && !r.Force {

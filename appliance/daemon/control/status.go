@@ -20,7 +20,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Status implements api.Backend.
+// Status handles api.GetStatus.
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	leader := b.Raft.Leader()
 	silences := b.Cluster.Silences(ctx, leader)
@@ -103,10 +103,10 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 	return line
 }
 
-// Explain implements api.Backend. The leader knows best who is in contact.
+// Explain handles api.Explain. The leader knows best who is in contact.
 func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
 	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
-		if list, err := b.Cluster.Peer(leader).Explain(ctx, r); err == nil {
+		if list, err := api.Explain.Call(ctx, b.Cluster.Peer(leader), r); err == nil {
 			return list, nil
 		}
 	}
@@ -155,7 +155,7 @@ func (b *Backend) whyNotStarted(ctx context.Context, r api.ExplainRequest, g rep
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	s, _ := b.Cluster.Peer(g.Owner).Status(ctx) // without an answer there are no guests
+	s, _ := api.GetStatus.Call(ctx, b.Cluster.Peer(g.Owner), api.Nothing{}) // without an answer there are no guests
 	for _, there := range s.Guests {
 		if there.Name == g.Name {
 			return there.StartError
@@ -192,10 +192,10 @@ func (b *Backend) explain(ctx context.Context, guest string) (list []plan.Explan
 	return list, err
 }
 
-// Advise implements api.Backend. The leader knows best.
+// Advise handles api.Advise. The leader knows best.
 func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
-		if a, err := b.Cluster.Peer(leader).Advise(ctx); err == nil {
+		if a, err := api.Advise.Call(ctx, b.Cluster.Peer(leader), api.Nothing{}); err == nil {
 			return a, nil
 		}
 	}
@@ -208,7 +208,7 @@ func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 	return api.Advice{Situation: string(a.Situation), Text: text, Detail: detail}, err
 }
 
-// Events implements api.Backend.
+// Events handles api.ListEvents.
 func (b *Backend) Events(_ context.Context, r api.EventsRequest) ([]api.Event, error) {
 	list := []api.Event{}
 	for _, e := range b.Loop.State().Events {

@@ -14,7 +14,7 @@ import (
 // unable: a partner of the guest is not proved able to trip.
 type unable struct{ error }
 
-// Streams implements api.Backend.
+// Streams handles api.ListStreams.
 func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
 	if host, _ := b.Config.Current().Host(b.Self); host.Role == config.Witness {
 		return nil, &api.Refusal{Code: "wrong-host", Text: "host " + b.Self + " is a witness and does not hear the station bus: ask a server"}
@@ -25,7 +25,7 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 			continue
 		}
 		heard := b.Heard.Guest(g.Name)
-		line := api.GuestStreams{Guest: g.Name, ReadyToTrip: deadline.Able(g.Name, heard) == "", Streams: []api.Stream{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
+		line := api.GuestStreams{Guest: g.Name, ReadyToTrip: deadline.Able(g.Name, heard) == "", Streams: []api.StreamStatus{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
 		if beat, here := b.Beats.Of(g.Name); here {
 			heard = append(heard, beat)
 		}
@@ -43,8 +43,8 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 	return list, nil
 }
 
-func streamLine(s deadline.Result, ofPartner bool) api.Stream {
-	return api.Stream{Kind: string(s.Kind), Ref: s.Ref, OfPartner: ofPartner, State: string(s.State), Reason: s.Why,
+func streamLine(s deadline.Result, ofPartner bool) api.StreamStatus {
+	return api.StreamStatus{Kind: string(s.Kind), Ref: s.Ref, OfPartner: ofPartner, State: string(s.State), Reason: s.Why,
 		LastFrameMs: ms(s.Silence), IntervalMs: ms(s.Between), DeadlineMs: ms(s.Deadline), Frames: s.Frames, Missed: s.Missed, Late: s.Lates, Restarts: s.Restarts}
 }
 

@@ -16,7 +16,7 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// Trace implements api.Backend.
+// Trace handles api.Trace.
 func (b *Backend) Trace(ctx context.Context, by api.Caller, r api.TraceRequest, tell func(api.TraceLine)) error {
 	epoch, err := b.traceable(ctx, r)
 	if err != nil {

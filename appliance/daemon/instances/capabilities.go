@@ -68,7 +68,7 @@ func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities,
 	if host == h.Self {
 		return h.capabilities(ctx)
 	}
-	raw, err := h.Peer(host).Capabilities(ctx)
+	raw, err := api.PeerCapabilities.Call(ctx, h.Peer(host), api.Nothing{})
 	if err != nil {
 		return a, err
 	}
@@ -95,7 +95,7 @@ func (h *Host) capabilities(ctx context.Context) (Capabilities, error) {
 	return Capabilities{a, latency, bus.Problems(), h.PartnersNotReady(ctx, h.running())}, err
 }
 
-// Capabilities implements api.HostBackend.
+// Capabilities handles api.PeerCapabilities.
 func (h *Host) Capabilities(ctx context.Context) (json.RawMessage, error) {
 	a, err := h.capabilities(ctx)
 	if err != nil {
@@ -104,7 +104,7 @@ func (h *Host) Capabilities(ctx context.Context) (json.RawMessage, error) {
 	return json.Marshal(a)
 }
 
-// CheckGuest implements api.HostBackend.
+// CheckGuest handles api.PeerCheckGuest.
 func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.GuestCheck, error) {
 	site := h.Config.Current().Site
 	if r.Site != "" {

@@ -45,7 +45,7 @@ func (h *Host) commitAgain(m replicated.Move) bool {
 	}
 	ctx, cancel := context.WithTimeout(h.Ctx, againWait)
 	defer cancel()
-	answer, err := h.Peer(m.To).Commit(ctx, api.CommitRequest{Move: m.ID})
+	answer, err := api.PeerCommit.Call(ctx, h.Peer(m.To), api.CommitRequest{Move: m.ID})
 	if err != nil {
 		answer.Reason = err.Error()
 	}
@@ -53,7 +53,7 @@ func (h *Host) commitAgain(m replicated.Move) bool {
 	return answer.Runs
 }
 
-// Commit implements api.HostBackend: the move's source has committed, and hears
+// Commit handles api.PeerCommit: the move's source has committed, and hears
 // nothing of the gateways.
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)

@@ -74,7 +74,7 @@ func (h *ProgressHub) keep(p api.Progress) {
 	}
 }
 
-// LocalProgress implements api.HostBackend: what this host's gateway says of a
+// LocalProgress handles api.PeerProgress: what this host's gateway says of a
 // move, to its end.
 func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
 	said, more, stop := h.Progress.watch(r.Move)

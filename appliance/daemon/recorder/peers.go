@@ -36,14 +36,14 @@ func (g *given) has(m audit.Measurement) bool {
 	return slices.ContainsFunc(g.list, func(x audit.Measurement) bool { return reflect.DeepEqual(x, m) })
 }
 
-// Measure implements api.HostBackend.
+// Measure handles api.PeerMeasure.
 func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
 	a := api.MeasureAnswer{Host: r.Facts(), Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, q.Guests)}
 	r.given.note(a.Measured)
 	return a, nil
 }
 
-// Sign implements api.HostBackend: a second host vouches that the record is of its site, by the
+// Sign handles api.PeerSignRecord: a second host vouches that the record is of its site, by the
 // host that says so, and that its own measurements are in it as it told them.
 func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
 	rec, err := e.Record()
@@ -71,7 +71,7 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 	return r.Signer.Sign(e)
 }
 
-// Keep implements api.HostBackend.
+// Keep handles api.PeerStoreRecord.
 func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error) {
 	rec, err := e.Record()
 	if err == nil {
@@ -89,7 +89,7 @@ func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error
 // maxAtOnce bounds the records that a host is given at a time; each has 4 to 10 KB.
 const maxAtOnce = 64
 
-// Missed implements api.HostBackend.
+// Missed handles api.PeerMissedRecords.
 func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envelope, error) {
 	list, bytes := []audit.Envelope{}, 0
 	for _, id := range r.Store.After(q.Newest) {
@@ -136,7 +136,7 @@ func (c catcher) ask(ctx context.Context, host string, whole bool) {
 	}
 	asking, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
-	list, err := c.Peer(host).Missed(asking, api.MissedRequest{Newest: newest})
+	list, err := api.PeerMissedRecords.Call(asking, c.Peer(host), api.MissedRequest{Newest: newest})
 	if err != nil {
 		return // it is away, or of an earlier release
 	}

@@ -38,7 +38,7 @@ type Recorder struct {
 	Store     *audit.Store
 	Signer    *audit.Signer
 	Authority *x509.CertPool
-	// Progress tells of a move that has ended, as api.Backend does.
+	// Progress tells of a move that has ended, as api.WatchProgress does.
 	Progress func(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
 
 	writing sync.Mutex // one record at a time: each has the hash of the one before

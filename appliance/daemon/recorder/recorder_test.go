@@ -34,7 +34,6 @@ type hosts struct {
 
 // backend answers for a recorder only.
 type backend struct {
-	api.HostBackend
 	r *Recorder
 }
 
@@ -49,18 +48,6 @@ func (b backend) Measure(ctx context.Context, q api.MeasureRequest) (api.Measure
 	}
 	b.r.given.note(a.Measured)
 	return a, err
-}
-
-func (b backend) Sign(ctx context.Context, host string, e audit.Envelope) (audit.Signature, error) {
-	return b.r.Sign(ctx, host, e)
-}
-
-func (b backend) Keep(ctx context.Context, e audit.Envelope) (api.Nothing, error) {
-	return b.r.Keep(ctx, e)
-}
-
-func (b backend) Missed(ctx context.Context, q api.MissedRequest) ([]audit.Envelope, error) {
-	return b.r.Missed(ctx, q)
 }
 
 func newHosts(t *testing.T) *hosts {
@@ -114,7 +101,12 @@ func (h *hosts) start(name string) {
 		h.t.Fatal(err)
 	}
 	h.all[name], h.port[name] = r, l.Addr().(*net.TCPAddr).Port
-	server := rpc.NewServer(name, struct{ api.Backend }{}, backend{r: r}, log)
+	mux := api.NewMux(log)
+	api.Handle(mux, api.PeerMeasure, api.IgnoreCaller(backend{r}.Measure))
+	api.Handle(mux, api.PeerSignRecord, api.FromHost(r.Sign))
+	api.Handle(mux, api.PeerStoreRecord, api.IgnoreCaller(r.Keep))
+	api.Handle(mux, api.PeerMissedRecords, api.IgnoreCaller(r.Missed))
+	server := rpc.NewServer(name, mux, log)
 	go func() { _ = server.Serve(l, tls) }() // ends with the test
 	h.t.Cleanup(func() { server.Close() })
 }
@@ -159,7 +151,7 @@ func TestAHostSignsOnlyWhatItHasMeasured(t *testing.T) {
 	forged := audit.Record{Site: "north", Writer: "host-a", Kind: audit.Move, Measured: []audit.Measurement{{Host: "witness", Guest: "g", Frames: 100, Instances: 1}}}
 	ask := func(as string, r audit.Record) (err error) {
 		_, _ = store.Write(r, func(e audit.Envelope) []audit.Signature {
-			_, err = h.all[as].Peer("witness").Sign(t.Context(), e)
+			_, err = api.PeerSignRecord.Call(t.Context(), h.all[as].Peer("witness"), e)
 			return nil
 		})
 		return err

@@ -28,7 +28,9 @@ func (r *Recorder) Measurements(ctx context.Context, ago time.Duration, guests [
 		all.Go(func() {
 			ask := r.Measure
 			if host != r.Self {
-				ask = r.Peer(host).Measure
+				ask = func(ctx context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
+					return api.PeerMeasure.Call(ctx, r.Peer(host), q)
+				}
 			}
 			a, err := ask(ctx, request)
 			if err != nil || a.Host.Name != host {
@@ -86,7 +88,7 @@ func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.R
 			break // those that measured come first
 		}
 		ctx, cancel := context.WithTimeout(ctx, askWait)
-		s, err := r.Peer(host).Sign(ctx, e)
+		s, err := api.PeerSignRecord.Call(ctx, r.Peer(host), e)
 		cancel()
 		if err == nil {
 			list = append(list, s)
@@ -121,7 +123,7 @@ func (r *Recorder) handOut(ctx context.Context, e audit.Envelope) {
 	defer cancel()
 	var all sync.WaitGroup
 	for _, host := range r.Others() {
-		all.Go(func() { _ = r.Peer(host).Keep(ctx, e) })
+		all.Go(func() { _, _ = api.PeerStoreRecord.Call(ctx, r.Peer(host), e) })
 	}
 	all.Wait()
 }

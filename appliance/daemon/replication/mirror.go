@@ -124,7 +124,7 @@ func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStre
 	if !known {
 		return rpc.ByteStream{}, fmt.Errorf("host %s is not in this host's site file", m.to)
 	}
-	s, err := m.keeper.Peer(m.to).Disk(ctx, api.DiskRequest{Guest: m.guest, Disk: disk, Stage: stage}, len(host.Addresses()))
+	s, err := rpc.OpenOverLAN(ctx, m.keeper.Peer(m.to), api.PeerOpenReplica, api.DiskRequest{Guest: m.guest, Disk: disk, Stage: stage}, len(host.Addresses()))
 	if err != nil {
 		return s, err
 	}
@@ -172,7 +172,7 @@ func (m *mirror) begin(ctx context.Context) error {
 	if err := m.copied(ctx); err != nil {
 		return err
 	}
-	if err := m.keeper.Peer(m.to).DisksWhole(ctx, api.GuestNameRequest{Guest: m.guest}); err != nil {
+	if _, err := api.PeerCommitReplica.Call(ctx, m.keeper.Peer(m.to), api.GuestNameRequest{Guest: m.guest}); err != nil {
 		return err
 	}
 	for _, t := range m.targets {

@@ -26,8 +26,6 @@ type Partner struct {
 	servers map[string]*server // by guest and disk
 }
 
-var _ api.DiskBackend = (*Partner)(nil)
-
 func refuse(code replicated.Code, format string, args ...any) error {
 	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
 }
@@ -45,7 +43,7 @@ func (p *Partner) mayCopy(host, name string) (vm.Spec, error) {
 // copyPath of an image that is not whole yet.
 func copyPath(d vm.Disk) string { return d.Path + ".copy" }
 
-// Disk implements api.DiskBackend.
+// Disk handles api.PeerOpenReplica.
 func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,7 +96,7 @@ func (p *Partner) end(key string) {
 // ones: that is done once all of it or not at all, also when the power is cut.
 func wholeMark(s vm.Spec) string { return filepath.Join(s.StateDir, "copy-whole") }
 
-// DisksWhole implements api.DiskBackend.
+// DisksWhole handles api.PeerCommitReplica.
 func (p *Partner) DisksWhole(_ context.Context, host string, r api.GuestNameRequest) (api.Nothing, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -44,12 +44,10 @@ type Service struct {
 	held map[string]bool // guests of which a snapshot is being taken here
 }
 
-var _ api.SnapshotBackend = (*Service)(nil)
-
 // goodName: qemu-img takes a number for the snapshot's place in the image's table.
 var goodName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
 
-// Snapshot implements api.SnapshotBackend.
+// Snapshot handles api.ChangeSnapshot.
 func (s *Service) Snapshot(ctx context.Context, by api.Caller, r api.SnapshotRequest) (done api.SnapshotDone, err error) {
 	if !goodName.MatchString(r.Name) {
 		return done, refuse(replicated.Malformed, "snapshot %.80q: want a letter, and then up to 63 letters, digits, dots, dashes or underscores", r.Name)
@@ -78,7 +76,7 @@ func (s *Service) Snapshot(ctx context.Context, by api.Caller, r api.SnapshotReq
 	return s.at(ctx, host, r)
 }
 
-// Snapshots implements api.SnapshotBackend.
+// Snapshots handles api.ListSnapshots.
 func (s *Service) Snapshots(ctx context.Context, r api.GuestNameRequest) ([]api.Snapshot, error) {
 	g, known := s.Cluster.NewestState(ctx).Guests[r.Guest]
 	if !known {
@@ -91,7 +89,7 @@ func (s *Service) Snapshots(ctx context.Context, r api.GuestNameRequest) ([]api.
 	if host == s.Self {
 		return s.SnapshotsHere(ctx, r)
 	}
-	return s.Cluster.Peer(host).SnapshotsHere(ctx, r)
+	return api.PeerListSnapshots.Call(ctx, s.Cluster.Peer(host), r)
 }
 
 // place where it is done: the guest's host, and any server while it does not run.
@@ -114,7 +112,7 @@ func (s *Service) at(ctx context.Context, host string, r api.SnapshotRequest) (a
 	if host == s.Self {
 		return s.SnapshotHere(ctx, r)
 	}
-	return s.Cluster.Peer(host).SnapshotHere(ctx, r)
+	return api.PeerSnapshot.Call(ctx, s.Cluster.Peer(host), r)
 }
 
 // reach the images: those of a copy that runs here by its QEMU. epoch is 0 when none does.
@@ -138,7 +136,7 @@ func (s *Service) reach(ctx context.Context, name string) (list []disk, at image
 	return list, open{monitor}, g.Instance, func() { monitor.Close() }, nil
 }
 
-// SnapshotsHere implements api.SnapshotBackend.
+// SnapshotsHere handles api.PeerListSnapshots.
 func (s *Service) SnapshotsHere(ctx context.Context, r api.GuestNameRequest) ([]api.Snapshot, error) {
 	disks, at, _, end, err := s.reach(ctx, r.Guest)
 	if err != nil {
@@ -152,7 +150,7 @@ func (s *Service) SnapshotsHere(ctx context.Context, r api.GuestNameRequest) ([]
 	return merge(disks, tables), nil
 }
 
-// SnapshotHere implements api.SnapshotBackend.
+// SnapshotHere handles api.PeerSnapshot.
 func (s *Service) SnapshotHere(ctx context.Context, r api.SnapshotRequest) (done api.SnapshotDone, err error) {
 	if !s.hold(r.Guest) {
 		return done, refuse(replicated.Busy, "another snapshot of guest %s is under way", r.Guest)

@@ -105,9 +105,9 @@ func (s *site) move(to string) (last api.Progress) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
 	defer cancel()
-	accepted, err := s.Client(to).Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest, To: to})
+	accepted, err := api.Move.Call(ctx, s.Client(to), api.MoveRequest{Guest: guest, To: to})
 	must(s.T, err)
-	must(s.T, s.Client(to).Progress(ctx, api.ProgressRequest{Move: accepted.Move}, func(p api.Progress) {
+	must(s.T, api.WatchProgress.Call(ctx, s.Client(to), api.ProgressRequest{Move: accepted.Move}, func(p api.Progress) {
 		if p.Outcome != "" {
 			last = p
 		}

@@ -109,7 +109,7 @@ func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	began := time.Now()
-	Must(t, k.Drill(ctx, api.Caller{}, r, func(l api.DrillLine) {
+	Must(t, api.RunDrill.Call(ctx, k, r, func(l api.DrillLine) {
 		t.Logf("%5.1f s  %s", time.Since(began).Seconds(), l.Text)
 		last = l
 	}))
@@ -117,19 +117,19 @@ func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine)
 }
 
 // AwaitStream waits until the host reports that state for the guest's first stream.
-func AwaitStream(t *testing.T, c *testbed.Cluster, host, guest, state string) api.Stream {
+func AwaitStream(t *testing.T, c *testbed.Cluster, host, guest, state string) api.StreamStatus {
 	t.Helper()
 	var last []api.GuestStreams
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		var err error
-		last, err = c.Client(host).Streams(Within(t), api.StreamsRequest{Guest: guest})
+		last, err = api.ListStreams.Call(Within(t), c.Client(host), api.StreamsRequest{Guest: guest})
 		Must(t, err)
 		if s := last[0].Streams[0]; s.State == state {
 			return s
 		}
 	}
 	t.Fatalf("%s hears %+v; want %s", host, last, state)
-	return api.Stream{}
+	return api.StreamStatus{}
 }
 
 // BothLANs calls do for the host's links to LAN A and LAN B.

@@ -55,19 +55,19 @@ func (c *Runner) rehearse(ctx context.Context, by api.Caller, r api.DrillRequest
 	})
 }
 
-// ApproveDrill implements api.Backend: the host on which the drill waits decides.
+// ApproveDrill handles api.ApproveDrill: the host on which the drill waits decides.
 func (c *Runner) ApproveDrill(ctx context.Context, by api.Caller, r api.ApproveRequest) (api.Accepted, error) {
 	id, host, _ := strings.Cut(r.ID, "@")
 	request := api.HostApproveRequest{By: by, ApproveRequest: api.ApproveRequest{ID: id, DryRun: r.DryRun}}
 	if host != "" && host != c.Self {
-		return c.Cluster.Peer(host).ApproveHere(ctx, request)
+		return api.PeerApproveDrill.Call(ctx, c.Cluster.Peer(host), request)
 	}
 	return c.ApproveHere(ctx, request)
 }
 
-// ApproveHere implements api.HostBackend. Who approves a drill must be allowed to order it.
+// ApproveHere handles api.PeerApproveDrill. Who approves a drill must be allowed to order it.
 func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a api.Accepted, err error) {
-	if err := api.Allow(r.By, "drill"); err != nil {
+	if err := api.RunDrill.Allow(r.By); err != nil {
 		return a, err
 	}
 	w, err := c.approvals.Look(r.ID, r.By)

@@ -37,7 +37,7 @@ func (c conducted) knownEverywhere(ctx context.Context) {
 	state := c.Cluster.NewestState(ctx)
 	for name := range state.Hosts {
 		for name != c.Self {
-			s, err := c.Cluster.Peer(name).Status(ctx)
+			s, err := api.GetStatus.Call(ctx, c.Cluster.Peer(name), api.Nothing{})
 			if err != nil || s.Index >= state.Index || !clock.Pause(ctx, 20*time.Millisecond) {
 				break
 			}

@@ -25,7 +25,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Orders are what a drill does as people do it; an api.Backend has them.
+// Orders are what a drill does as people do it; control.Backend has them.
 type Orders interface {
 	Status(ctx context.Context) (api.Status, error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
@@ -61,7 +61,7 @@ type Runner struct {
 // lineBacklog of a drill: a slow reader does not hold it up.
 const lineBacklog = 256
 
-// Drill implements api.Backend. A drill that has begun goes on when nobody follows it.
+// Drill handles api.RunDrill. A drill that has begun goes on when nobody follows it.
 func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
 	approved, err := c.secondPerson(ctx, by, r, tell)
 	if err != nil {
@@ -164,7 +164,8 @@ func (c conducted) StrikeAt(ctx context.Context, host string, r api.StrikeReques
 		_, err := c.Strike(ctx, c.Self, r)
 		return err
 	}
-	return c.Cluster.Peer(host).Strike(ctx, r)
+	_, err := api.PeerInjectFault.Call(ctx, c.Cluster.Peer(host), r)
+	return err
 }
 
 func (c conducted) Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement) {
@@ -178,10 +179,10 @@ func (c conducted) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	return c.Recorder.Write(ctx, d)
 }
 
-// Strike implements api.HostBackend: a drill's fault on this host. A host may order scheduled
+// Strike handles api.PeerInjectFault: a drill's fault on this host. A host may order scheduled
 // drills itself, which stop no guest.
 func (c *Runner) Strike(_ context.Context, host string, r api.StrikeRequest) (api.Nothing, error) {
-	if err := api.Allow(r.By, "drill"); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
+	if err := api.RunDrill.Allow(r.By); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
 		return api.Nothing{}, err
 	}
 	c.Log.Warn("a drill's fault", "what", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)

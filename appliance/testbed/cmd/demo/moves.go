@@ -18,7 +18,7 @@ const afterwards = 2 * time.Second
 // a drain that was rolled back once moves the guest at its next try, and both
 // tries count.
 func (s *story) takeMoves(reason string, corrupt uint64) error {
-	events, err := s.cluster.Client(hostB).Events(s.ctx, api.EventsRequest{})
+	events, err := api.ListEvents.Call(s.ctx, s.cluster.Client(hostB), api.EventsRequest{})
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (s *story) measure(id string) (Move, error) {
 	var f figures
 	var began, ended time.Time
 	var raw json.RawMessage
-	err := s.cluster.Client(hostB).Progress(ctx, api.ProgressRequest{Move: id}, func(p api.Progress) {
+	err := api.WatchProgress.Call(ctx, s.cluster.Client(hostB), api.ProgressRequest{Move: id}, func(p api.Progress) {
 		s.record.progress(p)
 		if len(p.Result) > 0 {
 			raw = p.Result

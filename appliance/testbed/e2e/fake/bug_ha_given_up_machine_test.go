@@ -18,7 +18,7 @@ func TestE2EAMachineThatWasGivenUpGetsNoLeaseAndNoGuest(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
 	c.heardFrom(hostA, 1)
-	_, err := c.Client(hostA).Member(within(t), api.Caller{}, api.MemberRequest{Host: hostB, Change: api.ReplaceMember})
+	_, err := api.ChangeMember.Call(within(t), c.Client(hostA), api.MemberRequest{Host: hostB, Change: api.ReplaceMember})
 	must(t, err)
 	must(t, e2e.BothLANs(hostB, c.Bed.Heal))
 	time.Sleep(10 * time.Second)

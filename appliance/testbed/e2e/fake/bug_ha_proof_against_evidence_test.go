@@ -28,7 +28,7 @@ func TestE2EConfirmOffIsRefusedWhileTheGuestIsHeard(t *testing.T) {
 	from := time.Now()
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
 	time.Sleep(12 * time.Second)
-	if _, err := c.Client(hostA).ConfirmOff(within(t), api.Caller{}, api.HostRequest{Host: hostB}); err == nil {
+	if _, err := api.ConfirmOff.Call(within(t), c.Client(hostA), api.HostRequest{Host: hostB}); err == nil {
 		t.Error("confirm-off was taken; want it refused, since the guest is heard")
 	}
 	time.Sleep(4 * time.Second)
@@ -43,7 +43,7 @@ func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 	from := time.Now()
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
 	for end := from.Add(12 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if _, err := c.Client(hostA).ConfirmOff(within(t), api.Caller{}, api.HostRequest{Host: hostB}); err == nil {
+		if _, err := api.ConfirmOff.Call(within(t), c.Client(hostA), api.HostRequest{Host: hostB}); err == nil {
 			break
 		}
 	}

@@ -31,14 +31,14 @@ func TestE2EWhatAPersonDoesLeavesHerName(t *testing.T) {
 		do     func(*rpc.Client) error
 	}{
 		{"types-at-a-guest", func(to *rpc.Client) error {
-			_, err := to.Type(within(t), api.Caller{}, api.TypeRequest{Guest: "prot1", Text: []byte("{}\n")})
+			_, err := api.WriteConsole.Call(within(t), to, api.TypeRequest{Guest: "prot1", Text: []byte("{}\n")})
 			return err
 		}},
 		{"reads-a-guests-console", func(to *rpc.Client) error {
-			return to.Console(within(t), api.Caller{}, api.ConsoleRequest{Guest: "prot1", Local: true, NoFollow: true}, func(api.ConsoleLine) {})
+			return api.WatchConsole.Call(within(t), to, api.ConsoleRequest{Guest: "prot1", Local: true, NoFollow: true}, func(api.ConsoleLine) {})
 		}},
 		{"adds-an-image", func(to *rpc.Client) error {
-			s, err := to.SendImage(within(t), image, 1)
+			s, err := rpc.OpenOverLAN(within(t), to, api.UploadImage, image, 1)
 			if err != nil {
 				return err
 			}
@@ -46,11 +46,11 @@ func TestE2EWhatAPersonDoesLeavesHerName(t *testing.T) {
 			return diskimage.Send(s, image, file, func(int64) {})
 		}},
 		{"writes-a-file-of-the-host", func(to *rpc.Client) error {
-			return to.ChangeImage(within(t), api.Caller{}, api.ImageRequest{Change: api.UseImage,
+			return api.ChangeImage.Call(within(t), to, api.ImageRequest{Change: api.UseImage,
 				Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + DiskDir + "/x, kind: shared, image: x}]\n"}, func(api.ImageLine) {})
 		}},
 		{"removes-an-image", func(to *rpc.Client) error {
-			return to.ChangeImage(within(t), api.Caller{}, api.ImageRequest{Change: api.DropImage, Image: "x"}, func(api.ImageLine) {})
+			return api.ChangeImage.Call(within(t), to, api.ImageRequest{Change: api.DropImage, Image: "x"}, func(api.ImageLine) {})
 		}},
 	} {
 		c.issue(tt.person, api.Engineer)
@@ -68,15 +68,15 @@ func TestE2EAnOperatorCannotWipeOutWhoStoppedAGuest(t *testing.T) {
 	c.plugInLaptop(LANA)
 	c.issue("olga", api.Operator)
 	olga := c.as("olga", hostA)
-	_, err := olga.PowerGuest(within(t), api.Caller{}, api.PowerRequest{Guest: "prot1", To: "off"})
+	_, err := api.SetPower.Call(within(t), olga, api.PowerRequest{Guest: "prot1", To: "off"})
 	must(t, err)
 	time.Sleep(2 * time.Second)
 	t.Logf("before: %q", c.trail("olga"))
 	from := time.Now()
 	for range 256 {
-		_, err = olga.Drain(within(t), api.Caller{}, api.HostRequest{Host: hostB})
+		_, err = api.Drain.Call(within(t), olga, api.HostRequest{Host: hostB})
 		must(t, err)
-		_, err = olga.Resume(within(t), api.Caller{}, api.HostRequest{Host: hostB})
+		_, err = api.Resume.Call(within(t), olga, api.HostRequest{Host: hostB})
 		must(t, err)
 	}
 	if len(c.trail("olga OPERATOR: guest prot1"))+len(c.trail("prot1 ordered to stop")) == 0 {

@@ -86,7 +86,7 @@ func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
 			must(t, c.Bed.Stall(hostA, LANB))
 			time.Sleep(15 * time.Second)
 			if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
-				events, _ := c.Client(hostB).Events(within(t), api.EventsRequest{})
+				events, _ := api.ListEvents.Call(within(t), c.Client(hostB), api.EventsRequest{})
 				t.Errorf("%d copies ran at the same moment; host-a has power: %v; %+v", n, c.Bed.Host(hostA).On(), events[max(0, len(events)-2):])
 			}
 		})

@@ -71,7 +71,7 @@ func (c *fakeCluster) trail(text string) (lines []string) {
 				lines = append(lines, host+": "+strings.TrimSpace(line))
 			}
 		}
-		events, _ := c.Client(host).Events(within(c.t), api.EventsRequest{})
+		events, _ := api.ListEvents.Call(within(c.t), c.Client(host), api.EventsRequest{})
 		for _, e := range events {
 			if line := e.By + " " + e.Role + ": " + e.Text; strings.Contains(line, text) {
 				lines = append(lines, host+": event: "+line)

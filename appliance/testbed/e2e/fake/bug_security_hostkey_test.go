@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/diskimage"
 	. "bumpless/appliance/testbed"
 	"bumpless/ha/replicated"
@@ -24,7 +25,7 @@ func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
 	c.plugInLaptop(LANA)
 	must(t, c.Bed.PowerCut(WitnessHost))
 	time.Sleep(4 * time.Second)
-	_, err := c.Client(hostA).Member(within(t), api.Caller{}, api.MemberRequest{Host: WitnessHost, Change: api.RemoveMember})
+	_, err := api.ChangeMember.Call(within(t), c.Client(hostA), api.MemberRequest{Host: WitnessHost, Change: api.RemoveMember})
 	must(t, err)
 	time.Sleep(2 * time.Second)
 	leader := c.status(hostA, "a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
@@ -37,10 +38,10 @@ func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
 	sum := sha256.Sum256(content)
 	image := api.Image{Name: "x", SHA256: hex.EncodeToString(sum[:]), Bytes: int64(len(content)), Format: "raw"}
 	const target = DiskDir + "/etc/any/file"
-	if to, err := thief.SendImage(within(t), image, 1); err == nil {
+	if to, err := rpc.OpenOverLAN(within(t), thief, api.UploadImage, image, 1); err == nil {
 		must(t, diskimage.Send(to, image, file, func(int64) {}))
 		to.Close()
-		err = thief.ChangeImage(within(t), api.Caller{}, api.ImageRequest{Change: api.UseImage, Local: true,
+		err = api.ChangeImage.Call(within(t), thief, api.ImageRequest{Change: api.UseImage, Local: true,
 			Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + target + ", kind: shared, image: x}]\n"}, func(api.ImageLine) {})
 		if err == nil {
 			t.Errorf("it wrote a file on host-a: %s; lines that name the file: %d", c.shell(hostA, "ls -l "+target+"; head -1 "+target), len(c.trail(target)))
@@ -51,7 +52,7 @@ func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
 	command, err := replicated.Command{By: replicated.Requester{Name: "alice", Role: api.Engineer, AtMs: time.Now().UnixMilli()},
 		SetPower: &replicated.SetPower{Guest: "prot1", To: replicated.PowerOff}}.Encode()
 	must(t, err)
-	if a, err := c.as(WitnessHost, leader).Propose(within(t), api.ProposeRequest{Command: command}); err == nil && !a.NotAppended {
+	if a, err := api.PeerPropose.Call(within(t), c.as(WitnessHost, leader), api.ProposeRequest{Command: command}); err == nil && !a.NotAppended {
 		time.Sleep(3 * time.Second)
 		last, _ := c.Observer.Last(FakeRef(1))
 		t.Errorf("it stopped the guest (silent for %v), and the log does not say through which host: %q", time.Since(last.At).Round(time.Millisecond), c.trail("alice"))

@@ -49,7 +49,8 @@ func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
 		config.ServerName = hostA
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: 10 * time.Second}
 		var in, wrong []string
-		for _, verb := range slices.Sorted(maps.Keys(api.Verbs)) {
+		for _, route := range api.Routes() {
+			verb := route.Name
 			let := false
 			if r, err := client.Post(fmt.Sprintf("https://%s:%d/v1/%s", Address(1, LANA), apiPort, verb), "", strings.NewReader(`{"no_such_field":1}`)); err == nil {
 				var refusal api.Refusal
@@ -63,11 +64,11 @@ func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
 			if let {
 				in = append(in, verb)
 			}
-			if let != slices.Contains(api.Verbs[verb], want[owner]) {
+			if let != slices.Contains(route.Roles, want[owner]) {
 				wrong = append(wrong, verb)
 			}
 		}
-		t.Logf("%-10s %2d of %d verbs", owner, len(in), len(api.Verbs))
+		t.Logf("%-10s %2d of %d verbs", owner, len(in), len(api.Routes()))
 		if len(wrong) > 0 {
 			t.Errorf("%s: %d verbs are not as they should be: %v", owner, len(wrong), wrong)
 		}

@@ -26,14 +26,14 @@ func TestE2EARevokedCertificateStaysRevokedWhenAHostStartsAlone(t *testing.T) {
 	must(t, c.PowerOn(hostB))
 	time.Sleep(3 * time.Second)
 	eva := c.as("eva", hostB)
-	if _, err := eva.Status(within(t)); err != nil {
+	if _, err := api.GetStatus.Call(within(t), eva, api.Nothing{}); err != nil {
 		return
 	}
 	t.Error("host-b answers a revoked certificate")
-	if err := eva.ChangeImage(within(t), api.Caller{}, api.ImageRequest{Change: api.DropImage, Image: "x", Local: true, DryRun: true}, func(api.ImageLine) {}); err == nil {
+	if err := api.ChangeImage.Call(within(t), eva, api.ImageRequest{Change: api.DropImage, Image: "x", Local: true, DryRun: true}, func(api.ImageLine) {}); err == nil {
 		t.Error("and takes `image` from it, by which an ENGINEER makes any file")
 	}
-	if a, err := eva.Init(within(t), api.Caller{}, api.InitRequest{Recover: true, Absent: []string{hostA, WitnessHost}}); err == nil {
+	if a, err := api.Init.Call(within(t), eva, api.InitRequest{Recover: true, Absent: []string{hostA, WitnessHost}}); err == nil {
 		t.Errorf("and takes its order: %s", a.Text)
 	}
 }

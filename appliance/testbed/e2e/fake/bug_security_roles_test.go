@@ -57,12 +57,12 @@ func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
 		{"a budget of 10 minutes", "budget_ms: 1200", "budget_ms: 600000"},
 		{"no partner, so that no ENGINEER has to insist", "redundancy_group: main\n", ""},
 	} {
-		d, err := olga.Definition(within(t), api.GuestNameRequest{Guest: "prot1"})
+		d, err := api.GetDefinition.Call(within(t), olga, api.GuestNameRequest{Guest: "prot1"})
 		must(t, err)
 		if !strings.Contains(d.Text, tt.old) {
 			t.Fatalf("the definition has no %q:\n%s", tt.old, d.Text)
 		}
-		_, err = olga.Guest(within(t), api.Caller{}, api.GuestRequest{Change: api.EditGuest, Guest: "prot1", File: "f", PrevIndex: d.Index, Definition: strings.Replace(d.Text, tt.old, tt.new, 1)})
+		_, err = api.ChangeGuest.Call(within(t), olga, api.GuestRequest{Change: api.EditGuest, Guest: "prot1", File: "f", PrevIndex: d.Index, Definition: strings.Replace(d.Text, tt.old, tt.new, 1)})
 		if err == nil {
 			t.Errorf("an OPERATOR gave the guest %s", tt.what)
 		} else {

@@ -19,7 +19,7 @@ import (
 // awaitRecord returns the first signed record of that kind on a host.
 func (c *fakeCluster) awaitRecord(host string, kind audit.Kind, timeout time.Duration) (audit.Record, bool) {
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(time.Second) {
-		list, _ := c.Client(host).Records(within(c.t), api.RecordsRequest{})
+		list, _ := api.ListRecords.Call(within(c.t), c.Client(host), api.RecordsRequest{})
 		for _, e := range list {
 			if r, err := e.Record(); err == nil && r.Kind == kind {
 				return r, true
@@ -35,7 +35,7 @@ func TestE2EAddedGuestMayDeclareStreamsAndAHeartbeat(t *testing.T) {
 	for _, extra := range []string{"streams:\n  - goose: " + FakeRef(2) + "\n", "heartbeat_ms: 100\n"} {
 		var err error
 		for range 40 {
-			_, err = c.Client(hostA).Guest(context.Background(), api.Caller{}, api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2) + extra, File: "prot2.yaml", DryRun: true})
+			_, err = api.ChangeGuest.Call(context.Background(), c.Client(hostA), api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2) + extra, File: "prot2.yaml", DryRun: true})
 			if r := (*api.Refusal)(nil); !errors.As(err, &r) || r.Code != "update-required" {
 				break
 			}

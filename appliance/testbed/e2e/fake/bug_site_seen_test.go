@@ -24,7 +24,7 @@ func (c *fakeCluster) allWarn(word string, patience time.Duration, hosts ...stri
 	end := time.Now().Add(patience)
 	for _, host := range hosts {
 		for {
-			s, err := c.Client(host).Status(within(c.t))
+			s, err := api.GetStatus.Call(within(c.t), c.Client(host), api.Nothing{})
 			must(c.t, err)
 			if slices.ContainsFunc(AlarmTexts(s), func(w string) bool { return strings.Contains(w, word) }) {
 				c.t.Logf("%s: %q", host, AlarmTexts(s))

@@ -87,7 +87,7 @@ func TestE2EALostServerIsAnEventAndAnExitStatus(t *testing.T) {
 	c := newFakeCluster(t)
 	c.heardFrom(hostA, 1)
 	events := func() (n int) {
-		list, err := c.Client(hostA).Events(context.Background(), api.EventsRequest{})
+		list, err := api.ListEvents.Call(context.Background(), c.Client(hostA), api.EventsRequest{})
 		must(t, err)
 		for _, e := range list {
 			if e.Host == hostB {

@@ -57,7 +57,7 @@ func TestE2EFirmwareStateThatIsTooLargeForTheLogIsTold(t *testing.T) {
 	rand.Read(large)
 	must(t, os.WriteFile(tpmFile(c, hostA), large, 0o600))
 	time.Sleep(12 * time.Second)
-	s, err := c.Client(hostA).Status(within(t))
+	s, err := api.GetStatus.Call(within(t), c.Client(hostA), api.Nothing{})
 	must(t, err)
 	told := strings.Contains(strings.Join(AlarmTexts(s), " "), "TPM")
 	stopAndStartOnB(c)

@@ -92,6 +92,6 @@ func (c *fakeCluster) revoke(owner string, r api.RevokeRequest) {
 	serial, err := pki.SerialOf(filepath.Join(c.PKIDir(), owner+".crt"))
 	must(c.t, err)
 	r.Serial = serial
-	_, err = c.Client(hostA).Revoke(c.t.Context(), api.Caller{}, r)
+	_, err = api.Revoke.Call(c.t.Context(), c.Client(hostA), r)
 	must(c.t, err)
 }

@@ -27,7 +27,7 @@ func (c *fakeCluster) warns(host, text string, not bool) {
 	c.t.Helper()
 	var got []string
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		s, err := c.Client(host).Status(within(c.t))
+		s, err := api.GetStatus.Call(within(c.t), c.Client(host), api.Nothing{})
 		if err != nil {
 			continue
 		}
@@ -88,14 +88,14 @@ func TestE2EABridgeThatSpeaksSTPIsReportedAndTakesNoMove(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	c.warns(hostB, "bridge br-bus speaks STP with a forward delay of 2s", false)
 	for _, dry := range []bool{true, false} {
-		_, err := c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB, DryRun: dry})
+		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: dry})
 		if err == nil || !strings.Contains(err.Error(), "host host-b: bridge br-bus speaks STP") {
 			t.Errorf("a move to host-b (dry run: %v) = %v; want a refusal", dry, err)
 		}
 	}
 	c.network(hostB, "link set br-bus type bridge stp_state 0")
 	c.warns(hostB, "", true)
-	_, err := c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
+	_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
 	must(t, err)
 }
 

@@ -41,14 +41,14 @@ func (c *fakeCluster) order(what string, give func(context.Context, *rpc.Client)
 func (c *fakeCluster) guest(request api.GuestRequest) api.Accepted {
 	c.t.Helper()
 	return c.order(request.Change, func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
-		return to.Guest(ctx, api.Caller{}, request)
+		return api.ChangeGuest.Call(ctx, to, request)
 	})
 }
 
 func (c *fakeCluster) power(guest, to string) {
 	c.t.Helper()
 	c.order(to, func(ctx context.Context, client *rpc.Client) (api.Accepted, error) {
-		return client.PowerGuest(ctx, api.Caller{}, api.PowerRequest{Guest: guest, To: to, GraceMs: 60_000})
+		return api.SetPower.Call(ctx, client, api.PowerRequest{Guest: guest, To: to, GraceMs: 60_000})
 	})
 }
 
@@ -100,7 +100,7 @@ func TestE2EAGuestsLifeByOrders(t *testing.T) {
 	}
 	c.heardFrom(hostA, 2)
 
-	if _, err := c.Client(hostA).Guest(within(t), api.Caller{}, api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "there already") {
+	if _, err := api.ChangeGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "there already") {
 		t.Errorf("add a guest of the site file = %v; want it refused", err)
 	}
 }
@@ -129,7 +129,7 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	from := time.Now()
 	for _, asked := range []string{hostA, WitnessHost} {
-		_, err := c.Client(asked).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB})
+		_, err := api.Move.Call(within(t), c.Client(asked), api.MoveRequest{Guest: "prot1", To: hostB})
 		var refused *api.Refusal
 		if !errors.As(err, &refused) || refused.Code != "missing-prerequisite" {
 			t.Fatalf("a move to host-b, asked on %s: %v; want it refused, as lacks", asked, err)
@@ -141,7 +141,7 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 			}
 		}
 	}
-	events, err := c.Client(hostA).Events(within(t), api.EventsRequest{})
+	events, err := api.ListEvents.Call(within(t), c.Client(hostA), api.EventsRequest{})
 	must(t, err)
 	if i := slices.IndexFunc(events, func(e api.Event) bool { return e.Move != "" }); i >= 0 {
 		t.Errorf("a refused move has begun: %+v", events[i])
@@ -149,6 +149,6 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 	c.undisturbed(1, from)
 
 	must(t, complete(c.Cluster, hostB))
-	_, err = c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
+	_, err = api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
 	must(t, err)
 }

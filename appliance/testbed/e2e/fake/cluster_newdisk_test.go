@@ -39,7 +39,7 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 	must(t, os.Rename(image, image+".away"))
 	c.power("prot2", "on")
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		s, err := c.Client(hostA).Status(within(t))
+		s, err := api.GetStatus.Call(within(t), c.Client(hostA), api.Nothing{})
 		must(t, err)
 		i := len(s.Guests) - 1 // sorted by name
 		if why := s.Guests[i].StartError; strings.Contains(why, "no such file") {
@@ -57,7 +57,7 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 // refusesGuest: an order is refused with a code, and the refusal says all of that.
 func (c *fakeCluster) refusesGuest(r api.GuestRequest, code string, says ...string) {
 	c.t.Helper()
-	_, err := c.Client(hostA).Guest(within(c.t), api.Caller{}, r)
+	_, err := api.ChangeGuest.Call(within(c.t), c.Client(hostA), r)
 	refused := (*api.Refusal)(nil)
 	if !errors.As(err, &refused) || refused.Code != code {
 		c.t.Fatalf("guest %s = %v; want it refused as %s", r.Change, err, code)

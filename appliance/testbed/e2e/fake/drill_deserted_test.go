@@ -31,7 +31,7 @@ func TestE2ELongADrillSurvivesItsConductor(t *testing.T) {
 	ended := make(chan error, 2)
 	begin := func(host string, r api.DrillRequest) {
 		go func() {
-			ended <- c.Client(host).Drill(ctx, api.Caller{}, r, func(l api.DrillLine) { t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text) })
+			ended <- api.RunDrill.Call(ctx, c.Client(host), r, func(l api.DrillLine) { t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text) })
 		}()
 	}
 	begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
@@ -56,7 +56,7 @@ func TestE2ELongADrillSurvivesItsConductor(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	t.Logf("%5.1f s  host-a runs its guest, %v after the loss", time.Since(from).Seconds(), time.Since(lost).Round(time.Second))
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Second) {
-		list, err := c.Client(hostB).Records(within(t), api.RecordsRequest{})
+		list, err := api.ListRecords.Call(within(t), c.Client(hostB), api.RecordsRequest{})
 		must(t, err)
 		i := slices.IndexFunc(list, func(e audit.Envelope) bool {
 			r, err := e.Record()

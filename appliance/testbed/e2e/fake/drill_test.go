@@ -42,24 +42,24 @@ func TestE2EADrillWaitsForASecondPerson(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	r := api.DrillRequest{Kind: "link", Target: hostB}
 	var last api.DrillLine
-	must(t, c.Client(hostA).Drill(t.Context(), api.Caller{}, r, func(l api.DrillLine) {
+	must(t, api.RunDrill.Call(t.Context(), c.Client(hostA), r, func(l api.DrillLine) {
 		t.Log(l.Text)
 		last = l
 		if l.Approve == "" {
 			return
 		}
 		var refused *api.Refusal
-		if _, err := c.Client(hostA).ApproveDrill(within(t), api.Caller{}, api.ApproveRequest{ID: l.Approve}); !errors.As(err, &refused) || refused.Code != "not-approved" {
+		if _, err := api.ApproveDrill.Call(within(t), c.Client(hostA), api.ApproveRequest{ID: l.Approve}); !errors.As(err, &refused) || refused.Code != "not-approved" {
 			t.Errorf("who ordered the drill approves it: %v; want that refused", err)
 		}
-		a, err := c.Client(hostB).ApproveDrill(within(t), api.Caller{}, api.ApproveRequest{ID: l.Approve})
+		a, err := api.ApproveDrill.Call(within(t), c.Client(hostB), api.ApproveRequest{ID: l.Approve})
 		must(t, err)
 		t.Log(a.Text)
 	}))
 	if last.Outcome != "passed" {
 		t.Fatalf("the drill ends with %+v", last)
 	}
-	list, err := c.Client(hostB).Records(within(t), api.RecordsRequest{ID: last.Record})
+	list, err := api.ListRecords.Call(within(t), c.Client(hostB), api.RecordsRequest{ID: last.Record})
 	must(t, err)
 	signed, err := list[0].Record()
 	must(t, err)

@@ -28,7 +28,7 @@ func (c *fakeCluster) fencesUsable() {
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		bad := ""
 		for _, host := range c.Options().Hosts {
-			list, err := c.Client(host).Fences(within(c.t))
+			list, err := api.ListFences.Call(within(c.t), c.Client(host), api.Nothing{})
 			if err != nil {
 				bad += err.Error() + "\n" // it has just been started
 			}
@@ -53,7 +53,7 @@ func (c *fakeCluster) fencesUsable() {
 func (c *fakeCluster) proved(asked, host string, after uint64) (time.Time, string) {
 	c.t.Helper()
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		list, err := c.Client(asked).Events(within(c.t), api.EventsRequest{After: after})
+		list, err := api.ListEvents.Call(within(c.t), c.Client(asked), api.EventsRequest{After: after})
 		must(c.t, err)
 		for _, e := range list {
 			if strings.HasPrefix(e.Text, "host "+host+" proved stopped") {
@@ -72,7 +72,7 @@ func TestE2EWithAFenceATakeoverBeginsWithinTwoSeconds(t *testing.T) {
 	c := fencedCluster(t)
 	host := hostA
 	for range 2 {
-		st, err := c.Client(partnerOf(host)).Status(within(t))
+		st, err := api.GetStatus.Call(within(t), c.Client(partnerOf(host)), api.Nothing{})
 		must(t, err)
 		cut := time.Now()
 		must(t, c.Bed.PowerCut(host))
@@ -95,7 +95,7 @@ func TestE2EWithAFenceATakeoverBeginsWithinTwoSeconds(t *testing.T) {
 // The server is dead, and its BMC says that it is on: only the waiting period proves it.
 func TestE2EABMCThatLiesStartsNoGuest(t *testing.T) {
 	c := fencedCluster(t)
-	st, err := c.Client(hostB).Status(within(t))
+	st, err := api.GetStatus.Call(within(t), c.Client(hostB), api.Nothing{})
 	must(t, err)
 	c.BMC(hostA).Stick()
 	cut := time.Now()
@@ -139,7 +139,7 @@ func TestE2EAPersonConfirmsThatAHostIsOff(t *testing.T) {
 	confirm := func(host string, dryRun bool) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		_, err := c.Client(host).ConfirmOff(ctx, api.Caller{}, api.HostRequest{Host: hostA, Reason: "unplugged", DryRun: dryRun})
+		_, err := api.ConfirmOff.Call(ctx, c.Client(host), api.HostRequest{Host: hostA, Reason: "unplugged", DryRun: dryRun})
 		return err
 	}
 	time.Sleep(ShippedTiming().Lease)

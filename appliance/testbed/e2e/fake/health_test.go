@@ -21,7 +21,7 @@ func TestE2EAnyHostTellsOfAnothersFailingHardware(t *testing.T) {
 		began := time.Now()
 		for time.Since(began) < 30*time.Second {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			list, err = c.Client(hostB).Health(ctx, api.HealthRequest{Host: hostA})
+			list, err = api.GetHealth.Call(ctx, c.Client(hostB), api.HealthRequest{Host: hostA})
 			cancel()
 			if err == nil && len(list) == 1 && list[0].State == want {
 				t.Logf("%s after %v", want, time.Since(began).Round(time.Millisecond))

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	. "bumpless/appliance/testbed"
+
+	"bumpless/appliance/api"
 )
 
 // A spare machine was restored from the image of host-a, and is switched on while host-a
@@ -37,7 +39,7 @@ func TestE2ETwoMachinesWithOneHostsIdentityRunOneCopy(t *testing.T) {
 	must(t, err)
 	time.Sleep(30 * time.Second)
 	c.undisturbed(1, from)
-	s, err := c.Client(spare).Status(within(t))
+	s, err := api.GetStatus.Call(within(t), c.Client(spare), api.Nothing{})
 	must(t, err)
 	if !warned("another machine")(s) || s.LeaseLeftS > 0 {
 		t.Errorf("the spare says %q and has a lease for %.1f s; want none, and its reason", AlarmTexts(s), s.LeaseLeftS)

@@ -48,10 +48,10 @@ func (c *fakeCluster) orders(by string) {
 	c.t.Helper()
 	for _, do := range []func() (api.Accepted, error){
 		func() (api.Accepted, error) {
-			return c.Client(by).Drain(within(c.t), api.Caller{}, api.HostRequest{Host: WitnessHost})
+			return api.Drain.Call(within(c.t), c.Client(by), api.HostRequest{Host: WitnessHost})
 		},
 		func() (api.Accepted, error) {
-			return c.Client(by).Resume(within(c.t), api.Caller{}, api.HostRequest{Host: WitnessHost})
+			return api.Resume.Call(within(c.t), c.Client(by), api.HostRequest{Host: WitnessHost})
 		},
 	} {
 		var err error
@@ -78,11 +78,11 @@ func TestE2ETwoHostsThatForgotTheirLogsRunNoSecondCopy(t *testing.T) {
 	}
 	c.status(hostB, "to wait for a leader", warned("the site's log is on"))
 	var refused *api.Refusal
-	if _, err := c.Client(hostB).Init(within(t), api.Caller{}, api.InitRequest{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a log") {
+	if _, err := api.Init.Call(within(t), c.Client(hostB), api.InitRequest{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a log") {
 		t.Errorf("init on host-b beside host-a's log = %v; want it refused", err)
 	}
 	time.Sleep(15 * time.Second) // longer than the waiting period
-	_, err := c.Client(hostA).Init(within(t), api.Caller{}, api.InitRequest{Recover: true})
+	_, err := api.Init.Call(within(t), c.Client(hostA), api.InitRequest{Recover: true})
 	must(t, err)
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.heardFrom(hostA, 1)
@@ -159,7 +159,7 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	from := time.Now()
 	member := func(host, change string) error {
-		_, err := c.Client(hostA).Member(within(t), api.Caller{}, api.MemberRequest{Host: host, Change: change})
+		_, err := api.ChangeMember.Call(within(t), c.Client(hostA), api.MemberRequest{Host: host, Change: change})
 		return err
 	}
 	if err := member(hostB, api.ReplaceMember); err == nil || !strings.Contains(err.Error(), "answers") {
@@ -210,7 +210,7 @@ func TestE2ETwoServersAreAddedToASiteWhoseFilesDoNotNameThem(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	from := time.Now()
 	add := func(host string) error {
-		_, err := c.Client(hostB).Member(within(t), api.Caller{}, api.MemberRequest{Host: host, Change: api.AddMember})
+		_, err := api.ChangeMember.Call(within(t), c.Client(hostB), api.MemberRequest{Host: host, Change: api.AddMember})
 		return err
 	}
 	if err := add(hostC); err == nil || !strings.Contains(err.Error(), "add it there first") {

@@ -122,7 +122,7 @@ func (c *pathCluster) block(host string) {
 func (c *pathCluster) tellPaths() {
 	for _, h := range c.Options().Hosts {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		s, err := c.Client(h).Status(ctx)
+		s, err := api.GetStatus.Call(ctx, c.Client(h), api.Nothing{})
 		cancel()
 		text := fmt.Sprintf("%s: %v, leader %s, lease %.1f s", h, err, s.Leader, s.LeaseLeftS)
 		for _, p := range s.Paths {

@@ -42,7 +42,7 @@ func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 		other = hostC
 	}
 	woken := time.Now()
-	_, err = c.Client(other).Resume(within(t), api.Caller{}, api.HostRequest{Host: sleeper})
+	_, err = api.Resume.Call(within(t), c.Client(other), api.HostRequest{Host: sleeper})
 	must(t, err)
 	_, err = c.Wait(time.Minute, "the server to be back", func(s api.Status) bool {
 		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == sleeper && h.Service == "in-service" && h.Votes })

@@ -61,13 +61,13 @@ func emptied(t *testing.T, c *Cluster, host string) {
 	})
 	must(t, err)
 	time.Sleep(5 * time.Second) // they boot
-	_, err = c.Client(host).Drain(within(t), api.Caller{}, api.HostRequest{Host: host})
+	_, err = api.Drain.Call(within(t), c.Client(host), api.HostRequest{Host: host})
 	must(t, err)
 	_, err = c.Wait(2*time.Minute, "an empty host", func(s api.Status) bool {
 		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Service == "maintenance" })
 	})
 	must(t, err)
-	_, err = c.Client(host).Resume(within(t), api.Caller{}, api.HostRequest{Host: host})
+	_, err = api.Resume.Call(within(t), c.Client(host), api.HostRequest{Host: host})
 	must(t, err)
 }
 
@@ -80,8 +80,8 @@ func divided(t *testing.T, c *Cluster, situation string) {
 			t.Fatalf("the site does not come to rest%s", c.Logs())
 		}
 		time.Sleep(time.Second)
-		a, err := c.Client(hostB).Advise(within(t))
-		events, err2 := c.Client(hostB).Events(within(t), api.EventsRequest{})
+		a, err := api.Advise.Call(within(t), c.Client(hostB), api.Nothing{})
+		events, err2 := api.ListEvents.Call(within(t), c.Client(hostB), api.EventsRequest{})
 		if err != nil || err2 != nil || len(a.Text) < 3 {
 			still = time.Now()
 			continue // it has just begun
@@ -98,7 +98,7 @@ func divided(t *testing.T, c *Cluster, situation string) {
 			t.Logf("%5.1f s\n%s", time.Since(began).Seconds(), strings.Join(a.Text, "\n"))
 		}
 	}
-	events, err := c.Client(hostB).Events(within(t), api.EventsRequest{})
+	events, err := api.ListEvents.Call(within(t), c.Client(hostB), api.EventsRequest{})
 	must(t, err)
 	moved := map[string]int{}
 	for _, e := range events {
@@ -109,7 +109,7 @@ func divided(t *testing.T, c *Cluster, situation string) {
 			moved[e.Guest]++
 		}
 	}
-	s, err := c.Client(hostB).Status(within(t))
+	s, err := api.GetStatus.Call(within(t), c.Client(hostB), api.Nothing{})
 	must(t, err)
 	on := map[string]int{}
 	for _, g := range s.Guests {

@@ -151,7 +151,7 @@ func (l *diskLab) file(text string) string {
 func (l *diskLab) becomes(host, name string, limit time.Duration, so func(api.Guest) bool) (last api.Guest, is bool) {
 	for end := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		s, _ := l.Client(host).Status(ctx)
+		s, _ := api.GetStatus.Call(ctx, l.Client(host), api.Nothing{})
 		cancel()
 		for _, g := range s.Guests {
 			if g.Name == name {

@@ -48,7 +48,7 @@ func TestE2EANewDaemonEndsAMirrorThatHasNoPlaceAnyMore(t *testing.T) {
 	l.do(here, "guest", "add", l.file(labGuest("vm", labLocal(16, true))))
 	l.await(here, "vm", "has a copy in sync", labInSync)
 	must(t, l.Bed.Host(here).KillDaemon(within(t)))
-	_, err := l.Client(there).Drain(within(t), api.Caller{}, api.HostRequest{Host: there, Force: true})
+	_, err := api.Drain.Call(within(t), l.Client(there), api.HostRequest{Host: there, Force: true})
 	must(t, err)
 	must(t, l.StartDaemon(here))
 	if !l.write(here, "vm", 1<<20, 0x22, labStillAtMost) {

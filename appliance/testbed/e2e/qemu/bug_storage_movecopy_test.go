@@ -20,7 +20,7 @@ func TestE2EAMoveDoesNotDestroyTheCopyThatIsInSync(t *testing.T) {
 	for _, lan := range []string{LANA, LANB} { // so that a small disk takes a while
 		must(t, l.Bed.SetLink(hostB, lan, 50_000_000))
 	}
-	_, err := l.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "vm", To: hostB})
+	_, err := api.Move.Call(within(t), l.Client(hostA), api.MoveRequest{Guest: "vm", To: hostB})
 	must(t, err)
 	l.becomes(hostA, "vm", 3*time.Second, func(g api.Guest) bool { return g.MovePhase == "ready" })
 	time.Sleep(time.Second)

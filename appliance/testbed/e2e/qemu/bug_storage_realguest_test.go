@@ -108,7 +108,7 @@ func TestE2EABootedGuestIsTakenOverWhenItsServerDiesInAMoveToItsCopy(t *testing.
 	l.writing(ref)
 	l.await(hostA, "vm", "has a copy in sync", labInSync)
 	l.logf("before the move host-b's image ends with %#x", l.holds(hostB, labDisk, sizeMiB<<20-1))
-	_, err := l.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: "vm", To: hostB})
+	_, err := api.Move.Call(within(t), l.Client(hostA), api.MoveRequest{Guest: "vm", To: hostB})
 	must(t, err)
 	l.becomes(hostA, "vm", 3*time.Second, func(g api.Guest) bool { return g.MovePhase == "ready" })
 	time.Sleep(500 * time.Millisecond)
@@ -144,7 +144,7 @@ func TestE2EABootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 			for _, lan := range []string{LANA, LANB} { // so that a small disk takes a while
 				must(l.t, l.Bed.SetLink(hostB, lan, 50_000_000))
 			}
-			if _, err := l.Client(hostA).Move(within(l.t), api.Caller{}, api.MoveRequest{Guest: "vm", To: hostB}); err != nil {
+			if _, err := api.Move.Call(within(l.t), l.Client(hostA), api.MoveRequest{Guest: "vm", To: hostB}); err != nil {
 				return
 			}
 			l.becomes(hostA, "vm", 3*time.Second, func(g api.Guest) bool { return g.MovePhase == "ready" })

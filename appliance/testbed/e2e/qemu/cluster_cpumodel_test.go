@@ -44,13 +44,13 @@ func TestE2EAGuestIsNotMovedToACPUThatLacksWhatItWasStartedWith(t *testing.T) {
 	}
 	k := c.Client(hostA)
 	for _, dry := range []bool{true, false} {
-		_, err := k.Move(within(t), api.Caller{}, api.MoveRequest{Guest: guest1, To: hostB, DryRun: dry})
+		_, err := api.Move.Call(within(t), k, api.MoveRequest{Guest: guest1, To: hostB, DryRun: dry})
 		if err == nil {
 			t.Fatalf("a move (dry run: %t) to a CPU without AVX is not refused", dry)
 		}
 		says("the refusal", err.Error())
 	}
-	drain, err := k.Drain(within(t), api.Caller{}, api.HostRequest{Host: hostA, DryRun: true})
+	drain, err := api.Drain.Call(within(t), k, api.HostRequest{Host: hostA, DryRun: true})
 	must(t, err)
 	says("a drain's dry run", strings.Join(drain.Plan, "\n"))
 	st, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool { return s.Host == hostA && len(s.Alarms) > 0 })
@@ -58,7 +58,7 @@ func TestE2EAGuestIsNotMovedToACPUThatLacksWhatItWasStartedWith(t *testing.T) {
 	says("status", strings.Join(AlarmTexts(st), "\n"))
 	var text string
 	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(text, "avx"); time.Sleep(time.Second) {
-		list, err := k.Explain(within(t), api.ExplainRequest{Guest: guest1})
+		list, err := api.Explain.Call(within(t), k, api.ExplainRequest{Guest: guest1})
 		must(t, err)
 		text = list[0].Text
 	}

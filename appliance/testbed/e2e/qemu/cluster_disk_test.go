@@ -103,7 +103,7 @@ func (c *testCluster) explained() (why string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	for _, host := range []string{hostA, WitnessHost} {
-		list, err := c.Client(host).Explain(ctx, api.ExplainRequest{Guest: guest1})
+		list, err := api.Explain.Call(ctx, c.Client(host), api.ExplainRequest{Guest: guest1})
 		must(c.t, err)
 		for _, e := range list {
 			why += e.Text + string(e.Detail) + "\n"

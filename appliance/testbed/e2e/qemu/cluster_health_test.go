@@ -39,7 +39,7 @@ func TestE2EAFailingHostIsEmptiedAndItsGuestReturns(t *testing.T) {
 	if blackout := gap - c.settings.GoosePeriod; blackout > testBudget {
 		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
 	}
-	events, err := c.Client(hostB).Events(t.Context(), api.EventsRequest{})
+	events, err := api.ListEvents.Call(t.Context(), c.Client(hostB), api.EventsRequest{})
 	must(t, err)
 	moves := 0
 	for _, e := range events {

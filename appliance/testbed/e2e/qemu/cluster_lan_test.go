@@ -17,10 +17,10 @@ func TestE2EAMoveWhoseLANDiesGoesOverTheOtherOneByItself(t *testing.T) {
 	from := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	accepted, err := c.Client(hostA).Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: hostB})
+	accepted, err := api.Move.Call(ctx, c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostB})
 	must(t, err)
 	died := false
-	must(t, c.Client(hostA).Progress(ctx, api.ProgressRequest{Move: accepted.Move}, func(p api.Progress) {
+	must(t, api.WatchProgress.Call(ctx, c.Client(hostA), api.ProgressRequest{Move: accepted.Move}, func(p api.Progress) {
 		if p.Phase == "stream" && !died {
 			died = true
 			must(t, c.Bed.Stall(hostB, LANB))

@@ -25,7 +25,7 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	if warnings := strings.Join(AlarmTexts(s), "\n"); !strings.Contains(warnings, "guest prot1 was paused by root@host-a") {
 		t.Errorf("status warns of %q; want who paused the guest", warnings)
 	}
-	_, err = c.Client(hostA).Drain(within(t), api.Caller{}, api.HostRequest{Host: hostA, Reason: "test"})
+	_, err = api.Drain.Call(within(t), c.Client(hostA), api.HostRequest{Host: hostA, Reason: "test"})
 	must(t, err)
 	time.Sleep(2 * time.Second) // a leader begins a move within a tick of half a second
 	last, _ := c.Observer.Last(c.settings.GocbRef)

@@ -35,7 +35,7 @@ func TestE2ERunningGuestsMoveBetweenPointReleasesOfQEMUOnceThatWasTested(t *test
 		}
 	})
 	for _, dry := range []bool{true, false} {
-		_, err := c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: guest1, To: hostB, DryRun: dry})
+		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostB, DryRun: dry})
 		if want := "never tested: `bumpless qemu test --machine " + otherMachine + " PROGRAM`"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatalf("a move between two point releases (dry run: %t) = %v; want %q", dry, err, want)
 		}

@@ -202,10 +202,10 @@ func TestE2EAQuorumThatIsLostBehindCOMMITLeavesOneGuestAndARecordThatFollows(t *
 			err := c.committed(ctx, from, known)
 			struck <- errors.Join(err, all(c.Bed.Stall))
 		}()
-		_, err := c.Client(to).Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: to})
+		_, err := api.Move.Call(ctx, c.Client(to), api.MoveRequest{Guest: guest1, To: to})
 		must(t, err)
 		must(t, <-struck)
-		cut, err := c.Client(lost[0]).Status(ctx)
+		cut, err := api.GetStatus.Call(ctx, c.Client(lost[0]), api.Nothing{})
 		must(t, err)
 		if len(cut.Guests) == 1 && cut.Guests[0].Move != "" {
 			open++

@@ -99,7 +99,7 @@ func (c *testCluster) followed(host string, order func(ctx context.Context, k *r
 		r.Host = host
 	}
 	var last api.Progress
-	must(c.t, k.Progress(ctx, r, func(p api.Progress) {
+	must(c.t, api.WatchProgress.Call(ctx, k, r, func(p api.Progress) {
 		if p.Outcome != "" || p.Final {
 			last = p
 		}
@@ -110,7 +110,7 @@ func (c *testCluster) followed(host string, order func(ctx context.Context, k *r
 func (c *testCluster) move(to string) api.Progress {
 	c.t.Helper()
 	return c.followed(to, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
-		return k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: to})
+		return api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: to})
 	})
 }
 
@@ -129,7 +129,7 @@ func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	c := newTestCluster(t)
 	from := time.Now()
 	last := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
-		return k.Drain(ctx, api.Caller{}, api.HostRequest{Host: hostA, Reason: "test"})
+		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Reason: "test"})
 	})
 	if last.Phase != "maintenance" {
 		t.Fatalf("the drain ended with %+v; want the host in maintenance", last)
@@ -229,7 +229,7 @@ func TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore(t *testi
 	c.verified(hostB)
 	c.since(cut.Add(-5 * time.Second))
 	for _, host := range []string{hostB, WitnessHost} { // one leads, the other does not
-		_, err = c.Client(host).Drain(within(t), api.Caller{}, api.HostRequest{Host: WitnessHost, DryRun: true})
+		_, err = api.Drain.Call(within(t), c.Client(host), api.HostRequest{Host: WitnessHost, DryRun: true})
 		if err == nil || !strings.Contains(err.Error(), hostA+" not answering") {
 			t.Errorf("%s: drain %s --dry-run = %v; want it refused as the order would be", host, WitnessHost, err)
 		}
@@ -314,36 +314,36 @@ func TestE2EOrdersThatCannotBeCarriedOutAreRefusedAndSayWhy(t *testing.T) {
 		}
 	}
 	k := c.Client(hostA)
-	would, err := k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: hostB, DryRun: true})
+	would, err := api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB, DryRun: true})
 	if want := fmt.Sprintf("within %d ms, %d of them kept for its resume latency", testBudget.Milliseconds(), ResumeLatencyMs); err != nil || !strings.Contains(would.Text, want) {
 		t.Errorf("a dry run says %q, %v; want %q", would.Text, err, want)
 	}
-	_, err = k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: hostA})
+	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostA})
 	refused("a move to where it is", "already on", err)
-	_, err = k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: WitnessHost})
+	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: WitnessHost})
 	refused("a move to the witness", "witness", err)
-	_, err = k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: "nobody", To: hostB})
+	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: "nobody", To: hostB})
 	refused("a move of a guest that is not there", "no guest", err)
-	_, err = k.Drain(ctx, api.Caller{}, api.HostRequest{Host: hostB})
+	_, err = api.Drain.Call(ctx, k, api.HostRequest{Host: hostB})
 	must(t, err)
-	_, err = k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: hostB})
+	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB})
 	refused("a move to a host in maintenance", "maintenance", err)
-	_, err = c.Client(WitnessHost).Drain(ctx, api.Caller{}, api.HostRequest{Host: WitnessHost})
+	_, err = api.Drain.Call(ctx, c.Client(WitnessHost), api.HostRequest{Host: WitnessHost})
 	refused("a drain that leaves one host of three", "with host-b out of service too, 1 of 3 hosts would be left in service and 2 are needed", err)
 	left := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
-		return k.Drain(ctx, api.Caller{}, api.HostRequest{Host: hostA, Force: true})
+		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Force: true})
 	})
 	if left.Outcome != "refused" || !strings.Contains(left.Reason, "guest prot1 stays (no host can take guest prot1") {
 		t.Errorf("a drain with nowhere to go ended with %+v; want it to say why the guest stays", left)
 	}
 	for _, host := range []string{hostA, hostB} {
-		_, err = k.Resume(ctx, api.Caller{}, api.HostRequest{Host: host})
+		_, err = api.Resume.Call(ctx, k, api.HostRequest{Host: host})
 		must(t, err)
 	}
 
 	release := make(chan struct{})
 	asked, err := c.BeforeStop(ctx, func() error {
-		_, err := k.Move(ctx, api.Caller{}, api.MoveRequest{Guest: guest1, To: hostB})
+		_, err := api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB})
 		refused("a second move of the same guest", "mov", err)
 		close(release)
 		return nil

@@ -17,7 +17,7 @@ func (c *testCluster) authority() string { return filepath.Join(c.Options().Dir,
 // evidence is what a host's records are worth to somebody who has the authority's certificate.
 func (c *testCluster) evidence(host string) audit.Report {
 	c.t.Helper()
-	list, err := c.Client(host).Records(within(c.t), api.RecordsRequest{})
+	list, err := api.ListRecords.Call(within(c.t), c.Client(host), api.RecordsRequest{})
 	must(c.t, err)
 	authority, err := audit.Authority(c.authority())
 	must(c.t, err)
@@ -67,7 +67,7 @@ func (c *testCluster) losesPower() {
 	c.t.Helper()
 	order := api.DrillRequest{Kind: "power", Target: hostA, Force: true, DryRun: true}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) { // until the fence device is known to be the host's
-		err := c.Client(WitnessHost).Drill(within(c.t), api.Caller{}, order, func(api.DrillLine) {})
+		err := api.RunDrill.Call(within(c.t), c.Client(WitnessHost), order, func(api.DrillLine) {})
 		if err == nil {
 			break
 		}

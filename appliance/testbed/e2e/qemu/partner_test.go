@@ -30,7 +30,7 @@ func beats(t *testing.T, c *Cluster, host, guest string) {
 	var last []api.GuestStreams
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		var err error
-		last, err = c.Client(host).Streams(within(t), api.StreamsRequest{Guest: guest})
+		last, err = api.ListStreams.Call(within(t), c.Client(host), api.StreamsRequest{Guest: guest})
 		must(t, err)
 		if s := last[0].Streams; len(s) == 2 && s[1].Kind == "heartbeat" && s[1].State == "on-time" && last[0].VCPUWaitPercent != nil {
 			t.Logf("%s on %s: %+v; its virtual CPU waited in %.1f %% of the time", guest, host, s[1], *last[0].VCPUWaitPercent)
@@ -53,7 +53,7 @@ func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 		Timing: DefaultTiming(), Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs, Guests: guests})
 	partner := "52:54:00:00:01:02"
 	order := func() (api.Accepted, error) {
-		return c.Client(hostA).Move(within(t), api.Caller{}, api.MoveRequest{Guest: guest1, To: hostC})
+		return api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostC})
 	}
 	heard(t, c, hostA, guest1, "on-time")
 	heard(t, c, hostA, guest2, "on-time")

@@ -49,7 +49,7 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == sleeper && h.Service == "in-service" && h.Votes })
 	})
 	t.Logf("%5.1f s  it is in service, and votes, %v after the others got busy", time.Since(began).Seconds(), time.Since(busy).Round(time.Second))
-	events, _ := c.Client(WitnessHost).Events(within(t), api.EventsRequest{})
+	events, _ := api.ListEvents.Call(within(t), c.Client(WitnessHost), api.EventsRequest{})
 	for _, e := range events {
 		if e.Host == sleeper || e.Move != "" {
 			t.Logf("%5.1f s  %s", time.UnixMilli(e.AtMs).Sub(began).Seconds(), e.Text)

@@ -124,7 +124,7 @@ func (s *site) order(to string) {
 	s.Helper()
 	var err error
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if _, err = s.Client(to).Move(s.Context(), api.Caller{}, api.MoveRequest{Guest: guest, To: to}); err == nil {
+		if _, err = api.Move.Call(s.Context(), s.Client(to), api.MoveRequest{Guest: guest, To: to}); err == nil {
 			return
 		}
 	}

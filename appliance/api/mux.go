@@ -1,0 +1,254 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+)
+
+// CallTimeout bounds the handler of an Endpoint. Watches and streams have no time limit.
+const CallTimeout = 30 * time.Second
+
+// frequentLogInterval is the shortest time between two log records of a Frequent route for the same caller.
+const frequentLogInterval = time.Minute
+
+// Mux dispatches requests to their handlers. Every request passes through it, from the network or from a front end
+// in the same process, so it is the one place that authorises and logs them.
+type Mux struct {
+	log      *slog.Logger
+	handlers map[*Route]handler
+
+	mu         sync.Mutex
+	lastLogged map[*Route]logMark // of Frequent routes
+}
+
+// handler has exactly one of call, watch and accept, according to the type of the declaration.
+type handler struct {
+	route  *Route
+	call   func(context.Context, Caller, []byte) ([]byte, error)
+	watch  func(context.Context, Caller, []byte, func([]byte) error) error
+	accept func(context.Context, Caller, []byte) (func(io.ReadWriteCloser), error)
+}
+
+type logMark struct {
+	caller  Caller
+	subject subject
+	at      time.Time
+}
+
+// NewMux returns a Mux without handlers.
+func NewMux(log *slog.Logger) *Mux {
+	return &Mux{log: log, handlers: map[*Route]handler{}, lastLogged: map[*Route]logMark{}}
+}
+
+// Handle registers the handler of a declared request. All handlers must be registered before the first request.
+// Handle panics if the request already has a handler. The type of the handler depends on the declaration:
+//
+//	Endpoint[In, Out]  func(context.Context, Caller, In) (Out, error)
+//	Watch[In, Line]    func(ctx context.Context, by Caller, in In, send func(Line)) error
+//	Stream[In]         func(context.Context, Caller, In) (serve func(io.ReadWriteCloser), err error)
+//
+// A handler must not call send concurrently, or after it has returned. The function serve is called exactly once, and
+// returns when the stream ends.
+func Handle[H any](m *Mux, declaration interface{ bind(H) handler }, handle H) {
+	h := declaration.bind(handle)
+	if _, taken := m.handlers[h.route]; taken {
+		panic(fmt.Sprintf("api: route %q has two handlers", h.route.Name))
+	}
+	m.handlers[h.route] = h
+}
+
+// IgnoreCaller adapts a function whose result does not depend on the caller to the handler type of an Endpoint.
+func IgnoreCaller[In, Out any](f func(context.Context, In) (Out, error)) func(context.Context, Caller, In) (Out, error) {
+	return func(ctx context.Context, _ Caller, in In) (Out, error) { return f(ctx, in) }
+}
+
+// IgnoreRequest adapts a function without arguments to the handler type of an Endpoint.
+func IgnoreRequest[Out any](f func(context.Context) (Out, error)) func(context.Context, Caller, Nothing) (Out, error) {
+	return func(ctx context.Context, _ Caller, _ Nothing) (Out, error) { return f(ctx) }
+}
+
+// FromHost adapts a function that takes the name of the calling host to the handler type of an Endpoint.
+func FromHost[In, Out any](f func(context.Context, string, In) (Out, error)) func(context.Context, Caller, In) (Out, error) {
+	return func(ctx context.Context, by Caller, in In) (Out, error) { return f(ctx, by.Name, in) }
+}
+
+// Unhandled returns the names of the declared routes that have no handler.
+func (m *Mux) Unhandled() (names []string) {
+	for _, r := range Routes() {
+		if _, ok := m.handlers[r]; !ok {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// Kind is the type of a declaration.
+type Kind int
+
+// Kinds of declarations.
+const (
+	KindEndpoint Kind = iota
+	KindWatch
+	KindStream
+)
+
+// Lookup returns the route with the given name and its kind, or nil if the Mux has no handler for it.
+func (m *Mux) Lookup(name string) (*Route, Kind) {
+	switch h := m.handlers[routes[name]]; {
+	case h.watch != nil:
+		return h.route, KindWatch
+	case h.accept != nil:
+		return h.route, KindStream
+	default:
+		return h.route, KindEndpoint
+	}
+}
+
+// Session is a Conn to a Mux in the same process, for one caller.
+type Session struct {
+	mux      *Mux
+	caller   Caller
+	logAttrs []any
+}
+
+// As returns a connection whose requests are authorised and logged as those of c. The code that calls As must have
+// authenticated c. logAttrs are key-value pairs for the log, such as the address of the caller.
+func (m *Mux) As(c Caller, logAttrs ...any) *Session { return &Session{m, c, logAttrs} }
+
+// Call implements Conn.
+func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	err = s.gate(ctx, r, KindEndpoint, request, func(h handler) error {
+		response, err = h.call(ctx, s.caller, request)
+		return err
+	})
+	return response, err
+}
+
+// Watch implements Conn.
+func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine func([]byte) error) error {
+	return s.gate(ctx, r, KindWatch, request, func(h handler) error {
+		started := false
+		return h.watch(ctx, s.caller, request, func(line []byte) error {
+			if !started { // a watch can last for hours, or end with the daemon
+				started = true
+				s.record(ctx, r, request, "started", nil)
+			}
+			return onLine(line)
+		})
+	})
+}
+
+// Accept handles the request of a Stream and returns the function that serves it. The caller must call that function
+// exactly once.
+func (s *Session) Accept(ctx context.Context, r *Route, request []byte) (serve func(io.ReadWriteCloser), err error) {
+	err = s.gate(ctx, r, KindStream, request, func(h handler) error {
+		serve, err = h.accept(ctx, s.caller, request)
+		return err
+	})
+	return serve, err
+}
+
+// Open implements Conn.
+func (s *Session) Open(ctx context.Context, r *Route, request []byte) (io.ReadWriteCloser, error) {
+	serve, err := s.Accept(ctx, r, request)
+	if err != nil {
+		return nil, err
+	}
+	client, server := net.Pipe()
+	go func() {
+		defer server.Close()
+		serve(server)
+	}()
+	return client, nil
+}
+
+// Reject logs a request that the transport refuses before it reaches the Mux.
+func (s *Session) Reject(ctx context.Context, r *Route, err error) {
+	s.record(ctx, r, nil, "refused", err)
+}
+
+// gate authorises a request, passes its handler to run, and logs the result.
+func (s *Session) gate(ctx context.Context, r *Route, kind Kind, request []byte, run func(handler) error) error {
+	err := r.Allow(s.caller)
+	if err == nil {
+		if found, k := s.mux.Lookup(r.Name); found != r || k != kind {
+			err = fmt.Errorf("%s has no handler", r.Name)
+		} else {
+			err = run(s.mux.handlers[r])
+		}
+	}
+	var refusal *Refusal
+	switch {
+	case err == nil:
+		s.record(ctx, r, request, "done", nil)
+	case errors.As(err, &refusal):
+		s.record(ctx, r, request, "refused", err)
+	case errors.Is(ctx.Err(), context.Canceled):
+		s.record(ctx, r, request, "cancelled", nil)
+	default:
+		s.record(ctx, r, request, "failed", err)
+	}
+	return err
+}
+
+// subject holds the fields of a request that the log shows. Other fields can hold secrets, such as keystrokes.
+type subject struct {
+	Guest  string `json:"guest"`
+	Host   string `json:"host"`
+	DryRun bool   `json:"dry_run"`
+}
+
+// record logs the result of a request. Errors are warnings. Other results of queries and of internal requests have
+// the debug level, because hosts send many of them each second.
+func (s *Session) record(ctx context.Context, r *Route, request []byte, result string, err error) {
+	level := slog.LevelInfo
+	if err != nil {
+		level = slog.LevelWarn
+	} else if r.Effect == EffectRead || r.Effect == EffectInternal {
+		level = slog.LevelDebug
+	}
+	if !s.mux.log.Enabled(ctx, level) {
+		return
+	}
+	var about subject
+	_ = json.Unmarshal(request, &about) // the handler reports a malformed request
+	if err == nil && r.Frequent && s.mux.loggedRecently(r, s.caller, about) {
+		return
+	}
+	attrs := []any{"endpoint", r.Name, "effect", string(r.Effect), "caller", s.caller.Name, "role", s.caller.Role}
+	if about.Guest != "" {
+		attrs = append(attrs, "guest", fmt.Sprintf("%.80s", about.Guest))
+	}
+	if about.Host != "" {
+		attrs = append(attrs, "target_host", fmt.Sprintf("%.80s", about.Host))
+	}
+	if about.DryRun {
+		attrs = append(attrs, "dry_run", true)
+	}
+	if attrs = append(attrs, s.logAttrs...); err != nil {
+		attrs = append(attrs, "error", err)
+	}
+	s.mux.log.Log(ctx, level, "request "+result, attrs...)
+}
+
+// loggedRecently reports whether the last record of r has the same caller and subject and is younger than
+// frequentLogInterval. If not, it notes that a record is written now.
+func (m *Mux) loggedRecently(r *Route, c Caller, about subject) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	last := m.lastLogged[r]
+	if last.caller == c && last.subject == about && time.Since(last.at) < frequentLogInterval {
+		return true
+	}
+	m.lastLogged[r] = logMark{c, about, time.Now()}
+	return false
+}

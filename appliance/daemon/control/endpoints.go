@@ -1,0 +1,43 @@
+package control
+
+import (
+	"context"
+
+	"bumpless/appliance/api"
+)
+
+// Register adds the handlers of users' queries and commands to mux.
+func (b *Backend) Register(mux *api.Mux) {
+	api.Handle(mux, api.GetStatus, api.IgnoreRequest(b.Status))
+	api.Handle(mux, api.Explain, api.IgnoreCaller(b.Explain))
+	api.Handle(mux, api.Advise, api.IgnoreRequest(b.Advise))
+	api.Handle(mux, api.ListEvents, api.IgnoreCaller(b.Events))
+	api.Handle(mux, api.GetHealth, api.IgnoreCaller(b.Health))
+	api.Handle(mux, api.ListStreams, api.IgnoreCaller(b.Streams))
+	api.Handle(mux, api.ListFences, api.IgnoreRequest(b.Fences))
+	api.Handle(mux, api.MeasureLatency, b.Latency)
+
+	api.Handle(mux, api.Move, b.Move)
+	api.Handle(mux, api.Drain, b.Drain)
+	api.Handle(mux, api.Resume, b.Resume)
+	api.Handle(mux, api.WatchProgress, func(ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress)) error {
+		return b.Progress(ctx, r, send)
+	})
+
+	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(b.Definition))
+	api.Handle(mux, api.ChangeGuest, b.Guest)
+	api.Handle(mux, api.SetPower, b.PowerGuest)
+	api.Handle(mux, api.WatchConsole, b.Console)
+	api.Handle(mux, api.WriteConsole, b.Type)
+	api.Handle(mux, api.OpenScreen, b.Screen)
+	api.Handle(mux, api.Trace, b.Trace)
+
+	api.Handle(mux, api.Init, b.Init)
+	api.Handle(mux, api.ChangeMember, b.Member)
+	api.Handle(mux, api.Revoke, b.Revoke)
+	api.Handle(mux, api.ConfirmOff, b.ConfirmOff)
+	api.Handle(mux, api.PeerConfirmOff, api.IgnoreCaller(b.LeaderConfirmOff))
+
+	api.Handle(mux, api.ListRecords, api.IgnoreCaller(b.Records))
+	api.Handle(mux, api.AddNote, b.Note)
+}

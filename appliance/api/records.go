@@ -26,7 +26,7 @@ var (
 		Name: "peer/approve-drill", Effect: EffectInternal, Roles: hosts,
 		Summary: "forward a user's approval to the host on which the drill waits",
 	})
-	PeerInjectFault = endpoint[StrikeRequest, Nothing](Route{
+	PeerInjectFault = endpoint[FaultRequest, Nothing](Route{
 		Name: "peer/inject-fault", Effect: EffectInternal, Roles: hosts,
 		Summary: "inject a drill's fault on this host",
 	})
@@ -115,8 +115,8 @@ type MissedRequest struct {
 	Newest map[string]int `json:"newest"`
 }
 
-// StrikeRequest is a drill's fault on the called host.
-type StrikeRequest struct {
+// FaultRequest is a drill's fault on the called host.
+type FaultRequest struct {
 	By      Caller `json:"by"`    // as the asking host has identified him
 	Fault   string `json:"fault"` // hang; failover of Guest; lan_a or lan_b is down for Seconds
 	Guest   string `json:"guest,omitempty"`

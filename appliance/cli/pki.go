@@ -150,7 +150,7 @@ func parseIPs(words []string) (list []net.IP, err error) {
 
 func (v *verbs) revokeCommand(t *target) *cobra.Command {
 	var o commands.OrderFlags
-	var insist bool
+	var force bool
 	var relays string
 	c := &cobra.Command{Use: "revoke NAME|FILE|SERIAL", Short: "have every host refuse a certificate from now on, as when its key was stolen", Args: between(1, 1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -161,7 +161,7 @@ func (v *verbs) revokeCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r.Reason, r.Force, r.DryRun = o.Reason, insist, o.DryRun
+			r.Reason, r.Force, r.DryRun = o.Reason, force, o.DryRun
 			return v.Order(c.Context(), "pki", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
 				a, err := api.Revoke.Call(ctx, b, r)
 				return a, api.ProgressRequest{}, err
@@ -169,7 +169,7 @@ func (v *verbs) revokeCommand(t *target) *cobra.Command {
 		}}
 	o.Add(c, false)
 	c.Flags().StringVar(&relays, "relays", "", "it is a relay's, whose authority is in this `folder`: only write the list there that relays read")
-	c.Flags().BoolVar(&insist, "force", false, "although a host of the site uses it, and loses its guests")
+	c.Flags().BoolVar(&force, "force", false, "although a host of the site uses it, and loses its guests")
 	return c
 }
 

@@ -113,7 +113,7 @@ func Run(ctx context.Context, o Options) error {
 	n.log.Info("start", "site", site.Site, "revision", site.Revision, "timing", n.timing.ExplainFailoverDelay())
 	for _, g := range n.site.Guests {
 		if err := n.timing.CoversStop(g.BudgetMs); err != nil {
-			n.log.Warn("this guest cannot be moved", "guest", g.Name, "why", err)
+			n.log.Warn("this guest cannot be moved", "guest", g.Name, "reason", err)
 		}
 	}
 	if err := n.build(o); err != nil {

@@ -98,7 +98,7 @@ func (s *Service) ChangeImage(ctx context.Context, by api.Caller, r api.ImageReq
 	}
 	n := slices.IndexFunc(all, func(i api.Image) bool { return i.Name == r.Image })
 	if n < 0 {
-		return refuse("unknown", "no server has an image %.80q: see `bumpless image list`", r.Image)
+		return refuse("not-found", "no server has an image %.80q: see `bumpless image list`", r.Image)
 	}
 	var errs []error
 	for _, host := range all[n].Hosts {

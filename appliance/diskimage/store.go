@@ -96,7 +96,7 @@ func (s *Store) Get(name string) (api.Image, error) {
 		}
 	}
 	if err == nil {
-		err = refuse("unknown", "this host has no image %.80q: see `bumpless image list`", name)
+		err = refuse("not-found", "this host has no image %.80q: see `bumpless image list`", name)
 	}
 	return api.Image{}, err
 }

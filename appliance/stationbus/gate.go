@@ -79,14 +79,14 @@ const (
 )
 
 // MayStop returns nil once the guest may be stopped for so long: its partners are proved able
-// to trip, unless somebody has insisted, and it repeats no protection event. The error says
+// to trip, unless the move is forced, and it repeats no protection event. The error says
 // what is in the way.
-func (m *Monitor) MayStop(ctx context.Context, guest string, partners []string, insist bool, stop time.Duration) error {
+func (m *Monitor) MayStop(ctx context.Context, guest string, partners []string, force bool, stop time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, gateWait)
 	defer cancel()
 	for {
 		why := ""
-		if !insist {
+		if !force {
 			why = m.Unable(guest, partners)
 		}
 		if why == "" {

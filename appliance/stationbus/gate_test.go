@@ -41,10 +41,10 @@ func (l *listening) hears(guest string, stNum uint32, livesMs uint32) {
 	l.hear(ether.Frame{EtherType: goose.EtherType, Payload: payload, Received: time.Now()})
 }
 
-func (l *listening) mayStop(wait time.Duration, insist bool) error {
+func (l *listening) mayStop(wait time.Duration, force bool) error {
 	ctx, cancel := context.WithTimeout(l.t.Context(), wait)
 	defer cancel()
-	return l.MayStop(ctx, "main1", []string{"main2"}, insist, 300*time.Millisecond)
+	return l.MayStop(ctx, "main1", []string{"main2"}, force, 300*time.Millisecond)
 }
 
 func TestAStopWaitsForThePartnerAndForTheEndOfABurst(t *testing.T) {
@@ -54,7 +54,7 @@ func TestAStopWaitsForThePartnerAndForTheEndOfABurst(t *testing.T) {
 		t.Errorf("a partner that was not heard: %v; want a refusal that names it", err)
 	}
 	if err := l.mayStop(50*time.Millisecond, true); err != nil {
-		t.Errorf("somebody insists: %v", err)
+		t.Errorf("with force: %v", err)
 	}
 	l.hears("main2", 1, 60_000)
 	if err := l.mayStop(50*time.Millisecond, false); err != nil {
@@ -62,7 +62,7 @@ func TestAStopWaitsForThePartnerAndForTheEndOfABurst(t *testing.T) {
 	}
 	l.hears("main1", 2, 100) // an event: its subscribers wait for 100 ms only
 	if err := l.mayStop(50*time.Millisecond, true); err == nil || !strings.Contains(err.Error(), "repeats an event") {
-		t.Errorf("right after an event: %v; want a refusal, whoever insists", err)
+		t.Errorf("right after an event: %v; want a refusal, even with force", err)
 	}
 	time.AfterFunc(50*time.Millisecond, func() { l.hears("main1", 2, 3000) })
 	if err := l.mayStop(200*time.Millisecond, false); err != nil {

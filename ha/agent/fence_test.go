@@ -31,7 +31,7 @@ func TestWhoseWordOnAHostThatIsOffIsNotTaken(t *testing.T) {
 		{"without guests", led, 60 * s, "c", replicated.NotRunning, "no guest"},
 		{"under a new leader", led, 3 * s, "c", replicated.MayStillRun, "does not know yet"},
 		{"witness", led, 60 * s, "w", replicated.NotRunning, "witness"},
-		{"unknown", led, 60 * s, "z", replicated.Unknown, "no host"},
+		{"unknown", led, 60 * s, "z", replicated.NotFound, "no host"},
 		{"asked of a follower", follows, 60 * s, "b", replicated.NotAllowed, "does not lead"},
 	} {
 		guests, refusal := tt.b.agent.CheckConfirmOff(tt.at, tt.host)

@@ -77,7 +77,7 @@ var guestRules = []rule{
 	{"partner-down", func(p pair) bool { return p.runs() && p.stoppedPartner() != nil }, func(p pair) Reason {
 		o := p.stoppedPartner()
 		return Reason{Text: fmt.Sprintf("its partner %s in group %s does not run", o.Name, p.g.Group),
-			Help: fmt.Sprintf("see `bumpless explain %s`; an ENGINEER may insist (--force)", o.Name)}
+			Help: fmt.Sprintf("see `bumpless explain %s`; an ENGINEER may pass --force", o.Name)}
 	}},
 	{"host-device", func(p pair) bool { return p.runs() && p.g.Tied }, func(p pair) Reason {
 		return Reason{Text: "it has a device of host " + p.g.Owner + ", and cannot move while it runs", Help: fmt.Sprintf("`bumpless stop %s`, and `bumpless start %s` when that host is out of service", p.g.Name, p.g.Name)}

@@ -63,7 +63,7 @@ func (r *replica) becomeReady() bool {
 		return r.raft.State() != raft.Leader // nothing to retry when no longer leading
 	}
 	if err := r.fsm.understands(); err != nil {
-		r.log.cfg.Logger.Warn("another host must lead", "why", err)
+		r.log.cfg.Logger.Warn("another host must lead", "reason", err)
 		return r.raft.LeadershipTransfer().Error() == nil
 	}
 	if (r.fsm.current().Site.ID == "" || r.log.renews()) && !r.beginSite() {

@@ -88,7 +88,7 @@ func (l *Log) setLogAside(why string) error {
 	}
 	text := fmt.Sprintf("this host's log was not usable and is kept in %s (%s); the host takes part with a new one", folder, why)
 	l.say(func(h *Health) { h.SetAside = text })
-	l.cfg.Logger.Warn("the log was set aside", "folder", folder, "why", why)
+	l.cfg.Logger.Warn("the log was set aside", "folder", folder, "reason", why)
 	return nil
 }
 

@@ -308,12 +308,12 @@ func (s *State) empty(host string) bool {
 
 // UnknownGuest is the refusal of a command that names no guest of the site.
 func UnknownGuest(name string) *Refusal {
-	return refuse(Unknown, "no guest is named %q: see `bumpless guests`", name)
+	return refuse(NotFound, "no guest is named %q: see `bumpless guests`", name)
 }
 
 // UnknownHost is the refusal of a command that names no host of the site.
 func UnknownHost(name string) *Refusal {
-	return refuse(Unknown, "no host is named %q: see `bumpless status`", name)
+	return refuse(NotFound, "no host is named %q: see `bumpless status`", name)
 }
 
 func sortedKeys[V any](m map[string]V) []string {

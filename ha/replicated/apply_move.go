@@ -149,14 +149,14 @@ func (s *State) canLeave(g Guest, c BeginMove, by Requester) *Refusal {
 
 func (s *State) partnersAllow(g Guest, c BeginMove, by Requester) *Refusal {
 	if c.Force && by.Role != roleMayForce {
-		return refuse(NotAllowed, "%s has the role %s: to insist on a move needs the role %s", by.Name, by.Role, roleMayForce)
+		return refuse(NotAllowed, "%s has the role %s: forcing a move needs the role %s", by.Name, by.Role, roleMayForce)
 	}
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
 			return refuse(PartnerMoving, "not now: %s, the partner of guest %s in group %s, is being moved (move %s); order it again when that move has ended", p.Name, g.Name, g.Group, m.ID)
 		}
 		if (p.WantRunning && len(p.MayRun) == 0 || p.Paused()) && !c.Force {
-			return refuse(PartnerDown, "guest %s stays: its partner %s in group %s does not run; see `bumpless explain %s`, and an %s may insist (--force)", g.Name, p.Name, g.Group, p.Name, roleMayForce)
+			return refuse(PartnerDown, "guest %s stays: its partner %s in group %s does not run; see `bumpless explain %s`, and an %s may pass --force", g.Name, p.Name, g.Group, p.Name, roleMayForce)
 		}
 	}
 	return nil
@@ -337,7 +337,7 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 func (s *State) active(id string) (Move, *Refusal) {
 	m, ok := s.FindMove(id)
 	if !ok {
-		return m, refuse(Unknown, "no move is named %q", id)
+		return m, refuse(NotFound, "no move is named %q", id)
 	}
 	if m.Phase == Finished {
 		return m, refuse(Stale, "move %s has ended: %s", id, m.Outcome)

@@ -161,13 +161,13 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 			}
 		}, operator, defining(1+MaxGuests, guest("g", "g")), LimitExceeded, "one more than the 64"},
 
-		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "nobody", To: PowerOff}}, Unknown, "see `bumpless guests`"},
+		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "nobody", To: PowerOff}}, NotFound, "see `bumpless guests`"},
 		{"stopping a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
 			Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Moving, "order it when the move has ended"},
-		{"draining an unknown host", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "z", On: true}}, Unknown, "see `bumpless status`"},
+		{"draining an unknown host", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "z", On: true}}, NotFound, "see `bumpless status`"},
 
-		{"assigning an unknown guest", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "nobody", To: "a"}}, Unknown, "see `bumpless guests`"},
-		{"assigning to an unknown host", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "z"}}, Unknown, "see `bumpless status`"},
+		{"assigning an unknown guest", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "nobody", To: "a"}}, NotFound, "see `bumpless guests`"},
+		{"assigning to an unknown host", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "z"}}, NotFound, "see `bumpless status`"},
 		{"assigning to a witness", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "w"}}, NotInService, "runs no guests"},
 		{"assigning with an old epoch", func(l *log) { l.place("scada", "a").gone("a") }, hostOrder("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "b"}}, Stale, "look again and repeat"},
@@ -188,7 +188,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 			l.place("big", "a")
 		}, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources, "has 96 MiB free for guests, guest scada needs 1024"},
 
-		{"moving an unknown guest", nil, operator, begin("nobody", "a", 0), Unknown, "see `bumpless guests`"},
+		{"moving an unknown guest", nil, operator, begin("nobody", "a", 0), NotFound, "see `bumpless guests`"},
 		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1), AlreadyExists, "already on host a"},
 		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning, "does not run in exactly one known place, so it cannot be moved; see `bumpless explain scada`"},
 		{"moving a guest that is off", func(l *log) {
@@ -207,13 +207,13 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 		{"moving to a host in maintenance", func(l *log) { l.place("scada", "a").maintain("b") }, operator, begin("scada", "b", 1), NotInService, "by olga"},
 		{"moving to a partner's host", func(l *log) { l.place("main1", "a").place("main2", "b") }, operator, begin("main1", "b", 1), AntiAffinity, "its partner main2"},
 		{"moving while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, operator, begin("main1", "c", 1), PartnerMoving, "not now: main2, the partner of guest main1 in group protection, is being moved (move main2-2); order it again when that move has ended"},
-		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1), PartnerDown, "see `bumpless explain main2`, and an ENGINEER may insist (--force)"},
-		{"insisting as an operator", func(l *log) { l.place("main1", "a") }, operator,
+		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1), PartnerDown, "see `bumpless explain main2`, and an ENGINEER may pass --force"},
+		{"forcing a move as an operator", func(l *log) { l.place("main1", "a") }, operator,
 			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}}, NotAllowed, "needs the role ENGINEER"},
-		{"insisting while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, engineer,
+		{"forcing a move while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, engineer,
 			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Force: true}}, PartnerMoving, "not now"},
 
-		{"readiness of an unknown move", nil, hostOrder("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}}, Unknown, "no move is named"},
+		{"readiness of an unknown move", nil, hostOrder("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}}, NotFound, "no move is named"},
 		{"readiness from another host", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("c"),
 			Command{DestinationReady: &DestinationReady{ID: "scada-2"}}, NotAllowed, "not the destination"},
 		{"readiness for the second time", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada") }, hostOrder("b"),
@@ -242,10 +242,10 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 
 		{"a stop in another host's words", func(l *log) { l.place("scada", "a") }, hostOrder("b"),
 			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}, NotAllowed, "only the host itself"},
-		{"the stop of an unknown guest", nil, hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "nobody"}}, Unknown, "see `bumpless guests`"},
+		{"the stop of an unknown guest", nil, hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "nobody"}}, NotFound, "see `bumpless guests`"},
 		{"the stop of an older copy", func(l *log) { l.place("scada", "a") }, hostOrder("a"),
 			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 0}}, Stale, "a copy of epoch 1 may exist"},
-		{"the end of an unknown host", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "z", Proof: DelayElapsed}}, Unknown, "see `bumpless status`"},
+		{"the end of an unknown host", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "z", Proof: DelayElapsed}}, NotFound, "see `bumpless status`"},
 		{"the end of a host on no proof", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "a", Proof: "it does not ping"}}, Malformed, "is no proof"},
 	}
 	for _, tt := range tests {
@@ -412,7 +412,7 @@ func TestDefiningAGuestAgainKeepsItOff(t *testing.T) {
 	}
 }
 
-func TestAnEngineerMayInsistOnMovingAGuestWithoutPartner(t *testing.T) {
+func TestAnEngineerMayForceMovingAGuestWithoutPartner(t *testing.T) {
 	l := site(t).place("main1", "a")
 	l.do(engineer, Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}})
 	if m := l.state.Moves["main1"]; m.To != "b" || m.By != engineer {

@@ -88,7 +88,7 @@ type RegisterGuest struct {
 }
 
 // SetMaintenance takes a host out of service (its guests are drained) or back.
-// Insist does so although no quorum is left in service, and needs the role
+// Force does so although no quorum is left in service, and needs the role
 // ENGINEER; it counts where the order is admitted and changes nothing in the state.
 type SetMaintenance struct {
 	Host   string `json:"host"`
@@ -110,7 +110,7 @@ type Assign struct {
 }
 
 // BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew
-// it. Insist goes on although a partner of the redundancy group is not proved
+// it. Force goes on although a partner of the redundancy group is not proved
 // to be running; it needs the role ENGINEER.
 type BeginMove struct {
 	ID    string `json:"id"`
@@ -193,7 +193,7 @@ type Code string
 
 const (
 	Stale                 Code = "stale"                  // the epoch or move is no longer the present one
-	Unknown               Code = "unknown"                // no such host, guest or move
+	NotFound              Code = "not-found"              // no such host, guest or move
 	Malformed             Code = "malformed"              // the command itself is wrong
 	AlreadyExists         Code = "already-exists"         // the guest runs on that host
 	Moving                Code = "moving"                 // the guest is being moved

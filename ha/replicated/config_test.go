@@ -73,7 +73,7 @@ func TestARefusedConfigurationChangesNothing(t *testing.T) {
 		{"long settings", 1, settings(strings.Repeat("x", MaxSettings+1), server("a"), server("b")), Malformed, "262145 bytes"},
 		{"a long comment", 1, SetConfig{Comment: strings.Repeat("x", MaxText+1)}, Malformed, "the comment"},
 		{"a running guest removed", 1, with(valid, []string{"spare", "hmi"}), MayStillRun, "`bumpless stop hmi`"},
-		{"an unknown guest removed", 1, with(valid, []string{"x"}), Unknown, `"x"`},
+		{"an unknown guest removed", 1, with(valid, []string{"x"}), NotFound, `"x"`},
 		{"a guest removed and defined", 1, with(valid, []string{"spare"}, guest("spare", "p2")), Malformed, "guest spare is listed twice"},
 		{"an empty definition", 1, with(valid, nil, guest("new", "n1"), guest("hmi", "")), Malformed, "0 bytes"},
 		{"a long definition", 1, with(valid, nil, guest("new", strings.Repeat("x", MaxDefinition+1))), Malformed, "16385 bytes"},

@@ -19,7 +19,7 @@ func Admit(s State, silent []string, c Command) *Refusal {
 		return nil
 	}
 	if o.Force && c.By.Role != roleMayForce {
-		return refuse(NotAllowed, "%s has the role %s: to insist on a drain needs the role %s", c.By.Name, c.By.Role, roleMayForce)
+		return refuse(NotAllowed, "%s has the role %s: forcing a drain needs the role %s", c.By.Name, c.By.Role, roleMayForce)
 	}
 	if h, known := s.Hosts[o.Host]; o.Force || !known || h.Service != InService {
 		return nil
@@ -98,7 +98,7 @@ func (q quorum) advice() string {
 	if len(q.out) > 0 {
 		return fmt.Sprintf("`bumpless resume %s` first", q.out[0])
 	}
-	return fmt.Sprintf("bring another host back first; an %s may insist", roleMayForce)
+	return fmt.Sprintf("bring another host back first; an %s may pass --force", roleMayForce)
 }
 
 func are(n int) string {

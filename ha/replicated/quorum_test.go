@@ -17,8 +17,8 @@ func three(t testing.TB, out ...string) State {
 }
 
 func TestNoMoreHostsAreTakenOutOfServiceThanTheQuorumAllows(t *testing.T) {
-	drain := func(by Requester, host string, insist bool) Command {
-		return Command{By: by, SetMaintenance: &SetMaintenance{Host: host, On: true, Force: insist}}
+	drain := func(by Requester, host string, force bool) Command {
+		return Command{By: by, SetMaintenance: &SetMaintenance{Host: host, On: true, Force: force}}
 	}
 	for _, c := range []struct {
 		what   string
@@ -33,8 +33,8 @@ func TestNoMoreHostsAreTakenOutOfServiceThanTheQuorumAllows(t *testing.T) {
 		{"the witness beside a server", three(t, "a"), nil, drain(operator, "w", false), NoQuorum,
 			"with a out of service too, 1 of 3 hosts would be left in service and 2 are needed: the guests would be killed. `bumpless resume a` first"},
 		{"the other server", three(t, "a"), nil, drain(engineer, "b", false), NoQuorum, "1 of 3 hosts"},
-		{"an operator insists", three(t, "a"), nil, drain(operator, "b", true), NotAllowed, "to insist on a drain needs the role ENGINEER"},
-		{"an engineer insists", three(t, "a"), nil, drain(engineer, "b", true), "", ""},
+		{"an operator forces it", three(t, "a"), nil, drain(operator, "b", true), NotAllowed, "forcing a drain needs the role ENGINEER"},
+		{"an engineer forces it", three(t, "a"), nil, drain(engineer, "b", true), "", ""},
 		{"a host beside one that is silent", three(t), []string{"a"}, drain(operator, "w", false), NoQuorum,
 			"with a not answering, 1 of 3 hosts would be left in service and 2 are needed: the guests would be killed. bring another host back first"},
 		{"the host that is silent itself", three(t), []string{"a"}, drain(operator, "a", false), "", ""},
@@ -60,8 +60,8 @@ func TestAnOrderThatIsNotAdmittedIsAppliedAsByEarlierReleases(t *testing.T) {
 	if !r.OK() || plain.Hosts["b"].Service != Maintenance {
 		t.Errorf("Apply() = %+v, b is %s; want b in maintenance", r, plain.Hosts["b"].Service)
 	}
-	if insisted, _ := Apply(s, Command{By: engineer, SetMaintenance: &SetMaintenance{Host: "b", On: true, Force: true}}); !reflect.DeepEqual(insisted, plain) {
-		t.Error("to insist makes another state, which an earlier release does not have")
+	if forced, _ := Apply(s, Command{By: engineer, SetMaintenance: &SetMaintenance{Host: "b", On: true, Force: true}}); !reflect.DeepEqual(forced, plain) {
+		t.Error("force makes another state, which an earlier release does not have")
 	}
 }
 

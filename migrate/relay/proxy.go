@@ -73,7 +73,7 @@ var errSource = errors.New("ended by the source's hypervisor (cancelled?)")
 func (r *relay) refuse(c *net.TCPConn, e *entry, why error) {
 	reset(c)
 	m := r.o.journal.end(e, Failed, fmt.Sprintf("refused: %v. It was not sent without the pair, which encrypts: to do so, end the relay here", why))
-	r.o.Log.Warn("a migration is refused", "from", m.From, "to", m.To, "why", why)
+	r.o.Log.Warn("a migration is refused", "from", m.From, "to", m.To, "reason", why)
 }
 
 // counted notes what the hypervisor has sent.
@@ -161,7 +161,7 @@ func (r *relay) ended(e *entry, sw *switchover, err error) {
 func (r *relay) receive(s *trunk.Stream) {
 	c, err := r.connect(s)
 	if err != nil {
-		r.o.Log.Warn("a migration from the peer is refused", "to", s.Target().Address, "why", err)
+		r.o.Log.Warn("a migration from the peer is refused", "to", s.Target().Address, "reason", err)
 		s.Reset(err)
 		return
 	}

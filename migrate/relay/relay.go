@@ -78,7 +78,7 @@ func (s *settings) watchRevoked(ctx context.Context) {
 			text = err.Error()
 		}
 		if text != last && text != "" {
-			s.Log.Warn("the list of revoked certificates is the one before", "why", text)
+			s.Log.Warn("the list of revoked certificates is the one before", "reason", text)
 		}
 		last = text
 	}
@@ -117,7 +117,7 @@ func (r *relay) intercepted(c *net.TCPConn) {
 		err = errNotRedirected
 	}
 	if err != nil {
-		r.o.Log.Warn("a connection is refused", "from", c.RemoteAddr(), "why", err)
+		r.o.Log.Warn("a connection is refused", "from", c.RemoteAddr(), "reason", err)
 		reset(c)
 		return
 	}

@@ -78,7 +78,7 @@ func answers[In, Out any](f *fake, mux *api.Mux, e api.Endpoint[In, Out], out Ou
 func problemOf(name string) error {
 	switch name {
 	case "none":
-		return &api.Refusal{Code: "unknown", Text: "no guest none"}
+		return &api.Refusal{Code: "not-found", Text: "no guest none"}
 	case "broken":
 		return errors.New("the disk is full")
 	}
@@ -234,11 +234,11 @@ func TestARefusalKeepsItsCodeAndAFailureIsNone(t *testing.T) {
 	c := s.client("operator")
 	_, err := api.Move.Call(context.Background(), c, api.MoveRequest{Guest: "none"})
 	var r *api.Refusal
-	if !errors.As(err, &r) || r.Code != "unknown" || r.Text != "no guest none" {
+	if !errors.As(err, &r) || r.Code != "not-found" || r.Text != "no guest none" {
 		t.Errorf("Move(none) = %v; want the refusal", err)
 	}
 	_, err = api.Move.Call(context.Background(), c, api.MoveRequest{Guest: "broken"})
-	if errors.As(err, &r) && r.Code != "unknown" || err == nil || !strings.Contains(err.Error(), "the disk is full") {
+	if errors.As(err, &r) && r.Code != "not-found" || err == nil || !strings.Contains(err.Error(), "the disk is full") {
 		t.Errorf("Move(broken) = %v; want a failure with its cause", err)
 	}
 }
@@ -259,9 +259,9 @@ func TestAWatchReturnsTheErrorOfItsHandler(t *testing.T) {
 		lines      int
 		code, text string
 	}{
-		{api.ProgressRequest{Host: "none"}, 0, "unknown", "no guest none"},
+		{api.ProgressRequest{Host: "none"}, 0, "not-found", "no guest none"},
 		{api.ProgressRequest{Host: "broken"}, 0, "", "the disk is full"},
-		{api.ProgressRequest{Move: "none"}, 1, "unknown", "no guest none"},
+		{api.ProgressRequest{Move: "none"}, 1, "not-found", "no guest none"},
 		{api.ProgressRequest{Move: "broken"}, 1, "", "the disk is full"},
 	} {
 		lines, refusal := 0, &api.Refusal{}

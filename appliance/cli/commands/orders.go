@@ -31,41 +31,41 @@ func (o *OrderFlags) Add(c *cobra.Command, follows bool) {
 
 func (v *Verbs) moveCommand() *cobra.Command {
 	var o OrderFlags
-	var insist bool
+	var force bool
 	c := &cobra.Command{Use: "move GUEST HOST", Short: "move a guest to a host within its downtime budget", Args: AtMost("GUEST", "HOST"),
 		ValidArgsFunction: v.Complete(GuestNames, ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, AGuest, AServer); err != nil {
 				return err
 			}
-			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: insist, DryRun: o.DryRun}
+			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: force, DryRun: o.DryRun}
 			return v.Order(c.Context(), "move", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
 				a, err := api.Move.Call(ctx, b, r)
 				return a, api.ProgressRequest{Move: a.Move}, err
 			})
 		}}
 	o.Add(c, true)
-	c.Flags().BoolVar(&insist, "force", false, "although its partner is not able to trip (role ENGINEER); never onto its partner's host")
+	c.Flags().BoolVar(&force, "force", false, "although its partner is not able to trip (role ENGINEER); never onto its partner's host")
 	return c
 }
 
 func (v *Verbs) drainCommand() *cobra.Command {
 	var o OrderFlags
-	var insist bool
+	var force bool
 	c := &cobra.Command{Use: "drain HOST", Short: "take a host out of service: its guests are moved away", Args: AtMost("HOST"),
 		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
 				return err
 			}
-			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: insist, DryRun: o.DryRun}
+			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: force, DryRun: o.DryRun}
 			return v.Order(c.Context(), "drain", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
 				a, err := api.Drain.Call(ctx, b, r)
 				return a, api.ProgressRequest{Host: r.Host}, err
 			})
 		}}
 	o.Add(c, true)
-	c.Flags().BoolVar(&insist, "force", false, "although fewer hosts than a quorum are left in service (role ENGINEER)")
+	c.Flags().BoolVar(&force, "force", false, "although fewer hosts than a quorum are left in service (role ENGINEER)")
 	return c
 }
 

@@ -26,7 +26,7 @@ func (v *Verbs) recordsCommand() *cobra.Command {
 		&cobra.Command{Use: "show [ID]", Short: "what a record says; without ID the newest one", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
 			return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {
 				if len(list) == 0 {
-					return &api.Refusal{Code: "unknown", Text: "there is no record yet"}
+					return &api.Refusal{Code: "not-found", Text: "there is no record yet"}
 				}
 				return v.Answer("records", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
 			})

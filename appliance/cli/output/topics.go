@@ -79,7 +79,7 @@ var codes = map[string]string{
 	"malformed":              "the order itself is wrong: a name, a text or a number is out of bounds",
 	"update-required":        "some host's release does not know the command: update it first",
 	"bus-unreachable":        "the station bus would not hear the guest from that host, and not answer it",
-	"unknown":                "no host, guest or move has that name",
+	"not-found":              "no host, guest or move has that name",
 	"stale":                  "the guest or the move has changed since the order was given: look again",
 	"already-exists":         "the guest runs on that host",
 	"moving":                 "the guest is being moved",

@@ -16,7 +16,7 @@ func (m *Member) WatchLeadership(ctx context.Context) {
 		if judge, h = judge.Judge(clock.Now(), m.Raft.Term(), m.neighbours.all()); h == (agent.Handover{}) {
 			continue
 		}
-		m.Log.Warn("this host gives the leadership away", "to", h.To, "why", h.Why)
+		m.Log.Warn("this host gives the leadership away", "to", h.To, "reason", h.Why)
 		if err := m.Raft.HandOver(h.To); err != nil {
 			m.Log.Warn("no other host took the leadership over: this one goes on", "error", err)
 		}

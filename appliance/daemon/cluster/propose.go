@@ -39,7 +39,7 @@ func (m *Member) CarryProposal(a agent.Propose) {
 		m.Log.Warn("propose: the outcome is unknown", "key", a.ProposalKey, "error", err)
 		return
 	}
-	m.Log.Info("proposal failed", "key", failed.Key, "code", failed.Code, "why", failed.Why)
+	m.Log.Info("proposal failed", "key", failed.Key, "code", failed.Code, "reason", failed.Why)
 	m.Loop.Post(m.Ctx, failed)
 }
 

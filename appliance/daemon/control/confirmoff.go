@@ -30,7 +30,7 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 		return api.Accepted{}, err
 	}
 	if r.Force {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "nobody can insist that a host is off: leave it out"}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "confirm-off does not accept force"}
 	}
 	guests, refused := b.Loop.Snapshot().CheckConfirmOff(clock.Now(), r.Host)
 	if refused != nil {

@@ -17,7 +17,7 @@ func TestConfirmOffNeedsTheRoleAtTheLeaderToo(t *testing.T) {
 	for name, r := range map[string]api.ConfirmOffRequest{
 		"permission-denied": {By: api.Caller{Name: "bob", Role: api.Operator}},
 		"malformed":         {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Force: true}},
-		"unknown":           {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Host: "host-z"}},
+		"not-found":         {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Host: "host-z"}},
 	} {
 		var refused *api.Refusal
 		if _, err := b.LeaderConfirmOff(t.Context(), r); !errors.As(err, &refused) || refused.Code != name {

@@ -23,7 +23,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 	}
 	// The newest: a guest that was added through another host a moment ago is there.
 	if _, known := b.Cluster.NewestState(ctx).Guests[r.Guest]; !known {
-		return refuse(replicated.Unknown, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	}
 	b.Log.Info("console", "guest", r.Guest, "by", by.Name, "role", by.Role)
 	told := ""

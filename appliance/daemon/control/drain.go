@@ -43,7 +43,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 // Resume handles api.Resume.
 func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	if r.Force {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "to take a host back into service nobody has to insist: leave it out"}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "resume does not accept force"}
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, Reason: r.Reason}}
 	state, err := b.Cluster.StateForOrder(ctx)

@@ -244,7 +244,7 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestRequ
 func (b *Backend) Definition(ctx context.Context, r api.GuestNameRequest) (api.GuestDefinition, error) {
 	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
 	if !known {
-		return api.GuestDefinition{}, refuse(replicated.Unknown, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return api.GuestDefinition{}, refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	}
 	return api.GuestDefinition{Guest: g.Name, Text: g.Definition, Index: g.Defined, PendingRestart: g.Running != "", DiskHost: g.DiskHost}, nil
 }

@@ -21,7 +21,7 @@ func (b *Backend) Health(ctx context.Context, r api.HealthRequest) ([]api.HostHe
 	hosts := append(b.Cluster.Others(), b.Self)
 	if r.Host != "" {
 		if !slices.Contains(hosts, r.Host) {
-			return nil, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no host %q: there are %s", r.Host, strings.Join(hosts, ", "))}
+			return nil, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no host %q: there are %s", r.Host, strings.Join(hosts, ", "))}
 		}
 		hosts = []string{r.Host}
 	}

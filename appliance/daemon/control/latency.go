@@ -21,7 +21,7 @@ func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyReque
 		return refuse(replicated.Malformed, "%d seconds, want 1 to %d", r.Seconds, api.MaxLatencySeconds)
 	}
 	if hosts := append(b.Cluster.Others(), b.Self); !slices.Contains(hosts, r.Host) {
-		return refuse(replicated.Unknown, "no host %q: there are %s", r.Host, strings.Join(hosts, ", "))
+		return refuse(replicated.NotFound, "no host %q: there are %s", r.Host, strings.Join(hosts, ", "))
 	}
 	if r.Host != b.Self {
 		return api.MeasureLatency.Call(ctx, b.Cluster.Peer(r.Host), r, tell)

@@ -29,7 +29,7 @@ func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (ap
 	}
 	for _, host := range r.Absent {
 		if !slices.Contains(b.Cluster.Others(), host) {
-			return api.Accepted{}, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("--absent %s: no other host has that name; there are %s", host, strings.Join(b.Cluster.Others(), ", "))}
+			return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("--absent %s: no other host has that name; there are %s", host, strings.Join(b.Cluster.Others(), ", "))}
 		}
 	}
 	unheard, err := begin(ctx, raftlog.BeginOptions{Absent: r.Absent, DryRun: r.DryRun})

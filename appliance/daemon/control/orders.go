@@ -22,7 +22,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	}
 	g, ok := state.Guests[r.Guest]
 	if !ok {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no guest %q: see `bumpless guests`", r.Guest)}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no guest %q: see `bumpless guests`", r.Guest)}
 	}
 	if r.To == "" {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "no destination: say `move GUEST HOST`, or `drain HOST` to let the leader choose"}
@@ -44,7 +44,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		return api.Accepted{}, &api.Refusal{Code: "bus-unreachable", Text: err.Error()}
 	}
 	if _, is := err.(*unable); is && !r.Force {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; mend it first (`bumpless streams`), or an ENGINEER may insist (--force)", g.Name, err)}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; mend it first (`bumpless streams`), or an ENGINEER may pass --force", g.Name, err)}
 	} else if is {
 		err = nil
 	}

@@ -98,7 +98,7 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if err := gatewayapi.CheckFixed(g.BudgetMs, p.marginMs, resumeLatencyMs, p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}
-	if why := here.PartnersNotReady[g.Name]; why != "" { // last: an ENGINEER may insist
+	if why := here.PartnersNotReady[g.Name]; why != "" { // last: an ENGINEER may pass --force
 		return resumeLatencyMs, &unable{errors.New(why)}
 	}
 	return resumeLatencyMs, nil

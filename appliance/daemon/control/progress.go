@@ -44,7 +44,7 @@ func (b *Backend) awaitMove(ctx context.Context, id string) (replicated.Move, er
 			return m, nil
 		}
 		if time.Now().After(end) {
-			return replicated.Move{}, &api.Refusal{Code: "unknown", Text: "no move " + id + " is known: see `bumpless events`"}
+			return replicated.Move{}, &api.Refusal{Code: "not-found", Text: "no move " + id + " is known: see `bumpless events`"}
 		}
 		select {
 		case <-time.After(pollEvery):
@@ -161,7 +161,7 @@ func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Pr
 		state := b.Loop.State()
 		h, known := state.Hosts[host]
 		if !known {
-			return &api.Refusal{Code: "unknown", Text: "no host " + host}
+			return &api.Refusal{Code: "not-found", Text: "no host " + host}
 		}
 		followed := false
 		for _, m := range append(movesOf(state), state.PastMoves...) {

@@ -65,7 +65,7 @@ func resized(g config.Guest, size api.GuestSize) (_ config.Guest, changes []stri
 		i := slices.IndexFunc(g.Disks, func(d config.Disk) bool { return d.Path == path })
 		switch {
 		case i < 0:
-			return g, nil, refuse(replicated.Unknown, "guest %s has no disk %.200q: `bumpless guest export %s` shows their paths", g.Name, path, g.Name)
+			return g, nil, refuse(replicated.NotFound, "guest %s has no disk %.200q: `bumpless guest export %s` shows their paths", g.Name, path, g.Name)
 		case g.Disks[i].Kind != config.DiskLocal:
 			return g, nil, refuse(replicated.Malformed, "disk %s is not local: stop the guest, and use the storage's own tool, such as `qemu-img resize`", path)
 		case size.DisksMiB[path] < g.Disks[i].SizeMiB:

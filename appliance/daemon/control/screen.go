@@ -16,7 +16,7 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
 	switch {
 	case !known:
-		return nil, refuse(replicated.Unknown, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return nil, refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	case g.Owner == "":
 		return nil, refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
 	case g.Owner != b.Self && by.Role == api.HostRole:

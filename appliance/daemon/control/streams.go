@@ -38,7 +38,7 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 		list = append(list, line)
 	}
 	if r.Guest != "" && len(list) == 0 {
-		return nil, &api.Refusal{Code: string(replicated.Unknown), Text: fmt.Sprintf("no guest is named %q: see `bumpless guests`", r.Guest)}
+		return nil, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no guest is named %q: see `bumpless guests`", r.Guest)}
 	}
 	return list, nil
 }

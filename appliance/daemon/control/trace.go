@@ -59,7 +59,7 @@ func (b *Backend) traceable(ctx context.Context, r api.TraceRequest) (epoch uint
 		return 0, &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
 	}
 	if !known {
-		return refuse("unknown", "no guest %q: see `bumpless guests`", r.Guest)
+		return refuse("not-found", "no guest %q: see `bumpless guests`", r.Guest)
 	}
 	if r.Seconds < 1 || r.Seconds > api.MaxTraceSeconds {
 		return refuse("malformed", "%d seconds, want 1 to %d", r.Seconds, api.MaxTraceSeconds)

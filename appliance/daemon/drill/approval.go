@@ -52,7 +52,7 @@ func (a *Approvals) Look(id string, by api.Caller) (*Waiting, error) {
 	w, waits := a.waiting[id]
 	switch {
 	case !waits:
-		return nil, refuse("unknown", "no drill %.20q waits for an approval: it has begun, its time is over, or nobody follows it any more", id)
+		return nil, refuse("not-found", "no drill %.20q waits for an approval: it has begun, its time is over, or nobody follows it any more", id)
 	case w.By.Name == by.Name:
 		return nil, refuse("not-approved", "%s has ordered the drill: another person approves it", by.Name)
 	}
@@ -64,7 +64,7 @@ func (a *Approvals) Approve(w *Waiting, by api.Caller) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.waiting[w.ID] != w {
-		return refuse("unknown", "the drill does not wait any more")
+		return refuse("not-found", "the drill does not wait any more")
 	}
 	delete(a.waiting, w.ID)
 	w.Approved <- by

@@ -18,7 +18,7 @@ func TestADrillIsApprovedOnceAndByAnotherPerson(t *testing.T) {
 	}
 	w := a.Ask(anna, api.DrillRequest{Kind: "move", Target: "main1"})
 	_, err := a.Look("0", ben)
-	refused("an ID that nobody was told", err, "unknown")
+	refused("an ID that nobody was told", err, "not-found")
 	_, err = a.Look(w.ID, api.Caller{Name: "anna", Role: api.Engineer})
 	refused("anna with another role", err, "not-approved")
 	found, err := a.Look(w.ID, ben)
@@ -31,9 +31,9 @@ func TestADrillIsApprovedOnceAndByAnotherPerson(t *testing.T) {
 	if by := <-w.Approved; by != ben {
 		t.Errorf("approved by %+v; want ben", by)
 	}
-	refused("a second approval", a.Approve(w, ben), "unknown")
+	refused("a second approval", a.Approve(w, ben), "not-found")
 
 	late := a.Ask(anna, api.DrillRequest{Kind: "move", Target: "main1"})
 	a.End(late)
-	refused("an approval that comes too late", a.Approve(late, ben), "unknown")
+	refused("an approval that comes too late", a.Approve(late, ben), "not-found")
 }

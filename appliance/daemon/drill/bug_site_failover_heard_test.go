@@ -17,7 +17,7 @@ type neverBoots struct {
 	killed *time.Time
 }
 
-func (s neverBoots) StrikeAt(context.Context, string, api.StrikeRequest) error {
+func (s neverBoots) InjectFault(context.Context, string, api.FaultRequest) error {
 	*s.killed = time.Now()
 	s.Guests = []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, Epoch: 1}}
 	return nil

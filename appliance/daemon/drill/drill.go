@@ -27,8 +27,8 @@ type Site interface {
 	Fences(ctx context.Context) ([]api.Fence, error)
 	// SwitchPower of a host at its fence device, and return when the device reads so.
 	SwitchPower(ctx context.Context, host string, on bool) error
-	// StrikeAt has a fault happen on a host.
-	StrikeAt(ctx context.Context, host string, r api.StrikeRequest) error
+	// InjectFault has a fault happen on a host.
+	InjectFault(ctx context.Context, host string, r api.FaultRequest) error
 	Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement)
 	Write(ctx context.Context, d audit.Draft) (audit.Record, error)
 }
@@ -161,7 +161,7 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes: want at most %d", len(d.order.Reason), audit.MaxNote)
 	}
 	if d.order.Force && d.by.Role != api.Engineer {
-		return plan{}, refuse("permission-denied", "%s has the role %s: to insist on a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
+		return plan{}, refuse("permission-denied", "%s has the role %s: forcing a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
 	}
 	if err := d.stillWhole(ctx); err != nil {
 		return plan{}, err
@@ -197,7 +197,7 @@ func (d *drill) look(ctx context.Context) (missing []string, err error) {
 	}
 }
 
-// allowed: guests whose work stops have a partner that does it meanwhile, or somebody insists.
+// allowed: guests whose work stops have a partner that does it meanwhile, or the drill is forced.
 func (d *drill) allowed(ctx context.Context, p plan) error {
 	if len(p.down) > 0 && d.by.Role != api.Engineer {
 		return refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s", d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)

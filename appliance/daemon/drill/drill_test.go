@@ -51,10 +51,10 @@ func (s site) Status(context.Context) (api.Status, error) { return s.fakeSite.St
 func (s site) Hold(ctx context.Context, _ api.Caller, _ api.DrillRequest) (context.Context, func(), error) {
 	return ctx, func() {}, s.busy
 }
-func (s site) PartnerTrouble(context.Context, string) string             { return s.trouble }
-func (s site) Fences(context.Context) ([]api.Fence, error)               { return nil, nil }
-func (s site) SwitchPower(context.Context, string, bool) error           { return nil }
-func (s site) StrikeAt(context.Context, string, api.StrikeRequest) error { return nil }
+func (s site) PartnerTrouble(context.Context, string) string               { return s.trouble }
+func (s site) Fences(context.Context) ([]api.Fence, error)                 { return nil, nil }
+func (s site) SwitchPower(context.Context, string, bool) error             { return nil }
+func (s site) InjectFault(context.Context, string, api.FaultRequest) error { return nil }
 
 func (s site) Move(_ context.Context, _ api.Caller, r api.MoveRequest) (api.Accepted, error) {
 	if !r.DryRun {
@@ -132,7 +132,7 @@ func TestADrillIsRefusedWhenItCouldCostMoreThanItShows(t *testing.T) {
 		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
 		{"no host has another LAN", func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
 		{"a partner is not heard", func(f *fakeSite) { f.trouble = "not heard" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
-		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "unknown"},
+		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "not-found"},
 		{"no such drill", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "flood", Target: "g"}, "malformed"},
 		{"a reason that no record can hold", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
 		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"}, "permission-denied"},

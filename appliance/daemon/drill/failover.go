@@ -17,7 +17,7 @@ func planFailover(_ context.Context, d *drill) (plan, error) {
 		hosts: []string{g.Owner}, guests: []string{g.Name}, down: []string{g.Name}, limits: audit.OnBus(g.Name, int(bootLimit.Milliseconds())),
 		steps: []string{"it is started anew where it was"},
 		run: func(ctx context.Context, d *drill) error {
-			if err := d.StrikeAt(ctx, g.Owner, api.StrikeRequest{By: d.by, Fault: "failover", Guest: g.Name}); err != nil {
+			if err := d.InjectFault(ctx, g.Owner, api.FaultRequest{By: d.by, Fault: "failover", Guest: g.Name}); err != nil {
 				return err
 			}
 			d.step("the copy on %s was killed", g.Owner)

@@ -51,7 +51,7 @@ func planHang(_ context.Context, d *drill) (plan, error) {
 	p, err := planLoss(d, "the watchdog of host "+host+" is not petted any more, and resets it")
 	p.run = func(ctx context.Context, d *drill) error {
 		d.step("host %s pets its watchdog no longer", host)
-		if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, Fault: "hang"}); err != nil {
+		if err := d.InjectFault(ctx, host, api.FaultRequest{By: d.by, Fault: "hang"}); err != nil {
 			return err
 		}
 		return d.taken(ctx, host)

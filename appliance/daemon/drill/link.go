@@ -30,7 +30,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 	}
 	p.run = func(ctx context.Context, d *drill) error {
 		for _, lan := range []string{"lan_a", "lan_b"} {
-			if err := d.StrikeAt(ctx, host, api.StrikeRequest{By: d.by, Fault: lan, Seconds: int(linkDown.Seconds())}); err != nil {
+			if err := d.InjectFault(ctx, host, api.FaultRequest{By: d.by, Fault: lan, Seconds: int(linkDown.Seconds())}); err != nil {
 				return err
 			}
 			d.step("%s of host %s is down", lan, host)

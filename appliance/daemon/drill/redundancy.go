@@ -103,7 +103,7 @@ func guest(s api.Status, name string) (api.Guest, bool) {
 func runs(s api.Status, name string) (api.Guest, error) {
 	g, known := guest(s, name)
 	if !known {
-		return g, refuse("unknown", "no guest %.80q: see `bumpless guests`", name)
+		return g, refuse("not-found", "no guest %.80q: see `bumpless guests`", name)
 	}
 	if g.Owner == "" {
 		return g, refuse("not-running", "guest %s does not run", name)
@@ -114,7 +114,7 @@ func runs(s api.Status, name string) (api.Guest, error) {
 // on are the guests that a server runs.
 func on(s api.Status, host string) (list []api.Guest, err error) {
 	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Role == "server" }) {
-		return nil, refuse("unknown", "no server %.80q: see `bumpless status`", host)
+		return nil, refuse("not-found", "no server %.80q: see `bumpless status`", host)
 	}
 	for _, g := range s.Guests {
 		if g.Owner == host && g.WantRunning {

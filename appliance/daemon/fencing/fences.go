@@ -180,7 +180,7 @@ func (fs *Fences) ReadPower(a agent.ReadPower) {
 	f := d.read(fs.Ctx)
 	off := f.Usable && f.Power == string(fence.Off)
 	if !off {
-		fs.Log.Info("the host is silent, and not proved off", "host", a.Host, "power", f.Power, "why", f.Reason)
+		fs.Log.Info("the host is silent, and not proved off", "host", a.Host, "power", f.Power, "reason", f.Reason)
 	}
 	fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
 }

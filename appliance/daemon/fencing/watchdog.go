@@ -196,5 +196,5 @@ func (p *Watchdog) say(why string) {
 		p.log.Info("the watchdog is petted")
 		return
 	}
-	p.log.Warn("the watchdog is not petted", "why", why)
+	p.log.Warn("the watchdog is not petted", "reason", why)
 }

@@ -108,7 +108,7 @@ func (h *Host) KillGuest(a agent.KillGuest) {
 	ctx, cancel := h.within(killTimeout)
 	defer cancel()
 	_, err := h.Hypervisor.Kill(ctx, a.Guest, a.Epoch)
-	h.Log.Info("kill guest", "guest", a.Guest, "epoch", a.Epoch, "why", a.Why)
+	h.Log.Info("kill guest", "guest", a.Guest, "epoch", a.Epoch, "reason", a.Why)
 	if err != nil {
 		h.Log.Error("kill guest", "guest", a.Guest, "error", err)
 	}

@@ -49,7 +49,7 @@ func (h *Host) commitAgain(m replicated.Move) bool {
 	if err != nil {
 		answer.Reason = err.Error()
 	}
-	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "runs", answer.Runs, "why", answer.Reason)
+	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "runs", answer.Runs, "reason", answer.Reason)
 	return answer.Runs
 }
 

@@ -37,7 +37,7 @@ func (h *Host) tryAgain(m replicated.Move, r gatewayapi.Result) {
 	defer cancel()
 	for ctx.Err() == nil {
 		if c, ok := retryOverOtherLAN(h.Loop.State(), m, r); ok {
-			h.Log.Info("a LAN ended the move: it is tried once more", "move", m.ID, "as", c.BeginMove.ID, "why", r.Reason)
+			h.Log.Info("a LAN ended the move: it is tried once more", "move", m.ID, "as", c.BeginMove.ID, "reason", r.Reason)
 			if err := h.Order(ctx, c); err != nil {
 				h.Log.Warn("try a move once more", "move", m.ID, "error", err)
 			}

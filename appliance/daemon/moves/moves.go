@@ -189,7 +189,7 @@ func (h *Host) followGateway(g *gatewayProcess, f following) {
 		h.Copies.Observe() // the agent must have looked after the gateway's end
 	} // else its guest may be stopped, and a look takes seconds beside a QEMU that does not answer
 	h.Loop.Post(h.Ctx, r)
-	h.Log.Info("gateway ended", "move", f.move.ID, "side", f.role, "outcome", r.Outcome, "committed", r.Committed, "why", r.Why)
+	h.Log.Info("gateway ended", "move", f.move.ID, "side", f.role, "outcome", r.Outcome, "committed", r.Committed, "reason", r.Why)
 	if g.Garbled != nil {
 		h.Log.Warn("a gateway was not understood", "move", f.move.ID, "error", g.Garbled)
 	}
@@ -232,7 +232,7 @@ var outcomes = map[gatewayapi.Outcome]replicated.Outcome{
 func (h *Host) AbortMove(a agent.AbortMove) {
 	ctx, cancel := context.WithTimeout(h.Ctx, abortTimeout)
 	defer cancel()
-	h.Log.Info("abort a move", "move", a.Move, "why", a.Why)
+	h.Log.Info("abort a move", "move", a.Move, "reason", a.Why)
 	if g := h.gateways.get(a.Move); g != nil {
 		if g.arrival != nil && h.inDoubt(a.Move) {
 			// The log says that the source has committed: nobody waits for this

@@ -106,13 +106,13 @@ func (h *Host) gatewaySaid(m replicated.Move, role string, e gatewayapi.Event) {
 			h.Loop.Post(h.Ctx, agent.IncomingReady{Move: m.ID, Addresses: e.Addresses})
 		}
 		if e.Result != nil && e.Phase == gatewayapi.Connecting {
-			h.Log.Warn("a connection of a move was refused", "move", m.ID, "why", e.Result.Reason)
+			h.Log.Warn("a connection of a move was refused", "move", m.ID, "reason", e.Result.Reason)
 		}
 		return
 	case e.Phase == gatewayapi.AskingStop:
 		go h.askBeforeStop(m)
 	case e.Unreachable != "":
-		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To, "why", e.Unreachable)
+		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To, "reason", e.Unreachable)
 		return
 	}
 	p := api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: string(e.Phase)}

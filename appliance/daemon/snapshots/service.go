@@ -80,7 +80,7 @@ func (s *Service) Snapshot(ctx context.Context, by api.Caller, r api.SnapshotReq
 func (s *Service) Snapshots(ctx context.Context, r api.GuestNameRequest) ([]api.Snapshot, error) {
 	g, known := s.Cluster.NewestState(ctx).Guests[r.Guest]
 	if !known {
-		return nil, refuse(replicated.Unknown, "no guest is named %.80q: see `bumpless guests`", r.Guest)
+		return nil, refuse(replicated.NotFound, "no guest is named %.80q: see `bumpless guests`", r.Guest)
 	}
 	host, err := s.place(g)
 	if err != nil {
@@ -227,7 +227,7 @@ func fits(r api.SnapshotRequest, all []api.Snapshot) error {
 	case r.Change == api.TakeSnapshot:
 		return nil
 	case i < 0:
-		return refuse(replicated.Unknown, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest, r.Name, r.Guest)
+		return refuse(replicated.NotFound, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest, r.Name, r.Guest)
 	case len(all[i].Missing) > 0 && r.Change == api.RestoreSnapshot:
 		return refuse("missing-prerequisite", "snapshot %s of guest %s lacks %s: it cannot be restored as a whole", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
 	}

@@ -63,13 +63,13 @@ func (a *Acceptor) serve(ctx context.Context, raw *net.TCPConn) {
 	a.lobby.leave(raw)
 	if err != nil {
 		if say, more := a.lobby.failed(time.Now()); say && ctx.Err() == nil {
-			a.cfg.Log.Warn("a connection is refused", "from", raw.RemoteAddr(), "why", err, "more_before", more)
+			a.cfg.Log.Warn("a connection is refused", "from", raw.RemoteAddr(), "reason", err, "more_before", more)
 		}
 		return
 	}
 	defer a.part(t)
 	if err := t.serve(c, index); err != nil && ctx.Err() == nil {
-		a.cfg.Log.Warn("a connection of the peer has ended", "from", raw.RemoteAddr(), "why", err)
+		a.cfg.Log.Warn("a connection of the peer has ended", "from", raw.RemoteAddr(), "reason", err)
 	}
 }
 
@@ -168,7 +168,7 @@ func Accept(ctx context.Context, l net.Listener, log interface{ Warn(string, ...
 			continue
 		}
 		if ctx.Err() == nil {
-			log.Warn("cannot accept a connection; it is tried again", "address", l.Addr(), "why", err)
+			log.Warn("cannot accept a connection; it is tried again", "address", l.Addr(), "reason", err)
 			time.Sleep(firstWait)
 		}
 	}

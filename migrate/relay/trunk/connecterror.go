@@ -49,7 +49,7 @@ func (d *Dialer) report(err error) {
 		t.said = map[string]bool{}
 	}
 	t.said[why] = true
-	d.cfg.Log.Warn("a connection to the peer is lost or cannot be made; it is tried again", "peer", d.cfg.Peer, "why", why)
+	d.cfg.Log.Warn("a connection to the peer is lost or cannot be made; it is tried again", "peer", d.cfg.Peer, "reason", why)
 }
 
 // reason of a failure, with what would help. It leaves out the ports, which differ at each try.

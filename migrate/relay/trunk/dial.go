@@ -155,6 +155,6 @@ func (d *Dialer) tune(c *net.TCPConn) {
 	defer d.mu.Unlock()
 	if bbr != nil && !d.plainCC {
 		d.plainCC = true
-		d.cfg.Log.Warn("this kernel does not give BBR congestion control: lost segments will slow migrations down; `modprobe tcp_bbr` as root", "why", bbr)
+		d.cfg.Log.Warn("this kernel does not give BBR congestion control: lost segments will slow migrations down; `modprobe tcp_bbr` as root", "reason", bbr)
 	}
 }

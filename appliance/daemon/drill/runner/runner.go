@@ -159,9 +159,9 @@ func (c conducted) SwitchPower(ctx context.Context, host string, on bool) error 
 	return c.Power.Switch(ctx, host, on)
 }
 
-func (c conducted) StrikeAt(ctx context.Context, host string, r api.StrikeRequest) error {
+func (c conducted) InjectFault(ctx context.Context, host string, r api.FaultRequest) error {
 	if host == c.Self {
-		_, err := c.Strike(ctx, c.Self, r)
+		_, err := c.InjectLocalFault(ctx, c.Self, r)
 		return err
 	}
 	_, err := api.PeerInjectFault.Call(ctx, c.Cluster.Peer(host), r)
@@ -179,9 +179,9 @@ func (c conducted) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	return c.Recorder.Write(ctx, d)
 }
 
-// Strike handles api.PeerInjectFault: a drill's fault on this host. A host may order scheduled
+// InjectLocalFault handles api.PeerInjectFault: a drill's fault on this host. A host may order scheduled
 // drills itself, which stop no guest.
-func (c *Runner) Strike(_ context.Context, host string, r api.StrikeRequest) (api.Nothing, error) {
+func (c *Runner) InjectLocalFault(_ context.Context, host string, r api.FaultRequest) (api.Nothing, error) {
 	if err := api.RunDrill.Allow(r.By); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
 		return api.Nothing{}, err
 	}

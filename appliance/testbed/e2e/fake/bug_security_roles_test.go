@@ -55,7 +55,7 @@ func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
 		{"a port in another network", "budget_ms:", "ports: [{network: process, mac: \"52:54:00:00:09:01\"}]\nbudget_ms:"},
 		{"a TPM's emulator that runs as root", "budget_ms:", "tpm: true\nbudget_ms:"},
 		{"a budget of 10 minutes", "budget_ms: 1200", "budget_ms: 600000"},
-		{"no partner, so that no ENGINEER has to insist", "redundancy_group: main\n", ""},
+		{"no partner, so that no ENGINEER has to force it", "redundancy_group: main\n", ""},
 	} {
 		d, err := api.GetDefinition.Call(within(t), olga, api.GuestNameRequest{Guest: "prot1"})
 		must(t, err)

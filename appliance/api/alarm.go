@@ -103,6 +103,8 @@ var (
 		"The host cannot read or save the cluster's configuration.")
 	AlarmConfigRestartPending = defineAlarm("config.restart-pending", PriorityLow,
 		"A changed address, role, hypervisor or watchdog takes effect when the host's daemon is restarted.")
+	AlarmServiceFailed = defineAlarm("service.failed", PriorityHigh,
+		"A part of the daemon has failed and is being restarted.")
 	AlarmCertificateEnded = defineAlarm("certificate.ended", PriorityHigh,
 		"A certificate has expired.")
 	AlarmCertificateUnreadable = defineAlarm("certificate.unreadable", PriorityHigh,
@@ -128,6 +130,8 @@ var (
 		"The host's Raft log was damaged and has been replaced.")
 	AlarmGuestCPUDiffers = defineAlarm("guest.cpu-differs", PriorityLow,
 		"The guest cannot move between some servers, because their CPUs differ.")
+	AlarmGuestOldSettings = defineAlarm("guest.old-settings", PriorityLow,
+		"A site or host setting has changed the guest's virtual hardware. It applies at the guest's next start.")
 	AlarmSourceUnreadable = defineAlarm("source.unreadable", PriorityLow,
 		"The daemon cannot read something that it monitors.")
 )

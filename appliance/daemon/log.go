@@ -31,6 +31,7 @@ func (n *Node) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Log,
 
 // followLog brings the replicated state and leadership to the loop.
 func (n *Node) followLog(ctx context.Context) {
+	var applied *config.Snapshot
 	updates, cancel := n.raft.Subscribe()
 	defer cancel()
 	for {
@@ -46,7 +47,10 @@ func (n *Node) followLog(ctx context.Context) {
 					n.raft.Reconnect() // its connections may have been made with the revoked certificate
 				}
 				n.config.Follow(*u.State) // first: the actions for this state need its configuration
-				n.copies.FollowConfig()
+				if s := n.config.Current(); s != applied {
+					applied = s
+					n.applyConfig(ctx, s)
+				}
 				n.recorder.Presence.FollowPauses(*u.State)
 				n.loop.Post(ctx, agent.StateChanged{State: *u.State})
 			}
@@ -56,4 +60,10 @@ func (n *Node) followLog(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// applyConfig passes a new configuration to the parts that must have it before the agent acts on it.
+func (n *Node) applyConfig(ctx context.Context, s *config.Snapshot) {
+	n.copies.FollowConfig()
+	n.loop.Post(ctx, agent.SettingsChanged{Fences: n.fences.Any(), Wakes: n.fences.Wakes(), Automation: automation(s.Automation)})
 }

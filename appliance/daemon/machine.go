@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -10,10 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"bumpless/appliance/host/atomicfile"
-	"bumpless/appliance/host/cgroup"
 	"bumpless/ha/replicated"
 )
 
@@ -82,17 +79,3 @@ func permanentAddress(dir, present string) string {
 	}
 	return present
 }
-
-// preferGuests to everything else on this host, where systemd runs the daemon. It takes longer than a start may.
-func (n *Node) preferGuests(ctx context.Context) {
-	if _, err := cgroup.Own(); err != nil {
-		return // `bumpless doctor` tells it
-	}
-	ctx, cancel := context.WithTimeout(ctx, preferWait)
-	defer cancel()
-	if err := cgroup.Prefer(ctx, n.self.MemoryForGuestsMiB, n.self.GuestCPUs); err != nil {
-		n.log.Warn("other programs may take what guests need", "error", err)
-	}
-}
-
-const preferWait = time.Minute

@@ -28,6 +28,7 @@ import (
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/qemu"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
@@ -146,7 +147,6 @@ func (n *Node) build(o Options) error {
 	hypervisor := instances.NewHypervisor(n.config.Live, n.self.Name, n.log)
 	n.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(n.self.Watchdog, n.site.RunDir, binary, n.timing.WatchdogTimeout), n.timing, n.log)
 	n.fences = &fencing.Fences{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Alarms: n.alarms}
-	n.fences.Open()
 	if n.raft, err = n.openLog(tls, hypervisor); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (n *Node) build(o Options) error {
 	n.buildRecorder(o)
 	n.orders = &control.Backend{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, Self: n.self.Name, Timing: n.timing,
 		Cert: n.certs.files.Cert, Binary: binary, Cluster: n.cluster, Copies: n.copies, Moves: n.moves, Power: n.fences, Observers: control.Observers{
-			CPUs: &instances.CPUComparison{Host: n.copies}, Alarms: n.alarms, Hardware: monitor.NewHardware(n.site, n.self, n.machine.boot), Heard: n.heard,
+			CPUs: &instances.CPUComparison{Host: n.copies}, Alarms: n.alarms, Hardware: monitor.NewHardware(n.config.Live, n.self.Name, n.machine.boot, func(ctx context.Context, h plan.Health) { n.loop.Post(ctx, agent.HealthObserved{Health: h}) }), Heard: n.heard,
 			VCPUs: &monitor.VCPUWait{Copies: n.observed}, Beats: monitor.NewHeartbeats(n.config.Live, n.observed, hypervisor.HeartbeatSocket, func(ctx context.Context) string { return sensors.PTPState(ctx, n.self.HealthFixture) })},
 		Recorder: n.recorder}
 	n.orders.Runner = &runner.Runner{Ctx: n.ctx, Log: n.log, Loop: n.loop, Raft: n.raft, Config: n.config.Live, Self: n.self.Name, Binary: binary, Orders: n.orders,
@@ -186,11 +186,11 @@ func (n *Node) buildGuests(hypervisor vm.Hypervisor, binary string) {
 		Peer: n.cluster.Peer, Say: n.say, Alarms: n.alarms}
 	n.snapshots = &snapshots.Service{Ctx: n.ctx, Log: n.log, Self: n.self.Name, Config: n.config.Live, Hypervisor: hypervisor,
 		Cluster: n.cluster, State: n.loop.State, Copies: n.observed, ClockIsRight: snapshots.ClockIsRight}
-	n.copies = &instances.Host{ReleaseDisks: n.partner.Release, Ctx: n.ctx, Log: n.log, Loop: n.loop, Config: n.config.Live, Self: n.self.Name, Hypervisor: hypervisor, LeaseTime: n.timing.Lease, MayStart: n.watchdog.MayStart,
+	n.copies = instances.New(instances.Deps{ReleaseDisks: n.partner.Release, Ctx: n.ctx, Log: n.log, Loop: n.loop, Config: n.config.Live, Self: n.self.Name, Hypervisor: hypervisor, LeaseTime: n.timing.Lease, MayStart: n.watchdog.MayStart,
 		ResumeLatencyMs: func(guest string) int { return resumeLatencies.Keep(guest, n.config.Current().Move.ResumeLatencyMs) }, Peer: n.cluster.Peer, Say: n.say,
 		PartnersNotReady: func(ctx context.Context, guests []string) map[string]string {
 			return n.heard.UnableOf(ctx, n.loop.State(), guests)
-		}}
+		}})
 	n.moves = &moves.Host{EndReplica: n.replicas.Suspend, Ctx: n.ctx, Log: n.log, Loop: n.loop, Self: n.self.Name, Config: n.config.Live, Binary: binary,
 		PrepareTimeout: n.timing.PrepareTimeout, TLS: n.certs.forGateway,
 		LastMoves: func(of func(guest string) bool, last int) []gatewayapi.Result {

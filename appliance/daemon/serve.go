@@ -13,7 +13,6 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/monitor"
-	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/replicated"
 )
@@ -44,17 +43,12 @@ func (n *Node) serve(ctx context.Context, frontends []Frontend) error {
 	if replicated.Role(n.self.Role) == replicated.Server {
 		wait.Go(n.copies.ObserveRegularly)
 		wait.Go(n.copies.PlugInRegularly)
-		go n.preferGuests(ctx)
+		go n.copies.Reserve(ctx)
 		wait.Go(n.copies.KeepVariables)
 		wait.Go(func() { n.replicas.Run(ctx) })
 		wait.Go(func() { n.snapshots.Run(ctx) })
-		bus := monitor.StationBus{Bridge: n.self.BusBridge, Guests: n.copies.OnBus, Alarms: n.alarms, Log: n.log}
+		bus := monitor.NewBridges(n.copies.Bridges, func() string { return n.config.Host(n.self.Name).BusBridge }, n.copies.OnBridge, n.alarms, n.log)
 		wait.Go(func() { bus.Keep(ctx) })
-		for _, name := range n.self.Networks {
-			wait.Go(func() {
-				monitor.KeepBridge(ctx, name, func() []bridge.Guest { return n.copies.OnBridge(name) }, n.alarms, n.log)
-			})
-		}
 		wait.Go(func() { n.heard.Run(ctx) })
 		wait.Go(func() { n.orders.Beats.Run(ctx) })
 		go bus.Listen(ctx) // it may listen for a second when the daemon ends

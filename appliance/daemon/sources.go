@@ -6,9 +6,8 @@ import (
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/monitor"
-	"bumpless/ha/agent"
-	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/watchdog/sensors"
 )
@@ -20,18 +19,28 @@ func (n *Node) watchSources(ctx context.Context) {
 	watch := func(s alarm.Source, t alarm.Schedule) { go n.alarms.Watch(ctx, s, t) }
 	watch(&monitor.Certificates{Cert: n.certs.files.Cert, CA: n.certs.files.CA, Log: n.log}, alarm.Schedule{Every: time.Minute, Limit: 10 * time.Second})
 	if replicated.Role(n.self.Role) == replicated.Server {
-		load := monitor.Load{Root: n.self.HealthFixture, Every: loadEvery(n.site.Automation), Addresses: []string{n.self.LanA, n.self.LanB}, Guests: n.copies.Processes, Tell: n.cluster.TellLoad}
-		go load.Run(ctx)
+		go config.Follow(ctx, n.config.Live, loadInterval, func(ctx context.Context, interval time.Duration) error {
+			load := monitor.Load{Root: n.self.HealthFixture, Every: interval, Addresses: []string{n.self.LanA, n.self.LanB}, Guests: n.copies.Processes, Tell: n.cluster.TellLoad}
+			load.Run(ctx)
+			return nil
+		})
 	}
-	poll := time.Duration(n.site.Health.PollS) * time.Second
-	n.orders.Hardware.Tell = func(h plan.Health) { n.loop.Post(ctx, agent.HealthObserved{Health: h}) }
-	watch(n.orders.Hardware, alarm.Schedule{First: min(poll, 2*time.Second), Every: poll, Limit: 2 * sensors.Limit})
+	go config.Follow(ctx, n.config.Live, healthSchedule, func(ctx context.Context, t alarm.Schedule) error {
+		n.alarms.Watch(ctx, n.orders.Hardware, t)
+		return nil
+	})
+	watch(instances.OutdatedSettings{Host: n.copies}, alarm.Schedule{Every: time.Second, Limit: 5 * time.Second})
 	watch(n.orders.VCPUs, alarm.Schedule{First: time.Second, Every: 5 * time.Second, Limit: 5 * time.Second})
 	// First: the daemon's start is for its guests.
 	watch(n.orders.CPUs, alarm.Schedule{First: 10 * time.Second, Every: 30 * time.Second, Limit: time.Minute})
 }
 
-// loadEvery gives the leader some 30 samples before it may move a guest for a load.
-func loadEvery(a config.Automation) time.Duration {
-	return min(10*time.Second, time.Duration(a.SustainedLoadS)*time.Second/30)
+// loadInterval returns the time between two load samples. The leader gets about 30 before it may move a guest.
+func loadInterval(s *config.Snapshot) time.Duration {
+	return min(10*time.Second, time.Duration(s.Automation.SustainedLoadS)*time.Second/30)
+}
+
+func healthSchedule(s *config.Snapshot) alarm.Schedule {
+	poll := time.Duration(s.Health.PollS) * time.Second
+	return alarm.Schedule{First: min(poll, 2*time.Second), Every: poll, Limit: 2 * sensors.Limit}
 }

@@ -19,7 +19,7 @@ type Config struct {
 	// Fences: the site has fence devices, so that Fence actions lead to a FenceResult.
 	Fences bool
 	// Wakes are the hosts that can be switched on from outside, and so may be switched off when
-	// nobody needs them. Not changed any more.
+	// nobody needs them. The map is never modified; SettingsChanged replaces it.
 	Wakes map[string]bool
 	// Level is the feature level that this release can do; 0 is MaxLevel.
 	Level int

@@ -133,6 +133,8 @@ func (s *step) take(e Event) {
 		s.costs = e.Costs
 	case MovesChecked:
 		s.refused = e.Refused
+	case SettingsChanged:
+		s.settingsChanged(e)
 	case HealthObserved:
 		s.healthObserved(e)
 	case OffConfirmed:

@@ -30,6 +30,19 @@ func NewTracker(rules []Rule, wellAfter time.Duration) *Tracker {
 	return &Tracker{rules: rules, wellAfter: cmp.Or(wellAfter, DefaultWellAfter), tracks: map[key]*track{}}
 }
 
+// SetRules replaces the rules and wellAfter of NewTracker. What was read so far is kept, except for rules that are
+// no longer in the list. A state that a new threshold lowers is still held for wellAfter.
+func (t *Tracker) SetRules(rules []Rule, wellAfter time.Duration) {
+	t.rules, t.wellAfter = rules, cmp.Or(wellAfter, DefaultWellAfter)
+	for k, s := range t.tracks {
+		if i := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == k.rule }); i >= 0 {
+			s.rule = rules[i]
+		} else if k.rule != "" {
+			delete(t.tracks, k)
+		}
+	}
+}
+
 // track of one component under one rule.
 type track struct {
 	rule             Rule

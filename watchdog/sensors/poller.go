@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"bumpless/watchdog/fence"
 	"bumpless/watchdog/health"
 )
 
@@ -32,14 +34,37 @@ type Poller struct {
 func NewPoller(sources []Source, wait time.Duration) *Poller {
 	p := &Poller{wait: cmp.Or(wait, Limit)}
 	for _, s := range sources {
-		q := &polled{source: s, limit: Limit, answer: make(chan health.Reading, 1)}
-		if s, ok := s.(paced); ok {
-			q.every, q.limit = s.Pace()
-		}
-		p.polled = append(p.polled, q)
+		p.add(s)
 	}
 	return p
 }
+
+func (p *Poller) add(s Source) {
+	q := &polled{source: s, limit: Limit, answer: make(chan health.Reading, 1)}
+	if s, ok := s.(paced); ok {
+		q.every, q.limit = s.Pace()
+	}
+	p.polled = append(p.polled, q)
+}
+
+// SetBMC replaces the source that Options.BMC describes, unless it is unchanged.
+func (p *Poller) SetBMC(c fence.Config) {
+	for i, q := range p.polled {
+		if b, ok := q.source.(*remoteBMC); ok {
+			if b.config == c {
+				return
+			}
+			p.polled = slices.Delete(p.polled, i, i+1)
+			break
+		}
+	}
+	if hasSensors(c) {
+		p.add(&remoteBMC{config: c})
+	}
+}
+
+// hasSensors reports whether the fence device is a BMC.
+func hasSensors(c fence.Config) bool { return c.Kind == fence.KindIPMI || c.Kind == fence.KindRedfish }
 
 // Poll returns what each source says, or said last.
 func (p *Poller) Poll(ctx context.Context) []health.Reading {

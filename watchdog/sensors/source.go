@@ -47,7 +47,7 @@ func All(o Options) []Source {
 	if o.Watch {
 		list = append(list, &machineChecks{root: at})
 	}
-	if o.BMC.Kind == fence.KindIPMI || o.BMC.Kind == fence.KindRedfish {
+	if hasSensors(o.BMC) {
 		list = append(list, &remoteBMC{config: o.BMC})
 	}
 	if o.StateDir != "" {

@@ -62,7 +62,7 @@ type entry struct {
 }
 
 // outside: nobody has logged in, and the port wants it.
-func (s *session) outside() bool { return s.login != nil && s.person == "" }
+func (s *session) outside() bool { return s.login != nil && s.user.Name == "" }
 
 func (s *session) askWho() {
 	if s.entry.name == "" {
@@ -114,7 +114,7 @@ func (s *session) admit() {
 		return
 	}
 	who := *s.entry.found
-	s.entry, s.person = entry{}, who.Name
+	s.entry, s.user = entry{}, who
 	s.offer = s.offers(who)
 	s.say("\n%s\n", s.greeting)
 }

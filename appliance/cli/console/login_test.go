@@ -17,6 +17,12 @@ const alices = "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5
 
 // newLogin is a console of a site with people.
 func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
+	p, _ := newLiveLogin(t, f, logoutS)
+	return p
+}
+
+// newLiveLogin is like newLogin, and also returns the configuration.
+func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.Live) {
 	p := newPTY(t)
 	site := config.Site{Site: "north", Users: []config.User{{Name: "alice", Role: "OPERATOR", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
@@ -29,7 +35,7 @@ func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
 		Serve(ctx, p.device, 115200, Identity{Site: "north", Host: "host-a", Role: "ENGINEER", Login: login}, f.Mux(), log)
 	}()
 	t.Cleanup(func() { cancel(); <-done })
-	return p
+	return p, login.config
 }
 
 func TestAPersonHasHerOwnRoleAtThePort(t *testing.T) {
@@ -109,4 +115,25 @@ func TestWhoWentAwayIsLoggedOutAlsoWhileFollowing(t *testing.T) {
 		p.expect("Logged out: no command for 1s.")
 	}
 	p.expect("login: ")
+}
+
+func TestUsersFollowTheConfiguration(t *testing.T) {
+	f := &apitest.Daemon{Plays: apitest.Drained()}
+	p, cfg := newLiveLogin(t, f, 600)
+	logIn := func(name, want string) {
+		t.Helper()
+		p.expect("login: ")
+		p.enter(name + "\r")
+		p.expect("Password: ")
+		p.enter("correct horse\r")
+		p.expect(want)
+	}
+	logIn("alice", prompt)
+	next := *cfg.Current()
+	next.Users = []config.User{{Name: "bob", Role: "VIEWER", Password: alices}}
+	cfg.Set(&next)
+	p.enter("drain host-a --no-wait\r")
+	p.expect("the account alice was changed or removed")
+	logIn("alice", "wrong.")
+	logIn("bob", "You act as VIEWER")
 }

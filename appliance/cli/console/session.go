@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"bumpless/appliance/api"
@@ -39,7 +40,7 @@ type entrance struct {
 type session struct {
 	entrance
 	offer
-	person string // who has logged in
+	user   config.User // who has logged in, as configured at that time
 	entry  entry
 	text   *pasted // lines that belong to a command, nil when a command is expected
 	out    *outbox
@@ -175,7 +176,7 @@ func readPort(ctx context.Context, port io.Reader) (<-chan []byte, *reading) {
 
 // greet the next person.
 func (s *session) greet() {
-	s.warned, s.person, s.entry = "", "", entry{}
+	s.warned, s.user, s.entry = "", config.User{}, entry{}
 	if s.outside() {
 		s.offer = offer{}
 		s.say("\nBumpless, site %s\n", s.login.config.Current().Site.Site)
@@ -337,6 +338,11 @@ func (s *session) start(ctx context.Context, words []string, err error) {
 		return
 	}
 	if len(words) == 1 && (words[0] == "exit" || words[0] == "logout") {
+		s.reset()
+		return
+	}
+	if s.login != nil && !slices.Contains(s.login.config.Current().Users, s.user) {
+		s.say("Logged out: the account %s was changed or removed.\n", s.user.Name)
 		s.reset()
 		return
 	}

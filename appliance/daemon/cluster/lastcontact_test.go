@@ -10,6 +10,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/config"
 )
 
 // leaderFake answers a status, or does not answer.
@@ -38,7 +39,8 @@ func (f *leaderFake) peerOf(t *testing.T, m *Member, name string) {
 	server := rpc.NewServer("host-b", mux, slog.New(slog.DiscardHandler))
 	go server.Serve(l, nil)
 	t.Cleanup(func() { server.Close() })
-	m.peers = &peers{file: map[string]*rpc.Client{name: rpc.NewLocalClient(socket)}}
+	m.Config.Set(&config.Snapshot{Site: config.Site{Hosts: []config.Host{{Name: name, LanA: "127.0.0.1"}}}})
+	m.peers.clients = map[string]peer{name: {client: rpc.NewLocalClient(socket), addresses: []string{"127.0.0.1"}}}
 }
 
 func TestAHostThatDoesNotLeadAsksTheLeaderWhoIsSilent(t *testing.T) {

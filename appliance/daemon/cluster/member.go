@@ -37,7 +37,7 @@ type Options struct {
 // Member is this host among the site's hosts.
 type Member struct {
 	Options
-	peers      *peers
+	peers      peers
 	gate       *orderGate
 	leases     leaseDesk
 	load       atomic.Pointer[ownLoad]
@@ -46,7 +46,7 @@ type Member struct {
 
 // New Member; its log is open.
 func New(o Options) *Member {
-	m := &Member{Options: o, peers: newPeers(o.Config.Current().Site, o.Self, o.TLS)}
+	m := &Member{Options: o}
 	m.gate = m.newOrderGate()
 	return m
 }

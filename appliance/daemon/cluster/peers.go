@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
 	"slices"
 	"strconv"
@@ -11,70 +10,48 @@ import (
 
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
-	"bumpless/appliance/host/clock"
+	"bumpless/appliance/daemon/service"
 )
 
-// peers are the clients of the other hosts' daemons.
+// peers caches the clients of the other hosts' daemons, which remember the state of each path.
 type peers struct {
-	tls      *tls.Config
-	election time.Duration
-	site     map[string]config.Host // the other hosts of the site file
-	file     map[string]*rpc.Client // as that names them
-
-	mu    sync.Mutex
-	added map[string]added // that the log knows more of
+	mu      sync.Mutex
+	clients map[string]peer // by host
 }
 
-type added struct {
-	client *rpc.Client
-	at     []string // the log's addresses when the client was made
+// peer is a client and the settings that it was made with.
+type peer struct {
+	client    *rpc.Client
+	addresses []string
+	port      int
+	election  time.Duration
 }
 
-func newPeers(site config.Site, self string, trust *tls.Config) *peers {
-	p := &peers{tls: trust, election: config.Ms(site.Timing.ElectionMs), site: others(site, self), file: map[string]*rpc.Client{}, added: map[string]added{}}
-	for name, h := range p.site {
-		p.file[name] = rpc.NewClient(name, h.ControlAddresses(), h.APIPort, trust).WithElection(p.election)
-	}
-	return p
-}
-
-func others(site config.Site, self string) map[string]config.Host {
-	list := map[string]config.Host{}
-	for _, h := range site.Hosts {
-		if h.Name != self {
-			list[h.Name] = h
-		}
-	}
-	return list
-}
-
-// Peer is the client of a host that the site file or the log names. Any other one is called
-// in vain.
+// Peer returns the client of another host. It uses the addresses in the configuration and those in the cluster
+// state, because either may be newer. All calls to an unknown host fail.
 func (m *Member) Peer(host string) *rpc.Client {
-	if at := m.Loop.State().Hosts[host].APIAddresses; len(at) > 0 {
-		return m.peers.ofLog(host, at)
+	site := m.Config.Current()
+	addresses, port := splitPorts(m.Loop.State().Hosts[host].APIAddresses)
+	if h, ok := site.Host(host); ok && host != m.Self && (len(addresses) == 0 || h.APIPort == port) {
+		configured := h.ControlAddresses()
+		addresses = slices.Concat(configured, slices.DeleteFunc(addresses, func(a string) bool { return slices.Contains(configured, a) }))
+		port = h.APIPort
 	}
-	if c, ok := m.peers.file[host]; ok {
-		return c
+	if len(addresses) == 0 {
+		return rpc.NewAbsentClient(host)
 	}
-	return rpc.NewAbsentClient(host)
-}
-
-// ofLog is a client for all addresses that the site file and the log have: either may be
-// older than the other.
-func (p *peers) ofLog(host string, at []string) *rpc.Client {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if known, ok := p.added[host]; ok && slices.Equal(known.at, at) {
-		return known.client
+	election := config.Ms(site.Timing.ElectionMs)
+	m.peers.mu.Lock()
+	defer m.peers.mu.Unlock()
+	p, ok := m.peers.clients[host]
+	if !ok || !slices.Equal(p.addresses, addresses) || p.port != port || p.election != election {
+		p = peer{rpc.NewClient(host, addresses, port, m.TLS).WithElection(election), addresses, port, election}
+		if m.peers.clients == nil {
+			m.peers.clients = map[string]peer{}
+		}
+		m.peers.clients[host] = p
 	}
-	addresses, port := splitPorts(at)
-	if h, ok := p.site[host]; ok && h.APIPort == port {
-		addresses = slices.Concat(h.ControlAddresses(), slices.DeleteFunc(addresses, func(a string) bool { return slices.Contains(h.ControlAddresses(), a) }))
-	}
-	c := rpc.NewClient(host, addresses, port, p.tls).WithElection(p.election)
-	p.added[host] = added{c, slices.Clone(at)}
-	return c
+	return p.client
 }
 
 // splitPorts is the reverse of lan.WithPort.
@@ -91,34 +68,25 @@ func splitPorts(list []string) (addresses []string, port int) {
 	return addresses, port
 }
 
-// Others names every other host of the site file and of the log.
+// Others returns the sorted names of all other hosts in the configuration or the cluster state.
 func (m *Member) Others() (list []string) {
-	for name := range m.peers.file {
-		list = append(list, name)
+	for _, h := range m.Config.Current().Hosts {
+		list = append(list, h.Name)
 	}
 	for name, h := range m.Loop.State().Hosts {
-		if _, listed := m.peers.file[name]; !listed && name != m.Self && len(h.APIAddresses) > 0 {
+		if len(h.APIAddresses) > 0 {
 			list = append(list, name)
 		}
 	}
 	slices.Sort(list)
-	return list
+	return slices.DeleteFunc(slices.Compact(list), func(name string) bool { return name == m.Self })
 }
 
-// WatchNeighbours watches each host as soon as it is known.
-func (m *Member) WatchNeighbours(ctx context.Context) {
-	var all sync.WaitGroup
-	defer all.Wait()
-	begun := map[string]bool{}
-	for {
-		for _, host := range m.Others() {
-			if !begun[host] {
-				begun[host] = true
-				all.Go(func() { m.watchNeighbour(ctx, host) })
-			}
-		}
-		if !clock.Pause(ctx, m.Timing.Lease) {
-			return
-		}
-	}
+// WatchNeighbours pings each other host for as long as it is part of the site, until ctx ends.
+func (m *Member) WatchNeighbours(ctx context.Context) error {
+	service.ForEach(ctx, time.Second, m.Others, func(ctx context.Context, host string) {
+		m.watchNeighbour(ctx, host)
+		m.Alarms.Set("paths to " + host)
+	})
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/service"
 	"bumpless/ha/agent"
 	"bumpless/watchdog/fence"
 )
@@ -38,7 +40,9 @@ type Fences struct {
 	// SleepAt has a host switch itself off that nobody needs.
 	SleepAt func(ctx context.Context, host string) error
 
-	devices map[string]*fenceDevice // by host
+	mu       sync.Mutex
+	snapshot *config.Snapshot        // from which opened was built
+	opened   map[string]*fenceDevice // by host; replaced, never modified
 }
 
 // fenceDevice is one host's, with what this daemon knows of it.
@@ -67,36 +71,51 @@ const (
 // sensors. Where there are more hosts, only the leader keeps its session.
 const mostSessions = 3
 
-// Open the devices of the site file. One that cannot be used as it is written is left
-// out: the waiting period holds for its host.
-func (fs *Fences) Open() {
-	fs.devices = map[string]*fenceDevice{}
-	for _, h := range fs.Config.Current().Hosts {
+// devices returns the fence devices of the current configuration, by host. A device whose settings have changed is
+// a new device: it proves nothing until it has read "on" while its host answered. A device that cannot be opened is
+// left out, so the failover delay applies to its host.
+func (fs *Fences) devices() map[string]*fenceDevice {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	s := fs.Config.Current()
+	if s == fs.snapshot {
+		return fs.opened
+	}
+	opened := map[string]*fenceDevice{}
+	var unusable []api.Alarm
+	for _, h := range s.Hosts {
+		if d := fs.opened[h.Name]; d != nil && d.host.Fence == h.Fence {
+			opened[h.Name] = d
+			continue
+		}
 		if h.Fence.Kind == "" {
 			continue
 		}
 		d, err := fence.Open(fence.Config{Host: h.Name, Kind: h.Fence.Kind, Address: h.Fence.Address, User: h.Fence.User,
 			PasswordFile: h.Fence.PasswordFile, CAFile: h.Fence.CAFile, Insecure: h.Fence.Insecure, Program: h.Fence.Program})
 		if err != nil {
-			fs.Alarms.Set("fence of "+h.Name, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
+			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
 			continue
 		}
-		fs.devices[h.Name] = &fenceDevice{host: h, device: d}
+		opened[h.Name] = &fenceDevice{host: h, device: d}
 	}
+	fs.Alarms.Set("fence settings", unusable...)
+	fs.snapshot, fs.opened = s, opened
+	return opened
 }
 
-// Any device there is.
-func (fs *Fences) Any() bool { return len(fs.devices) > 0 }
+// Any reports whether some host has a fence device.
+func (fs *Fences) Any() bool { return len(fs.devices()) > 0 }
 
-// Run reads the devices until ctx ends, and takes up what a former daemon of this host
-// left switched off.
-func (fs *Fences) Run(ctx context.Context) {
+// Run polls the devices until ctx ends. It first has the hosts switched on that an earlier daemon left off.
+func (fs *Fences) Run(ctx context.Context) error {
 	fs.restore()
-	var all sync.WaitGroup
-	for _, d := range fs.devices {
-		all.Go(func() { fs.try(ctx, d) })
-	}
-	all.Wait()
+	devices := func() []*fenceDevice { return slices.Collect(maps.Values(fs.devices())) }
+	service.ForEach(ctx, time.Second, devices, func(ctx context.Context, d *fenceDevice) {
+		fs.try(ctx, d)
+		fs.Alarms.Set("fence of " + d.host.Name)
+	})
+	return nil
 }
 
 // read the power state, and say whether "off" would be a proof.
@@ -173,7 +192,7 @@ func (fs *Fences) setAlarm(ctx context.Context, f api.Fence) {
 
 // ReadPower answers a question of the agent. What is no proof is no answer worth having.
 func (fs *Fences) ReadPower(a agent.ReadPower) {
-	d, ok := fs.devices[a.Host]
+	d, ok := fs.devices()[a.Host]
 	if !ok {
 		return
 	}
@@ -191,14 +210,14 @@ func (d *fenceDevice) reads(tookMs float64) string {
 
 // Fence switches a host off. A device that may be another machine's is not touched.
 func (fs *Fences) Fence(a agent.Fence) {
-	d, ok := fs.devices[a.Host]
+	d, ok := fs.devices()[a.Host]
 	if !ok || !d.proves() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(fs.Ctx, fenceWait)
 	defer cancel()
 	began := time.Now()
-	was, err := fence.TurnOff(ctx, d.device, func() error { return fs.mayStillFence(ctx, a) })
+	was, err := fence.TurnOff(ctx, d.device, func() error { return fs.mayStillFence(ctx, a, d) })
 	if err != nil {
 		fs.Log.Warn("the host is not proved off", "host", a.Host, "error", err)
 	}
@@ -220,7 +239,7 @@ func (fs *Fences) forgetFenced(host string) {
 
 // restore takes up what a former daemon of this host left switched off.
 func (fs *Fences) restore() {
-	for host := range fs.devices {
+	for host := range fs.devices() {
 		if _, err := os.Stat(fs.fencedMark(host)); err == nil {
 			fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: host, Restore: true})
 		}
@@ -229,7 +248,10 @@ func (fs *Fences) restore() {
 
 // mayStillFence is the last look before a host loses its power: a former leader that does
 // not know it yet, or a slow one, must not switch off a host that runs guests.
-func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence) error {
+func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevice) error {
+	if fs.devices()[a.Host] != d {
+		return errors.New("it keeps its power: its fence device was reconfigured")
+	}
 	if _, err := fs.Confirm(ctx); err != nil {
 		return fmt.Errorf("it keeps its power: this host may not lead any more: %w", err)
 	}
@@ -240,7 +262,7 @@ func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence) error {
 		return errors.New("it keeps its power: it has come back")
 	}
 	fs.Log.Warn("switch a silent host off at its fence device", "host", a.Host)
-	if fs.devices[a.Host].host.Fence.StayOff {
+	if d.host.Fence.StayOff {
 		return nil
 	}
 	if err := os.WriteFile(fs.fencedMark(a.Host), nil, 0o600); err != nil {
@@ -252,7 +274,7 @@ func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence) error {
 // SwitchOn switches a host on that was fenced, once it is proved off, or one that sleeps.
 func (fs *Fences) SwitchOn(a agent.SwitchOn) {
 	fs.wake(a.Host)
-	d, ok := fs.devices[a.Host]
+	d, ok := fs.devices()[a.Host]
 	if !ok {
 		return
 	}
@@ -269,7 +291,7 @@ func (fs *Fences) SwitchOn(a agent.SwitchOn) {
 
 // Power of a host as its device reads it now; false: it has none.
 func (fs *Fences) Power(ctx context.Context, host string) (fence.Power, bool) {
-	d, ok := fs.devices[host]
+	d, ok := fs.devices()[host]
 	if !ok {
 		return "", false
 	}
@@ -288,8 +310,8 @@ func (fs *Fences) List(ctx context.Context) []api.Fence {
 		wait.Add(1)
 		go func() {
 			defer wait.Done()
-			f := api.Fence{Host: h.Name, Kind: h.Fence.Kind, Power: string(fence.Unknown), Reason: "the site file names no device that can be used"}
-			if d, ok := fs.devices[h.Name]; ok {
+			f := api.Fence{Host: h.Name, Kind: h.Fence.Kind, Power: string(fence.Unknown), Reason: "the configuration names no device that can be used"}
+			if d, ok := fs.devices()[h.Name]; ok {
 				f = d.read(ctx)
 			}
 			mu.Lock()

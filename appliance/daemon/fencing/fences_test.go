@@ -61,7 +61,7 @@ const patience = 5 * time.Second
 func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 	log := slog.New(slog.DiscardHandler)
 	d := &fenceDevice{host: config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}}, device: f}
-	return &Fences{Ctx: t.Context(), Log: log, Self: "host-a", devices: map[string]*fenceDevice{"host-b": d},
+	return &Fences{Ctx: t.Context(), Log: log, Self: "host-a", Alarms: alarm.NewRegistry("host-a", log), opened: map[string]*fenceDevice{"host-b": d},
 		Loop:    loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
 		Config:  config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}}}),
 		Answers: func(context.Context, string) bool { return true }}, d
@@ -107,7 +107,6 @@ func TestOnlyADeviceThatAgreedWithItsHostProvesAnything(t *testing.T) {
 func TestABrokenFenceRaisesAnAlarmBeforeItIsNeeded(t *testing.T) {
 	f := &fakeFence{power: fence.Unknown, err: errors.New("no answer")}
 	fs, d := newTestFences(t, f)
-	fs.Alarms = alarm.NewRegistry("host-a", fs.Log)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	try := func() {
@@ -167,10 +166,10 @@ func TestFencesAreListedByHostWithTheMissingOnes(t *testing.T) {
 // This host led in term 2, was replaced without noticing, and leads again in term 4. Whoever
 // led in between may have granted leases.
 func TestNoHostIsSwitchedOffForWhatAFormerLeadershipJudged(t *testing.T) {
-	fences, _ := newTestFences(t, &fakeFence{})
+	fences, d := newTestFences(t, &fakeFence{})
 	fences.Confirm = func(context.Context) (uint64, error) { return 9, nil }
 	fences.Term = func() uint64 { return 4 }
-	if err := fences.mayStillFence(t.Context(), agent.Fence{Host: "host-b", Term: 2}); err == nil || !strings.Contains(err.Error(), "term 2") {
+	if err := fences.mayStillFence(t.Context(), agent.Fence{Host: "host-b", Term: 2}, d); err == nil || !strings.Contains(err.Error(), "term 2") {
 		t.Errorf("mayStillFence = %v; want it refused for its term", err)
 	}
 }
@@ -187,7 +186,6 @@ func TestOfManyHostsOnlyTheLeaderKeepsItsSession(t *testing.T) {
 		fs.Config.Current().Hosts = make([]config.Host, c.hosts)
 		fs.Term = func() uint64 { return c.term }
 		read := make(chan struct{})
-		fs.Alarms = alarm.NewRegistry("host-a", fs.Log)
 		fs.Answers = func(context.Context, string) bool { close(read); return true }
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -198,5 +196,26 @@ func TestOfManyHostsOnlyTheLeaderKeepsItsSession(t *testing.T) {
 		if keeps := len(f.closed) == 1; keeps != c.keeps {
 			t.Errorf("%d hosts, term %d: the session is kept: %v; want %v", c.hosts, c.term, keeps, c.keeps)
 		}
+	}
+}
+
+func TestFenceDevicesFollowTheConfiguration(t *testing.T) {
+	fs, d := newTestFences(t, &fakeFence{power: fence.On})
+	d.record.Note(fence.On)
+	configure := func(hosts ...config.Host) { fs.Config.Set(&config.Snapshot{Site: config.Site{Hosts: hosts}}) }
+	configure(d.host, config.Host{Name: "host-c", WakeMAC: "02:00:00:00:00:03"})
+	if got := fs.devices()["host-b"]; got != d || !fs.Wakes()["host-c"] {
+		t.Errorf("after host-c was added: device of host-b kept = %v, Wakes() = %v; want it kept, and host-c", got == d, fs.Wakes())
+	}
+	configure(config.Host{Name: "host-b", Fence: config.Fence{Kind: fence.KindExec, Program: "/bin/true"}})
+	if got := fs.devices()["host-b"]; got == nil || got.proves() {
+		t.Errorf("a reconfigured device = %+v; want one that proves nothing yet", got)
+	}
+	if err := fs.mayStillFence(t.Context(), agent.Fence{Host: "host-b"}, d); err == nil {
+		t.Error("mayStillFence() with the replaced device = nil; want an error")
+	}
+	configure(config.Host{Name: "host-b"})
+	if fs.Any() || fs.Wakes()["host-b"] {
+		t.Errorf("after the device was removed: Any(), Wakes() = %v, %v; want neither", fs.Any(), fs.Wakes())
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // PowerDown switches an empty host off that is not needed.
 func (fs *Fences) PowerDown(a agent.PowerDown) {
-	d, ok := fs.devices[a.Host]
+	d, ok := fs.devices()[a.Host]
 	switch {
 	case !ok:
 		fs.askToSleep(a)

@@ -11,7 +11,7 @@ import (
 // Switch a host's power for a drill, and return when its device reads so. A host that this
 // daemon has switched off is switched on by its next life, too.
 func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
-	d, ok := fs.devices[host]
+	d, ok := fs.devices()[host]
 	if !ok || !on && !d.proves() { // to switch a wrong machine on harms nobody
 		return fmt.Errorf("host %s has no fence device that can be used", host)
 	}

@@ -24,7 +24,7 @@ import (
 func (fs *Fences) Wakes() map[string]bool {
 	list := map[string]bool{}
 	for _, h := range fs.Config.Current().Hosts {
-		list[h.Name] = fs.devices[h.Name] != nil || h.WakeMAC != ""
+		list[h.Name] = fs.devices()[h.Name] != nil || h.WakeMAC != ""
 	}
 	return list
 }

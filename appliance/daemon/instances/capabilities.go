@@ -18,15 +18,16 @@ import (
 	"bumpless/ha/agent"
 )
 
-// checkIncoming says why a guest cannot come here from the host, or nil.
-func (h *Host) checkIncoming(ctx context.Context, name, from string) error {
+// checkIncoming says why a guest cannot come here from the host and run with accel, or nil.
+func (h *Host) checkIncoming(ctx context.Context, name, from, accel string) error {
 	here, err := h.capabilities(ctx)
 	if err != nil {
 		return err
 	}
+	here.Accels[name] = accel
 	spec, ok := h.Hypervisor.Spec(name)
 	if !ok {
-		return fmt.Errorf("guest %s is not in the site file of host %s", name, h.Self)
+		return fmt.Errorf("guest %s is not in the configuration of host %s", name, h.Self)
 	}
 	if missing, _ := h.Hypervisor.Missing(spec); len(missing) > 0 {
 		return fmt.Errorf("host %s cannot run guest %s: %s", h.Self, name, strings.Join(missing, "; "))
@@ -54,6 +55,8 @@ type Capabilities struct {
 	// ResumeLatencyMs is, by guest, how much of its budget is kept for its resume here. A
 	// daemon of an earlier release keeps nothing.
 	ResumeLatencyMs map[string]int `json:"resume_latency_ms,omitempty"`
+	// Accels has, by guest, the accelerator of its instance here, or the one that it would be started with.
+	Accels map[string]string `json:"accels,omitempty"`
 	// Bridge has what is wrong with the one to the station bus.
 	Bridge []bridge.Problem `json:"bridge,omitempty"`
 	// PartnersNotReady says, by guest that runs there, which partner is not proved able to trip.
@@ -83,16 +86,17 @@ func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities,
 
 func (h *Host) capabilities(ctx context.Context) (Capabilities, error) {
 	a, err := h.Hypervisor.Probe(ctx)
-	latency := map[string]int{}
-	for name := range h.Hypervisor.AllSpecs() {
-		latency[name] = h.ResumeLatencyMs(name)
+	c := Capabilities{Capabilities: a, ResumeLatencyMs: map[string]int{}, Accels: map[string]string{}}
+	for name, spec := range h.Hypervisor.AllSpecs() {
+		c.ResumeLatencyMs[name], c.Accels[name] = h.ResumeLatencyMs(name), spec.Accel
 	}
-	bus, unknown := bridge.Inspect(h.Config.Host(h.Self).BusBridge)
-	if unknown != nil {
+	if bus, unknown := bridge.Inspect(h.Config.Host(h.Self).BusBridge); unknown != nil {
 		h.Log.Warn("a move is judged without the station bus's bridge", "error", unknown)
-		return Capabilities{Capabilities: a, ResumeLatencyMs: latency, PartnersNotReady: h.PartnersNotReady(ctx, h.running())}, err
+	} else {
+		c.Bridge = bus.Problems()
 	}
-	return Capabilities{a, latency, bus.Problems(), h.PartnersNotReady(ctx, h.running())}, err
+	c.PartnersNotReady = h.PartnersNotReady(ctx, h.running())
+	return c, err
 }
 
 // Capabilities handles api.PeerCapabilities.

@@ -24,6 +24,7 @@ type CPUComparison struct {
 	mu       sync.Mutex
 	differ   map[string]string // by guest; none: it has the same CPU everywhere
 	compared time.Time
+	of       *config.Snapshot // the configuration at that time
 }
 
 // compareCPUsEvery: a server may come back with another CPU.
@@ -35,14 +36,14 @@ func (c *CPUComparison) Name() string { return "CPU models" }
 // Read implements alarm.Source. While a server does not answer, the last comparison
 // stands, and each call tries again.
 func (c *CPUComparison) Read(ctx context.Context) (list []api.Alarm, err error) {
-	if time.Since(c.compared) > compareCPUsEvery {
+	if s := c.Host.Config.Current(); s != c.of || time.Since(c.compared) > compareCPUsEvery {
 		if servers, err := c.ask(ctx); err == nil {
 			specs := maps.Clone(c.Host.Hypervisor.AllSpecs())
 			maps.DeleteFunc(specs, func(name string, _ vm.Spec) bool {
 				return c.Host.Loop.State().Guests[name].Hypervisor != LogName(config.QEMUHypervisor)
 			})
 			c.set(differingCPUs(specs, servers))
-			c.compared = time.Now()
+			c.compared, c.of = time.Now(), s
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.differ)) {

@@ -7,11 +7,14 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// KeepsCPU refuses a move after which the guest would lack CPU flags that it was started
+// KeepsCPU refuses a move after which the guest would lack the accelerator or CPU flags that it was started
 // with. advice is what to do about it. Xen compares them itself, before it takes any memory.
 func KeepsCPU(spec vm.Spec, from, to Capabilities, advice func() string) error {
 	if to.XenVersion != "" {
 		return nil
+	}
+	if started, next := from.Accels[spec.Name], to.Accels[spec.Name]; started != next && started != "" && next != "" {
+		return fmt.Errorf("guest %s was started with qemu.accel %s and cannot continue with %s: restart it, or change the setting back", spec.Name, started, next)
 	}
 	lost, err := to.CPUs.Lost(spec, from.CPUs)
 	if err != nil || len(lost) == 0 {

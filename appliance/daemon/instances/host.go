@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
@@ -16,8 +17,8 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// Host runs the copies of this host.
-type Host struct {
+// Deps are the dependencies of a Host. All are required.
+type Deps struct {
 	Ctx        context.Context // ends with the daemon
 	Log        *slog.Logger
 	Loop       *loop.Loop
@@ -37,10 +38,22 @@ type Host struct {
 	PartnersNotReady func(ctx context.Context, guests []string) map[string]string
 	// Peer is the client of another host's daemon.
 	Peer func(host string) *rpc.Client
+}
 
+// Host runs the instances of guests on this host.
+type Host struct {
+	Deps
 	observing sync.Mutex
-	followed  *config.Snapshot // last passed to the hypervisor
+	started   startedWith
 	failed    failedStarts
+}
+
+// New returns a Host, and passes the current configuration to its hypervisor.
+func New(d Deps) *Host {
+	h := &Host{Deps: service.Require(d)}
+	h.loadSettings()
+	h.FollowConfig()
+	return h
 }
 
 // Processes of the copies that run here, by guest.
@@ -71,9 +84,6 @@ func (h *Host) OnBridge(name string) (list []bridge.Guest) {
 	}
 	return list
 }
-
-// OnBus are the copies on the station bus.
-func (h *Host) OnBus() []bridge.Guest { return h.OnBridge(h.Config.Host(h.Self).BusBridge) }
 
 // BusMAC is the address of the guest's first port on the station bus; "" when it has none.
 func (h *Host) BusMAC(guest string) string {

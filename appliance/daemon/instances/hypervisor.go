@@ -22,19 +22,17 @@ func CheckHypervisor(self config.Host) error {
 	return nil
 }
 
-// NewHypervisor returns the hypervisor of the named host, with the guests of the current configuration.
-// Host.FollowConfig keeps them up to date.
+// NewHypervisor returns the hypervisor of the named host. It knows no guests until a Host is made of it.
 func NewHypervisor(cfg *config.Live, host string, log *slog.Logger) vm.Hypervisor {
 	s, self := cfg.Current(), cfg.Host(host)
-	specs := specsOf(s, host)
 	if self.Hypervisor == config.XenHypervisor {
-		return &xen.Runner{Store: vm.Store{RunDir: s.RunDir, Specs: specs}, Binary: xen.Program}
+		return &xen.Runner{Store: vm.Store{RunDir: s.RunDir}, Binary: xen.Program}
 	}
 	unplugged := func(guest string, err error) {
 		log.Warn("a guest is started without the station bus: it is joined when the bridge is there", "guest", guest, "error", err)
 	}
 	groups, _ := cgroup.Own() // `bumpless doctor` says why there are none
-	return &qemu.Runner{Store: vm.Store{RunDir: s.RunDir, Specs: specs}, Binary: s.QEMU.Binary, Tested: compat.FileIn(s.StateDir), Groups: groups, Unplugged: unplugged, Log: log}
+	return &qemu.Runner{Store: vm.Store{RunDir: s.RunDir}, Binary: s.QEMU.Binary, Tested: compat.FileIn(s.StateDir), Groups: groups, Unplugged: unplugged, Log: log}
 }
 
 // Screen of a copy, by VNC. The error is fs.ErrNotExist for one that has none.

@@ -28,7 +28,7 @@ func (h *Host) within(bound time.Duration) (context.Context, context.CancelFunc)
 
 // StartGuest carries out agent.StartGuest.
 func (h *Host) StartGuest(a agent.StartGuest) {
-	err := h.start(a.Guest, a.Epoch, a.NotAfter, false)
+	err := h.start(a.Guest, a.Epoch, a.NotAfter, settingsOf(h.Config.Current(), h.Self), false)
 	if err != nil {
 		h.Log.Error("start guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
 	} else {
@@ -44,9 +44,10 @@ func (h *Host) StartGuest(a agent.StartGuest) {
 func (h *Host) StartIncoming(m replicated.Move, notAfter time.Duration) error {
 	ctx, cancel := h.within(StartTimeout)
 	defer cancel()
-	err := h.checkIncoming(ctx, m.Guest, m.From)
+	settings := settingsOf(h.Config.Current(), h.Self)
+	err := h.checkIncoming(ctx, m.Guest, m.From, settings.Accel)
 	if err == nil {
-		err = h.start(m.Guest, m.Epoch, notAfter, true)
+		err = h.start(m.Guest, m.Epoch, notAfter, settings, true)
 	}
 	h.Loop.Post(h.Ctx, agent.GuestStarted{Guest: m.Guest, Epoch: m.Epoch, Err: errorText(err)})
 	if err == nil {
@@ -56,7 +57,7 @@ func (h *Host) StartIncoming(m replicated.Move, notAfter time.Duration) error {
 }
 
 // start creates a copy, unless another process of the guest exists here.
-func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, incoming bool) error {
+func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool) error {
 	ctx, cancel := h.within(StartTimeout)
 	defer cancel()
 	copies, err := h.Hypervisor.Find()
@@ -90,6 +91,7 @@ func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, incomin
 			h.Log.Warn("the guest is started with the UEFI variables of its last stay here", "guest", guest, "error", err)
 		}
 	}
+	defer h.keepSettings(guest, settings)()
 	return h.Hypervisor.Start(ctx, guest, epoch, incoming)
 }
 
@@ -192,6 +194,7 @@ func (h *Host) Observe() {
 		h.Log.Error("look for guests", "error", err)
 		return
 	}
+	h.releaseSettings(asked, copies)
 	h.Loop.Post(h.Ctx, agent.GuestsObserved{Asked: asked, Copies: copies})
 }
 

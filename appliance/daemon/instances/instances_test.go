@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/host/clock"
-	"bumpless/appliance/vm/qemu"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/qmp/qmptest"
@@ -40,8 +40,21 @@ func newTestHost(t *testing.T) *Host {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	timing, self, cfg := agent.DefaultTiming(), "host-a", config.NewLive(config.Site{RunDir: dir})
-	return &Host{Ctx: t.Context(), Log: slog.New(slog.DiscardHandler), Config: cfg, Self: self, LeaseTime: timing.Lease, Hypervisor: NewHypervisor(cfg, self, nil),
-		Loop: loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now()))}
+	return New(Deps{
+		Ctx:              t.Context(),
+		Log:              slog.New(slog.DiscardHandler),
+		Loop:             loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now())),
+		Config:           cfg,
+		Self:             self,
+		Hypervisor:       NewHypervisor(cfg, self, nil),
+		LeaseTime:        timing.Lease,
+		MayStart:         func(context.Context) error { return nil },
+		ReleaseDisks:     func(string) error { return nil },
+		ResumeLatencyMs:  func(string) int { return 0 },
+		Say:              func(string, replicated.Command) {},
+		PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
+		Peer:             rpc.NewAbsentClient,
+	})
 }
 
 func TestContinuingASourceEndsWithItsOrder(t *testing.T) {
@@ -68,9 +81,8 @@ func TestAnOrderToContinueThatHasEndedIsNotTried(t *testing.T) {
 
 func TestNothingIsStartedOnAHostWhoseWatchdogIsNotArmed(t *testing.T) {
 	h := newTestHost(t)
-	h.Hypervisor.(*qemu.Runner).Binary = "/nonexistent"
 	h.MayStart = func(context.Context) error { return errors.New("the watchdog is not armed") }
-	err := h.start("main1", 7, clock.Now()+time.Minute, false)
+	err := h.start("main1", 7, clock.Now()+time.Minute, hostSettings{}, false)
 	if err == nil || !strings.Contains(err.Error(), "not armed") {
 		t.Errorf("start() = %v; want that the watchdog is not armed", err)
 	}

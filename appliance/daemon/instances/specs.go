@@ -72,25 +72,6 @@ func HasLocalDisk(g config.Guest) bool {
 	return slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal })
 }
 
-// specsOf returns the virtual hardware of every guest's instances on the host, by guest.
-func specsOf(s *config.Snapshot, host string) map[string]vm.Spec {
-	self, _ := s.Host(host) // a host that was removed from the site has no bridges or devices
-	specs := map[string]vm.Spec{}
-	for _, g := range s.Instances() {
-		specs[g.Name] = SpecOf(s.Site, self, g)
-	}
-	return specs
-}
-
-// FollowConfig passes the current configuration to the hypervisor. Call it from one goroutine, before
-// the agent acts on the cluster state that contains this configuration.
-func (h *Host) FollowConfig() {
-	if s := h.Config.Current(); s != h.followed {
-		h.followed = s
-		h.Hypervisor.SetSpecs(specsOf(s, h.Self))
-	}
-}
-
 // CheckSpec returns what this host lacks to run the guest under the settings of site.
 func (h *Host) CheckSpec(site config.Site, g config.Guest) (missing []string, hasDisks bool) {
 	self, _ := site.Host(h.Self)

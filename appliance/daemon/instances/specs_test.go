@@ -14,10 +14,9 @@ func TestAGuestsDisksReachTheHypervisor(t *testing.T) {
 	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"},
 		{Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64},
 		{Path: "rbd:vms/c", Kind: config.DiskShared, Format: "raw", CephUser: "libvirt", CephMonitors: []string{"10.1.0.9:6789"}}}}
-	hypervisor := NewHypervisor(config.NewLive(config.Site{RunDir: "/run/b", Guests: []config.Guest{g}}), "a", nil)
 	want := []vm.Disk{{Path: "/srv/a", Format: "qcow2"}, {Path: "/var/b", Format: "raw", Local: true, SizeMiB: 64},
 		{Path: "rbd:vms/c", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "c", User: "libvirt", Monitors: []string{"10.1.0.9:6789"}}}}
-	if got := hypervisor.AllSpecs()["g"].Disks; !reflect.DeepEqual(got, want) {
+	if got := SpecOf(config.Site{}, config.Host{}, g).Disks; !reflect.DeepEqual(got, want) {
 		t.Errorf("disks = %+v; want %+v", got, want)
 	}
 	if !HasLocalDisk(g) || HasLocalDisk(config.Guest{Disks: g.Disks[:1]}) {
@@ -37,7 +36,7 @@ func TestOfASharedDiskToBeMadeItsFolderMustBeThere(t *testing.T) {
 }
 
 func TestAHostLacksTheOtherHypervisor(t *testing.T) {
-	h := Host{Self: "a", Config: config.NewLive(config.Site{Hosts: []config.Host{{Name: "a", Hypervisor: config.QEMUHypervisor}}})}
+	h := Host{Deps: Deps{Self: "a", Config: config.NewLive(config.Site{Hosts: []config.Host{{Name: "a", Hypervisor: config.QEMUHypervisor}}})}}
 	missing, hasDisks := h.CheckSpec(h.Config.Current().Site, config.Guest{Name: "g", Hypervisor: config.XenHypervisor})
 	if hasDisks || len(missing) != 1 || missing[0] != "it runs QEMU, and the guest is made for Xen" {
 		t.Errorf("CheckSpec() of a guest for Xen on a host with QEMU = %q, %v; want that it runs QEMU", missing, hasDisks)

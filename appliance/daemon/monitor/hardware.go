@@ -17,10 +17,9 @@ import (
 
 // Hardware watches this host's own hardware.
 type Hardware struct {
-	// Tell receives the result of each poll. It may be nil.
-	Tell func(plan.Health)
-
-	host string
+	config   *config.Live
+	host     string
+	onHealth func(context.Context, plan.Health)
 
 	looking sync.Mutex // guards poller and tracker: one look at a time
 	poller  *sensors.Poller
@@ -33,16 +32,36 @@ type Hardware struct {
 	at     time.Time // of the last look; zero before the first
 }
 
-// NewHardware reads what the site file says of this host, and what a former daemon of the same
-// boot knew.
-func NewHardware(site config.Site, self config.Host, boot string) *Hardware {
-	o := sensors.Options{Root: self.HealthFixture, StateDir: site.StateDir, Links: linksOf(self), Watch: true,
-		BMC: fence.Config{Host: self.Name, Kind: self.Fence.Kind, Address: self.Fence.Address, User: self.Fence.User,
-			PasswordFile: self.Fence.PasswordFile, CAFile: self.Fence.CAFile, Insecure: self.Fence.Insecure}}
-	h := &Hardware{host: self.Name, poller: sensors.NewPoller(sensors.All(o), 0), memory: healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
-		tracker: health.NewTracker(site.Health.Rules(), time.Duration(site.Health.HealthyAfterS)*time.Second)}
+// NewHardware returns the Hardware of the named host, with what an earlier daemon of the same boot knew.
+// onHealth receives the result of each poll.
+func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Context, plan.Health)) *Hardware {
+	site := cfg.Current()
+	o := sensors.Options{Root: cfg.Host(host).HealthFixture, StateDir: site.StateDir, Links: linksOf(cfg, host), Watch: true}
+	h := &Hardware{
+		config:   cfg,
+		host:     host,
+		onHealth: onHealth,
+		poller:   sensors.NewPoller(sensors.All(o), 0),
+		tracker:  health.NewTracker(site.Health.Rules(), time.Duration(site.Health.HealthyAfterS)*time.Second),
+		memory:   healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
+	}
 	h.memory.recall(h.tracker)
 	return h
+}
+
+// configure applies the current thresholds and BMC. It must be called with h.looking held.
+func (h *Hardware) configure() {
+	settings, bmc := h.config.Current().Health, h.config.Host(h.host).Fence
+	h.tracker.SetRules(settings.Rules(), time.Duration(settings.HealthyAfterS)*time.Second)
+	h.poller.SetBMC(fence.Config{
+		Host:         h.host,
+		Kind:         bmc.Kind,
+		Address:      bmc.Address,
+		User:         bmc.User,
+		PasswordFile: bmc.PasswordFile,
+		CAFile:       bmc.CAFile,
+		Insecure:     bmc.Insecure,
+	})
 }
 
 // Name implements Source.
@@ -67,9 +86,7 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 		a.SinceMs = f.Since.UnixMilli()
 		list = append(list, a)
 	}
-	if h.Tell != nil {
-		h.Tell(facts)
-	}
+	h.onHealth(ctx, facts)
 	return list, nil
 }
 
@@ -77,6 +94,7 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 func (h *Hardware) look(ctx context.Context) health.Report {
 	h.looking.Lock()
 	defer h.looking.Unlock()
+	h.configure()
 	readings := h.poller.Poll(ctx)
 	now := time.Now()
 	r := h.tracker.Judge(readings, now)
@@ -96,9 +114,10 @@ func (h *Hardware) Last() (r health.Report, age time.Duration, known bool) {
 
 // linksOf a host are the interfaces that have its addresses, asked anew each time: they may
 // come late. One that has lost its address is still meant.
-func linksOf(self config.Host) func() []sensors.Link {
+func linksOf(cfg *config.Live, host string) func() []sensors.Link {
 	known := map[string]string{} // interface by use
 	return func() (list []sensors.Link) {
+		self := cfg.Host(host)
 		for i, address := range self.Addresses() {
 			use := []string{"LAN A", "LAN B"}[i]
 			if name := lan.Interface(address); name != "" {

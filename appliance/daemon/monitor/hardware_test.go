@@ -1,13 +1,17 @@
 package monitor
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
 	"bumpless/watchdog/health"
 )
 
@@ -25,7 +29,8 @@ func TestHardwareOfAFixtureIsReadAndJudged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h := NewHardware(config.Site{StateDir: t.TempDir(), Health: config.Health{HealthyAfterS: 1}}, config.Host{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}, "boot-1")
+	site := config.Site{StateDir: t.TempDir(), Health: config.Health{HealthyAfterS: 1}, Hosts: []config.Host{{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}}}
+	h := NewHardware(config.NewLive(site), "host-a", "boot-1", func(context.Context, plan.Health) {})
 	if _, _, known := h.Last(); known {
 		t.Error("a report is known before the first look")
 	}
@@ -41,5 +46,34 @@ func TestHardwareOfAFixtureIsReadAndJudged(t *testing.T) {
 	}
 	if r, _, known := h.Last(); !known || r.State != health.Failing {
 		t.Errorf("Last() = %s; want failing", r.State)
+	}
+}
+
+func TestThresholdsAndTheBMCFollowTheConfiguration(t *testing.T) {
+	root := t.TempDir()
+	page := make([]byte, 512)
+	page[5] = 20 // percent of the disk's life that is used
+	if err := errors.Join(os.Mkdir(filepath.Join(root, "dev"), 0o755), os.WriteFile(filepath.Join(root, "dev/nvme0"), page, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	cfg := config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", HealthFixture: root}}})
+	h := NewHardware(cfg, "host-a", "boot-1", func(context.Context, plan.Health) {})
+	look := func(degradedFrom int, fenceKind string) (worn, asksBMC bool) {
+		next := *cfg.Current()
+		next.Health.Thresholds = []config.Threshold{{Rule: "nvme_used", Degraded: degradedFrom}}
+		next.Hosts = []config.Host{{Name: "host-a", Fence: config.Fence{Kind: fenceKind}}}
+		cfg.Set(&next)
+		r := h.look(t.Context())
+		return slices.ContainsFunc(r.Findings, func(f health.Finding) bool { return f.Rule == "nvme_used" }),
+			slices.ContainsFunc(r.Sources, func(s health.SourceStatus) bool { return s.Name == "redfish" })
+	}
+	for _, tt := range []struct {
+		degradedFrom int
+		fenceKind    string
+		worn         bool
+	}{{90, "", false}, {10, "redfish", true}, {10, "", true}} {
+		if worn, asksBMC := look(tt.degradedFrom, tt.fenceKind); worn != tt.worn || asksBMC != (tt.fenceKind != "") {
+			t.Errorf("%+v: worn = %v, BMC asked = %v", tt, worn, asksBMC)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
@@ -73,7 +74,13 @@ func newTestHost(t *testing.T) *Host {
 	return &Host{Ctx: ctx, Log: log, Loop: l, Self: self, Config: cfg, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
 		LastMoves:  func(func(string) bool, int) []gatewayapi.Result { return nil },
 		EndReplica: func(context.Context, string) error { return nil },
-		Copies:     &instances.Host{ReleaseDisks: func(string) error { return nil }, Ctx: ctx, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil), LeaseTime: timing.Lease}}
+		Copies: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Ctx: ctx, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil), LeaseTime: timing.Lease,
+			MayStart:         func(context.Context) error { return nil },
+			ResumeLatencyMs:  func(string) int { return 0 },
+			Say:              func(string, replicated.Command) {},
+			PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
+			Peer:             rpc.NewAbsentClient,
+		})}
 }
 
 // runs the script as its gateways.

@@ -94,7 +94,16 @@ func (g Groups) Remove(copy string) {
 // Prefer the guests to everything else: systemd keeps memoryMiB of the host's memory for them, and
 // all other services and people off their CPUs.
 func Prefer(ctx context.Context, memoryMiB int, guestCPUs []int) error {
-	for _, words := range preferences(memoryMiB, guestCPUs, runtime.NumCPU()) {
+	return setProperties(ctx, preferences(memoryMiB, guestCPUs, runtime.NumCPU()))
+}
+
+// ReleaseCPUs gives other services and users the CPUs back that Prefer has taken from them.
+func ReleaseCPUs(ctx context.Context) error {
+	return setProperties(ctx, [][]string{{"system.slice", "AllowedCPUs="}, {"user.slice", "AllowedCPUs="}})
+}
+
+func setProperties(ctx context.Context, list [][]string) error {
+	for _, words := range list {
 		if out, err := exec.CommandContext(ctx, "systemctl", append([]string{"set-property", "--runtime"}, words...)...).CombinedOutput(); err != nil {
 			return fmt.Errorf("systemctl set-property %s: %w: %.200s", strings.Join(words, " "), err, out)
 		}

@@ -22,19 +22,25 @@ import (
 // cpuWait is for a QEMU without a machine to start and to answer, on a busy host.
 const cpuWait = 20 * time.Second
 
+// cpuSource is everything that the CPU flags of a model depend on while the host is up.
+type cpuSource struct {
+	program
+	version string
+}
+
 // learnCPUs asks QEMU for the flags of the CPU models that are not known yet: of those in
 // the site file, and of those that copies were started with. They are the same as long as
 // the host is up and QEMU is of that version.
 func (r *Runner) learnCPUs(ctx context.Context, version string, copies map[string]vm.Instance) (answer vm.CPUs) {
 	r.askingCPUs.Lock()
 	defer r.askingCPUs.Unlock()
-	if r.cpusVersion != version {
-		r.cpus, r.cpusVersion = vm.CPUs{}, version
+	if source := (cpuSource{r.currentProgram(), version}); r.cpusOf != source {
+		r.cpus, r.cpusOf = vm.CPUs{}, source
 	}
 	answer.Started = map[string]string{}
-	wanted, accel := map[string]bool{}, ""
+	wanted, accel := map[string]bool{}, r.cpusOf.accel
 	for _, s := range r.AllSpecs() {
-		wanted[s.CPU], accel = true, s.Accel
+		wanted[s.CPU] = true
 	}
 	for guest, c := range copies {
 		answer.Started[guest] = c.CPU
@@ -52,7 +58,7 @@ func (r *Runner) learnCPUs(ctx context.Context, version string, copies map[strin
 			asked, err = r.askCPUs(ctx, accel, unknown)
 		}
 		if err != nil {
-			answer.Problem = fmt.Sprintf("ask QEMU (%s) for its CPU models: %s", r.Binary, err)
+			answer.Problem = fmt.Sprintf("ask QEMU (%s) for its CPU models: %s", r.binary(), err)
 			return answer
 		}
 		maps.Copy(asked.Flags, r.cpus.Flags)
@@ -80,7 +86,7 @@ func (r *Runner) askCPUs(ctx context.Context, accel string, models []string) (c 
 	defer runtime.UnlockOSThread()
 	var said bytes.Buffer
 	// wait=on: QEMU garbles about one in 150 connections that come while it sets its monitor up.
-	cmd := exec.CommandContext(ctx, r.Binary, "-M", "none", "-accel", accel, "-nodefaults", "-no-user-config", "-display", "none",
+	cmd := exec.CommandContext(ctx, r.binary(), "-M", "none", "-accel", accel, "-nodefaults", "-no-user-config", "-display", "none",
 		"-chardev", "socket,id=cpu,path="+filepath.Join(dir, vm.DaemonSocket)+",server=on,wait=on", "-mon", "chardev=cpu,mode=control")
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &said, &said, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {

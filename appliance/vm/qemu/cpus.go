@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -22,18 +23,25 @@ import (
 // its memory and migrates it. So a move takes no CPU time from a guest, not even from one
 // that keeps its CPU busy.
 
-// KeepOff the guests' CPUs this process, and what it starts from now on. Where no other
-// CPU is left, or no guest has its own, all stays as it is.
+// initialAffinity returns the CPUs that this process had before the first call of KeepOff.
+var initialAffinity = sync.OnceValues(func() (set unix.CPUSet, err error) {
+	err = unix.SchedGetaffinity(0, &set)
+	return set, err
+})
+
+// KeepOff moves this process, and the processes that it starts later, off the given CPUs. It gives back CPUs that
+// an earlier call has taken. If no CPU would be left, the process may use all.
 func KeepOff(cpus []int) error {
-	var others unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &others); err != nil {
+	all, err := initialAffinity()
+	if err != nil {
 		return fmt.Errorf("read CPU affinity: %w", err)
 	}
+	others := all
 	for _, c := range cpus {
 		others.Clear(c)
 	}
-	if len(cpus) == 0 || others.Count() == 0 {
-		return nil
+	if others.Count() == 0 {
+		others = all
 	}
 	if err := eachThread("/proc/self/task", func(thread int) error { return unix.SchedSetaffinity(thread, &others) }); err != nil {
 		return fmt.Errorf("keep off the guests' CPUs %v: %w", cpus, err)

@@ -99,7 +99,7 @@ func (r *Runner) makeImages(s vm.Spec) error {
 		if device, err := vm.IsDevice(d.Path); err == nil && device {
 			continue // it cannot be made; the move compares the sizes
 		}
-		if err := vm.MakeImage(d, vm.ImageTool(r.Binary)); err != nil {
+		if err := vm.MakeImage(d, vm.ImageTool(r.binary())); err != nil {
 			return fmt.Errorf("make disk %s of %d MiB: %w", d.Path, d.SizeMiB, err)
 		}
 	}

@@ -20,20 +20,20 @@ const oldestMajor = 10
 
 // Program asks the QEMU binary for its version and its machine types.
 func (r *Runner) Program(ctx context.Context) (vm.Capabilities, error) {
-	out, err := exec.CommandContext(ctx, r.Binary, "--version").Output()
+	out, err := exec.CommandContext(ctx, r.binary(), "--version").Output()
 	if err != nil {
-		return vm.Capabilities{}, fmt.Errorf("ask QEMU (%s) for its version: %w", r.Binary, err)
+		return vm.Capabilities{}, fmt.Errorf("ask QEMU (%s) for its version: %w", r.binary(), err)
 	}
 	m := versionLine.FindSubmatch(out)
 	if m == nil {
-		return vm.Capabilities{}, fmt.Errorf("ask QEMU (%s) for its version: no version in %.80q", r.Binary, out)
+		return vm.Capabilities{}, fmt.Errorf("ask QEMU (%s) for its version: no version in %.80q", r.binary(), out)
 	}
 	a := vm.Capabilities{QEMUVersion: string(m[1])}
 	if major, _ := strconv.Atoi(strings.SplitN(a.QEMUVersion, ".", 2)[0]); major < oldestMajor {
 		return a, fmt.Errorf("QEMU %s is too old: it corrupts busy guests when they move; install QEMU %d", a.QEMUVersion, oldestMajor)
 	}
-	if out, err = exec.CommandContext(ctx, r.Binary, "-M", "help").Output(); err != nil {
-		return a, fmt.Errorf("ask QEMU (%s) for its machine types: %w", r.Binary, err)
+	if out, err = exec.CommandContext(ctx, r.binary(), "-M", "help").Output(); err != nil {
+		return a, fmt.Errorf("ask QEMU (%s) for its machine types: %w", r.binary(), err)
 	}
 	for _, line := range strings.Split(string(out), "\n") {
 		if f := strings.Fields(line); len(f) > 1 && !strings.HasSuffix(line, ":") {

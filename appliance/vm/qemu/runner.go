@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"bumpless/appliance/host/cgroup"
 	"bumpless/appliance/vm"
@@ -21,7 +22,7 @@ const (
 // Runner keeps the copies of one host.
 type Runner struct {
 	vm.Store
-	Binary string // QEMU
+	Binary string // QEMU, unless SetProgram has replaced it
 	// DataDirs have the firmware of a Binary that does not lie where it was made for.
 	DataDirs []string
 	// Tested is the file of this host's own records of moves between QEMU's point releases; "" for none.
@@ -36,6 +37,8 @@ type Runner struct {
 	// Log is told what a guest was started without; nil for none.
 	Log *slog.Logger
 
+	program atomic.Pointer[program] // nil before SetProgram
+
 	proc string // "": /proc
 
 	mu       sync.Mutex
@@ -44,9 +47,9 @@ type Runner struct {
 
 	pinning sync.Mutex // of vCPUs to isolated CPUs
 
-	askingCPUs  sync.Mutex // guards the rest, also while QEMU is asked
-	cpus        vm.CPUs    // what is known of them, without Started
-	cpusVersion string     // of the QEMU that said it
+	askingCPUs sync.Mutex // guards the rest, also while QEMU is asked
+	cpus       vm.CPUs    // what is known of them, without Started
+	cpusOf     cpuSource  // the QEMU that reported them
 }
 
 func (r *Runner) warn(guest, text string, cause error) {
@@ -66,7 +69,7 @@ func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	var looks sync.WaitGroup
 	for i, d := range s.Disks {
 		if d.Ceph != nil {
-			looks.Go(func() { lacks[i] = d.Ceph.Look(context.Background(), vm.ImageTool(r.Binary)) })
+			looks.Go(func() { lacks[i] = d.Ceph.Look(context.Background(), vm.ImageTool(r.binary())) })
 		}
 	}
 	looks.Wait()
@@ -77,3 +80,21 @@ func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	}
 	return list, hasDisks
 }
+
+// program is the QEMU binary and the accelerator for new instances.
+type program struct{ binary, accel string }
+
+// SetProgram sets the QEMU binary and the accelerator that new instances get. Running instances are not affected.
+func (r *Runner) SetProgram(binary, accel string) { r.program.Store(&program{binary, accel}) }
+
+func (r *Runner) currentProgram() program {
+	if p := r.program.Load(); p != nil {
+		return *p
+	}
+	for _, s := range r.AllSpecs() {
+		return program{r.Binary, s.Accel}
+	}
+	return program{binary: r.Binary}
+}
+
+func (r *Runner) binary() string { return r.currentProgram().binary }

@@ -150,7 +150,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	}
 	defer folder.Close()
 	cmd, err := r.startConfined(s, filepath.Base(dir), func() *exec.Cmd {
-		cmd := exec.Command(r.Binary, words...)
+		cmd := exec.Command(r.binary(), words...)
 		cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = log, log, append(taps[:len(taps):len(taps)], folder)
 		return cmd
 	})

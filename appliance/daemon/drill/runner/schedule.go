@@ -2,9 +2,11 @@ package runner
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/drill"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
@@ -16,11 +18,22 @@ const (
 	drillAgain = 10 * time.Minute
 )
 
-// RunSchedule runs the site file's drills at the host that leads, until ctx ends.
+// RunSchedule runs the configured drills at the host that leads, until ctx ends.
 func (c *Runner) RunSchedule(ctx context.Context) {
-	for pause := scheduleEvery; len(c.Config.Current().Drills) > 0 && clock.Pause(ctx, pause); {
+	var previous []config.Drill
+	for pause := scheduleEvery; clock.Pause(ctx, pause); {
 		pause = scheduleEvery
-		d, due := drill.Due(c.Config.Current().Drills, c.Recorder.Store.List(), time.Now())
+		drills := c.Config.Current().Drills
+		for _, d := range previous {
+			if !slices.Contains(drills, d) {
+				c.Alarms.Set("drill " + drill.Name(d.Kind, d.Target))
+			}
+		}
+		previous = drills
+		if len(drills) == 0 {
+			continue
+		}
+		d, due := drill.Due(drills, c.Recorder.Store.List(), time.Now())
 		if !due || c.Raft.Leader() != c.Self {
 			continue
 		}

@@ -1,0 +1,25 @@
+package agent
+
+import (
+	"testing"
+
+	"bumpless/ha/plan"
+)
+
+func TestChangedSettingsTakeEffect(t *testing.T) {
+	l := site(t).place("scada", "b")
+	b := newBench(t, l, "a")
+	b.step(1*s, StateChanged{State: l.state})
+	b.step(1*s, LeadershipChanged{Leader: true, Term: 3})
+	b.step(1*s, SettingsChanged{})
+	if got := find[ReadPower](b.step(2*s, Tick{})); len(got) > 0 {
+		t.Errorf("without fence devices, Step() = %v; want no ReadPower", got)
+	}
+	e := SettingsChanged{Fences: true, Automation: plan.Automation{PartnersMayShare: true}}
+	if got := find[ReadPower](append(b.step(3*s, e), b.step(3*s, Tick{})...)); len(got) == 0 {
+		t.Error("after a fence device was added, Step() returns no ReadPower for a silent host")
+	}
+	if got := b.agent.Facts(3 * s).Automation; !got.PartnersMayShare {
+		t.Errorf("Facts().Automation = %+v; want %+v", got, e.Automation)
+	}
+}

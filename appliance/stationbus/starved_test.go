@@ -74,8 +74,8 @@ func ip(t *testing.T, commands string) {
 }
 
 // A host with all cores busy may not know whether a partner is on time. It must not say that
-// a partner is late which was not. `make starved` does it for a minute.
-func TestStarvedIsNotDead(t *testing.T) {
+// a partner is late which was not. `make test-long ONLY=speed` does it for a minute.
+func TestSpeedStarvedIsNotDead(t *testing.T) {
 	ip(t, `link add br0 type bridge stp_state 0 forward_delay 0
 		link set br0 up
 		link add up0 type veth peer name bus0

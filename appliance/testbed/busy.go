@@ -31,7 +31,7 @@ func BusyCPUs() (end func(), err error) {
 	return end, nil
 }
 
-// StarvedFor is how long tests starve a host: STARVED_S seconds, which `make starved` sets,
+// StarvedFor is how long tests starve a host: STARVED_S seconds, which `make test-long ONLY=speed` sets,
 // or the usual time.
 func StarvedFor(usual time.Duration) time.Duration {
 	if s, err := strconv.Atoi(os.Getenv("STARVED_S")); err == nil {

@@ -51,6 +51,8 @@ type ClusterOptions struct {
 	BeforeStart func(c *Cluster, host string) error
 	// CertificatesFrom is when the hosts' certificates begin; now unless it is set.
 	CertificatesFrom time.Time
+	// NoSampledValues leaves out the merging unit, which costs CPU time. Fake guests do not subscribe to it.
+	NoSampledValues bool
 	// Off: the hosts have power, and no daemon is started.
 	Off bool
 }
@@ -113,7 +115,7 @@ func (c *Cluster) build() error {
 	if c.Observer, err = NewObserver(nil); err != nil {
 		return err
 	}
-	if len(c.options.Guests) > 0 {
+	if len(c.options.Guests) > 0 && !c.options.NoSampledValues {
 		s := c.options.Guests[0].Settings
 		if c.unit, err = plugInMergingUnit(s.SvID, s.SvRatePerS); err != nil {
 			return err
@@ -242,7 +244,7 @@ func (c *Cluster) Socket(host string) string {
 func (c *Cluster) Wait(limit time.Duration, what string, ok func(api.Status) bool) (api.Status, error) {
 	var last api.Status
 	var lastErr error
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		for _, host := range c.options.Hosts {
 			if !c.Bed.Host(host).On() {
 				continue

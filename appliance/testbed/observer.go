@@ -208,7 +208,7 @@ func (s Sightings) Source() string {
 
 // Wait until the guest was seen with what ok wants, or the time is up.
 func (o *Observer) Wait(gocbRef string, limit time.Duration, ok func(Sighting) bool) (Sighting, error) {
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if s, seen := o.Last(gocbRef); seen && ok(s) {
 			return s, nil
 		}

@@ -20,7 +20,7 @@
 // on copies and the log, checklease.go on leases, watchdogs and guests that were stopped
 // for nothing. What they hold against the cluster is written at each of them.
 //
-// How good they are is measured: `make sim-mutants` breaks the rules of ha/ one at
+// How good they are is measured: `make test-long ONLY=mutants` breaks the rules of ha/ one at
 // a time (mutants/list.go) and counts the seeds that it takes to find each.
 //
 // The raft library itself is not run: log.go is a linearizable log with terms,

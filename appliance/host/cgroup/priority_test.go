@@ -88,7 +88,7 @@ func startDebian(t *testing.T) *emulator.Machine {
 	t.Helper()
 	image, err := os.Stat(debian)
 	if err != nil {
-		t.Fatalf("%v: `make unattended` builds it", err)
+		t.Fatalf("%v: `make debian-disk` builds it", err)
 	}
 	dir, err := os.MkdirTemp("", "bl") // a socket's path is short
 	if err != nil {
@@ -142,7 +142,7 @@ func files(t *testing.T, dir string) (disk string) {
 		}
 	}
 	for _, unit := range []string{Slice, "bumpless.service"} {
-		text, err := os.ReadFile(filepath.Join("../../system/systemd", unit))
+		text, err := os.ReadFile(filepath.Join(repo.Path("appliance/system/systemd"), unit))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +164,7 @@ func files(t *testing.T, dir string) (disk string) {
 // diskRule is what OPERATING.md has people write for udev.
 func diskRule(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../OPERATING.md")
+	page, err := os.ReadFile(repo.Path("OPERATING.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

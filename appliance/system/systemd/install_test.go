@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"bumpless/appliance/testbed/repo"
 )
 
 // install runs `make install` into a new folder and returns it.
@@ -20,7 +22,7 @@ func install(t *testing.T, variables ...string) (folder string) {
 
 func makeInstall(t *testing.T, folder string, variables ...string) {
 	t.Helper()
-	out, err := exec.Command("make", append([]string{"--no-print-directory", "-C", "../../..", "install", "DESTDIR=" + folder}, variables...)...).CombinedOutput()
+	out, err := exec.Command("make", append([]string{"--no-print-directory", "-C", repo.Root(), "install", "DESTDIR=" + folder}, variables...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("make install: %v: %s", err, out)
 	}

@@ -34,7 +34,7 @@ type Cluster struct {
 func Prepare(dir string) (*Cluster, error) {
 	for _, program := range []string{"ceph-mon", "ceph-osd", "ceph-authtool", "rbd"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return nil, fmt.Errorf("%w: `make test-ceph` installs it", err)
+			return nil, fmt.Errorf("%w: `make test-long ONLY=ceph` installs it", err)
 		}
 	}
 	c := &Cluster{dir: dir}

@@ -13,7 +13,7 @@ done
 [ ${#packages[@]} -gt 0 ] || exit 0
 
 if [ "$(id -u)" -ne 0 ]; then
-  echo "install: missing: ${packages[*]}: run \`make test-ceph\` once as root" >&2
+  echo "install: missing: ${packages[*]}: run \`make test-long ONLY=ceph\` once as root" >&2
   exit 1
 fi
 echo "install: ${packages[*]}"

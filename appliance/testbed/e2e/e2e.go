@@ -82,7 +82,7 @@ func NewBed(t *testing.T, o testbed.Options) *testbed.Bed {
 // the options after Dir and Binary are set.
 func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.ClusterOptions)) *testbed.Cluster {
 	t.Helper()
-	o.Binary = Program(t, Bumpless)
+	o.Binary = Program(Bumpless)
 	var err error
 	o.Dir, err = os.MkdirTemp("", "bl-") // short: a socket's path has 108 bytes
 	Must(t, err)

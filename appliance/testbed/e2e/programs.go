@@ -1,44 +1,59 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"syscall"
-	"testing"
 
 	"bumpless/appliance/testbed/repo"
 )
 
-// Programs that the tests run.
+// Programs that the tests run, see Suite.Programs.
 const (
-	Bumpless = "bumpless"
-	FakeQEMU = "fake-qemu"
+	Bumpless = "bumpless/appliance"
+	FakeQEMU = "bumpless/appliance/testbed/fake/qemu"
+	FakeXL   = "bumpless/appliance/testbed/fake/xl"
 )
 
-var sources = map[string]string{
-	Bumpless: "bumpless/appliance",
-	FakeQEMU: "bumpless/appliance/testbed/fake/qemu",
+// files are the programs' paths below out/test. The fake xl is alone in its folder, which tests add to PATH.
+var files = map[string]string{Bumpless: "bumpless", FakeQEMU: "fake-qemu", FakeXL: "fake-xen/xl"}
+
+// Program returns the path of a program that the suite has built.
+func Program(name string) string { return repo.Path("out/test", files[name]) }
+
+// built is not guarded: tests call buildPrograms before they become parallel.
+var built = map[string]error{}
+
+func buildPrograms(names []string) error {
+	for _, name := range names {
+		if _, done := built[name]; !done {
+			built[name] = build(name)
+		}
+		if err := built[name]; err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-var built sync.Map
-
-// Program builds a program into out/test and returns its path.
-func Program(t *testing.T, name string) string {
-	t.Helper()
-	path := repo.Path("out/test", name)
-	if _, done := built.Load(name); done {
-		return path
+// build compiles a program. Another suite may be building the same one.
+func build(name string) error {
+	path := Program(name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
 	}
-	Must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	lock, err := os.Create(path + ".lock")
-	Must(t, err)
+	lock, err := os.Create(repo.Path("out/test/lock"))
+	if err != nil {
+		return err
+	}
 	defer lock.Close()
-	Must(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
-	if out, err := exec.Command("go", "build", "-o", path, sources[name]).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", name, err, out)
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return err
 	}
-	built.Store(name, true)
-	return path
+	if out, err := exec.Command("go", "build", "-o", path, name).CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", name, err, out)
+	}
+	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// Row is one switchover, and an element of out/faults/faults.json.
+// Row is one switchover, and an element of out/move-faults/faults.json.
 type Row struct {
 	N     int    `json:"n"` // from 1
 	Seed  uint64 `json:"seed"`

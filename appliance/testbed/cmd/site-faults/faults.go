@@ -209,7 +209,7 @@ func (s *site) drillLinks(host string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	var last api.DrillLine
-	err := api.RunDrill.Call(ctx, s.Client(host), api.DrillRequest{Kind: "link", Target: host, Reason: "make drills"}, func(l api.DrillLine) { last = l })
+	err := api.RunDrill.Call(ctx, s.Client(host), api.DrillRequest{Kind: "link", Target: host, Reason: "site-faults"}, func(l api.DrillLine) { last = l })
 	if err == nil && last.Outcome != "passed" {
 		err = errors.New(last.Text)
 	}

@@ -79,7 +79,7 @@ func (c *fakeCluster) askAs(person, host string) error {
 // refuses waits until the host has the revocation in its log.
 func (c *fakeCluster) refuses(host, person string) {
 	c.t.Helper()
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		if err := c.askAs(person, host); err != nil && strings.Contains(err.Error(), "bad certificate") {
 			return
 		}

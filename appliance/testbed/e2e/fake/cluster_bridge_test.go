@@ -10,6 +10,7 @@ import (
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 )
 
 // network runs the ip command on a host, once for each line.
@@ -26,7 +27,7 @@ func (c *fakeCluster) network(host, commands string) {
 func (c *fakeCluster) warns(host, text string, not bool) {
 	c.t.Helper()
 	var got []string
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		s, err := api.GetStatus.Call(within(c.t), c.Client(host), api.Nothing{})
 		if err != nil {
 			continue
@@ -50,8 +51,8 @@ func TestE2EAGuestIsHeardAgainOnABridgeThatWasMadeAnew(t *testing.T) {
 	made := time.Now()
 	silent := c.heardFrom(hostA, 1).At.Sub(made)
 	t.Logf("heard %v after the bridge was there", silent)
-	if silent > time.Second {
-		t.Errorf("heard %v after the bridge was there; want a second at most", silent)
+	if limit := e2e.Limit(time.Second); silent > limit {
+		t.Errorf("heard %v after the bridge was there; want %v at most", silent, limit)
 	}
 	c.warns(hostA, "", true)
 }

@@ -20,8 +20,8 @@ type fakeCluster struct {
 // newFakeCluster starts a cluster whose guest prot1 prefers host-a. It does not wait for the guest.
 func newFakeCluster(t *testing.T, more ...func(*ClusterOptions)) *fakeCluster {
 	t.Helper()
-	o := ClusterOptions{QEMU: e2e.Program(t, e2e.FakeQEMU), Kernel: "/dev/null", Initrd: "/dev/null",
-		Hosts: []string{hostA, hostB, WitnessHost}, Timing: ShippedTiming(), Policy: "bumpless", MarginMs: 30,
+	o := ClusterOptions{QEMU: e2e.Program(e2e.FakeQEMU), Kernel: "/dev/null", Initrd: "/dev/null",
+		Hosts: []string{hostA, hostB, WitnessHost}, Timing: ShippedTiming(), Policy: "bumpless", MarginMs: 30, NoSampledValues: true,
 		Guests: []GuestOptions{FakeGuest(1, hostA)}}
 	c := startCluster(t, o, more...)
 	return &fakeCluster{c, t}
@@ -42,13 +42,17 @@ func (c *fakeCluster) heardFrom(host string, number int) Sighting {
 // ran twice and was never silent for long.
 func (c *fakeCluster) undisturbed(number int, from time.Time) {
 	c.t.Helper()
+	now := time.Now()
+	if _, err := c.Observer.Wait(FakeRef(number), e2e.Limit(time.Second), func(s Sighting) bool { return s.At.After(now) }); err != nil {
+		c.t.Errorf("guest %d no longer runs: %v", number, err)
+	}
 	seen := c.Observer.Between(FakeRef(number), from, time.Now())
 	boots := map[uint32]bool{}
 	for _, s := range seen {
 		boots[s.Report.BootID] = true
 	}
 	gap, at := seen.LargestGapUntil(time.Now(), time.Now())
-	if n := seen.CopiesMax(); n != 1 || len(boots) != 1 || gap > time.Second {
+	if n := seen.CopiesMax(); n != 1 || len(boots) != 1 || gap > e2e.Limit(time.Second) {
 		c.t.Errorf("guest %d: %d copies at one moment, %d boots, silent for %v from %v on; want one copy that runs on", number, n, len(boots), gap, at.Sub(from))
 	}
 }
@@ -62,7 +66,7 @@ func TestE2EWithTheShippedTimesADeadHostsGuestIsBackWithinTheBound(t *testing.T)
 	must(t, c.Bed.PowerCut(hostA))
 	took := c.heardFrom(hostB, 1).At.Sub(cut)
 	t.Logf("back after %v; waiting period %.1f s", took, st.FailoverDelayS)
-	if bound := time.Duration(st.FailoverDelayS*float64(time.Second)) + 5*time.Second; took > bound {
+	if bound := time.Duration(st.FailoverDelayS*float64(time.Second)) + e2e.Limit(5*time.Second); took > bound {
 		t.Errorf("the guest was back after %v; the bound is %v", took, bound)
 	}
 	if n := c.Observer.Between(FakeRef(1), cut.Add(-5*time.Second), time.Now()).CopiesMax(); n != 1 {

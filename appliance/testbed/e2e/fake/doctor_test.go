@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/doctor"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 )
 
 // findings of `bumpless doctor` on a host, as "SEVERITY text". What is fine is left out,
@@ -39,6 +40,7 @@ func (c *fakeCluster) findings(host string, mounts ...string) (list []string) {
 }
 
 func TestE2EDoctorFindsWhatIsWrongWithAHostAndNothingElse(t *testing.T) {
+	e2e.OnDisk(t) // the doctor reports a state folder on a tmpfs
 	initrd := ""
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		initrd = filepath.Join(o.Dir, "initrd")

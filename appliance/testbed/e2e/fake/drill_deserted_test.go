@@ -16,7 +16,7 @@ import (
 // Two people order a drill at the same moment, on two hosts: one of them takes place. Its conductor
 // dies when it has just switched another host off. Nobody is left who leads the site; the host is
 // switched on again all the same, and the drill has a record.
-func TestE2ELongADrillSurvivesItsConductor(t *testing.T) {
+func TestE2EADrillSurvivesItsConductor(t *testing.T) {
 	c := fencedCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(site string) string { // it has to run on a host that is left alone
 			return strings.ReplaceAll(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:")

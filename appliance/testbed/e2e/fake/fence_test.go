@@ -8,6 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 	"bumpless/ha/replicated"
 )
 
@@ -80,8 +81,8 @@ func TestE2EWithAFenceATakeoverBeginsWithinTwoSeconds(t *testing.T) {
 		back := c.heardFrom(partnerOf(host), 1).At
 		t.Logf("%s lost its power (leader: %v): the takeover began after %v, the guest was heard after %v; %s",
 			host, st.Leader == host, begun.Sub(cut).Round(time.Millisecond), back.Sub(cut).Round(time.Millisecond), proof)
-		if took := begun.Sub(cut); took > 2*time.Second || !strings.Contains(proof, string(replicated.FencedOff)) {
-			t.Errorf("the takeover began after %v by %s; want a fence's proof within 2 s", took, proof)
+		if took := begun.Sub(cut); took > e2e.Limit(2*time.Second) || !strings.Contains(proof, string(replicated.FencedOff)) {
+			t.Errorf("the takeover began after %v by %s; want a fence's proof within %v", took, proof, e2e.Limit(2*time.Second))
 		}
 		if n := c.Observer.Between(FakeRef(1), cut.Add(-time.Second), time.Now()).CopiesMax(); n != 1 {
 			t.Errorf("%d copies ran at the same moment", n)
@@ -118,7 +119,7 @@ func TestE2EAnIsolatedHostIsFencedAndComesBack(t *testing.T) {
 	}
 	back := c.heardFrom(hostB, 1).At
 	t.Logf("the guest was heard from %s after %v", hostB, back.Sub(from).Round(time.Millisecond))
-	if limit := 9 * time.Second; back.Sub(from) > limit {
+	if limit := e2e.Limit(9 * time.Second); back.Sub(from) > limit {
 		t.Errorf("the guest was back after %v; want %v at most", back.Sub(from), limit)
 	}
 	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {

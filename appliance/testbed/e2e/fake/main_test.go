@@ -1,16 +1,13 @@
 package fake
 
 import (
-	"os"
 	"testing"
 
-	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 )
 
 func TestMain(m *testing.M) {
-	testbed.Enter()
-	os.Exit(m.Run())
+	e2e.Suite{PerCPU: 3, Programs: []string{e2e.Bumpless, e2e.FakeQEMU}}.Main(m)
 }
 
 // Short names for the shared helpers.

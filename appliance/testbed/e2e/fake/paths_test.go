@@ -55,60 +55,76 @@ func (c *pathCluster) flap(host, lan string, out, in, total time.Duration) {
 	}
 }
 
-// While two hosts can still exchange requests in any way, no guest is stopped and none is
-// started anew. Each fault lasts longer than the waiting period.
-func TestE2ENoGuestIsStoppedWhileAnyPathIsLeft(t *testing.T) {
-	const lasts = 15 * time.Second
-	small := func(o *ClusterOptions) {
+// faultDuration is longer than the failover delay.
+const faultDuration = 15 * time.Second
+
+// noGuestStops checks that no guest is stopped or restarted by a fault that leaves some path between the hosts.
+func noGuestStops(t *testing.T, fault func(*pathCluster), options ...func(*ClusterOptions)) {
+	t.Helper()
+	c := newPathCluster(t, options...)
+	from := time.Now()
+	fault(c)
+	c.undisturbed(1, from)
+	c.undisturbed(2, from)
+	c.tellPaths()
+}
+
+func TestE2ENoGuestIsStoppedByNoPathBetweenTheLeaderAndAServer(t *testing.T) {
+	noGuestStops(t, func(c *pathCluster) {
+		c.part(c.leader, c.server, LANA)
+		c.part(c.leader, c.server, LANB)
+		time.Sleep(faultDuration)
+	})
+}
+
+func TestE2ENoGuestIsStoppedByCrossedCuts(t *testing.T) {
+	noGuestStops(t, func(c *pathCluster) {
+		c.part(c.leader, c.server, LANA)
+		c.part(c.server, c.third, LANB)
+		time.Sleep(faultDuration)
+	})
+}
+
+func TestE2ENoGuestIsStoppedByOneWayLinks(t *testing.T) {
+	noGuestStops(t, func(c *pathCluster) {
+		must(t, c.Bed.Deafen(c.leader, c.server, LANA))
+		must(t, c.Bed.Deafen(c.server, c.leader, LANB))
+		time.Sleep(faultDuration)
+	})
+}
+
+func TestE2ENoGuestIsStoppedBySmallFramesOnly(t *testing.T) {
+	noGuestStops(t, func(c *pathCluster) {
+		time.Sleep(faultDuration)
+	}, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error { // jumbo frames at the hosts, none in the LAN
 			_, err := c.Bed.Host(host).Exec(context.Background(), "ip", "link", "set", LANA, "mtu", "9000")
 			return err
 		}
-	}
-	for name, tt := range map[string]struct {
-		options []func(*ClusterOptions)
-		fault   func(c *pathCluster)
-	}{
-		"NoPathBetweenTheLeaderAndAServer": {fault: func(c *pathCluster) {
-			c.part(c.leader, c.server, LANA)
-			c.part(c.leader, c.server, LANB)
-			time.Sleep(lasts)
-		}},
-		"CrossedCuts": {fault: func(c *pathCluster) {
-			c.part(c.leader, c.server, LANA)
-			c.part(c.server, c.third, LANB)
-			time.Sleep(lasts)
-		}},
-		"OneWayLinks": {fault: func(c *pathCluster) {
-			must(c.t, c.Bed.Deafen(c.leader, c.server, LANA))
-			must(c.t, c.Bed.Deafen(c.server, c.leader, LANB))
-			time.Sleep(lasts)
-		}},
-		"SmallFramesOnly": {options: []func(*ClusterOptions){small}, fault: func(*pathCluster) { time.Sleep(lasts) }},
-		"AFlappingLAN": {fault: func(c *pathCluster) {
-			c.flap(c.server, LANA, 300*time.Millisecond, 500*time.Millisecond, lasts/2)
-			c.flap(c.leader, LANA, 2*time.Second, time.Second, lasts/2)
-		}},
-		"ALANThatLosesThirtyPercent": {fault: func(c *pathCluster) {
-			stop, err := c.Bed.Lossy(c.leader, LANA, 30)
-			must(c.t, err)
-			time.Sleep(lasts)
-			must(c.t, stop())
-		}},
-		"AControlAPIThatIsBlocked": {fault: func(c *pathCluster) {
-			c.block(c.leader)
-			time.Sleep(lasts)
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			c := newPathCluster(t, tt.options...)
-			from := time.Now()
-			tt.fault(c)
-			c.undisturbed(1, from)
-			c.undisturbed(2, from)
-			c.tellPaths()
-		})
-	}
+	})
+}
+
+func TestE2ENoGuestIsStoppedByAFlappingLAN(t *testing.T) {
+	noGuestStops(t, func(c *pathCluster) {
+		c.flap(c.server, LANA, 300*time.Millisecond, 500*time.Millisecond, faultDuration/2)
+		c.flap(c.leader, LANA, 2*time.Second, time.Second, faultDuration/2)
+	})
+}
+
+func TestE2ENoGuestIsStoppedByALANThatLosesThirtyPercent(t *testing.T) {
+	noGuestStops(t, func(c *pathCluster) {
+		stop, err := c.Bed.Lossy(c.leader, LANA, 30)
+		must(t, err)
+		time.Sleep(faultDuration)
+		must(t, stop())
+	})
+}
+
+func TestE2ENoGuestIsStoppedByABlockedControlAPI(t *testing.T) {
+	noGuestStops(t, func(c *pathCluster) {
+		c.block(c.leader)
+		time.Sleep(faultDuration)
+	})
 }
 
 // block lets no connection reach the host's control API.

@@ -9,13 +9,15 @@ import (
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/cgroup"
+	"bumpless/appliance/testbed/e2e"
 )
 
 // spareMemory is what a site that is short of memory has beyond what it cannot do without, in bytes.
 const spareMemory = 48 << 20
 
 // A host that is too busy to watch has no evidence: its guests, and those of the others, run on.
-func TestE2ENoGuestIsTouchedWhileAllCPUsAreBusyAndMemoryIsTight(t *testing.T) {
+func TestSpeedNoGuestIsTouchedWhileAllCPUsAreBusyAndMemoryIsTight(t *testing.T) {
+	e2e.OnDisk(t)
 	memory, err := cgroup.EnterMemoryGroup()
 	must(t, err)
 	t.Cleanup(func() { must(t, memory.Leave()) })

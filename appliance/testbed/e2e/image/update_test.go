@@ -17,7 +17,7 @@ import (
 	"bumpless/image/disk"
 )
 
-// images that `make boot-test` builds: the release, and later ones that tests can break.
+// images that `make test-long ONLY=image` builds: the release, and later ones that tests can break.
 var images = repo.Root() + "/out/image/"
 
 // patience with a machine that is emulated on a busy one: a start takes half a minute of a
@@ -28,7 +28,7 @@ func imageFile(t *testing.T, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(images + pattern)
 	if err != nil || len(found) != 1 {
-		t.Fatalf("%s%s: %d files, want 1: run `make boot-test`", images, pattern, len(found))
+		t.Fatalf("%s%s: %d files, want 1: run `make test-long ONLY=image`", images, pattern, len(found))
 	}
 	return found[0]
 }

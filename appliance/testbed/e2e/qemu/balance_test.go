@@ -2,7 +2,6 @@ package qemu
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -27,15 +26,12 @@ func busyGuests(n int) (list []GuestOptions) {
 const balanced = 40 * time.Second
 
 // Guests that keep their host busy are divided among the servers, by moves that nobody orders,
-// and then stay where they are. ONLY=relieve or spread does one of them.
+// and then stay where they are.
 func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 	for situation, c := range map[string]struct {
 		modes        string
 		guests, cpus int
 	}{"relieve": {"relieve: act, spread: off", 3, 1}, "spread": {"relieve: off, spread: act", 5, 2}} {
-		if only := os.Getenv("ONLY"); only != "" && only != situation {
-			continue
-		}
 		t.Run(situation, func(t *testing.T) {
 			site := startCluster(t, ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
 				Hosts: []string{hostA, hostB, WitnessHost}, Timing: DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs,

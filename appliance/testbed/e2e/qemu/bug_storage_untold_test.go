@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"bumpless/appliance/testbed/e2e"
 )
 
 // A qcow2 image comes with a snapshot of its own, as libvirt makes them, and a backing file.
@@ -59,7 +57,6 @@ func TestE2EAGuestWhoseDiskCannotBeCopiedIsTold(t *testing.T) {
 		must(t, err)
 		must(t, os.Symlink(path, filepath.Join(tools, name)))
 	}
-	e2e.Program(t, e2e.Bumpless) // it is built with the whole PATH
 	t.Setenv("PATH", tools)
 	l := newDiskLab(t, nil)
 	l.image(hostA, labDisk, 16, 16, 0x11)

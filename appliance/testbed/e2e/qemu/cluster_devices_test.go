@@ -26,7 +26,7 @@ tpm: true
 watchdog: reset
 `
 
-// The same system moves as a small guest and with all common devices, on one site: `make bench-devices`.
+// The same system moves as a small guest and with all common devices, on one site: `make bench ONLY=devices`.
 func TestE2ELongWhatDevicesCost(t *testing.T) {
 	c := newTestCluster(t)
 	dir := filepath.Join(c.Options().Dir, "disks") // the test bed's hosts see the same folders

@@ -15,7 +15,7 @@ import (
 )
 
 // newDiskCluster is a cluster whose guest has a local disk.
-func newDiskCluster(t *testing.T) *testCluster {
+func newDiskCluster(t *testing.T, more ...func(*ClusterOptions)) *testCluster {
 	t.Helper()
 	s := protection.Defaults()
 	s.DiskMiB = diskMiB
@@ -25,6 +25,9 @@ func newDiskCluster(t *testing.T) *testCluster {
 		func(o *ClusterOptions) {
 			must(t, os.Mkdir(filepath.Join(o.Dir, hostA), 0o700))
 			makeImage(t, filepath.Join(o.Dir, hostA, filepath.Base(LocalDisk(guest1))))
+			for _, f := range more {
+				f(o)
+			}
 		})
 	return &testCluster{Cluster: c, t: t, settings: s}
 }
@@ -74,6 +77,28 @@ func TestE2EAGuestTakesItsLocalDiskAlongAndIsNeverStartedWithoutIt(t *testing.T)
 		t.Error("the guest was not booted again; what was tested?")
 	}
 	t.Logf("back after %v with its disk", after.At.Sub(cut))
+}
+
+func TestE2EAReplicatedDiskKeepsAcknowledgedWritesInAFailover(t *testing.T) {
+	c := newDiskCluster(t, func(o *ClusterOptions) { o.Guests[0].Replicate = true })
+	_, err := c.Wait(3*time.Minute, "the replica to be in sync", func(s api.Status) bool {
+		return len(s.Guests) == 1 && s.Guests[0].Replica != nil && s.Guests[0].Replica.InSync
+	})
+	must(t, err)
+	from := time.Now()
+	c.diskVerified(hostA)
+	must(t, c.Bed.PowerCut(hostA))
+	before, _ := c.Observer.Last(c.settings.GocbRef)
+	// The first report counts the writes that the guest found on its disk.
+	after, err := c.Observer.Wait(c.settings.GocbRef, 3*time.Minute, func(s Sighting) bool {
+		return s.Source == hostB && (s.Report.DiskWritten > 0 || s.Report.DiskCorrupt > 0)
+	})
+	must(t, err)
+	if want := before.Report.DiskWritten; want == 0 || after.Report.DiskWritten < want {
+		t.Errorf("the replica has %d writes; want the %d that host-a acknowledged", after.Report.DiskWritten, want)
+	}
+	c.diskVerified(hostB)
+	c.since(from)
 }
 
 // A resized guest moves with the sizes that it was started with, and after its restart with the new ones.

@@ -1,6 +1,7 @@
 package qemu
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -47,18 +48,17 @@ const domain = `<domain type='kvm'>
 </domain>`
 
 // A qcow2 image with libvirt's XML becomes a guest by the README's commands. It boots by UEFI, moves,
-// and is seen and heard from each host. Its disks are on every server, or go along.
-func TestE2EAGuestOfLibvirtBootsFromItsDiskAndMoves(t *testing.T) {
-	t.Run("shared", func(t *testing.T) {
-		c := newTestCluster(t)
-		dir := filepath.Join(c.Options().Dir, "prot2") // the test bed's hosts see the same folders
-		must(t, os.Mkdir(dir, 0o700))
-		c.addedFromLibvirt(dir, dir, "--disks", "shared")
-	})
-	t.Run("local", func(t *testing.T) {
-		c := newTestCluster(t)
-		c.addedFromLibvirt(filepath.Join(c.Options().Dir, hostA), DiskDir)
-	})
+// and is seen and heard from each host. Its disks are copied with it.
+func TestE2EAGuestImportedFromLibvirtBootsAndMovesWithItsLocalDisks(t *testing.T) {
+	c := newEmptyCluster(t)
+	c.addedFromLibvirt(filepath.Join(c.Options().Dir, hostA), DiskDir)
+}
+
+func TestE2EAGuestImportedFromLibvirtBootsAndMovesOnSharedDisks(t *testing.T) {
+	c := newTestCluster(t)
+	dir := filepath.Join(c.Options().Dir, "prot2") // the test bed's hosts see the same folders
+	must(t, os.Mkdir(dir, 0o700))
+	c.addedFromLibvirt(dir, dir, "--disks", "shared")
 }
 
 // addedFromLibvirt adds the guest of a folder, which host-a sees at a path, and moves it.
@@ -71,8 +71,8 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	must(t, os.WriteFile(filepath.Join(folder, "prot2.xml"), []byte(strings.NewReplacer("DIR", path, "BRIDGE", BusBridge).Replace(domain)), 0o600))
 
 	began := time.Now()
-	c.typed(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", "1200"}, flags...)...)
-	first, err := c.Observer.Wait(s.GocbRef, 90*time.Second, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
+	c.typed(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", fmt.Sprint(testBudget.Milliseconds())}, flags...)...)
+	first, err := c.Observer.Wait(s.GocbRef, 3*time.Minute, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
 	must(t, err)
 	t.Logf("heard %.1f s after it was added", first.At.Sub(began).Seconds())
 	c.typed(hostA, "console", "prot2", "--no-follow")

@@ -15,15 +15,14 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/migrate/gatewayapi"
 )
 
-const (
-	// testBudget is four times the demo's: the machine that runs the tests is
-	// shared, and a process of it may not be scheduled for 170 ms.
-	testBudget = 1200 * time.Millisecond
-)
+// testBudget is the guests' downtime budget. With speed checks it is four times the demo's, since even an idle
+// machine may not schedule a process for 170 ms. Without them it is long enough for a busy machine.
+var testBudget = min(e2e.Limit(1200*time.Millisecond), 3*time.Second)
 
 // testCluster is a cluster whose guest prot1 runs on host-a and has verified
 // its memory.
@@ -40,14 +39,39 @@ func newTestCluster(t *testing.T) *testCluster {
 
 func newClusterWith(t *testing.T, budget time.Duration, timing Timing, more ...func(*ClusterOptions)) *testCluster {
 	t.Helper()
+	c := launchCluster(t, budget, timing, more...)
+	c.verified(hostA)
+	return c
+}
+
+// newEmptyCluster returns a cluster without guests in which all hosts vote.
+func newEmptyCluster(t *testing.T) *testCluster {
+	t.Helper()
+	c := launchCluster(t, testBudget, DefaultTiming(), func(o *ClusterOptions) { o.Guests = nil })
+	for _, host := range []string{hostA, hostB} {
+		c.ready(host)
+	}
+	return c
+}
+
+// ready waits until the server has a lease and all hosts vote.
+func (c *testCluster) ready(host string) {
+	c.t.Helper()
+	_, err := c.Wait(time.Minute, host+" to have a lease", func(s api.Status) bool {
+		return s.Host == host && s.Leader != "" && s.LeaseLeftS > 0 && e2e.Votes(s) == len(c.Options().Hosts)
+	})
+	must(c.t, err)
+}
+
+// launchCluster starts a cluster with the guest prot1, and does not wait for the guest.
+func launchCluster(t *testing.T, budget time.Duration, timing Timing, more ...func(*ClusterOptions)) *testCluster {
+	t.Helper()
 	s := protection.Defaults()
 	o := ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
 		Hosts: []string{hostA, hostB, WitnessHost}, Timing: timing, LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs,
 		Guests: []GuestOptions{{Name: guest1, MemoryMiB: 160, BudgetMs: int(budget.Milliseconds()), Preferred: hostA, Settings: s}}}
 	c := startCluster(t, o, more...)
-	tc := &testCluster{Cluster: c, t: t, settings: s}
-	tc.verified(hostA)
-	return tc
+	return &testCluster{Cluster: c, t: t, settings: s}
 }
 
 // verified waits until the guest, heard from that host, has found its whole
@@ -138,13 +162,13 @@ func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	gap, _ := c.since(from).LargestGap()
 	t.Logf("largest gap %v", gap)
 	blackout := gap - c.settings.GoosePeriod
-	if blackout > testBudget {
+	if blackout > e2e.Limit(testBudget) {
 		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
 	}
 	// What the destination measured of it, for the next move's budget.
 	heard := c.loggedResumeLatency(hostB)
 	t.Logf("its destination heard it %v after it ran", heard)
-	if slack := 20 * time.Millisecond; heard < time.Millisecond || heard > blackout+slack {
+	if slack := e2e.Limit(20 * time.Millisecond); (e2e.SpeedChecks && heard < time.Millisecond) || heard > blackout+slack {
 		t.Errorf("its destination heard it %v after it ran; the blackout was %v, stop included", heard, blackout)
 	}
 }
@@ -174,24 +198,25 @@ func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	stalled, err := c.BeforeStop(ctx, func() error {
-		time.AfterFunc(2*testBudget, func() { _, _ = c.Bed.Heal(hostB, LANA), c.Bed.Heal(hostB, LANB) })
-		if err := c.Bed.Stall(hostB, LANA); err != nil {
-			return err
-		}
-		return c.Bed.Stall(hostB, LANB)
+		return everyLink(hostB, c.Bed.Stall)
 	})
 	must(t, err)
-	last := c.move(hostB)
+	last := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
+		return api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB})
+	})
 	must(t, <-stalled)
+	must(t, everyLink(hostB, c.Bed.Heal))
 	if last.Outcome != "rolled-back" {
 		t.Fatalf("outcome = %q (%s); want rolled-back", last.Outcome, last.Reason)
 	}
 	c.verified(hostA)
 	gap, _ := c.since(from).LargestGap()
 	t.Logf("largest gap %v", gap)
-	if blackout := gap - c.settings.GoosePeriod; blackout > testBudget {
+	// The stop lasts nearly the whole budget, so a busy machine that delays the guest exceeds it.
+	if blackout := gap - c.settings.GoosePeriod; blackout > e2e.Limit(testBudget) {
 		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
 	}
+	c.ready(hostB)
 	if again := c.move(hostB); again.Outcome != "moved" {
 		t.Errorf("the next move ended %q (%s); want moved", again.Outcome, again.Reason)
 	}

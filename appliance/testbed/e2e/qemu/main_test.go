@@ -4,7 +4,6 @@ import (
 	"os"
 	"testing"
 
-	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/migrate/gateway"
 )
@@ -13,8 +12,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "gateway" {
 		os.Exit(gateway.Main(os.Args[2], os.Stdin, os.Stdout))
 	}
-	testbed.Enter()
-	os.Exit(m.Run())
+	e2e.Suite{PerCPU: 1, Programs: []string{e2e.Bumpless}}.Main(m)
 }
 
 // Short names for the shared helpers.

@@ -29,7 +29,7 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 	m := newMover(t, from, to)
 	heard, last := startGuest(t, from, to, GuestConfig("g1", 128, policyLoad))
 	rows := []string{"| | LAN, MB | whole move, s | not heard, ms | passes |", "|---|---|---|---|---|"}
-	for _, policy := range strings.Split(cmp.Or(os.Getenv("BUMPLESS_XEN_ONLY"), "xl,precopy,delayed,layered,ar,bumpless"), ",") {
+	for _, policy := range strings.Split(cmp.Or(os.Getenv("POLICIES"), "xl,precopy,delayed,layered,ar,bumpless"), ",") {
 		began, bytes, passes := time.Now(), lan.Bytes.Load(), "-" // xl does not tell them
 		if policy == "xl" {
 			m.byXL(from, to, "g1")

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,12 +11,12 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/testbed/protection"
 )
 
 func TestMain(m *testing.M) {
-	testbed.Enter()
-	os.Exit(m.Run())
+	e2e.Suite{PerCPU: 1, Programs: []string{e2e.Bumpless, e2e.FakeXL}}.Main(m)
 }
 
 const (
@@ -37,30 +36,19 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "xl") // short: a socket's path has 108 bytes
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	s := &site{T: t, binary: filepath.Join(dir, "bumpless")}
-	for to, from := range map[string]string{s.binary: "bumpless/appliance", filepath.Join(dir, "xl"): "bumpless/appliance/testbed/fake/xl"} {
-		if out, err := exec.Command("go", "build", "-o", to, from).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	s.Cluster, err = testbed.NewCluster(testbed.ClusterOptions{Dir: dir, Binary: s.binary, Kernel: "/dev/null", Initrd: "/dev/null", Hosts: []string{hostA, hostB, testbed.WitnessHost},
-		Timing: testbed.DefaultTiming(), Policy: "bumpless", MarginMs: 100, EditSite: underXen,
-		Guests: []testbed.GuestOptions{{Name: guest, MemoryMiB: 128, BudgetMs: budgetMs, Preferred: hostA, Settings: protection.Defaults()}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
+	t.Setenv("PATH", filepath.Dir(e2e.Program(e2e.FakeXL))+":"+os.Getenv("PATH"))
+	c := e2e.StartCluster(t, testbed.ClusterOptions{
+		Kernel:          "/dev/null",
+		Initrd:          "/dev/null",
+		Hosts:           []string{hostA, hostB, testbed.WitnessHost},
+		Timing:          testbed.DefaultTiming(),
+		Policy:          "bumpless",
+		MarginMs:        100,
+		EditSite:        underXen,
+		NoSampledValues: true,
+		Guests:          []testbed.GuestOptions{{Name: guest, MemoryMiB: 128, BudgetMs: budgetMs, Preferred: hostA, Settings: protection.Defaults()}},
 	})
-	return s
+	return &site{T: t, Cluster: c, binary: c.Options().Binary}
 }
 
 // underXen makes a site file of one for QEMU.

@@ -1,0 +1,262 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// tier is the make target that runs a part.
+type tier string
+
+const (
+	short tier = "test"
+	long  tier = "test-long"
+	bench tier = "bench"
+)
+
+// part is a group of tests, or a script, that ONLY can name.
+type part struct {
+	name     string
+	tier     tier
+	optional bool   // it runs only if ONLY names it
+	about    string // for `make help`
+	needs    string // make targets to build first
+
+	// script runs in the repository's root. Variables of the make command are in its environment.
+	script string
+
+	match   func(test) bool
+	timeout time.Duration // for the tests of one package
+	tags    string
+	flags   []string // of the test binaries
+	env     []string
+}
+
+// Parts that assign and owner treat specially.
+const (
+	speedPart     = "speed"      // also repeats the tests of `make test`
+	restPart      = "other"      // has the tests that no part matches
+	knownBugsPart = "known-bugs" // has the tests with the build tag knownbugs, and no others
+)
+
+const (
+	testbed     = "appliance/testbed/"
+	speedChecks = "BUMPLESS_SPEED_CHECKS=1" // see e2e.SpeedChecks
+)
+
+// mainPaths are the tests on real QEMU that `make test` runs. Each one boots a guest.
+var mainPaths = []string{
+	"TestE2EADrainedHostsGuestMovesWithinItsBudget",
+	"TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget",
+	"TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore",
+	"TestE2EAReplicatedDiskKeepsAcknowledgedWritesInAFailover",
+	"TestE2EAGuestImportedFromLibvirtBootsAndMovesWithItsLocalDisks",
+}
+
+func in(dir string) func(test) bool { return func(t test) bool { return t.dir == dir } }
+
+func named(names ...string) func(test) bool {
+	return func(t test) bool { return slices.Contains(names, t.name) }
+}
+
+// program returns a script that builds and runs a program of testbed/cmd. `go run` would not pass signals on.
+func program(name, flags string) string {
+	return "go build -o out/" + name + ".bin ./" + testbed + "cmd/" + name + "; exec out/" + name + ".bin " + flags
+}
+
+// parts are in the order in which they match tests, and in which they run.
+var parts = []part{
+	{
+		name:    "fake",
+		tier:    short,
+		about:   "whole sites with the fake QEMU",
+		needs:   "deps",
+		match:   func(t test) bool { return t.dir == testbed+"e2e/fake" && !strings.HasPrefix(t.name, "TestSpeed") },
+		timeout: 15 * time.Minute,
+	},
+	{
+		name:    "main-paths",
+		tier:    short,
+		about:   "boot, move, roll-back, drain, failover, replicated disk and import on real QEMU",
+		needs:   "guest",
+		match:   named(mainPaths...),
+		timeout: 15 * time.Minute,
+	},
+	{
+		name:    "fake-xen",
+		tier:    short,
+		about:   "a move, a roll-back and a failover with the fake xl",
+		needs:   "deps",
+		match:   named("TestE2EXenDaemonsMoveAndRestoreAGuest"),
+		timeout: 15 * time.Minute,
+	},
+	{
+		name:     "devices",
+		tier:     bench,
+		optional: true,
+		about:    "stop, blackout and memory of a guest with all common devices (3 min)",
+		needs:    "guest",
+		match:    named("TestE2ELongWhatDevicesCost"),
+		timeout:  20 * time.Minute,
+		env:      []string{speedChecks},
+	},
+	{
+		name:     "xen-policies",
+		tier:     bench,
+		optional: true,
+		about:    "each policy and `xl migrate` on emulated Xen hosts (15 min); POLICIES=xl,bumpless",
+		needs:    "deps",
+		match:    named("TestE2ELongXenPoliciesBesideXL"),
+		timeout:  time.Hour,
+	},
+	{
+		name:    speedPart,
+		tier:    long,
+		about:   "the tests of `make test` with exact time limits, and TestSpeed*; needs an idle machine",
+		needs:   "guest",
+		match:   func(t test) bool { return strings.HasPrefix(t.name, "TestSpeed") },
+		timeout: time.Hour,
+		env:     []string{speedChecks, "STARVED_S=60"},
+	},
+	{
+		name:    "qemu",
+		tier:    long,
+		about:   "all other tests on real QEMU, with exact time limits",
+		needs:   "other-qemu",
+		match:   in(testbed + "e2e/qemu"),
+		timeout: 90 * time.Minute,
+		env:     []string{speedChecks},
+	},
+	{
+		name:    "relay",
+		tier:    long,
+		about:   "migrations of libvirt and Proxmox through a pair of relays",
+		needs:   "guest",
+		match:   in(testbed + "cmd/bench-wan"),
+		timeout: 30 * time.Minute,
+	},
+	{
+		name:    "debian",
+		tier:    long,
+		about:   "guests have priority over other programs on an emulated Debian",
+		needs:   "debian-disk",
+		match:   in("appliance/host/cgroup"),
+		timeout: 30 * time.Minute,
+	},
+	{
+		name:    "ceph",
+		tier:    long,
+		about:   "a move and a failover with a disk in Ceph (installs 70 MB)",
+		needs:   "guest ceph-deps",
+		match:   in(testbed + "ceph"),
+		timeout: 10 * time.Minute,
+	},
+	{
+		name:    restPart,
+		tier:    long,
+		about:   "all tests of no other part: systemd, the fault harness, killed Xen gateways",
+		needs:   "guest",
+		timeout: 30 * time.Minute,
+		env:     []string{speedChecks},
+	},
+	{
+		name:    "xen",
+		tier:    long,
+		about:   "emulated Xen hosts (fetches 150 MB; 15 min)",
+		needs:   "deps",
+		match:   in(testbed + "e2e/xen"),
+		timeout: 40 * time.Minute,
+	},
+	{
+		name:    "image",
+		tier:    long,
+		about:   "the appliance image under emulation: set-up, updates, damage (17 to 27 min)",
+		needs:   "guest test-images",
+		match:   in(testbed + "e2e/image"),
+		timeout: time.Hour,
+		flags:   []string{"-test.parallel=2"},
+	},
+	{
+		name:     knownBugsPart,
+		tier:     long,
+		optional: true,
+		about:    "tests of open bugs, which are expected to fail",
+		needs:    "guest",
+		match:    func(test) bool { return true },
+		timeout:  time.Hour,
+		tags:     "knownbugs",
+	},
+	{
+		name:     "move-faults",
+		tier:     long,
+		optional: true,
+		about:    "COUNT=200 moves of a real guest, half of them with a fault; SEED, RESUME=1, FLAGS=-quick",
+		needs:    "guest build",
+		script:   program("move-faults", "-count ${COUNT:-200} -seed ${SEED:-1} -resume=${RESUME:-0} $FLAGS"),
+	},
+	{
+		name:     "site-faults",
+		tier:     long,
+		optional: true,
+		about:    "COUNT=100 faults of hosts, daemons, LANs and disks on one site; SEED, FLAGS=-real for real guests",
+		needs:    "guest build",
+		script: "go build -o out/fake-qemu ./" + testbed + "fake/qemu; " +
+			program("site-faults", "-count ${COUNT:-100} -seed ${SEED:-1} $FLAGS"),
+	},
+	{
+		name:     "disk-faults",
+		tier:     long,
+		optional: true,
+		about:    "COUNT=20 power cuts while a guest writes to a replicated disk",
+		needs:    "guest build",
+		script:   program("disk-faults", "-count ${COUNT:-20}"),
+	},
+	{
+		name:     "update-faults",
+		tier:     long,
+		optional: true,
+		about:    "COUNT=100 power cuts during an update, BOOTS=3 of them booted; SEED",
+		needs:    "test-images",
+		script: program("update-faults",
+			"-bundle out/image/next/bumpless-$VERSION.next.bundle -count ${COUNT:-100} -boots ${BOOTS:-3} -seed ${SEED:-1}"),
+	},
+	{
+		name:     "point-releases",
+		tier:     long,
+		optional: true,
+		about:    "moves between two point releases of QEMU, recorded for the release; ACCEL=kvm, MACHINES",
+		needs:    "guest",
+		script:   program("point-releases", "-release $VERSION -accel ${ACCEL:-kvm} -machines ${MACHINES:-pc-q35-10.0}"),
+	},
+	{
+		name:     "mutants",
+		tier:     long,
+		optional: true,
+		about:    "how many of SEEDS=20000 simulator seeds find each deliberate bug in ha/; CASES=REGEXP, FLAGS=-json",
+		script:   `exec go run ./ha/sim/mutants -only "$CASES" -seeds ${SEEDS:-20000} $FLAGS`,
+	},
+	{
+		name:   "quick",
+		tier:   bench,
+		about:  "a few loads, links and methods, Bumpless and QEMU's own (5 min): out/bench",
+		needs:  "guest build",
+		script: program("bench-migrate", `-out out/bench -quick -only "$CASES" -resume=${RESUME:-0} $FLAGS`),
+	},
+	{
+		name:     "migrate",
+		tier:     bench,
+		optional: true,
+		about:    "every load, link and method (hours); CASES=LOADS/LINKS/METHODS, RESUME=1",
+		needs:    "guest-userland build",
+		script:   program("bench-migrate", `-out out/bench -only "$CASES" -resume=${RESUME:-0} $FLAGS`),
+	},
+	{
+		name:     "wan",
+		tier:     bench,
+		optional: true,
+		about:    "QEMU's migration over long lines with and without relays (hours); CASES, COUNT=3, MINUTES, RESUME=1",
+		needs:    "guest build",
+		script:   program("bench-wan", `-out out/relay -only "$CASES" -count ${COUNT:-3} -limit ${MINUTES:-0}m -resume=${RESUME:-0}`),
+	},
+}

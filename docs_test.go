@@ -245,6 +245,14 @@ func TestOperatingHasEachEventKindAndCause(t *testing.T) {
 	same(t, "causes", column(rows(t, operating, "cause")), causes)
 }
 
+func TestOperatingHasEachRedundancyCode(t *testing.T) {
+	var real []string
+	for _, m := range regexp.MustCompile(`RedundancyCode = "([a-z-]+)"`).FindAllStringSubmatch(read(t, "appliance/api/redundancy.go"), -1) {
+		real = append(real, m[1])
+	}
+	same(t, "redundancy codes", column(rows(t, operating, "redundancy code")), real)
+}
+
 func TestOperatingHasEachAlarm(t *testing.T) {
 	var written []string
 	for _, row := range rows(t, operating, "alarm") {

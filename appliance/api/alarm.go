@@ -18,7 +18,7 @@ type Alarm struct {
 	Text string `json:"text"`
 }
 
-// Subject names what an alarm is about. Fields that do not apply are empty.
+// Subject names what an alarm or a RedundancyReason is about. Fields that do not apply are empty.
 type Subject struct {
 	Host  string `json:"host,omitempty"`
 	Guest string `json:"guest,omitempty"`

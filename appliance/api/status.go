@@ -33,6 +33,8 @@ type Status struct {
 	LeaseLeftS float64 `json:"lease_left_s"`
 	// Alarms are the conditions that need an operator, as the answering host knows them, the most pressing first.
 	Alarms []Alarm `json:"alarms"`
+	// Redundancy is what drills and updates require before they take a host away.
+	Redundancy Redundancy `json:"redundancy"`
 	// FailoverDelayS before a silent host's guests are started elsewhere.
 	FailoverDelayS float64      `json:"failover_delay_s"`
 	FailoverDelay  string       `json:"failover_delay"`

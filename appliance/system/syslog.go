@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -107,14 +108,24 @@ func (s *syslog) send(ctx context.Context, connected func()) error {
 // frame counts the octets of a message (RFC 5425, 4.3).
 func frame(message string) string { return fmt.Sprintf("%d %s", len(message), message) }
 
+// severities maps log levels to the severities of RFC 5424, 6.2.1.
+var severities = map[slog.Level]int{slog.LevelError: 3, slog.LevelWarn: 4, slog.LevelInfo: 6, slog.LevelDebug: 7}
+
+// lineLevel returns the level field of a line in slog's text format, or slog.LevelInfo if it has none.
+// The field is the first or follows the time, so the text of the message cannot change the result.
+func lineLevel(line string) slog.Level {
+	fields := strings.SplitN(line, " ", 3)
+	for level := range severities {
+		if slices.Contains(fields[:min(2, len(fields))], slog.LevelKey+"="+level.String()) {
+			return level
+		}
+	}
+	return slog.LevelInfo
+}
+
 // message of RFC 5424, 6: facility 3 (daemons), the severity of the line's level.
 func message(line, host string, now time.Time) string {
 	const facility = 3
-	severity := 6
-	for level, s := range map[string]int{"ERROR": 3, "WARN": 4, "DEBUG": 7} {
-		if strings.Contains(line, "level="+level+" ") {
-			severity = s
-		}
-	}
+	severity := severities[lineLevel(line)]
 	return fmt.Sprintf("<%d>1 %s %s bumpless - - - %s", facility*8+severity, now.UTC().Format("2006-01-02T15:04:05.000000Z07:00"), host, strings.TrimSpace(line))
 }

@@ -77,3 +77,16 @@ func TestAServerThatIsAwayHoldsNobodyUp(t *testing.T) {
 		t.Errorf("%d lines are counted as lost; want 3", n)
 	}
 }
+
+func TestTheTextOfALogLineDoesNotChangeItsLevel(t *testing.T) {
+	for line, want := range map[string]slog.Level{
+		`time=2026-03-01T14:05:00Z level=ERROR msg=x`:                            slog.LevelError,
+		`time=2026-03-01T14:05:00Z level=INFO msg=move reason="a level=ERROR b"`: slog.LevelInfo,
+		`level=WARN msg=x`: slog.LevelWarn,
+		`panic`:            slog.LevelInfo,
+	} {
+		if got := lineLevel(line); got != want {
+			t.Errorf("lineLevel(%q) = %v; want %v", line, got, want)
+		}
+	}
+}

@@ -152,3 +152,6 @@ func InUse(image *os.File) (bool, error) {
 	err := unix.FcntlFlock(image.Fd(), unix.F_OFD_GETLK, &lock)
 	return err == nil && lock.Type != unix.F_UNLCK, err
 }
+
+// ErrDiskInUse is wrapped by the error of a start that failed because another process has locked one of the disks.
+var ErrDiskInUse = errors.New("one of its disks is in use by another virtual machine or program")

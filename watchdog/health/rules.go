@@ -181,8 +181,16 @@ func (r Rule) amount(value float64) string {
 	return strings.TrimSpace(fmt.Sprintf("%.4g %s", value, unit))
 }
 
-// reached says that a value has crossed the threshold, such as "of 50 errors in 24 h or more".
+// reached describes a value that has crossed the threshold, such as "of 50 errors in 24 h or more".
 func (r Rule) reached(threshold float64) string {
+	if r.Below {
+		return r.limit(threshold)
+	}
+	return "of " + r.limit(threshold) + " or more"
+}
+
+// limit describes the threshold, such as "50 errors in 24 h" or "below 256 MiB".
+func (r Rule) limit(threshold float64) string {
 	text := r.amount(threshold)
 	if r.Window > 0 {
 		text += fmt.Sprintf(" in %g h", r.Window.Hours())
@@ -190,20 +198,20 @@ func (r Rule) reached(threshold float64) string {
 	if r.Below {
 		return "below " + text
 	}
-	return "of " + text + " or more"
+	return text
 }
 
 // Limits of both states, as the table in the documentation has them; "-" for none, "yes" for what
 // is or is not so.
 func (r Rule) Limits() (degraded, failing string) {
 	limit := func(threshold float64, after time.Duration) string {
-		text := strings.TrimPrefix(strings.TrimSuffix(r.reached(threshold), " or more"), "of ")
+		text := r.limit(threshold)
 		switch {
 		case threshold == 0 && after == 0:
 			return "-"
 		case threshold == 0:
 			text = "the device's own"
-		case text == "1" && r.Most == 0:
+		case threshold == 1 && r.Unit == "" && r.Window == 0 && !r.Below && r.Most == 0:
 			text = "yes"
 		}
 		if after > 0 {

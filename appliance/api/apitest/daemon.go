@@ -101,6 +101,9 @@ func (f *Daemon) Last() string {
 // Site is what Status answers.
 var Site = api.Status{
 	Site: "north", Host: "host-a", Leader: "host-b", Index: 41, LeaseLeftS: 2.5, Alarms: []api.Alarm{}, FailoverDelayS: 10.01, FailoverDelay: "waiting period 10.01s = lease 3s + ...",
+	Redundancy: api.Redundancy{Reasons: []api.RedundancyReason{
+		{Code: api.RedundancyOutOfService, Subject: api.Subject{Host: "host-b"}, Text: "host host-b is out of service (maintenance)"},
+	}},
 	Hosts: []api.HostStatus{
 		{Name: "host-a", Role: "server", Service: "in-service", Votes: true, LastContactS: new(0.02), MemoryMiB: 4096, FreeMemoryMiB: 2048},
 		{Name: "host-b", Role: "server", Service: "maintenance", Votes: true, LastContactS: new(0.25), MemoryMiB: 4096, FreeMemoryMiB: 4096},

@@ -24,11 +24,11 @@ func (m *machine) checkBus(context.Context) []Finding {
 // judgeBridge by package bridge's own rules.
 func judgeBridge(s bridge.State) (found []Finding) {
 	for _, p := range s.Problems() {
-		f := Finding{Severity: Warning, Summary: p.Summary, Impact: p.Impact, Remedy: p.Remedy}
+		f := Finding{Severity: Warning, Summary: p.Summary, Impact: p.Impact, Remedy: p.Remedy, topic: bridgeTopic(s.Name)}
 		switch {
 		case p.Severity >= bridge.Delays:
 			f.Severity = Critical
-		case p.Impact == s.Firewall.NotChecked:
+		case p.Severity == bridge.Notice:
 			f = notChecked("the firewall", errors.New(p.Impact), p.Remedy)
 		}
 		found = append(found, f)

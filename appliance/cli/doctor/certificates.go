@@ -27,7 +27,7 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 	found := judgeCertificate(m.self.Name, own, ca)
 	for _, file := range []string{files.Cert, files.CA} {
 		if state, text := pki.CheckValidity(time.Now(), file); state != pki.Valid {
-			found = append(found, Finding{Severity: Warning, Summary: text, Impact: "people's programs refuse it then; the hosts' daemons do not",
+			found = append(found, Finding{Severity: Warning, topic: certificateTopic, Summary: text, Impact: "people's programs refuse it then; the hosts' daemons do not",
 				Remedy: "look at the date (`timedatectl`), then make a new one where ca.key is"})
 		}
 	}

@@ -270,10 +270,17 @@ func TestBridgeIsJudgedByItsOwnRules(t *testing.T) {
 }
 
 func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
-	stp, drift := Finding{Check: "bus", Summary: "bridge br-bus speaks STP"}, Finding{Check: daemonCheck, Summary: "the daemon warns: site files differ"}
-	got := dropRepeated([]Finding{{Check: daemonCheck, Summary: "the daemon warns: bridge br-bus speaks STP: guests are not heard"}, stp, drift})
-	if want := []Finding{stp, drift}; !slices.Equal(got, want) {
-		t.Errorf("dropRepeated() = %+v; want %+v", got, want)
+	found := judgeStatus(config.Witness, api.Status{Leader: "a", Alarms: []api.Alarm{
+		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-bus"}, "repeated"),
+		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-other"}, "another bridge"),
+		api.NewAlarm(api.AlarmLeaseShort, api.Subject{}, "another topic"),
+	}})
+	for i := range found {
+		found[i].Check = daemonCheck
+	}
+	found = append(found, judgeBridge(bridge.State{Name: "br-bus"})...)
+	if got := dropRepeated(found); len(found) != 4 || !slices.Equal(got, found[1:]) {
+		t.Errorf("dropRepeated(%+v) = %+v; want all but the first", found, got)
 	}
 }
 

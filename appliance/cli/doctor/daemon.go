@@ -38,7 +38,7 @@ func judgeStatus(role string, s api.Status) (found []Finding) {
 	}
 	for _, a := range s.Alarms {
 		if a.ID != api.AlarmWatchdogWithheld {
-			found = append(found, Finding{Severity: Warning, Summary: "alarm " + string(a.ID) + " " + a.Subject.String() + ": " + a.Text})
+			found = append(found, Finding{Severity: Warning, topic: alarmTopic(a), Summary: "alarm " + string(a.ID) + " " + a.Subject.String() + ": " + a.Text})
 		}
 	}
 	return ifNone(found, fine("the daemon runs; %s leads", s.Leader))

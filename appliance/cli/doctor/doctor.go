@@ -14,10 +14,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/migrate/link"
 )
@@ -93,11 +93,27 @@ func forRole(role string, list []Finding) []Finding {
 	return list
 }
 
-// dropRepeated leaves out what the daemon says of something that a check has found itself.
+// dropRepeated removes the daemon's alarms about a topic on which another check has found a problem.
 func dropRepeated(list []Finding) []Finding {
 	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool {
-		return f.Check == daemonCheck && slices.ContainsFunc(list, func(g Finding) bool { return g.Check != daemonCheck && strings.Contains(f.Summary, g.Summary) })
+		return f.Check == daemonCheck && f.topic != "" &&
+			slices.ContainsFunc(list, func(g Finding) bool { return g.Check != daemonCheck && g.topic == f.topic })
 	})
+}
+
+const certificateTopic = "certificate"
+
+func bridgeTopic(name string) string { return "bridge " + name }
+
+// alarmTopic returns the topic of a, or "" if no check examines the same condition.
+func alarmTopic(a api.Alarm) string {
+	switch a.ID {
+	case api.AlarmBridgeSilences, api.AlarmBridgeDelays, api.AlarmBridgeLosesFrames:
+		return bridgeTopic(a.Subject.Component)
+	case api.AlarmCertificateEnds, api.AlarmCertificateEnded, api.AlarmClockOutside:
+		return certificateTopic
+	}
+	return ""
 }
 
 const daemonCheck = "daemon"

@@ -31,6 +31,9 @@ type Finding struct {
 	Summary  string   `json:"summary"`          // was found
 	Impact   string   `json:"impact,omitempty"` // that matters
 	Remedy   string   `json:"remedy,omitempty"` // to mend it, with a command where there is one
+
+	// topic is set if both a check and an alarm of the daemon can report the finding. See dropRepeated.
+	topic string
 }
 
 // Report of all checks.

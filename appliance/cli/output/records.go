@@ -44,7 +44,11 @@ func PrintRecord(s *Screen, r audit.Record) {
 			s.Printf("%-10s %s\n", name, text)
 		}
 	}
-	line("outcome", strings.TrimSuffix(r.Outcome+": "+r.OutcomeReason, ": "))
+	outcome := r.Outcome
+	if r.OutcomeReason != "" {
+		outcome += ": " + r.OutcomeReason
+	}
+	line("outcome", outcome)
 	line("by", strings.TrimSpace(r.RequestedBy.Name+" "+r.RequestedBy.Role))
 	if a := r.ApprovedBy; a != nil {
 		line("approved", a.Name+" "+a.Role)

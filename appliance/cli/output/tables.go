@@ -30,6 +30,11 @@ func PrintStatus(w io.Writer, s api.Status) {
 	if runsGuests(s) {
 		fmt.Fprintf(w, "lease: %.1f s left\n", s.LeaseLeftS)
 	}
+	if s.Redundancy.Redundant {
+		fmt.Fprintln(w, "redundancy: full")
+	} else {
+		fmt.Fprintf(w, "redundancy: REDUCED: %s\n", s.Redundancy.Missing())
+	}
 	for _, a := range s.Alarms {
 		since := time.UnixMilli(a.SinceMs).Format(time.DateTime)
 		fmt.Fprintf(w, "ALARM %s %s %s, since %s: %s\n", a.Priority, a.ID, a.Subject, since, a.Text)

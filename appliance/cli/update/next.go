@@ -4,7 +4,7 @@
 //
 //	in service --turn, drain--> empty --send, install--> installed --restart--> on trial --healthy--> good --resume--> in service
 //
-// It begins with a host only while every host answers and every guest runs, and it
+// It begins with a host only while the site is fully redundant (api.Redundancy), and it
 // stops at the first surprise. Each host keeps a note of the update that took it out of
 // service: one that a person took out stays there, and nothing is begun meanwhile.
 package update
@@ -13,7 +13,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"bumpless/appliance/api"
 )
@@ -30,10 +29,11 @@ type Host struct {
 
 // Site is what is known before each step.
 type Site struct {
-	Target string
-	Leader string
-	Hosts  []Host
-	Guests []api.Guest
+	Target     string
+	Leader     string
+	Hosts      []Host
+	Guests     []api.Guest
+	Redundancy api.Redundancy
 	// Stays is why guests of a host that is drained are still there.
 	Stays string
 }
@@ -96,8 +96,8 @@ func Next(s Site) Step {
 		}
 	}
 	i := slices.IndexFunc(hosts, func(h Host) bool { return h.Versions.Good != s.Target })
-	if why := s.unsettled(); why != "" {
-		return Step{Action: Wait, Reason: why}
+	if !s.Redundancy.Redundant {
+		return Step{Action: Wait, Reason: s.Redundancy.Missing()}
 	}
 	if i < 0 {
 		return Step{Action: Done}
@@ -151,7 +151,10 @@ func (s Site) goOn(h Host) Step {
 	case !h.Witness && h.Service == inService:
 		return Step{Action: Drain, Host: h.Name}
 	case !h.Witness && h.Service != maintenance:
-		return Step{Wait, h.Name, strings.TrimSuffix("its guests are moved away; "+s.Stays, "; ")}
+		if s.Stays != "" {
+			return Step{Wait, h.Name, "its guests are moved away; " + s.Stays}
+		}
+		return Step{Wait, h.Name, "its guests are moved away"}
 	}
 	if guest := s.guestAt(h.Name); guest != "" {
 		return Step{Wait, h.Name, fmt.Sprintf("guest %s may still run there", guest)}
@@ -167,24 +170,6 @@ func (s Site) guestAt(host string) string {
 	for _, g := range s.Guests {
 		if g.Owner == host || slices.Contains(g.MayRun, host) || g.Move != "" && g.MoveTo == host {
 			return g.Name
-		}
-	}
-	return ""
-}
-
-// unsettled says why no host may be taken away just now.
-func (s Site) unsettled() string {
-	if s.Leader == "" {
-		return "the site has no leader"
-	}
-	for _, g := range s.Guests {
-		switch {
-		case g.Move != "":
-			return "guest " + g.Name + " is being moved"
-		case g.Paused:
-			return "guest " + g.Name + " is paused"
-		case g.WantRunning && g.Owner == "":
-			return "guest " + g.Name + " runs nowhere"
 		}
 	}
 	return ""

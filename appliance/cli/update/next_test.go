@@ -18,7 +18,7 @@ type site struct {
 
 func newSite() *site {
 	old := api.Versions{Running: "1", Good: "1"}
-	return &site{Site: Site{Target: "2", Leader: "a", Hosts: []Host{
+	return &site{Site: Site{Target: "2", Leader: "a", Redundancy: api.Redundancy{Redundant: true}, Hosts: []Host{
 		{Name: "a", Service: inService, Versions: old}, {Name: "b", Service: inService, Versions: old}, {Name: "w", Witness: true, Versions: old}},
 		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}}}}}
 }
@@ -130,10 +130,11 @@ func TestAHostThatSomebodyTookOutStaysOut(t *testing.T) {
 
 func TestNoHostIsTakenAwayFromASiteThatIsNotWell(t *testing.T) {
 	for want, hurt := range map[string]func(*site){
-		"no leader":    func(s *site) { s.Leader = "" },
-		"runs nowhere": func(s *site) { s.Guests[0].Owner = "" },
-		"being moved":  func(s *site) { s.Guests[0].Move = "m" },
-		"is off":       func(s *site) { s.host("b").Problem = "it is off" },
+		"unknown": func(s *site) { s.Redundancy = api.Redundancy{} },
+		"LAN B is down": func(s *site) {
+			s.Redundancy = api.Redundancy{Reasons: []api.RedundancyReason{{Code: api.RedundancyLANDown, Text: "LAN B is down"}}}
+		},
+		"is off": func(s *site) { s.host("b").Problem = "it is off" },
 	} {
 		s := newSite()
 		hurt(s)

@@ -60,7 +60,7 @@ func (r *Run) Look(ctx context.Context) Site {
 		}
 		s.Hosts = append(s.Hosts, h)
 	}
-	s.Leader, s.Guests = newest.Leader, newest.Guests
+	s.Leader, s.Guests, s.Redundancy = newest.Leader, newest.Guests, newest.Redundancy
 	for i := range s.Hosts {
 		for _, h := range newest.Hosts {
 			if h.Name == s.Hosts[i].Name {

@@ -80,8 +80,9 @@ func (c at) Status(context.Context) (api.Status, error) {
 			if h.service == "draining" && c.owner != name {
 				h.service = maintenance
 			}
-			s.Hosts = append(s.Hosts, api.HostStatus{Name: name, Service: h.service})
+			s.Hosts = append(s.Hosts, api.HostStatus{Name: name, Service: h.service, Votes: true})
 		}
+		s.Redundancy = api.AssessRedundancy(s, 3*time.Second)
 		return s
 	})
 }

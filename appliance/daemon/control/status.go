@@ -37,7 +37,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		hosts[i].Votes = votes[hosts[i].Name]
 	}
 	b.refreshAlarms()
-	return api.Status{
+	s := api.Status{
 		Site:           b.Config.Current().Site.Site,
 		Host:           b.Self,
 		Leader:         leader,
@@ -51,7 +51,9 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		Hosts:          hosts,
 		Paths:          b.Cluster.Paths(),
 		Guests:         guests,
-	}, nil
+	}
+	s.Redundancy = api.AssessRedundancy(s, b.Timing.Lease)
+	return s, nil
 }
 
 // machineNotes of an appliance; on other hosts there is no such file.

@@ -6,6 +6,7 @@ package drill
 
 import (
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
 )
@@ -23,8 +24,8 @@ func TestRedundancyIsNotWholeWhenAGuestWouldNotComeBack(t *testing.T) {
 		}
 		s := api.Status{Host: "a", Leader: "a", Hosts: []api.HostStatus{server("a"), server("b"), {Name: "w", Role: "witness", Service: "in-service", Votes: true}},
 			Guests: []api.Guest{{Name: "gateway", WantRunning: true, Owner: "a", MayRun: []string{"a"}, MemoryMiB: 1024}}}
-		if spoil(&s); len(notWhole(s)) == 0 {
-			t.Errorf("%s: notWhole() = nothing; want a reason", name)
+		if spoil(&s); api.AssessRedundancy(s, 3*time.Second).Redundant {
+			t.Errorf("%s: AssessRedundancy() = redundant; want a reason", name)
 		}
 	}
 }

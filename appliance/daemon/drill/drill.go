@@ -95,7 +95,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell fu
 		return err
 	}
 	defer end()
-	if err := d.stillWhole(ctx); err != nil { // another drill may have ended just now
+	if err := d.requireRedundancy(ctx); err != nil { // another drill may have ended just now
 		return err
 	}
 	d.began = clock.Now()
@@ -139,7 +139,10 @@ func (d *drill) conduct(held context.Context, p plan) (outcome, why string) {
 		return "aborted", ErrLost.Error()
 	}
 	if err := p.restore(held, d); err != nil {
-		outcome, why = "aborted", strings.TrimPrefix(why+"; not restored: "+err.Error(), "; ")
+		if why != "" {
+			why += "; "
+		}
+		outcome, why = "aborted", why+"not restored: "+err.Error()
 		d.step("not restored: %v", err)
 	}
 	return outcome, why
@@ -163,7 +166,7 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	if d.order.Force && d.by.Role != api.Engineer {
 		return plan{}, refuse("permission-denied", "%s has the role %s: forcing a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
 	}
-	if err := d.stillWhole(ctx); err != nil {
+	if err := d.requireRedundancy(ctx); err != nil {
 		return plan{}, err
 	}
 	p, err := planOf(ctx, d)
@@ -173,26 +176,17 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	return p, d.allowed(ctx, p)
 }
 
-// stillWhole refuses a drill of a site that could not bear one more failure.
-func (d *drill) stillWhole(ctx context.Context) error {
-	missing, err := d.look(ctx)
-	if err == nil && len(missing) > 0 {
-		return refuse("not-redundant", "no drill while redundancy is not whole: %s", strings.Join(missing, "; "))
-	}
-	return err
-}
-
 // ComesBack is how long a host that has just returned may take to be heard over each LAN.
 const ComesBack = 4 * time.Second
 
-// look at the site, and say what is missing for longer than a moment.
-func (d *drill) look(ctx context.Context) (missing []string, err error) {
+// requireRedundancy updates d.status, and refuses the drill unless the site is fully redundant within ComesBack.
+func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 	for end := clock.Now() + ComesBack; ; {
-		if d.status, err = d.Status(ctx); err != nil {
-			return nil, err
+		if d.status, err = d.Status(ctx); err != nil || d.status.Redundancy.Redundant {
+			return err
 		}
-		if missing = notWhole(d.status); len(missing) == 0 || clock.Now() > end || !clock.Pause(ctx, lookEvery) {
-			return missing, nil
+		if clock.Now() > end || !clock.Pause(ctx, lookEvery) {
+			return refuse("not-redundant", "no drill while the site is not fully redundant: %s", d.status.Redundancy.Missing())
 		}
 	}
 }

@@ -47,7 +47,11 @@ func newFakeSite() *fakeSite {
 // site is what a drill sees of it.
 type site struct{ *fakeSite }
 
-func (s site) Status(context.Context) (api.Status, error) { return s.fakeSite.Status, nil }
+func (s site) Status(context.Context) (api.Status, error) {
+	status := s.fakeSite.Status
+	status.Redundancy = api.AssessRedundancy(status, 3*time.Second)
+	return status, nil
+}
 func (s site) Hold(ctx context.Context, _ api.Caller, _ api.DrillRequest) (context.Context, func(), error) {
 	return ctx, func() {}, s.busy
 }

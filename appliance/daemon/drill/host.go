@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -152,7 +151,7 @@ func (d *drill) taken(ctx context.Context, host string) error {
 
 // whole waits until the host takes part again, and moves its guests back.
 func (d *drill) whole(ctx context.Context, host string) error {
-	if err := d.await(ctx, returnWait, func(s api.Status) string { return strings.Join(notWhole(s), "; ") }); err != nil {
+	if err := d.await(ctx, returnWait, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
 		return err
 	}
 	d.step("host %s takes part again", host)

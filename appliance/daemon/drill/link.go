@@ -40,12 +40,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 					return err
 				}
 			}
-			if err := d.await(ctx, time.Minute, func(s api.Status) string {
-				for _, missing := range notWhole(s) {
-					return missing
-				}
-				return ""
-			}); err != nil {
+			if err := d.await(ctx, time.Minute, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
 				return err
 			}
 			d.step("%s of host %s is up again", lan, host)

@@ -3,7 +3,6 @@ package drill
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -70,9 +69,9 @@ func (d *drill) putBack(ctx context.Context, l Orphaned) error {
 	}
 	// The lost conductor itself may be missing for longer.
 	err := d.await(ctx, returnWait, func(s api.Status) string {
-		for _, missing := range notWhole(s) {
-			if strings.Contains(missing, "host "+l.Target) {
-				return missing
+		for _, reason := range s.Redundancy.Reasons {
+			if reason.Subject.Host == l.Target {
+				return reason.Text
 			}
 		}
 		return ""

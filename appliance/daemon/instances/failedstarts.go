@@ -1,8 +1,11 @@
 package instances
 
 import (
+	"errors"
 	"strings"
 	"sync"
+
+	"bumpless/appliance/vm"
 )
 
 // failedStarts are guests whose last start on this host has failed, by name.
@@ -26,7 +29,7 @@ func (f *failedStarts) set(guest string, epoch uint64, err error) {
 	if f.last == nil {
 		f.last = map[string]failedStart{}
 	}
-	f.last[guest] = failedStart{epoch, reasonOf(strings.TrimPrefix(err.Error(), "start guest "+guest+": "))}
+	f.last[guest] = failedStart{epoch, reasonOf(err)}
 }
 
 // StartError says why this host could not start the guest's copy of that epoch; "" where it has
@@ -45,11 +48,11 @@ const longestReason = 300
 
 // reasonOf a failed start, in one line. QEMU begins with the whole argument that it could not
 // follow, and says why at the end.
-func reasonOf(text string) string {
-	if strings.Contains(text, `Failed to get "write" lock`) || strings.Contains(text, `Failed to get shared "write" lock`) {
-		return "one of its disks is in use by another virtual machine or program: shut that down (`virsh list` shows those of libvirt)"
+func reasonOf(err error) string {
+	if errors.Is(err, vm.ErrDiskInUse) {
+		return vm.ErrDiskInUse.Error() + ": shut that down (`virsh list` shows those of libvirt)"
 	}
-	text = strings.Join(strings.Fields(text), " ")
+	text := strings.Join(strings.Fields(err.Error()), " ")
 	if len(text) > longestReason {
 		text = "... " + strings.ToValidUTF8(text[len(text)-longestReason:], "")
 	}

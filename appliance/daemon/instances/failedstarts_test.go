@@ -2,24 +2,27 @@ package instances
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
+
+	"bumpless/appliance/vm"
 )
 
 func TestWhyAGuestDoesNotStartIsKnownUntilItIsTriedAgain(t *testing.T) {
 	h := &Host{}
-	h.failed.set("scada", 4, errors.New("start guest scada: QEMU ended: exit status 1: qemu-system-x86_64: -blockdev {...}: Failed to get \"write\" lock\nIs another process using the image [/srv/scada.qcow2]?"))
-	if got := h.DoesNotStart("scada", 4); !strings.Contains(got, "in use by another virtual machine") {
+	h.failed.set("scada", 4, fmt.Errorf("%w: QEMU ended", vm.ErrDiskInUse))
+	if got := h.DoesNotStart("scada", 4); !strings.Contains(got, "virsh list") {
 		t.Errorf("DoesNotStart() of a locked disk = %q; want that it is in use", got)
 	}
 	if got := h.DoesNotStart("scada", 5); got != "" {
 		t.Errorf("DoesNotStart() of a copy that is being started = %q; want nothing", got)
 	}
-	h.failed.set("scada", 5, errors.New("start guest scada: -device "+strings.Repeat("x", 1000)+":\n  no such bridge"))
+	h.failed.set("scada", 5, errors.New("-device "+strings.Repeat("x", 1000)+":\n  no such bridge"))
 	if got := h.DoesNotStart("scada", 5); len(got) > longestReason+4 || !strings.HasSuffix(got, ": no such bridge") {
 		t.Errorf("DoesNotStart() = %q; want the end of what QEMU says, in one line", got)
 	}
-	h.failed.set("scada", 5, errors.New("start guest scada: no such disk"))
+	h.failed.set("scada", 5, errors.New("no such disk"))
 	if got := h.DoesNotStart("scada", 5); got != "no such disk" {
 		t.Errorf("DoesNotStart() = %q; want the reason alone", got)
 	}

@@ -2,6 +2,7 @@ package instances
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -66,7 +67,7 @@ func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, setting
 	}
 	for _, c := range copies {
 		if c.Guest == guest {
-			return fmt.Errorf("start guest %s: process %d of epoch %d still exists here", guest, c.PID, c.Epoch)
+			return fmt.Errorf("process %d of epoch %d still exists here", c.PID, c.Epoch)
 		}
 	}
 	if said, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only what dead copies left
@@ -75,16 +76,16 @@ func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, setting
 		h.Log.Info("the last copy's QEMU had said", "guest", guest, "text", said)
 	}
 	if err := h.MayStart(ctx); err != nil {
-		return fmt.Errorf("start guest %s: %w", guest, err)
+		return err
 	}
 	if err := h.ReleaseDisks(guest); err != nil {
-		return fmt.Errorf("start guest %s: %w", guest, err)
+		return err
 	}
 	if !incoming {
 		h.growDisks(ctx, guest)
 	}
 	if clock.Now() > notAfter {
-		return fmt.Errorf("start guest %s: the lease ran out while it was prepared", guest)
+		return errors.New("the lease ran out while it was prepared")
 	}
 	if !incoming {
 		if err := h.restoreVariables(guest); err != nil {

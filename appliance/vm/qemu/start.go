@@ -24,14 +24,14 @@ import (
 func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming bool) error {
 	spec, ok := r.Spec(guest)
 	if !ok {
-		return fmt.Errorf("start guest %s: neither this host's site file nor the site's log has it", guest)
+		return errors.New("neither this host's site file nor the site's log has it")
 	}
 	dir := r.Dir(guest, epoch)
 	cmd, err := r.launch(r.withVhostOfHost(spec), dir, incoming)
 	if err != nil {
 		firmware.EndTPM(filepath.Join(dir, tpmSocket))
 		_ = os.RemoveAll(dir) // nothing else was started
-		return fmt.Errorf("start guest %s: %w", guest, err)
+		return err
 	}
 	gone := make(chan error, 1)
 	go func() { gone <- cmd.Wait() }()
@@ -43,7 +43,7 @@ func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming
 		if !errors.Is(err, errGone) {
 			<-gone
 		}
-		return fmt.Errorf("start guest %s: %w%s", guest, err, said(dir))
+		return startError(err, said(dir))
 	}
 	return nil
 }
@@ -91,6 +91,14 @@ func said(dir string) string {
 		return ""
 	}
 	return ": " + text[max(0, len(text)-500):]
+}
+
+// startError adds QEMU's output to err. It wraps vm.ErrDiskInUse if QEMU could not lock an image.
+func startError(err error, output string) error {
+	if strings.Contains(output, `Failed to get "write" lock`) || strings.Contains(output, `Failed to get shared "write" lock`) {
+		return fmt.Errorf("%w: %w%s", vm.ErrDiskInUse, err, output)
+	}
+	return fmt.Errorf("%w%s", err, output)
 }
 
 // launch prepares what the copy needs, and starts its process.

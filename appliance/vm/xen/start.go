@@ -22,7 +22,7 @@ const cleanWait = 30 * time.Second
 func (r *Runner) Start(ctx context.Context, name string, epoch uint64, incoming bool) error {
 	spec, ok := r.Spec(name)
 	if !ok {
-		return fmt.Errorf("start guest %s: neither this host's site file nor the site's log has it", name)
+		return errors.New("neither this host's site file nor the site's log has it")
 	}
 	if incoming {
 		if err := r.await(name, epoch); err != nil {
@@ -32,10 +32,10 @@ func (r *Runner) Start(ctx context.Context, name string, epoch uint64, incoming 
 	}
 	config, err := configuration(spec, domainName(name, epoch), r.ports(spec, epoch))
 	if err != nil {
-		return fmt.Errorf("start guest %s: %w", name, err)
+		return err
 	}
 	if err := r.start(ctx, r.Dir(name, epoch), domainName(name, epoch), config); err != nil {
-		return fmt.Errorf("start guest %s: %w", name, err)
+		return err
 	}
 	return nil
 }

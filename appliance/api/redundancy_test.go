@@ -1,0 +1,68 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAssessRedundancy(t *testing.T) {
+	const lease = 3 * time.Second
+	fresh, old := new(0.5), new(10.0)
+	for _, tt := range []struct {
+		name   string
+		lease  time.Duration
+		change func(*Status)
+		want   string
+	}{
+		{"healthy", lease, func(*Status) {}, ""},
+		{"no leader", lease, func(s *Status) { s.Leader = "" }, "no-leader "},
+		{"drained", lease, func(s *Status) { s.Hosts[1].Service = "maintenance" }, "host-out-of-service b"},
+		{"asleep", lease, func(s *Status) { s.Hosts[1] = HostStatus{Name: "b", Role: "server", Service: "asleep"} }, ""},
+		{"removed", lease, func(s *Status) { s.Hosts[2].Service, s.Paths[1].Paths = "removed", nil }, ""},
+		{"no vote", lease, func(s *Status) { s.Hosts[2].Votes = false }, "host-without-vote w"},
+		{"old lease", lease, func(s *Status) { s.Hosts[1].LastContactS = old }, "host-unreachable b"},
+		{"old lease of a minute", time.Minute, func(s *Status) { s.Hosts[1].LastContactS = old }, ""},
+		{"unknown lease", lease, func(s *Status) { s.Hosts[1].LastContactS = nil }, "host-unreachable b"},
+		{"witness off", lease, func(s *Status) { s.Paths[1].Paths[0].LastContactS = old }, "host-unreachable w"},
+		{"witness never seen", lease, func(s *Status) { s.Paths[1].Paths[0].LastContactS = nil }, "host-unreachable w"},
+		{"LAN B down", lease, func(s *Status) { s.Paths[0].Paths[1].LastContactS = old }, "lan-down b/lan-b"},
+		{"not on LAN B", lease, func(s *Status) { s.Paths[0].Paths[1].LastContactS = nil }, ""},
+		{"moving", lease, func(s *Status) { s.Guests[0].Move = "g-2" }, "guest-moving g"},
+		{"paused", lease, func(s *Status) { s.Guests[0].Paused = true }, "guest-paused g"},
+		{"no owner", lease, func(s *Status) { s.Guests[0].Owner = "" }, "guest-unplaced g"},
+		{"two hosts", lease, func(s *Status) { s.Guests[0].MayRun = []string{"a", "b"} }, "guest-unplaced g"},
+		{"stopped", lease, func(s *Status) { s.Guests[0] = Guest{Name: "g"} }, ""},
+	} {
+		s := Status{
+			Host:   "a",
+			Leader: "a",
+			Hosts: []HostStatus{
+				{Name: "a", Role: "server", Service: "in-service", Votes: true, LastContactS: fresh},
+				{Name: "b", Role: "server", Service: "in-service", Votes: true, LastContactS: fresh},
+				{Name: "w", Role: "witness", Service: "in-service", Votes: true},
+			},
+			Paths: []HostPaths{
+				{Host: "b", Paths: []PathStatus{{LastContactS: fresh}, {LastContactS: fresh}}},
+				{Host: "w", Paths: []PathStatus{{LastContactS: fresh}}},
+			},
+			Guests: []Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}}},
+		}
+		tt.change(&s)
+		r := AssessRedundancy(s, tt.lease)
+		var reasons []string
+		for _, reason := range r.Reasons {
+			reasons = append(reasons, fmt.Sprint(reason.Code, " ", reason.Subject))
+		}
+		if got := strings.Join(reasons, ", "); got != tt.want || r.Redundant != (got == "") || r.Redundant != (r.Missing() == "") {
+			t.Errorf("%s: AssessRedundancy() = %+v; want the reasons %q", tt.name, r, tt.want)
+		}
+	}
+}
+
+func TestUnknownRedundancyIsMissing(t *testing.T) {
+	if got := (Redundancy{}).Missing(); got == "" {
+		t.Error(`Redundancy{}.Missing() = ""; want a reason`)
+	}
+}

@@ -2,6 +2,58 @@ package api
 
 import "bumpless/appliance/config"
 
+// Requests for the site's configuration. Changing it needs the role ENGINEER, because it names users, and
+// programs that the hosts run as root.
+var (
+	GetConfig = endpoint[Nothing, Config](Route{
+		Name: "config/show", Effect: EffectRead, Roles: everyone, LargeResponse: true,
+		Summary: "show the site's configuration",
+	})
+	ApplyConfig = endpoint[ApplyConfigRequest, ConfigResult](Route{
+		Name: "config/apply", Effect: EffectConfigure, Roles: engineers,
+		Summary: "replace the site's configuration",
+	})
+	RollbackConfig = endpoint[RollbackConfigRequest, ConfigResult](Route{
+		Name: "config/rollback", Effect: EffectConfigure, Roles: engineers,
+		Summary: "restore an earlier revision of the configuration",
+	})
+)
+
+// Config is the site's configuration.
+type Config struct {
+	// Revision is 0 if the host has only its initial configuration.
+	Revision int `json:"revision"`
+	// Text is a site file. Password hashes are redacted unless the caller is an ENGINEER or a host.
+	Text string `json:"text"`
+}
+
+// ConfigOptions are the options of every change of the whole configuration.
+type ConfigOptions struct {
+	// Base is the revision that the user has compared the change with. The request is refused if
+	// another one is in force. 0 accepts any revision.
+	Base int `json:"base,omitempty"`
+	// Prune allows the change to remove guests.
+	Prune bool `json:"prune,omitempty"`
+	// Comment is stored in the history.
+	Comment string `json:"comment,omitempty"`
+	DryRun  bool   `json:"dry_run,omitempty"`
+}
+
+// ApplyConfigRequest replaces the configuration.
+type ApplyConfigRequest struct {
+	// Text is a site file without references to SCL files. File names it in errors.
+	Text string `json:"text"`
+	File string `json:"file,omitempty"`
+	ConfigOptions
+}
+
+// RollbackConfigRequest commits the content of an earlier revision as a new one.
+type RollbackConfigRequest struct {
+	// Revision to restore; 0 is the one before the newest.
+	Revision int `json:"revision,omitempty"`
+	ConfigOptions
+}
+
 // ConfigResult describes a change of the configuration.
 type ConfigResult struct {
 	// Revision is in force after the request. After a dry run, it is the revision that Changes refer to.

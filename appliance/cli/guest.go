@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm/importer"
 )
 
@@ -61,10 +63,11 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			found, err := f.read(t, file)
+			found, err := f.read(file, func() (config.Site, error) { return v.currentSite(c.Context()) })
 			if err != nil {
 				return err
 			}
+			dir := filepath.Dir(args[0])
 			for _, one := range found {
 				if err := v.printNotes(one.Notes); err != nil {
 					return err
@@ -72,6 +75,9 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 				r := api.GuestRequest{Change: api.AddGuest, Definition: one.YAML, File: file.name, Off: off, DryRun: o.DryRun}
 				if importer.IsForeign(file.name, file.text) {
 					r.File = "definition made of " + file.name // its lines are not the file's
+				}
+				if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
+					return err
 				}
 				if err := v.makeDisks(c.Context(), r); err != nil {
 					return err
@@ -123,26 +129,26 @@ func readFile(t *target, path string) (file, error) {
 		if path != "-" {
 			opened, err := os.Open(path)
 			if err != nil {
-				return f, commands.Misuse("guest: %v", err)
+				return f, commands.Misuse("%v", err)
 			}
 			defer opened.Close()
 			in = opened
 		}
 		var err error
 		if f.text, err = io.ReadAll(io.LimitReader(in, maxDefinition+1)); err == nil && len(f.text) > maxDefinition {
-			err = commands.Misuse("guest: %s has more than %d bytes", path, maxDefinition)
+			err = commands.Misuse("%s has more than %d bytes", path, maxDefinition)
 		}
 		return f, err
 	})
 }
 
 // read a definition as it stands, or make it out of another program's file.
-func (f importFlags) read(t *target, from file) ([]importer.Text, error) {
+func (f importFlags) read(from file, loadSite func() (config.Site, error)) ([]importer.Text, error) {
 	if !importer.IsForeign(from.name, from.text) {
 		text, err := f.complete(from)
 		return []importer.Text{{YAML: text}}, err
 	}
-	site, err := t.load()
+	site, err := loadSite()
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +189,7 @@ func (v *verbs) importGuestCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list, err := f.read(t, file)
+			list, err := f.read(file, t.load)
 			if err != nil {
 				return err
 			}
@@ -284,9 +290,9 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text, path := "", ""
+			text, path, dir := "", "", "."
 			if len(args) > 1 {
-				path = args[1]
+				path, dir = args[1], filepath.Dir(args[1])
 				b, err := os.ReadFile(path)
 				if err != nil {
 					return commands.Misuse("guest edit: %v", err)
@@ -299,6 +305,9 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 				return v.Answer("guest", "accepted", api.Accepted{Text: "nothing was changed"}, func() { v.Screen.Printf("nothing was changed\n") })
 			}
 			r := api.GuestRequest{Change: api.EditGuest, Guest: was.Guest, Definition: text, File: path, PrevIndex: was.Index, DryRun: o.DryRun}
+			if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
+				return err
+			}
 			if err := v.orderGuest(c.Context(), o, r); err != nil {
 				return err
 			}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -56,6 +57,9 @@ func (p Program) Main(ctx context.Context, args []string) int {
 	root := v.Root("moves virtual machines between a substation's servers within a hard downtime budget", p.commands(v, t)...)
 	if c, _, err := root.Find([]string{"drill"}); err == nil {
 		c.AddCommand(v.verifyCommand(t)) // a serial console reads no files
+	}
+	if c, _, err := root.Find([]string{"config"}); err == nil {
+		c.AddCommand(v.applyConfigCommand(t), v.editConfigCommand())
 	}
 	errs := screenOn(p.Err)
 	if err := t.addFlags(root); err != nil {
@@ -141,7 +145,7 @@ func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if site, err = expandSCD(site, t.source()); err != nil {
+			if site, err = expandSCD(site, filepath.Dir(t.sitePath())); err != nil {
 				return err
 			}
 			period, err := p.FailoverDelay(site)

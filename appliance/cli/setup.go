@@ -10,7 +10,6 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
-	"bumpless/appliance/stationbus"
 )
 
 func (p Program) setupCommand(v *verbs, t *target) *cobra.Command {
@@ -28,7 +27,7 @@ cluster. After that, FILE is not read again: use ` + "`bumpless config edit` or 
 			}
 			site, err := terminal.Interruptible(t.ctx, func() (config.Site, error) { return config.Load(args[0]) })
 			if err == nil {
-				site, err = expandSCD(site, args[0])
+				site, err = expandSCD(site, filepath.Dir(args[0]))
 			}
 			if err != nil {
 				return err
@@ -50,16 +49,4 @@ cluster. After that, FILE is not read again: use ` + "`bumpless config edit` or 
 	}
 	c.Flags().BoolVar(&force, "force", false, "replace the configuration that this host has saved; the cluster's replaces it again")
 	return c
-}
-
-// expandSCD reads the SCL files that the site's guests refer to. path names the site file.
-func expandSCD(site config.Site, path string) (config.Site, error) {
-	for _, g := range site.Guests {
-		expanded, err := stationbus.ExpandSCD(g, filepath.Dir(path))
-		if err != nil {
-			return site, err
-		}
-		site = site.WithGuest(expanded)
-	}
-	return site, nil
 }

@@ -2,11 +2,28 @@ package daemon
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"time"
 
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 )
 
-func fetchConfig(ctx context.Context, local config.Local, peer config.Peer) (config.Site, error) {
-	return config.Site{}, errors.New("x")
+// fetchTimeout bounds one request for the configuration. A peer without a leader takes 2 s to answer.
+const fetchTimeout = 10 * time.Second
+
+// fetchConfig asks a peer for the configuration, with the certificate of host self.
+func fetchConfig(ctx context.Context, local config.Local, self string, peer config.Peer) (config.Site, error) {
+	tls, err := certificatesOf(config.Site{}.On(local), self).files.Load()
+	if err != nil {
+		return config.Site{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	c, err := api.GetConfig.Call(ctx, rpc.NewClient(peer.Name, peer.Addresses, peer.APIPort, tls), api.Nothing{})
+	if err != nil {
+		return config.Site{}, fmt.Errorf("ask host %s: %w", peer.Name, err)
+	}
+	return config.Parse("from host "+peer.Name, []byte(c.Text))
 }

@@ -86,6 +86,17 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 		}, m.log)
 		return
 	}
+	// The console starts again, with a new login, when its users or its settings change.
+	first := true
+	followSite(ctx, belongs, []siteSetting{{
+		value: func(s config.Site, h config.Host) any { return []any{s.Users, h.Console} },
+		apply: func(context.Context, config.Site, config.Host) {
+			if !first {
+				stop()
+			}
+			first = false
+		},
+	}})
 	open := func(who config.User) console.Appliance { return m.warned(m.siteConsole(site, host, who, p)) }
 	console.ServeAppliance(ctx, p.device, host.Console.Baud, console.NewLogin(config.NewLive(site), host.Name, m.log), open, m.log)
 }
@@ -101,7 +112,8 @@ func (m *machine) siteConsole(site config.Site, host config.Host, who config.Use
 		return a
 	}
 	a.Commands = append(m.setupCommands(p, caller.Name), console.Command{Use: "replace HOST CODE", Short: "set up a new machine in the place of a lost host; its console shows the code",
-		Run: m.replaceHost(site, a.Backend, caller)})
+		Run: m.replaceHost(a.Backend, caller)},
+		console.Command{Use: "apply-config", Short: "paste a site file to replace the cluster's configuration", Text: true, Run: applyConfig(a.Backend)})
 	return a
 }
 

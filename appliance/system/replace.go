@@ -32,10 +32,14 @@ type replacement struct {
 
 // replaceHost gives a lost host's place to the new machine that has the code. Nothing is sent, and
 // nothing changes in the site, before that machine is found and the site agrees.
-func (m *machine) replaceHost(site config.Site, backend api.Conn, by api.Caller) func(io.Writer, []string) error {
+func (m *machine) replaceHost(backend api.Conn, by api.Caller) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		if len(args) < 2 {
 			return errors.New("say `replace HOST CODE`; the new machine's console shows the code")
+		}
+		site, _, err := belongs()
+		if err != nil {
+			return err
 		}
 		host, ok := site.Host(args[0])
 		if !ok {

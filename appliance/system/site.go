@@ -10,6 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/output"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/passthrough"
@@ -47,12 +50,23 @@ func setSite(out io.Writer, args []string) error {
 		return err
 	}
 	if err := config.Setup(config.DefaultHostFile, site, len(args) == 2 && args[0] == "force"); errors.Is(err, config.ErrAlreadyMember) {
-		return fmt.Errorf("%w: change it with `config apply`; `site force` replaces it on this host only", err)
+		return fmt.Errorf("%w: change it with `apply-config`; `site force` replaces it on this host only", err)
 	} else if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "site %s: %d hosts, %d guests\n", site.Site, len(site.Hosts), len(site.Guests))
 	return nil
+}
+
+// applyConfig returns a console command that submits a pasted site file, as `bumpless config apply` does.
+func applyConfig(conn api.Conn) func(io.Writer, []string) error {
+	return func(out io.Writer, args []string) error {
+		v := &commands.Verbs{Screen: &output.Screen{Out: out, Now: time.Now}, Open: func() (api.Conn, error) { return conn, nil }}
+		return v.ChangeConfig(context.Background(), commands.ConfigFlags{}, nil,
+			func(ctx context.Context, conn api.Conn, o api.ConfigOptions) (api.ConfigResult, error) {
+				return api.ApplyConfig.Call(ctx, conn, api.ApplyConfigRequest{Text: args[len(args)-1], File: "(pasted)", ConfigOptions: o})
+			})
+	}
 }
 
 // siteSetting is a part of the site's configuration that the appliance implements outside the daemon.

@@ -34,7 +34,7 @@ type Verbs struct {
 
 // commands of the grammar.
 func (v *Verbs) commands() []*cobra.Command {
-	return []*cobra.Command{v.statusCommand(), v.GuestsCommand(), v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(), v.initCommand(), v.hostCommand(),
+	return []*cobra.Command{v.statusCommand(), v.GuestsCommand(), v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(), v.initCommand(), v.hostCommand(), v.configCommand(),
 		v.confirmOffCommand(), v.fenceCommand(), v.healthCommand(), v.streamsCommand(), v.explainCommand(), v.adviseCommand(), v.eventsCommand(),
 		v.drillCommand(), v.recordsCommand()}
 }

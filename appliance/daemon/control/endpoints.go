@@ -32,6 +32,7 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.OpenScreen, b.Screen)
 	api.Handle(mux, api.Trace, b.Trace)
 
+	b.registerConfig(mux)
 	api.Handle(mux, api.Init, b.Init)
 	api.Handle(mux, api.ChangeMember, b.Member)
 	api.Handle(mux, api.Revoke, b.Revoke)

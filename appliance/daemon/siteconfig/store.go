@@ -27,7 +27,7 @@ type Options struct {
 	// HostFile is the path of the host file, and Self the name of this host.
 	HostFile, Self string
 	// Fetch asks another host for the configuration. Open calls it only if this host has none saved.
-	Fetch  func(context.Context, config.Local, config.Peer) (config.Site, error)
+	Fetch  func(ctx context.Context, local config.Local, self string, peer config.Peer) (config.Site, error)
 	Alarms *alarm.Registry
 	Log    *slog.Logger
 }
@@ -86,7 +86,7 @@ func (s *Store) fetch(ctx context.Context) (config.Site, error) {
 			if p.Name == s.o.Self {
 				continue
 			}
-			site, err := s.o.Fetch(ctx, s.local, p)
+			site, err := s.o.Fetch(ctx, s.local, s.o.Self, p)
 			if err == nil {
 				s.o.Log.Info("received the configuration", "from", p.Name, "revision", site.Revision)
 				return site.On(s.local), nil

@@ -173,7 +173,7 @@ func TestABrokenHostFileAndAFailedSaveAreAlarms(t *testing.T) {
 func TestAHostWithoutAConfigurationAsksItsPeers(t *testing.T) {
 	h := newHost(t)
 	must(t, errors.Join(os.RemoveAll(h.site.StateDir), os.RemoveAll(h.site.RunDir)))
-	h.options.Fetch = func(_ context.Context, _ config.Local, p config.Peer) (config.Site, error) {
+	h.options.Fetch = func(_ context.Context, _ config.Local, _ string, p config.Peer) (config.Site, error) {
 		if p.Name != "witness" {
 			return config.Site{}, errors.New("no answer")
 		}

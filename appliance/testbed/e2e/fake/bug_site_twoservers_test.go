@@ -5,7 +5,6 @@ package fake
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -21,19 +20,6 @@ func twoPartners(o *ClusterOptions) {
 	o.Guests[0].Group, o.Guests[1].Group = "bay-1", "bay-1"
 }
 
-// changeSiteFile does what OPERATING.md says: the new file, and the daemons one by one.
-func (c *fakeCluster) changeSiteFile(change func(string) string) {
-	c.t.Helper()
-	text, err := os.ReadFile(c.SiteFile())
-	must(c.t, err)
-	must(c.t, os.WriteFile(c.SiteFile(), []byte(change(string(text))), 0o644))
-	for _, host := range []string{WitnessHost, hostB, hostA} {
-		must(c.t, c.Bed.Host(host).KillDaemon(within(c.t)))
-		must(c.t, c.StartDaemon(host))
-		time.Sleep(ShippedTiming().Lease)
-	}
-}
-
 func (c *fakeCluster) typedAt(host string, words ...string) (string, error) {
 	out, err := c.Bed.Host(host).Exec(within(c.t), append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
 	return string(out), err
@@ -46,26 +32,6 @@ func TestE2EAnAddedGuestHasStreams(t *testing.T) {
 	c.guest(api.GuestRequest{Change: api.AddGuest, File: "prot2.yaml",
 		Definition: definitionOf(2) + fmt.Sprintf("streams: [{goose: %s, max_time_ms: 1000}]\n", FakeRef(2))})
 	e2e.AwaitStream(t, c.Cluster, hostA, "prot2", "on-time")
-}
-
-// `guest edit` says of streams: "define the guest there", in the site file. Who does that, with
-// a redundancy group, must get the group, or be told that he has not.
-func TestE2EWhatTheSiteFileSaysOfAnAddedGuestIsNotDroppedSilently(t *testing.T) {
-	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests[0].Group = "bay-1" })
-	c.heardFrom(hostA, 1)
-	c.guest(api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2), File: "prot2.yaml"})
-	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
-	c.changeSiteFile(func(text string) string {
-		return text + "  - " + strings.ReplaceAll(definitionOf(2), "\n", "\n    ") + "redundancy_group: bay-1\n"
-	})
-	said, err := c.typedAt(hostA, "status")
-	must(t, err)
-	for line := range strings.Lines(said) {
-		if strings.Contains(line, "prot2") && (strings.Contains(line, "bay-1") || strings.HasPrefix(line, "ALARM")) {
-			return
-		}
-	}
-	t.Errorf("prot2 has no group, and nothing says so:\n%s", said)
 }
 
 // With partners_may_share a failing disk moves main1 to its partner's server. Maintenance must be

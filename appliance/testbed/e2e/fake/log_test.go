@@ -133,11 +133,15 @@ func TestE2ETheAddressesOfLanAChangeHostByHost(t *testing.T) {
 	c := newFakeCluster(t)
 	c.heardFrom(hostA, 1)
 	from := time.Now()
+	revision := 1
 	change := func(edit func(string) string) {
-		b, err := os.ReadFile(c.SiteFile())
-		must(t, err)
-		must(t, os.WriteFile(c.SiteFile(), []byte(edit(string(b))), 0o600))
+		if out := c.changeSiteFile(edit); !strings.Contains(out, "restart the daemons") {
+			t.Errorf("config apply = %q; want a note on the restart", out)
+		}
+		revision++
 		for _, host := range c.Options().Hosts {
+			c.status(host, "an alarm for the restart", hasAlarm(api.AlarmConfigRestartPending))
+			c.awaitSaved(host, revision)
 			c.restart(host)
 			c.status(host, "to know a leader", func(s api.Status) bool { return s.Leader != "" })
 			c.orders(host)
@@ -192,7 +196,7 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	c.undisturbed(1, from)
 }
 
-func TestE2ETwoServersAreAddedToASiteWhoseFilesDoNotNameThem(t *testing.T) {
+func TestE2ETwoServersAreAddedWithoutARestartOfTheOthers(t *testing.T) {
 	const hostC, hostD = "host-c", "host-d"
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Hosts = append(o.Hosts, hostC, hostD)
@@ -213,12 +217,13 @@ func TestE2ETwoServersAreAddedToASiteWhoseFilesDoNotNameThem(t *testing.T) {
 		_, err := api.ChangeMember.Call(within(t), c.Client(hostB), api.MemberRequest{Host: host, Change: api.AddMember})
 		return err
 	}
-	if err := add(hostC); err == nil || !strings.Contains(err.Error(), "add it there first") {
+	if err := add(hostC); err == nil || !strings.Contains(err.Error(), "`bumpless config edit` first") {
 		t.Errorf("host add of a host that no file names = %v; want it refused", err)
 	}
-	must(t, os.WriteFile(c.SiteFile(), []byte(c.SiteText()), 0o600)) // no daemon is restarted
+	c.changeSiteFile(func(string) string { return c.SiteText() })
 	for _, host := range []string{hostC, hostD} {
 		must(t, add(host))
+		must(t, c.SetUp(host))
 		must(t, c.StartDaemon(host))
 	}
 	c.status(hostC, "five hosts to vote", func(s api.Status) bool { return votes(s) == 5 })

@@ -1,0 +1,89 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/ha/replicated"
+)
+
+func (b *Backend) registerConfig(mux *api.Mux) {
+	api.Handle(mux, api.GetConfig, b.getConfig)
+	api.Handle(mux, api.ApplyConfig, b.applyConfig)
+	api.Handle(mux, api.RollbackConfig, b.rollbackConfig)
+}
+
+// getConfig returns the newest configuration that this host knows. It needs no quorum.
+func (b *Backend) getConfig(ctx context.Context, by api.Caller, _ api.Nothing) (api.Config, error) {
+	state := b.Cluster.NewestState(ctx)
+	site := b.Config.Current().Site
+	if newest, err := newestConfig(state); err == nil && newest.Revision >= site.Revision {
+		site = newest
+	}
+	if by.Role != api.Engineer && by.Role != api.HostRole {
+		site = site.Redact()
+	}
+	return api.Config{Revision: site.Revision, Text: string(site.YAML())}, nil
+}
+
+func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyConfigRequest) (api.ConfigResult, error) {
+	next, err := config.Parse(r.File, []byte(r.Text))
+	if err != nil {
+		return api.ConfigResult{}, refuse(replicated.Malformed, "%v", err)
+	}
+	return b.changeConfig(ctx, by, configEdit{comment: r.Comment, dryRun: r.DryRun,
+		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
+			return next, mayReplace(old, next, r.ConfigOptions)
+		}})
+}
+
+func (b *Backend) rollbackConfig(ctx context.Context, by api.Caller, r api.RollbackConfigRequest) (api.ConfigResult, error) {
+	state, err := b.Cluster.StateForOrder(ctx)
+	if err != nil {
+		return api.ConfigResult{}, err
+	}
+	if r.Revision == 0 { // "the one before" must not come to mean another revision
+		r.Base = cmp.Or(r.Base, int(state.Config.Revision))
+		r.Revision = r.Base - 1
+	}
+	next, err := siteconfig.Read(state, uint64(max(0, r.Revision)))
+	if err != nil {
+		return api.ConfigResult{}, refuse(replicated.NotFound, "%v", err)
+	}
+	comment := strings.TrimSuffix(fmt.Sprintf("rollback to revision %d: %s", r.Revision, r.Comment), ": ")
+	next.Revision = 0
+	return b.changeConfig(ctx, by, configEdit{comment: comment, dryRun: r.DryRun,
+		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
+			return next, mayReplace(old, next, r.ConfigOptions)
+		}})
+}
+
+// mayReplace refuses to replace old by next if that would undo a change that the user has not seen, or
+// remove a guest without --prune.
+func mayReplace(old, next config.Site, o api.ConfigOptions) error {
+	if len(config.Diff(old, next)) == 0 {
+		return nil
+	}
+	for _, base := range []int{next.Revision, o.Base} {
+		if base != 0 && base != old.Revision {
+			return refuse(replicated.Stale, "the change is based on revision %d, but revision %d is in force, and nothing was changed: "+
+				"repeat your change on the output of `bumpless config show`, or delete the file's revision line to overwrite", base, old.Revision)
+		}
+	}
+	var removed []string
+	for _, g := range old.Guests {
+		if _, stays := next.Guest(g.Name); !stays {
+			removed = append(removed, g.Name)
+		}
+	}
+	if len(removed) > 0 && !o.Prune {
+		return refuse(replicated.NotAllowed, "the change would remove %s, including UEFI variables and TPM state: "+
+			"pass --prune to confirm, or keep the definition (`bumpless guest export`)", strings.Join(removed, ", "))
+	}
+	return nil
+}

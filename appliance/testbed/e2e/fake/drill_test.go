@@ -3,11 +3,13 @@ package fake
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
+	"bumpless/ha/plan"
 )
 
 // Partners on the only two servers: what stops stays down until its host is back.
@@ -32,6 +34,10 @@ func TestE2EADrillStopsAGuestWhosePartnerWorksAndFindsItAgain(t *testing.T) {
 	}
 	c.heardFrom(hostA, 1)
 	c.undisturbed(2, from)
+	want := []plan.Cause{plan.CauseFirstStart, plan.CauseDrill, plan.CauseDrill}
+	if got := c.startCauses(hostA, "prot1"); !slices.Equal(got, want) {
+		t.Errorf("causes of the starts = %q; want %q", got, want)
+	}
 }
 
 // A site may demand a second person for each drill that somebody orders.

@@ -34,10 +34,14 @@ func TestE2EAnyHostTellsOfAnothersFailingHardware(t *testing.T) {
 	await(health.OK)
 	must(t, c.WarnOfDisk(hostA, DiskReadOnly))
 	await(health.Failing)
-	_, err := c.Wait(10*time.Second, "a warning", func(s api.Status) bool {
-		return s.Host == hostA && strings.Contains(strings.Join(AlarmTexts(s), "\n"), "nvme0: it can only be read")
-	})
-	must(t, err)
+	for _, host := range []string{hostA, hostB} {
+		_, err := c.Wait(30*time.Second, "an alarm on "+host, func(s api.Status) bool {
+			a, active := s.Alarm("hardware.nvme_damage")
+			return s.Host == host && active && a.Subject == api.Subject{Host: hostA, Component: "nvme0"} && a.Priority == api.PriorityHigh &&
+				strings.Count(a.Text, "nvme0: it can only be read") == 1
+		})
+		must(t, err)
+	}
 	must(t, c.WarnOfDisk(hostA, 0))
 	await(health.OK)
 }

@@ -211,7 +211,7 @@ func TestNothingIsReplacedAndTheOldestGoFirst(t *testing.T) {
 
 func TestALimitThatNobodyMeasuredIsNotKept(t *testing.T) {
 	value := 12.5
-	r := Record{Limits: []Limit{{Metric: "silence", Max: 300, Unit: "ms", Measured: &value}, {Metric: "copies", Max: 1}, {Metric: "silence", Max: 12, Unit: "ms", Measured: &value}}}
+	r := Record{Limits: []Limit{{Metric: Blackout, Max: 300, Unit: "ms", Measured: &value}, {Metric: Instances, Max: 1}, {Metric: Blackout, Max: 12, Unit: "ms", Measured: &value}}}
 	if got := r.Broken(); len(got) != 2 || !strings.Contains(got[0], "not measured") || !strings.Contains(got[1], "12.5 ms, at most 12 ms") {
 		t.Errorf("Broken() = %q; want the second and the third", got)
 	}

@@ -130,7 +130,7 @@ func (h *Host) gatewaySaid(m replicated.Move, role string, e gatewayapi.Event) {
 // listenFor a guest that is coming; nil: this host cannot, and says so.
 func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	tell := func(heard api.FirstFrame) {
-		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "heard", FirstFrame: &heard})
+		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "first-frame", FirstFrame: &heard})
 	}
 	l, err := stationbus.ListenFor(h.Ctx, h.Config.Host(h.Self).BusBridge, h.Copies.BusMAC(m.Guest), tell, func(ms int) { h.heard(m, ms) })
 	if err != nil {

@@ -6,13 +6,45 @@ var (
 		Name: "guest/definition", Effect: EffectRead, Roles: everyone,
 		Summary: "show the definition of a guest",
 	})
-	ChangeGuest = endpoint[GuestRequest, Accepted](Route{
-		Name: "guest/change", Effect: EffectConfigure, Roles: operators,
-		Summary: "add, change or remove a guest",
+	AddGuest = endpoint[GuestRequest, Accepted](Route{
+		Name: "guest/add", Effect: EffectConfigure, Roles: operators,
+		Summary: "add a guest to the site",
 	})
-	SetPower = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/power", Effect: EffectInterrupt, Roles: operators,
-		Summary: "start, stop, restart or pause a guest",
+	EditGuest = endpoint[GuestRequest, Accepted](Route{
+		Name: "guest/edit", Effect: EffectConfigure, Roles: operators,
+		Summary: "replace the definition of a guest",
+	})
+	ResizeGuest = endpoint[ResizeRequest, Accepted](Route{
+		Name: "guest/resize", Effect: EffectConfigure, Roles: operators,
+		Summary: "change a guest's memory, vCPUs or disk sizes from its next start on",
+	})
+	RemoveGuest = endpoint[GuestActionRequest, Accepted](Route{
+		Name: "guest/remove", Effect: EffectConfigure, Roles: operators,
+		Summary: "remove a stopped guest from the site; its disks stay",
+	})
+	UseReplica = endpoint[GuestActionRequest, Accepted](Route{
+		Name: "guest/use-replica", Effect: EffectConfigure, Roles: engineers,
+		Summary: "start a guest from an outdated replica; later writes are lost",
+	})
+	StartGuest = endpoint[PowerRequest, Accepted](Route{
+		Name: "guest/start", Effect: EffectOperate, Roles: operators,
+		Summary: "start a guest",
+	})
+	StopGuest = endpoint[PowerRequest, Accepted](Route{
+		Name: "guest/stop", Effect: EffectInterrupt, Roles: operators,
+		Summary: "shut a guest down and keep it off",
+	})
+	RestartGuest = endpoint[PowerRequest, Accepted](Route{
+		Name: "guest/restart", Effect: EffectInterrupt, Roles: operators,
+		Summary: "shut a guest down and start it again on its host",
+	})
+	PauseGuest = endpoint[PowerRequest, Accepted](Route{
+		Name: "guest/pause", Effect: EffectInterrupt, Roles: operators,
+		Summary: "pause a guest's vCPUs; it keeps its memory",
+	})
+	UnpauseGuest = endpoint[PowerRequest, Accepted](Route{
+		Name: "guest/unpause", Effect: EffectOperate, Roles: operators,
+		Summary: "let a paused guest continue",
 	})
 	WatchConsole = watch[ConsoleRequest, ConsoleLine](Route{
 		Name: "guest/console", Effect: EffectAccess, Roles: operatorsOrHosts, Frequent: true,
@@ -28,32 +60,32 @@ var (
 	})
 )
 
-// GuestRequest changes which guests the site has.
+// GuestRequest adds a guest or replaces its definition.
 type GuestRequest struct {
-	// Change is one of AddGuest, EditGuest, ResizeGuest, RemoveGuest and UseReplica.
-	Change string `json:"change"`
-	// Guest to edit or remove; a new one is named by its definition.
+	// Guest to edit; a new one is named by its definition.
 	Guest string `json:"guest,omitempty"`
 	// Definition in YAML, and the name of its file, for errors.
 	Definition string `json:"definition,omitempty"`
 	File       string `json:"file,omitempty"`
 	// PrevIndex is GuestDefinition.Index of what was edited.
 	PrevIndex uint64 `json:"prev_index,omitempty"`
-	// Size that ResizeGuest gives it.
-	Size GuestSize `json:"size,omitzero"`
 	// Off: do not start a new guest.
 	Off    bool `json:"off,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// Changes of a GuestRequest.
-const (
-	AddGuest    = "add"
-	EditGuest   = "edit"
-	ResizeGuest = "resize"
-	RemoveGuest = "remove"
-	UseReplica  = "use-replica" // go on with the old copy of its disks; what was written since is given up
-)
+// ResizeRequest changes the size of a guest.
+type ResizeRequest struct {
+	Guest  string    `json:"guest"`
+	Size   GuestSize `json:"size"`
+	DryRun bool      `json:"dry_run,omitempty"`
+}
+
+// GuestActionRequest names the guest of a request that has no other parameters.
+type GuestActionRequest struct {
+	Guest  string `json:"guest"`
+	DryRun bool   `json:"dry_run,omitempty"`
+}
 
 // GuestSize is what a guest has from its next start on. What is 0 or left out stays as it is.
 type GuestSize struct {
@@ -84,18 +116,10 @@ type GuestDefinition struct {
 // PowerRequest starts, stops, restarts or pauses a guest.
 type PowerRequest struct {
 	Guest string `json:"guest"`
-	// To is on, off, restart, Pause or Unpause.
-	To string `json:"to"`
-	// GraceMs is how long the guest may take to shut itself down; 0 kills it.
+	// GraceMs is how long the guest may take to shut itself down for a stop or a restart; 0 kills it.
 	GraceMs int  `json:"grace_ms,omitempty"`
 	DryRun  bool `json:"dry_run,omitempty"`
 }
-
-// Orders of a PowerRequest that leave the guest its memory.
-const (
-	Pause   = "pause"
-	Unpause = "unpause"
-)
 
 // CheckGuestRequest asks a host whether it could run a guest.
 type CheckGuestRequest struct {

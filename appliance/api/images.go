@@ -10,9 +10,21 @@ var (
 		Name: "image/upload", Effect: EffectConfigure, Roles: engineersOrHosts,
 		Summary: "upload a disk image to this host",
 	})
-	ChangeImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/change", Effect: EffectConfigure, Roles: engineersOrHosts,
-		Summary: "copy, verify, remove or use a disk image",
+	CopyImage = watch[ImageRequest, ImageLine](Route{
+		Name: "image/copy", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Summary: "copy a disk image to the servers that lack it",
+	})
+	VerifyImage = watch[ImageRequest, ImageLine](Route{
+		Name: "image/verify", Effect: EffectOperate, Roles: engineersOrHosts,
+		Summary: "check the hash of a disk image on every server",
+	})
+	RemoveImage = watch[ImageRequest, ImageLine](Route{
+		Name: "image/remove", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Summary: "delete a disk image on every server",
+	})
+	CreateDisks = watch[ImageRequest, ImageLine](Route{
+		Name: "image/create-disks", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Summary: "create a new guest's disks from images",
 	})
 )
 
@@ -32,18 +44,9 @@ type ImagesRequest struct {
 	Local bool `json:"local,omitempty"`
 }
 
-// Changes of an ImageRequest.
-const (
-	CopyImage   = "copy"   // to the servers that lack it
-	VerifyImage = "verify" // its hash, on every server
-	DropImage   = "remove" // from every server
-	UseImage    = "use"    // make the disks of a new guest
-)
-
-// ImageRequest does something with an image; lines tell how it goes.
+// ImageRequest names an image, or for CreateDisks holds the definition of a guest.
 type ImageRequest struct {
-	Change string `json:"change"`
-	Image  string `json:"image,omitempty"` // its name
+	Image string `json:"image,omitempty"` // its name
 	// Definition of the guest whose disks are to be made.
 	Definition string `json:"definition,omitempty"`
 	Local      bool   `json:"local,omitempty"` // on the asked host alone

@@ -113,8 +113,8 @@ level=WARN msg="request failed" endpoint=guest/move effect=operate caller=olga@h
 level=WARN msg="request refused" endpoint=host/confirm-off effect=interrupt caller=olga@host-a role=OPERATOR error="refused: olga@host-a has the role OPERATOR; host/confirm-off needs one of [ENGINEER]"
 level=INFO msg="request done" endpoint=guest/console-input effect=access caller=olga@host-a role=OPERATOR guest=main1
 level=INFO msg="request done" endpoint=guest/console-input effect=access caller=olga@host-a role=OPERATOR guest=main2
-level=INFO msg="request started" endpoint=drill/run effect=interrupt caller=olga@host-a role=OPERATOR
-level=INFO msg="request done" endpoint=drill/run effect=interrupt caller=olga@host-a role=OPERATOR
+level=INFO msg="request started" endpoint=drill/run effect=operate caller=olga@host-a role=OPERATOR
+level=INFO msg="request done" endpoint=drill/run effect=operate caller=olga@host-a role=OPERATOR
 `
 	if log.String() != want {
 		t.Errorf("the log is\n%swant\n%s", &log, want)

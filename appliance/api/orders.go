@@ -16,11 +16,23 @@ var (
 	})
 	Init = endpoint[InitRequest, Accepted](Route{
 		Name: "cluster/init", Effect: EffectConfigure, Roles: installers,
-		Summary: "bootstrap the Raft log on this host, or recover it",
+		Summary: "bootstrap the Raft log on this host",
 	})
-	ChangeMember = endpoint[MemberRequest, Accepted](Route{
-		Name: "host/change", Effect: EffectConfigure, Roles: installers,
-		Summary: "add, remove or replace a host",
+	Recover = endpoint[InitRequest, Accepted](Route{
+		Name: "cluster/recover", Effect: EffectInterrupt, Roles: engineers,
+		Summary: "continue with this host's Raft log after a loss of quorum; an absent host that still runs causes split brain",
+	})
+	AddHost = endpoint[MemberRequest, Accepted](Route{
+		Name: "host/add", Effect: EffectConfigure, Roles: installers,
+		Summary: "let a host join the cluster, for the first time or again",
+	})
+	RemoveHost = endpoint[MemberRequest, Accepted](Route{
+		Name: "host/remove", Effect: EffectConfigure, Roles: installers,
+		Summary: "remove a host's vote and lease until it is added again",
+	})
+	ReplaceHost = endpoint[MemberRequest, Accepted](Route{
+		Name: "host/replace", Effect: EffectConfigure, Roles: installers,
+		Summary: "retire a host's machine, so that another one can take its name",
 	})
 	Revoke = endpoint[RevokeRequest, Accepted](Route{
 		Name: "certificate/revoke", Effect: EffectInterrupt, Roles: []string{Engineer, SecurityAdmin},
@@ -51,31 +63,20 @@ type HostRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// InitRequest begins the site's log, once in its life, on one host.
+// InitRequest bootstraps or recovers the Raft log on one host.
 type InitRequest struct {
 	// Absent hosts do not answer, and the caller vouches that none of them has the site's log
 	// or runs guests.
 	Absent []string `json:"absent,omitempty"`
-	// Recover goes on with the log that this host has, although a quorum of it is lost.
-	Recover bool `json:"recover,omitempty"`
-	DryRun  bool `json:"dry_run,omitempty"`
+	DryRun bool     `json:"dry_run,omitempty"`
 }
 
 // MemberRequest changes which hosts belong to the site.
 type MemberRequest struct {
-	Host string `json:"host"`
-	// Change is one of AddMember, RemoveMember and ReplaceMember.
-	Change string `json:"change"`
+	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }
-
-// Changes of a MemberRequest.
-const (
-	AddMember     = "add"     // it takes part, for the first time or again
-	RemoveMember  = "remove"  // no vote and no lease until it is added again
-	ReplaceMember = "replace" // the machine is given up; another one gets its name
-)
 
 // RevokeRequest makes every daemon refuse a certificate from now on.
 type RevokeRequest struct {

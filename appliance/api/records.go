@@ -15,8 +15,12 @@ var (
 		Summary: "append a note to an audit record, which stays unchanged",
 	})
 	RunDrill = watch[DrillRequest, DrillLine](Route{
-		Name: "drill/run", Effect: EffectInterrupt, Roles: operators,
-		Summary: "run a drill; it continues if the caller disconnects",
+		Name: "drill/run", Effect: EffectOperate, Roles: operators,
+		Summary: "run a move or link drill; it continues if the caller disconnects",
+	})
+	RunDisruptiveDrill = watch[DrillRequest, DrillLine](Route{
+		Name: "drill/run-disruptive", Effect: EffectInterrupt, Roles: engineers,
+		Summary: "run a failover, power or hang drill; it continues if the caller disconnects",
 	})
 	ApproveDrill = endpoint[ApproveRequest, Accepted](Route{
 		Name: "drill/approve", Effect: EffectInterrupt, Roles: operators,
@@ -71,6 +75,14 @@ type DrillRequest struct {
 	// Force although guests have no partner that does their work meanwhile: needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// Endpoint returns the request that runs a drill of this kind.
+func (r DrillRequest) Endpoint() Watch[DrillRequest, DrillLine] {
+	if r.Kind == "move" || r.Kind == "link" {
+		return RunDrill
+	}
+	return RunDisruptiveDrill
 }
 
 // ApproveRequest lets another person's drill begin that waits for it.

@@ -6,35 +6,41 @@ var (
 		Name: "snapshot/list", Effect: EffectRead, Roles: everyone,
 		Summary: "list the snapshots of a guest's disks",
 	})
-	ChangeSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
-		Name: "snapshot/change", Effect: EffectConfigure, Roles: operators,
-		Summary: "take, restore or remove a snapshot",
+	TakeSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
+		Name: "snapshot/take", Effect: EffectOperate, Roles: operators,
+		Summary: "take a snapshot of a guest's disks",
+	})
+	RestoreSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
+		Name: "snapshot/restore", Effect: EffectConfigure, Roles: engineers,
+		Summary: "revert a stopped guest's disks to a snapshot; later writes are lost",
+	})
+	RemoveSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
+		Name: "snapshot/remove", Effect: EffectConfigure, Roles: engineers,
+		Summary: "remove a snapshot",
 	})
 	PeerListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
 		Name: "peer/list-snapshots", Effect: EffectInternal, Roles: hosts,
 		Summary: "list the snapshots of disks that this host can open",
 	})
-	PeerSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
+	PeerSnapshot = endpoint[PeerSnapshotRequest, SnapshotDone](Route{
 		Name: "peer/snapshot", Effect: EffectInternal, Roles: hosts,
 		Summary: "take, restore or remove a snapshot on this host",
 	})
 )
 
-// SnapshotRequest does something with a snapshot of a guest's disks.
+// SnapshotRequest names a snapshot of a guest's disks.
 type SnapshotRequest struct {
-	Guest string `json:"guest"`
-	// Change is one of TakeSnapshot, RestoreSnapshot and RemoveSnapshot.
-	Change string `json:"change"`
+	Guest  string `json:"guest"`
 	Name   string `json:"name"` // of the snapshot
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// Changes of a SnapshotRequest.
-const (
-	TakeSnapshot    = "take"
-	RestoreSnapshot = "restore" // what was written since is given up
-	RemoveSnapshot  = "remove"
-)
+// PeerSnapshotRequest forwards a SnapshotRequest to the host that can open the disks.
+type PeerSnapshotRequest struct {
+	SnapshotRequest
+	// Change is take, restore or remove.
+	Change string `json:"change"`
+}
 
 // Snapshot of a guest's disks.
 type Snapshot struct {

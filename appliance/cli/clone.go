@@ -41,10 +41,10 @@ func (v *verbs) cloneGuestCommand(t *target) *cobra.Command {
 				return err
 			}
 			text := made.Guest.YAML()
-			r := api.GuestRequest{Change: api.AddGuest, Definition: string(text), File: "definition of the clone", Off: !start}
+			r := api.GuestRequest{Definition: string(text), File: "definition of the clone", Off: !start}
 			if dryRun {
 				r.DryRun = true
-				return v.orderGuest(c.Context(), commands.OrderFlags{DryRun: true}, r)
+				return v.addGuest(c.Context(), r)
 			}
 			return v.addClone(c.Context(), made, here, r)
 		}}
@@ -132,7 +132,7 @@ func (v *verbs) addClone(ctx context.Context, made importer.Cloned, here string,
 		}
 		sent = append(sent, c.Image)
 		if host := made.Guest.PreferredHost; host != "" && host != here { // which makes the disks
-			if err := v.changeImage(ctx, api.ImageRequest{Change: api.CopyImage, Image: c.Image}); err != nil {
+			if err := v.FollowImage(ctx, api.CopyImage, api.ImageRequest{Image: c.Image}); err != nil {
 				return err
 			}
 		}
@@ -155,7 +155,7 @@ func (v *verbs) addWithDisks(ctx context.Context, g config.Guest, r api.GuestReq
 	}
 	text := g.YAML()
 	r.Definition = string(text)
-	return v.orderGuest(ctx, commands.OrderFlags{}, r)
+	return v.addGuest(ctx, r)
 }
 
 // sendCopy of a disk to this host's daemon, as an image. A name that is taken is not taken over:
@@ -188,7 +188,7 @@ func (v *verbs) dropImages(ctx context.Context, names []string) (err error) {
 		b, failed := v.Open()
 		if failed == nil {
 			ctx, cancel := context.WithTimeout(ctx, commands.CallWait)
-			failed = api.ChangeImage.Call(ctx, b, api.ImageRequest{Change: api.DropImage, Image: name}, func(api.ImageLine) {})
+			failed = api.RemoveImage.Call(ctx, b, api.ImageRequest{Image: name}, func(api.ImageLine) {})
 			cancel()
 		}
 		if failed != nil {

@@ -53,7 +53,7 @@ func TestAGuestIsClonedWhenItIsOffAndItsDisksAreHere(t *testing.T) {
 			t.Errorf("%s: %s = %d\n%s\nwant %d, %q", c.what, c.line, status, out, c.status, c.out)
 		}
 		for _, asked := range c.of.All() {
-			if strings.HasPrefix(asked, "guest ") && !strings.Contains(asked, `"off":true,"dry_run":true`) {
+			if strings.HasPrefix(asked, "guest/") && !strings.Contains(asked, `"off":true,"dry_run":true`) {
 				t.Errorf("%s: %s asked %s; want no change", c.what, c.line, asked)
 			}
 		}

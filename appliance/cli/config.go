@@ -99,7 +99,7 @@ func (v *verbs) makeDisksOfNewGuests(ctx context.Context, site config.Site) erro
 		if _, known := old.Guest(g.Name); known || !slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }) {
 			continue
 		}
-		if err := v.changeImage(ctx, api.ImageRequest{Change: api.UseImage, Definition: string(g.YAML())}); err != nil {
+		if err := v.FollowImage(ctx, api.CreateDisks, api.ImageRequest{Definition: string(g.YAML())}); err != nil {
 			return err
 		}
 	}

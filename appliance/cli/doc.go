@@ -1,13 +1,4 @@
-// Package cli is `bumpless` on the command line: the verbs of package commands, and those that the
-// serial console does not have, because they read files where they are typed, or reach a host by TLS.
-//
-//	program.go      the program itself, and what is about it: run, check, version, completion
-//	target.go       which daemon is asked: --host, --socket, --cert
-//	guest.go        guests' definitions; clone.go, snapshots.go and image.go are about their disks
-//	guestconsole.go a guest's serial line; screen.go its screen
-//	doctor.go       this machine against the site file; latency.go its CPUs; qemu.go its QEMU
-//	trace.go        records what a guest writes to its memory
-//	pki.go          certificates; verify.go checks records with them
-//	relay.go        live migrations of other hypervisors
-//	update.go       new versions of appliances
+// Package cli is `bumpless` on the command line. It has the commands of package commands, which the serial console
+// shares, and adds those that need local files or processes: certificates, disk images, definitions, an editor, a VNC
+// viewer, the daemon itself. TestOnlyCommandsThatNeedLocalResourcesAreMissingAtTheConsole lists them with the reason.
 package cli

@@ -18,14 +18,10 @@ import (
 	"bumpless/appliance/vm/importer"
 )
 
-// guestCommand changes which guests the site has. It reads files where it is typed, and so is for
-// the command line only.
+// guestCommand returns the guest commands that read local files or run an editor.
 func (v *verbs) guestCommand(t *target) *cobra.Command {
-	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest; take over one of libvirt or SEAPATH", Args: cobra.ArbitraryArgs, RunE: v.Family}
-	list := v.GuestsCommand()
-	list.Use, list.Short = "list", "the guests, as `bumpless guests`"
-	c.AddCommand(v.addGuestCommand(t), v.cloneGuestCommand(t), v.editGuestCommand(), v.resizeGuestCommand(), v.removeGuestCommand(), v.useCopyCommand(), list, v.exportGuestCommand(), v.importGuestCommand(t))
-	c.AddCommand(v.snapshotCommands()...)
+	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest; take over one of libvirt or SEAPATH"}
+	c.AddCommand(v.addGuestCommand(t), v.cloneGuestCommand(t), v.editGuestCommand(), v.importGuestCommand(t))
 	return c
 }
 
@@ -72,7 +68,7 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 				if err := v.printNotes(one.Notes); err != nil {
 					return err
 				}
-				r := api.GuestRequest{Change: api.AddGuest, Definition: one.YAML, File: file.name, Off: off, DryRun: o.DryRun}
+				r := api.GuestRequest{Definition: one.YAML, File: file.name, Off: off, DryRun: o.DryRun}
 				if importer.IsForeign(file.name, file.text) {
 					r.File = "definition made of " + file.name // its lines are not the file's
 				}
@@ -82,7 +78,7 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 				if err := v.makeDisks(c.Context(), r); err != nil {
 					return err
 				}
-				if err := v.orderGuest(c.Context(), o, r); err != nil {
+				if err := v.addGuest(c.Context(), r); err != nil {
 					return err
 				}
 			}
@@ -94,11 +90,8 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 	return c
 }
 
-func (v *verbs) orderGuest(ctx context.Context, o commands.OrderFlags, r api.GuestRequest) error {
-	return v.Order(ctx, "guest", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-		a, err := api.ChangeGuest.Call(ctx, b, r)
-		return a, api.ProgressRequest{}, err
-	})
+func (v *verbs) addGuest(ctx context.Context, r api.GuestRequest) error {
+	return commands.Submit(ctx, v.Verbs, "guest", api.AddGuest, r)
 }
 
 // printNotes of an import, if it has any.
@@ -231,49 +224,6 @@ func checkDefinition(t *target, name, text string) error {
 	return nil
 }
 
-func (v *verbs) exportGuestCommand() *cobra.Command {
-	return &cobra.Command{Use: "export GUEST", Short: "print a guest's definition", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
-				return err
-			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				d, err := api.GetDefinition.Call(ctx, b, api.GuestNameRequest{Guest: args[0]})
-				if err != nil {
-					return err
-				}
-				return v.Answer("guest", "definition", d, func() { v.Screen.Print(d.Text) })
-			})
-		}}
-}
-
-func (v *verbs) removeGuestCommand() *cobra.Command {
-	var o commands.OrderFlags
-	c := &cobra.Command{Use: "remove GUEST", Short: "take a stopped guest out of the site; its disks stay", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
-				return err
-			}
-			return v.orderGuest(c.Context(), o, api.GuestRequest{Change: api.RemoveGuest, Guest: args[0], DryRun: o.DryRun})
-		}}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say what would happen, and do nothing")
-	return c
-}
-
-func (v *verbs) useCopyCommand() *cobra.Command {
-	var o commands.OrderFlags
-	c := &cobra.Command{Use: "use-replica GUEST", Short: "start a guest, whose host is lost, with the old copy of its disks", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "What the guest wrote since that copy was in sync is given up. `bumpless explain GUEST` says\nhow old it is. It needs the role ENGINEER.",
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
-				return err
-			}
-			return v.orderGuest(c.Context(), o, api.GuestRequest{Change: api.UseReplica, Guest: args[0], DryRun: o.DryRun})
-		}}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say how old the copy is, and do nothing")
-	return c
-}
-
 func (v *verbs) editGuestCommand() *cobra.Command {
 	var o commands.OrderFlags
 	c := &cobra.Command{Use: "edit GUEST [FILE]", Short: "change a guest's definition, in your editor or by a file", Args: commands.AtMost("GUEST", "FILE"), ValidArgsFunction: v.Complete(commands.GuestNames),
@@ -304,11 +254,11 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 			if text == was.Text {
 				return v.Answer("guest", "accepted", api.Accepted{Text: "nothing was changed"}, func() { v.Screen.Printf("nothing was changed\n") })
 			}
-			r := api.GuestRequest{Change: api.EditGuest, Guest: was.Guest, Definition: text, File: path, PrevIndex: was.Index, DryRun: o.DryRun}
+			r := api.GuestRequest{Guest: was.Guest, Definition: text, File: path, PrevIndex: was.Index, DryRun: o.DryRun}
 			if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
 				return err
 			}
-			if err := v.orderGuest(c.Context(), o, r); err != nil {
+			if err := commands.Submit(c.Context(), v.Verbs, "guest", api.EditGuest, r); err != nil {
 				return err
 			}
 			if len(args) == 1 {
@@ -316,26 +266,6 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 			}
 			return nil
 		}}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say whether it could be done, and do nothing")
-	return c
-}
-
-func (v *verbs) resizeGuestCommand() *cobra.Command {
-	var o commands.OrderFlags
-	var size api.GuestSize
-	c := &cobra.Command{Use: "resize GUEST", Short: "change a guest's memory, vCPUs or local disks, from its next start on", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
-				return err
-			}
-			if size.MemoryMiB == 0 && size.VCPUs == 0 && len(size.DisksMiB) == 0 {
-				return commands.Misuse("guest resize: say a size above 0, by --memory-mib, --vcpus or --disk-mib")
-			}
-			return v.orderGuest(c.Context(), o, api.GuestRequest{Change: api.ResizeGuest, Guest: args[0], Size: size, DryRun: o.DryRun})
-		}}
-	c.Flags().IntVar(&size.MemoryMiB, "memory-mib", 0, "its memory, in `MiB`")
-	c.Flags().IntVar(&size.VCPUs, "vcpus", 0, "`number` of its vCPUs")
-	c.Flags().StringToIntVar(&size.DisksMiB, "disk-mib", nil, "a local disk, and the size that it grows to: `PATH=MiB`")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say whether it could be done, and do nothing")
 	return c
 }

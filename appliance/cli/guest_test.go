@@ -26,8 +26,8 @@ func guestLine(t *testing.T, f *apitest.Daemon, in string, words ...string) (out
 	var o bytes.Buffer
 	screen := &output.Screen{Out: &o, Now: time.Now}
 	at := &target{ctx: context.Background(), site: site, program: Program{In: strings.NewReader(in)}}
-	v := &verbs{&commands.Verbs{Screen: screen, Prefix: "bumpless ", Open: func() (api.Conn, error) { return f.Conn(), nil }}}
-	status = v.Execute(context.Background(), v.Root("test", v.guestCommand(at), v.consoleCommand(at.program.In)), words, screen)
+	v := &verbs{&commands.Verbs{Screen: screen, Prefix: "bumpless ", In: at.program.In, Open: func() (api.Conn, error) { return f.Conn(), nil }}}
+	status = v.Execute(context.Background(), v.Root("test", v.guestCommand(at)), words, screen)
 	return o.String(), status
 }
 
@@ -51,7 +51,7 @@ func TestAGuestIsAddedFromWhatPeopleHave(t *testing.T) {
 		{"an import of one that it does not take", complete + "hypervisor: xen\ntpm: true\n", "guest import -", "", "$.tpm: a guest under Xen cannot have this yet", commands.Refused},
 		{"an import of xl's own file", "name = \"x\"\ntype = \"pvh\"\nmemory = 512\n", "guest import -", "", "write a definition of it", commands.Refused},
 		{"xl's own file", "name=\"x\"\n", "guest add -", "", "write a definition of it", commands.Refused},
-		{"an edit by a file", "", "guest edit main1 /dev/null", `"change":"edit","guest":"main1"`, "", commands.Done},
+		{"an edit by a file", "", "guest edit main1 /dev/null", `guest/edit {"guest":"main1"`, "", commands.Done},
 		{"two networks, each named", strings.Replace(domain, "br-bus", "virbr0", 1), "guest add - --disks shared --network virbr0=station --network virbr1=process", "network: station", "", commands.Done},
 		{"a network without its name", domain, "guest add - --network station", "", `"--network" flag: want NAME=NETWORK`, commands.Misused},
 		{"a definition without a budget", "name: x\n", "guest add - --budget-ms 200 --preferred-host host-b", `"definition":"name: x\nbudget_ms: 200\npreferred_host: host-b\n"`, "", commands.Done},
@@ -63,7 +63,7 @@ func TestAGuestIsAddedFromWhatPeopleHave(t *testing.T) {
 		{"no file", "", "guest add", "", "FILE is missing", commands.Misused},
 		{"a missing file", "", "guest add /none.yaml", "", "no such file", commands.Misused},
 		{"export", "", "guest export main1", `definition`, "name: main1", commands.Done},
-		{"remove", "", "guest remove main1 --dry-run", `"change":"remove","guest":"main1","dry_run":true`, "", commands.Done},
+		{"remove", "", "guest remove main1 --dry-run", `guest/remove {"guest":"main1","dry_run":true`, "", commands.Done},
 		{"what a guest said last", "", "console main1 --no-follow", `"no_follow":true`, "login: ", commands.Done},
 	} {
 		f := &apitest.Daemon{}

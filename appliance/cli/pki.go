@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"net"
 	"os"
@@ -148,28 +147,19 @@ func parseIPs(words []string) (list []net.IP, err error) {
 	return list, nil
 }
 
+// revokeCommand extends the serial console's command by arguments that are read from files.
 func (v *verbs) revokeCommand(t *target) *cobra.Command {
-	var o commands.OrderFlags
-	var force bool
 	var relays string
-	c := &cobra.Command{Use: "revoke NAME|FILE|SERIAL", Short: "have every host refuse a certificate from now on, as when its key was stolen", Args: between(1, 1),
-		RunE: func(c *cobra.Command, args []string) error {
-			if relays != "" {
-				return v.revokeRelay(relays, args[0])
-			}
-			r, err := t.revocation(args[0])
-			if err != nil {
-				return err
-			}
-			r.Reason, r.Force, r.DryRun = o.Reason, force, o.DryRun
-			return v.Order(c.Context(), "pki", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := api.Revoke.Call(ctx, b, r)
-				return a, api.ProgressRequest{}, err
-			})
-		}}
-	o.Add(c, false)
+	c := v.RevokeCommand("NAME|FILE|SERIAL", t.revocation)
+	revoke := c.RunE
+	c.Args = between(1, 1)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if relays != "" {
+			return v.revokeRelay(relays, args[0])
+		}
+		return revoke(c, args)
+	}
 	c.Flags().StringVar(&relays, "relays", "", "it is a relay's, whose authority is in this `folder`: only write the list there that relays read")
-	c.Flags().BoolVar(&force, "force", false, "although a host of the site uses it, and loses its guests")
 	return c
 }
 

@@ -50,17 +50,11 @@ type verbs struct{ *commands.Verbs }
 // status. ctx ends when the user or the system wants the program to end.
 func (p Program) Main(ctx context.Context, args []string) int {
 	t := &target{program: p, ctx: ctx}
-	v := &verbs{&commands.Verbs{Screen: screenOn(p.Out), Prefix: "bumpless ", Open: t.open, Machine: true}}
+	v := &verbs{&commands.Verbs{Screen: screenOn(p.Out), Prefix: "bumpless ", Open: t.open, Machine: true, In: p.In}}
 	if v.Screen.Rewrite {
 		v.Ask = terminal.Asker(p.In, v.Screen.Print)
 	}
 	root := v.Root("moves virtual machines between a substation's servers within a hard downtime budget", p.commands(v, t)...)
-	if c, _, err := root.Find([]string{"drill"}); err == nil {
-		c.AddCommand(v.verifyCommand(t)) // a serial console reads no files
-	}
-	if c, _, err := root.Find([]string{"config"}); err == nil {
-		c.AddCommand(v.applyConfigCommand(t), v.editConfigCommand())
-	}
 	errs := screenOn(p.Err)
 	if err := t.addFlags(root); err != nil {
 		return v.Report("bumpless", err, errs)
@@ -74,9 +68,19 @@ func screenOn(w io.Writer) *output.Screen {
 	return &output.Screen{Out: w, Now: time.Now, Rewrite: is, Columns: columns}
 }
 
-// commands that the command line has and the serial console has not.
+// commands returns the commands that need local files or processes, which the serial console cannot offer.
 func (p Program) commands(v *verbs, t *target) []*cobra.Command {
-	return []*cobra.Command{v.guestCommand(t), v.imageCommand(), v.consoleCommand(p.In), v.screenCommand(), v.latencyCommand(), v.traceCommand(), p.setupCommand(v, t), p.runCommand(t), p.gatewayCommand(), p.checkCommand(v, t), p.doctorCommand(v, t), p.qemuCommand(v, t), p.pkiCommand(v, t), p.relayCommand(v, t), p.updateCommand(v, t), p.versionCommand(v), p.completionCommand()}
+	drill := &cobra.Command{Use: "drill"}
+	drill.AddCommand(v.verifyCommand(t))
+	conf := &cobra.Command{Use: "config"}
+	conf.AddCommand(v.applyConfigCommand(t), v.editConfigCommand())
+	return slices.Concat(
+		commands.Maintain.Of(p.updateCommand(v, t), p.qemuCommand(v, t)),
+		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
+		commands.Prove.Of(drill, p.doctorCommand(v, t)),
+		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
+		commands.Tools.Of(p.relayCommand(v, t), v.traceCommand(), p.versionCommand(v), p.completionCommand(), p.gatewayCommand()),
+	)
 }
 
 func (p Program) runCommand(t *target) *cobra.Command {

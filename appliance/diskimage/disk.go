@@ -18,7 +18,7 @@ import (
 
 // use makes the disks of a new guest out of their images, on the host that the guest begins on:
 // the preferred one, or the asked one.
-func (s *Service) use(ctx context.Context, by api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
+func (s *Service) use(ctx context.Context, _ api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
 	g, err := s.Config.Current().ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
 		return refuse("malformed", "%v", err)
@@ -32,7 +32,7 @@ func (s *Service) use(ctx context.Context, by api.Caller, r api.ImageRequest, te
 	}
 	if host != s.Self && !r.Local {
 		r.Local = true
-		return api.ChangeImage.Call(ctx, s.Peer(host), r, tell)
+		return api.CreateDisks.Call(ctx, s.Peer(host), r, tell)
 	}
 	for _, d := range g.Disks {
 		if d.Image == "" {

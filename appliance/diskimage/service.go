@@ -69,63 +69,55 @@ func (s *Service) TakeImage(_ context.Context, _ api.Caller, i api.Image) (func(
 	return s.Take(i)
 }
 
-// ChangeImage handles api.ChangeImage. What goes wrong on one host does not keep the others
-// from theirs.
-func (s *Service) ChangeImage(ctx context.Context, by api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
-	var here func(context.Context, api.ImageRequest, func(api.ImageLine)) error
-	switch r.Change {
-	case api.UseImage:
-		return s.use(ctx, by, r, tell)
-	case api.CopyImage:
-		return s.copyAround(ctx, r, tell)
-	case api.VerifyImage:
-		here = s.verify
-	case api.DropImage:
-		here = s.remove
-	default:
-		return refuse("malformed", "change %.20q of an image: want copy, verify, remove or use", r.Change)
-	}
-	if r.Local {
-		err := here(ctx, r, tell)
-		if err == nil {
-			tell(api.ImageLine{Phase: "done", Final: true})
+// imageStep does the work of a request on this host.
+type imageStep = func(context.Context, api.ImageRequest, func(api.ImageLine)) error
+
+// onEachServer returns a handler of e that runs here on this host and forwards e to the other servers that have the
+// image. A failure on one server does not stop the others. phase names the step in a dry run.
+func (s *Service) onEachServer(e api.Watch[api.ImageRequest, api.ImageLine], phase string, here imageStep) func(context.Context, api.Caller, api.ImageRequest, func(api.ImageLine)) error {
+	return func(ctx context.Context, _ api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
+		if r.Local {
+			err := here(ctx, r, tell)
+			if err == nil {
+				tell(api.ImageLine{Phase: "done", Final: true})
+			}
+			return err
 		}
-		return err
-	}
-	all, err := s.Images(ctx, api.ImagesRequest{})
-	if err != nil {
-		return err
-	}
-	n := slices.IndexFunc(all, func(i api.Image) bool { return i.Name == r.Image })
-	if n < 0 {
-		return refuse("not-found", "no server has an image %.80q: see `bumpless image list`", r.Image)
-	}
-	var errs []error
-	for _, host := range all[n].Hosts {
-		if r.DryRun {
-			tell(api.ImageLine{Host: host, Phase: r.Change})
-			continue
-		}
-		there := r
-		there.Local = true
-		if host == s.Self {
-			err = here(ctx, there, tell)
-		} else {
-			err = api.ChangeImage.Call(ctx, s.Peer(host), there, func(l api.ImageLine) {
-				if !l.Final {
-					tell(l)
-				}
-			})
-		}
+		all, err := s.Images(ctx, api.ImagesRequest{})
 		if err != nil {
-			errs = append(errs, fmt.Errorf("host %s: %w", host, err))
+			return err
 		}
+		n := slices.IndexFunc(all, func(i api.Image) bool { return i.Name == r.Image })
+		if n < 0 {
+			return refuse("not-found", "no server has an image %.80q: see `bumpless image list`", r.Image)
+		}
+		var errs []error
+		for _, host := range all[n].Hosts {
+			if r.DryRun {
+				tell(api.ImageLine{Host: host, Phase: phase})
+				continue
+			}
+			there := r
+			there.Local = true
+			if host == s.Self {
+				err = here(ctx, there, tell)
+			} else {
+				err = e.Call(ctx, s.Peer(host), there, func(l api.ImageLine) {
+					if !l.Final {
+						tell(l)
+					}
+				})
+			}
+			if err != nil {
+				errs = append(errs, fmt.Errorf("host %s: %w", host, err))
+			}
+		}
+		if err := errors.Join(errs...); err != nil {
+			return err
+		}
+		tell(api.ImageLine{Phase: "done", Final: true})
+		return nil
 	}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	tell(api.ImageLine{Phase: "done", Final: true})
-	return nil
 }
 
 // everySecond tells how far a file is, at most once a second and at its end.
@@ -164,7 +156,7 @@ func (s *Service) remove(_ context.Context, r api.ImageRequest, tell func(api.Im
 }
 
 // copyAround the servers that lack the image, one after the other.
-func (s *Service) copyAround(ctx context.Context, r api.ImageRequest, tell func(api.ImageLine)) error {
+func (s *Service) copyAround(ctx context.Context, _ api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
 	i, err := s.Get(r.Image)
 	if err != nil {
 		return err

@@ -51,8 +51,8 @@ func (m *machine) replaceHost(backend api.Conn, by api.Caller) func(io.Writer, [
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), replaceWait)
 		defer cancel()
-		order := api.MemberRequest{Host: host.Name, Change: api.ReplaceMember, Reason: "by a new machine in the LAN", DryRun: true}
-		if _, err := api.ChangeMember.Call(ctx, backend, order); err != nil {
+		order := api.MemberRequest{Host: host.Name, Reason: "by a new machine in the LAN", DryRun: true}
+		if _, err := api.ReplaceHost.Call(ctx, backend, order); err != nil {
 			return err
 		}
 		partner, err := replace.NewPartner(code)
@@ -64,7 +64,7 @@ func (m *machine) replaceHost(backend api.Conn, by api.Caller) func(io.Writer, [
 			return err
 		}
 		order.DryRun = false
-		if _, err := api.ChangeMember.Call(ctx, backend, order); err != nil {
+		if _, err := api.ReplaceHost.Call(ctx, backend, order); err != nil {
 			return err
 		}
 		request, err := partner.Give(ctx, place)

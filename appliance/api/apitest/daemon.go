@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 
 	"bumpless/appliance/api"
@@ -42,19 +44,31 @@ func (f *Daemon) Register(mux *api.Mux) {
 	api.Handle(mux, api.Resume, f.Resume)
 	api.Handle(mux, api.WatchProgress, f.Progress)
 	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(f.Definition))
-	api.Handle(mux, api.ChangeGuest, f.Guest)
-	api.Handle(mux, api.SetPower, f.PowerGuest)
+	accepts(f, mux, "host-a can run it", api.AddGuest, api.EditGuest)
+	accepts(f, mux, "", api.ResizeGuest)
+	accepts(f, mux, "", api.RemoveGuest, api.UseReplica)
+	accepts(f, mux, "", api.StartGuest, api.StopGuest, api.RestartGuest, api.PauseGuest, api.UnpauseGuest)
+	accepts(f, mux, "", api.Init, api.Recover)
+	accepts(f, mux, "", api.AddHost, api.RemoveHost, api.ReplaceHost)
 	api.Handle(mux, api.WatchConsole, f.Console)
 	api.Handle(mux, api.WriteConsole, f.Type)
 	api.Handle(mux, api.Trace, f.Trace)
-	api.Handle(mux, api.Init, f.Init)
-	api.Handle(mux, api.ChangeMember, f.Member)
 	api.Handle(mux, api.Revoke, f.Revoke)
 	api.Handle(mux, api.ConfirmOff, f.ConfirmOff)
 	api.Handle(mux, api.ListRecords, api.IgnoreCaller(f.Records))
 	api.Handle(mux, api.AddNote, f.Note)
 	api.Handle(mux, api.RunDrill, f.Drill)
+	api.Handle(mux, api.RunDisruptiveDrill, f.Drill)
 	api.Handle(mux, api.ApproveDrill, f.ApproveDrill)
+}
+
+// accepts registers handlers that note the request under the name of its route. plan is a line of the response.
+func accepts[In any](f *Daemon, mux *api.Mux, plan string, endpoints ...api.Endpoint[In, api.Accepted]) {
+	for _, e := range endpoints {
+		api.Handle(mux, e, func(_ context.Context, by api.Caller, r In) (api.Accepted, error) {
+			return api.Accepted{Text: e.Name + " is accepted", Plan: slices.Collect(strings.Lines(plan))}, f.note(e.Name, by, r)
+		})
+	}
 }
 
 // Mux returns a Mux with the handlers of the fake, which logs nothing.
@@ -141,14 +155,6 @@ func (f *Daemon) Resume(_ context.Context, by api.Caller, r api.HostRequest) (ap
 	return api.Accepted{Text: "host " + r.Host + " is in service"}, f.note("resume", by, r)
 }
 
-func (f *Daemon) Init(_ context.Context, by api.Caller, r api.InitRequest) (api.Accepted, error) {
-	return api.Accepted{Text: "the site's log begins here"}, f.note("init", by, r)
-}
-
-func (f *Daemon) Member(_ context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
-	return api.Accepted{Text: "host " + r.Host + ": " + r.Change}, f.note("member", by, r)
-}
-
 func (f *Daemon) ConfirmOff(_ context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	err := f.note("confirm-off", by, r)
 	if r.DryRun {
@@ -231,19 +237,11 @@ func (f *Daemon) Trace(ctx context.Context, by api.Caller, r api.TraceRequest, t
 	return nil
 }
 
-func (f *Daemon) Guest(_ context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	return api.Accepted{Text: "guest: " + r.Change, Plan: []string{"host-a can run it"}}, f.note("guest", by, r)
-}
-
 func (f *Daemon) Definition(_ context.Context, r api.GuestNameRequest) (api.GuestDefinition, error) {
 	if f.Defined != nil {
 		return *f.Defined, f.note("definition", api.Caller{}, r)
 	}
 	return api.GuestDefinition{Guest: r.Guest, Text: "name: " + r.Guest + "\n", Index: 7}, f.note("definition", api.Caller{}, r)
-}
-
-func (f *Daemon) PowerGuest(_ context.Context, by api.Caller, r api.PowerRequest) (api.Accepted, error) {
-	return api.Accepted{Text: "guest " + r.Guest + ": " + r.To}, f.note("power", by, r)
 }
 
 func (f *Daemon) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {

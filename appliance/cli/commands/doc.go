@@ -1,13 +1,9 @@
-// Package commands is the grammar of verbs by which a person talks to a host, on the command
-// line (package cli, which has more verbs) and at the serial console (Run).
+// Package commands has every command that needs only a connection to a daemon. It serves the command line
+// (package cli adds the commands that need local files or processes) and the serial console (Run).
 //
-//	status  guests  explain [GUEST]  events [--after N] [--follow]
-//	move GUEST HOST   drain HOST   resume HOST   help [TOPIC]
-//	start GUEST   stop GUEST   restart GUEST   pause GUEST   unpause GUEST
-//
-// A verb becomes a call of api.Conn; nothing is decided here. On the command line the
-// backend is a client of the daemon, at the serial console it is the daemon itself (api.As).
-// What is printed is in package output.
+// A command calls endpoints of package api and prints the response; it decides nothing. On the command line the
+// connection is an *rpc.Client. At the serial console it is the daemon's Mux, or on an appliance its socket, in the
+// name of the logged-in user. tree.go lists the commands by task.
 //
 // # Exit status
 //

@@ -77,7 +77,7 @@ func (v *Verbs) drill(ctx context.Context, r api.DrillRequest) error {
 	began := v.Screen.Now()
 	var last api.DrillLine
 	var told error
-	err = api.RunDrill.Call(ctx, b, r, func(l api.DrillLine) {
+	err = r.Endpoint().Call(ctx, b, r, func(l api.DrillLine) {
 		last = l
 		if v.JSON {
 			told = errors.Join(told, v.Screen.Emit("drill", "progress", l))

@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,15 +29,10 @@ type Verbs struct {
 	Machine bool
 	// Prefix of a command in advice: "bumpless " on the command line.
 	Prefix string
+	// In is the input of an interactive command. It is nil at the serial console, which reads command lines itself.
+	In io.Reader
 	// Ask a person at the terminal; nil where nobody can be asked.
 	Ask func(ctx context.Context, question string) (string, error)
-}
-
-// commands of the grammar.
-func (v *Verbs) commands() []*cobra.Command {
-	return []*cobra.Command{v.statusCommand(), v.GuestsCommand(), v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(), v.initCommand(), v.hostCommand(), v.configCommand(),
-		v.confirmOffCommand(), v.fenceCommand(), v.healthCommand(), v.streamsCommand(), v.explainCommand(), v.adviseCommand(), v.eventsCommand(),
-		v.drillCommand(), v.recordsCommand()}
 }
 
 // Call runs do with the backend and a bounded time.
@@ -104,8 +100,7 @@ func (v *Verbs) statusCommand() *cobra.Command {
 		}}
 }
 
-// GuestsCommand is `guests`.
-func (v *Verbs) GuestsCommand() *cobra.Command {
+func (v *Verbs) guestsCommand() *cobra.Command {
 	return &cobra.Command{Use: "guests", Short: "the guests: where they run, their budgets, moves in progress", Args: NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -82,15 +83,21 @@ func usage(c *cobra.Command) string {
 
 func (v *Verbs) overview(root *cobra.Command) string {
 	var text strings.Builder
-	for _, c := range root.Commands() {
-		if c.IsAvailableCommand() {
-			fmt.Fprintf(&text, "  %-18s %s\n", c.Use, c.Short)
+	for _, g := range groups {
+		var lines string
+		for _, c := range root.Commands() {
+			if c.IsAvailableCommand() && Group(cmp.Or(c.GroupID, string(Tools))) == g {
+				lines += fmt.Sprintf("  %-18s %s\n", c.Use, c.Short)
+			}
+		}
+		if g == Tools && v.Prefix == "" { // the serial console, whose session ends by a word
+			lines += fmt.Sprintf("  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "about a command or a topic", "exit", "end the session; so does Ctrl-D")
+		}
+		if lines != "" {
+			fmt.Fprintf(&text, "%s:\n%s\n", g, lines)
 		}
 	}
-	if v.Prefix == "" { // the serial console, whose session ends by a word
-		fmt.Fprintf(&text, "  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "about a command or a topic", "exit", "end the session; so does Ctrl-D")
-	}
-	fmt.Fprintf(&text, "\n`%shelp COMMAND` says more; there is help on %s too\n", v.Prefix, strings.Join(topicNames(), ", "))
+	fmt.Fprintf(&text, "`%shelp COMMAND` says more; there is help on %s too\n", v.Prefix, strings.Join(topicNames(), ", "))
 	return text.String()
 }
 

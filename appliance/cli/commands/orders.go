@@ -115,6 +115,14 @@ func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give fu
 	return v.follow(ctx, b, command, follow)
 }
 
+// Submit sends a request that has no progress to follow, and shows the response.
+func Submit[In any](ctx context.Context, v *Verbs, command string, e api.Endpoint[In, api.Accepted], r In) error {
+	return v.Order(ctx, command, OrderFlags{}, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+		a, err := e.Call(ctx, b, r)
+		return a, api.ProgressRequest{}, err
+	})
+}
+
 // Argument of a command, with the names that it can be.
 type Argument struct {
 	name  string

@@ -16,24 +16,26 @@ import (
 // Windows server that installs updates takes longer, and is killed in the middle.
 const shutDownWithin = 3 * time.Minute
 
+type powerEndpoint = api.Endpoint[api.PowerRequest, api.Accepted]
+
 func (v *Verbs) startCommand() *cobra.Command {
-	return v.powerCommand("start GUEST", "start a guest, where there is room", "on")
+	return v.powerCommand("start GUEST", "start a guest, where there is room", api.StartGuest)
 }
 
 func (v *Verbs) stopCommand() *cobra.Command {
-	return v.powerCommand("stop GUEST", "shut a guest down, and leave it off until it is started", "off")
+	return v.powerCommand("stop GUEST", "shut a guest down, and leave it off until it is started", api.StopGuest)
 }
 
 func (v *Verbs) restartCommand() *cobra.Command {
-	return v.powerCommand("restart GUEST", "shut a guest down and start it anew on its host", "restart")
+	return v.powerCommand("restart GUEST", "shut a guest down and start it anew on its host", api.RestartGuest)
 }
 
 func (v *Verbs) pauseCommand() *cobra.Command {
-	return v.powerCommand("pause GUEST", "halt a guest, which keeps its memory; asks back", api.Pause)
+	return v.powerCommand("pause GUEST", "halt a guest, which keeps its memory; asks back", api.PauseGuest)
 }
 
 func (v *Verbs) unpauseCommand() *cobra.Command {
-	return v.powerCommand("unpause GUEST", "let a paused guest run on", api.Unpause)
+	return v.powerCommand("unpause GUEST", "let a paused guest run on", api.UnpauseGuest)
 }
 
 // confirmPause asks back: a paused protection looks as if it were there, and does not trip.
@@ -43,33 +45,33 @@ func (v *Verbs) confirmPause(ctx context.Context, r api.PowerRequest) error {
 	}
 	r.DryRun = true
 	return v.askBack(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest, func(ctx context.Context, b api.Conn) (api.Accepted, error) {
-		return api.SetPower.Call(ctx, b, r)
+		return api.PauseGuest.Call(ctx, b, r)
 	})
 }
 
-func (v *Verbs) powerCommand(use, short, to string) *cobra.Command {
+func (v *Verbs) powerCommand(use, short string, to powerEndpoint) *cobra.Command {
 	var o OrderFlags
 	within, now, yes := shutDownWithin, false, false
-	ends := to == "off" || to == "restart"
+	ends := to == api.StopGuest || to == api.RestartGuest
 	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := v.Need(c, args, AGuest); err != nil {
 			return err
 		}
-		r := api.PowerRequest{Guest: args[0], To: to, DryRun: o.DryRun}
+		r := api.PowerRequest{Guest: args[0], DryRun: o.DryRun}
 		if ends && !now {
 			r.GraceMs = int(within.Milliseconds())
 		}
-		if to == api.Pause && !o.DryRun && !yes {
+		if to == api.PauseGuest && !o.DryRun && !yes {
 			if err := v.confirmPause(c.Context(), r); err != nil {
 				return err
 			}
 		}
-		return v.power(c.Context(), c.Name(), o, r)
+		return v.power(c.Context(), c.Name(), o, to, r)
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say what would happen, and do nothing")
 	c.Flags().BoolVar(&o.noWait, "no-wait", false, "do not wait until it is done")
-	if to == api.Pause {
+	if to == api.PauseGuest {
 		c.Flags().BoolVar(&yes, "yes", false, "do not ask back")
 	}
 	if ends {
@@ -80,7 +82,7 @@ func (v *Verbs) powerCommand(use, short, to string) *cobra.Command {
 }
 
 // power gives the order, and waits until it is done.
-func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, r api.PowerRequest) error {
+func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, to powerEndpoint, r api.PowerRequest) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -90,7 +92,7 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, r api.P
 		return err
 	}
 	err = v.Order(ctx, command, OrderFlags{DryRun: o.DryRun}, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-		a, err := api.SetPower.Call(ctx, b, r)
+		a, err := to.Call(ctx, b, r)
 		return a, api.ProgressRequest{}, err
 	})
 	if err != nil || o.DryRun || o.noWait {
@@ -105,7 +107,7 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, r api.P
 		if err == nil && now.StartError != "" {
 			return fmt.Errorf("guest %s does not start on %s, which tries again: %s", now.Name, now.Owner, now.StartError)
 		}
-		if err == nil && known && powered(r.To, before, now, host) {
+		if err == nil && known && powered(to, before, now, host) {
 			return v.Answer(command, "result", now, func() { v.Screen.Printf("guest %s %s\n", now.Name, place(now)) })
 		}
 		select {
@@ -131,14 +133,14 @@ func (v *Verbs) guest(ctx context.Context, b api.Conn, name string) (g api.Guest
 
 // powered tells whether an order to a guest is done. The answering host knows of its own copies
 // whether they run.
-func powered(to string, before, now api.Guest, host string) bool {
+func powered(to powerEndpoint, before, now api.Guest, host string) bool {
 	runs := now.Owner != "" && !now.Paused && (now.Owner != host || now.LocalState == "running")
 	switch to {
-	case "off":
+	case api.StopGuest:
 		return len(now.MayRun) == 0
-	case api.Pause:
+	case api.PauseGuest:
 		return now.Paused && (now.Owner != host || now.LocalState == "paused")
-	case "restart":
+	case api.RestartGuest:
 		return runs && now.Epoch > before.Epoch
 	}
 	return runs

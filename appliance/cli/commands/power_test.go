@@ -24,10 +24,10 @@ func TestStartSaysWhyAGuestDoesNotStart(t *testing.T) {
 
 func TestAStopGivesTimeToShutDown(t *testing.T) {
 	for line, want := range map[string]string{
-		"stop main1 --no-wait":                 `"to":"off","grace_ms":180000`,
-		"stop main1 --no-wait --timeout 10s":   `"to":"off","grace_ms":10000`,
-		"restart main1 --no-wait --now":        `"to":"restart"}`,
-		"start main1":                          `"to":"on"}`,
+		"stop main1 --no-wait":                 `guest/stop {"guest":"main1","grace_ms":180000`,
+		"stop main1 --no-wait --timeout 10s":   `guest/stop {"guest":"main1","grace_ms":10000`,
+		"restart main1 --no-wait --now":        `guest/restart {"guest":"main1"}`,
+		"start main1":                          `guest/start {"guest":"main1"}`,
 		"stop main1 --dry-run --timeout 10m0s": `"grace_ms":600000,"dry_run":true`,
 	} {
 		f := &apitest.Daemon{}
@@ -42,7 +42,7 @@ func TestNoGuestIsPausedWithoutAConfirmation(t *testing.T) {
 	for line, want := range map[string]bool{"pause main1": false, "pause main1 --dry-run": false, "pause main1 --yes --no-wait": true} {
 		f := &apitest.Daemon{}
 		out, errs, _ := enterLine(f, strings.Fields(line)...)
-		if got := strings.Contains(strings.Join(f.All(), "\n"), `"to":"pause"}`); got != want {
+		if got := strings.Contains(strings.Join(f.All(), "\n"), `guest/pause {"guest":"main1"}`); got != want {
 			t.Errorf("%s pauses the guest: %v; want %v\n%s%s", line, got, want, out, errs)
 		}
 	}

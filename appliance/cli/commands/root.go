@@ -17,7 +17,7 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-// Root makes the tree of commands: the verbs, and more where there are more.
+// Root returns the tree of commands. more adds commands, also to families that exist: see merge.
 func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{Use: "bumpless", Short: about, SilenceErrors: true, SilenceUsage: true, Args: cobra.ArbitraryArgs, RunE: v.Family,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
@@ -28,8 +28,13 @@ func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
 		_ = v.page(v.help(c)) // cobra has no way to hand it on
 	})
+	for _, g := range groups {
+		root.AddGroup(&cobra.Group{ID: string(g), Title: string(g)})
+	}
 	root.AddCommand(v.commands()...)
-	root.AddCommand(more...)
+	for _, c := range more {
+		merge(root, c)
+	}
 	root.SetHelpCommand(v.helpCommand(root))
 	root.SetOut(v.Screen)
 	root.SetErr(v.Screen)
@@ -95,6 +100,11 @@ func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) i
 	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
 	v := &Verbs{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
 	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words, &output.Screen{Out: out, Now: time.Now})
+}
+
+// Exists reports whether the serial console has a top-level command with that name.
+func Exists(name string) bool {
+	return slices.ContainsFunc(new(Verbs).commands(), func(c *cobra.Command) bool { return c.Name() == name })
 }
 
 // untilCancelled drops what a cancelled command still writes.

@@ -105,6 +105,10 @@ func (a Appliance) find(verb string) (Command, bool) {
 
 func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
 	c, ok := a.find(words[0])
+	// A command without arguments does not hide one of the site that has some: `start` and `start GUEST`.
+	if ok && c.Use == c.verb() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
+		ok = false
+	}
 	switch {
 	case ok:
 		if err := c.Run(out, words[1:]); err != nil {

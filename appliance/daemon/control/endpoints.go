@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
 )
 
 // Register adds the handlers of users' queries and commands to mux.
@@ -25,16 +26,27 @@ func (b *Backend) Register(mux *api.Mux) {
 	})
 
 	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(b.Definition))
-	api.Handle(mux, api.ChangeGuest, b.Guest)
-	api.Handle(mux, api.SetPower, b.PowerGuest)
+	api.Handle(mux, api.AddGuest, b.addGuest)
+	api.Handle(mux, api.EditGuest, b.editGuest)
+	api.Handle(mux, api.ResizeGuest, b.resizeGuest)
+	api.Handle(mux, api.RemoveGuest, b.removeGuest)
+	api.Handle(mux, api.UseReplica, b.useReplica)
+	api.Handle(mux, api.StartGuest, b.setPower(replicated.PowerOn))
+	api.Handle(mux, api.StopGuest, b.setPower(replicated.PowerOff))
+	api.Handle(mux, api.RestartGuest, b.setPower(replicated.PowerRestart))
+	api.Handle(mux, api.PauseGuest, b.setPause(true))
+	api.Handle(mux, api.UnpauseGuest, b.setPause(false))
 	api.Handle(mux, api.WatchConsole, b.Console)
 	api.Handle(mux, api.WriteConsole, b.Type)
 	api.Handle(mux, api.OpenScreen, b.Screen)
 	api.Handle(mux, api.Trace, b.Trace)
 
 	b.registerConfig(mux)
-	api.Handle(mux, api.Init, b.Init)
-	api.Handle(mux, api.ChangeMember, b.Member)
+	api.Handle(mux, api.Init, b.initCluster(false))
+	api.Handle(mux, api.Recover, b.initCluster(true))
+	api.Handle(mux, api.AddHost, b.addHost)
+	api.Handle(mux, api.RemoveHost, b.removeHost)
+	api.Handle(mux, api.ReplaceHost, b.replaceHost)
 	api.Handle(mux, api.Revoke, b.Revoke)
 	api.Handle(mux, api.ConfirmOff, b.ConfirmOff)
 	api.Handle(mux, api.PeerConfirmOff, api.IgnoreCaller(b.LeaderConfirmOff))

@@ -19,25 +19,22 @@ func refuse(code replicated.Code, format string, args ...any) error {
 	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
 }
 
-// Guest handles api.ChangeGuest.
-func (b *Backend) Guest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	switch r.Change {
-	case api.AddGuest, api.EditGuest:
-		return b.defineGuest(ctx, by, r)
-	case api.ResizeGuest:
-		return b.resizeGuest(ctx, by, r)
-	case api.RemoveGuest:
-		return b.removeGuest(ctx, by, r)
-	case api.UseReplica:
-		return b.useReplica(ctx, by, r)
+func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+	if r.Guest != "" { // it would hide a guest whose disks the new one takes
+		return api.Accepted{}, refuse(replicated.Malformed, "guest %.80q: a new guest has its name in its definition", r.Guest)
 	}
-	return api.Accepted{}, refuse(replicated.Malformed, "change %q: want add, edit, resize, remove or use-replica", r.Change)
+	return b.defineGuest(ctx, by, r)
 }
 
-func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (a api.Accepted, err error) {
-	if r.Change == api.AddGuest && r.Guest != "" { // it would hide a guest whose disks the new one takes
-		return a, refuse(replicated.Malformed, "guest %.80q: a new guest has its name in its definition", r.Guest)
+func (b *Backend) editGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+	if r.Guest == "" {
+		return api.Accepted{}, refuse(replicated.Malformed, "the request does not name the guest to edit")
 	}
+	return b.defineGuest(ctx, by, r)
+}
+
+// defineGuest edits the guest r.Guest, or adds a guest if that name is empty.
+func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (a api.Accepted, err error) {
 	edit := func(state replicated.State, site config.Site) (config.Site, error) {
 		g, err := site.ParseGuest(r.File, []byte(r.Definition), site.WithoutGuest(r.Guest).Guests)
 		if err != nil {
@@ -45,13 +42,13 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 		}
 		was, known := state.Guests[g.Name]
 		switch same := was.Definition == string(g.YAML()); {
-		case r.Change == api.EditGuest && g.Name != r.Guest:
+		case r.Guest != "" && g.Name != r.Guest:
 			return site, refuse(replicated.Malformed, "the definition is of guest %s, not of %s: a guest keeps its name", g.Name, r.Guest)
-		case r.Change == api.EditGuest && !known:
+		case r.Guest != "" && !known:
 			return site, refuse(replicated.Stale, "guest %s was removed in the meantime", g.Name)
-		case r.Change == api.EditGuest && !same && r.PrevIndex != was.Defined:
+		case r.Guest != "" && !same && r.PrevIndex != was.Defined:
 			return site, refuse(replicated.Stale, "guest %s was changed in the meantime: review it, and repeat your change", g.Name)
-		case r.Change == api.AddGuest && known && !same:
+		case r.Guest == "" && known && !same:
 			return site, refuse(replicated.AlreadyExists, "guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
 		}
 		a.Text = defined(state, r, g, g.Starts() && !r.Off)
@@ -95,9 +92,9 @@ func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api
 // defined says what a new definition does.
 func defined(s replicated.State, r api.GuestRequest, g config.Guest, starts bool) string {
 	switch running := len(s.Guests[g.Name].MayRun) > 0; {
-	case r.Change == api.EditGuest && running:
+	case r.Guest != "" && running:
 		return fmt.Sprintf("guest %s is changed; changes of its hardware wait for its next start: `bumpless restart %s`", g.Name, g.Name)
-	case r.Change == api.EditGuest:
+	case r.Guest != "":
 		return fmt.Sprintf("guest %s is changed", g.Name)
 	case starts:
 		return fmt.Sprintf("guest %s is part of the site, and is started", g.Name)
@@ -208,7 +205,7 @@ func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestR
 	return api.PeerCheckGuest.Call(ctx, b.Cluster.Peer(host), r)
 }
 
-func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestActionRequest) (api.Accepted, error) {
 	_, err := b.changeConfig(ctx, by, configEdit{dryRun: r.DryRun, apply: func(_ replicated.State, site config.Site) (config.Site, error) {
 		if _, known := site.Guest(r.Guest); !known {
 			return site, cluster.Refusal(replicated.UnknownGuest(r.Guest))
@@ -222,7 +219,7 @@ func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestReq
 }
 
 // useReplica is a person's word that an old copy of a lost guest's disks will do.
-func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActionRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {
 		return api.Accepted{}, err

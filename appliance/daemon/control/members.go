@@ -18,10 +18,16 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Init handles api.Init.
-func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (api.Accepted, error) {
+// initCluster returns the handler of api.Init, or of api.Recover if recovery is set.
+func (b *Backend) initCluster(recovery bool) func(context.Context, api.Caller, api.InitRequest) (api.Accepted, error) {
+	return func(ctx context.Context, _ api.Caller, r api.InitRequest) (api.Accepted, error) {
+		return b.bootstrap(ctx, r, recovery)
+	}
+}
+
+func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery bool) (api.Accepted, error) {
 	begin, done := b.Raft.Begin, "the site's log begins on host "+b.Self+"; the other hosts take part by themselves"
-	if r.Recover {
+	if recovery {
 		begin, done = b.Raft.Recover, "the site goes on with the log of host "+b.Self+"; the other hosts take part with new ones. What only they had is lost"
 	}
 	if r.DryRun {
@@ -40,7 +46,7 @@ func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (ap
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	if len(unheard) > 0 || r.Recover {
+	if len(unheard) > 0 || recovery {
 		done += fmt.Sprintf(". No guest is started before the waiting period of %v is over", b.Timing.FailoverDelay().Round(time.Second))
 	}
 	// A script's next command needs the first revision of the configuration, which the leader commits.
@@ -51,38 +57,52 @@ func (b *Backend) Init(ctx context.Context, _ api.Caller, r api.InitRequest) (ap
 	return api.Accepted{Text: done}, nil
 }
 
-// Member handles api.ChangeMember.
-func (b *Backend) Member(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
+func (b *Backend) addHost(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
+	return b.changeMembers(ctx, by, r, func(state replicated.State, c *replicated.Command) (text string, err error) {
+		site, err := newestConfig(state)
+		if err != nil {
+			return "", err
+		}
+		add, err := hostToAdd(site, r.Host)
+		if err != nil {
+			return "", err
+		}
+		c.AddHost, text = add, "host "+r.Host+" can join: give it a certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
+		return text, nil
+	})
+}
+
+func (b *Backend) removeHost(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
+	return b.changeMembers(ctx, by, r, func(_ replicated.State, c *replicated.Command) (text string, err error) {
+		if err := b.Raft.MayLeave(r.Host); err != nil { // as the leader will say
+			return "", &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
+		}
+		c.RemoveHost, text = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason}, "host "+r.Host+" has no vote and gets no lease, until `bumpless host add "+r.Host+"`"
+		return text, nil
+	})
+}
+
+func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
+	return b.changeMembers(ctx, by, r, func(_ replicated.State, c *replicated.Command) (text string, err error) {
+		if err := b.switchedOff(ctx, r.Host); err != nil {
+			return "", err
+		}
+		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason}
+		text = "the old machine of host " + r.Host + " is given up: give the new one its own certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
+		return text, nil
+	})
+}
+
+// changeMembers checks and proposes the command that fill completes. fill returns the text of the response.
+func (b *Backend) changeMembers(ctx context.Context, by api.Caller, r api.MemberRequest, fill func(replicated.State, *replicated.Command) (string, error)) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by)}
-	text := ""
-	switch r.Change {
-	case api.AddMember:
-		site, err := newestConfig(state)
-		if err != nil {
-			return api.Accepted{}, err
-		}
-		add, err := hostToAdd(site, r.Host)
-		if err != nil {
-			return api.Accepted{}, err
-		}
-		c.AddHost, text = add, "host "+r.Host+" can join: give it a certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
-	case api.RemoveMember:
-		if err := b.Raft.MayLeave(r.Host); err != nil { // as the leader will say
-			return api.Accepted{}, &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
-		}
-		c.RemoveHost, text = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason}, "host "+r.Host+" has no vote and gets no lease, until `bumpless host add "+r.Host+"`"
-	case api.ReplaceMember:
-		if err := b.switchedOff(ctx, r.Host); err != nil {
-			return api.Accepted{}, err
-		}
-		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason}
-		text = "the old machine of host " + r.Host + " is given up: give the new one its own certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
-	default:
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: fmt.Sprintf("%.60q is no change of a host: want %s, %s or %s", r.Change, api.AddMember, api.RemoveMember, api.ReplaceMember)}
+	text, err := fill(state, &c)
+	if err != nil {
+		return api.Accepted{}, err
 	}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)

@@ -14,33 +14,51 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// PowerGuest handles api.SetPower.
-func (b *Backend) PowerGuest(ctx context.Context, by api.Caller, r api.PowerRequest) (api.Accepted, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
-	if err != nil {
-		return api.Accepted{}, err
-	}
-	g := state.Guests[r.Guest]
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by)}
-	var a api.Accepted
-	if r.To == api.Pause || r.To == api.Unpause {
-		c.SetPause, a.Text = &replicated.SetPause{Guest: r.Guest, Instance: g.Instance, On: r.To == api.Pause}, paused(g, r.To == api.Pause)
-	} else {
-		c.SetPower, a.Text = &replicated.SetPower{Guest: r.Guest, To: replicated.Power(r.To), GraceMs: r.GraceMs}, powered(g, r)
-	}
-	if refused := replicated.Check(state, c).Err(); refused != nil {
-		return api.Accepted{}, cluster.Refusal(refused)
-	}
-	if r.To == api.Pause && !g.Paused() {
-		if err := b.mayPause(ctx, state, g); err != nil {
+// powerHandler is the handler of a request that starts, stops or pauses a guest.
+type powerHandler = func(context.Context, api.Caller, api.PowerRequest) (api.Accepted, error)
+
+func (b *Backend) setPower(to replicated.Power) powerHandler {
+	return func(ctx context.Context, by api.Caller, r api.PowerRequest) (api.Accepted, error) {
+		state, err := b.Cluster.StateForOrder(ctx)
+		if err != nil {
 			return api.Accepted{}, err
 		}
+		set := replicated.SetPower{Guest: r.Guest, To: to, GraceMs: r.GraceMs}
+		c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetPower: &set}
+		if refused := replicated.Check(state, c).Err(); refused != nil {
+			return api.Accepted{}, cluster.Refusal(refused)
+		}
+		return b.submitPower(ctx, c, powered(state.Guests[r.Guest], set), r.DryRun)
 	}
-	if r.DryRun {
-		a.Text = "would do so: " + a.Text
-		return a, nil
+}
+
+func (b *Backend) setPause(on bool) powerHandler {
+	return func(ctx context.Context, by api.Caller, r api.PowerRequest) (api.Accepted, error) {
+		state, err := b.Cluster.StateForOrder(ctx)
+		if err != nil {
+			return api.Accepted{}, err
+		}
+		g := state.Guests[r.Guest]
+		set := replicated.SetPause{Guest: r.Guest, Instance: g.Instance, On: on}
+		c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetPause: &set}
+		if refused := replicated.Check(state, c).Err(); refused != nil {
+			return api.Accepted{}, cluster.Refusal(refused)
+		}
+		if on && !g.Paused() {
+			if err := b.mayPause(ctx, state, g); err != nil {
+				return api.Accepted{}, err
+			}
+		}
+		return b.submitPower(ctx, c, paused(g, on), r.DryRun)
 	}
-	return a, b.Cluster.Order(ctx, c)
+}
+
+// submitPower proposes c unless dryRun is set. text describes its result.
+func (b *Backend) submitPower(ctx context.Context, c replicated.Command, text string, dryRun bool) (api.Accepted, error) {
+	if dryRun {
+		return api.Accepted{Text: "would do so: " + text}, nil
+	}
+	return api.Accepted{Text: text}, b.Cluster.Order(ctx, c)
 }
 
 // mayPause asks the hosts what the log does not know: whether the guest's partners run just now, and are
@@ -69,19 +87,19 @@ func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
 }
 
 // powered says what an order does.
-func powered(g replicated.Guest, r api.PowerRequest) string {
+func powered(g replicated.Guest, r replicated.SetPower) string {
 	how := "is killed"
 	if r.GraceMs > 0 {
 		how = fmt.Sprintf("is asked to shut down, and killed after %v", time.Duration(r.GraceMs)*time.Millisecond)
 	}
 	switch runs := len(g.MayRun) > 0; {
-	case replicated.Power(r.To) == replicated.PowerOn && g.WantRunning && runs:
+	case r.To == replicated.PowerOn && g.WantRunning && runs:
 		return "guest " + g.Name + " runs already"
-	case replicated.Power(r.To) == replicated.PowerOn:
+	case r.To == replicated.PowerOn:
 		return "guest " + g.Name + " is started"
-	case replicated.Power(r.To) == replicated.PowerOff && !runs:
+	case r.To == replicated.PowerOff && !runs:
 		return "guest " + g.Name + " does not run, and is not started any more"
-	case replicated.Power(r.To) == replicated.PowerOff:
+	case r.To == replicated.PowerOff:
 		return fmt.Sprintf("guest %s %s", g.Name, how)
 	}
 	return fmt.Sprintf("guest %s %s, and is started again on host %s", g.Name, how, g.Owner)

@@ -13,7 +13,7 @@ import (
 )
 
 // resizeGuest edits the sizes in a guest's definition.
-func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
+func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {
 		return api.Accepted{}, err
@@ -44,7 +44,7 @@ func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.GuestReq
 			return api.Accepted{}, err
 		}
 	}
-	a, err := b.defineGuest(ctx, by, api.GuestRequest{Change: api.EditGuest, Guest: g.Name, Definition: string(text),
+	a, err := b.defineGuest(ctx, by, api.GuestRequest{Guest: g.Name, Definition: string(text),
 		File: g.Name, PrevIndex: state.Guests[g.Name].Defined, DryRun: r.DryRun})
 	a.Plan = append(changes, a.Plan...)
 	return a, err

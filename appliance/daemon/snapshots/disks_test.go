@@ -64,7 +64,7 @@ func TestASnapshotOfAStoppedGuestIsOfAllItsDisks(t *testing.T) {
 	if err := tool.remove(ctx, disks[:1], "good"); err != nil {
 		t.Fatal(err)
 	}
-	if all := found(); len(all) != 1 || len(all[0].Missing) != 1 || fits(api.SnapshotRequest{Change: api.RestoreSnapshot, Name: "good"}, all) == nil {
+	if all := found(); len(all) != 1 || len(all[0].Missing) != 1 || fits(api.PeerSnapshotRequest{Change: restore, SnapshotRequest: api.SnapshotRequest{Name: "good"}}, all) == nil {
 		t.Errorf("one disk has lost it: %+v; want it found, and not restored", all)
 	}
 	if err := tool.restore(ctx, disks[1:], "good"); err != nil {

@@ -47,8 +47,8 @@ type Service struct {
 // goodName: qemu-img takes a number for the snapshot's place in the image's table.
 var goodName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
 
-// Snapshot handles api.ChangeSnapshot.
-func (s *Service) Snapshot(ctx context.Context, by api.Caller, r api.SnapshotRequest) (done api.SnapshotDone, err error) {
+// change takes, restores or removes a snapshot for a user.
+func (s *Service) change(ctx context.Context, by api.Caller, r api.PeerSnapshotRequest) (done api.SnapshotDone, err error) {
 	if !goodName.MatchString(r.Name) {
 		return done, refuse(replicated.Malformed, "snapshot %.80q: want a letter, and then up to 63 letters, digits, dots, dashes or underscores", r.Name)
 	}
@@ -108,7 +108,7 @@ func (s *Service) place(g replicated.Guest) (string, error) {
 	return s.Config.Current().Servers()[0], nil
 }
 
-func (s *Service) at(ctx context.Context, host string, r api.SnapshotRequest) (api.SnapshotDone, error) {
+func (s *Service) at(ctx context.Context, host string, r api.PeerSnapshotRequest) (api.SnapshotDone, error) {
 	if host == s.Self {
 		return s.SnapshotHere(ctx, r)
 	}
@@ -151,7 +151,7 @@ func (s *Service) SnapshotsHere(ctx context.Context, r api.GuestNameRequest) ([]
 }
 
 // SnapshotHere handles api.PeerSnapshot.
-func (s *Service) SnapshotHere(ctx context.Context, r api.SnapshotRequest) (done api.SnapshotDone, err error) {
+func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (done api.SnapshotDone, err error) {
 	if !s.hold(r.Guest) {
 		return done, refuse(replicated.Busy, "another snapshot of guest %s is under way", r.Guest)
 	}
@@ -174,11 +174,11 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.SnapshotRequest) (done
 		return done, nil
 	}
 	switch r.Change {
-	case api.TakeSnapshot:
+	case take:
 		err = s.take(ctx, r, disks, at, epoch, &done)
-	case api.RemoveSnapshot:
+	case remove:
 		err = at.remove(ctx, having(disks, tables, r.Name), r.Name)
-	case api.RestoreSnapshot:
+	case restore:
 		if epoch != 0 {
 			return done, refuse(replicated.MayStillRun, "guest %s runs: `bumpless stop %s` first", r.Guest, r.Guest)
 		}
@@ -191,7 +191,7 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.SnapshotRequest) (done
 }
 
 // take a snapshot; of a guest that runs, with its file systems still where its agent can.
-func (s *Service) take(ctx context.Context, r api.SnapshotRequest, disks []disk, at images, epoch uint64, done *api.SnapshotDone) error {
+func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []disk, at images, epoch uint64, done *api.SnapshotDone) error {
 	do := func() error { return at.take(ctx, disks, r.Name) }
 	if epoch == 0 {
 		return do()
@@ -219,26 +219,26 @@ func (s *Service) take(ctx context.Context, r api.SnapshotRequest, disks []disk,
 }
 
 // fits says why the order cannot be carried out with what is there.
-func fits(r api.SnapshotRequest, all []api.Snapshot) error {
+func fits(r api.PeerSnapshotRequest, all []api.Snapshot) error {
 	i := slices.IndexFunc(all, func(s api.Snapshot) bool { return s.Name == r.Name })
 	switch {
-	case i >= 0 && r.Change == api.TakeSnapshot:
+	case i >= 0 && r.Change == take:
 		return refuse(replicated.AlreadyExists, "guest %s has a snapshot %s already: take another name, or remove it", r.Guest, r.Name)
-	case r.Change == api.TakeSnapshot:
+	case r.Change == take:
 		return nil
 	case i < 0:
 		return refuse(replicated.NotFound, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest, r.Name, r.Guest)
-	case len(all[i].Missing) > 0 && r.Change == api.RestoreSnapshot:
+	case len(all[i].Missing) > 0 && r.Change == restore:
 		return refuse("missing-prerequisite", "snapshot %s of guest %s lacks %s: it cannot be restored as a whole", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
 	}
 	return nil
 }
 
-func says(r api.SnapshotRequest) string {
+func says(r api.PeerSnapshotRequest) string {
 	switch r.Change {
-	case api.RestoreSnapshot:
+	case restore:
 		return fmt.Sprintf("guest %s's disks are as in snapshot %s; what was written since is gone", r.Guest, r.Name)
-	case api.RemoveSnapshot:
+	case remove:
 		return fmt.Sprintf("snapshot %s of guest %s is removed", r.Name, r.Guest)
 	}
 	return fmt.Sprintf("guest %s's disks as they are now are snapshot %s", r.Guest, r.Name)

@@ -109,7 +109,7 @@ func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	began := time.Now()
-	Must(t, api.RunDrill.Call(ctx, k, r, func(l api.DrillLine) {
+	Must(t, r.Endpoint().Call(ctx, k, r, func(l api.DrillLine) {
 		t.Logf("%5.1f s  %s", time.Since(began).Seconds(), l.Text)
 		last = l
 	}))

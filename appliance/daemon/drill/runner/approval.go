@@ -74,6 +74,9 @@ func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a a
 	if err != nil {
 		return a, err
 	}
+	if err := w.Order.Endpoint().Allow(r.By); err != nil {
+		return a, err
+	}
 	err = c.rehearse(ctx, r.By, w.Order, func(l api.DrillLine) { a.Plan = append(a.Plan, l.Text) })
 	if err != nil {
 		return a, err

@@ -1,12 +1,22 @@
 package runner
 
 import (
+	"context"
+	"fmt"
+
 	"bumpless/appliance/api"
 )
 
 // Register adds the handlers of drills to mux.
 func (c *Runner) Register(mux *api.Mux) {
-	api.Handle(mux, api.RunDrill, c.Drill)
+	for _, e := range []api.Watch[api.DrillRequest, api.DrillLine]{api.RunDrill, api.RunDisruptiveDrill} {
+		api.Handle(mux, e, func(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+			if r.Endpoint() != e {
+				return &api.Refusal{Code: "malformed", Text: fmt.Sprintf("%s does not run a drill of the kind %.40q", e.Name, r.Kind)}
+			}
+			return c.Drill(ctx, by, r, send)
+		})
+	}
 	api.Handle(mux, api.ApproveDrill, c.ApproveDrill)
 	api.Handle(mux, api.PeerApproveDrill, api.IgnoreCaller(c.ApproveHere))
 	api.Handle(mux, api.PeerInjectFault, api.FromHost(c.InjectLocalFault))

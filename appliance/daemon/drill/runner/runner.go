@@ -61,7 +61,7 @@ type Runner struct {
 // lineBacklog of a drill: a slow reader does not hold it up.
 const lineBacklog = 256
 
-// Drill handles api.RunDrill. A drill that has begun goes on when nobody follows it.
+// Drill handles api.RunDrill and api.RunDisruptiveDrill. A drill that has begun goes on when nobody follows it.
 func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
 	approved, err := c.secondPerson(ctx, by, r, tell)
 	if err != nil {

@@ -38,7 +38,7 @@ func (c *fakeCluster) tpmHolds(host string) string {
 // withSealedKey runs prot2 on host-a, and waits until the log has its TPM.
 func (c *fakeCluster) withSealedKey(more string) {
 	c.heardFrom(hostA, 1)
-	c.guest(api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2) + "tpm: true\npreferred_host: host-a\n" + more, File: "prot2.yaml"})
+	c.addGuest(api.GuestRequest{Definition: definitionOf(2) + "tpm: true\npreferred_host: host-a\n" + more, File: "prot2.yaml"})
 	c.heardFrom(hostA, 2)
 	must(c.t, os.WriteFile(c.tpmFile(hostA), []byte("the disk's key"), 0o600))
 	time.Sleep(13 * time.Second)
@@ -78,10 +78,10 @@ func TestE2EAStoppedGuestsLastFirmwareWritesAreKept(t *testing.T) {
 
 // startOnHostB stops prot2, and starts it after a while, with host-a out of service.
 func (c *fakeCluster) startOnHostB() {
-	c.power("prot2", "off")
+	c.power("prot2", api.StopGuest)
 	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	time.Sleep(12 * time.Second)
 	c.shell(hostA, strings.Join([]string{c.Options().Binary, "--site", c.SiteFile(), "drain", hostA, "--no-wait"}, " ")+" || true")
-	c.power("prot2", "on")
+	c.power("prot2", api.StartGuest)
 	c.heardFrom(hostB, 2)
 }

@@ -18,16 +18,16 @@ func TestE2EAMachineThatWasGivenUpGetsNoLeaseAndNoGuest(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
 	c.heardFrom(hostA, 1)
-	_, err := api.ChangeMember.Call(within(t), c.Client(hostA), api.MemberRequest{Host: hostB, Change: api.ReplaceMember})
+	_, err := api.ReplaceHost.Call(within(t), c.Client(hostA), api.MemberRequest{Host: hostB})
 	must(t, err)
 	must(t, e2e.BothLANs(hostB, c.Bed.Heal))
 	time.Sleep(10 * time.Second)
 	if s := c.status(hostB, "to say that it was given up", warned("given up")); s.LeaseLeftS > 0 {
 		t.Errorf("the machine that was given up has a lease for %.1f s", s.LeaseLeftS)
 	}
-	c.power("prot1", "off")
+	c.power("prot1", api.StopGuest)
 	c.waitFor("is off", "prot1", func(g api.Guest) bool { return len(g.MayRun) == 0 })
-	c.power("prot1", "on")
+	c.power("prot1", api.StartGuest)
 	from := time.Now()
 	if _, err := c.Observer.Wait(FakeRef(1), 25*time.Second, func(s Sighting) bool { return s.At.After(from) }); err != nil {
 		t.Errorf("25 s after `start` the guest does not run; its owner is %q", c.waitFor("is known", "prot1", func(api.Guest) bool { return true }).Owner)

@@ -21,7 +21,7 @@ func TestE2EHostsThatReturnWithAReplacedLogLeaveOneCopy(t *testing.T) {
 	must(t, c.Bed.PowerCut(hostB))
 	must(t, c.Bed.PowerCut(WitnessHost))
 	time.Sleep(6 * time.Second)
-	_, err := api.Init.Call(within(t), c.Client(hostA), api.InitRequest{Recover: true, Absent: []string{hostB, WitnessHost}})
+	_, err := api.Recover.Call(within(t), c.Client(hostA), api.InitRequest{Absent: []string{hostB, WitnessHost}})
 	must(t, err)
 	c.heardFrom(hostA, 1)
 

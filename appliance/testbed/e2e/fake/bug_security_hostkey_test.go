@@ -25,7 +25,7 @@ func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
 	c.plugInLaptop(LANA)
 	must(t, c.Bed.PowerCut(WitnessHost))
 	time.Sleep(4 * time.Second)
-	_, err := api.ChangeMember.Call(within(t), c.Client(hostA), api.MemberRequest{Host: WitnessHost, Change: api.RemoveMember})
+	_, err := api.RemoveHost.Call(within(t), c.Client(hostA), api.MemberRequest{Host: WitnessHost})
 	must(t, err)
 	time.Sleep(2 * time.Second)
 	leader := c.status(hostA, "a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
@@ -41,7 +41,7 @@ func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
 	if to, err := rpc.OpenOverLAN(within(t), thief, api.UploadImage, image, 1); err == nil {
 		must(t, diskimage.Send(to, image, file, func(int64) {}))
 		to.Close()
-		err = api.ChangeImage.Call(within(t), thief, api.ImageRequest{Change: api.UseImage, Local: true,
+		err = api.CreateDisks.Call(within(t), thief, api.ImageRequest{Local: true,
 			Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + target + ", kind: shared, image: x}]\n"}, func(api.ImageLine) {})
 		if err == nil {
 			t.Errorf("it wrote a file on host-a: %s; lines that name the file: %d", c.shell(hostA, "ls -l "+target+"; head -1 "+target), len(c.trail(target)))

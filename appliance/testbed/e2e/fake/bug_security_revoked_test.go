@@ -30,10 +30,10 @@ func TestE2EARevokedCertificateStaysRevokedWhenAHostStartsAlone(t *testing.T) {
 		return
 	}
 	t.Error("host-b answers a revoked certificate")
-	if err := api.ChangeImage.Call(within(t), eva, api.ImageRequest{Change: api.DropImage, Image: "x", Local: true, DryRun: true}, func(api.ImageLine) {}); err == nil {
+	if err := api.RemoveImage.Call(within(t), eva, api.ImageRequest{Image: "x", Local: true, DryRun: true}, func(api.ImageLine) {}); err == nil {
 		t.Error("and takes `image` from it, by which an ENGINEER makes any file")
 	}
-	if a, err := api.Init.Call(within(t), eva, api.InitRequest{Recover: true, Absent: []string{hostA, WitnessHost}}); err == nil {
+	if a, err := api.Recover.Call(within(t), eva, api.InitRequest{Absent: []string{hostA, WitnessHost}}); err == nil {
 		t.Errorf("and takes its order: %s", a.Text)
 	}
 }

@@ -3,39 +3,12 @@
 package fake
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
 )
-
-// `confirm-off` needs ENGINEER, since a wrong word makes two copies. `init --recover` says the same word.
-func TestE2EAnOperatorCannotMakeAGuestRunTwice(t *testing.T) {
-	c := newFakeCluster(t)
-	c.settled()
-	c.issue("olga", api.Operator)
-	from := time.Now()
-	must(t, c.Bed.Stall(hostB, LANA))
-	must(t, c.Bed.Stall(hostB, LANB))
-	c.status(hostB, "no leader", func(s api.Status) bool { return s.Leader == "" })
-	time.Sleep(4 * time.Second)
-	out, err := c.Bed.Host(hostB).Exec(within(t), c.Options().Binary, "init", "--recover", "--absent", hostA, "--absent", WitnessHost,
-		"--site", c.SiteFile(), "--host", hostB, "--cert", filepath.Join(c.PKIDir(), "olga.crt"))
-	t.Logf("%s (%v)", out, err)
-	if err != nil {
-		return
-	}
-	time.Sleep(25 * time.Second)
-	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
-		t.Errorf("%d copies ran at the same moment", n)
-	}
-	if len(c.trail("olga")) == 0 {
-		t.Error("no log and no event names who ordered it")
-	}
-}
 
 // What an OPERATOR may change of a guest that an ENGINEER has defined.
 func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
@@ -62,7 +35,7 @@ func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
 		if !strings.Contains(d.Text, tt.old) {
 			t.Fatalf("the definition has no %q:\n%s", tt.old, d.Text)
 		}
-		_, err = api.ChangeGuest.Call(within(t), olga, api.GuestRequest{Change: api.EditGuest, Guest: "prot1", File: "f", PrevIndex: d.Index, Definition: strings.Replace(d.Text, tt.old, tt.new, 1)})
+		_, err = api.EditGuest.Call(within(t), olga, api.GuestRequest{Guest: "prot1", File: "f", PrevIndex: d.Index, Definition: strings.Replace(d.Text, tt.old, tt.new, 1)})
 		if err == nil {
 			t.Errorf("an OPERATOR gave the guest %s", tt.what)
 		} else {

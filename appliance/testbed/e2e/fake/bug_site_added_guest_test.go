@@ -35,7 +35,7 @@ func TestE2EAddedGuestMayDeclareStreamsAndAHeartbeat(t *testing.T) {
 	for _, extra := range []string{"streams:\n  - goose: " + FakeRef(2) + "\n", "heartbeat_ms: 100\n"} {
 		var err error
 		for range 40 {
-			_, err = api.ChangeGuest.Call(context.Background(), c.Client(hostA), api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2) + extra, File: "prot2.yaml", DryRun: true})
+			_, err = api.AddGuest.Call(context.Background(), c.Client(hostA), api.GuestRequest{Definition: definitionOf(2) + extra, File: "prot2.yaml", DryRun: true})
 			if r := (*api.Refusal)(nil); !errors.As(err, &r) || r.Code != "update-required" {
 				break
 			}
@@ -50,7 +50,7 @@ func TestE2EAddedGuestMayDeclareStreamsAndAHeartbeat(t *testing.T) {
 func TestE2EAddedGuestsFailoverIsRecordedAsRestored(t *testing.T) {
 	c := newFakeCluster(t)
 	c.heardFrom(hostA, 1)
-	c.guest(api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2) + "preferred_host: host-b\n", File: "prot2.yaml"})
+	c.addGuest(api.GuestRequest{Definition: definitionOf(2) + "preferred_host: host-b\n", File: "prot2.yaml"})
 	c.heardFrom(hostB, 2)
 	time.Sleep(2 * time.Second)
 	cut := time.Now()

@@ -29,7 +29,7 @@ func (c *fakeCluster) typedAt(host string, words ...string) (string, error) {
 func TestE2EAnAddedGuestHasStreams(t *testing.T) {
 	c := newFakeCluster(t)
 	c.heardFrom(hostA, 1)
-	c.guest(api.GuestRequest{Change: api.AddGuest, File: "prot2.yaml",
+	c.addGuest(api.GuestRequest{File: "prot2.yaml",
 		Definition: definitionOf(2) + fmt.Sprintf("streams: [{goose: %s, max_time_ms: 1000}]\n", FakeRef(2))})
 	e2e.AwaitStream(t, c.Cluster, hostA, "prot2", "on-time")
 }

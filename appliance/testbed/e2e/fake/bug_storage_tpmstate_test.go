@@ -25,7 +25,7 @@ func tpmGuest(t *testing.T) *fakeCluster {
 	must(t, os.WriteFile(filepath.Join(tools, "swtpm"), []byte("#!/bin/sh\n"), 0o700))
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Timing, o.Guests[0].Settings.GoosePeriod = DefaultTiming(), time.Second })
-	c.guest(api.GuestRequest{Change: api.AddGuest, File: "prot2.yaml", Definition: definitionOf(2) + "preferred_host: host-a\ntpm: true\n"})
+	c.addGuest(api.GuestRequest{File: "prot2.yaml", Definition: definitionOf(2) + "preferred_host: host-a\ntpm: true\n"})
 	c.heardFrom(hostA, 2)
 	must(t, os.WriteFile(tpmFile(c, hostA), []byte("before the key"), 0o600))
 	time.Sleep(12 * time.Second) // it is in the log now

@@ -25,7 +25,7 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 		t.Fatalf("make the shared disk: %v: %s", err, out)
 	}
 	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir + "/prot2.img, kind: local, size_mib: 2}, {path: " + shared + ", kind: shared, format: qcow2}]\n"
-	c.guest(api.GuestRequest{Change: api.AddGuest, Definition: definition, File: "prot2.yaml"})
+	c.addGuest(api.GuestRequest{Definition: definition, File: "prot2.yaml"})
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA && g.LocalState == "running" })
 	bumpless := c.Options().Binary + " --site " + c.SiteFile() + " "
 	if said := c.shell(hostA, bumpless+"guest clone prot2 prot3 2>&1 || true"); !strings.Contains(said, "bumpless stop prot2") {
@@ -47,7 +47,7 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 			t.Errorf("the clone's disk %s has %d bytes (%v), and not what the guest wrote", path, len(disk), err)
 		}
 	}
-	c.power("prot3", "on")
+	c.power("prot3", api.StartGuest)
 	c.waitFor("runs", "prot3", func(g api.Guest) bool { return g.Owner == hostA })
 	if images := c.shell(hostA, bumpless+"image list"); strings.Contains(images, "clone") {
 		t.Errorf("image list = %s; want none of the clones'", images)

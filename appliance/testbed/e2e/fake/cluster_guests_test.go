@@ -38,17 +38,17 @@ func (c *fakeCluster) order(what string, give func(context.Context, *rpc.Client)
 	}
 }
 
-func (c *fakeCluster) guest(request api.GuestRequest) api.Accepted {
+func (c *fakeCluster) addGuest(request api.GuestRequest) api.Accepted {
 	c.t.Helper()
-	return c.order(request.Change, func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
-		return api.ChangeGuest.Call(ctx, to, request)
+	return c.order("add", func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
+		return api.AddGuest.Call(ctx, to, request)
 	})
 }
 
-func (c *fakeCluster) power(guest, to string) {
+func (c *fakeCluster) power(guest string, to api.Endpoint[api.PowerRequest, api.Accepted]) {
 	c.t.Helper()
-	c.order(to, func(ctx context.Context, client *rpc.Client) (api.Accepted, error) {
-		return api.SetPower.Call(ctx, client, api.PowerRequest{Guest: guest, To: to, GraceMs: 60_000})
+	c.order(to.Name, func(ctx context.Context, client *rpc.Client) (api.Accepted, error) {
+		return to.Call(ctx, client, api.PowerRequest{Guest: guest, GraceMs: 60_000})
 	})
 }
 
@@ -74,14 +74,14 @@ func (c *fakeCluster) waitFor(what, guest string, ok func(api.Guest) bool) api.G
 func TestE2EAGuestsLifeByOrders(t *testing.T) {
 	c := newFakeCluster(t)
 	c.heardFrom(hostA, 1)
-	add := api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(2), File: "prot2.yaml"}
-	if a := c.guest(add); len(a.Plan) != 2 {
+	add := api.GuestRequest{Definition: definitionOf(2), File: "prot2.yaml"}
+	if a := c.addGuest(add); len(a.Plan) != 2 {
 		t.Errorf("the answer to add = %+v; want a line for each server", a)
 	}
 	first := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
 	c.heardFrom(first.Owner, 2)
 
-	c.power("prot2", "restart") // the stand-in obeys the power button
+	c.power("prot2", api.RestartGuest) // the stand-in obeys the power button
 	again := c.waitFor("runs anew", "prot2", func(g api.Guest) bool { return g.Epoch > first.Epoch })
 	if again.Owner != first.Owner {
 		t.Errorf("restarted on %s; want %s, where it was", again.Owner, first.Owner)
@@ -91,16 +91,18 @@ func TestE2EAGuestsLifeByOrders(t *testing.T) {
 	must(t, c.Bed.PowerCut(hostB))
 	c.heardFrom(hostA, 2)
 
-	c.power("prot2", "off")
+	c.power("prot2", api.StopGuest)
 	off := c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
-	c.guest(api.GuestRequest{Change: api.RemoveGuest, Guest: "prot2"})
-	c.guest(add)
+	c.order("remove", func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
+		return api.RemoveGuest.Call(ctx, to, api.GuestActionRequest{Guest: "prot2"})
+	})
+	c.addGuest(add)
 	if back := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" }); back.Epoch <= off.Epoch {
 		t.Errorf("a new guest of that name begins at epoch %d; want one above %d", back.Epoch, off.Epoch)
 	}
 	c.heardFrom(hostA, 2)
 
-	if _, err := api.ChangeGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Change: api.AddGuest, Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "there already") {
+	if _, err := api.AddGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "there already") {
 		t.Errorf("add a guest of the site file = %v; want it refused", err)
 	}
 }

@@ -20,9 +20,9 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	image := filepath.Join(c.Options().Dir, "prot2.img") // the test bed's hosts see the same folders
 	must(t, os.WriteFile(image, make([]byte, 1<<20), 0o600))
-	add := api.GuestRequest{Change: api.AddGuest, File: "prot2.yaml",
+	add := api.GuestRequest{File: "prot2.yaml",
 		Definition: definitionOf(2) + "preferred_host: " + hostA + "\ndisks: [{path: " + image + ", kind: shared}]\n"}
-	c.guest(api.GuestRequest{Change: api.AddGuest, File: "prot2.yaml", Definition: add.Definition, DryRun: true})
+	c.addGuest(api.GuestRequest{File: "prot2.yaml", Definition: add.Definition, DryRun: true})
 
 	f, err := os.Open(image)
 	must(t, err)
@@ -35,9 +35,9 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 	c.refusesGuest(unknown, "missing-prerequisite", "has no machine type pc-q35-99.0")
 
 	add.Off = true
-	c.guest(add)
+	c.addGuest(add)
 	must(t, os.Rename(image, image+".away"))
-	c.power("prot2", "on")
+	c.power("prot2", api.StartGuest)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		s, err := api.GetStatus.Call(within(t), c.Client(hostA), api.Nothing{})
 		must(t, err)
@@ -57,10 +57,10 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 // refusesGuest: an order is refused with a code, and the refusal says all of that.
 func (c *fakeCluster) refusesGuest(r api.GuestRequest, code string, says ...string) {
 	c.t.Helper()
-	_, err := api.ChangeGuest.Call(within(c.t), c.Client(hostA), r)
+	_, err := api.AddGuest.Call(within(c.t), c.Client(hostA), r)
 	refused := (*api.Refusal)(nil)
 	if !errors.As(err, &refused) || refused.Code != code {
-		c.t.Fatalf("guest %s = %v; want it refused as %s", r.Change, err, code)
+		c.t.Fatalf("guest %s = %v; want it refused as %s", "add", err, code)
 	}
 	c.t.Log(refused.Text)
 	for _, want := range says {

@@ -22,7 +22,7 @@ func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
 	})
 	must(t, err)
 	pause := func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
-		return api.SetPower.Call(ctx, to, api.PowerRequest{Guest: guest1, To: api.Pause, DryRun: true})
+		return api.PauseGuest.Call(ctx, to, api.PowerRequest{Guest: guest1, DryRun: true})
 	}
 	c.order("pause beside a partner that runs", pause)
 	must(t, c.Bed.PowerCut(hostB))

@@ -108,7 +108,7 @@ func TestE2EASiteIsKeptAsOneFile(t *testing.T) {
 
 	c.expectRefusal("--prune", hostA, "config", "rollback")
 	c.expectRefusal("bumpless stop prot2", hostA, "config", "rollback", "--prune")
-	c.power("prot2", "off")
+	c.power("prot2", api.StopGuest)
 	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	c.expect("revision 3 is in force", hostA, "config", "rollback", "1", "--prune")
 	c.expect("no change; revision 3", hostA, "config", "apply", c.SiteFile())

@@ -31,7 +31,7 @@ func TestE2EADrillSurvivesItsConductor(t *testing.T) {
 	ended := make(chan error, 2)
 	begin := func(host string, r api.DrillRequest) {
 		go func() {
-			ended <- api.RunDrill.Call(ctx, c.Client(host), r, func(l api.DrillLine) { t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text) })
+			ended <- r.Endpoint().Call(ctx, c.Client(host), r, func(l api.DrillLine) { t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text) })
 		}()
 	}
 	begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})

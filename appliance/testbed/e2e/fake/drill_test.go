@@ -48,7 +48,7 @@ func TestE2EADrillWaitsForASecondPerson(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	r := api.DrillRequest{Kind: "link", Target: hostB}
 	var last api.DrillLine
-	must(t, api.RunDrill.Call(t.Context(), c.Client(hostA), r, func(l api.DrillLine) {
+	must(t, r.Endpoint().Call(t.Context(), c.Client(hostA), r, func(l api.DrillLine) {
 		t.Log(l.Text)
 		last = l
 		if l.Approve == "" {

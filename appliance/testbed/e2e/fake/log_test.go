@@ -82,7 +82,7 @@ func TestE2ETwoHostsThatForgotTheirLogsRunNoSecondCopy(t *testing.T) {
 		t.Errorf("init on host-b beside host-a's log = %v; want it refused", err)
 	}
 	time.Sleep(15 * time.Second) // longer than the waiting period
-	_, err := api.Init.Call(within(t), c.Client(hostA), api.InitRequest{Recover: true})
+	_, err := api.Recover.Call(within(t), c.Client(hostA), api.InitRequest{})
 	must(t, err)
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.heardFrom(hostA, 1)
@@ -162,18 +162,18 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	c := newFakeCluster(t)
 	c.heardFrom(hostA, 1)
 	from := time.Now()
-	member := func(host, change string) error {
-		_, err := api.ChangeMember.Call(within(t), c.Client(hostA), api.MemberRequest{Host: host, Change: change})
+	member := func(host string, change api.Endpoint[api.MemberRequest, api.Accepted]) error {
+		_, err := change.Call(within(t), c.Client(hostA), api.MemberRequest{Host: host})
 		return err
 	}
-	if err := member(hostB, api.ReplaceMember); err == nil || !strings.Contains(err.Error(), "answers") {
+	if err := member(hostB, api.ReplaceHost); err == nil || !strings.Contains(err.Error(), "answers") {
 		t.Errorf("host replace of a server that runs = %v; want it refused", err)
 	}
 	must(t, c.Bed.PowerCut(hostB))
-	if err := member(WitnessHost, api.RemoveMember); err == nil || !strings.Contains(err.Error(), "bring another host back") {
+	if err := member(WitnessHost, api.RemoveHost); err == nil || !strings.Contains(err.Error(), "bring another host back") {
 		t.Errorf("host remove of the witness while host-b is off = %v; want it refused", err)
 	}
-	must(t, member(hostB, api.ReplaceMember))
+	must(t, member(hostB, api.ReplaceHost))
 	c.status(hostA, "the old machine to have no vote", func(s api.Status) bool { return votes(s) == 2 })
 
 	// The new machine has an empty disk and a certificate of its own.
@@ -187,11 +187,11 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	must(t, c.PowerOn(hostB))
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 
-	must(t, member(WitnessHost, api.RemoveMember))
+	must(t, member(WitnessHost, api.RemoveHost))
 	c.status(hostA, "the witness to have no vote", func(s api.Status) bool { return votes(s) == 2 })
 	c.restart(WitnessHost)
 	c.status(WitnessHost, "to say that it was removed", warned("bumpless host add witness"))
-	must(t, member(WitnessHost, api.AddMember))
+	must(t, member(WitnessHost, api.AddHost))
 	c.status(WitnessHost, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.undisturbed(1, from)
 }
@@ -214,7 +214,7 @@ func TestE2ETwoServersAreAddedWithoutARestartOfTheOthers(t *testing.T) {
 	c.heardFrom(hostA, 1)
 	from := time.Now()
 	add := func(host string) error {
-		_, err := api.ChangeMember.Call(within(t), c.Client(hostB), api.MemberRequest{Host: host, Change: api.AddMember})
+		_, err := api.AddHost.Call(within(t), c.Client(hostB), api.MemberRequest{Host: host})
 		return err
 	}
 	if err := add(hostC); err == nil || !strings.Contains(err.Error(), "`bumpless config edit` first") {

@@ -31,7 +31,7 @@ func TestE2ERequestedRestartsAreNotCrashes(t *testing.T) {
 	for range 8 {
 		before, err := api.GetStatus.Call(within(t), c.Client(hostA), api.Nothing{})
 		must(t, err)
-		_, err = api.SetPower.Call(within(t), c.Client(hostA), api.PowerRequest{Guest: "prot1", To: "restart"})
+		_, err = api.RestartGuest.Call(within(t), c.Client(hostA), api.PowerRequest{Guest: "prot1"})
 		must(t, err)
 		_, err = c.Wait(time.Minute, "a new instance", func(s api.Status) bool {
 			return s.Host == hostA && s.Guests[0].Epoch > before.Guests[0].Epoch && s.Guests[0].LocalState == "running"

@@ -67,7 +67,7 @@ func (c *testCluster) losesPower() {
 	c.t.Helper()
 	order := api.DrillRequest{Kind: "power", Target: hostA, Force: true, DryRun: true}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) { // until the fence device is known to be the host's
-		err := api.RunDrill.Call(within(c.t), c.Client(WitnessHost), order, func(api.DrillLine) {})
+		err := order.Endpoint().Call(within(c.t), c.Client(WitnessHost), order, func(api.DrillLine) {})
 		if err == nil {
 			break
 		}

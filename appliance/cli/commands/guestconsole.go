@@ -1,4 +1,4 @@
-package cli
+package commands
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 )
 
@@ -24,32 +23,35 @@ const leaveKey = 0x1d
 // forTerminals are carriage returns and control sequences (ECMA-48, 5.4), which a file or a pipe does without.
 var forTerminals = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 
-func (v *verbs) consoleCommand(in io.Reader) *cobra.Command {
+func (v *Verbs) consoleCommand() *cobra.Command {
 	last := false
-	c := &cobra.Command{Use: "console GUEST", Short: "a guest's serial line: what it said last, and then what it says; Ctrl-] leaves", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
+	c := &cobra.Command{Use: "console GUEST", Short: "a guest's serial line: what it said last, and then what it says; Ctrl-] leaves", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
 		Long: "What you type goes to the guest. The line stays open while the guest moves.",
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
+			if err := v.Need(c, args, AGuest); err != nil {
 				return err
 			}
 			b, err := v.Open()
 			if err != nil {
 				return err
 			}
-			return v.talk(c.Context(), b, in, api.ConsoleRequest{Guest: args[0], NoFollow: last})
+			return v.talk(c.Context(), b, v.In, api.ConsoleRequest{Guest: args[0], NoFollow: last || v.In == nil})
 		}}
 	c.Flags().BoolVar(&last, "no-follow", false, "end after what it said so far, 64 KiB at most")
+	if v.In == nil {
+		c.Short, c.Long = "print the recent output of a guest's serial line, 64 KiB at most", ""
+	}
 	return c
 }
 
 // talk until the person leaves, or input ends.
-func (v *verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
+func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	typed, restore := terminal.Raw(in)
 	defer restore()
 	failed := make(chan error, 1)
-	if !r.NoFollow && in != nil {
+	if !r.NoFollow {
 		go func() {
 			failed <- v.pass(ctx, b, in, r.Guest)
 			if !typed { // a file that has ended: the guest has yet to answer
@@ -85,7 +87,7 @@ func (v *verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.Consol
 }
 
 // pass what is typed to the guest, until leaveKey or the end of in.
-func (v *verbs) pass(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
+func (v *Verbs) pass(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
 	buffer := make([]byte, 1024)
 	for ctx.Err() == nil {
 		n, err := in.Read(buffer)

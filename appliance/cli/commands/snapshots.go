@@ -1,4 +1,4 @@
-package cli
+package commands
 
 import (
 	"context"
@@ -8,11 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/cli/commands"
 )
 
 // snapshotCommands keep a guest's disks as they are, and go back to that.
-func (v *verbs) snapshotCommands() []*cobra.Command {
+func (v *Verbs) snapshotCommands() []*cobra.Command {
 	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]", "keep a guest's disks as they are now, also while it runs")
 	take.Long = "Its disks must be `shared` and `qcow2`. A guest with `agent: true` has its file systems held\nstill for the moment, for no longer than its budget; the answer says whether they were.\nWithout NAME it is named by the time."
 	restore := v.snapshotCommand(api.RestoreSnapshot, "restore GUEST NAME", "go back to a snapshot of a stopped guest's disks (ENGINEER)")
@@ -21,19 +20,19 @@ func (v *verbs) snapshotCommands() []*cobra.Command {
 	return []*cobra.Command{take, v.listSnapshotsCommand(), restore, remove}
 }
 
-func (v *verbs) snapshotCommand(change, use, short string) *cobra.Command {
+func (v *Verbs) snapshotCommand(change api.Endpoint[api.SnapshotRequest, api.SnapshotDone], use, short string) *cobra.Command {
 	dryRun := false
-	c := &cobra.Command{Use: use, Short: short, Args: commands.AtMost("GUEST", "NAME"), ValidArgsFunction: v.Complete(commands.GuestNames),
+	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST", "NAME"), ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
+			if err := v.Need(c, args, AGuest); err != nil {
 				return err
 			}
-			r := api.SnapshotRequest{Guest: args[0], Change: change, DryRun: dryRun}
+			r := api.SnapshotRequest{Guest: args[0], DryRun: dryRun}
 			switch {
 			case len(args) > 1:
 				r.Name = args[1]
 			case change != api.TakeSnapshot:
-				return commands.Misuse("%s: NAME is missing; see `%sguest snapshots %s`", c.Name(), v.Prefix, args[0])
+				return Misuse("%s: NAME is missing; see `%sguest snapshots %s`", c.Name(), v.Prefix, args[0])
 			default:
 				r.Name = v.Screen.Now().Format("at-20060102-150405")
 			}
@@ -41,9 +40,9 @@ func (v *verbs) snapshotCommand(change, use, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
+			ctx, cancel := context.WithTimeout(c.Context(), CallWait)
 			defer cancel()
-			done, err := api.ChangeSnapshot.Call(ctx, b, r)
+			done, err := change.Call(ctx, b, r)
 			if err != nil {
 				return err
 			}
@@ -53,17 +52,17 @@ func (v *verbs) snapshotCommand(change, use, short string) *cobra.Command {
 	return c
 }
 
-func (v *verbs) listSnapshotsCommand() *cobra.Command {
-	return &cobra.Command{Use: "snapshots GUEST", Short: "the snapshots of a guest's disks", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
+func (v *Verbs) listSnapshotsCommand() *cobra.Command {
+	return &cobra.Command{Use: "snapshots GUEST", Short: "the snapshots of a guest's disks", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
+			if err := v.Need(c, args, AGuest); err != nil {
 				return err
 			}
 			b, err := v.Open()
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
+			ctx, cancel := context.WithTimeout(c.Context(), CallWait)
 			defer cancel()
 			list, err := api.ListSnapshots.Call(ctx, b, api.GuestNameRequest{Guest: args[0]})
 			if err != nil {

@@ -1,7 +1,3 @@
-//go:build knownbugs
-
-// Helpers of the tests bug_security_*_test.go; it has no test of its own.
-
 package fake
 
 import (

@@ -1,4 +1,4 @@
-package cli
+package commands
 
 import (
 	"context"
@@ -9,26 +9,25 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
 	"bumpless/appliance/host/latency"
 )
 
-func (v *verbs) latencyCommand() *cobra.Command {
+func (v *Verbs) latencyCommand() *cobra.Command {
 	seconds, local := 10, false
 	var cpus []int
-	c := &cobra.Command{Use: "latency HOST", Short: "measure how late a host's CPUs wake up, as cyclictest does", Args: commands.AtMost("HOST"),
+	c := &cobra.Command{Use: "latency HOST", Short: "measure how late a host's CPUs wake up, as cyclictest does", Args: AtMost("HOST"),
 		Long: "It measures the CPUs of the guests (guest_cpus), or all where the guests have none of their\nown. Guests run on. An hour under load tells more than a minute.\n\n" +
 			"Exit status: 0 fine; 1 nothing was measured; 4 a CPU was later than vendors of protection allow.",
-		ValidArgsFunction: v.Complete(commands.ServerNames),
+		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if seconds < 1 || seconds > api.MaxLatencySeconds {
-				return commands.Misuse("latency: --seconds %d, want 1 to %d", seconds, api.MaxLatencySeconds)
+				return Misuse("latency: --seconds %d, want 1 to %d", seconds, api.MaxLatencySeconds)
 			}
 			if local {
 				return v.latencyHere(c.Context(), cpus, time.Duration(seconds)*time.Second)
 			}
-			if err := v.Need(c, args, commands.AServer); err != nil {
+			if err := v.Need(c, args, AServer); err != nil {
 				return err
 			}
 			client, err := v.Open()
@@ -47,13 +46,15 @@ func (v *verbs) latencyCommand() *cobra.Command {
 			return v.showLatency(list)
 		}}
 	c.Flags().IntVar(&seconds, "seconds", seconds, "how long")
-	c.Flags().BoolVar(&local, "local", false, "measure this machine, without a daemon; needs root")
-	c.Flags().IntSliceVar(&cpus, "cpu", nil, "with --local: this `CPU`; can be repeated")
+	if v.Machine {
+		c.Flags().BoolVar(&local, "local", false, "measure this machine, without a daemon; needs root")
+		c.Flags().IntSliceVar(&cpus, "cpu", nil, "with --local: this `CPU`; can be repeated")
+	}
 	return c
 }
 
 // latencyHere measures this machine's CPUs, all of them if none are named.
-func (v *verbs) latencyHere(ctx context.Context, cpus []int, long time.Duration) error {
+func (v *Verbs) latencyHere(ctx context.Context, cpus []int, long time.Duration) error {
 	if len(cpus) == 0 {
 		var usable unix.CPUSet
 		if err := unix.SchedGetaffinity(0, &usable); err != nil {
@@ -68,21 +69,21 @@ func (v *verbs) latencyHere(ctx context.Context, cpus []int, long time.Duration)
 	return v.showLatency(latency.Measure(ctx, cpus, long))
 }
 
-func (v *verbs) showLatency(list []latency.CPU) error {
+func (v *Verbs) showLatency(list []latency.CPU) error {
 	if err := v.Answer("latency", "latency", list, func() { output.PrintLatency(v.Screen, list) }); err != nil {
 		return err
 	}
-	status := commands.Done
+	status := Done
 	for _, c := range list {
 		switch {
 		case c.Error != "":
-			return &commands.Ended{Status: commands.Failed}
+			return &Ended{Status: Failed}
 		case c.MaxUs > latency.VendorsUs:
-			status = commands.Warned
+			status = Warned
 		}
 	}
-	if status != commands.Done {
-		return &commands.Ended{Status: status}
+	if status != Done {
+		return &Ended{Status: status}
 	}
 	return nil
 }

@@ -1,0 +1,85 @@
+package commands
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/output"
+)
+
+type imageEndpoint = api.Watch[api.ImageRequest, api.ImageLine]
+
+func (v *Verbs) imageCommand() *cobra.Command {
+	c := &cobra.Command{Use: "image", Short: "keep disk images on the servers, of which guests' disks are made", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c.AddCommand(v.listImagesCommand(),
+		v.changeImageCommand("copy", api.CopyImage, "copy an image to the servers that lack it; one that was interrupted goes on"),
+		v.changeImageCommand("verify", api.VerifyImage, "compare an image's file with its hash, on every server"),
+		v.changeImageCommand("remove", api.RemoveImage, "delete an image on every server; disks that were made of it stay"))
+	return c
+}
+
+func (v *Verbs) listImagesCommand() *cobra.Command {
+	return &cobra.Command{Use: "list", Short: "the images, and the servers that have them", Args: NothingMore,
+		RunE: func(c *cobra.Command, _ []string) error {
+			b, err := v.Open()
+			if err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), CallWait)
+			defer cancel()
+			list, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
+			if err != nil {
+				return err
+			}
+			return v.Answer("image", "images", list, func() { output.PrintImages(v.Screen, list) })
+		}}
+}
+
+func (v *Verbs) changeImageCommand(use string, change imageEndpoint, short string) *cobra.Command {
+	dryRun := false
+	c := &cobra.Command{Use: use + " IMAGE", Short: short, Args: AtMost("IMAGE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return Misuse("image %s: IMAGE is missing; see `%simage list`", use, v.Prefix)
+			}
+			return v.FollowImage(c.Context(), change, api.ImageRequest{Image: args[0], DryRun: dryRun})
+		}}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "say on which servers, and do nothing")
+	return c
+}
+
+// FollowImage sends a request about an image and shows its progress.
+func (v *Verbs) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageRequest) error {
+	b, err := v.Open()
+	if err != nil {
+		return err
+	}
+	would := map[bool]string{true: "would "}[r.DryRun]
+	err = e.Call(ctx, b, r, func(l api.ImageLine) {
+		switch {
+		case v.JSON:
+			_ = v.Screen.Emit("image", "progress", l) // the command's end tells how it ended
+		case l.Final:
+		case l.Total > 0 && !r.DryRun:
+			v.ShowTransfer(l.Phase, l.Host, l.Bytes, l.Total)
+		default:
+			v.Screen.Printf("%s: %s%s\n", l.Host, would, l.Phase)
+		}
+	})
+	if err == nil && !v.JSON {
+		v.Screen.Printf("done at %s\n", time.Now().Format(time.TimeOnly))
+	}
+	return err
+}
+
+// ShowTransfer shows how many bytes of a file are done.
+func (v *Verbs) ShowTransfer(what, host string, bytes, total int64) {
+	if !v.JSON {
+		v.Screen.Live(what+host, strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))
+	}
+}

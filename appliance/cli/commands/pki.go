@@ -1,0 +1,36 @@
+package commands
+
+import (
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+)
+
+func (v *Verbs) pkiCommand() *cobra.Command {
+	c := &cobra.Command{Use: "pki", Short: "revoke a certificate", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c.AddCommand(v.RevokeCommand("SERIAL", func(serial string) (api.RevokeRequest, error) {
+		return api.RevokeRequest{Serial: serial}, nil
+	}))
+	return c
+}
+
+// RevokeCommand returns `pki revoke ARGUMENT`. identify converts the argument to a request with a serial number.
+func (v *Verbs) RevokeCommand(argument string, identify func(string) (api.RevokeRequest, error)) *cobra.Command {
+	var o OrderFlags
+	var force bool
+	c := &cobra.Command{Use: "revoke " + argument, Short: "have every host refuse a certificate from now on, as when its key was stolen", Args: AtMost(argument),
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return Misuse("pki revoke: %s is missing; run `%s%s`", argument, v.Prefix, usage(c))
+			}
+			r, err := identify(args[0])
+			if err != nil {
+				return err
+			}
+			r.Reason, r.Force, r.DryRun = o.Reason, force, o.DryRun
+			return Submit(c.Context(), v, "pki", api.Revoke, r)
+		}}
+	o.Add(c, false)
+	c.Flags().BoolVar(&force, "force", false, "although a host of the site uses it, and loses its guests")
+	return c
+}

@@ -1,0 +1,66 @@
+package commands
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// Group is a task under which the overview of help lists commands. Its value is the heading.
+type Group string
+
+// Groups of commands.
+const (
+	Observe  Group = "See the state of the site"
+	Maintain Group = "Move guests and maintain hosts"
+	Guests   Group = "Run and define guests"
+	Prove    Group = "Test the site and keep evidence"
+	SetUp    Group = "Set up the site"
+	Tools    Group = "Other tools"
+)
+
+// groups is the order of the overview.
+var groups = []Group{Observe, Maintain, Guests, Prove, SetUp, Tools}
+
+// Of assigns top-level commands to the group, and returns them.
+func (g Group) Of(list ...*cobra.Command) []*cobra.Command {
+	for _, c := range list {
+		c.GroupID = string(g)
+	}
+	return list
+}
+
+// commands returns the commands that need only a connection to a daemon.
+func (v *Verbs) commands() []*cobra.Command {
+	return slices.Concat(
+		Observe.Of(v.statusCommand(), v.guestsCommand(), v.eventsCommand(), v.explainCommand(), v.adviseCommand(),
+			v.healthCommand(), v.streamsCommand(), v.fenceCommand()),
+		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.confirmOffCommand()),
+		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(),
+			v.consoleCommand(), v.guestCommand(), v.imageCommand()),
+		Prove.Of(v.drillCommand(), v.recordsCommand(), v.latencyCommand()),
+		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.pkiCommand()),
+	)
+}
+
+// merge adds c below parent. If parent already has a family of that name, the subcommands of c are merged into that
+// family, and the help of c replaces the family's unless it is empty. Any other command of that name is replaced.
+func merge(parent, c *cobra.Command) {
+	i := slices.IndexFunc(parent.Commands(), func(other *cobra.Command) bool { return other.Name() == c.Name() })
+	if i < 0 {
+		parent.AddCommand(c)
+		return
+	}
+	existing := parent.Commands()[i]
+	if !c.HasSubCommands() {
+		parent.RemoveCommand(existing)
+		parent.AddCommand(c)
+		return
+	}
+	existing.Short, existing.Long = cmp.Or(c.Short, existing.Short), cmp.Or(c.Long, existing.Long)
+	for _, sub := range slices.Clone(c.Commands()) {
+		c.RemoveCommand(sub)
+		merge(existing, sub)
+	}
+}

@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/cli/commands"
+)
+
+// localOnly lists the commands that the serial console lacks, with the local resource that each needs.
+// Any other command belongs in package commands.
+var localOnly = map[string]string{
+	"check":        "reads a site file",
+	"completion":   "writes a script for the caller's shell",
+	"config apply": "reads a site file",
+	"config edit":  "runs an editor",
+	"doctor":       "inspects the machine that it runs on, also without a daemon",
+	"drill verify": "reads exported records and a CA file",
+	"gateway":      "is a child process of the daemon",
+	"guest add":    "reads a definition file",
+	"guest clone":  "reads the guest's disk files",
+	"guest edit":   "runs an editor or reads a file",
+	"guest import": "reads a libvirt or SEAPATH file",
+	"image add":    "reads an image file",
+	"pki host":     "needs the CA's key",
+	"pki init":     "writes the CA's key",
+	"pki operator": "needs the CA's key",
+	"pki pair":     "writes keys",
+	"pki password": "reads a password from the caller's terminal",
+	"pki renew":    "needs the CA's key",
+	"pki sign":     "needs the CA's key",
+	"qemu list":    "reads the test results on the machine that it runs on",
+	"qemu test":    "runs QEMU processes",
+	"relay":        "is a process of its own, without a daemon",
+	"relay rules":  "reads the socket of a local relay",
+	"relay status": "reads the socket of a local relay",
+	"run":          "is the daemon",
+	"screen":       "listens on a local port for a VNC viewer",
+	"setup":        "reads a site file and writes the local host file",
+	"trace":        "writes a trace file",
+	"update":       "reads a bundle, and reaches each host with the caller's certificate",
+	"version":      "prints the version of the local executable",
+}
+
+// paths returns the commands below c, such as "guest add", without mere families.
+func paths(c *cobra.Command) (list []string) {
+	for _, sub := range c.Commands() {
+		if !sub.HasSubCommands() || sub.Use != sub.Name() {
+			list = append(list, strings.TrimPrefix(sub.CommandPath(), "bumpless "))
+		}
+		list = append(list, paths(sub)...)
+	}
+	return list
+}
+
+func commandLineTree() *cobra.Command {
+	v := &verbs{&commands.Verbs{Machine: true}}
+	return v.Root("test", Program{}.commands(v, &target{})...)
+}
+
+func TestOnlyCommandsThatNeedLocalResourcesAreMissingAtTheConsole(t *testing.T) {
+	atConsole := paths(new(commands.Verbs).Root("test"))
+	missing := slices.DeleteFunc(paths(commandLineTree()), func(p string) bool { return slices.Contains(atConsole, p) })
+	slices.Sort(missing)
+	if want := slices.Sorted(maps.Keys(localOnly)); !slices.Equal(missing, want) {
+		t.Errorf("the serial console lacks\n%q; want\n%q", missing, want)
+	}
+}
+
+func TestEveryCommandHasAGroupInHelp(t *testing.T) {
+	for _, c := range commandLineTree().Commands() {
+		if c.GroupID == "" {
+			t.Errorf("command %s has no group", c.Name())
+		}
+	}
+}

@@ -48,7 +48,7 @@ var faults = []fault{
 	}},
 	{"daemon hangs", func(s *site, r *rand.Rand) (cost, error) {
 		h, d := s.any(r), between(r, 500*time.Millisecond, 3*time.Second)
-		return cost{}, s.shell(h, fmt.Sprintf("p=$(pgrep -f 'run --sit[e]'); kill -STOP $p; sleep %.2f; kill -CONT $p", d.Seconds()))
+		return cost{}, s.shell(h, fmt.Sprintf("p=$(pgrep -f 'run --host-fil[e]'); kill -STOP $p; sleep %.2f; kill -CONT $p", d.Seconds()))
 	}},
 	{"both switches restart quickly", func(s *site, r *rand.Rand) (cost, error) {
 		return cost{}, s.stall(hosts, both, between(r, 500*time.Millisecond, 2500*time.Millisecond))
@@ -110,7 +110,7 @@ var faults = []fault{
 	}},
 	{"the disk under a log takes no writes", func(s *site, r *rand.Rand) (cost, error) {
 		h := s.any(r)
-		const limit = "prlimit --fsize=%s: --pid $(pgrep -f 'run --sit[e]')"
+		const limit = "prlimit --fsize=%s: --pid $(pgrep -f 'run --host-fil[e]')"
 		err := s.shell(h, fmt.Sprintf(limit, "0"))
 		time.Sleep(between(r, 3*time.Second, 15*time.Second))
 		return cost{}, errors.Join(err, s.shell(h, fmt.Sprintf(limit, "unlimited")))

@@ -95,7 +95,7 @@ func TestE2ETwoHostsThatForgotTheirLogsRunNoSecondCopy(t *testing.T) {
 // disk that is broken. A bed without root can make no real one read-only.
 func (c *fakeCluster) takesWrites(host string, yes bool) {
 	c.t.Helper()
-	c.shell(host, "prlimit --fsize="+map[bool]string{true: "unlimited", false: "0"}[yes]+": --pid $(pgrep -f 'run --sit[e]')")
+	c.shell(host, "prlimit --fsize="+map[bool]string{true: "unlimited", false: "0"}[yes]+": --pid $(pgrep -f 'run --host-fil[e]')")
 }
 
 func TestE2EADiskThatFailsUnderTheLogCostsNoGuest(t *testing.T) {

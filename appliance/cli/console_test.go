@@ -41,7 +41,6 @@ var localOnly = map[string]string{
 	"run":          "is the daemon",
 	"screen":       "listens on a local port for a VNC viewer",
 	"setup":        "reads a site file and writes the local host file",
-	"trace":        "writes a trace file",
 	"update":       "reads a bundle, and reaches each host with the caller's certificate",
 	"version":      "prints the version of the local executable",
 }

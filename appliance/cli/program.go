@@ -79,7 +79,7 @@ func (p Program) commands(v *verbs, t *target) []*cobra.Command {
 		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
 		commands.Prove.Of(drill, p.doctorCommand(v, t)),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
-		commands.Tools.Of(p.relayCommand(v, t), v.traceCommand(), p.versionCommand(v), p.completionCommand(), p.gatewayCommand()),
+		commands.Tools.Of(p.relayCommand(v, t), p.versionCommand(v), p.completionCommand(), p.gatewayCommand()),
 	)
 }
 
@@ -123,10 +123,10 @@ func (p Program) logTo(level, format string) (slog.Handler, error) {
 }
 
 func (p Program) gatewayCommand() *cobra.Command {
-	return &cobra.Command{Use: "gateway source|destination|trace", Short: "one end of a move, or a recording (started by the daemon)", Hidden: true, // xen-pipe is started by xl
+	return &cobra.Command{Use: "gateway source|destination", Short: "one end of a move (started by the daemon)", Hidden: true, // xen-pipe is started by xl
 		RunE: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 || !slices.Contains([]string{"source", "destination", "trace", "xen-pipe"}, args[0]) {
-				return commands.Misuse("gateway: say `bumpless gateway source`, `bumpless gateway destination` or `bumpless gateway trace`")
+			if len(args) != 1 || !slices.Contains([]string{"source", "destination", "xen-pipe"}, args[0]) {
+				return commands.Misuse("gateway: say `bumpless gateway source` or `bumpless gateway destination`")
 			}
 			if status := p.Gateway(args[0], p.In, p.Out); status != 0 {
 				return &commands.Ended{Status: status}

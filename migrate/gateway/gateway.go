@@ -1,5 +1,5 @@
 // Package gateway is the gateway process, `bumpless gateway ROLE`: it connects one side of a
-// move (package move), or a recording (package trace), to the guest's QEMU, and speaks with
+// move (package move) to the guest's QEMU, and speaks with
 // the daemon that has started it.
 package gateway
 
@@ -18,19 +18,17 @@ import (
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/move"
-	"bumpless/migrate/qemu"
-	"bumpless/migrate/trace"
 	"bumpless/migrate/xen"
 )
 
 // maxLine bounds a line on standard input.
 const maxLine = 1 << 20
 
-// Main runs a gateway: source, destination or trace. The first line of in is its
+// Main runs a gateway: source or destination. The first line of in is its
 // configuration, before which a source may get a gatewayapi.Prestart; gatewayapi.Commands follow.
 // Every line of out is a gatewayapi.Event; the last one bears the Result. The end of in is
 // "abort": a gateway must not outlive the daemon that answers for it, until it has committed.
-// The exit status is 0 for Moved and Recorded.
+// The exit status is 0 for Moved.
 //
 // The role xen-pipe is xl's: in and out are its pipes (package xen).
 func Main(role string, in io.Reader, out io.Writer) int {
@@ -78,14 +76,8 @@ func (p *process) run(ctx context.Context, role string, config []byte, scanner *
 			return gatewayapi.Result{}, err
 		}
 		return move.RunDestination(ctx, c, destinationOf(c), daemon)
-	case "trace":
-		var c gatewayapi.TraceConfig
-		if err := decode(config, &c); err != nil {
-			return gatewayapi.Result{}, err
-		}
-		return trace.Run(ctx, c, qemu.NewSource(c.QMP), p.report)
 	}
-	return gatewayapi.Result{}, fmt.Errorf("gateway %q: want source, destination or trace", role)
+	return gatewayapi.Result{}, fmt.Errorf("gateway %q: want source or destination", role)
 }
 
 // configuration is the line with it, nil if none comes; and a scanner of the guest's memory
@@ -171,7 +163,7 @@ func (p *process) end(r gatewayapi.Result) int {
 	case <-p.written:
 	case <-timer.C:
 	}
-	if r.Outcome == gatewayapi.Moved || r.Outcome == gatewayapi.Recorded {
+	if r.Outcome == gatewayapi.Moved {
 		return 0
 	}
 	return 1

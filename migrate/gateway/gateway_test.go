@@ -115,7 +115,7 @@ func TestTheLastLineBearsTheResult(t *testing.T) {
 		"no configuration":               {"source", "", "no configuration"},
 		"none after a move was expected": {"source", `{"expected_pid":1}` + "\n", "no configuration"},
 		"not JSON":                       {"source", "hello\n", "read the gateway's configuration"},
-		"another role":                   {"middle", "{}\n", "want source, destination or trace"},
+		"another role":                   {"middle", "{}\n", "want source or destination"},
 		"no policy":                      {"source", `{"budget_ms":100}` + "\n", "no policy"},
 		"no monitor":                     {"destination", `{"qmp":"/nonexistent"}` + "\n", "connect to QEMU's monitor"},
 		"a configuration of 2 MiB":       {"source", strings.Repeat(" ", 2<<20), "no configuration"},

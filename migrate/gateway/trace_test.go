@@ -19,14 +19,14 @@ import (
 )
 
 // tracing is a guest and the recording of it.
-func tracing(t *testing.T, hot uint64, ms int) (*fakeQEMU, gatewayapi.TraceConfig) {
+func tracing(t *testing.T, hot uint64, ms int) (*fakeQEMU, trace.Config) {
 	q := newFake(t, "running")
 	q.hot = hot
 	q.run()
-	return q, gatewayapi.TraceConfig{Guest: "g", QMP: q.Path, Path: filepath.Join(t.TempDir(), "trace"), Ms: ms, IntervalMs: 20}
+	return q, trace.Config{Guest: "g", QMP: q.Path, Path: filepath.Join(t.TempDir(), "trace"), Ms: ms, IntervalMs: 20}
 }
 
-func runTrace(ctx context.Context, c gatewayapi.TraceConfig, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
+func runTrace(ctx context.Context, c trace.Config, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
 	return trace.Run(ctx, c, qemu.NewSource(c.QMP), report)
 }
 
@@ -44,7 +44,7 @@ func TestATraceIsRecordedWithoutADestination(t *testing.T) {
 	q, cfg := tracing(t, 40, 400)
 	r, err := runTrace(context.Background(), cfg, func(gatewayapi.Event) {})
 	must(t, err)
-	if r.Outcome != gatewayapi.Recorded || r.TotalS < 0.4 {
+	if r.Outcome != trace.Recorded || r.TotalS < 0.4 {
 		t.Fatalf("%s %q after %.2f s; want recorded, after 0.4 s", r.Outcome, r.Reason, r.TotalS)
 	}
 	q.runsOn(t)
@@ -72,7 +72,7 @@ func TestATraceIsRecordedWithoutADestination(t *testing.T) {
 func TestATraceOfAQuietGuestHasPassesWithoutPages(t *testing.T) {
 	q, cfg := tracing(t, 0, 200)
 	r, err := runTrace(context.Background(), cfg, func(gatewayapi.Event) {})
-	if err != nil || r.Outcome != gatewayapi.Recorded {
+	if err != nil || r.Outcome != trace.Recorded {
 		t.Fatalf("%+v, %v; want recorded", r, err)
 	}
 	q.runsOn(t)
@@ -123,7 +123,7 @@ func TestOnlyARunningGuestThatDoesNotMoveIsTraced(t *testing.T) {
 		q := newFake(t, c.status)
 		q.migration = c.migration
 		q.run()
-		r, err := runTrace(context.Background(), gatewayapi.TraceConfig{Guest: "g", QMP: q.Path, Path: filepath.Join(t.TempDir(), "trace"), Ms: 100}, func(gatewayapi.Event) {})
+		r, err := runTrace(context.Background(), trace.Config{Guest: "g", QMP: q.Path, Path: filepath.Join(t.TempDir(), "trace"), Ms: 100}, func(gatewayapi.Event) {})
 		if err != nil || r.Outcome != gatewayapi.Failed || !strings.Contains(r.Reason, c.want) {
 			t.Errorf("a guest that is %s, migration %q: %+v, %v; want %q", c.status, c.migration, r, err, c.want)
 		}
@@ -131,22 +131,29 @@ func TestOnlyARunningGuestThatDoesNotMoveIsTraced(t *testing.T) {
 }
 
 func TestATraceHasALengthWithinBounds(t *testing.T) {
-	for _, cfg := range []gatewayapi.TraceConfig{{Ms: 0}, {Ms: gatewayapi.MaxTraceMs + 1}, {Ms: 1000, IntervalMs: -1}} {
+	for _, cfg := range []trace.Config{{Ms: 0}, {Ms: trace.MaxMs + 1}, {Ms: 1000, IntervalMs: -1}} {
 		if _, err := runTrace(context.Background(), cfg, func(gatewayapi.Event) {}); err == nil {
 			t.Errorf("runTrace(%+v) = nil; want an error", cfg)
 		}
 	}
 }
 
-// A gateway that is killed can cancel nothing: its pipe closes.
+// A process that is killed can cancel nothing: its pipe closes.
 func TestAGuestOutlivesTheProcessThatTracesIt(t *testing.T) {
+	const child = "BUMPLESS_TEST_TRACE"
+	if encoded := os.Getenv(child); encoded != "" {
+		var cfg trace.Config
+		must(t, json.Unmarshal([]byte(encoded), &cfg))
+		r, err := runTrace(t.Context(), cfg, func(gatewayapi.Event) {})
+		t.Fatalf("runTrace() = %+v, %v; want the process killed first", r, err)
+	}
 	q, cfg := tracing(t, 40, 60_000)
-	cmd := exec.Command("/proc/self/exe", "gateway", "trace")
-	stdin, err := cmd.StdinPipe()
+	encoded, err := json.Marshal(cfg)
 	must(t, err)
+	cmd := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), child+"="+string(encoded))
 	must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }) // it may have ended
-	must(t, json.NewEncoder(stdin).Encode(cfg))
 	migration := func() string {
 		q.mu.Lock()
 		defer q.mu.Unlock()

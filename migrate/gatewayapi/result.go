@@ -16,7 +16,6 @@ const (
 	Refused    Outcome = "refused"     // was never stopped, runs on at the source
 	Failed     Outcome = "failed"      // was never stopped; the move could not go on
 	InDoubt    Outcome = "in-doubt"    // COMMIT was sent, RUNNING did not come back
-	Recorded   Outcome = "recorded"    // was only traced, runs on
 )
 
 // Result of a move. The destination fills Outcome, Reason, TotalS, LinkBytes and

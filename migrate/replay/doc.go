@@ -3,7 +3,7 @@
 // network or a clock. It is pure.
 //
 // A Trace says which pages a guest dirtied and when, and how well their contents
-// compress. It is recorded by `bumpless trace` (package trace), or made
+// compress. It is recorded by appliance/testbed/cmd/trace (package trace), or made
 // from a Load. Run moves the traced guest:
 //
 //	trace -> guest's memory -> passes -> pages.Table -> policy -> link -> Figures

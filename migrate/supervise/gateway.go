@@ -35,7 +35,7 @@ type Gateway struct {
 	saw   atomic.Pointer[func(gatewayapi.Event)] // from Begin on
 }
 
-// Start a gateway: source, destination or trace. What it logs is appended to ROLE.log
+// Start a gateway: source or destination. What it logs is appended to ROLE.log
 // in dir. start starts the command, in the network that the gateway is to be in, for
 // instance; nil: here.
 func Start(binary, role, dir string, start func(*exec.Cmd) error) (*Gateway, error) {

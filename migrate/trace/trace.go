@@ -20,7 +20,7 @@ const connectWait = 60 * time.Second
 // hypervisor's switchover is never released, and at the end the migration is cancelled. The
 // guest is not stopped, and nothing is committed.
 type tracer struct {
-	cfg      gatewayapi.TraceConfig
+	cfg      Config
 	guest    move.Source
 	report   func(gatewayapi.Event)
 	began    time.Time
@@ -39,7 +39,7 @@ type tracer struct {
 
 // Run records a running guest. However it ends the guest runs on; if this
 // process is killed the stream closes, and the hypervisor lets the migration fail.
-func Run(ctx context.Context, cfg gatewayapi.TraceConfig, guest move.Source, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
+func Run(ctx context.Context, cfg Config, guest move.Source, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
 	if err := cfg.Defaults(); err != nil {
 		return gatewayapi.Result{}, err
 	}
@@ -48,7 +48,7 @@ func Run(ctx context.Context, cfg gatewayapi.TraceConfig, guest move.Source, rep
 	t := &tracer{cfg: cfg, guest: guest, report: report, began: time.Now()}
 	err := t.run(ctx)
 	guest.Close()
-	result := gatewayapi.Result{Outcome: gatewayapi.Recorded, TotalS: time.Since(t.began).Seconds(), Passes: t.looks, RAMBytes: t.ram}
+	result := gatewayapi.Result{Outcome: Recorded, TotalS: time.Since(t.began).Seconds(), Passes: t.looks, RAMBytes: t.ram}
 	if err != nil {
 		result.Outcome, result.Reason = gatewayapi.Failed, err.Error()
 	}

@@ -17,15 +17,14 @@ import (
 
 // Daemon notes what it is asked, and plays progress that was written down.
 type Daemon struct {
-	mu        sync.Mutex
-	Asked     []string             // VERB ROLE{REQUEST}, one for each call
-	Refuse    error                // answers every order and question
-	Known     *api.Status          // nil: Site
-	Defined   *api.GuestDefinition // answers Definition; nil: one with a name only
-	Stays     int                  // guests that a drain leaves
-	Plays     []api.Progress
-	Hosts     []api.HostHealth
-	Recording []byte // what Trace records; broken off when Hold is set
+	mu      sync.Mutex
+	Asked   []string             // VERB ROLE{REQUEST}, one for each call
+	Refuse  error                // answers every order and question
+	Known   *api.Status          // nil: Site
+	Defined *api.GuestDefinition // answers Definition; nil: one with a name only
+	Stays   int                  // guests that a drain leaves
+	Plays   []api.Progress
+	Hosts   []api.HostHealth
 	// Hold makes Progress wait for its context after it has played.
 	Hold bool
 }
@@ -52,7 +51,6 @@ func (f *Daemon) Register(mux *api.Mux) {
 	accepts(f, mux, "", api.AddHost, api.RemoveHost, api.ReplaceHost)
 	api.Handle(mux, api.WatchConsole, f.Console)
 	api.Handle(mux, api.WriteConsole, f.Type)
-	api.Handle(mux, api.Trace, f.Trace)
 	api.Handle(mux, api.Revoke, f.Revoke)
 	api.Handle(mux, api.ConfirmOff, f.ConfirmOff)
 	api.Handle(mux, api.ListRecords, api.IgnoreCaller(f.Records))
@@ -217,24 +215,6 @@ func (f *Daemon) Revoke(_ context.Context, by api.Caller, r api.RevokeRequest) (
 		return api.Accepted{}, err
 	}
 	return api.Accepted{Text: "revoked"}, nil
-}
-
-func (f *Daemon) Trace(ctx context.Context, by api.Caller, r api.TraceRequest, tell func(api.TraceLine)) error {
-	if err := f.note("trace", by, r); err != nil {
-		return err
-	}
-	tell(api.TraceLine{Phase: "connect"})
-	for i := range 3 {
-		tell(api.TraceLine{Phase: "stream", Pass: uint32(i + 1), Pages: 1000 >> i})
-	}
-	if f.Hold {
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	half := len(f.Recording) / 2
-	tell(api.TraceLine{Phase: "file", Chunk: f.Recording[:half]})
-	tell(api.TraceLine{Phase: "file", Chunk: f.Recording[half:], Final: true})
-	return nil
 }
 
 func (f *Daemon) Definition(_ context.Context, r api.GuestNameRequest) (api.GuestDefinition, error) {

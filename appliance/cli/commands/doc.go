@@ -27,12 +27,11 @@
 //	health        [HostHealth]     of `health`
 //	streams       [GuestStreams]   of `streams`
 //	accepted      Accepted         of an order; the only line with --dry-run or --no-wait
-//	progress      Progress         of an order that is followed, one on each line; of `trace` TraceLine, of `drill` DrillLine
+//	progress      Progress         of an order that is followed, one on each line; of `drill` DrillLine
 //	result        Result           the last line of an order that was followed
 //	help          string           of `help`
 //	release       string           of `version`
 //	check         object           of `check`: file, site, hosts, guests, failover_delay, failover_delay_s, notes
-//	trace         Traced           the last line of `trace`
 //	images        []Image          of `image list`
 //	snapshots     []Snapshot       of `guest snapshots`
 //	snapshot      SnapshotDone     of `guest snapshot`, `guest restore` and `guest remove-snapshot`

@@ -31,7 +31,7 @@ that is followed: accepted, then progress (many), then result; for events --foll
 event (many). Guests
 and explanations stand behind leader ("" when none is known) and index, the entry of
 the log that they are as of; a status has both in it. An order with --dry-run or
---no-wait ends with accepted; trace has progress (many), then trace;
+--no-wait ends with accepted;
 guest import and export have definition, guest add has notes, guest snapshot, restore and remove-snapshot
 have snapshot, guest snapshots has snapshots, image has images and progress (many), console
 has line (many), screen has address, latency has latency, qemu has tested. The kind error
@@ -73,7 +73,7 @@ var codes = map[string]string{
 	"permission-denied":      "the caller's role may not give the order",
 	"no-leader":              "the hosts have no leader just now",
 	"no-quorum":              "too few hosts would be left in service to decide anything",
-	"busy":                   "another drill is on, the guest is being traced already, the host that is to restart has guests, or another program has the disk",
+	"busy":                   "another drill is on, the host that is to restart has guests, or another program has the disk",
 	"wrong-host":             "the guest runs on another host, which must be asked",
 	"missing-prerequisite":   "the host lacks what the guest needs: an image, a network, a firmware; or a disk what a snapshot needs",
 	"malformed":              "the order itself is wrong: a name, a text or a number is out of bounds",

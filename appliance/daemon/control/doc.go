@@ -12,7 +12,6 @@
 //	members.go        init, host add, remove and replace
 //	confirmoff.go     a person says that a host is off
 //	revoke.go         certificates that are valid no longer
-//	trace.go          records what a guest writes to its memory
 //	console.go        a guest's serial line
 //	screen.go         a guest's screen
 //	latency.go        how late a host's CPUs wake up

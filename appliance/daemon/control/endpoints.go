@@ -39,7 +39,6 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.WatchConsole, b.Console)
 	api.Handle(mux, api.WriteConsole, b.Type)
 	api.Handle(mux, api.OpenScreen, b.Screen)
-	api.Handle(mux, api.Trace, b.Trace)
 
 	b.registerConfig(mux)
 	api.Handle(mux, api.Init, b.initCluster(false))

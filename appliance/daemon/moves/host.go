@@ -40,10 +40,9 @@ type Host struct {
 	// Order enters a person's command into the log.
 	Order func(context.Context, replicated.Command) error
 
-	Recordings Recordings
-	gateways   gateways
-	expected   expected
-	Progress   ProgressHub
+	gateways gateways
+	expected expected
+	Progress ProgressHub
 }
 
 // Abandon lets go of all gateways: one that has not committed rolls back.

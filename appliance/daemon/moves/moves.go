@@ -53,7 +53,6 @@ func (h *Host) RunMove(a agent.RunMove) {
 		h.Loop.Post(h.Ctx, agent.MoveResult{Move: a.Move.ID, Outcome: notNow(a.Move), Why: err.Error()})
 		return
 	}
-	h.Recordings.yield(a.Move.Guest) // until followGateway
 	err = h.EndReplica(ctx, a.Move.Guest)
 	if err == nil {
 		err = h.Copies.Hypervisor.MarkRan(a.Move.Guest, a.Epoch)
@@ -62,7 +61,6 @@ func (h *Host) RunMove(a agent.RunMove) {
 		err = h.runGateway(a.Move, source, h.sourceConfig(a, here))
 	}
 	if err != nil {
-		h.Recordings.moved(a.Move.Guest)
 		h.expected.ended(a.Move.ID)
 		h.Log.Error("begin a move", "move", a.Move.ID, "error", err)
 		h.Loop.Post(h.Ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Failed, Why: err.Error()})
@@ -201,7 +199,6 @@ func (h *Host) followGateway(g *gatewayProcess, f following) {
 }
 
 func (h *Host) sourceEnded(f following, r *agent.MoveResult) {
-	h.Recordings.moved(f.move.Guest)
 	r.Committed = r.Outcome != replicated.Moved && h.moveDir(f.move.ID).committed(gatewayapi.CommittedMarker)
 	if r.Committed && f.again.Soon() {
 		r.Outcome, r.Committed, r.Why = replicated.Moved, false, "the destination's daemon says that it runs there: "+r.Why

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/qemu"
+	"bumpless/migrate/trace"
 )
 
 // Traces of the loads for migrate/replay/testdata are short and coarse: a trace
@@ -51,19 +53,22 @@ func (g *rig) trace(ctx context.Context, path string) (gatewayapi.Result, error)
 	if err != nil {
 		return gatewayapi.Result{}, err
 	}
-	e, err := g.StartGateway(g.At, "trace", dir, gatewayapi.TraceConfig{Guest: guestName, QMP: g.Runners[g.At].MoveSocket(guestName, g.Epoch), Path: filepath.Join(dir, "trace"),
-		Ms: recordMs, IntervalMs: recordIntervalMs, RAMBytes: g.ramBytes()}, func(gatewayapi.Event) {})
+	cfg := trace.Config{
+		Guest:      guestName,
+		QMP:        g.Runners[g.At].MoveSocket(guestName, g.Epoch),
+		Path:       filepath.Join(dir, "trace"),
+		Ms:         recordMs,
+		IntervalMs: recordIntervalMs,
+		RAMBytes:   g.ramBytes(),
+	}
+	r, err := trace.Run(ctx, cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {})
 	if err != nil {
-		return gatewayapi.Result{}, err
+		return r, err
 	}
-	defer e.End()
-	if err := await(ctx, e); err != nil {
-		return gatewayapi.Result{}, err
+	if r.Outcome != trace.Recorded {
+		return r, errors.New(r.Reason)
 	}
-	if e.Result == nil || e.Result.Outcome != gatewayapi.Recorded {
-		return gatewayapi.Result{}, fmt.Errorf("the gateway ended with %+v", e.Result)
-	}
-	return *e.Result, pack(filepath.Join(dir, "trace"), path)
+	return r, pack(cfg.Path, path)
 }
 
 // pack a file: a trace shrinks to a third or less.

@@ -4,13 +4,15 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	. "bumpless/appliance/testbed"
+	"bumpless/appliance/vm"
+	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/policy"
+	"bumpless/migrate/qemu"
 	"bumpless/migrate/replay"
+	"bumpless/migrate/trace"
 )
 
 // bumpless runs a command line on a host, as its root would.
@@ -25,48 +27,36 @@ func TestE2EARunningGuestIsTracedAndRunsOn(t *testing.T) {
 	c := newTestCluster(t)
 	from := time.Now()
 	before := c.verified(hostA).Report
-	out, err := c.bumpless(hostA, "trace", guest1, "--seconds", "3", "-o", DiskDir+"/t.trace")
-	must(t, err)
-	t.Log(strings.TrimSpace(out))
+	sockets, err := filepath.Glob(filepath.Join(filepath.Dir(c.Socket(hostA)), "*", "*", vm.MoveSocket))
+	if err != nil || len(sockets) != 1 {
+		t.Fatalf("the monitors for moves on host-a = %q, %v; want one", sockets, err)
+	}
+	cfg := trace.Config{Guest: guest1, QMP: sockets[0], Path: filepath.Join(t.TempDir(), "trace"), Ms: 3000}
+	if r, err := trace.Run(t.Context(), cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {}); err != nil || r.Outcome != trace.Recorded {
+		t.Fatalf("Run() = %+v, %v; want it recorded", r, err)
+	}
 	if after := c.verified(hostA).Report; after.BootID != before.BootID {
 		t.Errorf("boot id %x, before the trace %x; want the same", after.BootID, before.BootID)
 	}
 	if gap, _ := c.since(from).LargestGap(); gap > testBudget {
 		t.Errorf("a gap of %v in the guest's frames; want none above %v: it is not stopped", gap, testBudget)
 	}
-	file, err := os.ReadFile(filepath.Join(c.Bed.Host(hostA).Dir, "t.trace"))
+	file, err := os.ReadFile(cfg.Path)
 	must(t, err)
-	trace, err := replay.Decode(file)
+	recorded, err := replay.Decode(file)
 	must(t, err)
-	if length := trace.Passes[len(trace.Passes)-1].At - trace.Passes[0].At; length < 3*time.Second || len(trace.Passes) < 20 {
-		t.Errorf("%v in %d passes; want 3 s or more, several passes a second", length, len(trace.Passes))
+	if length := recorded.Passes[len(recorded.Passes)-1].At - recorded.Passes[0].At; length < 3*time.Second || len(recorded.Passes) < 20 {
+		t.Errorf("%v in %d passes; want 3 s or more, several passes a second", length, len(recorded.Passes))
 	}
 	for _, name := range policy.Names() {
-		if f, err := replay.Run(trace, name, replay.Defaults()); err != nil || f.Outcome != replay.Moved {
+		if f, err := replay.Run(recorded, name, replay.Defaults()); err != nil || f.Outcome != replay.Moved {
 			t.Errorf("replay by %s: %+v, %v; want moved", name, f, err)
 		}
 	}
 
-	// Only the host that runs the guest can trace it, and says where that is.
-	if out, err := c.bumpless(hostB, "trace", guest1, "-o", DiskDir+"/u.trace"); err == nil || !strings.Contains(out, "runs on host-a") {
-		t.Errorf("trace on host-b = %q, %v; want the guest's host named", out, err)
-	}
-
-	// A move has the right of way, and the guest can move after a trace.
-	ended := make(chan string, 1)
-	go func() {
-		out, err := c.bumpless(hostA, "trace", guest1, "--seconds", "40", "-o", DiskDir+"/v.trace")
-		if err == nil {
-			out = "it was recorded: " + out
-		}
-		ended <- out
-	}()
-	time.Sleep(2 * time.Second)
+	// The guest can move after a trace.
 	if last := c.move(hostB); last.Outcome != "moved" {
 		t.Errorf("the move ended %q (%s); want moved", last.Outcome, last.Reason)
-	}
-	if out := <-ended; !strings.Contains(out, "a move of the guest begins") {
-		t.Errorf("the trace = %q; want it ended by the move", out)
 	}
 	if after := c.verified(hostB).Report; after.BootID != before.BootID {
 		t.Errorf("boot id %x, before the trace %x; want the same", after.BootID, before.BootID)

@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"sync"
 
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/watchdog"
@@ -12,12 +14,12 @@ import (
 // inFlight runs at most one job for each key at a time; a second one is
 // dropped, since the agent repeats what is still wanted.
 type inFlight struct {
-	mu   sync.Mutex
-	keys map[string]bool
-	wait sync.WaitGroup
+	mu    sync.Mutex
+	keys  map[string]bool
+	tasks service.Tasks
 }
 
-func (f *inFlight) run(key string, job func()) {
+func (f *inFlight) run(key string, job func(context.Context)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.keys[key] {
@@ -27,12 +29,10 @@ func (f *inFlight) run(key string, job func()) {
 		f.keys = map[string]bool{}
 	}
 	f.keys[key] = true
-	f.wait.Add(1)
-	go func() {
-		defer f.wait.Done()
+	f.tasks.Go(func(ctx context.Context) {
 		defer f.end(key)
-		job()
-	}()
+		job(ctx)
+	})
 }
 
 func (f *inFlight) end(key string) {
@@ -43,52 +43,52 @@ func (f *inFlight) end(key string) {
 
 // do carries out one action. Nothing here may block: the loop is what pets the
 // watchdog.
-func (n *Node) do(a agent.Action) {
-	run := func(job func()) { n.jobs.run(a.Key(), job) }
+func (d *Daemon) do(a agent.Action) {
+	run := func(job func(context.Context)) { d.actions.run(a.Key(), job) }
 	switch a := a.(type) {
 	case agent.PetWatchdog:
-		n.watchdog.Order(watchdog.Order{Pet: true, NotAfter: a.NotAfter, At: clock.Now()})
+		d.watchdog.Order(watchdog.Order{Pet: true, NotAfter: a.NotAfter, At: clock.Now()})
 	case agent.WithholdWatchdog:
-		n.watchdog.Order(watchdog.Order{Why: a.Why, At: clock.Now()})
+		d.watchdog.Order(watchdog.Order{Why: a.Why, At: clock.Now()})
 	case agent.AskLease:
-		run(func() { n.cluster.AskLease(a) })
+		run(func(ctx context.Context) { d.cluster.AskLease(ctx, a) })
 	case agent.GrantLease:
-		n.cluster.Grant(a)
+		d.cluster.Grant(a)
 	case agent.RefuseLease:
-		n.cluster.Refuse(a)
+		d.cluster.Refuse(a)
 	case agent.StartGuest:
-		run(func() { n.copies.StartGuest(a) })
+		run(func(ctx context.Context) { d.instances.StartGuest(ctx, a) })
 	case agent.KillGuest:
-		run(func() { n.copies.KillGuest(a) })
+		run(func(ctx context.Context) { d.instances.KillGuest(ctx, a) })
 	case agent.ShutDownGuest:
-		run(func() { n.copies.ShutDownGuest(a) })
+		run(func(ctx context.Context) { d.instances.ShutDownGuest(ctx, a) })
 	case agent.PauseGuest:
-		run(func() { n.copies.PauseGuest(a) })
+		run(func(ctx context.Context) { d.instances.PauseGuest(ctx, a) })
 	case agent.ResumeSource:
-		run(func() { n.copies.ResumeSource(a) })
+		run(func(ctx context.Context) { d.instances.ResumeSource(ctx, a) })
 	case agent.MarkIsolation:
-		run(func() { n.copies.MarkIsolation(a) })
+		run(func(ctx context.Context) { d.instances.MarkIsolation(ctx, a) })
 	case agent.PrepareIncoming:
-		run(func() { n.moves.PrepareIncoming(a) })
+		run(func(ctx context.Context) { d.moves.PrepareIncoming(ctx, a) })
 	case agent.ExpectMove:
-		run(func() { n.moves.ExpectMove(a) })
+		run(func(ctx context.Context) { d.moves.ExpectMove(ctx, a) })
 	case agent.RunMove:
-		run(func() { n.moves.RunMove(a) })
+		run(func(ctx context.Context) { d.moves.RunMove(ctx, a) })
 	case agent.AllowStop:
-		n.moves.AllowStop(a)
+		d.moves.AllowStop(a)
 	case agent.AbortMove:
-		run(func() { n.moves.AbortMove(a) })
+		run(func(ctx context.Context) { d.moves.AbortMove(ctx, a) })
 	case agent.Propose:
-		run(func() { n.cluster.CarryProposal(a) })
+		run(func(ctx context.Context) { d.cluster.CarryProposal(ctx, a) })
 	case agent.ReadPower:
-		run(func() { n.fences.ReadPower(a) })
+		run(func(ctx context.Context) { d.fences.ReadPower(ctx, a) })
 	case agent.Fence:
-		run(func() { n.fences.Fence(a) })
+		run(func(ctx context.Context) { d.fences.Fence(ctx, a) })
 	case agent.PowerDown:
-		run(func() { n.fences.PowerDown(a) })
+		run(func(ctx context.Context) { d.fences.PowerDown(ctx, a) })
 	case agent.SwitchOn:
-		run(func() { n.fences.SwitchOn(a) })
+		run(func(ctx context.Context) { d.fences.SwitchOn(ctx, a) })
 	default:
-		n.log.Error("an action without an executor: this is a bug", "action", fmt.Sprintf("%T", a))
+		d.log.Error("an action without an executor: this is a bug", "action", fmt.Sprintf("%T", a))
 	}
 }

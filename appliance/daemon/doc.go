@@ -1,18 +1,32 @@
-// Package daemon constructs and connects the services of a host. It makes no decisions itself: each observation
-// becomes an agent.Event, Agent.Step returns agent.Actions, and the services execute them.
+// Package daemon is the process that runs on every host. It constructs the parts, connects them and runs them as
+// services. It makes no decisions: each observation becomes an agent.Event, agent.Step returns agent.Actions,
+// and the parts carry them out.
 //
-//	raft log ---StateChanged---+            +--> cluster   ask and grant leases, enter commands
-//	processes --GuestsObserved-+            +--> instances start, kill, resume guests
-//	gateways ---MoveResult-----+-> Step() --+--> moves     prepare, run, abort moves
-//	peers ------LeaseRequested-+            +--> fencing   pet or withhold the watchdog, fence hosts
-//	clock ------Tick-----------+
+//	Raft log ---StateChanged----+                +--> cluster    request and grant leases, propose commands
+//	processes --GuestsObserved--+                +--> instances  start, stop and resume instances
+//	gateways ---MoveResult------+-> agent.Step --+--> moves      prepare, run and abort moves
+//	peers ------LeaseRequested--+                +--> fencing    pet the watchdog, fence hosts
+//	clock ------Tick------------+
 //
-// loop (appliance/daemon/loop) is the only goroutine that steps the Agent. Everything slow runs
-// beside it, keyed by Action.Key, and comes back as an Event (actions.go).
+// Package loop has the only goroutine that steps the agent. Slow actions run beside it, one for each
+// Action.Key, and report their results as events (actions.go).
 //
-// Package control handles API requests. Package monitor watches the host and its guests.
+// # Parts and services
 //
-// The daemon may die at any time: guests, gateways and the holder of the
-// watchdog's device are processes of their own. What it needs to find them again is in
-// the run directory, which does not outlive the host, as they do not.
+// build.go constructs each part from its dependencies. endpoints.go registers the parts' request handlers.
+// services.go lists everything that runs. If a critical service ends, the daemon ends. Any other service
+// that fails raises the alarm service.failed and is restarted. At shutdown the daemon waits for all services,
+// for at most half of the watchdog's timeout, and logs those that are still running.
+//
+// # Configuration
+//
+// Package siteconfig publishes the configuration as a config.Live. A part reads Live.Current each time it
+// needs a setting. A service that holds something made from a setting uses config.Follow or service.ForEach
+// to replace it. The hypervisor and the agent receive a new configuration before the cluster state that
+// contains it (log.go). A running instance keeps the virtual hardware that it was started with.
+//
+// # Restarts
+//
+// The daemon may end at any time. Guests, gateways and the holder of the watchdog's device are separate
+// processes. The next daemon finds them through the run directory, which a reboot clears.
 package daemon

@@ -3,21 +3,18 @@ package daemon
 import (
 	"fmt"
 	"log/slog"
-	"path/filepath"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/control"
-	"bumpless/appliance/diskimage"
 )
 
 // registrar is a part of the daemon that handles requests.
 type registrar interface{ Register(*api.Mux) }
 
 // mux returns a Mux with the handlers of all parts. It fails if a declared request has no handler.
-func (n *Node) mux() (*api.Mux, error) {
-	images := &diskimage.Service{Store: &diskimage.Store{Dir: filepath.Join(n.site.StateDir, "images")}, Self: n.self.Name, Config: n.config.Live, Peer: n.cluster.Peer}
-	return newMux(n.log.With("part", "api"), n.orders, n.orders.Runner, n.cluster, n.copies, n.moves, n.recorder, n.fences,
-		n.partner, n.snapshots, images, control.Machine{Socket: api.MachineSocket})
+func (d *Daemon) mux() (*api.Mux, error) {
+	return newMux(d.log.With("part", "api"), d.control, d.drills, d.cluster, d.instances, d.moves, d.recorder, d.fences,
+		d.partner, d.snapshots, d.images, control.Machine{Socket: api.MachineSocket})
 }
 
 func newMux(log *slog.Logger, parts ...registrar) (*api.Mux, error) {

@@ -5,14 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
-	"bumpless/appliance/daemon/siteconfig"
 )
 
 func TestEveryDeclaredRequestHasAHandler(t *testing.T) {
-	n := &Node{log: slog.New(slog.DiscardHandler), config: &siteconfig.Store{}, cluster: &cluster.Member{}, orders: &control.Backend{}}
-	if _, err := n.mux(); err != nil {
+	d := &Daemon{log: slog.New(slog.DiscardHandler)}
+	if _, err := d.mux(); err != nil {
 		t.Error(err)
 	}
 }

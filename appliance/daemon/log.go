@@ -14,14 +14,14 @@ import (
 	"bumpless/ha/raftlog"
 )
 
-func (n *Node) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Log, error) {
-	cfg := raftlog.Config{ID: n.self.Name, Dir: filepath.Join(n.site.StateDir, "raft"), Hardware: n.machine.hardware(),
+func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Log, error) {
+	cfg := raftlog.Config{ID: d.self.Name, Dir: filepath.Join(d.site.StateDir, "raft"), Hardware: d.machine.hardware(),
 		Guests: func() ([]string, error) { return instances.Alive(hypervisor) },
-		TLS:    tls, Logger: n.log.With("part", "raft"), Election: config.Ms(n.site.Timing.ElectionMs)}
-	for _, h := range n.site.Hosts {
+		TLS:    tls, Logger: d.log.With("part", "raft"), Election: config.Ms(d.site.Timing.ElectionMs)}
+	for _, h := range d.site.Hosts {
 		cfg.Peers = append(cfg.Peers, raftlog.Peer{ID: h.Name, Addresses: lan.WithPort(h.ControlAddresses(), h.RaftPort)})
 	}
-	l, err := lan.Listen(lan.WithPort(n.self.ControlAddresses(), n.self.RaftPort), cfg.Logger)
+	l, err := lan.Listen(lan.WithPort(d.self.ControlAddresses(), d.self.RaftPort), cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -30,9 +30,9 @@ func (n *Node) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Log,
 }
 
 // followLog brings the replicated state and leadership to the loop.
-func (n *Node) followLog(ctx context.Context) {
+func (d *Daemon) followLog(ctx context.Context) {
 	var applied *config.Snapshot
-	updates, cancel := n.raft.Subscribe()
+	updates, cancel := d.raft.Subscribe()
 	defer cancel()
 	for {
 		select {
@@ -43,27 +43,27 @@ func (n *Node) followLog(ctx context.Context) {
 				return
 			}
 			if u.State != nil {
-				if n.certs.note(u.State.Revocations) {
-					n.raft.Reconnect() // its connections may have been made with the revoked certificate
+				if d.certs.note(u.State.Revocations) {
+					d.raft.Reconnect() // its connections may have been made with the revoked certificate
 				}
-				n.config.Follow(*u.State) // first: the actions for this state need its configuration
-				if s := n.config.Current(); s != applied {
+				d.config.Follow(*u.State) // first: the actions for this state need its configuration
+				if s := d.config.Current(); s != applied {
 					applied = s
-					n.applyConfig(ctx, s)
+					d.applyConfig(ctx, s)
 				}
-				n.recorder.Presence.FollowPauses(*u.State)
-				n.loop.Post(ctx, agent.StateChanged{State: *u.State})
+				d.presence.FollowPauses(*u.State)
+				d.loop.Post(ctx, agent.StateChanged{State: *u.State})
 			}
 			if u.Leader != nil {
-				n.log.Info("leadership", "leads", u.Leader.Leads, "term", u.Leader.Term)
-				n.loop.Post(ctx, agent.LeadershipChanged{Leader: u.Leader.Leads, Term: u.Leader.Term})
+				d.log.Info("leadership", "leads", u.Leader.Leads, "term", u.Leader.Term)
+				d.loop.Post(ctx, agent.LeadershipChanged{Leader: u.Leader.Leads, Term: u.Leader.Term})
 			}
 		}
 	}
 }
 
 // applyConfig passes a new configuration to the parts that must have it before the agent acts on it.
-func (n *Node) applyConfig(ctx context.Context, s *config.Snapshot) {
-	n.copies.FollowConfig()
-	n.loop.Post(ctx, agent.SettingsChanged{Fences: n.fences.Any(), Wakes: n.fences.Wakes(), Automation: automation(s.Automation)})
+func (d *Daemon) applyConfig(ctx context.Context, s *config.Snapshot) {
+	d.instances.FollowConfig()
+	d.loop.Post(ctx, agent.SettingsChanged{Fences: d.fences.Any(), Wakes: d.fences.Wakes(), Automation: automation(s.Automation)})
 }

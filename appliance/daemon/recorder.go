@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -9,33 +10,49 @@ import (
 	"path/filepath"
 	"sync"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/recorder"
-	"bumpless/appliance/stationbus"
 )
 
 // buildRecorder never fails: guests do not depend on records.
-func (n *Node) buildRecorder(o Options) {
-	store, err := audit.Open(filepath.Join(n.site.StateDir, "records"))
+func (d *Daemon) buildRecorder(o Options) {
+	store, err := audit.Open(filepath.Join(d.site.StateDir, "records"))
 	if err != nil {
-		n.log.Warn("signed records", "error", err)
+		d.log.Warn("signed records", "error", err)
 	}
 	if damaged := store.Damaged(); len(damaged) > 0 {
-		n.log.Warn("damaged records were set aside, in the folder records/damaged of state_dir", "files", damaged)
+		d.log.Warn("damaged records were set aside, in the folder records/damaged of state_dir", "files", damaged)
 	}
-	signer, err := audit.LoadSigner(n.certs.files.Cert, n.certs.files.Key)
+	signer, err := audit.LoadSigner(d.certs.files.Cert, d.certs.files.Key)
 	if err != nil {
-		n.log.Warn("this host signs no records", "error", err)
+		d.log.Warn("this host signs no records", "error", err)
 	}
-	authority, err := audit.Authority(n.certs.files.CA)
+	authority, err := audit.Authority(d.certs.files.CA)
 	if err != nil {
-		n.log.Warn("records of other hosts are not kept", "error", err)
+		d.log.Warn("records of other hosts are not kept", "error", err)
 		authority = x509.NewCertPool()
 	}
-	n.recorder = &recorder.Recorder{Ctx: n.ctx, Log: n.log, Config: n.config.Live, Self: n.self.Name, Loop: n.loop, Timing: n.timing,
-		Leader: n.raft.Leader, Others: n.cluster.Others, Peer: n.cluster.Peer, Facts: factsOf(n.config.Live, o),
-		Presence: stationbus.NewPresence(n.config.Live, n.self.Name, n.log), Store: store, Signer: signer, Authority: authority}
+	d.recorder = recorder.New(recorder.Deps{
+		Log:       d.log,
+		Config:    d.config.Live,
+		Self:      d.self.Name,
+		Loop:      d.loop,
+		Timing:    d.timing,
+		Leader:    d.raft.Leader,
+		Others:    d.cluster.Others,
+		Peer:      d.cluster.Peer,
+		Facts:     factsOf(d.config.Live, o),
+		Presence:  d.presence,
+		Store:     store,
+		Signer:    signer,
+		Authority: authority,
+		// The recorder and the control backend use each other; the backend is constructed later.
+		Progress: func(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error {
+			return d.control.Progress(ctx, r, send)
+		},
+	})
 }
 
 // factsOf returns a function that describes this host's program and configuration for a signed record.

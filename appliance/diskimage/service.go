@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -20,6 +21,11 @@ type Service struct {
 	Self   string
 	Config *config.Live
 	Peer   func(host string) *rpc.Client
+}
+
+// NewService returns the Service of the named host, which keeps its images below state_dir.
+func NewService(cfg *config.Live, self string, peer func(host string) *rpc.Client) *Service {
+	return &Service{Store: &Store{Dir: filepath.Join(cfg.Current().StateDir, "images")}, Self: self, Config: cfg, Peer: peer}
 }
 
 // askWait is for another host's list.

@@ -31,8 +31,8 @@ const (
 
 // ListenFor a copy that is coming, by its MAC address, behind the bridge to the station
 // bus. tell says once whether it is heard; measured how many ms longer than its own
-// period it was silent, where it sends often enough to tell.
-func ListenFor(ctx context.Context, bus, mac string, tell func(api.FirstFrame), measured func(ms int)) (*FrameListener, error) {
+// period it was silent, where it sends often enough to tell. spawn runs the listener in a goroutine.
+func ListenFor(spawn func(func(context.Context)), bus, mac string, tell func(api.FirstFrame), measured func(ms int)) (*FrameListener, error) {
 	address, err := ether.ParseAddr(mac)
 	if err != nil {
 		return nil, err
@@ -46,13 +46,14 @@ func ListenFor(ctx context.Context, bus, mac string, tell func(api.FirstFrame), 
 		return nil, errors.Join(err, guest.Close())
 	}
 	l := &FrameListener{guest: guest, former: former, tell: tell, committed: make(chan time.Time, 1), closed: make(chan struct{})}
-	go func() {
+	spawn(func(ctx context.Context) {
+		defer context.AfterFunc(ctx, func() { guest.Close() })()
 		defer guest.Close()
 		defer former.Close()
 		if ms, ok := l.listen(ctx); ok {
 			measured(ms)
 		}
-	}()
+	})
 	return l, nil
 }
 
@@ -100,7 +101,7 @@ func (l *FrameListener) listen(ctx context.Context) (ms int, ok bool) {
 		}
 		frames.add(sent)
 	}
-	if frames.n == 0 {
+	if frames.n == 0 && ctx.Err() == nil {
 		_, err := l.former.Receive(time.Now().Add(10 * time.Millisecond))
 		l.tell(api.FirstFrame{AfterMs: int(time.Since(since).Milliseconds()), IdleBefore: errors.Is(err, os.ErrDeadlineExceeded)})
 	}

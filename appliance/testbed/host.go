@@ -192,6 +192,12 @@ func (h *Host) KillDaemon(ctx context.Context) error {
 	return err
 }
 
+// StopDaemon sends SIGTERM to the main program and returns when it has ended.
+func (h *Host) StopDaemon(ctx context.Context) error {
+	_, err := h.ask(ctx, request{Op: "stop"})
+	return err
+}
+
 // superviseHost is process 1 of a host.
 func superviseHost() {
 	name, disk := os.Args[2], os.Args[3]
@@ -238,7 +244,9 @@ func (s *supervisor) serve(r request) {
 	case "start":
 		a.PID, err = s.start(r)
 	case "kill":
-		s.kill()
+		s.end(syscall.SIGKILL)
+	case "stop":
+		s.end(syscall.SIGTERM)
 	}
 	if err != nil {
 		a.Error = err.Error()
@@ -290,13 +298,13 @@ func (s *supervisor) start(r request) (int, error) {
 	return cmd.Process.Pid, nil
 }
 
-func (s *supervisor) kill() {
+func (s *supervisor) end(signal os.Signal) {
 	s.mu.Lock()
 	cmd, ended := s.daemon, s.ended
 	s.mu.Unlock()
 	if cmd == nil {
 		return
 	}
-	_ = cmd.Process.Kill() // it may have ended
+	_ = cmd.Process.Signal(signal) // it may have ended
 	<-ended
 }

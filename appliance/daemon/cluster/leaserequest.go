@@ -18,21 +18,21 @@ const relayAfter = 300 * time.Millisecond
 
 // AskLease is the asker's side. A request that gets no answer is not reported:
 // the agent asks again, and the lease counts from the moment of asking.
-func (m *Member) AskLease(a agent.AskLease) {
+func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	if m.WatchdogTrouble() != nil {
 		return // said already: without a watchdog this host must run no guest
 	}
-	ctx, cancel := context.WithTimeout(m.Ctx, m.Timing.Lease/2)
+	bounded, cancel := context.WithTimeout(ctx, m.Timing.Lease/2)
 	defer cancel()
 	request := api.LeaseRequest{AskedAt: a.AskedAt, Boot: m.Boot, Hardware: m.Hardware()}
 	var got leaseAnswer
 	if leader := m.Raft.Leader(); leader == m.Self {
-		got = m.serveLease(ctx, m.Self, request) // of the same site file
+		got = m.serveLease(bounded, m.Self, request) // of the same site file
 	} else {
-		desks := leaseDesks{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
-			return api.PeerLease.Call(ctx, m.Peer(host), r)
+		desks := leaseDesks{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(bounded context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
+			return api.PeerLease.Call(bounded, m.Peer(host), r)
 		}}
-		answer, err := desks.lease(ctx, request)
+		answer, err := desks.lease(bounded, request)
 		if err != nil {
 			m.Log.Warn("ask for a lease", "leader", leader, "error", err)
 			return
@@ -42,7 +42,7 @@ func (m *Member) AskLease(a agent.AskLease) {
 	if got.decided {
 		m.neighbours.answered(a.AskedAt)
 	}
-	m.Loop.Post(m.Ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.why, Waits: got.waits})
+	m.Loop.Post(ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.why, Waits: got.waits})
 }
 
 // leaseDesks are the hosts that a lease can come through.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"time"
 
 	"bumpless/ha/agent"
@@ -14,7 +15,7 @@ type ownLoad struct {
 }
 
 // TellLoad of this host to whoever leads.
-func (m *Member) TellLoad(load plan.HostLoad) {
+func (m *Member) TellLoad(ctx context.Context, load plan.HostLoad) {
 	m.load.Store(&ownLoad{load, time.Now().UnixMilli()})
-	m.Loop.Post(m.Ctx, agent.LoadMeasured{Host: m.Self, Load: load})
+	m.Loop.Post(ctx, agent.LoadMeasured{Host: m.Self, Load: load})
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"crypto/tls"
 	"log/slog"
 	"sync/atomic"
@@ -9,14 +8,14 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/service"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
 )
 
-// Options of a Member.
-type Options struct {
-	Ctx    context.Context // ends with the daemon
+// Deps are the dependencies of a Member.
+type Deps struct {
 	Log    *slog.Logger
 	Config *config.Live
 	Self   string // this host
@@ -36,7 +35,7 @@ type Options struct {
 
 // Member is this host among the site's hosts.
 type Member struct {
-	Options
+	Deps
 	peers      peers
 	gate       *orderGate
 	leases     leaseDesk
@@ -44,9 +43,9 @@ type Member struct {
 	neighbours neighbours
 }
 
-// New Member; its log is open.
-func New(o Options) *Member {
-	m := &Member{Options: o}
+// New returns a Member. The Raft log must be open. New panics if a dependency is missing.
+func New(d Deps) *Member {
+	m := &Member{Deps: service.Require(d)}
 	m.gate = m.newOrderGate()
 	return m
 }

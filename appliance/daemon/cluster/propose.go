@@ -22,11 +22,11 @@ var errNotEntered = errors.New("not entered into the log")
 
 // CarryProposal enters the command into the log. Only a fate that is certain is
 // reported: a refusal, or a command that never entered.
-func (m *Member) CarryProposal(a agent.Propose) {
-	ctx, cancel := context.WithTimeout(m.Ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
+func (m *Member) CarryProposal(ctx context.Context, a agent.Propose) {
+	bounded, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
 	a.Command.By.AtMs = time.Now().UnixMilli()
-	result, err := m.enter(ctx, a.Command, a.LocalOnly)
+	result, err := m.enter(bounded, a.Command, a.LocalOnly)
 	var failed agent.ProposalFailed
 	switch {
 	case err == nil && result.OK():
@@ -40,7 +40,7 @@ func (m *Member) CarryProposal(a agent.Propose) {
 		return
 	}
 	m.Log.Info("proposal failed", "key", failed.Key, "code", failed.Code, "reason", failed.Why)
-	m.Loop.Post(m.Ctx, failed)
+	m.Loop.Post(ctx, failed)
 }
 
 // enter proposes to the own log when this host leads, and through the leader

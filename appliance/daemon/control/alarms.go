@@ -27,7 +27,7 @@ func (b *Backend) refreshAlarms() {
 	b.alarmsMu.Lock() // an older snapshot must not replace a newer one
 	defer b.alarmsMu.Unlock()
 	a := b.Loop.Snapshot()
-	b.Observers.Alarms.Set("cluster state", slices.Concat(
+	b.Alarms.Set("cluster state", slices.Concat(
 		leaseAlarms(a.View(clock.Now())),
 		raftAlarms(b.Raft.Health(), b.Raft.Leader()),
 		stateAlarms(a.State(), b.Self),

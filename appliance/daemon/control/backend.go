@@ -1,7 +1,6 @@
 package control
 
 import (
-	"context"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -9,21 +8,20 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
-	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/moves"
 	"bumpless/appliance/daemon/recorder"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/stationbus"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
 )
 
-// Backend answers people, at this host's console and through its control API.
-type Backend struct {
-	Ctx    context.Context // ends with the daemon
+// Deps are the dependencies of a Backend.
+type Deps struct {
 	Log    *slog.Logger
 	Loop   *loop.Loop
 	Raft   *raftlog.Log
@@ -31,23 +29,14 @@ type Backend struct {
 	Self   string // this host
 	Timing agent.Timing
 	Cert   string // file of this host's certificate
-	Binary string // this program, for recordings
+	Binary string // this program, for latency measurements
 
 	Cluster  *cluster.Member
 	Copies   *instances.Host
 	Moves    *moves.Host
 	Power    *fencing.Fences
 	Recorder *recorder.Recorder
-	Observers
-	// Conductor of drills, for the verbs that are about them.
-	*runner.Runner
 
-	alarmsMu sync.Mutex                // serialises refreshAlarms
-	checked  atomic.Pointer[preflight] // what the hosts said last, see CheckMoves; nothing writes to it
-}
-
-// Observers know what this host sees of itself, its guests and the station bus.
-type Observers struct {
 	Alarms   *alarm.Registry
 	Hardware *monitor.Hardware
 	CPUs     *instances.CPUComparison
@@ -55,3 +44,14 @@ type Observers struct {
 	VCPUs    *monitor.VCPUWait   // of the guests here
 	Beats    *monitor.Heartbeats
 }
+
+// Backend answers people, at this host's console and through its control API.
+type Backend struct {
+	Deps
+
+	alarmsMu sync.Mutex                // serialises refreshAlarms
+	checked  atomic.Pointer[preflight] // what the hosts said last, see CheckMoves; nothing writes to it
+}
+
+// New returns a Backend. It panics if a dependency is missing.
+func New(d Deps) *Backend { return &Backend{Deps: service.Require(d)} }

@@ -13,7 +13,7 @@ import (
 
 func TestConfirmOffNeedsTheRoleAtTheLeaderToo(t *testing.T) {
 	timing := agent.DefaultTiming()
-	b := &Backend{Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing}, clock.Now()))}
+	b := &Backend{Deps: Deps{Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing}, clock.Now()))}}
 	for name, r := range map[string]api.ConfirmOffRequest{
 		"permission-denied": {By: api.Caller{Name: "bob", Role: api.Operator}},
 		"malformed":         {By: api.Caller{Name: "eva", Role: api.Engineer}, HostRequest: api.HostRequest{Force: true}},

@@ -11,7 +11,7 @@ import (
 )
 
 func TestAMovesEndSaysWhetherTheGuestIsHeard(t *testing.T) {
-	b := &Backend{Self: "host-a", Moves: &moves.Host{}}
+	b := &Backend{Deps: Deps{Self: "host-a", Moves: &moves.Host{}}}
 	b.Moves.Progress.Publish(api.Progress{Move: "main1-4", Phase: "first-frame", FirstFrame: &api.FirstFrame{Received: true, AfterMs: 23}})
 	if got := b.heardAt(context.Background(), replicated.Move{ID: "main1-4", To: "host-a"}); got == nil || got.AfterMs != 23 {
 		t.Errorf("heardAt() = %+v; want 23 ms", got)

@@ -46,7 +46,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		LeaseLeftS:     view.LeaseLeft.Seconds(),
 		FailoverDelayS: b.Timing.FailoverDelay().Seconds(),
 		FailoverDelay:  b.Timing.ExplainFailoverDelay(),
-		Alarms:         b.Observers.Alarms.List(),
+		Alarms:         b.Alarms.List(),
 		Notes:          slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)),
 		Hosts:          hosts,
 		Paths:          b.Cluster.Paths(),

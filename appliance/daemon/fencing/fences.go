@@ -22,9 +22,8 @@ import (
 	"bumpless/watchdog/fence"
 )
 
-// Fences are the devices that switch the hosts' power.
-type Fences struct {
-	Ctx    context.Context // ends with the daemon
+// FencesDeps are the dependencies of a Fences.
+type FencesDeps struct {
 	Log    *slog.Logger
 	Loop   *loop.Loop
 	Config *config.Live
@@ -39,11 +38,19 @@ type Fences struct {
 	Members func(host string) []string
 	// SleepAt has a host switch itself off that nobody needs.
 	SleepAt func(ctx context.Context, host string) error
+}
+
+// Fences are the devices that switch the hosts' power.
+type Fences struct {
+	FencesDeps
 
 	mu       sync.Mutex
 	snapshot *config.Snapshot        // from which opened was built
 	opened   map[string]*fenceDevice // by host; replaced, never modified
 }
+
+// NewFences returns a Fences. It panics if a dependency is missing.
+func NewFences(d FencesDeps) *Fences { return &Fences{FencesDeps: service.Require(d)} }
 
 // fenceDevice is one host's, with what this daemon knows of it.
 type fenceDevice struct {
@@ -109,7 +116,7 @@ func (fs *Fences) Any() bool { return len(fs.devices()) > 0 }
 
 // Run polls the devices until ctx ends. It first has the hosts switched on that an earlier daemon left off.
 func (fs *Fences) Run(ctx context.Context) error {
-	fs.restore()
+	fs.restore(ctx)
 	devices := func() []*fenceDevice { return slices.Collect(maps.Values(fs.devices())) }
 	service.ForEach(ctx, time.Second, devices, func(ctx context.Context, d *fenceDevice) {
 		fs.try(ctx, d)
@@ -191,17 +198,17 @@ func (fs *Fences) setAlarm(ctx context.Context, f api.Fence) {
 }
 
 // ReadPower answers a question of the agent. What is no proof is no answer worth having.
-func (fs *Fences) ReadPower(a agent.ReadPower) {
+func (fs *Fences) ReadPower(ctx context.Context, a agent.ReadPower) {
 	d, ok := fs.devices()[a.Host]
 	if !ok {
 		return
 	}
-	f := d.read(fs.Ctx)
+	f := d.read(ctx)
 	off := f.Usable && f.Power == string(fence.Off)
 	if !off {
 		fs.Log.Info("the host is silent, and not proved off", "host", a.Host, "power", f.Power, "reason", f.Reason)
 	}
-	fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
+	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
 }
 
 func (d *fenceDevice) reads(tookMs float64) string {
@@ -209,20 +216,20 @@ func (d *fenceDevice) reads(tookMs float64) string {
 }
 
 // Fence switches a host off. A device that may be another machine's is not touched.
-func (fs *Fences) Fence(a agent.Fence) {
+func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 	d, ok := fs.devices()[a.Host]
 	if !ok || !d.proves() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(fs.Ctx, fenceWait)
+	bounded, cancel := context.WithTimeout(ctx, fenceWait)
 	defer cancel()
 	began := time.Now()
-	was, err := fence.TurnOff(ctx, d.device, func() error { return fs.mayStillFence(ctx, a, d) })
+	was, err := fence.TurnOff(bounded, d.device, func() error { return fs.mayStillFence(bounded, a, d) })
 	if err != nil {
 		fs.Log.Warn("the host is not proved off", "host", a.Host, "error", err)
 	}
 	restore := was == fence.On && !d.host.Fence.StayOff
-	fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Restore: restore, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
+	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Restore: restore, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
 }
 
 // fencedMark exists from before a host is switched off until it is on again, so that this
@@ -238,10 +245,10 @@ func (fs *Fences) forgetFenced(host string) {
 }
 
 // restore takes up what a former daemon of this host left switched off.
-func (fs *Fences) restore() {
+func (fs *Fences) restore(ctx context.Context) {
 	for host := range fs.devices() {
 		if _, err := os.Stat(fs.fencedMark(host)); err == nil {
-			fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: host, Restore: true})
+			fs.Loop.Post(ctx, agent.FenceResult{Host: host, Restore: true})
 		}
 	}
 }
@@ -272,21 +279,21 @@ func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevi
 }
 
 // SwitchOn switches a host on that was fenced, once it is proved off, or one that sleeps.
-func (fs *Fences) SwitchOn(a agent.SwitchOn) {
+func (fs *Fences) SwitchOn(ctx context.Context, a agent.SwitchOn) {
 	fs.wake(a.Host)
 	d, ok := fs.devices()[a.Host]
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(fs.Ctx, fenceWait)
+	bounded, cancel := context.WithTimeout(ctx, fenceWait)
 	defer cancel()
-	if err := fence.TurnOn(ctx, d.device); err != nil {
+	if err := fence.TurnOn(bounded, d.device); err != nil {
 		fs.Log.Warn("switch the host on again", "host", a.Host, "error", err)
 		return // the agent asks again
 	}
 	fs.Log.Info("the host is switched on again", "host", a.Host)
 	fs.forgetFenced(a.Host)
-	fs.Loop.Post(fs.Ctx, agent.SwitchedOn(a))
+	fs.Loop.Post(ctx, agent.SwitchedOn(a))
 }
 
 // Power of a host as its device reads it now; false: it has none.

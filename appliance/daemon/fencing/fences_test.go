@@ -61,17 +61,17 @@ const patience = 5 * time.Second
 func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 	log := slog.New(slog.DiscardHandler)
 	d := &fenceDevice{host: config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}}, device: f}
-	return &Fences{Ctx: t.Context(), Log: log, Self: "host-a", Alarms: alarm.NewRegistry("host-a", log), opened: map[string]*fenceDevice{"host-b": d},
+	return &Fences{opened: map[string]*fenceDevice{"host-b": d}, FencesDeps: FencesDeps{Log: log, Self: "host-a", Alarms: alarm.NewRegistry("host-a", log),
 		Loop:    loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
 		Config:  config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}}}),
-		Answers: func(context.Context, string) bool { return true }}, d
+		Answers: func(context.Context, string) bool { return true }}}, d
 }
 
 // told is what the agent was told since the last call.
 func (fs *Fences) told() (list []agent.Event) {
-	fs.Loop.Post(fs.Ctx, agent.Tick{})
+	fs.Loop.Post(context.Background(), agent.Tick{})
 	for {
-		e := fs.Loop.Next(fs.Ctx, nil)
+		e := fs.Loop.Next(context.Background(), nil)
 		if _, end := e.(agent.Tick); end || e == nil {
 			return list
 		}
@@ -83,13 +83,13 @@ func TestOnlyADeviceThatAgreedWithItsHostProvesAnything(t *testing.T) {
 	f := &fakeFence{power: fence.Off}
 	fs, d := newTestFences(t, f)
 	ask := func() agent.FenceResult {
-		fs.ReadPower(agent.ReadPower{Host: "host-b", AskedAt: 7})
+		fs.ReadPower(t.Context(), agent.ReadPower{Host: "host-b", AskedAt: 7})
 		return fs.told()[0].(agent.FenceResult)
 	}
 	if r := ask(); r.Off || r.AskedAt != 7 {
 		t.Errorf("a device that never read \"on\" gives %+v; want no proof", r)
 	}
-	fs.Fence(agent.Fence{Host: "host-b"})
+	fs.Fence(t.Context(), agent.Fence{Host: "host-b"})
 	if f.orders != 0 || len(fs.told()) != 0 {
 		t.Errorf("%d orders to a device that may be another machine's; want none", f.orders)
 	}
@@ -101,7 +101,7 @@ func TestOnlyADeviceThatAgreedWithItsHostProvesAnything(t *testing.T) {
 	if r := ask(); r.Off {
 		t.Errorf("a device that does not answer gives %+v; want no proof", r)
 	}
-	fs.ReadPower(agent.ReadPower{Host: "host-c"}) // has none
+	fs.ReadPower(t.Context(), agent.ReadPower{Host: "host-c"}) // has none
 }
 
 func TestABrokenFenceRaisesAnAlarmBeforeItIsNeeded(t *testing.T) {
@@ -138,18 +138,18 @@ func TestAHostThatWasFencedIsSwitchedOnByTheNextDaemonToo(t *testing.T) {
 	f := &fakeFence{power: fence.On}
 	fs, _ := newTestFences(t, f)
 	fs.Config.Current().StateDir = t.TempDir()
-	if fs.restore(); len(fs.told()) != 0 {
+	if fs.restore(t.Context()); len(fs.told()) != 0 {
 		t.Error("a host is to be switched on that nobody switched off")
 	}
 	if err := os.WriteFile(fs.fencedMark("host-b"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	fs.restore()
+	fs.restore(t.Context())
 	if r, ok := fs.told()[0].(agent.FenceResult); !ok || !r.Restore || r.Off || r.Host != "host-b" {
 		t.Errorf("the next daemon tells the agent %+v; want host-b to be restored, and nothing proved", r)
 	}
-	fs.SwitchOn(agent.SwitchOn{Host: "host-b"})
-	if fs.restore(); len(fs.told()) != 1 {
+	fs.SwitchOn(t.Context(), agent.SwitchOn{Host: "host-b"})
+	if fs.restore(t.Context()); len(fs.told()) != 1 {
 		t.Errorf("the agent is not told once that host-b is on, and nothing else")
 	}
 }

@@ -12,23 +12,23 @@ import (
 )
 
 // PowerDown switches an empty host off that is not needed.
-func (fs *Fences) PowerDown(a agent.PowerDown) {
+func (fs *Fences) PowerDown(ctx context.Context, a agent.PowerDown) {
 	d, ok := fs.devices()[a.Host]
 	switch {
 	case !ok:
-		fs.askToSleep(a)
+		fs.askToSleep(ctx, a)
 		return
 	case !d.proves():
 		return // core asks again; people are warned of such a device
 	}
-	ctx, cancel := context.WithTimeout(fs.Ctx, fenceWait)
+	bounded, cancel := context.WithTimeout(ctx, fenceWait)
 	defer cancel()
 	began := time.Now()
-	_, err := fence.TurnOff(ctx, d.device, func() error { return fs.mayPowerDown(ctx, a) })
+	_, err := fence.TurnOff(bounded, d.device, func() error { return fs.mayPowerDown(bounded, a) })
 	if err != nil {
 		fs.Log.Warn("an idle host is not switched off", "host", a.Host, "error", err)
 	}
-	fs.Loop.Post(fs.Ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
+	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
 }
 
 // mayPowerDown is the last look: it may be needed again.

@@ -74,8 +74,8 @@ func sendMagic(port string, to net.HardwareAddr) error {
 }
 
 // askToSleep has an idle host switch itself off. It is asked again while it answers.
-func (fs *Fences) askToSleep(a agent.PowerDown) {
-	ctx, cancel := context.WithTimeout(fs.Ctx, fenceWait)
+func (fs *Fences) askToSleep(ctx context.Context, a agent.PowerDown) {
+	ctx, cancel := context.WithTimeout(ctx, fenceWait)
 	defer cancel()
 	if fs.wakeMAC(a.Host) == nil || !fs.Answers(ctx, a.Host) {
 		return

@@ -19,13 +19,16 @@ import (
 // that are started now: people hear of it before somebody has to move them. It implements
 // alarm.Source.
 type CPUComparison struct {
-	Host *Host
+	host *Host
 
 	mu       sync.Mutex
 	differ   map[string]string // by guest; none: it has the same CPU everywhere
 	compared time.Time
 	of       *config.Snapshot // the configuration at that time
 }
+
+// NewCPUComparison returns a CPUComparison that asks the servers through h.
+func NewCPUComparison(h *Host) *CPUComparison { return &CPUComparison{host: h} }
 
 // compareCPUsEvery: a server may come back with another CPU.
 const compareCPUsEvery = 10 * time.Minute
@@ -36,11 +39,11 @@ func (c *CPUComparison) Name() string { return "CPU models" }
 // Read implements alarm.Source. While a server does not answer, the last comparison
 // stands, and each call tries again.
 func (c *CPUComparison) Read(ctx context.Context) (list []api.Alarm, err error) {
-	if s := c.Host.Config.Current(); s != c.of || time.Since(c.compared) > compareCPUsEvery {
+	if s := c.host.Config.Current(); s != c.of || time.Since(c.compared) > compareCPUsEvery {
 		if servers, err := c.ask(ctx); err == nil {
-			specs := maps.Clone(c.Host.Hypervisor.AllSpecs())
+			specs := maps.Clone(c.host.Hypervisor.AllSpecs())
 			maps.DeleteFunc(specs, func(name string, _ vm.Spec) bool {
-				return c.Host.Loop.State().Guests[name].Hypervisor != LogName(config.QEMUHypervisor)
+				return c.host.Loop.State().Guests[name].Hypervisor != LogName(config.QEMUHypervisor)
 			})
 			c.set(differingCPUs(specs, servers))
 			c.compared, c.of = time.Now(), s
@@ -68,12 +71,12 @@ func (c *CPUComparison) Of(guest string) string {
 // ask all servers with QEMU; an error when one does not say.
 func (c *CPUComparison) ask(ctx context.Context) (map[string]vm.CPUs, error) {
 	servers := map[string]vm.CPUs{}
-	for _, host := range c.Host.Config.Current().Servers() {
-		if h, known := c.Host.Config.Current().Host(host); known && h.Hypervisor != config.QEMUHypervisor {
+	for _, host := range c.host.Config.Current().Servers() {
+		if h, known := c.host.Config.Current().Host(host); known && h.Hypervisor != config.QEMUHypervisor {
 			continue
 		}
 		within, cancel := context.WithTimeout(ctx, AskWait)
-		a, err := c.Host.CapabilitiesOf(within, host)
+		a, err := c.host.CapabilitiesOf(within, host)
 		cancel()
 		if err == nil && a.CPUs.Problem != "" {
 			err = errors.New(a.CPUs.Problem)

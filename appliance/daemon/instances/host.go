@@ -17,9 +17,8 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// Deps are the dependencies of a Host. All are required.
+// Deps are the dependencies of a Host.
 type Deps struct {
-	Ctx        context.Context // ends with the daemon
 	Log        *slog.Logger
 	Loop       *loop.Loop
 	Config     *config.Live
@@ -33,7 +32,7 @@ type Deps struct {
 	// ResumeLatencyMs of a guest's budget are kept for its resume here.
 	ResumeLatencyMs func(guest string) int
 	// Say enters this host's own word into the log; key names it for as long as it is under way.
-	Say func(key string, c replicated.Command)
+	Say func(ctx context.Context, key string, c replicated.Command)
 	// PartnersNotReady says, for each of the guests, which partner is not proved able to trip.
 	PartnersNotReady func(ctx context.Context, guests []string) map[string]string
 	// Peer is the client of another host's daemon.
@@ -48,7 +47,7 @@ type Host struct {
 	failed    failedStarts
 }
 
-// New returns a Host, and passes the current configuration to its hypervisor.
+// New returns a Host, and passes the current configuration to its hypervisor. It panics if a dependency is missing.
 func New(d Deps) *Host {
 	h := &Host{Deps: service.Require(d)}
 	h.loadSettings()

@@ -23,43 +23,43 @@ const (
 )
 
 // within such a bound, or three leases: a site has long ones where its hosts are slow.
-func (h *Host) within(bound time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(h.Ctx, max(bound, 3*h.LeaseTime))
+func (h *Host) within(ctx context.Context, bound time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, max(bound, 3*h.LeaseTime))
 }
 
 // StartGuest carries out agent.StartGuest.
-func (h *Host) StartGuest(a agent.StartGuest) {
-	err := h.start(a.Guest, a.Epoch, a.NotAfter, settingsOf(h.Config.Current(), h.Self), false)
+func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
+	err := h.start(ctx, a.Guest, a.Epoch, a.NotAfter, settingsOf(h.Config.Current(), h.Self), false)
 	if err != nil {
 		h.Log.Error("start guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
 	} else {
 		h.Log.Info("guest started", "guest", a.Guest, "epoch", a.Epoch)
 	}
 	h.failed.set(a.Guest, a.Epoch, err)
-	h.Loop.Post(h.Ctx, agent.GuestStarted{Guest: a.Guest, Epoch: a.Epoch, Err: errorText(err)})
-	h.Observe()
+	h.Loop.Post(ctx, agent.GuestStarted{Guest: a.Guest, Epoch: a.Epoch, Err: errorText(err)})
+	h.Observe(ctx)
 }
 
 // StartIncoming creates the copy that a move comes to. What this host cannot take is
 // refused here, before anything is sent.
-func (h *Host) StartIncoming(m replicated.Move, notAfter time.Duration) error {
-	ctx, cancel := h.within(StartTimeout)
+func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) error {
+	bounded, cancel := h.within(ctx, StartTimeout)
 	defer cancel()
 	settings := settingsOf(h.Config.Current(), h.Self)
-	err := h.checkIncoming(ctx, m.Guest, m.From, settings.Accel)
+	err := h.checkIncoming(bounded, m.Guest, m.From, settings.Accel)
 	if err == nil {
-		err = h.start(m.Guest, m.Epoch, notAfter, settings, true)
+		err = h.start(ctx, m.Guest, m.Epoch, notAfter, settings, true)
 	}
-	h.Loop.Post(h.Ctx, agent.GuestStarted{Guest: m.Guest, Epoch: m.Epoch, Err: errorText(err)})
+	h.Loop.Post(ctx, agent.GuestStarted{Guest: m.Guest, Epoch: m.Epoch, Err: errorText(err)})
 	if err == nil {
-		h.Observe()
+		h.Observe(ctx)
 	}
 	return err
 }
 
 // start creates a copy, unless another process of the guest exists here.
-func (h *Host) start(guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool) error {
-	ctx, cancel := h.within(StartTimeout)
+func (h *Host) start(ctx context.Context, guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool) error {
+	ctx, cancel := h.within(ctx, StartTimeout)
 	defer cancel()
 	copies, err := h.Hypervisor.Find()
 	if err != nil {
@@ -107,20 +107,20 @@ func (h *Host) growDisks(ctx context.Context, name string) {
 }
 
 // KillGuest carries out agent.KillGuest.
-func (h *Host) KillGuest(a agent.KillGuest) {
-	ctx, cancel := h.within(killTimeout)
+func (h *Host) KillGuest(ctx context.Context, a agent.KillGuest) {
+	bounded, cancel := h.within(ctx, killTimeout)
 	defer cancel()
-	_, err := h.Hypervisor.Kill(ctx, a.Guest, a.Epoch)
+	_, err := h.Hypervisor.Kill(bounded, a.Guest, a.Epoch)
 	h.Log.Info("kill guest", "guest", a.Guest, "epoch", a.Epoch, "reason", a.Why)
 	if err != nil {
 		h.Log.Error("kill guest", "guest", a.Guest, "error", err)
 	}
-	h.Observe()
+	h.Observe(ctx)
 }
 
 // ShutDownGuest carries out agent.ShutDownGuest.
-func (h *Host) ShutDownGuest(a agent.ShutDownGuest) {
-	ctx, cancel := h.within(killTimeout)
+func (h *Host) ShutDownGuest(ctx context.Context, a agent.ShutDownGuest) {
+	ctx, cancel := h.within(ctx, killTimeout)
 	defer cancel()
 	h.Log.Info("ask the guest to shut down", "guest", a.Guest, "epoch", a.Epoch)
 	if err := h.Hypervisor.ShutDown(ctx, a.Guest, a.Epoch); err != nil {
@@ -129,18 +129,18 @@ func (h *Host) ShutDownGuest(a agent.ShutDownGuest) {
 }
 
 // PauseGuest carries out agent.PauseGuest.
-func (h *Host) PauseGuest(a agent.PauseGuest) {
-	ctx, cancel := context.WithTimeout(h.Ctx, a.NotAfter-clock.Now())
+func (h *Host) PauseGuest(ctx context.Context, a agent.PauseGuest) {
+	bounded, cancel := context.WithTimeout(ctx, a.NotAfter-clock.Now())
 	defer cancel()
 	h.Log.Info("pause the guest", "guest", a.Guest, "epoch", a.Epoch)
-	if err := h.Hypervisor.Pause(ctx, a.Guest, a.Epoch); err != nil {
+	if err := h.Hypervisor.Pause(bounded, a.Guest, a.Epoch); err != nil {
 		h.Log.Error("pause the guest", "guest", a.Guest, "error", err)
 	}
-	h.Observe()
+	h.Observe(ctx)
 }
 
 // ResumeSource continues a guest whose move has failed, or whose pause is lifted.
-func (h *Host) ResumeSource(a agent.ResumeSource) {
+func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
 	if a.Move == "" {
 		h.dropMissedFrames(a.Guest, a.Epoch)
 	}
@@ -150,14 +150,14 @@ func (h *Host) ResumeSource(a agent.ResumeSource) {
 	if left <= 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(h.Ctx, left)
+	bounded, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
-	err := h.Hypervisor.Continue(ctx, a.Guest, a.Epoch)
+	err := h.Hypervisor.Continue(bounded, a.Guest, a.Epoch)
 	h.Log.Info("continue the guest", "guest", a.Guest, "epoch", a.Epoch, "move", a.Move)
 	if err != nil {
 		h.Log.Error("continue the guest", "guest", a.Guest, "error", err)
 	}
-	h.Observe()
+	h.Observe(ctx)
 }
 
 // dropMissedFrames of a guest that was paused. It would take them for new ones, and might trip on a
@@ -175,38 +175,38 @@ func (h *Host) dropMissedFrames(name string, epoch uint64) {
 }
 
 // MarkIsolation notes whether a copy may run on without a lease.
-func (h *Host) MarkIsolation(a agent.MarkIsolation) {
+func (h *Host) MarkIsolation(ctx context.Context, a agent.MarkIsolation) {
 	if err := h.Hypervisor.MarkIsolation(a.Guest, a.Epoch, a.Run); err != nil {
 		h.Log.Error("mark the guest", "error", err)
 	}
-	h.Loop.Post(h.Ctx, agent.IsolationMarked{Guest: a.Guest})
-	h.Observe()
+	h.Loop.Post(ctx, agent.IsolationMarked{Guest: a.Guest})
+	h.Observe(ctx)
 }
 
 // Observe looks at the processes once and tells the agent.
-func (h *Host) Observe() {
+func (h *Host) Observe(ctx context.Context) {
 	h.observing.Lock()
 	defer h.observing.Unlock()
 	asked := clock.Now()
-	ctx, cancel := context.WithTimeout(h.Ctx, h.LeaseTime)
+	bounded, cancel := context.WithTimeout(ctx, h.LeaseTime)
 	defer cancel()
-	copies, err := h.look(ctx)
+	copies, err := h.look(bounded)
 	if err != nil {
 		h.Log.Error("look for guests", "error", err)
 		return
 	}
 	h.releaseSettings(asked, copies)
-	h.Loop.Post(h.Ctx, agent.GuestsObserved{Asked: asked, Copies: copies})
+	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Copies: copies})
 }
 
 // ObserveRegularly until the daemon ends.
-func (h *Host) ObserveRegularly() {
+func (h *Host) ObserveRegularly(ctx context.Context) {
 	ticker := time.NewTicker(h.LeaseTime / 8)
 	defer ticker.Stop()
 	for {
-		h.Observe()
+		h.Observe(ctx)
 		select {
-		case <-h.Ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}

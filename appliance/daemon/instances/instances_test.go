@@ -41,7 +41,6 @@ func newTestHost(t *testing.T) *Host {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	timing, self, cfg := agent.DefaultTiming(), "host-a", config.NewLive(config.Site{RunDir: dir})
 	return New(Deps{
-		Ctx:              t.Context(),
 		Log:              slog.New(slog.DiscardHandler),
 		Loop:             loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now())),
 		Config:           cfg,
@@ -51,7 +50,7 @@ func newTestHost(t *testing.T) *Host {
 		MayStart:         func(context.Context) error { return nil },
 		ReleaseDisks:     func(string) error { return nil },
 		ResumeLatencyMs:  func(string) int { return 0 },
-		Say:              func(string, replicated.Command) {},
+		Say:              func(context.Context, string, replicated.Command) {},
 		PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
 		Peer:             rpc.NewAbsentClient,
 	})
@@ -61,7 +60,7 @@ func TestContinuingASourceEndsWithItsOrder(t *testing.T) {
 	h := newTestHost(t)
 	attempts := stubbornMonitor(t, filepath.Join(filepath.Dir(h.Hypervisor.MoveSocket("main1", 7)), "qmp.sock"))
 	began := clock.Now()
-	h.ResumeSource(agent.ResumeSource{Guest: "main1", Epoch: 7, NotAfter: began + 100*time.Millisecond})
+	h.ResumeSource(t.Context(), agent.ResumeSource{Guest: "main1", Epoch: 7, NotAfter: began + 100*time.Millisecond})
 	if took := clock.Now() - began; took < 100*time.Millisecond || took > resumeTimeout/2 {
 		t.Errorf("tried for %v; want about 100 ms, the order's time", took)
 	}
@@ -73,7 +72,7 @@ func TestContinuingASourceEndsWithItsOrder(t *testing.T) {
 func TestAnOrderToContinueThatHasEndedIsNotTried(t *testing.T) {
 	h := newTestHost(t)
 	attempts := stubbornMonitor(t, filepath.Join(filepath.Dir(h.Hypervisor.MoveSocket("main1", 7)), "qmp.sock"))
-	h.ResumeSource(agent.ResumeSource{Guest: "main1", Epoch: 7, NotAfter: clock.Now() - time.Millisecond})
+	h.ResumeSource(t.Context(), agent.ResumeSource{Guest: "main1", Epoch: 7, NotAfter: clock.Now() - time.Millisecond})
 	if attempts.Load() != 0 {
 		t.Errorf("attempts = %d after the order's end; want 0", attempts.Load())
 	}
@@ -82,7 +81,7 @@ func TestAnOrderToContinueThatHasEndedIsNotTried(t *testing.T) {
 func TestNothingIsStartedOnAHostWhoseWatchdogIsNotArmed(t *testing.T) {
 	h := newTestHost(t)
 	h.MayStart = func(context.Context) error { return errors.New("the watchdog is not armed") }
-	err := h.start("main1", 7, clock.Now()+time.Minute, hostSettings{}, false)
+	err := h.start(t.Context(), "main1", 7, clock.Now()+time.Minute, hostSettings{}, false)
 	if err == nil || !strings.Contains(err.Error(), "not armed") {
 		t.Errorf("start() = %v; want that the watchdog is not armed", err)
 	}

@@ -22,14 +22,14 @@ type copyID struct {
 }
 
 // PlugInRegularly gives guests that moves have brought this host's network cards, until the daemon ends.
-func (h *Host) PlugInRegularly() {
+func (h *Host) PlugInRegularly(ctx context.Context) {
 	ticker := time.NewTicker(cardWait / 2)
 	defer ticker.Stop()
 	due := map[copyID]time.Time{}
 	for {
-		due = h.plugIn(h.Loop.View().Instances, due, time.Now())
+		due = h.plugIn(ctx, h.Loop.View().Instances, due, time.Now())
 		select {
-		case <-h.Ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
@@ -37,7 +37,7 @@ func (h *Host) PlugInRegularly() {
 }
 
 // plugIn the cards of those copies that are due, and say when each that runs is next.
-func (h *Host) plugIn(copies []agent.Observed, due map[copyID]time.Time, now time.Time) map[copyID]time.Time {
+func (h *Host) plugIn(ctx context.Context, copies []agent.Observed, due map[copyID]time.Time, now time.Time) map[copyID]time.Time {
 	next := map[copyID]time.Time{}
 	for _, c := range copies {
 		if c.Status != agent.Running {
@@ -48,7 +48,7 @@ func (h *Host) plugIn(copies []agent.Observed, due map[copyID]time.Time, now tim
 		switch {
 		case !seen:
 			at = now.Add(cardWait)
-		case !now.Before(at) && !h.plugInCards(id):
+		case !now.Before(at) && !h.plugInCards(ctx, id):
 			at = now.Add(cardAgain)
 		}
 		next[id] = at
@@ -57,8 +57,8 @@ func (h *Host) plugIn(copies []agent.Observed, due map[copyID]time.Time, now tim
 }
 
 // plugInCards of one copy; false if it is to be tried again.
-func (h *Host) plugInCards(c copyID) bool {
-	ctx, cancel := context.WithTimeout(h.Ctx, cardTime)
+func (h *Host) plugInCards(ctx context.Context, c copyID) bool {
+	ctx, cancel := context.WithTimeout(ctx, cardTime)
 	defer cancel()
 	err := h.Hypervisor.PlugIn(ctx, c.guest, c.epoch)
 	if err != nil {

@@ -34,7 +34,7 @@ func TestAGuestThatHasMovedGetsItsCard(t *testing.T) {
 		after time.Duration
 		want  int // times that QEMU was asked
 	}{{0, 0}, {cardWait - 1, 0}, {cardWait, 1}, {cardWait + cardAgain - 1, 1}, {cardWait + cardAgain, 2}, {time.Hour, 2}} {
-		due = h.plugIn(running, due, began.Add(step.after))
+		due = h.plugIn(t.Context(), running, due, began.Add(step.after))
 		if asked != step.want {
 			t.Fatalf("%v after the guest was first seen QEMU was asked %d times; want %d", step.after, asked, step.want)
 		}

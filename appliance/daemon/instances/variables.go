@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/flate"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -31,8 +32,8 @@ const maxVariables = 4 << 20
 
 // KeepVariables enters what the firmware of the guests here remembers into the log when it has
 // changed, until the daemon ends.
-func (h *Host) KeepVariables() {
-	for seen := map[string]time.Time{}; clock.Pause(h.Ctx, variablesEvery); {
+func (h *Host) KeepVariables(ctx context.Context) {
+	for seen := map[string]time.Time{}; clock.Pause(ctx, variablesEvery); {
 		state := h.Loop.State()
 		for _, c := range h.Loop.View().Instances {
 			g, spec := state.Guests[c.Guest], h.Hypervisor.AllSpecs()[c.Guest]
@@ -43,7 +44,7 @@ func (h *Host) KeepVariables() {
 			if changed.Equal(seen[c.Guest]) && g.VariablesOf == h.Self {
 				continue
 			}
-			if err := h.keepVariables(g, spec); err != nil {
+			if err := h.keepVariables(ctx, g, spec); err != nil {
 				h.Log.Warn("a host that takes the guest over will not have its UEFI variables and its TPM", "guest", c.Guest, "error", err)
 			}
 			seen[c.Guest] = changed
@@ -61,7 +62,7 @@ func newest(s vm.Spec) (at time.Time) {
 	return at
 }
 
-func (h *Host) keepVariables(g replicated.Guest, s vm.Spec) error {
+func (h *Host) keepVariables(ctx context.Context, g replicated.Guest, s vm.Spec) error {
 	packed, err := pack(s.StateDir, s.FirmwareFiles())
 	if err != nil || g.VariablesOf == h.Self && bytes.Equal(packed, g.Variables) {
 		return err
@@ -69,7 +70,7 @@ func (h *Host) keepVariables(g replicated.Guest, s vm.Spec) error {
 	if len(packed) > replicated.MaxVariables {
 		return fmt.Errorf("they have %d bytes when they are compressed, the log takes %d", len(packed), replicated.MaxVariables)
 	}
-	h.Say("variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed}})
+	h.Say(ctx, "variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed}})
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/plan"
 	"bumpless/watchdog/fence"
@@ -132,4 +133,13 @@ func linksOf(cfg *config.Live, host string) func() []sensors.Link {
 		}
 		return list
 	}
+}
+
+// Run polls the hardware at the configured interval and sets its alarms in r, until ctx ends.
+func (h *Hardware) Run(ctx context.Context, r *alarm.Registry) error {
+	interval := func(s *config.Snapshot) time.Duration { return time.Duration(s.Health.PollS) * time.Second }
+	return config.Follow(ctx, h.config, interval, func(ctx context.Context, poll time.Duration) error {
+		r.Watch(ctx, h, alarm.Schedule{First: min(poll, 2*time.Second), Every: poll, Limit: 2 * sensors.Limit})
+		return nil
+	})
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/lan"
 	"bumpless/appliance/vm"
 	"bumpless/ha/plan"
@@ -21,35 +23,34 @@ const ticksPerSecond = 100
 
 // Load measures what this host and its guests use. The leader asks for it.
 type Load struct {
-	// Root of /proc and /sys; "" for the machine's own.
-	Root string
-	// Every is the time between two samples; the leader smooths them over minutes.
-	Every time.Duration
-	// Addresses of the host in the LANs that moves use, by which their interfaces are found.
-	Addresses []string
-	// Guests are the process and the tap of each copy that runs here.
-	Guests func() map[string]vm.GuestProcess
-	// Tell is given each sample.
-	Tell func(plan.HostLoad)
+	config *config.Live
+	host   string
+	guests func() map[string]vm.GuestProcess
+	report func(context.Context, plan.HostLoad)
+}
+
+// NewLoad returns the Load of the named host. guests returns the process and the tap of each running instance.
+// report receives each sample.
+func NewLoad(cfg *config.Live, host string, guests func() map[string]vm.GuestProcess, report func(context.Context, plan.HostLoad)) *Load {
+	return &Load{config: cfg, host: host, guests: guests, report: report}
+}
+
+// interval returns the time between two samples. The leader gets about 30 before it may move a guest.
+func (l *Load) interval() time.Duration {
+	return min(10*time.Second, time.Duration(l.config.Current().Automation.SustainedLoadS)*time.Second/30)
 }
 
 // Run measures until ctx ends.
-func (l *Load) Run(ctx context.Context) {
-	tick := time.NewTicker(l.Every)
-	defer tick.Stop()
+func (l *Load) Run(ctx context.Context) error {
 	var before usage
-	for {
+	for more := true; more; more = clock.Pause(ctx, l.interval()) {
 		now, err := l.read(time.Now())
 		if err == nil && !before.at.IsZero() { // otherwise it is not known, which the leader sees
-			l.Tell(now.since(before))
+			l.report(ctx, now.since(before))
 		}
 		before = now
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // usage is what the kernel has counted so far.
@@ -92,22 +93,22 @@ func rate(now, before uint64, seconds float64) float64 {
 
 func (l *Load) read(at time.Time) (usage, error) {
 	u := usage{at: at, guests: map[string]guestUsage{}}
-	stat, err := os.ReadFile(filepath.Join(l.Root, "/proc/stat"))
+	stat, err := os.ReadFile(filepath.Join(l.config.Host(l.host).HealthFixture, "/proc/stat"))
 	if err != nil {
 		return usage{}, err
 	}
 	if u.ticks, u.cpus, err = busyTicks(stat); err != nil {
 		return usage{}, err
 	}
-	for _, address := range l.Addresses {
+	for _, address := range l.config.Host(l.host).Addresses() {
 		name := lan.Interface(address)
 		u.bytes += l.transferred(name)
 		if speed := float64(l.number(name, "speed")); speed > 0 && speed < math.MaxInt32 && (u.mbit == 0 || speed < u.mbit) {
 			u.mbit = speed
 		}
 	}
-	for name, g := range l.Guests() {
-		stat, err := os.ReadFile(filepath.Join(l.Root, "/proc", strconv.Itoa(g.PID), "stat"))
+	for name, g := range l.guests() {
+		stat, err := os.ReadFile(filepath.Join(l.config.Host(l.host).HealthFixture, "/proc", strconv.Itoa(g.PID), "stat"))
 		if err != nil {
 			continue // it has ended
 		}
@@ -173,7 +174,7 @@ func (l *Load) number(iface, what string) int64 {
 	if iface == "" {
 		return -1
 	}
-	b, err := os.ReadFile(filepath.Join(l.Root, "/sys/class/net", iface, what))
+	b, err := os.ReadFile(filepath.Join(l.config.Host(l.host).HealthFixture, "/sys/class/net", iface, what))
 	if err != nil {
 		return -1 // a link that is down has no speed
 	}

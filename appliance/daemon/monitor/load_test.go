@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 )
 
@@ -64,7 +65,8 @@ func FuzzProc(f *testing.F) {
 }
 
 func TestThisMachinesLoadIsMeasured(t *testing.T) {
-	l := &Load{Guests: func() map[string]vm.GuestProcess { return map[string]vm.GuestProcess{"me": {PID: 1}} }, Addresses: []string{"127.0.0.1"}}
+	cfg := config.NewLive(config.Site{Hosts: []config.Host{{Name: "host-a", LanA: "127.0.0.1"}}})
+	l := NewLoad(cfg, "host-a", func() map[string]vm.GuestProcess { return map[string]vm.GuestProcess{"me": {PID: 1}} }, nil)
 	u, err := l.read(time.Now())
 	if err != nil || u.ticks == 0 || u.cpus == 0 {
 		t.Errorf("read() = %+v, %v", u, err)

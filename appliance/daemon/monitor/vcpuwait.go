@@ -14,12 +14,15 @@ import (
 // VCPUWait is how long the virtual CPUs of this host's guests wait for a CPU of the host, in
 // percent of the time between two readings. A protection that waits is late, whatever it does.
 type VCPUWait struct {
-	Copies func() []agent.Observed // of this host
+	instances func() []agent.Observed
 
 	mu      sync.Mutex
 	last    map[int]vcpuReading // by process
 	percent map[string]float64  // by guest
 }
+
+// NewVCPUWait returns a VCPUWait for the instances on this host.
+func NewVCPUWait(instances func() []agent.Observed) *VCPUWait { return &VCPUWait{instances: instances} }
 
 type vcpuReading struct {
 	at   time.Time
@@ -36,7 +39,7 @@ func (w *VCPUWait) Read(context.Context) (_ []api.Alarm, err error) {
 	defer w.mu.Unlock()
 	before := w.last
 	w.last, w.percent = map[int]vcpuReading{}, map[string]float64{}
-	for _, c := range w.Copies() {
+	for _, c := range w.instances() {
 		if c.Status != agent.Running || c.PID == 0 { // Xen schedules its domains itself
 			continue
 		}

@@ -13,11 +13,11 @@ import (
 
 // askBeforeStop runs the site's own check, looks at the guest's partners, then asks the agent. The
 // check comes first, since it may take long; the lease must be looked at last.
-func (h *Host) askBeforeStop(m replicated.Move) {
-	err := h.beforeStop(m)
+func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
+	err := h.beforeStop(ctx, m)
 	passes := false
 	if err == nil {
-		err = h.MayStop(h.Ctx, m)
+		err = h.MayStop(ctx, m)
 		passes = err != nil
 	}
 	if err != nil {
@@ -28,7 +28,7 @@ func (h *Host) askBeforeStop(m replicated.Move) {
 		}
 		return
 	}
-	h.Loop.Post(h.Ctx, agent.MoveAsksToStop{Move: m.ID})
+	h.Loop.Post(ctx, agent.MoveAsksToStop{Move: m.ID})
 }
 
 // notNow is how a move ends that a partner or an event is in the way of. An automatic one is
@@ -41,12 +41,12 @@ func notNow(m replicated.Move) replicated.Outcome {
 	return replicated.Refused
 }
 
-func (h *Host) beforeStop(m replicated.Move) error {
+func (h *Host) beforeStop(ctx context.Context, m replicated.Move) error {
 	program := h.Config.Current().Move.BeforeStop
 	if program == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(h.Ctx, config.Ms(h.Config.Current().Move.BeforeStopMs))
+	ctx, cancel := context.WithTimeout(ctx, config.Ms(h.Config.Current().Move.BeforeStopMs))
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, m.Guest, m.From, m.To).CombinedOutput()
 	if ctx.Err() != nil {

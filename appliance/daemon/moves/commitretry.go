@@ -39,11 +39,11 @@ const (
 
 // commitAgain asks the destination's daemon. The marker is what makes it lawful,
 // and it must have been seen: that it cannot be looked for is no proof here.
-func (h *Host) commitAgain(m replicated.Move) bool {
+func (h *Host) commitAgain(ctx context.Context, m replicated.Move) bool {
 	if _, err := os.Lstat(filepath.Join(string(h.moveDir(m.ID)), gatewayapi.CommittedMarker)); err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(h.Ctx, againWait)
+	ctx, cancel := context.WithTimeout(ctx, againWait)
 	defer cancel()
 	answer, err := api.PeerCommit.Call(ctx, h.Peer(m.To), api.CommitRequest{Move: m.ID})
 	if err != nil {
@@ -85,14 +85,14 @@ func (h *Host) ran(m replicated.Move) bool {
 
 // runIncoming continues the copy in its gateway's place. The host's right to run
 // guests counts as of now: this process may not have been run for long.
-func (h *Host) runIncoming(m replicated.Move) error {
+func (h *Host) runIncoming(ctx context.Context, m replicated.Move) error {
 	if h.Loop.View().LeaseLeft <= 0 {
 		return fmt.Errorf("host %s holds no lease", h.Self)
 	}
 	if h.underXen(m) {
 		return errors.New("xl has destroyed the copy with its gateway")
 	}
-	ctx, cancel := context.WithTimeout(h.Ctx, runWait)
+	ctx, cancel := context.WithTimeout(ctx, runWait)
 	defer cancel()
 	return qemu.RunLoaded(ctx, h.Copies.Hypervisor.MoveSocket(m.Guest, m.Epoch))
 }

@@ -86,7 +86,7 @@ func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string
 		move: replicated.Move{ID: "g-2", Guest: "g", From: "host-b", To: "host-a", Epoch: 2, BudgetMs: 300, Phase: phase}}
 	h.logSays(a.move)
 	qmptest.Serve(t, h.Copies.Hypervisor.MoveSocket("g", 2), a.copy.answer)
-	if err := h.runGateway(a.move, destination, gatewayapi.DestinationConfig{}); err != nil {
+	if err := h.runGateway(t.Context(), a.move, destination, gatewayapi.DestinationConfig{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -95,7 +95,7 @@ func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string
 		}
 	})
 	go func() {
-		for e := h.Loop.Next(h.Ctx, nil); e != nil; e = h.Loop.Next(h.Ctx, nil) {
+		for e := h.Loop.Next(t.Context(), nil); e != nil; e = h.Loop.Next(t.Context(), nil) {
 			if r, ok := e.(agent.MoveResult); ok {
 				a.results <- r
 				return
@@ -180,7 +180,7 @@ func TestAMoveInDoubtRunsAtADestinationThatHasLoadedIt(t *testing.T) {
 	a := newArriving(t, replicated.InDoubt, readyThenHangs)
 	a.loaded(t)
 	began := time.Now()
-	a.AbortMove(agent.AbortMove{Move: "g-2", Why: "the destination's copy is no longer wanted"})
+	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's copy is no longer wanted"})
 	if r := a.result(t); r.Outcome != replicated.Moved || a.copy.is() != "running" || time.Since(began) > abortGrace {
 		t.Errorf("the agent is told %+v after %v, the copy is %s; want moved, running, and no grace", r, time.Since(began), a.copy.is())
 	}
@@ -194,7 +194,7 @@ func TestACopyThatAMoveHasBroughtIsNotWaitedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.loaded(t)
-	a.AbortMove(agent.AbortMove{Move: "g-2", Why: "the destination's copy is no longer wanted"})
+	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's copy is no longer wanted"})
 	if r := a.result(t); r.Outcome != replicated.Moved || store.Instance("g", 2).Incoming {
 		t.Errorf("the agent is told %+v, and the copy counts as incoming: %v; want moved, and not", r, store.Instance("g", 2).Incoming)
 	}
@@ -203,7 +203,7 @@ func TestACopyThatAMoveHasBroughtIsNotWaitedFor(t *testing.T) {
 func TestAMoveThatIsAbortedBeforeCOMMITDoesNotRunHere(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenObeys)
 	a.loaded(t)
-	a.AbortMove(agent.AbortMove{Move: "g-2", Why: "enough"})
+	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "enough"})
 	if r := a.result(t); r.Outcome != replicated.Failed || a.copy.is() != "paused" {
 		t.Errorf("the agent is told %+v, the copy is %s; want failed, and paused", r, a.copy.is())
 	}
@@ -271,7 +271,7 @@ func TestWithoutAMarkerThatWasSeenCOMMITIsNotSentAgain(t *testing.T) {
 	}
 	var log strings.Builder
 	h.Log = slog.New(slog.NewTextHandler(&log, nil))
-	if h.commitAgain(m) || log.String() != "" {
+	if h.commitAgain(t.Context(), m) || log.String() != "" {
 		t.Errorf("COMMIT was sent again: %s; want the source to stay silent", &log)
 	}
 }

@@ -9,15 +9,15 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/service"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 )
 
-// Host runs the gateways of this host's moves.
-type Host struct {
-	Ctx    context.Context // ends with the daemon
+// Deps are the dependencies of a Host.
+type Deps struct {
 	Log    *slog.Logger
 	Loop   *loop.Loop
 	Self   string // name of this host
@@ -39,11 +39,23 @@ type Host struct {
 	Peer func(host string) *rpc.Client
 	// Order enters a person's command into the log.
 	Order func(context.Context, replicated.Command) error
+}
 
+// Host runs the gateways of this host's moves.
+type Host struct {
+	Deps
+
+	tasks    service.Tasks
 	gateways gateways
 	expected expected
 	Progress ProgressHub
 }
+
+// New returns a Host. It panics if a dependency is missing.
+func New(d Deps) *Host { return &Host{Deps: service.Require(d)} }
+
+// Run waits until ctx ends, and then ends the goroutines that follow gateways. The gateways are not affected.
+func (h *Host) Run(ctx context.Context) error { return h.tasks.Run(ctx) }
 
 // Abandon lets go of all gateways: one that has not committed rolls back.
 func (h *Host) Abandon() { h.gateways.abandon() }

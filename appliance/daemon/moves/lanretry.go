@@ -32,8 +32,8 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 }
 
 // tryAgain waits until the log has closed the move, and orders it once more.
-func (h *Host) tryAgain(m replicated.Move, r gatewayapi.Result) {
-	ctx, cancel := context.WithTimeout(h.Ctx, againWithin)
+func (h *Host) tryAgain(ctx context.Context, m replicated.Move, r gatewayapi.Result) {
+	ctx, cancel := context.WithTimeout(ctx, againWithin)
 	defer cancel()
 	for ctx.Err() == nil {
 		if c, ok := retryOverOtherLAN(h.Loop.State(), m, r); ok {

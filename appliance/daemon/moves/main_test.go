@@ -61,8 +61,6 @@ func stranger(t *testing.T, args ...string) (pid int, ended <-chan struct{}) {
 // newTestHost has no peers and no log; its guests are those of the site, its gateways
 // the given script.
 func newTestHost(t *testing.T) *Host {
-	ctx, cancel := context.WithCancel(context.Background())
-	t.Cleanup(cancel)
 	dir, err := os.MkdirTemp("", "mv") // short: a socket's path has 108 bytes
 	if err != nil {
 		t.Fatal(err)
@@ -71,16 +69,18 @@ func newTestHost(t *testing.T) *Host {
 	log, self, timing := slog.New(slog.DiscardHandler), "host-a", agent.DefaultTiming()
 	cfg := config.NewLive(config.Site{RunDir: dir})
 	l := loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now()))
-	return &Host{Ctx: ctx, Log: log, Loop: l, Self: self, Config: cfg, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
+	h := &Host{Deps: Deps{Log: log, Loop: l, Self: self, Config: cfg, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
 		LastMoves:  func(func(string) bool, int) []gatewayapi.Result { return nil },
 		EndReplica: func(context.Context, string) error { return nil },
-		Copies: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Ctx: ctx, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil), LeaseTime: timing.Lease,
+		Copies: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil), LeaseTime: timing.Lease,
 			MayStart:         func(context.Context) error { return nil },
 			ResumeLatencyMs:  func(string) int { return 0 },
-			Say:              func(string, replicated.Command) {},
+			Say:              func(context.Context, string, replicated.Command) {},
 			PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
 			Peer:             rpc.NewAbsentClient,
-		})}
+		})}}
+	go h.Run(t.Context())
+	return h
 }
 
 // runs the script as its gateways.

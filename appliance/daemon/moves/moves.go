@@ -23,58 +23,58 @@ const (
 
 // PrepareIncoming creates the incoming copy and its gateway. What this host
 // cannot take is refused here, before anything is sent.
-func (h *Host) PrepareIncoming(a agent.PrepareIncoming) {
+func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
-	err := h.Copies.StartIncoming(m, a.NotAfter)
+	err := h.Copies.StartIncoming(ctx, m, a.NotAfter)
 	if err == nil {
-		err = h.runGateway(m, destination, h.destinationConfig(m))
+		err = h.runGateway(ctx, m, destination, h.destinationConfig(m))
 	}
 	if err != nil {
 		h.Log.Error("prepare for a move", "move", m.ID, "error", err)
-		h.Loop.Post(h.Ctx, agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()})
+		h.Loop.Post(ctx, agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()})
 	}
 }
 
 // RunMove runs the source's gateway.
-func (h *Host) RunMove(a agent.RunMove) {
-	ctx, cancel := context.WithTimeout(h.Ctx, instances.StartTimeout)
+func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
+	bounded, cancel := context.WithTimeout(ctx, instances.StartTimeout)
 	defer cancel()
-	here, err := h.Copies.Hypervisor.Probe(ctx)
+	here, err := h.Copies.Hypervisor.Probe(bounded)
 	if err == nil {
 		// A drain comes here without an operator's order having been checked.
 		if err := here.CheckOutgoing(h.Copies.Hypervisor.AllSpecs()[a.Move.Guest]); err != nil {
-			h.Loop.Post(h.Ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Refused, Why: err.Error()})
+			h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Refused, Why: err.Error()})
 			return
 		}
 	}
-	if err := h.MayStop(h.Ctx, a.Move); err != nil { // before its memory is sent in vain
+	if err := h.MayStop(ctx, a.Move); err != nil { // before its memory is sent in vain
 		h.Log.Warn("a move does not begin", "move", a.Move.ID, "error", err)
 		h.expected.ended(a.Move.ID)
-		h.Loop.Post(h.Ctx, agent.MoveResult{Move: a.Move.ID, Outcome: notNow(a.Move), Why: err.Error()})
+		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: notNow(a.Move), Why: err.Error()})
 		return
 	}
-	err = h.EndReplica(ctx, a.Move.Guest)
+	err = h.EndReplica(bounded, a.Move.Guest)
 	if err == nil {
 		err = h.Copies.Hypervisor.MarkRan(a.Move.Guest, a.Epoch)
 	}
 	if err == nil {
-		err = h.runGateway(a.Move, source, h.sourceConfig(a, here))
+		err = h.runGateway(ctx, a.Move, source, h.sourceConfig(a, here))
 	}
 	if err != nil {
 		h.expected.ended(a.Move.ID)
 		h.Log.Error("begin a move", "move", a.Move.ID, "error", err)
-		h.Loop.Post(h.Ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Failed, Why: err.Error()})
+		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Failed, Why: err.Error()})
 	}
 }
 
-// runGateway starts a gateway and follows it to its end.
-func (h *Host) runGateway(m replicated.Move, role string, cfg any) error {
+// runGateway starts a gateway and follows it to its end. ctx must last as long as the move.
+func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, cfg any) error {
 	dir := h.moveDir(m.ID)
 	if err := dir.create(); err != nil {
 		return err
 	}
 	f := following{move: m, role: role}
-	f.again = supervise.NewCommitRetry(func() bool { return h.commitAgain(m) })
+	f.again = supervise.NewCommitRetry(func() bool { return h.commitAgain(ctx, m) })
 	unheard := func() { h.commitUnheard(m, f.again) }
 	if h.underXen(m) {
 		unheard = func() {} // see Commit
@@ -100,7 +100,7 @@ func (h *Host) runGateway(m replicated.Move, role string, cfg any) error {
 			arrives.Saw(e)
 			f.listener.Saw(e)
 		}
-		h.gatewaySaid(m, role, e)
+		h.gatewaySaid(ctx, m, role, e)
 	})
 	if err != nil {
 		f.listener.Close()
@@ -108,7 +108,7 @@ func (h *Host) runGateway(m replicated.Move, role string, cfg any) error {
 	}
 	g.arrival = arrives
 	h.gateways.add(m.ID, g)
-	go h.followGateway(g, f)
+	h.tasks.Go(func(ctx context.Context) { h.followGateway(ctx, g, f) })
 	return nil
 }
 
@@ -161,8 +161,12 @@ func (h *Host) endSilentGateway(m replicated.Move) {
 }
 
 // followGateway reports the end, once the process is gone.
-func (h *Host) followGateway(g *gatewayProcess, f following) {
-	<-g.Done
+func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following) {
+	select {
+	case <-g.Done:
+	case <-ctx.Done():
+		return // the gateway outlives the daemon
+	}
 	f.guard.Ended()
 	f.listener.Close()
 	r := agent.MoveResult{Move: f.move.ID, Outcome: replicated.Failed, Why: "its gateway ended without a word"}
@@ -178,22 +182,22 @@ func (h *Host) followGateway(g *gatewayProcess, f following) {
 	if f.role == source {
 		h.sourceEnded(f, &r)
 	} else {
-		h.destinationEnded(g.arrival, f.move, &r)
+		h.destinationEnded(ctx, g.arrival, f.move, &r)
 	}
 	h.gateways.remove(f.move.ID)
 	h.expected.ended(f.move.ID)
 	stays := f.role == source && !r.Committed && r.Outcome != replicated.Moved
 	if !stays {
-		h.Copies.Observe() // the agent must have looked after the gateway's end
+		h.Copies.Observe(ctx) // the agent must have looked after the gateway's end
 	} // else its guest may be stopped, and a look takes seconds beside a QEMU that does not answer
-	h.Loop.Post(h.Ctx, r)
+	h.Loop.Post(ctx, r)
 	h.Log.Info("gateway ended", "move", f.move.ID, "side", f.role, "outcome", r.Outcome, "committed", r.Committed, "reason", r.Why)
 	if g.Garbled != nil {
 		h.Log.Warn("a gateway was not understood", "move", f.move.ID, "error", g.Garbled)
 	}
-	h.Copies.Observe()
+	h.Copies.Observe(ctx)
 	if f.role == source && g.Result != nil && g.Result.LinkBroke {
-		h.tryAgain(f.move, *g.Result)
+		h.tryAgain(ctx, f.move, *g.Result)
 	}
 	h.removeOldMoves(time.Now())
 }
@@ -205,8 +209,8 @@ func (h *Host) sourceEnded(f following, r *agent.MoveResult) {
 	}
 }
 
-func (h *Host) destinationEnded(a *supervise.Takeover, m replicated.Move, r *agent.MoveResult) {
-	runs, why := a.End(h.Ctx, r.Outcome == replicated.Moved, func() error { return h.runIncoming(m) })
+func (h *Host) destinationEnded(ctx context.Context, a *supervise.Takeover, m replicated.Move, r *agent.MoveResult) {
+	runs, why := a.End(ctx, r.Outcome == replicated.Moved, func() error { return h.runIncoming(ctx, m) })
 	if !runs {
 		r.Why += "; " + why
 		return
@@ -226,8 +230,8 @@ var outcomes = map[gatewayapi.Outcome]replicated.Outcome{
 
 // AbortMove ends this host's gateway of the move, and only then looks for the
 // commit marker: a gateway that lives could still commit.
-func (h *Host) AbortMove(a agent.AbortMove) {
-	ctx, cancel := context.WithTimeout(h.Ctx, abortTimeout)
+func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
+	bounded, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
 	h.Log.Info("abort a move", "move", a.Move, "reason", a.Why)
 	if g := h.gateways.get(a.Move); g != nil {
@@ -241,22 +245,22 @@ func (h *Host) AbortMove(a agent.AbortMove) {
 		if m, known := h.Loop.State().FindMove(a.Move); known && h.underXen(m) {
 			grace = abortTimeout / 2 // xl resumes the guest meanwhile
 		}
-		g.Abort(ctx, grace, a.Why) // followGateway reports
+		g.Abort(bounded, grace, a.Why) // followGateway reports
 		return
 	}
 	dir := h.moveDir(a.Move)
 	for _, role := range []string{source, destination} {
-		if err := dir.endStray(ctx, role); err != nil {
+		if err := dir.endStray(bounded, role); err != nil {
 			h.Log.Error("end a former daemon's gateway", "move", a.Move, "error", err)
 			return // the agent asks again
 		}
 	}
 	r := agent.MoveResult{Move: a.Move, Outcome: replicated.Failed, Committed: dir.committed(gatewayapi.CommittedMarker), Why: a.Why}
 	if r.Committed {
-		h.Copies.Observe()
+		h.Copies.Observe(ctx)
 	}
-	h.Loop.Post(h.Ctx, r)
-	h.Copies.Observe()
+	h.Loop.Post(ctx, r)
+	h.Copies.Observe(ctx)
 }
 
 func (h *Host) inDoubt(move string) bool {

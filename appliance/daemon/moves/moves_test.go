@@ -25,7 +25,7 @@ func TestAGatewayThatHangsWithItsGuestStoppedEndsWithinTheBudget(t *testing.T) {
 	h.Config.Current().Move.MarginMs = 200
 	h.runs(t, hangs)
 	began := time.Now()
-	if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000}, source, gatewayapi.SourceConfig{}); err != nil {
+	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000}, source, gatewayapi.SourceConfig{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -33,7 +33,7 @@ func TestAGatewayThatHangsWithItsGuestStoppedEndsWithinTheBudget(t *testing.T) {
 			g.Kill()
 		}
 	})
-	ctx, cancel := context.WithTimeout(h.Ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	for e := h.Loop.Next(ctx, nil); e != nil; e = h.Loop.Next(ctx, nil) {
 		if r, ok := e.(agent.MoveResult); ok {
@@ -65,10 +65,10 @@ func TestAStoppedGuestDoesNotWaitForAnotherOnesMonitor(t *testing.T) {
 		t.Fatalf("Find() = %v, %v; want the copy that does not answer", copies, err)
 	}
 	h.runs(t, "read config\necho '{\"phase\":\"stop\",\"at_ms\":1}'\n")
-	if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 60_000}, source, gatewayapi.SourceConfig{}); err != nil {
+	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 60_000}, source, gatewayapi.SourceConfig{}); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(h.Ctx, patience)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for e := h.Loop.Next(ctx, nil); e != nil; e = h.Loop.Next(ctx, nil) {
 		switch e.(type) {
@@ -92,7 +92,7 @@ func TestWhatTheSitesOwnCheckSaysIsAReasonOnOneLine(t *testing.T) {
 		if err := os.WriteFile(h.Config.Current().Move.BeforeStop, []byte(script), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.beforeStop(replicated.Move{Guest: "g"}); err == nil || err.Error() != want {
+		if err := h.beforeStop(t.Context(), replicated.Move{Guest: "g"}); err == nil || err.Error() != want {
 			t.Errorf("beforeStop() with %q = %v; want %q", script, err, want)
 		}
 	}
@@ -109,10 +109,10 @@ echo '{"phase":"about-to-stop"}'
 read answer
 echo '{"result":{"outcome":"refused","reason":"its partner main2 is in test"}}'
 `)
-		if err := h.runGateway(replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000, By: replicated.Requester{Role: role}}, source, gatewayapi.SourceConfig{}); err != nil {
+		if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000, By: replicated.Requester{Role: role}}, source, gatewayapi.SourceConfig{}); err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(h.Ctx, patience)
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		var result agent.MoveResult
 		for e := h.Loop.Next(ctx, nil); e != nil && result.Move == ""; e = h.Loop.Next(ctx, nil) {

@@ -1,6 +1,7 @@
 package moves
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"time"
@@ -80,7 +81,7 @@ const expectPoll = 200 * time.Millisecond
 
 // ExpectMove starts the source's gateway of a move ahead, and ends it if the move is
 // over before it begins. A move goes on without one: it only knows less of its guest.
-func (h *Host) ExpectMove(a agent.ExpectMove) {
+func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	move := a.Move.ID
 	if domain, _ := h.Copies.Hypervisor.Domain(a.Move.Guest, a.Epoch); domain != "" {
 		return // Xen's gateways cannot read the guest's memory
@@ -105,7 +106,7 @@ func (h *Host) ExpectMove(a agent.ExpectMove) {
 			over = true
 		case <-g.Done:
 			over = true
-		case <-h.Ctx.Done():
+		case <-ctx.Done():
 			over = true
 		}
 	}

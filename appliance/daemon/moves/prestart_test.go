@@ -51,13 +51,13 @@ func linesOf(t *testing.T, path string, want int) []string {
 func TestAMoveBeginsWithTheGatewayThatExpectsIt(t *testing.T) {
 	h, dir, pid := expecting(t)
 	done := make(chan struct{})
-	go func() { defer close(done); h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) }()
+	go func() { defer close(done); h.ExpectMove(t.Context(), agent.ExpectMove{Move: coming, Epoch: 2}) }()
 	defer func() { <-done }()
 	first := linesOf(t, filepath.Join(dir, "lines"), 1)[0]
 	if want := fmt.Sprintf(`{"expected_pid":%d}`, pid); !strings.HasSuffix(first, want) {
 		t.Errorf("the gateway is told %s; want %s", first, want)
 	}
-	if err := h.runGateway(coming, source, gatewayapi.SourceConfig{Move: "m"}); err != nil {
+	if err := h.runGateway(t.Context(), coming, source, gatewayapi.SourceConfig{Move: "m"}); err != nil {
 		t.Fatal(err)
 	}
 	lines := linesOf(t, filepath.Join(dir, "lines"), 2)
@@ -70,7 +70,7 @@ func TestAMoveBeginsWithTheGatewayThatExpectsIt(t *testing.T) {
 func TestAGatewayThatExpectsAMoveEndsWithIt(t *testing.T) {
 	h, dir, _ := expecting(t)
 	done := make(chan struct{})
-	go func() { defer close(done); h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) }()
+	go func() { defer close(done); h.ExpectMove(t.Context(), agent.ExpectMove{Move: coming, Epoch: 2}) }()
 	linesOf(t, filepath.Join(dir, "lines"), 1)
 	over := coming
 	over.Phase = replicated.Finished
@@ -86,7 +86,7 @@ func TestAGatewayThatExpectsAMoveEndsWhenTheDestinationTakesTooLong(t *testing.T
 	h, dir, _ := expecting(t)
 	h.PrepareTimeout = time.Second
 	done := make(chan struct{})
-	go func() { defer close(done); h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) }()
+	go func() { defer close(done); h.ExpectMove(t.Context(), agent.ExpectMove{Move: coming, Epoch: 2}) }()
 	linesOf(t, filepath.Join(dir, "lines"), 1)
 	ends(t, done)
 }
@@ -114,10 +114,10 @@ func TestAMoveBeginsWithoutAGatewayThatExpectsIt(t *testing.T) {
 	if err := h.moveDir("m").create(); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.runGateway(coming, source, gatewayapi.SourceConfig{Move: "m"}); err != nil {
+	if err := h.runGateway(t.Context(), coming, source, gatewayapi.SourceConfig{Move: "m"}); err != nil {
 		t.Fatal(err)
 	}
 	linesOf(t, filepath.Join(dir, "lines"), 1)
-	h.ExpectMove(agent.ExpectMove{Move: coming, Epoch: 2}) // returns at once
+	h.ExpectMove(t.Context(), agent.ExpectMove{Move: coming, Epoch: 2}) // returns at once
 	linesOf(t, filepath.Join(dir, "pids"), 1)
 }

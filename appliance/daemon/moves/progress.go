@@ -99,18 +99,18 @@ func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, tell fu
 }
 
 // gatewaySaid takes in one line of a gateway.
-func (h *Host) gatewaySaid(m replicated.Move, role string, e gatewayapi.Event) {
+func (h *Host) gatewaySaid(ctx context.Context, m replicated.Move, role string, e gatewayapi.Event) {
 	switch {
 	case role == destination:
 		if len(e.Addresses) > 0 {
-			h.Loop.Post(h.Ctx, agent.IncomingReady{Move: m.ID, Addresses: e.Addresses})
+			h.Loop.Post(ctx, agent.IncomingReady{Move: m.ID, Addresses: e.Addresses})
 		}
 		if e.Result != nil && e.Phase == gatewayapi.Connecting {
 			h.Log.Warn("a connection of a move was refused", "move", m.ID, "reason", e.Result.Reason)
 		}
 		return
 	case e.Phase == gatewayapi.AskingStop:
-		go h.askBeforeStop(m)
+		h.tasks.Go(func(ctx context.Context) { h.askBeforeStop(ctx, m) })
 	case e.Unreachable != "":
 		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To, "reason", e.Unreachable)
 		return
@@ -132,7 +132,7 @@ func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	tell := func(heard api.FirstFrame) {
 		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "first-frame", FirstFrame: &heard})
 	}
-	l, err := stationbus.ListenFor(h.Ctx, h.Config.Host(h.Self).BusBridge, h.Copies.BusMAC(m.Guest), tell, func(ms int) { h.heard(m, ms) })
+	l, err := stationbus.ListenFor(h.tasks.Go, h.Config.Host(h.Self).BusBridge, h.Copies.BusMAC(m.Guest), tell, func(ms int) { h.heard(m, ms) })
 	if err != nil {
 		h.Log.Warn("the resume latency of a move will not be measured", "move", m.ID, "error", err)
 		return nil

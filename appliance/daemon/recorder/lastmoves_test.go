@@ -25,7 +25,7 @@ func TestTheLastMovesOfAGuestAreFoundInTheRecords(t *testing.T) {
 	write(audit.Evacuation, "g", 41*day, 3)
 	write(audit.Move, "h", 42*day, 4)
 	write(audit.Failover, "g", 43*day, 5)
-	r := &Recorder{Store: store}
+	r := &Recorder{Deps: Deps{Store: store}}
 	for _, c := range []struct {
 		guest string
 		most  int

@@ -16,15 +16,15 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
-// Recorder of one host. Every host follows what happens; the one that leads writes.
-type Recorder struct {
-	Ctx       context.Context // ends with the daemon
+// Deps are the dependencies of a Recorder.
+type Deps struct {
 	Log       *slog.Logger
 	Config    *config.Live
 	Self      string // this host
@@ -36,14 +36,23 @@ type Recorder struct {
 	Facts     func() audit.Host // this host's release and files
 	Presence  *stationbus.Presence
 	Store     *audit.Store
-	Signer    *audit.Signer
+	Signer    *audit.Signer `dep:"optional"` // nil if this host has no usable key
 	Authority *x509.CertPool
 	// Progress tells of a move that has ended, as api.WatchProgress does.
 	Progress func(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
+}
+
+// Recorder of one host. Every host follows what happens; the one that leads writes.
+type Recorder struct {
+	Deps
 
 	writing sync.Mutex // one record at a time: each has the hash of the one before
 	given   given
+	tasks   service.Tasks
 }
+
+// New returns a Recorder. It panics if a dependency is missing.
+func New(d Deps) *Recorder { return &Recorder{Deps: service.Require(d)} }
 
 const (
 	lookEvery = 250 * time.Millisecond
@@ -59,7 +68,7 @@ const (
 )
 
 // Run until ctx ends.
-func (r *Recorder) Run(ctx context.Context) {
+func (r *Recorder) Run(ctx context.Context) error {
 	var w watch
 	var pending []event
 	r.Facts() // as they are when the daemon starts
@@ -68,10 +77,12 @@ func (r *Recorder) Run(ctx context.Context) {
 		pending = append(pending, w.see(r.Loop.State(), now)...)
 		pending = slices.DeleteFunc(pending, func(e event) bool { return now-e.ended > forget || r.Store.Of(e.key) })
 		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settle {
-			go r.record(ctx, pending[0]) // some wait for a guest to boot
+			e := pending[0]
+			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) }) // some wait for a guest to boot
 			pending = pending[1:]
 		}
 	}
+	return r.tasks.Run(ctx)
 }
 
 func (r *Recorder) record(ctx context.Context, e event) {

@@ -74,7 +74,7 @@ func (h *hosts) start(name string) {
 		h.t.Fatal(err)
 	}
 	log, site := slog.New(slog.NewTextHandler(io.Discard, nil)), config.Site{Site: "north"}
-	r := &Recorder{Ctx: h.t.Context(), Log: log, Config: config.NewLive(site), Self: name, Timing: agent.DefaultTiming(),
+	r := &Recorder{Deps: Deps{Log: log, Config: config.NewLive(site), Self: name, Timing: agent.DefaultTiming(),
 		Loop: loop.New(agent.New(agent.Config{Self: name, Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
 		Peer: func(host string) *rpc.Client { return rpc.NewClient(host, []string{"127.0.0.1"}, h.port[host], tls) },
 		Others: func() (list []string) {
@@ -86,7 +86,7 @@ func (h *hosts) start(name string) {
 			return list
 		},
 		Facts:    func() audit.Host { return audit.Host{Name: name, Release: "1", Program: strings.Repeat("0", 64)} },
-		Presence: stationbus.NewPresence(config.NewLive(site), name, log)}
+		Presence: stationbus.NewPresence(config.NewLive(site), name, log)}}
 	if r.Store, err = audit.Open(filepath.Join(h.dir, "records-"+name)); err == nil {
 		r.Signer, err = audit.LoadSigner(files.Cert, files.Key)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/bandwidth"
 	"bumpless/migrate/nbd"
@@ -37,8 +38,8 @@ const (
 var errPlace = errors.New("the guest runs here no more, or is being moved")
 
 // run keeps the copy until it is lost, or ctx ends. Then the guest runs without one. When the
-// daemon itself ends all is left as it is, for the next daemon.
-func (m *mirror) run(ctx context.Context) error {
+// context daemon ends, all is left as it is, for the next daemon.
+func (m *mirror) run(ctx, daemon context.Context) error {
 	g := m.keeper.State().Guests[m.guest]
 	m.claimed = claim{g.Epoch, g.Replica.Index} // a former daemon's
 	goesOn := g.Replica.InSync && g.Replica.Host == m.to
@@ -53,10 +54,10 @@ func (m *mirror) run(ctx context.Context) error {
 	if err == nil {
 		err = m.watch(ctx)
 	}
-	if m.keeper.Ctx.Err() != nil {
+	if daemon.Err() != nil {
 		return nil
 	}
-	m.end()
+	m.end(daemon)
 	return err
 }
 
@@ -255,8 +256,7 @@ func (m *mirror) dropTargets() {
 
 // end the mirrors. First the log is told: until it has taken that, no write is answered which the
 // copy lacks. A guest that ran on another host since, or whose QEMU is gone, needs no end.
-func (m *mirror) end() {
-	ctx := m.keeper.Ctx
+func (m *mirror) end(ctx context.Context) {
 	if !m.keeper.runs(m.guest, m.epoch) || !m.say(ctx, false) {
 		return
 	}
@@ -267,6 +267,6 @@ func (m *mirror) end() {
 			return
 		}
 		m.keeper.Log.Warn("end the mirror of a guest's disks", "guest", m.guest, "error", err)
-		time.Sleep(monitorWait)
+		clock.Pause(ctx, monitorWait)
 	}
 }

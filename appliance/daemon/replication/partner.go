@@ -11,20 +11,29 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
 )
 
-// Partner keeps copies of other hosts' guests' disks.
-type Partner struct {
+// PartnerDeps are the dependencies of a Partner.
+type PartnerDeps struct {
 	Self       string
 	Config     *config.Live
 	Hypervisor Hypervisor
 	State      func() replicated.State
+}
+
+// Partner keeps copies of other hosts' guests' disks.
+type Partner struct {
+	PartnerDeps
 
 	mu      sync.Mutex
 	servers map[string]*server // by guest and disk
 }
+
+// NewPartner returns a Partner. It panics if a dependency is missing.
+func NewPartner(d PartnerDeps) *Partner { return &Partner{PartnerDeps: service.Require(d)} }
 
 func refuse(code replicated.Code, format string, args ...any) error {
 	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}

@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -25,9 +26,8 @@ type Hypervisor interface {
 	ReplicaSocket(guest string, epoch uint64, node string) string
 }
 
-// Keeper has the disks of this host's guests copied to other hosts.
-type Keeper struct {
-	Ctx        context.Context // ends with the daemon
+// KeeperDeps are the dependencies of a Keeper.
+type KeeperDeps struct {
 	Log        *slog.Logger
 	Config     *config.Live
 	Self       string // name of this host
@@ -36,12 +36,22 @@ type Keeper struct {
 	Copies     func() []agent.Observed // of this host
 	Peer       func(host string) *rpc.Client
 	// Say enters this host's own word into the log.
-	Say    func(key string, c replicated.Command)
+	Say    func(ctx context.Context, key string, c replicated.Command)
 	Alarms *alarm.Registry
+}
+
+// Keeper has the disks of this host's guests copied to other hosts.
+type Keeper struct {
+	KeeperDeps
 
 	mu      sync.Mutex
 	mirrors map[string]*running // by guest
+
+	tasks service.Tasks
 }
+
+// NewKeeper returns a Keeper. It panics if a dependency is missing.
+func NewKeeper(d KeeperDeps) *Keeper { return &Keeper{KeeperDeps: service.Require(d)} }
 
 // running mirror, or one that has ended and is not begun before next.
 type running struct {
@@ -60,13 +70,13 @@ const (
 )
 
 // Run looks every second which guests need a mirror.
-func (k *Keeper) Run(ctx context.Context) {
+func (k *Keeper) Run(ctx context.Context) error {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return k.tasks.Run(ctx)
 		case <-ticker.C:
 		}
 		for _, c := range k.Copies() {
@@ -109,7 +119,7 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 		k.raiseAlarm(api.AlarmNoReplica, c.Guest, fmt.Sprintf("guest %s: no other server can have the copy of its disks now", c.Guest))
 		return
 	}
-	ctx, cancel := context.WithCancel(k.Ctx)
+	ctx, cancel := context.WithCancel(context.Background())
 	next := &running{epoch: c.Epoch, to: to, cancel: cancel, done: make(chan struct{}), pause: firstPause}
 	if r != nil && r.epoch == c.Epoch {
 		next.pause = min(2*r.pause, mostPause)
@@ -119,7 +129,10 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	}
 	k.mirrors[c.Guest] = next
 	m := &mirror{keeper: k, guest: c.Guest, epoch: c.Epoch, nodes: nodes, to: to, lost: make(chan error, 1)}
-	go k.keep(ctx, m, next)
+	k.tasks.Go(func(daemon context.Context) {
+		defer context.AfterFunc(daemon, cancel)()
+		k.keep(ctx, daemon, m, next)
+	})
 }
 
 func (r *running) lives() bool {
@@ -131,10 +144,10 @@ func (r *running) lives() bool {
 	}
 }
 
-func (k *Keeper) keep(ctx context.Context, m *mirror, r *running) {
+func (k *Keeper) keep(ctx, daemon context.Context, m *mirror, r *running) {
 	defer close(r.done)
 	began := time.Now()
-	err := m.run(ctx)
+	err := m.run(ctx, daemon)
 	r.next = time.Now().Add(r.pause)
 	if time.Since(began) > mostPause {
 		r.pause = firstPause / 2

@@ -43,7 +43,7 @@ func (m *mirror) say(ctx context.Context, inSync bool) bool {
 		if inSync {
 			m.claimed = now
 		}
-		m.keeper.Say("replica/"+m.guest, replicated.Command{ReportReplica: &replicated.ReportReplica{Host: m.keeper.Self, Guest: m.guest, To: m.to, InSync: inSync, Epoch: now.epoch, PrevIndex: now.was}})
+		m.keeper.Say(ctx, "replica/"+m.guest, replicated.Command{ReportReplica: &replicated.ReportReplica{Host: m.keeper.Self, Guest: m.guest, To: m.to, InSync: inSync, Epoch: now.epoch, PrevIndex: now.was}})
 		for end := time.Now().Add(sayPause); now.open(m.keeper.State().Guests[m.guest]) && time.Now().Before(end) && ctx.Err() == nil; {
 			time.Sleep(statePoll)
 		}

@@ -74,6 +74,7 @@ func (s *Supervisor) Failed() <-chan error { return s.failed }
 func (s *Supervisor) Stop(timeout time.Duration) (overrun []string) {
 	s.stop()
 	if Within(timeout, s.wg.Wait) {
+		s.log.Info("all services have stopped")
 		return nil
 	}
 	s.mu.Lock()

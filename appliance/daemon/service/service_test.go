@@ -145,10 +145,11 @@ func TestForEachFollowsItsKeys(t *testing.T) {
 
 func TestRequireNamesAMissingDependency(t *testing.T) {
 	type deps struct {
-		Name string
-		Peer func()
+		Name   string
+		Peer   func()
+		Signer *int `dep:"optional"`
 	}
-	Require(deps{"a", func() {}})
+	Require(deps{Name: "a", Peer: func() {}})
 	defer func() {
 		if got, want := recover(), "service.deps.Peer is not set"; got != want {
 			t.Errorf("Require() panics with %v; want %q", got, want)

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/qemu/qga"
 	"bumpless/ha/agent"
@@ -22,27 +23,27 @@ const (
 
 // Run looks after each copy with an agent once, as soon as this daemon knows that it runs: its
 // file systems may have been left frozen, and its clock is late after a move.
-func (s *Service) Run(ctx context.Context) {
+func (s *Service) Run(ctx context.Context) error {
 	seen := map[string]uint64{}
 	ticker := time.NewTicker(time.Second / 2)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return s.tasks.Run(ctx)
 		case <-ticker.C:
 		}
 		for _, c := range s.Copies() {
 			if spec, _ := s.Hypervisor.Spec(c.Guest); spec.Agent && c.Status == agent.Running && seen[c.Guest] != c.Epoch {
 				seen[c.Guest] = c.Epoch
-				go s.look(ctx, c.Guest, c.Epoch)
+				s.tasks.Go(func(ctx context.Context) { s.look(ctx, c.Guest, c.Epoch) })
 			}
 		}
 	}
 }
 
 func (s *Service) look(ctx context.Context, guest string, epoch uint64) {
-	for end := time.Now().Add(bootWait); time.Now().Before(end) && ctx.Err() == nil && s.runs(guest, epoch); time.Sleep(bootPause) {
+	for end := time.Now().Add(bootWait); time.Now().Before(end) && ctx.Err() == nil && s.runs(guest, epoch); clock.Pause(ctx, bootPause) {
 		trying, cancel := context.WithTimeout(ctx, thawWait)
 		a, err := qga.Dial(trying, s.Hypervisor.AgentSocket(guest, epoch))
 		if err == nil {

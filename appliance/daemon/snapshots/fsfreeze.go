@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm/qemu/qga"
 )
 
@@ -34,7 +35,11 @@ func (s *Service) still(ctx context.Context, guest string, epoch uint64, limit t
 	if why == nil && count == 0 {
 		why = errors.New("the guest has no file system that can be held still")
 	}
-	thaw := sync.OnceFunc(func() { s.thaw(agent, guest, epoch) })
+	thaw := sync.OnceFunc(func() { // as a task: it must not end with the request
+		done := make(chan struct{})
+		s.tasks.Go(func(ctx context.Context) { defer close(done); s.thaw(ctx, agent, guest, epoch) })
+		<-done
+	})
 	timer := time.AfterFunc(time.Until(began.Add(limit)), thaw)
 	err = do()
 	if !timer.Stop() && why == nil {
@@ -46,21 +51,21 @@ func (s *Service) still(ctx context.Context, guest string, epoch uint64, limit t
 
 // thaw the guest's file systems, until its agent says that they are, or the copy is gone. What
 // moved away meanwhile is thawed at its new host.
-func (s *Service) thaw(agent *qga.Client, guest string, epoch uint64) {
+func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epoch uint64) {
 	for {
 		err := errors.New("no agent")
 		if agent != nil {
-			ctx, cancel := context.WithTimeout(s.Ctx, thawWait)
+			ctx, cancel := context.WithTimeout(ctx, thawWait)
 			err = thawed(ctx, agent)
 			cancel()
 			agent.Close()
 		}
-		if err == nil || s.Ctx.Err() != nil || !s.runs(guest, epoch) {
+		if err == nil || ctx.Err() != nil || !s.runs(guest, epoch) {
 			return
 		}
 		s.Log.Error("the guest's file systems are held still, and its agent does not let them go yet", "guest", guest, "error", err)
-		time.Sleep(thawPause)
-		ctx, cancel := context.WithTimeout(s.Ctx, thawWait)
+		clock.Pause(ctx, thawPause)
+		ctx, cancel := context.WithTimeout(ctx, thawWait)
 		agent, _ = qga.Dial(ctx, s.Hypervisor.AgentSocket(guest, epoch)) // tried again
 		cancel()
 	}

@@ -102,11 +102,11 @@ func (g *inside) isFrozen() bool {
 	return g.frozen
 }
 
-func service(t *testing.T, h Hypervisor) *Service {
-	return &Service{Ctx: t.Context(), Log: slog.New(slog.DiscardHandler), Hypervisor: h, ClockIsRight: func() bool { return true },
+func newTestService(t *testing.T, h Hypervisor) *Service {
+	return &Service{Deps: Deps{Log: slog.New(slog.DiscardHandler), Hypervisor: h, ClockIsRight: func() bool { return true },
 		Copies: func() []agent.Observed {
 			return []agent.Observed{{Guest: "scada", Epoch: 2, Status: agent.Running}}
-		}}
+		}}}
 }
 
 func TestAGuestsFileSystemsAreStillForTheMomentAndNeverAfterwards(t *testing.T) {
@@ -124,7 +124,7 @@ func TestAGuestsFileSystemsAreStillForTheMomentAndNeverAfterwards(t *testing.T) 
 		g := newInside(t)
 		g.slow = c.slow
 		during, atLimit := false, false
-		_, why, err := service(t, g).still(context.Background(), "scada", 2, 100*time.Millisecond, func() error {
+		_, why, err := newTestService(t, g).still(context.Background(), "scada", 2, 100*time.Millisecond, func() error {
 			during = g.isFrozen()
 			time.Sleep(c.takes)
 			atLimit = g.isFrozen()
@@ -141,7 +141,7 @@ func TestAGuestsFileSystemsAreStillForTheMomentAndNeverAfterwards(t *testing.T) 
 
 func TestWithoutAnAgentTheSnapshotIsTakenAllTheSame(t *testing.T) {
 	done := false
-	_, why, err := service(t, &inside{socket: "/none"}).still(context.Background(), "scada", 2, time.Second, func() error { done = true; return nil })
+	_, why, err := newTestService(t, &inside{socket: "/none"}).still(context.Background(), "scada", 2, time.Second, func() error { done = true; return nil })
 	if !done || why == nil || err != nil {
 		t.Errorf("still() = %v, %v, done %v; want it done, and why the guest was not still", why, err, done)
 	}
@@ -150,7 +150,7 @@ func TestWithoutAnAgentTheSnapshotIsTakenAllTheSame(t *testing.T) {
 func TestAGuestThatArrivesIsThawedAndItsClockIsSet(t *testing.T) {
 	g := newInside(t)
 	g.frozen, g.clock = true, -45*time.Millisecond
-	s := service(t, g)
+	s := newTestService(t, g)
 	s.look(t.Context(), "scada", 2)
 	if g.isFrozen() || g.clock.Abs() > late {
 		t.Errorf("after its arrival the guest is frozen: %v, its clock off by %v", g.isFrozen(), g.clock)

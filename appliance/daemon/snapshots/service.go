@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -27,9 +28,8 @@ type Hypervisor interface {
 	Find() ([]vm.Instance, error)
 }
 
-// Service answers people and other hosts about snapshots.
-type Service struct {
-	Ctx        context.Context // ends with the daemon
+// Deps are the dependencies of a Service.
+type Deps struct {
 	Log        *slog.Logger
 	Self       string
 	Config     *config.Live
@@ -39,10 +39,20 @@ type Service struct {
 	Copies     func() []agent.Observed // of this host
 	// ClockIsRight: this host's is synchronised.
 	ClockIsRight func() bool
+}
+
+// Service answers people and other hosts about snapshots.
+type Service struct {
+	Deps
 
 	mu   sync.Mutex
 	held map[string]bool // guests of which a snapshot is being taken here
+
+	tasks service.Tasks
 }
+
+// New returns a Service. It panics if a dependency is missing.
+func New(d Deps) *Service { return &Service{Deps: service.Require(d)} }
 
 // goodName: qemu-img takes a number for the snapshot's place in the image's table.
 var goodName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)

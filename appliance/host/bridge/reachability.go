@@ -40,7 +40,7 @@ const (
 func (h *Hearing) Run(ctx context.Context) {
 	h.known = map[string]*hearing{}
 	for ctx.Err() == nil {
-		h.round()
+		h.round(ctx)
 		select {
 		case <-ctx.Done():
 		case <-time.After(hearingPause):
@@ -49,7 +49,7 @@ func (h *Hearing) Run(ctx context.Context) {
 }
 
 // round listens to all guests that run, at the same time.
-func (h *Hearing) round() {
+func (h *Hearing) round(ctx context.Context) {
 	before := h.known
 	h.known = map[string]*hearing{}
 	uplink, _ := uplinkOf(h.Bridge) // "": nobody is heard
@@ -64,7 +64,7 @@ func (h *Hearing) round() {
 			known = &hearing{since: time.Now()}
 		}
 		guests, h.known[g.Tap] = append(guests, g), known
-		all.Go(func() { h.judge(g, known, uplink) })
+		all.Go(func() { h.judge(ctx, g, known, uplink) })
 	}
 	all.Wait()
 	unheard := map[string]Problem{}
@@ -77,8 +77,9 @@ func (h *Hearing) round() {
 	h.Report(unheard)
 }
 
-func (h *Hearing) judge(g Guest, known *hearing, uplink string) {
-	switch heard, sends := compare(g, uplink); {
+func (h *Hearing) judge(ctx context.Context, g Guest, known *hearing, uplink string) {
+	switch heard, sends := compare(ctx, g, uplink); {
+	case ctx.Err() != nil: // the comparison was interrupted
 	case heard && (known.mute || !known.judged):
 		h.Log.Info("the guest is heard on the station bus", "guest", g.Name, "after_ms", time.Since(known.since).Milliseconds())
 		known.judged, known.mute = true, false
@@ -93,11 +94,12 @@ var bridgedTypes = []uint16{goose.EtherType, sv.EtherType, 0x0806}
 // compare what is heard of a guest on both sides of the bridge. It sends when a frame to
 // everybody came from it long enough ago to have crossed the bridge: others may be for a
 // guest of the same host.
-func compare(g Guest, uplink string) (heard, sends bool) {
+func compare(ctx context.Context, g Guest, uplink string) (heard, sends bool) {
 	end := time.Now().Add(hearingWindow)
 	behind, missing := ether.OpenPort(uplink, g.Address, ether.Out) // first: it must not miss what the other hears
 	if missing == nil {
 		defer behind.Close()
+		defer context.AfterFunc(ctx, func() { behind.Close() })()
 	}
 	before, err := ether.OpenPort(g.Tap, g.Address, ether.In)
 	if err != nil {
@@ -109,7 +111,11 @@ func compare(g Guest, uplink string) (heard, sends bool) {
 			return true, true
 		}
 	}
-	time.Sleep(time.Until(end))
+	select {
+	case <-time.After(time.Until(end)):
+	case <-ctx.Done():
+		return false, false
+	}
 	for {
 		f, err := before.Receive(time.Now().Add(10 * time.Millisecond))
 		if err != nil {

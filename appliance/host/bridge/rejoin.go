@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mdlayher/netlink"
@@ -46,7 +47,11 @@ const (
 // Run until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
-	go k.follow(ctx, changed)
+	var follower sync.WaitGroup
+	defer follower.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	follower.Go(func() { k.follow(ctx, changed) })
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {
@@ -69,6 +74,7 @@ func (k *Keeper) follow(ctx context.Context, changed chan<- struct{}) {
 		k.Log.Warn("the kernel does not tell of changes of the network", "error", err)
 		return
 	}
+	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	for ctx.Err() == nil {
 		_, err := conn.Receive()
@@ -76,7 +82,7 @@ func (k *Keeper) follow(ctx context.Context, changed chan<- struct{}) {
 		case changed <- struct{}{}:
 		default:
 		}
-		if err != nil { // too many at once (ENOBUFS): something has changed in any case
+		if err != nil && ctx.Err() == nil { // too many at once (ENOBUFS): something has changed in any case
 			time.Sleep(settle)
 		}
 	}

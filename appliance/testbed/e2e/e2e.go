@@ -124,8 +124,8 @@ func AwaitStream(t *testing.T, c *testbed.Cluster, host, guest, state string) ap
 		var err error
 		last, err = api.ListStreams.Call(Within(t), c.Client(host), api.StreamsRequest{Guest: guest})
 		Must(t, err)
-		if s := last[0].Streams[0]; s.State == state {
-			return s
+		if s := last[0].Streams; len(s) > 0 && s[0].State == state {
+			return s[0]
 		}
 	}
 	t.Fatalf("%s hears %+v; want %s", host, last, state)

@@ -19,6 +19,7 @@ import (
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/recorder"
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
@@ -33,10 +34,8 @@ type Orders interface {
 	Fences(ctx context.Context) ([]api.Fence, error)
 }
 
-// Runner of the drills that are ordered on this host. It also has the faults happen here of
-// drills that other hosts conduct.
-type Runner struct {
-	Ctx    context.Context // ends with the daemon
+// Deps are the dependencies of a Runner.
+type Deps struct {
 	Log    *slog.Logger
 	Loop   *loop.Loop
 	Raft   *raftlog.Log
@@ -52,11 +51,24 @@ type Runner struct {
 	Alarms   *alarm.Registry
 	// Hang: this host's watchdog is not petted any more.
 	Hang func(why string)
+}
 
+// Runner of the drills that are ordered on this host. It also has the faults happen here of
+// drills that other hosts conduct.
+type Runner struct {
+	Deps
+
+	tasks     service.Tasks
 	approvals drill.Approvals
 	drilling  sync.Mutex // this host conducts one drill at a time; guards concluded
 	concluded uint64     // number of the last drill that it conducted to its end
 }
+
+// New returns a Runner. It panics if a dependency is missing.
+func New(d Deps) *Runner { return &Runner{Deps: service.Require(d)} }
+
+// Run waits until ctx ends, and then cancels and awaits the drill that is running.
+func (c *Runner) Run(ctx context.Context) error { return c.tasks.Run(ctx) }
 
 // lineBacklog of a drill: a slow reader does not hold it up.
 const lineBacklog = 256
@@ -71,15 +83,15 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, t
 		return &api.Refusal{Code: "busy", Text: "another drill runs on this host: wait for its end"}
 	}
 	lines, ended := make(chan api.DrillLine, lineBacklog), make(chan error, 1)
-	go func() {
+	c.tasks.Go(func(ctx context.Context) {
 		defer c.drilling.Unlock()
-		ended <- drill.Run(c.Ctx, conducted{c, c.Orders, approved}, by, r, func(l api.DrillLine) {
+		ended <- drill.Run(ctx, conducted{c, c.Orders, approved}, by, r, func(l api.DrillLine) {
 			select {
 			case lines <- l:
 			default: // nobody reads
 			}
 		})
-	}()
+	})
 	for {
 		select {
 		case l := <-lines:
@@ -181,7 +193,7 @@ func (c conducted) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 
 // InjectLocalFault handles api.PeerInjectFault: a drill's fault on this host. A host may order scheduled
 // drills itself, which stop no guest.
-func (c *Runner) InjectLocalFault(_ context.Context, host string, r api.FaultRequest) (api.Nothing, error) {
+func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultRequest) (api.Nothing, error) {
 	if err := api.RunDrill.Allow(r.By); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
 		return api.Nothing{}, err
 	}
@@ -189,9 +201,9 @@ func (c *Runner) InjectLocalFault(_ context.Context, host string, r api.FaultReq
 	self, _ := c.Config.Current().Host(c.Self)
 	switch r.Fault {
 	case "lan_a":
-		return api.Nothing{}, c.takeLANDown(0, self.LanA, r.Seconds)
+		return api.Nothing{}, c.takeLANDown(ctx, 0, self.LanA, r.Seconds)
 	case "lan_b":
-		return api.Nothing{}, c.takeLANDown(1, self.LanB, r.Seconds)
+		return api.Nothing{}, c.takeLANDown(ctx, 1, self.LanB, r.Seconds)
 	}
 	if r.By.Role != api.Engineer {
 		return api.Nothing{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("%s has the role %s: a drill that stops guests needs the role %s", r.By.Name, r.By.Role, api.Engineer)}
@@ -205,19 +217,19 @@ func (c *Runner) InjectLocalFault(_ context.Context, host string, r api.FaultReq
 		if g.Owner != c.Self {
 			return api.Nothing{}, &api.Refusal{Code: string(replicated.NotRunning), Text: fmt.Sprintf("guest %.80q does not run on host %s", r.Guest, c.Self)}
 		}
-		c.Copies.KillGuest(agent.KillGuest{Guest: g.Name, Epoch: g.Instance, Why: "a drill by " + r.By.Name})
+		c.Copies.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{Guest: g.Name, Epoch: g.Instance, Why: "a drill by " + r.By.Name})
 		return api.Nothing{}, nil
 	}
 	return api.Nothing{}, errors.New("no fault is called " + r.Fault)
 }
 
 // takeLANDown waits for the other LAN, which may have been the last to be taken down.
-func (c *Runner) takeLANDown(lan int, address string, seconds int) error {
+func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, seconds int) error {
 	hosts := c.Loop.State().Hosts
 	mayFail := func() bool {
 		return drill.LANMayFail(lan, slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool { return !hosts[to.Host].HasVote() }))
 	}
-	for end := clock.Now() + drill.ComesBack; !mayFail() && clock.Now() < end && clock.Pause(c.Ctx, 100*time.Millisecond); {
+	for end := clock.Now() + drill.ComesBack; !mayFail() && clock.Now() < end && clock.Pause(ctx, 100*time.Millisecond); {
 	}
 	if !mayFail() {
 		return &api.Refusal{Code: "not-redundant", Text: fmt.Sprintf("without that LAN host %s would not reach most hosts: does another drill run?", c.Self)}

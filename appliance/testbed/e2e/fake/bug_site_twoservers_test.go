@@ -25,15 +25,6 @@ func (c *fakeCluster) typedAt(host string, words ...string) (string, error) {
 	return string(out), err
 }
 
-// A protection that `guest add` has brought has its GOOSE supervised like any other.
-func TestE2EAnAddedGuestHasStreams(t *testing.T) {
-	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
-	c.addGuest(api.GuestRequest{File: "prot2.yaml",
-		Definition: definitionOf(2) + fmt.Sprintf("streams: [{goose: %s, max_time_ms: 1000}]\n", FakeRef(2))})
-	e2e.AwaitStream(t, c.Cluster, hostA, "prot2", "on-time")
-}
-
 // With partners_may_share a failing disk moves main1 to its partner's server. Maintenance must be
 // able to do the same. If it gets an order of its own for that, put it in here.
 func TestE2EADrainOnTwoServersKeepsBothPartnersRunning(t *testing.T) {

@@ -1,0 +1,61 @@
+package daemon
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/lan"
+)
+
+// apiServer serves the control API on the unix socket and on the network.
+type apiServer struct {
+	server        *rpc.Server
+	local, remote net.Listener
+	tls           *tls.Config
+}
+
+// listen opens the unix socket, and each of this host's addresses as soon as the machine has it.
+func (d *Daemon) listen(mux *api.Mux) (s *apiServer, err error) {
+	log := d.log.With("part", "api")
+	s = &apiServer{server: rpc.NewServer(d.self.Name, mux, log)}
+	s.server.Revoking(d.certs.isRevoked)
+	if s.tls, err = d.certs.files.LoadRevoking(d.certs.isRevoked); err != nil {
+		return nil, err
+	}
+	path := config.SocketPath(d.site)
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("make the control socket: %w", err)
+	}
+	if s.local, err = net.Listen("unix", path); err != nil {
+		return nil, fmt.Errorf("make the control socket: %w", err)
+	}
+	if s.remote, err = lan.Listen(lan.WithPort(d.self.ControlAddresses(), d.self.APIPort), log); err != nil {
+		s.local.Close()
+		return nil, fmt.Errorf("listen for the control API: %w", err)
+	}
+	return s, nil
+}
+
+func (s *apiServer) serveLocal(ctx context.Context) error { return s.serve(ctx, s.local, nil) }
+
+func (s *apiServer) serveRemote(ctx context.Context) error { return s.serve(ctx, s.remote, s.tls) }
+
+// serve answers on l until ctx ends. It then closes all connections, which cancels their requests.
+func (s *apiServer) serve(ctx context.Context, l net.Listener, config *tls.Config) error {
+	defer context.AfterFunc(ctx, func() { s.server.Close() })()
+	return s.server.Serve(l, config)
+}
+
+// close releases the listeners, also if they were never served.
+func (s *apiServer) close() {
+	s.server.Close()
+	s.local.Close()
+	s.remote.Close()
+}

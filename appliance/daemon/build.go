@@ -1,0 +1,278 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/drill/runner"
+	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/monitor"
+	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/daemon/replication"
+	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/appliance/daemon/snapshots"
+	"bumpless/appliance/diskimage"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/stationbus"
+	"bumpless/appliance/vm/qemu"
+	"bumpless/ha/agent"
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+	"bumpless/watchdog/sensors"
+)
+
+// newDaemon loads the configuration, opens the Raft log and constructs all parts. It starts no service.
+func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
+	d = &Daemon{log: o.Log.With("host", o.Host)}
+	d.alarms = alarm.NewRegistry(o.Host, d.log)
+	d.config, err = siteconfig.Open(ctx, siteconfig.Options{HostFile: o.HostFile, Self: o.Host, Fetch: fetchConfig, Alarms: d.alarms, Log: d.log})
+	if err != nil {
+		return nil, err
+	}
+	d.site, d.self = d.config.Current().Site, d.config.Host(o.Host)
+	d.timing = siteconfig.AgentTiming(d.site.Timing)
+	if err := d.prepareHost(); err != nil {
+		return nil, err
+	}
+	if err := d.buildCluster(); err != nil {
+		return nil, err
+	}
+	d.buildMonitors()
+	d.buildRecorder(o)
+	d.buildGuests()
+	d.buildControl()
+	return d, nil
+}
+
+// prepareHost checks that this machine can run the daemon, and identifies the machine.
+func (d *Daemon) prepareHost() (err error) {
+	if err := errors.Join(d.timing.Validate(), instances.CheckHypervisor(d.self)); err != nil {
+		return err
+	}
+	if err := qemu.KeepOff(d.self.GuestCPUs); err != nil {
+		return err
+	}
+	if err := fencing.LockMemory(); err != nil {
+		d.log.Warn("this host may be late when its memory is short", "error", err)
+	}
+	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing", d.timing.ExplainFailoverDelay())
+	for _, g := range d.site.Guests {
+		if err := d.timing.CoversStop(g.BudgetMs); err != nil {
+			d.log.Warn("this guest cannot be moved", "guest", g.Name, "reason", err)
+		}
+	}
+	if d.binary, err = os.Executable(); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(d.site.RunDir, 0o700); err != nil {
+		return fmt.Errorf("make the run directory: %w", err)
+	}
+	d.machine, err = thisMachine(d.site.RunDir)
+	return err
+}
+
+// buildCluster constructs the parts that keep this host in the cluster.
+func (d *Daemon) buildCluster() error {
+	role := replicated.Role(d.self.Role)
+	d.certs = certificatesOf(d.site, d.self.Name)
+	tls, err := d.certs.files.LoadRevoking(d.certs.isRevoked)
+	if err != nil {
+		return err
+	}
+	d.hypervisor = instances.NewHypervisor(d.config.Live, d.self.Name, d.log)
+	if d.raft, err = d.openLog(tls, d.hypervisor); err != nil {
+		return err
+	}
+	d.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(d.self.Watchdog, d.site.RunDir, d.binary, d.timing.WatchdogTimeout), d.timing, d.log)
+	// The agent gets its other settings from applyConfig, before its first cluster state.
+	d.loop = loop.New(agent.New(agent.Config{Self: d.self.Name, Role: role, Timing: d.timing, Boot: d.machine.boot}, clock.Now()))
+	d.cluster = cluster.New(cluster.Deps{
+		Log:             d.log,
+		Config:          d.config.Live,
+		Self:            d.self.Name,
+		Role:            role,
+		Timing:          d.timing,
+		TLS:             tls,
+		Raft:            d.raft,
+		Loop:            d.loop,
+		Boot:            d.machine.boot,
+		Hardware:        d.machine.hardware,
+		WatchdogTrouble: d.watchdog.Trouble,
+		Alarms:          d.alarms,
+	})
+	d.fences = fencing.NewFences(fencing.FencesDeps{
+		Log:     d.log,
+		Loop:    d.loop,
+		Config:  d.config.Live,
+		Self:    d.self.Name,
+		Alarms:  d.alarms,
+		Answers: d.cluster.Answers,
+		Confirm: d.raft.Confirm,
+		Term:    d.raft.Term,
+		Members: d.raft.Members,
+		SleepAt: func(ctx context.Context, host string) error {
+			_, err := api.PeerSleep.Call(ctx, d.cluster.Peer(host), api.Nothing{})
+			return err
+		},
+	})
+	return nil
+}
+
+// buildMonitors constructs the parts that observe the hardware, the guests and the station bus.
+func (d *Daemon) buildMonitors() {
+	d.streams = stationbus.NewMonitor(d.config.Live, d.self.Name, d.log)
+	d.presence = stationbus.NewPresence(d.config.Live, d.self.Name, d.log)
+	d.vcpus = monitor.NewVCPUWait(d.observed)
+	d.heartbeats = monitor.NewHeartbeats(d.config.Live, d.observed, d.hypervisor.HeartbeatSocket, func(ctx context.Context) string {
+		return sensors.PTPState(ctx, d.self.HealthFixture)
+	})
+	d.hardware = monitor.NewHardware(d.config.Live, d.self.Name, d.machine.boot, func(ctx context.Context, h plan.Health) {
+		d.loop.Post(ctx, agent.HealthObserved{Health: h})
+	})
+}
+
+// buildGuests constructs the parts that run and move guests and keep their disks.
+func (d *Daemon) buildGuests() {
+	d.buildDisks()
+	resumeLatencies := &moves.ResumeLatencies{}
+	if err := resumeLatencies.Open(filepath.Join(d.site.StateDir, "resume-latency.json")); err != nil {
+		d.log.Warn("cannot read the measured resume latencies; move.resume_latency_ms applies", "error", err)
+	}
+	d.instances = instances.New(instances.Deps{
+		Log:          d.log,
+		Loop:         d.loop,
+		Config:       d.config.Live,
+		Self:         d.self.Name,
+		Hypervisor:   d.hypervisor,
+		LeaseTime:    d.timing.Lease,
+		MayStart:     d.watchdog.MayStart,
+		ReleaseDisks: d.partner.Release,
+		Say:          d.propose,
+		Peer:         d.cluster.Peer,
+		ResumeLatencyMs: func(guest string) int {
+			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
+		},
+		PartnersNotReady: func(ctx context.Context, guests []string) map[string]string {
+			return d.streams.UnableOf(ctx, d.loop.State(), guests)
+		},
+	})
+	d.cpus = instances.NewCPUComparison(d.instances)
+	d.moves = moves.New(moves.Deps{
+		Log:             d.log,
+		Loop:            d.loop,
+		Self:            d.self.Name,
+		Config:          d.config.Live,
+		Binary:          d.binary,
+		PrepareTimeout:  d.timing.PrepareTimeout,
+		TLS:             d.certs.forGateway,
+		Copies:          d.instances,
+		ResumeLatencies: resumeLatencies,
+		MayStop:         d.mayStop,
+		EndReplica:      d.replicas.Suspend,
+		Peer:            d.cluster.Peer,
+		Order:           d.cluster.Order,
+		LastMoves: func(of func(guest string) bool, n int) []gatewayapi.Result {
+			return d.recorder.LastMoves(of, n, time.Now().UnixMilli())
+		},
+	})
+}
+
+func (d *Daemon) buildDisks() {
+	d.images = diskimage.NewService(d.config.Live, d.self.Name, d.cluster.Peer)
+	d.partner = replication.NewPartner(replication.PartnerDeps{
+		Self:       d.self.Name,
+		Config:     d.config.Live,
+		Hypervisor: d.hypervisor,
+		State:      d.loop.State,
+	})
+	d.replicas = replication.NewKeeper(replication.KeeperDeps{
+		Log:        d.log,
+		Config:     d.config.Live,
+		Self:       d.self.Name,
+		Hypervisor: d.hypervisor,
+		State:      d.loop.State,
+		Copies:     d.observed,
+		Peer:       d.cluster.Peer,
+		Say:        d.propose,
+		Alarms:     d.alarms,
+	})
+	d.snapshots = snapshots.New(snapshots.Deps{
+		Log:          d.log,
+		Self:         d.self.Name,
+		Config:       d.config.Live,
+		Hypervisor:   d.hypervisor,
+		Cluster:      d.cluster,
+		State:        d.loop.State,
+		Copies:       d.observed,
+		ClockIsRight: snapshots.ClockIsRight,
+	})
+}
+
+// buildControl constructs the parts that carry out users' requests.
+func (d *Daemon) buildControl() {
+	d.control = control.New(control.Deps{
+		Log:      d.log,
+		Loop:     d.loop,
+		Raft:     d.raft,
+		Config:   d.config.Live,
+		Self:     d.self.Name,
+		Timing:   d.timing,
+		Cert:     d.certs.files.Cert,
+		Binary:   d.binary,
+		Cluster:  d.cluster,
+		Copies:   d.instances,
+		Moves:    d.moves,
+		Power:    d.fences,
+		Recorder: d.recorder,
+		Alarms:   d.alarms,
+		Hardware: d.hardware,
+		CPUs:     d.cpus,
+		Heard:    d.streams,
+		VCPUs:    d.vcpus,
+		Beats:    d.heartbeats,
+	})
+	d.drills = runner.New(runner.Deps{
+		Log:      d.log,
+		Loop:     d.loop,
+		Raft:     d.raft,
+		Config:   d.config.Live,
+		Self:     d.self.Name,
+		Binary:   d.binary,
+		Orders:   d.control,
+		Cluster:  d.cluster,
+		Copies:   d.instances,
+		Power:    d.fences,
+		Recorder: d.recorder,
+		Alarms:   d.alarms,
+		Hang:     d.watchdog.Hang,
+	})
+}
+
+// observed returns the instances on this host as of the last observation.
+func (d *Daemon) observed() []agent.Observed { return d.loop.View().Instances }
+
+// mayStop returns nil once the guest may be stopped for the move. It may wait for some seconds.
+func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
+	if err := d.snapshots.MayStop(ctx, m.Guest); err != nil {
+		return err
+	}
+	return d.streams.MayStop(ctx, m.Guest, stationbus.Partners(d.loop.State(), m.Guest), m.Force, config.Ms(m.BudgetMs))
+}
+
+// propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.
+func (d *Daemon) propose(ctx context.Context, key string, c replicated.Command) {
+	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: d.self.Name, Role: replicated.RoleHost}, d.machine.boot
+	d.cluster.CarryProposal(ctx, agent.Propose{ProposalKey: key, Command: c})
+}

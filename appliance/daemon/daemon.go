@@ -1,0 +1,168 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/drill/runner"
+	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/monitor"
+	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/daemon/recorder"
+	"bumpless/appliance/daemon/replication"
+	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/appliance/daemon/snapshots"
+	"bumpless/appliance/diskimage"
+	"bumpless/appliance/stationbus"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/raftlog"
+)
+
+// Daemon holds the parts of one host's daemon.
+type Daemon struct {
+	config *siteconfig.Store
+	// site and self are the configuration at the start. Use them only for settings that cannot change.
+	site    config.Site
+	self    config.Host
+	timing  agent.Timing
+	log     *slog.Logger
+	alarms  *alarm.Registry
+	binary  string // path of this program
+	machine machine
+	certs   *certificates
+	actions inFlight
+
+	raft     *raftlog.Log
+	loop     *loop.Loop
+	cluster  *cluster.Member
+	watchdog *fencing.Watchdog
+	fences   *fencing.Fences
+
+	hypervisor vm.Hypervisor
+	instances  *instances.Host
+	moves      *moves.Host
+	snapshots  *snapshots.Service
+	replicas   *replication.Keeper  // replicates the disks of this host's guests
+	partner    *replication.Partner // holds the replicas of other hosts' guests
+	images     *diskimage.Service
+
+	streams    *stationbus.Monitor
+	presence   *stationbus.Presence
+	heartbeats *monitor.Heartbeats
+	hardware   *monitor.Hardware
+	vcpus      *monitor.VCPUWait
+	cpus       *instances.CPUComparison
+
+	recorder *recorder.Recorder
+	control  *control.Backend
+	drills   *runner.Runner
+}
+
+// Options of a daemon.
+type Options struct {
+	// HostFile is the path of the host's local file.
+	HostFile string
+	Host     string
+	Log      *slog.Logger
+	// Release of this program, for records.
+	Release string
+	// Frontends run beside the daemon and use its API in the same process.
+	Frontends []Frontend
+}
+
+// Frontend is an interface for users or programs. The daemon runs it as a non-critical service.
+type Frontend struct {
+	Name string
+	Run  func(ctx context.Context, cfg *config.Live, self string, mux *api.Mux, log *slog.Logger) error
+}
+
+// Run runs the daemon until ctx ends or a critical service fails. Guests keep running when it returns.
+func Run(ctx context.Context, o Options) error {
+	d, err := newDaemon(ctx, o)
+	if err != nil {
+		return fmt.Errorf("run host %s: %w", o.Host, err)
+	}
+	defer d.raft.Close()
+	return d.serve(ctx, o.Frontends)
+}
+
+// serve runs all services until ctx ends or a critical one fails.
+func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
+	mux, err := d.mux()
+	if err != nil {
+		return err
+	}
+	server, err := d.listen(mux)
+	if err != nil {
+		return err
+	}
+	defer server.close()
+	// This comes last: from here on, the host is reset unless the watchdog is petted.
+	if err := d.armIdle(); err != nil {
+		return err
+	}
+	running := service.Start(d.services(server, mux, frontends), d.reportService, d.log)
+	select {
+	case <-ctx.Done():
+	case err = <-running.Failed():
+	}
+	d.moves.Abandon()
+	d.handOver()
+	running.Stop(min(stopTimeout, d.timing.WatchdogTimeout/2))
+	return err
+}
+
+const (
+	// handOverTimeout bounds the transfer of the leadership. The watchdog is still petted meanwhile.
+	handOverTimeout = time.Second
+	// stopTimeout bounds the wait for the services. The watchdog is no longer petted, so the wait also ends
+	// after half of the watchdog's timeout: a restart of the daemon must not reset the host.
+	stopTimeout = 2 * time.Second
+)
+
+// handOver transfers the leadership, so that the other hosts need no election.
+func (d *Daemon) handOver() {
+	if d.raft.Leader() != d.self.Name {
+		return
+	}
+	if !service.Within(handOverTimeout, func() {
+		if err := d.raft.StepDown(); err != nil {
+			d.log.Info("the other hosts will elect a leader", "error", err)
+		}
+	}) {
+		d.log.Warn("the leadership was not taken over in time", "waited", handOverTimeout)
+	}
+}
+
+// reportService raises the alarm of a service that has failed, or clears it if err is nil.
+func (d *Daemon) reportService(name string, err error) {
+	var alarms []api.Alarm
+	if err != nil {
+		text := fmt.Sprintf("the daemon's service %s has failed and is being restarted: %v", name, err)
+		alarms = append(alarms, api.NewAlarm(api.AlarmServiceFailed, api.Subject{Component: name}, text))
+	}
+	d.alarms.Set("service "+name, alarms...)
+}
+
+// armIdle opens the watchdog at start-up when no guest runs here, so that a
+// daemon whose watchdog cannot be used fails before it takes any. With guests
+// of a former daemon it is left alone: opening pets, and only the right to run
+// them allows that.
+func (d *Daemon) armIdle() error {
+	alive, err := instances.Alive(d.hypervisor)
+	if err != nil || len(alive) > 0 {
+		return err
+	}
+	return d.watchdog.OpenIdle()
+}

@@ -1,0 +1,99 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/monitor"
+	"bumpless/appliance/daemon/service"
+)
+
+// services returns everything that the daemon runs.
+func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend) []service.Service {
+	certs := &monitor.Certificates{Cert: d.certs.files.Cert, CA: d.certs.files.CA, Log: d.log}
+	list := []service.Service{
+		{Name: "event-loop", Run: d.runLoop, Critical: true},
+		{Name: "actions", Run: d.actions.tasks.Run, Critical: true},
+		{Name: "watchdog", Run: infallible(d.watchdog.Run), Critical: true},
+		{Name: "cluster-state", Run: infallible(d.followLog), Critical: true},
+		{Name: "api-socket", Run: server.serveLocal, Critical: true},
+		{Name: "api-network", Run: server.serveRemote, Critical: true},
+
+		{Name: "config", Run: d.config.Run},
+		{Name: "config-bootstrap", Run: func(ctx context.Context) error { return d.config.Bootstrap(ctx, d.raft) }},
+		{Name: "neighbours", Run: d.cluster.WatchNeighbours},
+		{Name: "leadership", Run: infallible(d.cluster.WatchLeadership)},
+		{Name: "fences", Run: d.fences.Run},
+		{Name: "move-checks", Run: infallible(d.control.CheckMoves)},
+
+		{Name: "alarms", Run: infallible(d.control.WatchAlarms)},
+		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
+		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Every: time.Minute, Limit: 10 * time.Second})},
+		// The first comparison waits, because the guests need the CPUs when the daemon starts.
+		{Name: "cpu-models", Run: d.poll(d.cpus, alarm.Schedule{First: 10 * time.Second, Every: 30 * time.Second, Limit: time.Minute})},
+
+		{Name: "blackouts", Run: d.presence.Run},
+		{Name: "records", Run: d.recorder.Run},
+		{Name: "record-sync", Run: infallible(d.recorder.CatchUp)},
+		{Name: "move-costs", Run: infallible(d.recorder.TellCosts)},
+		{Name: "drills", Run: d.drills.Run},
+		{Name: "drill-schedule", Run: infallible(d.drills.RunSchedule)},
+		{Name: "orphaned-drills", Run: infallible(d.drills.EndOrphanedDrills)},
+	}
+	if d.self.Role == config.Server {
+		list = append(list, d.guestServices()...)
+	}
+	for _, f := range frontends {
+		list = append(list, service.Service{Name: f.Name, Run: func(ctx context.Context) error {
+			return f.Run(ctx, d.config.Live, d.self.Name, mux, d.log.With("part", f.Name))
+		}})
+	}
+	return list
+}
+
+// guestServices returns the services that only a server needs.
+func (d *Daemon) guestServices() []service.Service {
+	busBridge := func() string { return d.config.Host(d.self.Name).BusBridge }
+	bridges := monitor.NewBridges(d.instances.Bridges, busBridge, d.instances.OnBridge, d.alarms, d.log)
+	load := monitor.NewLoad(d.config.Live, d.self.Name, d.instances.Processes, d.cluster.TellLoad)
+	return []service.Service{
+		{Name: "instances", Run: infallible(d.instances.ObserveRegularly), Critical: true},
+		{Name: "moves", Run: d.moves.Run, Critical: true},
+
+		{Name: "network-cards", Run: infallible(d.instances.PlugInRegularly)},
+		{Name: "firmware-state", Run: infallible(d.instances.KeepVariables)},
+		{Name: "reservations", Run: d.instances.Reserve},
+		{Name: "replication", Run: d.replicas.Run},
+		{Name: "guest-agents", Run: d.snapshots.Run},
+		{Name: "bridges", Run: bridges.Keep},
+
+		{Name: "bus-reachability", Run: bridges.Listen},
+		{Name: "streams", Run: d.streams.Run},
+		{Name: "heartbeats", Run: d.heartbeats.Run},
+		{Name: "load", Run: load.Run},
+		{Name: "vcpu-wait", Run: d.poll(d.vcpus, alarm.Schedule{First: time.Second, Every: 5 * time.Second, Limit: 5 * time.Second})},
+		{Name: "guest-settings", Run: d.poll(instances.OutdatedSettings{Host: d.instances}, alarm.Schedule{Every: time.Second, Limit: 5 * time.Second})},
+	}
+}
+
+func (d *Daemon) runLoop(ctx context.Context) error {
+	d.loop.Run(ctx, d.timing.PetInterval/2, d.watchdog.Beat("loop"), d.do)
+	return nil
+}
+
+// poll returns the Run function of a service that reads a source of alarms.
+func (d *Daemon) poll(s alarm.Source, t alarm.Schedule) func(context.Context) error {
+	return infallible(func(ctx context.Context) { d.alarms.Watch(ctx, s, t) })
+}
+
+// infallible returns the Run function of a service that handles all its errors itself.
+func infallible(run func(context.Context)) func(context.Context) error {
+	return func(ctx context.Context) error {
+		run(ctx)
+		return nil
+	}
+}

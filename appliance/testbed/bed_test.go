@@ -126,15 +126,16 @@ func TestKillingTheDaemonLeavesWhatItStarted(t *testing.T) {
 
 func TestAHostThatStopsPettingIsSwitchedOff(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a"}})
-	d, err := device.OpenPowerStrip(b.StripSocket("host-a"), 500*time.Millisecond)
+	const timeout = 2 * time.Second
+	d, err := device.OpenPowerStrip(b.StripSocket("host-a"), timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Second)
+	time.Sleep(timeout * 5 / 4)
 	if !b.Host("host-a").On() {
 		t.Fatal("an outlet that was never petted is not armed, and must not switch off")
 	}
-	for range 10 {
+	for range 25 { // longer than the timeout
 		if err := d.Pet(); err != nil {
 			t.Fatal(err)
 		}

@@ -47,7 +47,7 @@ func echo(t *testing.T, b *Bed) net.Conn {
 func roundTrip(t *testing.T, c net.Conn) time.Duration {
 	t.Helper()
 	best := time.Hour
-	for range 5 {
+	for range 30 {
 		began := time.Now()
 		if _, err := c.Write([]byte{1}); err != nil {
 			t.Fatal(err)
@@ -80,14 +80,14 @@ func TestADelayedLinkAddsItsRoundTripAndGoesAway(t *testing.T) {
 	}
 }
 
-func TestADelayedLinkCarriesAGigabit(t *testing.T) {
+func TestSpeedADelayedLinkCarriesAGigabit(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a", "host-b"}, LinkBitsPerS: 1e9})
 	stop, err := b.Delay("host-a", LANA, 10*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := echo(t, b)
-	// Other tests may keep the CPUs busy: the best of some tries counts.
+	// The first transfers open the TCP window.
 	const enough, tries = 30, 10
 	rate := 0.0
 	for i := 0; i < tries && rate < enough; i++ {

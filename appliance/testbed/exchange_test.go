@@ -54,7 +54,15 @@ func exchangeBed(t *testing.T) (*Bed, *rpc.Client) {
 
 // A request goes over a LAN only while whole exchanges do: each fault of LAN A leaves
 // connections possible, or existing ones in place.
-func TestRequestsAreAnsweredWhileOneLANWorks(t *testing.T) {
+func TestRequestsAreAnsweredWhileOneLANWorks(t *testing.T) { exchangeWithFaults(t, 15, 10*time.Second) }
+
+// A lease lasts 3 s, and is requested every second.
+func TestSpeedRequestsAreAnsweredWithinASecondWhileOneLANWorks(t *testing.T) {
+	exchangeWithFaults(t, 60, time.Second)
+}
+
+// exchangeWithFaults makes n requests during each fault of LAN A. None may take longer than limit.
+func exchangeWithFaults(t *testing.T, n int, limit time.Duration) {
 	const long = 4000 // bytes: more than a frame
 	for name, fault := range map[string]func(*testing.T, *Bed) (end func()){
 		"SilentLAN": func(t *testing.T, b *Bed) func() {
@@ -95,11 +103,11 @@ func TestRequestsAreAnsweredWhileOneLANWorks(t *testing.T) {
 			bed, client := exchangeBed(t)
 			worst := exchanges(t, client, 10, long, 0)
 			end := fault(t, bed)
-			worst = max(worst, exchanges(t, client, 60, long, 50*time.Millisecond))
+			worst = max(worst, exchanges(t, client, n, long, 50*time.Millisecond))
 			end()
-			t.Logf("the slowest of 70 exchanges took %v", worst)
-			if worst > time.Second {
-				t.Errorf("an exchange took %v; a lease lasts 3 s, and is asked for every second", worst)
+			t.Logf("the slowest exchange took %v", worst)
+			if worst > limit {
+				t.Errorf("an exchange took %v; want at most %v", worst, limit)
 			}
 		})
 	}
@@ -107,7 +115,16 @@ func TestRequestsAreAnsweredWhileOneLANWorks(t *testing.T) {
 
 // Jumbo frames at both hosts, and a switch port between them that drops these, on both
 // LANs: nothing else can help.
-func TestRequestsAreAnsweredWhereLargeFramesAreDropped(t *testing.T) {
+func TestRequestsAreAnsweredWhereLargeFramesAreDropped(t *testing.T) { exchangeLargeFrames(t) }
+
+func TestSpeedRequestsAreAnsweredWithinASecondWhereLargeFramesAreDropped(t *testing.T) {
+	if worst := exchangeLargeFrames(t); worst > time.Second {
+		t.Errorf("an exchange took %v; want at most 1s", worst)
+	}
+}
+
+// exchangeLargeFrames returns the duration of the slowest of 20 requests.
+func exchangeLargeFrames(t *testing.T) time.Duration {
 	bed, client := exchangeBed(t)
 	for _, l := range []string{LANA, LANB} {
 		_, err := bed.Host(hostA).Exec(within(t), "ip", "link", "set", l, "mtu", "9000")
@@ -115,9 +132,7 @@ func TestRequestsAreAnsweredWhereLargeFramesAreDropped(t *testing.T) {
 		must(t, IP("link set", l, "mtu", "9000"))
 		must(t, IP("link set", Port(hostA, l), "mtu", "1500"))
 	}
-	if worst := exchanges(t, client, 20, 8000, 0); worst > time.Second {
-		t.Errorf("an exchange took %v", worst)
-	}
+	return exchanges(t, client, 20, 8000, 0)
 }
 
 // exchanges asks for so many leases with so many bytes, and returns how long the slowest

@@ -87,7 +87,9 @@ func (c *Cluster) siteFile() string {
 			line("    fence: {kind: ipmi, address: %s, user: %s, password_file: %s}", BMCAddress(i+1), fakebmc.User, c.bmcPassword())
 		}
 	}
-	line("guests:")
+	if len(c.options.Guests) > 0 {
+		line("guests:")
+	}
 	for i, g := range c.options.Guests {
 		line("  - name: %s", g.Name)
 		line("    memory_mib: %d", g.MemoryMiB)

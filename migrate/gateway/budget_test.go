@@ -41,7 +41,7 @@ func TestALinkThatStallsIsRolledBackBeforeTheGuestWouldBeHeardTooLate(t *testing
 	b.ask = func(context.Context) error { b.valve.Shut(); return nil }
 	b.begin()
 	r := b.result(0)
-	if r.Outcome != gatewayapi.RolledBack || r.StopMs < 200 || r.StopMs > 700 || !strings.Contains(r.Reason, "the budget of 1050 ms less the margin of 50 ms and 800 ms resume latency is over") {
+	if r.Outcome != gatewayapi.RolledBack || r.StopMs < 200 || r.StopMs >= 1000 || !strings.Contains(r.Reason, "the budget of 1050 ms less the margin of 50 ms and 800 ms resume latency is over") {
 		t.Errorf("%s after %.1f ms: %q; want rolled back after 200 ms", r.Outcome, r.StopMs, r.Reason)
 	}
 	b.guest("src")

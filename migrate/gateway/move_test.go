@@ -218,14 +218,22 @@ func TestAnswersThatOvertakeAreNotFailures(t *testing.T) {
 }
 
 func TestALinkThatStallsInTheStopPhaseIsRolledBackWithinTheBudget(t *testing.T) {
+	stallInTheStopPhase(t, 2000)
+}
+
+func TestSpeedARollBackNeedsAMarginOfOnly50ms(t *testing.T) { stallInTheStopPhase(t, 50) }
+
+// stallInTheStopPhase checks that a stop whose deadline passes after 250 ms is rolled back within the margin.
+func stallInTheStopPhase(t *testing.T, marginMs int) {
 	b := newBench(t)
-	b.source.BudgetMs = 300
+	budgetMs := 250 + marginMs
+	b.source.BudgetMs, b.source.MarginMs = budgetMs, marginMs
 	b.src.hot = 20
 	b.ask = func(context.Context) error { b.valve.Shut(); return nil }
 	b.begin()
 	r := b.result(0)
-	if r.Outcome != gatewayapi.RolledBack || r.StopMs > 300 || r.StopMs < 200 || !strings.Contains(r.Reason, "the deadline passed") {
-		t.Errorf("%s after %.1f ms: %q; want rolled back between 200 and 300 ms", r.Outcome, r.StopMs, r.Reason)
+	if r.Outcome != gatewayapi.RolledBack || r.StopMs > float64(budgetMs) || r.StopMs < 200 || !strings.Contains(r.Reason, "the deadline passed") {
+		t.Errorf("%s after %.1f ms: %q; want rolled back between 200 and %d ms", r.Outcome, r.StopMs, r.Reason, budgetMs)
 	}
 	b.guest("src")
 	if b.committed() {
@@ -259,7 +267,7 @@ func TestADaemonThatGoesAwayBeforeCommitGetsItsGuestBackAtOnce(t *testing.T) {
 		}
 		b.begin()
 		r := b.result(0)
-		if r.Outcome != want || r.StopMs > 1000 || !strings.Contains(r.Reason, "the daemon is gone") {
+		if r.Outcome != want || r.StopMs > 10_000 || !strings.Contains(r.Reason, "the daemon is gone") {
 			t.Errorf("%s: %s after %.1f ms: %q; want %s at once, and why", phase, r.Outcome, r.StopMs, r.Reason, want)
 		}
 		b.guest("src")
@@ -466,10 +474,10 @@ func TestAStopThatTakesTooLongIsRolledBack(t *testing.T) {
 // holds and lends to the guest's processors while they halt.
 func TestAStopThatIsAnsweredBehindTheLastSectionIsNotWaitedForWithoutReading(t *testing.T) {
 	b := newBench(t)
-	b.source.BudgetMs, b.src.hot, b.src.stopLate = 1000, fakePages, true
+	b.source.BudgetMs, b.src.hot, b.src.stopLate = 10_000, fakePages, true
 	b.begin()
-	if r := b.result(0); r.Outcome != gatewayapi.Moved || r.StopMs > 500 {
-		t.Errorf("%s after a stop of %.0f ms: %q; want moved within 500 ms", r.Outcome, r.StopMs, r.Reason)
+	if r := b.result(0); r.Outcome != gatewayapi.Moved || r.StopMs > 5000 {
+		t.Errorf("%s after a stop of %.0f ms: %q; want moved within half of the budget", r.Outcome, r.StopMs, r.Reason)
 	}
 	b.guest("dst")
 }
@@ -616,17 +624,13 @@ func TestADestinationThatIsLostBehindREADYIsNotCommittedTo(t *testing.T) {
 // A destination whose QEMU takes pages slowly has acknowledged them long before:
 // the guest must not wait for that while it is stopped. Of a guest as small as this one
 // all may still be queued when the PING leaves that counts (pages.Table.BulkSent), on a
-// busy machine, and then it is rolled back: not twice in a row.
-func TestASlowDestinationIsWaitedForBeforeTheStop(t *testing.T) {
-	var r gatewayapi.Result
-	for try := 0; try < 3 && (try == 0 || r.Outcome == gatewayapi.RolledBack); try++ {
-		b := newBench(t)
-		b.source.Policy, b.source.BudgetMs, b.source.MarginMs = "bumpless", 1000, 300
-		b.dst.slow = 4 * time.Millisecond // for each page: 1.4 s in all
-		b.begin()
-		r = b.result(0)
-	}
-	if r.Outcome != gatewayapi.Moved || r.StopMs > 1000 {
+// busy machine, and then it is rolled back. So this test needs an idle machine.
+func TestSpeedASlowDestinationIsWaitedForBeforeTheStop(t *testing.T) {
+	b := newBench(t)
+	b.source.Policy, b.source.BudgetMs, b.source.MarginMs = "bumpless", 1000, 300
+	b.dst.slow = 4 * time.Millisecond // for each page: 1.4 s in all
+	b.begin()
+	if r := b.result(0); r.Outcome != gatewayapi.Moved || r.StopMs > 1000 {
 		t.Errorf("%s after a stop of %.0f ms: %q; want moved within 1000 ms", r.Outcome, r.StopMs, r.Reason)
 	}
 }

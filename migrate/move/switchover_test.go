@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"bumpless/migrate/gatewayapi"
@@ -37,26 +38,28 @@ func TestAMarkerThatIsThereStays(t *testing.T) {
 
 // The guest runs on: its disks' mirrors may be removed for as long as that takes.
 func TestAStopTimerLeavesAGatewayAloneThatHasRolledBackAndRemovesItsMirrors(t *testing.T) {
-	const budgetMs, marginMs = 1000, 300
-	killed := make(chan time.Duration, 1)
-	began := time.Now()
-	timer := supervise.NewStopTimer(budgetMs, marginMs, func() { killed <- time.Since(began) }, func() {})
-	s := moving(&fakeGuest{remove: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }}, Daemon{Report: timer.Saw})
+	synctest.Test(t, func(t *testing.T) {
+		const budgetMs, marginMs = 1000, 300
+		killed := make(chan time.Duration, 1)
+		began := time.Now()
+		timer := supervise.NewStopTimer(budgetMs, marginMs, func() { killed <- time.Since(began) }, func() {})
+		s := moving(&fakeGuest{remove: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }}, Daemon{Report: timer.Saw})
 
-	s.phase(gatewayapi.Stopped)
-	time.Sleep((budgetMs - marginMs) * time.Millisecond)
-	s.rollback(began, context.DeadlineExceeded)
-	s.close()
-	timer.Saw(gatewayapi.Event{Result: &s.result})
+		s.phase(gatewayapi.Stopped)
+		time.Sleep((budgetMs - marginMs) * time.Millisecond)
+		s.rollback(began, context.DeadlineExceeded)
+		s.close()
+		timer.Saw(gatewayapi.Event{Result: &s.result})
 
-	select {
-	case after := <-killed:
-		t.Errorf("it was killed %v after STOP, the guest ran on %.0f ms after it; want its result", after, s.result.StopMs)
-	default:
-	}
-	if s.result.Outcome != gatewayapi.RolledBack || s.result.StopMs > budgetMs {
-		t.Errorf("%+v; want rolled back", s.result)
-	}
+		select {
+		case after := <-killed:
+			t.Errorf("it was killed %v after STOP, the guest ran on %.0f ms after it; want its result", after, s.result.StopMs)
+		default:
+		}
+		if s.result.Outcome != gatewayapi.RolledBack || s.result.StopMs > budgetMs {
+			t.Errorf("%+v; want rolled back", s.result)
+		}
+	})
 }
 
 // Where it was a LAN the daemon orders the move once more: of anything else it would

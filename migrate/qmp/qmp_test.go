@@ -180,7 +180,7 @@ func TestDialRefusesWhatIsNoMonitor(t *testing.T) {
 		"no capabilities":    "<- " + greeting + "\n" + `-> {"execute":"qmp_capabilities"}` + "\n" + `<- {"error": {"class": "GenericError", "desc": "no"}}`,
 		"closed after hello": "<- " + greeting + "\nx",
 	} {
-		if c, err := Dial(within(t, 10*time.Second), monitor(t, transcript)); err == nil {
+		if c, err := Dial(within(t, 2*time.Second), monitor(t, transcript)); err == nil {
 			c.Close()
 			t.Errorf("%s: Dial() = nil; want an error", name)
 		}

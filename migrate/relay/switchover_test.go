@@ -204,7 +204,7 @@ func TestWithoutAReturnPathNothingIsTakenBack(t *testing.T) {
 }
 
 // What the guest's stop costs beyond its last pages is one round trip.
-func TestAStopTakesOneRoundTrip(t *testing.T) {
+func TestSpeedAStopTakesOneRoundTrip(t *testing.T) {
 	const oneWay = 50 * time.Millisecond
 	p := newPair(t, func(near, far *Options) { _, near.Peer = newWay(t, far.Listen, oneWay) })
 	p.serve(t, func(c *net.TCPConn) {

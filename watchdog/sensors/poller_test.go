@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"bumpless/watchdog/health"
@@ -28,27 +29,29 @@ func one(context.Context) ([]health.Observation, error) {
 
 // A disk that hangs ignores every deadline.
 func TestASourceThatHangsHoldsNobodyUp(t *testing.T) {
-	free, asked := make(chan struct{}), 0
-	hang := func(context.Context) ([]health.Observation, error) {
-		asked++
-		<-free
-		return one(t.Context())
-	}
-	p := NewPoller([]Source{fakeSource{"disk", hang}, fakeSource{"fans", one}}, 50*time.Millisecond)
-	for range 3 {
-		began := time.Now()
-		list := p.Poll(t.Context())
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("Poll() took %v; want 50 ms", took)
+	synctest.Test(t, func(t *testing.T) {
+		free, asked := make(chan struct{}), 0
+		hang := func(context.Context) ([]health.Observation, error) {
+			asked++
+			<-free
+			return one(t.Context())
 		}
-		if !strings.HasPrefix(list[0].Failed, "no answer for") || len(list[1].Observations) != 1 {
-			t.Errorf("Poll() = %+v; want no answer of the disk, and the fans", list)
+		p := NewPoller([]Source{fakeSource{"disk", hang}, fakeSource{"fans", one}}, 50*time.Millisecond)
+		for range 3 {
+			began := time.Now()
+			list := p.Poll(t.Context())
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("Poll() took %v; want 50 ms", took)
+			}
+			if !strings.HasPrefix(list[0].Failed, "no answer for") || len(list[1].Observations) != 1 {
+				t.Errorf("Poll() = %+v; want no answer of the disk, and the fans", list)
+			}
 		}
-	}
-	close(free)
-	if list := p.Poll(t.Context()); len(list[0].Observations) != 1 || asked != 1 {
-		t.Errorf("Poll() = %+v after %d questions; want the late answer to the first", list[0], asked)
-	}
+		close(free)
+		if list := p.Poll(t.Context()); len(list[0].Observations) != 1 || asked != 1 {
+			t.Errorf("Poll() = %+v after %d questions; want the late answer to the first", list[0], asked)
+		}
+	})
 }
 
 func TestASlowSourceIsAskedAtItsOwnPace(t *testing.T) {
@@ -77,7 +80,7 @@ func TestWhatASourceLacksIsNoFailure(t *testing.T) {
 }
 
 // On any machine: nothing hangs, and a single look costs little.
-func TestThisMachineIsReadInTime(t *testing.T) {
+func TestSpeedThisMachineIsReadInTime(t *testing.T) {
 	began := time.Now()
 	for _, r := range NewPoller(All(Options{StateDir: t.TempDir()}), 0).Poll(t.Context()) {
 		t.Logf("%s: %d readings in %v%s", r.Source, len(r.Observations), r.Took.Round(time.Microsecond), " "+r.Absent+r.Failed)

@@ -9,6 +9,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"net/url"
 	"os"
 	"testing"
 	"time"
@@ -94,7 +95,11 @@ func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.
 	Must(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(c.Logs())
+			dir := repo.Path("out/test/logs")
+			if err := errors.Join(os.MkdirAll(dir, 0o755), c.SaveLogs(dir, url.PathEscape(t.Name()))); err != nil {
+				t.Log(err)
+			}
+			t.Logf("the daemons' logs are in %s; they end with:%s", dir, c.Logs())
 		}
 		if err := c.Close(); err != nil {
 			t.Error(err)

@@ -102,7 +102,7 @@ func TestE2EAGuestsLifeByOrders(t *testing.T) {
 	}
 	c.heardFrom(hostA, 2)
 
-	if _, err := api.AddGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "there already") {
+	if _, err := api.AddGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("add a guest of the site file = %v; want it refused", err)
 	}
 }

@@ -200,6 +200,7 @@ func TestE2ETwoServersAreAddedWithoutARestartOfTheOthers(t *testing.T) {
 	const hostC, hostD = "host-c", "host-d"
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Hosts = append(o.Hosts, hostC, hostD)
+		o.Timing = DefaultTiming() // five daemons share the CPU time of one test
 		o.Off = true
 		o.EditSite = func(s string) string {
 			from, to := strings.Index(s, "  - name: "+hostC), strings.Index(s, "guests:")

@@ -16,6 +16,7 @@ func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Hosts = []string{hostA, hostB, hostC, WitnessHost, "witness2"}
 		o.WakeOnLAN = true
+		o.Timing = DefaultTiming() // five daemons share the CPU time of one test
 		o.EditSite = func(site string) string {
 			return strings.Replace(site, "{restore: off}", "{restore: off, relieve: off, spread: off, consolidate: act, sustained_load_s: 10}", 1)
 		}

@@ -11,25 +11,16 @@ import (
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
-	"bumpless/appliance/testbed/protection"
 )
 
 // newDiskCluster is a cluster whose guest has a local disk.
 func newDiskCluster(t *testing.T, more ...func(*ClusterOptions)) *testCluster {
 	t.Helper()
-	s := protection.Defaults()
-	s.DiskMiB = diskMiB
-	c := startCluster(t, ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
-		Hosts: []string{hostA, hostB, WitnessHost}, Timing: DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs,
-		Guests: []GuestOptions{{Name: guest1, MemoryMiB: 160, BudgetMs: int(testBudget.Milliseconds()), Preferred: hostA, Settings: s, DiskMiB: diskMiB}}},
-		func(o *ClusterOptions) {
-			must(t, os.Mkdir(filepath.Join(o.Dir, hostA), 0o700))
-			makeImage(t, filepath.Join(o.Dir, hostA, filepath.Base(LocalDisk(guest1))))
-			for _, f := range more {
-				f(o)
-			}
-		})
-	return &testCluster{Cluster: c, t: t, settings: s}
+	return launchCluster(t, testBudget, DefaultTiming(), append(more, func(o *ClusterOptions) {
+		o.Guests[0].DiskMiB, o.Guests[0].Settings.DiskMiB = diskMiB, diskMiB
+		must(t, os.Mkdir(filepath.Join(o.Dir, hostA), 0o700))
+		makeImage(t, filepath.Join(o.Dir, hostA, filepath.Base(LocalDisk(guest1))))
+	})...)
 }
 
 // diskVerified waits until the guest, heard from that host, has read its whole
@@ -80,7 +71,7 @@ func TestE2EAGuestTakesItsLocalDiskAlongAndIsNeverStartedWithoutIt(t *testing.T)
 }
 
 func TestE2EAReplicatedDiskKeepsAcknowledgedWritesInAFailover(t *testing.T) {
-	c := newDiskCluster(t, func(o *ClusterOptions) { o.Guests[0].Replicate = true })
+	c := newDiskCluster(t, lightLoad, func(o *ClusterOptions) { o.Guests[0].Replicate = true })
 	_, err := c.Wait(3*time.Minute, "the replica to be in sync", func(s api.Status) bool {
 		return len(s.Guests) == 1 && s.Guests[0].Replica != nil && s.Guests[0].Replica.InSync
 	})

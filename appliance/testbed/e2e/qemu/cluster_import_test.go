@@ -65,7 +65,7 @@ func TestE2EAGuestImportedFromLibvirtBootsAndMovesOnSharedDisks(t *testing.T) {
 func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	t := c.t
 	t.Helper()
-	s := protection.Defaults()
+	s := lightened(protection.Defaults())
 	s.GocbRef, s.GooseAPPID = FakeRef(2), 0x1002
 	c.makeBootDisk(folder, s)
 	must(t, os.WriteFile(filepath.Join(folder, "prot2.xml"), []byte(strings.NewReplacer("DIR", path, "BRIDGE", BusBridge).Replace(domain)), 0o600))

@@ -32,9 +32,28 @@ type testCluster struct {
 	settings protection.Settings
 }
 
-func newTestCluster(t *testing.T) *testCluster {
+func newTestCluster(t *testing.T, more ...func(*ClusterOptions)) *testCluster {
 	t.Helper()
-	return newClusterWith(t, testBudget, DefaultTiming())
+	return newClusterWith(t, testBudget, DefaultTiming(), more...)
+}
+
+// lightLoad gives the guest little work, unless speed is checked. With its default load an emulated guest needs most of
+// a CPU, and on a busy machine it never finishes verifying its memory.
+func lightLoad(o *ClusterOptions) {
+	if !e2e.SpeedChecks {
+		o.NoSampledValues = true
+		o.Guests[0].Settings = lightened(o.Guests[0].Settings)
+	}
+}
+
+// lightened returns the settings with less work. The guest still dirties 1000 pages per second.
+func lightened(s protection.Settings) protection.Settings {
+	s.GoosePeriod, s.DiskWritesPerS = 50*time.Millisecond, 20
+	s.Dirty = []protection.Region{
+		{Name: "hot", MiB: 1, PagesPerS: 100, WriteBytes: protection.PageSize},
+		{Name: "warm", MiB: 4, PagesPerS: 900, WriteBytes: 64},
+	}
+	return s
 }
 
 func newClusterWith(t *testing.T, budget time.Duration, timing Timing, more ...func(*ClusterOptions)) *testCluster {
@@ -71,6 +90,9 @@ func launchCluster(t *testing.T, budget time.Duration, timing Timing, more ...fu
 		Hosts: []string{hostA, hostB, WitnessHost}, Timing: timing, LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs,
 		Guests: []GuestOptions{{Name: guest1, MemoryMiB: 160, BudgetMs: int(budget.Milliseconds()), Preferred: hostA, Settings: s}}}
 	c := startCluster(t, o, more...)
+	if guests := c.Options().Guests; len(guests) > 0 {
+		s = guests[0].Settings
+	}
 	return &testCluster{Cluster: c, t: t, settings: s}
 }
 
@@ -150,7 +172,7 @@ func (c *testCluster) moved(to string) (r gatewayapi.Result) {
 }
 
 func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
-	c := newTestCluster(t)
+	c := newTestCluster(t, lightLoad)
 	from := time.Now()
 	last := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Reason: "test"})
@@ -193,7 +215,7 @@ func (c *testCluster) loggedResumeLatency(host string) time.Duration {
 var resumeLatencyInLog = regexp.MustCompile(`the guest has sent its first frame after the move.*resume_latency_ms"?[=:](\d+)`)
 
 func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
-	c := newTestCluster(t)
+	c := newTestCluster(t, lightLoad)
 	from := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -234,7 +256,7 @@ func silentFor(s api.Status, host string) time.Duration {
 }
 
 func TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore(t *testing.T) {
-	c := newTestCluster(t)
+	c := newTestCluster(t, lightLoad)
 	st, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return s.FailoverDelayS > 0 })
 	must(t, err)
 	cut := time.Now()

@@ -166,7 +166,7 @@ func TestE2EASharedDiskIsLockedWhereTheGuestRunsAndHandedOverOnlyAtCommit(t *tes
 	for try := 1; r.at == from; try++ {
 		m = r.begin(nil)
 		result := m.source.result()
-		if result == nil || try > 3 || (result.Outcome != gatewayapi.Moved && result.Outcome != gatewayapi.RolledBack) {
+		if result == nil || try > 3 || (result.Outcome != gatewayapi.Moved && !missedItsDeadline(result)) {
 			t.Fatalf("try %d: result = %+v; want moved", try, result)
 		}
 		if result.Outcome == gatewayapi.Moved {

@@ -38,8 +38,13 @@ func TestE2EABusyGuestMovesThereAndBackWithinItsBudget(t *testing.T) {
 	}
 }
 
-// moveAway moves the guest to the other host. On a machine that others load a
-// roll-back is a lawful end, within the budget; then it is tried again.
+// missedItsDeadline reports whether a move was rolled back because its stop was too slow. With a budget of 300 ms under
+// emulation that is a correct outcome, after which a test may repeat the move. Any other roll-back is a failure.
+func missedItsDeadline(r *gatewayapi.Result) bool {
+	return r.Outcome == gatewayapi.RolledBack && strings.Contains(r.Reason, "the deadline passed")
+}
+
+// moveAway moves the guest to the other host, in at most three attempts. Each attempt must keep the budget.
 func (r *rig) moveAway(policy string) (*move, *gatewayapi.Result) {
 	r.t.Helper()
 	for try := 1; ; try++ {
@@ -55,7 +60,7 @@ func (r *rig) moveAway(policy string) (*move, *gatewayapi.Result) {
 		if result.Outcome == gatewayapi.Moved && result.DigestEqual {
 			return m, result
 		}
-		if result.Outcome != gatewayapi.RolledBack || try == 3 {
+		if !missedItsDeadline(result) || try == 3 {
 			r.t.Fatalf("%s, try %d: result = %+v; want moved, digests equal", policy, try, result)
 		}
 		r.t.Logf("%s, try %d: %+v", policy, try, *result)

@@ -85,7 +85,7 @@ func (r *serviceRig) moveOver(policy string, capacity int) (result *gatewayapi.R
 			return false
 		})
 		result, _ = m.settle()
-		if result == nil || (result.Outcome != gatewayapi.Moved && result.Outcome != gatewayapi.RolledBack) {
+		if result == nil || (result.Outcome != gatewayapi.Moved && !missedItsDeadline(result)) {
 			r.t.Fatalf("%s, capacity %d: result = %+v; want moved", policy, capacity, result)
 		}
 		r.t.Logf("%s, capacity %d, %.1f Mbit/s kept: %+v", policy, capacity, keptMbit, *result)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"time"
 )
 
 // monitor answers QMP as far as a daemon asks it of a guest that does not move.
@@ -70,7 +71,7 @@ func (m *monitor) answer(command string) string {
 	case "stop":
 		m.running.Store(false)
 	case "system_powerdown": // its guest obeys at once
-		os.Exit(0)
+		time.AfterFunc(50*time.Millisecond, func() { os.Exit(0) }) // QEMU answers first
 	case "ringbuf-read":
 		return `"aGVsbG8K"`
 	case "cont":

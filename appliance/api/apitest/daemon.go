@@ -13,6 +13,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
 )
 
 // Daemon notes what it is asked, and plays progress that was written down.
@@ -51,6 +52,9 @@ func (f *Daemon) Register(mux *api.Mux) {
 	accepts(f, mux, "", api.AddHost, api.RemoveHost, api.ReplaceHost)
 	api.Handle(mux, api.WatchConsole, f.Console)
 	api.Handle(mux, api.WriteConsole, f.Type)
+	api.Handle(mux, api.GetConfig, func(context.Context, api.Caller, api.Nothing) (api.Config, error) {
+		return api.Config{Revision: 1, Text: string(config.Example)}, nil
+	})
 	api.Handle(mux, api.Revoke, f.Revoke)
 	api.Handle(mux, api.ConfirmOff, f.ConfirmOff)
 	api.Handle(mux, api.ListRecords, api.IgnoreCaller(f.Records))

@@ -23,6 +23,11 @@ type Order struct {
 	NotAfter time.Duration
 	Why      string        // of withholding
 	At       time.Duration // when it was given
+	// Timeout is what the device is to run with. A device that keeps another one is petted only if that is no longer
+	// than MaxTimeout (0: no limit).
+	Timeout, MaxTimeout time.Duration
+	// Done, if not nil, is called after each pet on this order with the timeout that the device runs with.
+	Done func(timeout time.Duration)
 }
 
 // Policy says how fresh things must be.

@@ -75,6 +75,8 @@ var (
 	AlarmGuestNotHeard = defineAlarm("guest.not-heard", PriorityUrgent,
 		"The guest sends frames, but they do not reach the station bus.")
 
+	AlarmWatchdogTimeout = defineAlarm("host.watchdog-timeout", PriorityHigh,
+		"The watchdog does not run with the configured timeout.")
 	AlarmHostSilent = defineAlarm("host.silent", PriorityHigh,
 		"A voting host has not answered on any LAN for 10 s.")
 	AlarmLANPathLost = defineAlarm("lan.path-lost", PriorityHigh,
@@ -124,8 +126,6 @@ var (
 		"The fence device reports that a running host is off.")
 	AlarmCertificateEnds = defineAlarm("certificate.ends", PriorityLow,
 		"A certificate expires within 180 days.")
-	AlarmLeaseShort = defineAlarm("lease.short", PriorityLow,
-		"The host uses only part of its lease, because the hosts' timing settings differ.")
 	AlarmLogSetAside = defineAlarm("log.set-aside", PriorityLow,
 		"The host's Raft log was damaged and has been replaced.")
 	AlarmGuestCPUDiffers = defineAlarm("guest.cpu-differs", PriorityLow,

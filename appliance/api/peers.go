@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"bumpless/ha/agent"
 	"bumpless/ha/plan"
 )
 
@@ -42,6 +43,8 @@ type LeaseRequest struct {
 	// machines may have one host's certificate.
 	Boot     string   `json:"boot"`
 	Hardware []string `json:"hardware,omitempty"`
+	// WatchdogTimeout is what the asker's watchdog runs with; 0 if it does not know.
+	WatchdogTimeout time.Duration `json:"watchdog_timeout_ns,omitempty"`
 	// Forward asks a host that does not lead to pass the request on to the one that does.
 	Forward bool `json:"forward,omitempty"`
 	// OnBehalfOf names the asker in a request that another host has passed on; "" means the caller.
@@ -50,8 +53,6 @@ type LeaseRequest struct {
 
 // Pong answers a ping between hosts.
 type Pong struct {
-	// FailoverDelay of the host, if it led, before it takes a silent one's guests for dead.
-	FailoverDelay time.Duration `json:"failover_delay_ns"`
 	// RequestsLeases: it is a server that asks for leases, and Unanswered for how long no leader has
 	// decided about its requests, beyond the usual time between two of them.
 	RequestsLeases bool          `json:"requests_leases"`
@@ -70,9 +71,8 @@ type LeaseAnswer struct {
 	Decided bool   `json:"decided"`
 	Index   uint64 `json:"index"`
 	Reason  string `json:"reason,omitempty"`
-	// FailoverDelay of the leader: the asker counts no more of its lease than fits
-	// into it.
-	FailoverDelay time.Duration `json:"failover_delay_ns,omitempty"`
+	// Terms of a granted lease.
+	Terms agent.Terms `json:"terms,omitzero"`
 }
 
 // ProposeRequest enters a command into the leader's log.

@@ -17,6 +17,9 @@ import (
 	"time"
 
 	"bumpless/watchdog/health"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
 )
 
 // Version of the site file's format.
@@ -74,8 +77,8 @@ type Site struct {
 	DrillApprovalS int `yaml:"drill_approval_s"`
 }
 
-// Timing are the times that "never two running copies" rests on. They must be
-// equal on all hosts. The waiting period before a silent host's guests are
+// Timing are the times that "never two running copies" rests on. They may change
+// while the site runs. The waiting period before a silent host's guests are
 // started elsewhere is
 //
 //	lease + leader lease + watchdog timeout + reset time + drift
@@ -367,6 +370,9 @@ func (s *Site) defaults(has func(field string) bool) {
 		s.guestDefaults(&s.Guests[i], fmt.Sprintf("$.guests[%d]", i), has)
 	}
 }
+
+// Agent returns t in the form of package agent.
+func (t Timing) Agent() agent.Timing { return agent.DefaultTiming().With(replicated.Timing(t)) }
 
 // Patience with another host that usually answers within that time: twice ElectionMs at
 // least, which says how slow a site's hosts may be.

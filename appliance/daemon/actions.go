@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
@@ -47,7 +48,7 @@ func (d *Daemon) do(a agent.Action) {
 	run := func(job func(context.Context)) { d.actions.run(a.Key(), job) }
 	switch a := a.(type) {
 	case agent.PetWatchdog:
-		d.watchdog.Order(watchdog.Order{Pet: true, NotAfter: a.NotAfter, At: clock.Now()})
+		d.pet(a)
 	case agent.WithholdWatchdog:
 		d.watchdog.Order(watchdog.Order{Why: a.Why, At: clock.Now()})
 	case agent.AskLease:
@@ -91,4 +92,18 @@ func (d *Daemon) do(a agent.Action) {
 	default:
 		d.log.Error("an action without an executor: this is a bug", "action", fmt.Sprintf("%T", a))
 	}
+}
+
+// pet carries out agent.PetWatchdog.
+func (d *Daemon) pet(a agent.PetWatchdog) {
+	o := watchdog.Order{Pet: true, NotAfter: a.NotAfter, At: clock.Now(), Timeout: a.Timeout, MaxTimeout: a.MaxTimeout}
+	if a.Confirm {
+		// The watchdog must not wait for the loop. If this confirmation is dropped, the next pet asks for another.
+		o.Done = func(timeout time.Duration) {
+			d.actions.run("confirm-pet", func(ctx context.Context) {
+				d.loop.Post(ctx, agent.WatchdogPetted{NotAfter: a.NotAfter, Timeout: timeout})
+			})
+		}
+	}
+	d.watchdog.Order(o)
 }

@@ -42,7 +42,6 @@ func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 		return nil, err
 	}
 	d.site, d.self = d.config.Current().Site, d.config.Host(o.Host)
-	d.timing = siteconfig.AgentTiming(d.site.Timing)
 	if err := d.prepareHost(); err != nil {
 		return nil, err
 	}
@@ -58,7 +57,7 @@ func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 
 // prepareHost checks that this machine can run the daemon, and identifies the machine.
 func (d *Daemon) prepareHost() (err error) {
-	if err := errors.Join(d.timing.Validate(), instances.CheckHypervisor(d.self)); err != nil {
+	if err := errors.Join(d.site.Timing.Agent().Validate(), instances.CheckHypervisor(d.self)); err != nil {
 		return err
 	}
 	if err := qemu.KeepOff(d.self.GuestCPUs); err != nil {
@@ -67,9 +66,9 @@ func (d *Daemon) prepareHost() (err error) {
 	if err := fencing.LockMemory(); err != nil {
 		d.log.Warn("this host may be late when its memory is short", "error", err)
 	}
-	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing", d.timing.ExplainFailoverDelay())
+	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing", d.site.Timing.Agent().ExplainFailoverDelay())
 	for _, g := range d.site.Guests {
-		if err := d.timing.CoversStop(g.BudgetMs); err != nil {
+		if err := d.site.Timing.Agent().CoversStop(g.BudgetMs); err != nil {
 			d.log.Warn("this guest cannot be moved", "guest", g.Name, "reason", err)
 		}
 	}
@@ -95,15 +94,14 @@ func (d *Daemon) buildCluster() error {
 	if d.raft, err = d.openLog(tls, d.hypervisor); err != nil {
 		return err
 	}
-	d.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(d.self.Watchdog, d.site.RunDir, d.binary, d.timing.WatchdogTimeout), d.timing, d.log)
+	d.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(d.self.Watchdog, d.site.RunDir, d.binary), d.config.Live, d.alarms, d.log)
 	// The agent gets its other settings from applyConfig, before its first cluster state.
-	d.loop = loop.New(agent.New(agent.Config{Self: d.self.Name, Role: role, Timing: d.timing, Boot: d.machine.boot}, clock.Now()))
+	d.loop = loop.New(agent.New(agent.Config{Self: d.self.Name, Role: role, Timing: d.site.Timing.Agent(), Boot: d.machine.boot}, clock.Now()))
 	d.cluster = cluster.New(cluster.Deps{
 		Log:             d.log,
 		Config:          d.config.Live,
 		Self:            d.self.Name,
 		Role:            role,
-		Timing:          d.timing,
 		TLS:             tls,
 		Raft:            d.raft,
 		Loop:            d.loop,
@@ -156,7 +154,6 @@ func (d *Daemon) buildGuests() {
 		Config:       d.config.Live,
 		Self:         d.self.Name,
 		Hypervisor:   d.hypervisor,
-		LeaseTime:    d.timing.Lease,
 		MayStart:     d.watchdog.MayStart,
 		ReleaseDisks: d.partner.Release,
 		Say:          d.propose,
@@ -175,7 +172,7 @@ func (d *Daemon) buildGuests() {
 		Self:            d.self.Name,
 		Config:          d.config.Live,
 		Binary:          d.binary,
-		PrepareTimeout:  d.timing.PrepareTimeout,
+		PrepareTimeout:  d.site.Timing.Agent().PrepareTimeout,
 		TLS:             d.certs.forGateway,
 		Copies:          d.instances,
 		ResumeLatencies: resumeLatencies,
@@ -228,7 +225,6 @@ func (d *Daemon) buildControl() {
 		Raft:     d.raft,
 		Config:   d.config.Live,
 		Self:     d.self.Name,
-		Timing:   d.timing,
 		Cert:     d.certs.files.Cert,
 		Binary:   d.binary,
 		Cluster:  d.cluster,

@@ -25,7 +25,6 @@ import (
 	"bumpless/appliance/diskimage"
 	"bumpless/appliance/stationbus"
 	"bumpless/appliance/vm"
-	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
 )
 
@@ -35,7 +34,6 @@ type Daemon struct {
 	// site and self are the configuration at the start. Use them only for settings that cannot change.
 	site    config.Site
 	self    config.Host
-	timing  agent.Timing
 	log     *slog.Logger
 	alarms  *alarm.Registry
 	binary  string // path of this program
@@ -119,7 +117,7 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 	}
 	d.moves.Abandon()
 	d.handOver()
-	running.Stop(min(stopTimeout, d.timing.WatchdogTimeout/2))
+	running.Stop(min(stopTimeout, d.site.Timing.Agent().WatchdogTimeout/2))
 	return err
 }
 

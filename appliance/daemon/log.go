@@ -67,3 +67,10 @@ func (d *Daemon) applyConfig(ctx context.Context, s *config.Snapshot) {
 	d.instances.FollowConfig()
 	d.loop.Post(ctx, agent.SettingsChanged{Fences: d.fences.Any(), Wakes: d.fences.Wakes(), Automation: automation(s.Automation)})
 }
+
+// followElectionTimeout gives Raft the configured election timeout until ctx ends.
+func (d *Daemon) followElectionTimeout(ctx context.Context) {
+	for c := range d.config.Watch(ctx) {
+		d.raft.SetElection(config.Ms(c.Timing.ElectionMs))
+	}
+}

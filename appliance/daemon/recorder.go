@@ -39,7 +39,6 @@ func (d *Daemon) buildRecorder(o Options) {
 		Config:    d.config.Live,
 		Self:      d.self.Name,
 		Loop:      d.loop,
-		Timing:    d.timing,
 		Leader:    d.raft.Leader,
 		Others:    d.cluster.Others,
 		Peer:      d.cluster.Peer,

@@ -20,6 +20,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "actions", Run: d.actions.tasks.Run, Critical: true},
 		{Name: "watchdog", Run: infallible(d.watchdog.Run), Critical: true},
 		{Name: "cluster-state", Run: infallible(d.followLog), Critical: true},
+		{Name: "election-timeout", Run: infallible(d.followElectionTimeout)},
 		{Name: "api-socket", Run: server.serveLocal, Critical: true},
 		{Name: "api-network", Run: server.serveRemote, Critical: true},
 
@@ -81,7 +82,7 @@ func (d *Daemon) guestServices() []service.Service {
 }
 
 func (d *Daemon) runLoop(ctx context.Context) error {
-	d.loop.Run(ctx, d.timing.PetInterval/2, d.watchdog.Beat("loop"), d.do)
+	d.loop.Run(ctx, d.watchdog.Beat("loop"), d.do)
 	return nil
 }
 

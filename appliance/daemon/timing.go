@@ -4,20 +4,19 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/ha/plan"
 )
 
 // FailoverDelay says what the site's waiting period consists of; the error
 // lists each inequality of its times that does not hold. Run checks the same.
 func WaitingPeriod(s config.Site) (string, error) {
-	t := siteconfig.AgentTiming(s.Timing)
+	t := s.Timing.Agent()
 	return t.ExplainFailoverDelay(), t.Validate()
 }
 
 // FailoverDelayS is the waiting period in seconds.
 func WaitingPeriodS(s config.Site) float64 {
-	return siteconfig.AgentTiming(s.Timing).FailoverDelay().Seconds()
+	return s.Timing.Agent().FailoverDelay().Seconds()
 }
 
 // automation of the site file in the form of plan.

@@ -17,7 +17,11 @@ type Action interface {
 
 // AskLease: send a request for a lease to the leader (also when that is this
 // host) and deliver the answer as LeaseReply with the same AskedAt.
-type AskLease struct{ AskedAt time.Duration }
+type AskLease struct {
+	AskedAt time.Duration
+	// WatchdogTimeout must reach the leader as LeaseRequested.WatchdogTimeout.
+	WatchdogTimeout time.Duration
+}
 
 // GrantLease (at the leader): answer Host's request. Index must reach the
 // asker as LeaseReply.Index: it starts nothing before it has applied that much.
@@ -25,6 +29,8 @@ type GrantLease struct {
 	Host    string
 	AskedAt time.Duration
 	Index   uint64
+	// Terms must reach the asker as LeaseReply.Terms.
+	Terms Terms
 }
 
 // RefuseLease (at the leader): answer Host's request with no.
@@ -52,7 +58,16 @@ type KillGuest struct {
 }
 
 // PetWatchdog: pet, unless the clock has passed NotAfter (0: no limit).
-type PetWatchdog struct{ NotAfter time.Duration }
+type PetWatchdog struct {
+	NotAfter time.Duration
+	// Timeout is what the watchdog is to run with from this pet on.
+	Timeout time.Duration
+	// MaxTimeout matters if the watchdog does not accept Timeout: it is petted only if the timeout that it keeps is
+	// no longer than this (0: no limit).
+	MaxTimeout time.Duration
+	// Confirm asks for a WatchdogPetted after the pet. A host without a watchdog confirms Timeout at once.
+	Confirm bool
+}
 
 // WithholdWatchdog: do not pet. The watchdog stays armed.
 type WithholdWatchdog struct{ Why string }

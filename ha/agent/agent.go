@@ -11,8 +11,9 @@ import (
 
 // Config of one host's Agent.
 type Config struct {
-	Self   string
-	Role   replicated.Role
+	Self string
+	Role replicated.Role
+	// Timing is the host's last saved configuration. It counts until a lease or the replicated state brings another.
 	Timing Timing
 	// Boot of this machine, see AdmitBoot.
 	Boot string
@@ -34,9 +35,10 @@ type Agent struct {
 	born  time.Duration
 	state replicated.State
 
-	lease  leaseView
-	local  localView
-	leader leaderView
+	lease    leaseView
+	local    localView
+	leader   leaderView
+	watchdog watchdogView
 
 	// restore holds the hosts that this daemon had switched off at their fence devices,
 	// and that are to be switched on again.
@@ -55,23 +57,21 @@ type Agent struct {
 
 // leaseView is this host's right to run guests.
 type leaseView struct {
-	until   time.Duration // the lease holds while now < until
-	lastAsk time.Duration
-	nextAsk time.Duration
-	counted time.Duration // of the last lease that was granted
-	asked   bool
-	granted bool // at least once since this daemon began
+	until time.Duration // the lease holds while now < until
+	// timing and maxWatchdogTimeout are the terms of the lease that ends at until.
+	timing             Timing
+	maxWatchdogTimeout time.Duration
+	lastAsk            time.Duration
+	nextAsk            time.Duration
+	counted            time.Duration // of the last lease that was granted
+	asked              bool
+	granted            bool // at least once since this daemon began
 	// bootIndex is State.Index of the first grant: what the log decided up to
 	// there may have been acted upon by a former daemon of this host.
 	bootIndex uint64
 	// needIndex is the highest State.Index of a grant: nothing is started
 	// before this host has applied that much of the log.
 	needIndex uint64
-	// waits is how long each other host, if it led, would wait before it takes
-	// this one's copies for dead, and short why less than a whole lease was
-	// counted last, "" when all of it was.
-	waits map[string]time.Duration
-	short string
 	// lapsed: the lease was lost while copies were alive. All that need one are
 	// killed, and a new lease changes nothing before the last of them is dead.
 	lapsed bool
@@ -145,7 +145,11 @@ type leaderView struct {
 	booting    map[string]replicated.AdmitBoot // by host: its fate is open, and the host gets no lease
 	levelSince time.Duration                   // since when every host can do a higher level
 	drill      drillView
-	waking     map[string]time.Duration // since when each host is to be switched on
+	// boundUsed is the latest time at which a lease may have been granted that needs more than the current timing.
+	// settling reports whether a SettleTiming of the current revision was proposed.
+	boundUsed time.Duration
+	settling  bool
+	waking    map[string]time.Duration // since when each host is to be switched on
 }
 
 // New returns the Agent of a daemon that begins at now.
@@ -154,7 +158,7 @@ func New(cfg Config, now time.Duration) Agent {
 		cfg:   cfg,
 		born:  now,
 		state: replicated.NewState(),
-		lease: leaseView{waits: map[string]time.Duration{}},
+		lease: leaseView{timing: cfg.Timing},
 		local: localView{
 			seen:     cfg.Role == replicated.Witness,
 			starting: map[string]start{},
@@ -188,7 +192,6 @@ func newLeaderView() leaderView {
 }
 
 func (a Agent) clone() Agent {
-	a.lease.waits = maps.Clone(a.lease.waits)
 	a.local.starting = maps.Clone(a.local.starting)
 	a.local.used = maps.Clone(a.local.used)
 	a.local.ran = maps.Clone(a.local.ran)
@@ -218,8 +221,6 @@ type View struct {
 	// Leased: this host may run guests, for LeaseLeft more.
 	Leased    bool          `json:"leased"`
 	LeaseLeft time.Duration `json:"lease_left_ns"`
-	// LeaseShort says why less than a whole lease is counted; "" when all of it is.
-	LeaseShort string `json:"lease_short,omitempty"`
 	// LeaseRefused says why the leader refused the last request; "" when it did not.
 	LeaseRefused string `json:"lease_refused,omitempty"`
 	// Lapsed: the lease was lost and copies are still being killed.
@@ -236,7 +237,7 @@ type View struct {
 
 // View returns what is known at now.
 func (a Agent) View(now time.Duration) View {
-	v := View{Host: a.cfg.Self, Leader: a.leader.leads, Leased: a.leased(now), LeaseShort: a.lease.short, LeaseRefused: a.lease.refused, Lapsed: a.lease.lapsed,
+	v := View{Host: a.cfg.Self, Leader: a.leader.leads, Leased: a.leased(now), LeaseRefused: a.lease.refused, Lapsed: a.lease.lapsed,
 		Instances: append([]Observed(nil), a.local.copies...), Index: a.state.Index, NeedIndex: a.lease.needIndex}
 	if v.Leased {
 		v.LeaseLeft = a.lease.until - now
@@ -267,7 +268,7 @@ func (a Agent) caughtUp() bool { return a.lease.granted && a.state.Index >= a.le
 // mayStart: a copy may be created here at now. What is begun at the very end of
 // a lease would only be killed.
 func (a Agent) mayStart(now time.Duration) bool {
-	return a.leased(now+a.cfg.Timing.PetInterval) && !a.lease.lapsed && a.caughtUp() && a.local.seen
+	return a.leased(now+a.lease.timing.PetInterval) && !a.lease.lapsed && a.caughtUp() && a.local.seen && a.watchdog.guards
 }
 
 // needsLease: a copy exists on this host, or may exist, that must not outlive the

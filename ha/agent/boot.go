@@ -24,7 +24,7 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 	}
 	former := slices.Contains(h.PreviousBoots, e.Boot)
 	if h.Boot != "" && (former || !shares(h.Hardware, e.Hardware)) {
-		period := s.cfg.Timing.FailoverDelay()
+		period := s.TimingBound().FailoverDelay()
 		silent := s.silence(s.now, e.Host) >= period
 		if !silent && former {
 			return fmt.Sprintf("another machine has taken the place of this one as host %s: switch one of them off; was a disk or its image copied?", e.Host)

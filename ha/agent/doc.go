@@ -21,8 +21,8 @@
 // counted from the moment at which it asked. Without one the watchdog is not petted;
 // after Timing.Grace every copy is killed (paused and incoming ones too), and no pet
 // comes while one is alive. So whatever happens no copy outlives the lease by more than
-// the watchdog's timeout and the reset. See Timing.FailoverDelay. Where another host
-// has other times, and waits less, less of the lease is counted.
+// the watchdog's timeout and the reset. See Timing.FailoverDelay. Each lease carries the
+// timing that it was granted under, so that the timing can change at any time: see Terms.
 //
 // # Isolation
 //

@@ -11,7 +11,7 @@ import (
 // monotonic clock, the one passed to Step as now.
 type Event interface{ event() }
 
-// Tick comes at least every Timing.PetInterval.
+// Tick comes at least every Agent.TickInterval.
 type Tick struct{}
 
 // StateChanged brings the newest replicated state. Older ones are ignored.
@@ -36,6 +36,8 @@ type LeaseRequested struct {
 	// Boot and Hardware tell the machine that asks, see AdmitBoot.
 	Boot     string
 	Hardware []string
+	// WatchdogTimeout is what the host's watchdog runs with; 0 if the host does not know.
+	WatchdogTimeout time.Duration
 }
 
 // LeaseReply answers AskLease. A reply that never comes is not reported.
@@ -44,16 +46,14 @@ type LeaseReply struct {
 	Granted bool
 	Index   uint64 // see GrantLease
 	Why     string // of a refusal
-	// Waits is the leader's Timing.FailoverDelay; 0 when it does not say, as a
-	// leader of an earlier release.
-	Waits time.Duration
+	Terms   Terms  // of a grant
 }
 
-// HostWaits says how long another host would wait, if it led, before it takes a
-// silent one's copies for dead: its Timing.FailoverDelay. 0 is not known.
-type HostWaits struct {
-	Host  string
-	Waits time.Duration
+// WatchdogPetted confirms that the watchdog has taken a PetWatchdog with Confirm.
+type WatchdogPetted struct {
+	NotAfter time.Duration // echo of PetWatchdog.NotAfter
+	// Timeout is what the watchdog runs with.
+	Timeout time.Duration
 }
 
 // Status of a copy as seen at its hypervisor.
@@ -127,7 +127,7 @@ func (StateChanged) event()      {}
 func (LeadershipChanged) event() {}
 func (LeaseRequested) event()    {}
 func (LeaseReply) event()        {}
-func (HostWaits) event()         {}
+func (WatchdogPetted) event()    {}
 func (GuestsObserved) event()    {}
 func (GuestStarted) event()      {}
 func (IncomingReady) event()     {}

@@ -22,13 +22,13 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 	e := a.choose(now, g)
 	for _, host := range sortedKeys(g.MayRun) {
 		silent := a.silence(now, host)
-		if a.leader.leads && host != a.cfg.Self && silent > a.cfg.Timing.AskInterval()*2 {
+		if a.leader.leads && host != a.cfg.Self && silent > a.TimingBound().AskInterval()*2 {
 			if g.OutlivesWaiting() {
 				e.Terms = append(e.Terms, plan.Term{Name: "proof", Value: 1,
 					Reason: "host " + host + " is silent, and the guest may run on there in isolation: it is started elsewhere when a fence device reads that the host is off, or a person says so with `bumpless confirm-off " + host + "`"})
 				continue
 			}
-			left := (a.cfg.Timing.FailoverDelay() - silent).Seconds()
+			left := (a.TimingBound().FailoverDelay() - silent).Seconds()
 			e.Terms = append(e.Terms, plan.Term{Name: "failover-delay", Value: max(left, 0), Unit: "s",
 				Reason: "host " + host + " is silent; its copy counts as alive until it is proved stopped"})
 		}

@@ -9,7 +9,7 @@ import (
 
 // facts is what this leader knows, in plan's terms.
 func (a Agent) facts(now time.Duration) plan.Facts {
-	f := plan.Facts{Now: now, Generation: a.state.Generation, LeaderFor: now - a.leader.since, Lease: a.cfg.Timing.Lease,
+	f := plan.Facts{Now: now, Generation: a.state.Generation, LeaderFor: now - a.leader.since, Lease: a.TimingBound().Lease,
 		RetryPause: a.cfg.Timing.backOff, Automation: a.cfg.Automation, Drill: a.state.Drill.On(), Preflight: a.refused,
 		Hosts: make([]plan.Host, 0, len(a.state.Hosts)), Guests: make([]plan.Guest, 0, len(a.state.Guests)), Past: make([]plan.Move, 0, len(a.state.PastMoves))}
 	if a.leader.leads {
@@ -56,7 +56,7 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 	}
 	tag, there := g.MayRun[g.Owner]
 	p.Settled = there && tag == g.Instance && len(g.MayRun) == 1
-	if err := a.cfg.Timing.CoversStop(g.BudgetMs); err != nil {
+	if err := a.siteTiming().CoversStop(g.BudgetMs); err != nil {
 		p.Unmovable = err.Error()
 	}
 	return p

@@ -85,7 +85,7 @@ func (s *step) watchPower(host string, silent time.Duration) {
 	case s.mayFence(host, silent):
 		s.again(Fence{Host: host, AskedAt: s.now, Term: s.leader.term})
 	case s.overdue(host, silent):
-		pause := max(s.cfg.Timing.PetInterval, silent/8)
+		pause := max(s.TimingBound().PetInterval, silent/8)
 		s.atMostEvery(min(pause, readPowerAtMost), ReadPower{Host: host, AskedAt: s.now})
 	}
 }
@@ -94,14 +94,14 @@ func (s *step) watchPower(host string, silent time.Duration) {
 // heard nobody yet, and looks at once: the former leader may have lost its power.
 func (s *step) overdue(host string, silent time.Duration) bool {
 	_, heard := s.leader.lastGrant[host]
-	return !heard || silent > s.cfg.Timing.AskInterval()+s.cfg.Timing.PetInterval
+	return !heard || silent > s.TimingBound().AskInterval()+s.TimingBound().PetInterval
 }
 
 // mayFence: to switch the host off costs no guest, and brings one back sooner. Its lease
 // has certainly run out, and it has been without one for so long that it has killed what
 // needs one.
 func (s *step) mayFence(host string, silent time.Duration) bool {
-	t := s.cfg.Timing
+	t := s.TimingBound()
 	if s.state.Hosts[host].Service != replicated.InService || silent <= t.Lease+t.Grace()+t.drift() || s.runsIsolated(host) != "" {
 		return false
 	}
@@ -192,9 +192,9 @@ func (a Agent) CheckConfirmOff(now time.Duration, host string) (guests []string,
 		return nil, refuse(replicated.MayStillRun, "host %s runs: it leads the site", host)
 	case a.contact(now, host):
 		return nil, refuse(replicated.MayStillRun, "host %s had a lease %.1f s ago: is it the right host that is off? If it was switched off just now, say so again in %v",
-			host, silent.Seconds(), a.cfg.Timing.Lease)
-	case silent < a.cfg.Timing.Lease:
-		return nil, refuse(replicated.MayStillRun, "host %s leads since %.1f s and does not know yet whether host %s runs: say so again in %v", a.cfg.Self, silent.Seconds(), host, a.cfg.Timing.Lease)
+			host, silent.Seconds(), a.TimingBound().Lease)
+	case silent < a.TimingBound().Lease:
+		return nil, refuse(replicated.MayStillRun, "host %s leads since %.1f s and does not know yet whether host %s runs: say so again in %v", a.cfg.Self, silent.Seconds(), host, a.TimingBound().Lease)
 	}
 	for _, name := range sortedKeys(a.state.Guests) {
 		if _, may := a.state.Guests[name].MayRun[host]; may {

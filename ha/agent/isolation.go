@@ -47,7 +47,7 @@ func (s *step) markIsolation(c Observed) {
 		}
 		return
 	}
-	leased := s.leased(s.now) && !s.lease.lapsed
+	leased := s.leased(s.now) && !s.lease.lapsed && s.watchdog.guards
 	if m := s.local.marks[c.Guest]; !want && g.OutlivesWaiting() && !m.open && s.local.seenAt > m.at && leased {
 		s.propose(key("isolation", g.Name, g.IsolationIndex),
 			replicated.Command{AcceptIsolation: &replicated.AcceptIsolation{Host: s.cfg.Self, Guest: g.Name, Index: g.IsolationIndex}})

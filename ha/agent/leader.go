@@ -18,6 +18,7 @@ func (s *step) leadershipChanged(e LeadershipChanged) {
 	}
 	s.leader = newLeaderView()
 	s.leader.leads, s.leader.term, s.leader.since, s.leader.levelSince = e.Leader, e.Term, s.now, s.now
+	s.leader.boundUsed = s.now // by an earlier leader
 	s.noteEnds()
 }
 
@@ -32,6 +33,7 @@ func (s *step) lead(tick bool) {
 	}
 	s.proposeBoots()
 	s.raiseLevel()
+	s.settleTiming()
 	s.noteWell()
 	s.watchDrill()
 	s.tendSleepers()
@@ -55,7 +57,7 @@ func (a Agent) silence(now time.Duration, host string) time.Duration {
 // proved off since.
 func (a Agent) contact(now time.Duration, host string) bool {
 	at, ok := a.leader.lastGrant[host]
-	return ok && now-at < a.cfg.Timing.Lease && !a.knownOff(host)
+	return ok && now-at < a.TimingBound().Lease && !a.knownOff(host)
 }
 
 // watchHost declares a silent host's copies dead after the whole waiting period, and
@@ -71,9 +73,9 @@ func (s *step) watchHost(host string) {
 	}
 	silent := s.silence(s.now, host)
 	maps.DeleteFunc(copies, func(guest string, _ uint64) bool { return s.state.Guests[guest].OutlivesWaiting() })
-	if silent >= s.cfg.Timing.FailoverDelay() && len(copies) > 0 {
+	if silent >= s.TimingBound().FailoverDelay() && len(copies) > 0 {
 		s.gone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: copies,
-			Detail: fmt.Sprintf("no lease was granted for %v, the waiting period is %v", silent.Round(time.Millisecond), s.cfg.Timing.FailoverDelay())})
+			Detail: fmt.Sprintf("no lease was granted for %v, the waiting period is %v", silent.Round(time.Millisecond), s.TimingBound().FailoverDelay())})
 		return
 	}
 	s.watchPower(host, silent)

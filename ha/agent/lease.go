@@ -2,7 +2,6 @@ package agent
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"bumpless/ha/replicated"
@@ -15,7 +14,7 @@ import (
 func (s *step) checkLease() {
 	end := s.born + s.cfg.Timing.Lease
 	if s.lease.granted {
-		end = s.lease.until + s.cfg.Timing.Grace()
+		end = s.lease.until + s.lease.timing.Grace()
 	}
 	if s.now >= end && !s.lease.lapsed {
 		s.lease.lapsed = true
@@ -32,12 +31,12 @@ func (s *step) checkLease() {
 // after askAgain, since the leader may have died with it. A host that is the
 // leader as of now asks at once: its election may have taken most of its lease.
 func (s *step) askLease(elected bool) {
-	again := s.lease.lastAsk + s.cfg.Timing.askAgain(cmp.Or(s.lease.counted, s.cfg.Timing.Lease))
+	again := s.lease.lastAsk + s.lease.timing.askAgain(cmp.Or(s.lease.counted, s.lease.timing.Lease))
 	if s.lease.asked && s.now < max(s.lease.nextAsk, again) && !elected {
 		return
 	}
 	s.lease.asked, s.lease.lastAsk, s.lease.nextAsk = true, s.now, s.now
-	s.emit(AskLease{AskedAt: s.now})
+	s.emit(AskLease{AskedAt: s.now, WatchdogTimeout: s.watchdog.timeout})
 }
 
 // leaseReply counts the lease from the moment of asking: what the network and
@@ -49,9 +48,10 @@ func (s *step) leaseReply(e LeaseReply) {
 	if s.lease.refused = e.Why; !e.Granted {
 		return // asked again soon: the leader may be being elected
 	}
-	var lease time.Duration
-	if lease, s.lease.short = s.countable(e.Waits); e.AskedAt+lease <= s.now {
-		return // ran out on its way, or nothing of it may be counted
+	timing := s.cfg.Timing.With(e.Terms.Timing)
+	lease := timing.Lease
+	if e.Terms.Timing.Check() != nil || e.AskedAt+lease <= s.now {
+		return // malformed, or ran out on its way
 	}
 	had := s.leased(s.now)
 	s.checkLease() // a lease lost just before must be seen before it is renewed
@@ -61,42 +61,32 @@ func (s *step) leaseReply(e LeaseReply) {
 	s.lease.counted = lease
 	s.lease.nextAsk = max(s.lease.nextAsk, e.AskedAt+askInterval(lease))
 	s.lease.needIndex = max(s.lease.needIndex, e.Index)
-	s.lease.until = max(s.lease.until, e.AskedAt+lease)
-	if !had {
-		s.watchdog() // the last order may be one without limit, and a copy is started next
+	previous := s.lease.timing
+	if until := e.AskedAt + lease; until >= s.lease.until { // else a longer lease is still held, with its own terms
+		s.lease.until, s.lease.timing, s.lease.maxWatchdogTimeout = until, timing, e.Terms.MaxWatchdogTimeout
+	}
+	// Without a lease, the last pet had no limit. With another timing, the next tick may come too late for the
+	// timeout that the watchdog runs with.
+	if !had || s.lease.timing != previous {
+		s.petWatchdog()
 	}
 }
 
-// countable is how much of a lease this host counts, and why not all of it. Site
-// files may differ while one is changed: its copies must be dead by the time that
-// the leader that granted, or any host that may lead next, takes them for dead. What
-// is left: one that waits less, that this daemon never reached, and that leads next.
-func (a Agent) countable(leader time.Duration) (lease time.Duration, short string) {
-	t := a.cfg.Timing
-	least, who := t.FailoverDelay(), ""
-	for _, host := range sortedKeys(a.lease.waits) {
-		if w := a.lease.waits[host]; w > 0 && w < least {
-			least, who = w, "host "+host
-		}
-	}
-	if leader > 0 && leader < least {
-		least, who = leader, "the leader"
-	}
-	if lease = t.leaseWithin(least); lease == t.Lease {
-		return lease, ""
-	}
-	return lease, fmt.Sprintf("%v of this host's lease of %v are counted: %s waits %v before it takes this host's guests for dead, which by this host's site file takes %v: "+
-		"put the same site file on every host and restart their daemons", lease.Round(time.Millisecond), t.Lease, who, least.Round(time.Millisecond), t.FailoverDelay().Round(time.Millisecond))
-}
-
-// watchdog pets or withholds, once per tick and with the first lease after none.
-func (s *step) watchdog() {
+// petWatchdog pets or withholds: once per tick, with the first lease after none, and when the timing changes.
+func (s *step) petWatchdog() {
 	limit, why := s.mayPet(s.now)
 	if why != "" {
 		s.emit(WithholdWatchdog{Why: why})
 		return
 	}
-	s.emit(PetWatchdog{NotAfter: limit})
+	pet := PetWatchdog{NotAfter: limit, Timeout: s.lease.timing.WatchdogTimeout}
+	if limit == 0 {
+		s.watchdog.guards, s.watchdog.unlimitedAt = false, s.now
+	} else {
+		pet.MaxTimeout = s.lease.maxWatchdogTimeout
+	}
+	pet.Confirm = limit != 0 && !s.watchdog.guards || s.watchdog.timeout != pet.Timeout
+	s.emit(pet)
 }
 
 // mayPet gives the limit of a pet (0: none), or why there must be none.
@@ -121,7 +111,7 @@ func (a Agent) mayPet(now time.Duration) (limit time.Duration, why string) {
 // leadsUnleased: this host leads, and could grant itself a lease, but has had none for
 // longer than one lasts. Nobody declares a leader stopped: it gives its guests away.
 func (s *step) leadsUnleased() bool {
-	lease := s.cfg.Timing.Lease
+	lease := s.TimingBound().Lease
 	return s.leader.leads && s.now-s.leader.since > lease && s.now-s.lease.until > lease
 }
 
@@ -145,6 +135,6 @@ func (s *step) leaseRequested(e LeaseRequested) {
 		refuse(s.admitBoot(e, h))
 	default:
 		s.leader.lastGrant[e.Host] = s.now
-		s.emit(GrantLease{Host: e.Host, AskedAt: e.AskedAt, Index: max(e.Index, s.state.Index)})
+		s.emit(GrantLease{Host: e.Host, AskedAt: e.AskedAt, Index: max(e.Index, s.state.Index), Terms: s.terms(e.WatchdogTimeout)})
 	}
 }

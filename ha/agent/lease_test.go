@@ -8,56 +8,6 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// longer is a bench whose host has a site file with twice the lease of the others'.
-func longer(t *testing.T) *bench {
-	b := newBench(t, site(t), "a")
-	b.agent.cfg.Timing.Lease *= 2
-	b.step(1*s, GuestsObserved{Asked: 1 * s})
-	b.step(1*s, StateChanged{State: b.state})
-	b.step(1*s, Tick{})
-	return b
-}
-
-// The leader takes this host's copies for dead when its own waiting period is over,
-// and so does whoever leads next.
-func TestALeaseIsCountedNoLongerThanAnyHostWaitsForIt(t *testing.T) {
-	own, others := 2*DefaultTiming().Lease, DefaultTiming().FailoverDelay()
-	tests := []struct {
-		name        string
-		leader      time.Duration // what it says with its answer
-		host        time.Duration // what host b says when it is asked
-		least, most time.Duration
-	}{
-		{"nobody says anything, as earlier releases", 0, 0, own, own},
-		{"all wait longer", 10 * others, 10 * others, own, own},
-		{"the leader waits less", others, 0, 2900 * time.Millisecond, 3 * s},
-		{"a host that may lead next waits less", 0, others, 2900 * time.Millisecond, 3 * s},
-	}
-	for _, tt := range tests {
-		b := longer(t)
-		b.step(1*s, HostWaits{Host: "b", Waits: tt.host})
-		b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Waits: tt.leader})
-		v := b.agent.View(1 * s)
-		if v.LeaseLeft < tt.least || v.LeaseLeft > tt.most || (v.LeaseShort == "") != (tt.least == own) {
-			t.Errorf("%s: %v of the lease are counted (%q); want %v to %v", tt.name, v.LeaseLeft, v.LeaseShort, tt.least, tt.most)
-		}
-		if v.LeaseShort != "" && !strings.Contains(v.LeaseShort, "same site file on every host") {
-			t.Errorf("%s: %q does not say what helps", tt.name, v.LeaseShort)
-		}
-		if next := b.agent.lease.nextAsk; next > 1*s+v.LeaseLeft/3 {
-			t.Errorf("%s: it asks again at %v; want three times within what it counts", tt.name, next)
-		}
-	}
-}
-
-func TestALeaseThatNoHostWaitsForIsNone(t *testing.T) {
-	b := longer(t)
-	b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Waits: 3 * s})
-	if v := b.agent.View(1 * s); v.Leased || !strings.Contains(v.LeaseShort, "the leader waits 3s") {
-		t.Errorf("leased %v, %q; want no lease, and why", v.Leased, v.LeaseShort)
-	}
-}
-
 // While there was no lease and no copy, the watchdog was petted without limit, and the
 // last such order may not have been carried out yet.
 func TestAGrantGivesThePetsALimitBeforeAGuestIsStarted(t *testing.T) {
@@ -67,7 +17,7 @@ func TestAGrantGivesThePetsALimitBeforeAGuestIsStarted(t *testing.T) {
 	b.step(5*s, Tick{}) // that lease is over
 	b.place("scada", "a")
 	b.step(5*s, StateChanged{State: b.state})
-	for _, a := range b.step(6*s, LeaseReply{AskedAt: 5 * s, Granted: true, Index: b.state.Index}) {
+	for _, a := range b.step(6*s, LeaseReply{AskedAt: 5 * s, Granted: true, Terms: b.terms(), Index: b.state.Index}) {
 		switch a := a.(type) {
 		case PetWatchdog:
 			if a.NotAfter == 8*s {
@@ -86,8 +36,7 @@ func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timin
 	spec := l.state.Guests["scada"].GuestSpec
 	spec.BudgetMs = budgetMs
 	l.setSpec(spec)
-	b := newBench(t, l.place("scada", "a"), "a")
-	change(&b.agent.cfg.Timing)
+	b := newBench(t, l.place("scada", "a").setTiming(change), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 	b.lease(1 * s)
 	l.move("scada", "b").ready("scada")
@@ -102,7 +51,7 @@ func TestALeaseThatDoesNotCoverAStopIsAskedForAtOnce(t *testing.T) {
 	if len(find[AskLease](b.actions)) != 1 || len(find[AllowStop](b.actions)) != 0 || len(find[AbortMove](b.actions)) != 0 {
 		t.Fatalf("it does %+v; want a request for a lease", b.actions)
 	}
-	if yes := find[AllowStop](b.step(at+20*time.Millisecond, LeaseReply{AskedAt: at, Granted: true})); len(yes) != 1 {
+	if yes := find[AllowStop](b.step(at+20*time.Millisecond, LeaseReply{AskedAt: at, Granted: true, Terms: b.terms()})); len(yes) != 1 {
 		t.Errorf("%d yes with the new lease; want one", len(yes))
 	}
 	if yes := find[AllowStop](b.step(at+30*time.Millisecond, Tick{})); len(yes) != 0 {
@@ -131,7 +80,7 @@ func TestAMoveThatNoLeaseCoversIsRefusedBeforeItBegins(t *testing.T) {
 	if r := replicated.Check(b.state, replicated.Command{By: hostOrder("a"), FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Refused, Reason: gt.result.Why}}); !r.OK() {
 		t.Errorf("the log does not take it: %s", r.Text)
 	}
-	if want := "timing.lease_ms: 3100 on every host, or a budget_ms of at most 2400"; !strings.Contains(gt.result.Why, want) {
+	if want := "timing.lease_ms: 3100, or a budget_ms of at most 2400"; !strings.Contains(gt.result.Why, want) {
 		t.Errorf("%q; want %q in it", gt.result.Why, want)
 	}
 }
@@ -192,7 +141,7 @@ func TestAHostThatSaidThatItsGuestHasStoppedDoesNotStartItAgain(t *testing.T) {
 		t.Fatalf("it does %+v; want the word that no copy is here", b.actions)
 	}
 	b.step(8*s, Tick{})
-	if starts := find[StartGuest](b.step(8*s, LeaseReply{AskedAt: 8 * s, Granted: true, Index: l.state.Index})); len(starts) != 0 {
+	if starts := find[StartGuest](b.step(8*s, LeaseReply{AskedAt: 8 * s, Granted: true, Terms: b.terms(), Index: l.state.Index})); len(starts) != 0 {
 		t.Errorf("with a lease it starts %+v: its word may be entered at any time", starts)
 	}
 }
@@ -226,7 +175,7 @@ func TestAGuestKilledForALostLeaseIsStartedWithoutBackOff(t *testing.T) {
 func TestUnansweredRequestsDoNotPileUpUnderALongLease(t *testing.T) {
 	for _, lease := range []time.Duration{DefaultTiming().Lease, time.Minute} {
 		b := newBench(t, site(t), "a")
-		b.agent.cfg.Timing.Lease = lease
+		b.agent.lease.timing.Lease = lease
 		asked := 0
 		for at := time.Duration(0); at < lease/2; at += DefaultTiming().PetInterval / 2 { // a request is open for so long
 			for _, a := range b.step(10*s+at, Tick{}) {
@@ -241,11 +190,11 @@ func TestUnansweredRequestsDoNotPileUpUnderALongLease(t *testing.T) {
 	}
 }
 
-func TestAHostThatCountsLessOfItsLeaseRepeatsItsRequestsByThat(t *testing.T) {
+func TestAHostRepeatsItsRequestsByTheLeaseThatItWasGranted(t *testing.T) {
 	b := newBench(t, site(t), "a")
-	b.agent.cfg.Timing.Lease = time.Minute
+	b.agent.lease.timing.Lease = time.Minute
 	b.step(1*s, Tick{})
-	b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Waits: DefaultTiming().FailoverDelay()})
+	b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Terms: b.terms()})
 	for _, at := range []time.Duration{2500 * time.Millisecond, 2750 * time.Millisecond} {
 		if len(find[AskLease](b.step(at, Tick{}))) == 0 {
 			t.Errorf("no request at %v, and the lease ends at %v", at, b.agent.lease.until)

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"testing"
+	"time"
 
 	"bumpless/ha/replicated"
 )
@@ -25,7 +26,7 @@ var (
 // guests; main1 and main2 are partners. Nothing runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: replicated.NewState()}
-	l.configure(replicated.SetConfig{Settings: "site", Timing: siteTiming, Hosts: []replicated.HostSpec{server("a", 4096)}})
+	l.configure(replicated.SetConfig{Settings: "site", Timing: DefaultTiming().Replicated(), Hosts: []replicated.HostSpec{server("a", 4096)}})
 	for _, spec := range []replicated.HostSpec{server("b", 4096), server("c", 4096), {Name: "w", Role: replicated.Witness}} {
 		l.do(operator, replicated.Command{AddHost: &replicated.AddHost{HostSpec: spec}})
 	}
@@ -37,17 +38,6 @@ func site(t testing.TB) *log {
 		l.setSpec(spec)
 	}
 	return l
-}
-
-// siteTiming is DefaultTiming as the configuration has it.
-var siteTiming = replicated.Timing{
-	LeaseMs:           3000,
-	LeaderLeaseMs:     1000,
-	ClockDriftPPM:     500,
-	WatchdogTimeoutMs: 4000,
-	ResetTimeMs:       2000,
-	PetIntervalMs:     500,
-	ElectionMs:        500,
 }
 
 func server(name string, memoryMiB int) replicated.HostSpec {
@@ -71,6 +61,33 @@ func (l *log) defining(spec replicated.GuestSpec, definition string) *replicated
 func (l *log) setSpec(spec replicated.GuestSpec) {
 	l.t.Helper()
 	l.configure(*l.defining(spec, spec.Name))
+}
+
+// setTiming changes the site's timing.
+func (l *log) setTiming(change func(*Timing)) *log {
+	l.t.Helper()
+	timing := DefaultTiming().With(l.state.Config.Timing)
+	change(&timing)
+	c := replicated.SetConfig{Settings: "site", Timing: timing.Replicated()}
+	for _, h := range l.state.Hosts {
+		c.Hosts = append(c.Hosts, replicated.HostSpec{Name: h.Name, Role: h.Role, MemoryMiB: h.MemoryMiB})
+	}
+	l.configure(c)
+	return l
+}
+
+// terms returns the terms of a lease under the site's timing.
+func (l *log) terms() Terms { return DefaultTiming().With(l.state.Config.Timing).Terms() }
+
+// stepAndPet is Step on a host whose watchdog takes each pet at once.
+func stepAndPet(a Agent, now time.Duration, e Event) (Agent, []Action) {
+	a, actions := Step(a, now, e)
+	for _, pet := range find[PetWatchdog](actions) {
+		if pet.Confirm {
+			actions = append(actions, a.Advance(now, WatchdogPetted{NotAfter: pet.NotAfter, Timeout: pet.Timeout})...)
+		}
+	}
+	return a, actions
 }
 
 func (l *log) try(by replicated.Requester, c replicated.Command) replicated.Result {

@@ -37,7 +37,7 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 
 func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	c, _ := s.observed(g.Name, g.Instance)
-	if err := s.cfg.Timing.CoversStop(m.BudgetMs); err != nil { // it would be streamed in vain
+	if err := s.siteTiming().CoversStop(m.BudgetMs); err != nil { // it would be streamed in vain
 		s.local.gates[m.ID] = gate{ended: true, endedAt: s.now, result: MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()}}
 		s.finish(m, replicated.Refused, err.Error())
 		return
@@ -188,7 +188,7 @@ func (s *step) answerStops() {
 func (s *step) mayStop(id string, gt gate) bool {
 	m, ok := s.state.FindMove(id)
 	_, may := s.state.Guests[m.Guest].MayRun[m.To]
-	covered := s.leased(s.now) && s.lease.until-s.now >= s.cfg.Timing.stopNeeds(m.BudgetMs)
+	covered := s.leased(s.now) && s.lease.until-s.now >= s.lease.timing.stopNeeds(m.BudgetMs)
 	switch {
 	case !ok || m.Phase != replicated.Ready || m.From != s.cfg.Self:
 		s.emit(AbortMove{Move: id, Why: notReady})
@@ -196,7 +196,7 @@ func (s *step) mayStop(id string, gt gate) bool {
 		s.emit(AbortMove{Move: id, Why: "the destination has given up"})
 	case covered && !s.lease.lapsed:
 		s.emit(AllowStop{Move: id})
-	case !s.leased(s.now) || s.lease.lapsed || s.now-gt.asksAt >= s.cfg.Timing.Lease:
+	case !s.leased(s.now) || s.lease.lapsed || s.now-gt.asksAt >= s.lease.timing.Lease:
 		s.emit(AbortMove{Move: id, Why: "the host's lease does not cover the switchover"})
 	default:
 		if s.lease.lastAsk < gt.asksAt {

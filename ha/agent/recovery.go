@@ -4,8 +4,10 @@ package agent
 // moves are given out again, so that what it remembers of them would be taken for what comes
 // now. It goes on as a restarted one does.
 func (s *step) followRecovered() {
-	anew := New(s.cfg, s.now)
-	anew.local.starting, anew.lease.waits = s.local.starting, s.lease.waits
+	cfg := s.cfg
+	cfg.Timing = s.lease.timing
+	anew := New(cfg, s.now)
+	anew.local.starting, anew.watchdog.unlimitedAt = s.local.starting, s.watchdog.unlimitedAt
 	anew.leader, anew.restore = s.leader, s.restore
 	s.Agent = anew
 }
@@ -14,7 +16,8 @@ func (s *step) followRecovered() {
 // and no guest has been placed since. What a log that is lost let run has no lease any more,
 // and is dead after the waiting period.
 func (s *step) beginsAnew() bool {
-	if len(s.state.Site.Unconfirmed) == 0 || s.now-s.leader.since >= s.cfg.Timing.FailoverDelay() {
+	delay := max(s.TimingBound().FailoverDelay(), s.cfg.Timing.FailoverDelay()) // the lost log may have had this host's saved timing
+	if len(s.state.Site.Unconfirmed) == 0 || s.now-s.leader.since >= delay {
 		return false
 	}
 	for _, g := range s.state.Guests {

@@ -15,6 +15,7 @@ type restartBench struct {
 
 func newRestartBench(t *testing.T) *restartBench {
 	b := &restartBench{bench: newBench(t, site(t), "a"), now: s}
+	b.step(b.now, GuestsObserved{Asked: b.now})
 	b.lease(b.now)
 	b.place("scada", "a")
 	b.replaceInstance()

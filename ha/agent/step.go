@@ -39,7 +39,7 @@ func (a *Agent) Advance(now time.Duration, e Event) []Action {
 	if tick {
 		s.sayLevel()
 		s.sayHealth()
-		s.watchdog()
+		s.petWatchdog()
 		s.forget()
 	}
 	*a = s.Agent
@@ -104,8 +104,8 @@ func (s *step) take(e Event) {
 		s.leaseRequested(e)
 	case LeaseReply:
 		s.leaseReply(e)
-	case HostWaits:
-		s.lease.waits[e.Host] = e.Waits
+	case WatchdogPetted:
+		s.watchdogPetted(e)
 	case GuestsObserved:
 		s.guestsObserved(e)
 	case GuestStarted:
@@ -148,6 +148,9 @@ func (s *step) stateChanged(next replicated.State) {
 	}
 	if next.Index < s.state.Index {
 		s.followRecovered()
+	}
+	if next.Config.Revision != s.state.Config.Revision { // the timing may have changed, also there and back
+		s.leader.boundUsed, s.leader.settling = s.now, false
 	}
 	s.state = next
 	for _, m := range next.Moves {

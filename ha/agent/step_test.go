@@ -23,7 +23,7 @@ func newBench(t testing.TB, l *log, self string) *bench {
 }
 
 func (b *bench) step(at time.Duration, e Event) []Action {
-	b.agent, b.actions = Step(b.agent, at, e)
+	b.agent, b.actions = stepAndPet(b.agent, at, e)
 	return b.actions
 }
 
@@ -32,7 +32,7 @@ func (b *bench) lease(at time.Duration) []Action {
 	b.step(at, StateChanged{State: b.state})
 	b.agent.lease.nextAsk = at
 	b.step(at, Tick{})
-	return b.step(at, LeaseReply{AskedAt: at, Granted: true, Index: b.state.Index})
+	return b.step(at, LeaseReply{AskedAt: at, Granted: true, Terms: b.terms(), Index: b.state.Index})
 }
 
 func find[A Action](actions []Action) (found []A) {
@@ -228,7 +228,7 @@ func TestARequestForALeaseIsRepeatedSoonUnlessItIsAnswered(t *testing.T) {
 			for _, a := range find[AskLease](b.step(now, Tick{})) {
 				at = append(at, a.AskedAt)
 				if answer {
-					b.step(now, LeaseReply{AskedAt: a.AskedAt, Granted: true})
+					b.step(now, LeaseReply{AskedAt: a.AskedAt, Granted: true, Terms: b.terms()})
 				}
 			}
 		}

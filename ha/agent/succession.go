@@ -55,6 +55,12 @@ func NewSuccession(self string, t Timing) Succession {
 	return Succession{self: self, lease: t.Lease, pause: firstHandoverPause}
 }
 
+// WithTiming returns s for a site whose timing has changed to t.
+func (s Succession) WithTiming(t Timing) Succession {
+	s.lease = t.Lease
+	return s
+}
+
 // Judge says whether this host, which leads in that term (0: it does not), is to give the
 // leadership away now. It is to be asked at least every Timing.PetInterval.
 func (s Succession) Judge(now time.Duration, term uint64, others map[string]Neighbour) (Succession, Handover) {

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// Timing holds the times that the safety of a takeover rests on. All of them
-// come from the site file and must be equal on all hosts. Where they are not, as
-// while the file is being changed, a host counts less of its lease: see countable.
+// Timing holds the times that the safety of a failover rests on. The configuration sets the fields up to Election,
+// and may change them at any time: see Terms.
 type Timing struct {
 	// Lease is how long a host may run guests after the moment at which it
 	// asked for a lease. Shorter: quicker takeover; longer: a longer loss of
@@ -29,6 +28,8 @@ type Timing struct {
 	ResetTime time.Duration
 	// PetInterval is the longest time between two pets.
 	PetInterval time.Duration
+	// Election is how long Raft bears a silent leader. The agent decides nothing by it.
+	Election time.Duration
 	// PrepareTimeout bounds how long the destination of a move may take to get ready.
 	PrepareTimeout time.Duration
 	// RetryMin and RetryMax bound the back-off of automatic repetitions.
@@ -40,6 +41,7 @@ func DefaultTiming() Timing {
 	return Timing{
 		Lease: 3 * time.Second, LeaderLease: time.Second, DriftPPM: 500,
 		WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second, PetInterval: 500 * time.Millisecond,
+		Election:       500 * time.Millisecond,
 		PrepareTimeout: 30 * time.Second, RetryMin: 5 * time.Second, RetryMax: 5 * time.Minute,
 	}
 }
@@ -59,12 +61,6 @@ func (t Timing) undrifted() time.Duration {
 func (t Timing) drift() time.Duration {
 	part, whole := t.undrifted()*time.Duration(2*t.DriftPPM), time.Duration(1e6-t.DriftPPM)
 	return (part + whole - 1) / whole
-}
-
-// leaseWithin is how much of its lease a host with these times may count when
-// another one takes its copies for dead after that long.
-func (t Timing) leaseWithin(waits time.Duration) time.Duration {
-	return max(0, t.Lease-max(0, t.FailoverDelay()-waits))
 }
 
 // Grace is how long a host whose lease has run out asks for a new one before it
@@ -109,7 +105,7 @@ func (t Timing) CoversStop(budgetMs int) error {
 		return nil
 	}
 	most := budgetMs - int((need-t.Lease+time.Millisecond-1)/time.Millisecond)
-	return fmt.Errorf("a budget of %d ms is too long for a lease of %v, which must cover the whole stop: timing.lease_ms: %d on every host, or a budget_ms of at most %d, would do",
+	return fmt.Errorf("a budget of %d ms is too long for a lease of %v, which must cover the whole stop: timing.lease_ms: %d, or a budget_ms of at most %d, would do",
 		budgetMs, t.Lease, need/time.Millisecond, most)
 }
 
@@ -132,7 +128,7 @@ func (t Timing) Validate() error {
 	if len(bad) == 0 {
 		return nil
 	}
-	return errors.New("timing: " + strings.Join(bad, "; ") + ": correct the site file's timing section on every host")
+	return errors.New("timing: " + strings.Join(bad, "; ") + ": correct the timing section of the configuration")
 }
 
 // backOff is the pause before repetition number tries (from 1).

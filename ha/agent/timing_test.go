@@ -54,7 +54,7 @@ func TestValidateNamesEachInequalityThatDoesNotHold(t *testing.T) {
 	for _, tt := range tests {
 		timing := DefaultTiming()
 		tt.change(&timing)
-		if err := timing.Validate(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "site file") {
+		if err := timing.Validate(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "timing section") {
 			t.Errorf("%s: Validate() = %v; want %q and where to correct it", tt.name, err, tt.want)
 		}
 	}

@@ -111,7 +111,7 @@ func (p *player) line(line string) {
 		p.pet = ""
 		return
 	}
-	next, actions := Step(p.agent, now, p.event(now, words[1], words[2:]))
+	next, actions := stepAndPet(p.agent, now, p.event(now, words[1], words[2:]))
 	p.agent = next
 	for _, a := range actions {
 		p.action(a)
@@ -152,7 +152,7 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 	case "follows":
 		return LeadershipChanged{}
 	case "granted":
-		return LeaseReply{AskedAt: p.duration(args[0]), Granted: true, Index: p.number(args[1])}
+		return LeaseReply{AskedAt: p.duration(args[0]), Granted: true, Terms: p.terms(), Index: p.number(args[1])}
 	case "denied":
 		return LeaseReply{AskedAt: p.duration(args[0]), Why: "no"}
 	case "asked":

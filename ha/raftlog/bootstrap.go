@@ -232,7 +232,7 @@ func (l *Log) onlyVoter(self store.Member) error {
 	logger := newLogger(l.cfg.Logger)
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(filepath.Clean(l.cfg.Dir), snapshotsKept, logger)
 	if err == nil {
-		rc := l.raftConfig(self)
+		rc := raftConfig(self, l.stream.timeouts.election())
 		rc.Logger = logger
 		_, transport := raft.NewInmemTransport(raft.ServerAddress(self)) // asked for by old formats only
 		err = raft.RecoverCluster(rc, newFSM(newHub()), s, s, snapshots, transport, raft.Configuration{Servers: []raft.Server{self.Server()}})

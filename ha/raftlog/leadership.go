@@ -40,7 +40,7 @@ func (r *replica) watchLeadership() {
 			r.announceLoss()
 		}
 		if term, _ := r.leads(); leading && term == 0 && !r.becomeReady() {
-			retry.Reset(r.log.cfg.Election / 4)
+			retry.Reset(r.log.stream.timeouts.election() / 4)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func (r *replica) announceLoss() {
 // closed meanwhile, so that the last raft index afterwards is the barrier's.
 func (r *replica) becomeReady() bool {
 	term := r.raft.CurrentTerm()
-	if err := r.raft.Barrier(4 * r.log.cfg.Election).Error(); err != nil {
+	if err := r.raft.Barrier(4 * r.log.stream.timeouts.election()).Error(); err != nil {
 		return r.raft.State() != raft.Leader // nothing to retry when no longer leading
 	}
 	if err := r.fsm.understands(); err != nil {

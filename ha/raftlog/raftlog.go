@@ -42,7 +42,7 @@ type Config struct {
 	Logger *slog.Logger
 	// Election is how long a silent leader is borne before the others elect a
 	// new one. Shorter: quicker failover; too short: elections on a busy
-	// machine. Zero is DefaultElection.
+	// machine. Zero is DefaultElection. SetElection changes it.
 	Election time.Duration
 	// Guests names the guests of which a process lives on this host: nobody may begin a
 	// new log beside them. nil: none can.
@@ -95,6 +95,8 @@ type Log struct {
 	begin   beginning
 	// gaveAway is when a slow disk made this host give the leadership away.
 	gaveAway time.Time
+	// electionSet is when SetElection last changed the election timeout.
+	electionSet time.Time
 }
 
 // Open starts this host's part in the log. A host without a log waits until a leader takes

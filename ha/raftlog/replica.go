@@ -21,11 +21,13 @@ type replica struct {
 	self store.Member
 	// opened is the id of the site whose log was found, "" for none.
 	opened string
-	store  *store.Store
-	layer  *layer
-	raft   *raft.Raft
-	fsm    *fsm
-	hosts  *transport // to them
+	// election is the election timeout that raft was started with.
+	election time.Duration
+	store    *store.Store
+	layer    *layer
+	raft     *raft.Raft
+	fsm      *fsm
+	hosts    *transport // to them
 
 	stop chan struct{}
 	done sync.WaitGroup
@@ -78,13 +80,14 @@ func (l *Log) openInMemory() (*replica, error) {
 
 func (l *Log) startReplica(self store.Member, site string, s *store.Store, snapshots raft.SnapshotStore) (*replica, error) {
 	r := &replica{log: l, self: self, opened: site, store: s, fsm: newFSM(l.hub), stop: make(chan struct{}), failed: make(chan struct{})}
+	r.election = l.stream.timeouts.election()
 	r.layer = newLayer(l.stream, self)
 	s.OnFailure = r.fail
 	s.OnSlow = func(took time.Duration) { l.diskSlow(r, took) }
 	logger := newLogger(l.cfg.Logger)
 	transport := newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: r.layer, MaxPool: 3, Timeout: l.cfg.Election, Logger: logger, MsgpackUseNewTimeFormat: true}), l.cfg.Election, r.stop)
-	rc := l.raftConfig(self)
+		Stream: r.layer, MaxPool: 3, Timeout: r.election, Logger: logger, MsgpackUseNewTimeFormat: true}), r.election, r.stop)
+	rc := raftConfig(self, r.election)
 	rc.Logger = logger
 	var err error
 	if r.raft, err = raft.NewRaft(rc, r.fsm, s, s, snapshots, transport); err != nil {
@@ -97,12 +100,12 @@ func (l *Log) startReplica(self store.Member, site string, s *store.Store, snaps
 	return r, nil
 }
 
-func (l *Log) raftConfig(self store.Member) *raft.Config {
+func raftConfig(self store.Member, election time.Duration) *raft.Config {
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(self)
-	rc.HeartbeatTimeout, rc.ElectionTimeout = l.cfg.Election, l.cfg.Election
-	rc.LeaderLeaseTimeout = l.cfg.Election / 2
-	rc.CommitTimeout = min(rc.CommitTimeout, l.cfg.Election/10)
+	rc.HeartbeatTimeout, rc.ElectionTimeout = election, election
+	rc.LeaderLeaseTimeout = election / 2
+	rc.CommitTimeout = min(rc.CommitTimeout, election/10)
 	rc.SnapshotInterval, rc.SnapshotThreshold, rc.TrailingLogs = snapshotEvery, snapshotCommands, trailingCommands
 	rc.MaxAppendEntries = entriesPerRequest
 	rc.ShutdownOnRemove = false

@@ -109,12 +109,11 @@ func (l *Log) keep() {
 		case <-r.failed:
 			l.replace(r, r.cause)
 		case f := <-l.between:
-			if err := r.close(); err != nil {
-				l.cfg.Logger.Warn("close the log", "error", err)
-			}
-			f()
-			l.reopen()
+			l.restart(r, f)
 		case <-tick.C:
+			if l.needsRestart(r) {
+				l.restart(r, func() {})
+			}
 			if !probing { // a dead disk may hold the last one for ever
 				probing = true
 				go func() { probed <- store.Probe(l.cfg.Dir) }()
@@ -143,6 +142,15 @@ func (l *Log) replace(r *replica, cause error) {
 			l.cfg.Logger.Warn("close the log", "error", err)
 		}
 	}()
+}
+
+// restart closes r, calls between, and opens the next replica.
+func (l *Log) restart(r *replica, between func()) {
+	if err := r.close(); err != nil {
+		l.cfg.Logger.Warn("close the log", "error", err)
+	}
+	between()
+	l.reopen()
 }
 
 // reopen never leaves this host without a replica: one in memory needs nothing.

@@ -42,7 +42,7 @@ func newStream(cfg Config, peers func() []Peer, asked func(string, question) ans
 	t := cfg.TLS.Clone()
 	t.MinVersion = tls.VersionTLS13
 	t.ClientAuth = tls.RequireAndVerifyClientCert
-	return &stream{name: cfg.ID, timeouts: timeouts{cfg.Election}, peers: peers, config: t, logger: cfg.Logger, listeners: cfg.Listeners, asked: asked,
+	return &stream{name: cfg.ID, timeouts: newTimeouts(cfg.Election), peers: peers, config: t, logger: cfg.Logger, listeners: cfg.Listeners, asked: asked,
 		stop: make(chan struct{}), slots: make(chan struct{}, maxHandshakes), open: map[net.Conn]bool{}, lan: map[string]int{}}
 }
 

@@ -1,15 +1,27 @@
 package raftlog
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // timeouts are how long others are waited for. Each wait is right for servers that answer in
 // milliseconds, and longer where the site's hosts are slow: Config.Election says how long a
 // living leader may be silent. A wait that is too short costs a slow host twice, since the
 // handshake is made again: three hosts with a hundredth of a CPU each never began a site.
-type timeouts struct{ election time.Duration }
+type timeouts struct{ electionNs *atomic.Int64 }
+
+func newTimeouts(election time.Duration) timeouts {
+	t := timeouts{new(atomic.Int64)}
+	t.electionNs.Store(int64(election))
+	return t
+}
+
+// election returns Config.Election, or what Log.SetElection has set since.
+func (t timeouts) election() time.Duration { return time.Duration(t.electionNs.Load()) }
 
 func (t timeouts) atLeast(usual time.Duration, elections float64) time.Duration {
-	return max(usual, time.Duration(elections*float64(t.election)))
+	return max(usual, time.Duration(elections*float64(t.election())))
 }
 
 // nextLAN is how long the next LAN's address waits for the one before: a live LAN answers

@@ -55,10 +55,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 	switch {
 	case c.SetConfig != nil:
 		return 0, s.setConfig(*c.SetConfig, c.By)
-	case c.RegisterHost != nil:
-		return 0, s.setHost(*c.RegisterHost, c.By)
-	case c.RegisterGuest != nil:
-		return 0, s.registerGuest(*c.RegisterGuest, c.By)
+	case c.SettleTiming != nil:
+		return 0, s.settleTiming(*c.SettleTiming, c.By)
 	case c.SetMaintenance != nil:
 		return 0, s.setMaintenance(*c.SetMaintenance, c.By)
 	case c.Assign != nil:
@@ -93,10 +91,6 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.setLevel(*c.SetLevel, c.By)
 	case c.RevokeCertificate != nil:
 		return 0, s.revokeCertificate(*c.RevokeCertificate, c.By)
-	case c.DefineGuest != nil:
-		return 0, s.defineGuest(*c.DefineGuest, c.By)
-	case c.RemoveGuest != nil:
-		return 0, s.removeGuest(*c.RemoveGuest, c.By)
 	case c.KeepVariables != nil:
 		return 0, s.keepVariables(*c.KeepVariables, c.By)
 	case c.SetPause != nil:
@@ -138,17 +132,6 @@ func ClipTo(most int, text string) string {
 		return text
 	}
 	return strings.ToValidUTF8(text[:most-3], "") + "..." // a cut rune is dropped
-}
-
-func (s *State) registerGuest(c RegisterGuest, by Requester) *Refusal {
-	if g, known := s.Guests[c.Name]; known && (g.Definition != "" || g.GuestSpec == c.GuestSpec) {
-		return nil // what people have defined in the log counts, not the site file
-	}
-	if refusal := s.enterGuest(c.GuestSpec, c.WantRunning); refusal != nil {
-		return refusal
-	}
-	s.note(by, Event{Kind: EventGuestDefined, Guest: c.Name, Text: fmt.Sprintf("guest %s registered, budget %d ms", c.Name, c.BudgetMs)})
-	return nil
 }
 
 // enterGuest takes in what the log itself decides by. wanted counts for a new guest.

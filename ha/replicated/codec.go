@@ -146,11 +146,6 @@ func (c Command) strings() (names []string, texts []text) {
 			texts = append(texts, text{"a guest's group", d.Group}, text{"a guest's preferred host", d.Preferred},
 				text{"a guest's hypervisor", d.Hypervisor}, text{"the host of a guest's disks", d.DiskHost})
 		}
-	case c.RegisterHost != nil:
-		names = []string{c.RegisterHost.Name}
-	case c.RegisterGuest != nil:
-		names = []string{c.RegisterGuest.Name}
-		texts = append(texts, text{"the guest's specification", c.RegisterGuest.Spec}, text{"its group", c.RegisterGuest.Group}, text{"its preferred host", c.RegisterGuest.Preferred})
 	case c.SetMaintenance != nil:
 		names, texts = []string{c.SetMaintenance.Host}, append(texts, text{theReason, c.SetMaintenance.Reason})
 	case c.Assign != nil:
@@ -190,11 +185,6 @@ func (c Command) strings() (names []string, texts []text) {
 		}
 	case c.ReportLevel != nil:
 		names = []string{c.ReportLevel.Host}
-	case c.DefineGuest != nil:
-		names = []string{c.DefineGuest.Name}
-		texts = append(texts, text{"its group", c.DefineGuest.Group}, text{"its preferred host", c.DefineGuest.Preferred})
-	case c.RemoveGuest != nil:
-		names = []string{c.RemoveGuest.Guest}
 	case c.KeepVariables != nil:
 		names = []string{c.KeepVariables.Host, c.KeepVariables.Guest}
 	case c.SetPause != nil:

@@ -18,6 +18,7 @@ var everyCommand = []Command{
 		Remove:   []string{"main2"},
 		Comment:  "bay 2",
 	}},
+	{Term: 7, SettleTiming: &SettleTiming{Revision: 4}},
 	{AddHost: &AddHost{HostSpec: server("d"), LogAddresses: []string{"192.0.2.4:7000"}}},
 	{SetPower: &SetPower{Guest: "g", To: PowerOff}},
 	{SetMaintenance: &SetMaintenance{Host: "a", On: true, Reason: "fans"}},

@@ -37,8 +37,7 @@ type Command struct {
 	Boot string `json:"boot,omitempty"`
 
 	SetConfig        *SetConfig        `json:"set_config,omitempty"`
-	RegisterHost     *RegisterHost     `json:"register_host,omitempty"`
-	RegisterGuest    *RegisterGuest    `json:"register_guest,omitempty"`
+	SettleTiming     *SettleTiming     `json:"settle_timing,omitempty"`
 	SetMaintenance   *SetMaintenance   `json:"set_maintenance,omitempty"`
 	Assign           *Assign           `json:"assign,omitempty"`
 	BeginMove        *BeginMove        `json:"begin_move,omitempty"`
@@ -58,10 +57,8 @@ type Command struct {
 
 	RevokeCertificate *RevokeCertificate `json:"revoke_certificate,omitempty"`
 
-	DefineGuest *DefineGuest `json:"define_guest,omitempty"`
-	RemoveGuest *RemoveGuest `json:"remove_guest,omitempty"`
-	SetPower    *SetPower    `json:"set_power,omitempty"`
-	SetPause    *SetPause    `json:"set_pause,omitempty"`
+	SetPower *SetPower `json:"set_power,omitempty"`
+	SetPause *SetPause `json:"set_pause,omitempty"`
 
 	KeepVariables *KeepVariables `json:"keep_variables,omitempty"`
 	ReportHealth  *ReportHealth  `json:"report_health,omitempty"`
@@ -74,17 +71,6 @@ type Command struct {
 	ReportReplica   *ReportReplica   `json:"report_replica,omitempty"`
 	UseReplica      *UseReplica      `json:"use_replica,omitempty"`
 	RequestSnapshot *RequestSnapshot `json:"request_snapshot,omitempty"`
-}
-
-// RegisterHost enters or updates a host from the site file. Registering the
-// same host again changes nothing and is not an error.
-type RegisterHost = HostSpec
-
-// RegisterGuest enters or updates a guest from the site file. Wanted counts
-// only the first time: later the operator's last order stands.
-type RegisterGuest struct {
-	GuestSpec
-	WantRunning bool `json:"want_running"`
 }
 
 // SetMaintenance takes a host out of service (its guests are drained) or back.

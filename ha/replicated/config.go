@@ -24,19 +24,11 @@ type Config struct {
 	Settings string `json:"settings,omitempty"`
 	// Timing is the timing section of Settings, with its defaults filled in.
 	Timing Timing `json:"timing,omitzero"`
+	// TimingBound has, for each field, the largest value under which a lease may still be held. It equals Timing
+	// except from a change that lowers a field until the next SettleTiming.
+	TimingBound Timing `json:"timing_bound,omitzero"`
 	// History holds the latest changes, oldest first and without gaps. It is never modified in place.
 	History []ConfigChange `json:"history,omitempty"`
-}
-
-// Timing holds the site's lease timing. Package agent documents the effect of each field.
-type Timing struct {
-	LeaseMs           int `json:"lease_ms"`
-	LeaderLeaseMs     int `json:"leader_lease_ms"`
-	ClockDriftPPM     int `json:"clock_drift_ppm"`
-	WatchdogTimeoutMs int `json:"watchdog_timeout_ms"`
-	ResetTimeMs       int `json:"reset_time_ms"`
-	PetIntervalMs     int `json:"pet_interval_ms"`
-	ElectionMs        int `json:"election_ms"`
 }
 
 // HostSpec is the part of a host's configuration that the replicated state decides by.
@@ -166,13 +158,14 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 			change.SettingsChanged, change.PreviousSettings = true, s.Config.Settings
 		}
 		if change.SettingsChanged || c.Timing != s.Config.Timing {
-			s.Config.Settings, s.Config.Timing = c.Settings, c.Timing
+			s.Config.Settings = c.Settings
+			s.Config.setTiming(c.Timing)
 			s.Generation++
 		}
 	}
 	for _, name := range c.Remove { // before Define, to make room
 		change.Guests = append(change.Guests, GuestChange{Name: name, Kind: GuestRemoved, Previous: s.Guests[name].Definition})
-		if refusal := s.removeGuest(RemoveGuest{Guest: name}, by); refusal != nil {
+		if refusal := s.removeGuest(name, by); refusal != nil {
 			return refusal
 		}
 	}
@@ -183,7 +176,6 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 		case g.Definition != d.Definition:
 			change.Guests = append(change.Guests, GuestChange{Name: d.Name, Kind: GuestChanged, Previous: g.Definition})
 		}
-		d.PrevIndex, d.Former = s.Guests[d.Name].Defined, ""
 		if refusal := s.defineGuest(d, by); refusal != nil {
 			return refusal
 		}
@@ -203,6 +195,9 @@ func (c SetConfig) check() *Refusal {
 		return refuse(Malformed, "the settings have %d bytes: want at most %d bytes of UTF-8", len(c.Settings), MaxSettings)
 	case c.Settings != "" && (len(c.Hosts) == 0 || len(c.Hosts) > MaxHosts):
 		return refuse(Malformed, "the settings have %d hosts: want 1 to %d", len(c.Hosts), MaxHosts)
+	}
+	if err := c.Timing.Check(); c.Settings != "" && err != nil {
+		return refuse(Malformed, "%v", err)
 	}
 	var hosts []string
 	for _, h := range c.Hosts {

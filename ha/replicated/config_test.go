@@ -68,6 +68,7 @@ func TestARefusedConfigurationChangesNothing(t *testing.T) {
 		{"another role under a guest", 1, settings("s2", witness, server("b")), MayStillRun, "`bumpless drain a`"},
 		{"another hypervisor under a guest", 1, settings("s2", xen, server("b")), MayStillRun, "`bumpless drain a`"},
 		{"a new host without a role", 1, settings("s2", server("a"), server("b"), HostSpec{Name: "c"}), Malformed, "a server or a witness"},
+		{"no timing", 1, SetConfig{Settings: "s2", Hosts: valid.Hosts}, Malformed, "timing.lease_ms is 0"},
 		{"no hosts", 1, settings("s2"), Malformed, "0 hosts"},
 		{"a host twice", 1, settings("s2", server("a"), server("b"), server("a")), Malformed, "host a is listed twice"},
 		{"long settings", 1, settings(strings.Repeat("x", MaxSettings+1), server("a"), server("b")), Malformed, "262145 bytes"},
@@ -192,5 +193,27 @@ func TestTheLargestSiteFitsIntoOneCommand(t *testing.T) {
 	}
 	if _, err := (Command{SetConfig: &c}).Encode(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestTheTimingBoundCoversEveryTimingUntilItIsSettled(t *testing.T) {
+	l := configured(t)
+	change := func(leaseMs, watchdogMs int) Timing {
+		c := settings(fmt.Sprint(leaseMs, watchdogMs), server("a"), server("b"))
+		c.Timing.LeaseMs, c.Timing.WatchdogTimeoutMs = leaseMs, watchdogMs
+		return l.configure(c).state.Config.Timing
+	}
+	change(9000, 4000)
+	change(2000, 8000)
+	current := change(2000, 1000)
+	if r := l.try(hostOrder("a"), Command{SettleTiming: &SettleTiming{Revision: 3}}); r.Code != Stale {
+		t.Errorf("SettleTiming of an earlier revision = %q; want %q", r.Code, Stale)
+	}
+	if b := l.state.Config.TimingBound; b.LeaseMs != 9000 || b.WatchdogTimeoutMs != 8000 {
+		t.Errorf("TimingBound = %+v; want a lease of 9000 ms and a watchdog timeout of 8000 ms", b)
+	}
+	l.do(hostOrder("a"), Command{SettleTiming: &SettleTiming{Revision: 4}})
+	if c := l.state.Config; c.TimingBound != current || c.Revision != 4 {
+		t.Errorf("settled: TimingBound = %+v in revision %d; want %+v in revision 4", c.TimingBound, c.Revision, current)
 	}
 }

@@ -32,6 +32,7 @@ type EventKind string
 // The kinds of events. OPERATING.md lists them.
 const (
 	EventConfigChanged      EventKind = "config-changed"
+	EventTimingSettled      EventKind = "timing-settled"
 	EventLevelRaised        EventKind = "level-raised"
 	EventSiteBootstrapped   EventKind = "site-bootstrapped"
 	EventSiteRecovered      EventKind = "site-recovered"

@@ -4,13 +4,13 @@ package replicated
 // word about copies and moves on itself, a new start of the guest that is its
 // own to start (see Assign), and orders of the people whom it has identified.
 // What only a leader decides (who is gone, who is to run what runs nowhere, the
-// site's hosts and guests) is never taken from another host. s is the leader's
+// first configuration) is never taken from another host. s is the leader's
 // state.
 func MayForward(s State, host string, c Command) bool {
 	if c.By.Role != RoleHost {
 		return c.BeginMove != nil || c.SetMaintenance != nil || c.RevokeCertificate != nil ||
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil ||
-			c.SetConfig != nil || c.DefineGuest != nil || c.RemoveGuest != nil || c.SetPower != nil || c.SetPause != nil || c.UseReplica != nil || c.RequestSnapshot != nil
+			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil || c.UseReplica != nil || c.RequestSnapshot != nil
 	}
 	if c.By.Name != host {
 		return false

@@ -20,6 +20,8 @@ func TestAHostProposesForItselfAndForPeopleOnly(t *testing.T) {
 		{"a person's move", Command{By: person, BeginMove: &BeginMove{}}, true},
 		{"a move of its own", Command{By: own, BeginMove: &BeginMove{}}, false},
 		{"a person's drain", Command{By: person, SetMaintenance: &SetMaintenance{}}, true},
+		{"the end of a change of the timing", Command{By: own, SettleTiming: &SettleTiming{}}, false},
+		{"the same in a user's name", Command{By: person, SettleTiming: &SettleTiming{}}, false},
 		{"who is gone", Command{By: own, HostGone: &HostGone{}}, false},
 		{"a user's configuration", Command{By: person, SetConfig: &SetConfig{}}, true},
 		{"a configuration of its own", Command{By: own, SetConfig: &SetConfig{}}, false},

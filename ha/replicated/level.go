@@ -17,8 +17,7 @@ var kindsOfCommand = []struct {
 	set   func(Command) bool
 }{
 	{1, func(c Command) bool { return c.SetConfig != nil }},
-	{1, func(c Command) bool { return c.RegisterHost != nil }},
-	{1, func(c Command) bool { return c.RegisterGuest != nil }},
+	{1, func(c Command) bool { return c.SettleTiming != nil }},
 	{1, func(c Command) bool { return c.SetMaintenance != nil }},
 	{1, func(c Command) bool { return c.Assign != nil }},
 	{1, func(c Command) bool { return c.BeginMove != nil }},
@@ -36,8 +35,6 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.RemoveHost != nil }},
 	{1, func(c Command) bool { return c.ReplaceHost != nil }},
 	{1, func(c Command) bool { return c.RevokeCertificate != nil }},
-	{1, func(c Command) bool { return c.DefineGuest != nil }},
-	{1, func(c Command) bool { return c.RemoveGuest != nil }},
 	{1, func(c Command) bool { return c.SetPower != nil }},
 	{1, func(c Command) bool { return c.KeepVariables != nil }},
 	{1, func(c Command) bool { return c.ReportHealth != nil }},

@@ -137,8 +137,8 @@ type Guest struct {
 	// last changed at IsolationIndex; see AcceptIsolation.
 	Isolation      Isolation `json:"isolation,omitempty"`
 	IsolationIndex uint64    `json:"isolation_index,omitempty"`
-	// Definition is what the guest is started from, entered at State.Index Defined; "" of a
-	// guest that the site file describes. Running is that of the copies which exist, and
+	// Definition is what the guest is started from, entered at State.Index Defined.
+	// Running is that of the copies which exist, and
 	// RunningMiB their memory, where they are of an earlier one.
 	Definition string `json:"definition,omitempty"`
 	Defined    uint64 `json:"defined,omitempty"`
@@ -162,11 +162,9 @@ type Guest struct {
 	VariablesOf string `json:"variables_of,omitempty"`
 }
 
-// GuestSpec is what the site file says of a guest.
+// GuestSpec is the part of a guest's configuration that the replicated state decides by.
 type GuestSpec struct {
 	Name string `json:"name"`
-	// Spec refers to the guest's full description in the site file.
-	Spec string `json:"spec"`
 	// MemoryMiB of guest memory, in MiB.
 	MemoryMiB int `json:"memory_mib"`
 	// Group is the redundancy group; "" when the guest has no partner.

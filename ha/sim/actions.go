@@ -33,19 +33,19 @@ func (d *daemon) do(a agent.Action) {
 	key := a.Key()
 	switch a := a.(type) {
 	case agent.PetWatchdog:
-		d.pet(petOrder{pet: true, notAfter: a.NotAfter, at: d.h.clock()})
+		d.pet(petOrder{PetWatchdog: a, pet: true, at: d.h.clock()})
 	case agent.WithholdWatchdog:
-		d.pet(petOrder{pet: d.h.w.Break == PetsAlways, at: d.h.clock()})
+		d.pet(petOrder{PetWatchdog: agent.PetWatchdog{Timeout: d.timing.WatchdogTimeout}, pet: d.h.w.Break == PetsAlways, at: d.h.clock()})
 	case agent.AskLease:
-		if d.h.dog.broken {
+		if d.h.dog.broken || d.watchdogTooSlow() {
 			break // without a watchdog this host must run no guest
 		}
 		d.asked[a.AskedAt] = d.h.w.now
 		d.job(key, func(end func()) { d.askLease(a, end) })
 	case agent.GrantLease:
-		d.answerLease(a.Host, a.AskedAt, true, a.Index)
+		d.answerLease(a.Host, agent.LeaseReply{AskedAt: a.AskedAt, Granted: true, Index: a.Index, Terms: a.Terms})
 	case agent.RefuseLease:
-		d.answerLease(a.Host, a.AskedAt, false, 0)
+		d.answerLease(a.Host, agent.LeaseReply{AskedAt: a.AskedAt})
 	case agent.StartGuest:
 		d.h.w.distract(d)
 		d.job(key, func(end func()) { d.start(a.Guest, a.Epoch, a.NotAfter, false, func(string) { end() }) })

@@ -98,14 +98,16 @@ type Stats struct {
 	Takeovers, Resets                           int
 	// NeededStops and NeedlessStops: guests that ran well and were stopped for a lost
 	// lease, and that were, or were not, declared stopped by the others.
-	NeededStops, NeedlessStops int
-	RanIsolated                int // guests that ran on long after their host's lease
-	Relayed                    int // leases that came through another host
-	LostLogs, Joined, Spares   int
-	ShutDowns, Removed         int // guests that shut themselves down, and that left the site
-	Pauses                     int // by order
-	Evacuations, Restores      int // moves that a host's health led to
-	Drills, Slept              int // and hosts that were switched off to save power
+	NeededStops, NeedlessStops    int
+	RanIsolated                   int // guests that ran on long after their host's lease
+	Relayed                       int // leases that came through another host
+	LostLogs, Joined, Spares      int
+	ShutDowns, Removed            int // guests that shut themselves down, and that left the site
+	Pauses                        int // by order
+	Evacuations, Restores         int // moves that a host's health led to
+	TimingChanges, TimingsSettled int
+	LaggingWatchdogs              int // pets under a lease with a longer timeout than the lease asks for
+	Drills, Slept                 int // and hosts that were switched off to save power
 }
 
 func (s *Stats) add(o Stats) {

@@ -121,6 +121,7 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 		if cmd.SetLevel != nil {
 			c.follows(after)
 		}
+		c.configured(before.Config, after.Config)
 		if p := cmd.SetPause; p != nil && p.On {
 			c.pauses[copyID{p.Guest, p.Instance}] = true
 		}
@@ -243,19 +244,8 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 // waiting period: a boot (5 s), an election (3 s), two leases, and one whole
 // move with its retry (PrepareTimeout, moveTimeout, runningWait, RetryMax).
 func (w *World) Slack() time.Duration {
-	t := w.slowest()
+	t := w.longestTiming()
 	return 8*time.Second + 2*t.Lease + t.PrepareTimeout + moveTimeout + runningWait + t.RetryMax
-}
-
-// slowest timing of any host.
-func (w *World) slowest() agent.Timing {
-	t := w.Timing
-	for _, other := range w.Differs {
-		if other.FailoverDelay() > t.FailoverDelay() {
-			t = other
-		}
-	}
-	return t
 }
 
 // restTakes is how long everything must stay as it shall be: longer than any message
@@ -282,7 +272,7 @@ func (c *checker) rest() {
 		c.settled = c.w.now
 	case trouble == "":
 		c.done = c.w.now > c.settled+restTakes
-	case c.w.now > c.restored+replicated.DrillSilence+longestDrill+c.w.Slack(), c.w.now > max(c.restored, c.drilled)+c.longest(c.w.slowest().FailoverDelay())+c.w.Slack():
+	case c.w.now > c.restored+replicated.DrillSilence+longestDrill+c.w.Slack(), c.w.now > max(c.restored, c.drilled)+c.longest(c.w.longestTiming().FailoverDelay())+c.w.Slack():
 		c.fail("%s after rest", trouble)
 	default:
 		c.settled = 0

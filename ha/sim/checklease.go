@@ -10,7 +10,9 @@ import (
 // leaseBook is what the checker knows of leases and watchdogs, in true time.
 type leaseBook struct {
 	lease   map[string]time.Duration // by machine: until when it was granted one
-	asked   map[string]time.Duration // by machine: when it asked for the newest one
+	terms   map[string]agent.Timing  // by machine: of that lease
+	expiry  map[string]time.Duration // by machine: when its watchdog must run out, by all leases that it was granted
+	dead    map[string]time.Duration // by machine: when it may be declared stopped, by all of them
 	holder  map[string]*daemon       // by machine: which took it in
 	leased0 map[string]time.Duration // by machine: since when it has held its lease without a gap
 	excused map[string]time.Duration // by machine: when there was last a reason not to pet
@@ -18,7 +20,8 @@ type leaseBook struct {
 }
 
 func newLeaseBook() leaseBook {
-	return leaseBook{lease: map[string]time.Duration{}, asked: map[string]time.Duration{}, holder: map[string]*daemon{},
+	return leaseBook{lease: map[string]time.Duration{}, terms: map[string]agent.Timing{}, expiry: map[string]time.Duration{}, dead: map[string]time.Duration{},
+		holder:  map[string]*daemon{},
 		leased0: map[string]time.Duration{}, excused: map[string]time.Duration{}, apart: map[string]time.Duration{}}
 }
 
@@ -48,12 +51,24 @@ func (c *checker) createdLeased(p *proc) {
 	if c.w.now > c.lease[p.h.machine]+longestFork+rounding {
 		c.fail("%s is created on %s, whose lease ended at %.4f s", p, p.h.name, c.lease[p.h.machine].Seconds())
 	}
+	c.guarded(p.h)
 }
 
 // pet: a watchdog is not petted while a copy lives without a lease.
 func (c *checker) pet(h *host) {
 	if p := c.bound(h); p != nil && c.w.now > c.lease[h.machine]+rounding {
 		c.fail("the watchdog of %s is petted, %s lives there and the lease ended at %.4f s", h.name, p, c.lease[h.machine].Seconds())
+	}
+	c.guarded(h)
+	if c.w.now < c.lease[h.machine] && h.dog.timeout > c.terms[h.machine].WatchdogTimeout {
+		c.w.Stats.LaggingWatchdogs++
+	}
+}
+
+// guarded checks that the watchdog of a host with a bound instance runs out no later than the host's leases allow.
+func (c *checker) guarded(h *host) {
+	if p := c.bound(h); p != nil && h.dog.expires > c.expiry[h.machine]+rounding {
+		c.fail("%s lives on %s, whose watchdog runs until %.4f s; its leases allow %.4f s", p, h.name, h.dog.expires.Seconds(), c.expiry[h.machine].Seconds())
 	}
 }
 
@@ -62,11 +77,11 @@ func (c *checker) pet(h *host) {
 func (c *checker) removed(p *proc) { c.outlives(p) }
 
 func (c *checker) outlives(p *proc) {
-	end, h := c.lease[p.h.machine], p.h
+	end, expiry, h := c.lease[p.h.machine], c.expiry[p.h.machine], p.h
 	if p.lapsed > 0 && p.lapsedBy == h.d && h.d != nil {
-		end = p.lapsed
+		end, expiry = p.lapsed, p.lapsedExpiry
 	}
-	if c.w.now <= end+c.longest(h.timing().WatchdogTimeout)+h.timing().ResetTime+time.Millisecond {
+	if c.w.now <= expiry+c.w.Timing.ResetTime+time.Millisecond {
 		return
 	}
 	if !c.free(p) {
@@ -80,50 +95,39 @@ func (c *checker) outlives(p *proc) {
 // proposed: the present leader declares a host stopped by waiting only after the whole
 // waiting period: the reserve in it counts, too.
 func (c *checker) proposed(cmd replicated.Command) {
-	if cmd.HostGone == nil || cmd.HostGone.Proof != replicated.DelayElapsed || cmd.Term != c.w.log.term || len(c.w.Differs) > 0 {
+	if cmd.HostGone == nil || cmd.HostGone.Proof != replicated.DelayElapsed || cmd.Term != c.w.log.term {
 		return
 	}
-	t := c.w.Timing
-	whole := c.longest(t.Lease + t.LeaderLease + t.WatchdogTimeout + t.ResetTime)
 	for _, h := range c.w.machines(cmd.HostGone.Host) {
-		if since := c.w.now - c.asked[h.machine]; since < whole-rounding {
-			c.fail("%s is declared stopped %v after it asked for the lease that it got; the waiting period is %v", h.machine, since, whole)
+		if dead := c.dead[h.machine]; c.w.now < dead-rounding {
+			c.fail("%s is declared stopped; the failover delay of its leases lasts until %.4f s", h.machine, dead.Seconds())
 		}
 	}
 }
 
 // leased: the host takes in a grant of a lease that it asked for at that time.
-func (c *checker) leased(h *host, asked, leaderWaits time.Duration) {
-	end := asked + h.trueTime(c.mayCount(h, leaderWaits))
+func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
+	t := c.w.Timing.With(terms.Timing)
+	end := asked + h.trueTime(t.Lease)
 	if end <= c.w.now {
 		return // ran out on its way
 	}
 	if old := c.lease[h.machine]; c.w.now > old+rounding {
 		c.leased0[h.machine] = c.w.now
-		lost := c.w.now > old+h.trueTime(h.timing().Grace())+rounding
+		lost := c.w.now > old+h.trueTime(c.terms[h.machine].Grace())+rounding
 		for _, p := range h.procs {
 			if lost && !c.free(p) && p.lapsed == 0 && p.born < old && c.holder[h.machine] == h.d {
-				p.lapsed, p.lapsedBy = old, h.d
+				p.lapsed, p.lapsedExpiry, p.lapsedBy = old, c.expiry[h.machine], h.d
 			}
 		}
 	}
-	c.lease[h.machine], c.asked[h.machine], c.holder[h.machine] = max(c.lease[h.machine], end), max(c.asked[h.machine], asked), h.d
-}
-
-// mayCount is how much of its lease a host may count: what the shortest waiting
-// period of those that it has heard of leaves of it.
-func (c *checker) mayCount(h *host, leader time.Duration) time.Duration {
-	t := h.timing()
-	least := min(t.FailoverDelay(), leader)
-	for _, o := range c.w.hosts {
-		if h.d.compared[o.name] {
-			least = min(least, o.timing().FailoverDelay())
-		}
+	if end >= c.lease[h.machine] || c.holder[h.machine] != h.d {
+		c.terms[h.machine] = t
 	}
-	if c.w.Break == OwnTimes {
-		return t.Lease
-	}
-	return t.Lease + least - t.FailoverDelay()
+	c.lease[h.machine], c.holder[h.machine] = max(c.lease[h.machine], end), h.d
+	c.expiry[h.machine] = max(c.expiry[h.machine], end+c.longest(terms.MaxWatchdogTimeout))
+	c.dead[h.machine] = max(c.dead[h.machine], asked+c.longest(t.Lease+t.LeaderLease+terms.MaxWatchdogTimeout+t.ResetTime))
+	c.covered(h, c.w.log.state().Config)
 }
 
 // longest is the true time in which d may pass on a clock that is slow.
@@ -145,7 +149,7 @@ func (c *checker) killed(p *proc) {
 	// What the daemon did not know yet cannot be held against it; and a start
 	// that was under way when the lease was lost is undone.
 	recent := c.w.now - c.longest(c.w.Timing.Lease)
-	ranOn := p.marked && p.markKnown > 0 && c.w.now > p.markKnown+longestJob && c.w.now > p.h.edge+p.h.timing().Lease && c.w.now > p.h.d.holds
+	ranOn := p.marked && p.markKnown > 0 && c.w.now > p.markKnown+longestJob && c.w.now > p.h.edge+c.w.longestTiming().Lease && c.w.now > p.h.d.holds
 	if (c.w.now < c.lease[p.h.machine] || ranOn) && c.leased0[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent && c.wanted[p.guest] < p.born {
 		c.fail("%s is killed on %s, where it runs well", p, p.h.name)
 	}
@@ -158,14 +162,14 @@ func (c *checker) excuse(h *host) { c.excused[h.machine] = c.w.now }
 // or without guests, is not reset.
 func (c *checker) expired(h *host) {
 	c.sample(h)
-	if since := c.w.now - c.excused[h.machine]; since > c.longest(h.timing().WatchdogTimeout)+100*time.Millisecond {
+	if since := c.w.now - c.excused[h.machine]; since > c.longest(h.dog.timeout)+100*time.Millisecond {
 		c.fail("the watchdog of %s runs out, and %v ago there was the last reason for it", h.name, since)
 	}
 }
 
 // sample is called at least every 100 ms.
 func (c *checker) sample(h *host) {
-	if !h.up() || h.onEdge() || h.d.slow > 0 || c.w.now < h.d.holds || h.dog.broken || c.w.now > h.booted && len(h.procs) > 0 && c.w.now+100*time.Millisecond > c.lease[h.machine] {
+	if !h.up() || h.onEdge() || h.d.slow > 0 || c.w.now < h.d.holds || h.dog.broken || h.d.watchdogTooSlow() || c.w.now > h.booted && len(h.procs) > 0 && c.w.now+100*time.Millisecond > c.lease[h.machine] {
 		c.excuse(h)
 	}
 }
@@ -191,10 +195,10 @@ const killsWithin = 1500 * time.Millisecond
 // lapsed: a daemon that is awake kills what has no lease, after its grace; a new one
 // first waits for its own.
 func (c *checker) lapsed(h *host) {
-	if !h.up() || c.w.now < h.edge+h.timing().Lease || h.d.slow > 0 {
+	if !h.up() || c.w.now < h.edge+c.w.longestTiming().Lease || h.d.slow > 0 {
 		return
 	}
-	end := max(c.lease[h.machine]+c.longest(h.timing().Grace()), h.d.awake+c.longest(h.timing().Lease)) + killsWithin
+	end := max(c.lease[h.machine]+c.longest(c.terms[h.machine].Grace()), h.d.awake+c.longest(h.d.began.Lease)) + killsWithin
 	for _, p := range h.procs {
 		if !p.stuck && !c.free(p) && c.w.now > end && c.w.now > max(p.born, p.freed)+killsWithin {
 			c.fail("%s is not killed on %s, whose lease ended at %.4f s", p, h.name, c.lease[h.machine].Seconds())
@@ -212,7 +216,7 @@ func (c *checker) stopped(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
 	if p.status == agent.Running && g.WantRunning && p.epoch > g.StopUpTo && g.Owner == p.h.name && g.Instance == p.epoch && c.w.now > c.lease[p.h.machine] {
 		c.stops[copyID{p.guest, p.epoch}] = p.h.name
-		t := p.h.timing()
+		t := c.w.longestTiming()
 		if well := c.w.now - c.apart[p.h.machine]; well > c.longest(t.Lease+t.Grace())+answerWithin {
 			c.fail("%s is stopped on %s for a lost lease, and for %v the host has had a path to the leader", p, p.h.name, well)
 		}
@@ -229,7 +233,7 @@ func (c *checker) contact(h *host) {
 	l := &c.w.log
 	leader := l.leader
 	works := func(o *host) bool {
-		return o.up() && !o.onEdge() && o.d.slow == 0 && o.mail == 0 && c.w.now > o.d.holds && !o.dog.broken
+		return o.up() && !o.onEdge() && o.d.slow == 0 && o.mail == 0 && c.w.now > o.d.holds && !o.dog.broken && !o.d.watchdogTooSlow()
 	}
 	if leader == nil || !l.ready || c.w.now < l.stalled || c.w.net.loss > 0 || !works(h) || !works(leader) || !l.quorum(leader) || len(c.w.hosts) > 3 {
 		c.apart[h.machine] = c.w.now

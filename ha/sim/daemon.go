@@ -11,13 +11,17 @@ import (
 // daemon is one life of appliance/daemon on a host. While it is frozen nothing
 // of it runs; what comes meanwhile is done when it thaws.
 type daemon struct {
-	h      *host
-	id     int
-	agent  agent.Agent
-	frozen bool
-	held   []func()
-	saw    map[copyID]bool // running, for the checker
-	awake  time.Duration   // true time since which it has not been frozen
+	h       *host
+	id      int
+	agent   agent.Agent
+	began   agent.Timing  // saved when it began
+	timing  agent.Timing  // of the configuration that it has applied
+	tick    time.Duration // the interval of its ticker
+	tickers int           // number of that ticker
+	frozen  bool
+	held    []func()
+	saw     map[copyID]bool // running, for the checker
+	awake   time.Duration   // true time since which it has not been frozen
 
 	events []agent.Event
 	busy   bool            // a run of the loop is due
@@ -34,8 +38,8 @@ type daemon struct {
 }
 
 func newDaemon(h *host, id int) *daemon {
-	return &daemon{h: h, id: id, awake: h.w.now, saw: map[copyID]bool{}, jobs: map[string]bool{}, leases: newLeases(), moves: newMoves(),
-		agent: agent.New(agent.Config{Self: h.name, Role: h.role, Timing: h.timing(), Boot: h.boot(), Level: h.release, Fences: h.w.Fences, Wakes: h.w.wakes(),
+	return &daemon{h: h, id: id, began: h.saved, timing: h.saved, awake: h.w.now, saw: map[copyID]bool{}, jobs: map[string]bool{}, leases: newLeases(), moves: newMoves(),
+		agent: agent.New(agent.Config{Self: h.name, Role: h.role, Timing: h.saved, Boot: h.boot(), Level: h.release, Fences: h.w.Fences, Wakes: h.w.wakes(),
 			Automation: plan.Automation{RestoreAfter: restoreAfter, PartnersMayShare: h.w.Seed%2 == 0}}, h.clock())}
 }
 
@@ -68,16 +72,14 @@ func (d *daemon) thaw() {
 // begin starts the daemon's goroutines.
 func (d *daemon) begin() {
 	d.h.w.log.restart(d.h)
-	d.ticking()
+	d.post(agent.Tick{})
+	d.resetTicker()
 	d.endsDrills()
 	if d.h.w.ailing {
 		d.measuring()
 	}
 	if d.h.role == replicated.Server {
 		d.observing()
-		for _, o := range d.h.w.hosts {
-			d.comparing(o)
-		}
 	}
 	if d.h.w.Break == SelfResume {
 		for _, p := range d.h.procs {
@@ -86,9 +88,22 @@ func (d *daemon) begin() {
 	}
 }
 
-func (d *daemon) ticking() {
-	d.post(agent.Tick{})
-	d.after(d.h.trueTime(d.h.timing().PetInterval/2), d.ticking)
+// resetTicker starts a new ticker if the agent needs another interval.
+func (d *daemon) resetTicker() {
+	if interval := d.agent.TickInterval(); interval != d.tick {
+		d.tick = interval
+		d.tickers++
+		d.ticking(d.tickers)
+	}
+}
+
+func (d *daemon) ticking(ticker int) {
+	d.after(d.h.trueTime(d.tick), func() {
+		if ticker == d.tickers {
+			d.post(agent.Tick{})
+			d.ticking(ticker)
+		}
+	})
 }
 
 func (d *daemon) observing() {
@@ -118,9 +133,10 @@ func (d *daemon) step(e agent.Event) {
 	d.h.w.Stats.Steps++
 	d.learn(e)
 	if r, ok := e.(agent.LeaseReply); ok && r.Granted {
-		d.h.w.check.leased(d.h, d.asked[r.AskedAt], r.Waits)
+		d.h.w.check.leased(d.h, d.asked[r.AskedAt], r.Terms)
 	}
 	actions := d.agent.Advance(d.h.clock(), e)
+	d.resetTicker()
 	d.tell("<", e)
 	for _, a := range actions {
 		d.tell(">", a)
@@ -130,8 +146,8 @@ func (d *daemon) step(e agent.Event) {
 
 // learn keeps for the checker what this daemon has been told.
 func (d *daemon) learn(e agent.Event) {
-	if o, ok := e.(agent.HostWaits); ok {
-		d.compared[o.Host] = true
+	if s, ok := e.(agent.StateChanged); ok {
+		d.followConfig(s.State.Config)
 	}
 	if o, ok := e.(agent.GuestsObserved); ok {
 		for _, c := range o.Copies {

@@ -36,6 +36,9 @@ func (w *World) chooseFaults() {
 			}
 		}
 	}
+	if w.TimingChanges {
+		w.faults = append(w.faults, stubbornWatchdog, lastMoment, isolate)
+	}
 	if w.ailing {
 		w.faults = append(w.faults, ills...)
 	}
@@ -77,7 +80,7 @@ func (w *World) tempt(weight float64, hosts ...*host) {
 func (w *World) keepFrom(h *host) {
 	if w.faulty() && w.now > 5*time.Second && w.chance(w.eager) {
 		w.Stats.Faults++
-		w.after(time.Millisecond, func() { cutOffFor(w, h, w.Timing.FailoverDelay()+w.between(-time.Second, 3*time.Second)) })
+		w.after(time.Millisecond, func() { cutOffFor(w, h, w.timingBound().FailoverDelay()+w.between(-time.Second, 3*time.Second)) })
 	}
 }
 

@@ -37,30 +37,26 @@ type host struct {
 	dog      dog
 	d        *daemon // nil while none runs
 
-	raft raft // on disk
+	raft  raft         // on disk
+	saved agent.Timing // on disk: the timing of the last saved configuration
 }
 
 // dog is the hardware watchdog: armed by the first pet, and then for good.
 type dog struct {
-	armed  bool
-	broken bool // takes no pets
-	pets   int
+	armed    bool
+	broken   bool // takes no pets
+	stubborn bool // takes no other timeout while it is armed
+	timeout  time.Duration
+	expires  time.Duration // true time, at the latest
+	pets     int
 }
 
-// timing is what this host's site file says.
+// timing returns the timing of the configuration that the host's daemon has applied or, without one, saved.
 func (h *host) timing() agent.Timing {
-	if t, differs := h.w.Differs[h.name]; differs {
-		return t
+	if h.d != nil {
+		return h.d.timing
 	}
-	return h.w.Timing
-}
-
-// waits is what this host says of its waiting period; it may be of an earlier release.
-func (h *host) waits() time.Duration {
-	if h.w.Break == OwnTimes {
-		return 0
-	}
-	return h.timing().FailoverDelay()
+	return h.saved
 }
 
 // clock is the host's time since boot, suspended time included (CLOCK_BOOTTIME).
@@ -81,7 +77,7 @@ func (h *host) powerOn() {
 	if h.on || h.spare && h.w.calm {
 		return
 	}
-	p := float64(h.timing().DriftPPM) / 1e6
+	p := float64(h.w.Timing.DriftPPM) / 1e6
 	h.on, h.booted, h.marks, h.dog, h.slept, h.asleep = true, h.w.now, map[string]bool{}, dog{}, 0, 0
 	h.rate = 1 + p*[]float64{-1, 1, -1, 1, 2*h.w.rng.Float64() - 1}[h.w.rng.IntN(5)]
 	h.boots++
@@ -149,15 +145,16 @@ func (h *host) pet() {
 	if h.dog.broken {
 		return
 	}
+	h.dog.expires = h.w.now + h.w.check.longest(h.dog.timeout)
 	h.w.check.pet(h)
 	h.dog.armed = true
 	h.dog.pets++
 	pets, boot := h.dog.pets, h.boots
-	p := float64(h.timing().DriftPPM) / 1e6
-	timeout := time.Duration(float64(h.timing().WatchdogTimeout) * (1 + p*(2*h.w.rng.Float64()-1)))
-	reset := h.w.between(0, h.timing().ResetTime)
+	p := float64(h.w.Timing.DriftPPM) / 1e6
+	timeout := time.Duration(float64(h.dog.timeout) * (1 + p*(2*h.w.rng.Float64()-1)))
+	reset := h.w.between(0, h.w.Timing.ResetTime)
 	if h.onEdge() {
-		timeout, reset = time.Duration(float64(h.timing().WatchdogTimeout)*(1+p)), h.timing().ResetTime
+		timeout, reset = time.Duration(float64(h.dog.timeout)*(1+p)), h.w.Timing.ResetTime
 	}
 	if h.w.Break == SlowWatchdog {
 		timeout *= 3

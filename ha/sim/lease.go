@@ -10,39 +10,53 @@ import (
 // leases is what a daemon needs to ask for them, to serve them and to pet the
 // watchdog by them.
 type leases struct {
-	desk      map[string][]func(granted bool, index uint64) // requests that wait for the agent's answer
-	asked     map[time.Duration]time.Duration               // own clock -> true time of lease requests
-	heard     bool                                          // the leader answered the last request
-	compared  map[string]bool                               // hosts that said how long they wait
-	order     petOrder
-	questions []*question
-	nonces    uint64
+	desk        map[string][]func(agent.LeaseReply) // requests that wait for the agent's answer
+	asked       map[time.Duration]time.Duration     // own clock -> true time of lease requests
+	heard       bool                                // the leader answered the last request
+	order       petOrder
+	allowed     time.Duration // the longest watchdog timeout that the last lease allowed
+	keptTimeout time.Duration // the timeout that the watchdog kept instead of the requested one, or 0
+	questions   []*question
+	nonces      uint64
 }
 
 type petOrder struct {
-	pet      bool
-	notAfter time.Duration
-	at       time.Duration
+	agent.PetWatchdog
+	pet bool
+	at  time.Duration
 }
 
 func newLeases() leases {
-	return leases{desk: map[string][]func(bool, uint64){}, asked: map[time.Duration]time.Duration{}, compared: map[string]bool{}}
+	return leases{desk: map[string][]func(agent.LeaseReply){}, asked: map[time.Duration]time.Duration{}}
 }
 
 // pet is the petting goroutine: the newest order counts, and the clock is
 // looked at last (watchdog.Policy).
 func (d *daemon) pet(o petOrder) {
 	d.order = o
-	pause := d.h.w.often(time.Millisecond, d.h.timing().WatchdogTimeout/2)
-	if left := d.h.trueTime(o.notAfter - d.h.clock()); d.h.onEdge() && left > 0 && left < d.h.timing().WatchdogTimeout/2 {
+	if o.MaxTimeout != 0 {
+		d.allowed = o.MaxTimeout
+	}
+	pause := d.h.w.often(time.Millisecond, d.h.w.Timing.WatchdogTimeout/2)
+	if left := d.h.trueTime(o.NotAfter - d.h.clock()); d.h.onEdge() && left > 0 && left < o.Timeout/2 {
 		pause = left - time.Microsecond
 	}
 	d.after(pause, func() {
 		o, now := d.order, d.h.clock()
-		if !o.pet || o.notAfter != 0 && now > o.notAfter || now-o.at > d.h.timing().WatchdogTimeout/2 {
+		if !o.pet || o.NotAfter != 0 && now > o.NotAfter || now-o.at > o.Timeout/2 {
+			return
+		}
+		timeout := d.h.setWatchdogTimeout(o.Timeout)
+		if d.keptTimeout = 0; timeout != o.Timeout {
+			d.keptTimeout = timeout
+		}
+		if o.MaxTimeout != 0 && timeout > o.MaxTimeout {
 			return
 		}
 		d.h.pet()
+		if o.Confirm && !d.h.dog.broken {
+			d.post(agent.WatchdogPetted{NotAfter: o.NotAfter, Timeout: timeout})
+		}
 	})
 }
 
@@ -65,11 +79,7 @@ func (d *daemon) askLease(a agent.AskLease, end func()) {
 			o = d.h // also on a spare
 		}
 		d.h.w.net.call(d, o, func(there *daemon, answer func(func())) {
-			there.passOn(d.h, a.AskedAt, func(granted bool, index uint64, waits time.Duration) {
-				answer(func() {
-					d.leaseAnswered(agent.LeaseReply{AskedAt: a.AskedAt, Granted: granted, Index: index, Waits: waits})
-				})
-			})
+			there.passOn(d.h, a, func(r agent.LeaseReply) { answer(func() { d.leaseAnswered(r) }) })
 		})
 	}
 }
@@ -79,16 +89,16 @@ func (d *daemon) askLease(a agent.AskLease, end func()) {
 func (d *daemon) leaseAnswered(r agent.LeaseReply) {
 	d.heard = d.heard || r.Granted
 	pause := time.Duration(0)
-	if end := d.asked[r.AskedAt] + d.h.trueTime(d.h.timing().Lease); d.h.onEdge() {
+	if end := d.asked[r.AskedAt] + d.h.trueTime(d.timing.With(r.Terms.Timing).Lease); d.h.onEdge() {
 		pause = max(0, end-d.h.w.now-d.h.w.between(0, 300*time.Millisecond))
 	}
 	d.after(pause, func() { d.post(r) })
 }
 
 // passOn answers a lease request as the leader, or brings it to the leader.
-func (d *daemon) passOn(asker *host, askedAt time.Duration, answer func(granted bool, index uint64, waits time.Duration)) {
+func (d *daemon) passOn(asker *host, a agent.AskLease, answer func(agent.LeaseReply)) {
 	if d.h.raft.leads != 0 {
-		d.serveLease(asker, askedAt, func(granted bool, index uint64) { answer(granted, index, d.h.waits()) })
+		d.serveLease(asker, a, answer)
 		return
 	}
 	leader := d.h.w.host(d.h.raft.leader)
@@ -99,10 +109,10 @@ func (d *daemon) passOn(asker *host, askedAt time.Duration, answer func(granted 
 		if there.h.raft.leads == 0 {
 			return // passed on once only
 		}
-		there.serveLease(asker, askedAt, func(granted bool, index uint64) {
+		there.serveLease(asker, a, func(r agent.LeaseReply) {
 			back(func() {
 				d.h.w.Stats.Relayed++
-				answer(granted, index, there.h.waits())
+				answer(r)
 			})
 		})
 	})
@@ -110,13 +120,13 @@ func (d *daemon) passOn(asker *host, askedAt time.Duration, answer func(granted 
 
 // serveLease is the leader's side. A request that no quorum confirms in time is
 // handed to the agent as such.
-func (d *daemon) serveLease(host *host, askedAt time.Duration, answer func(bool, uint64)) {
-	key, boot := deskKey(host.name, askedAt), host.boot()
+func (d *daemon) serveLease(host *host, a agent.AskLease, answer func(agent.LeaseReply)) {
+	key, boot := deskKey(host.name, a.AskedAt), host.boot()
 	decide := func(verified bool, index uint64) {
 		d.desk[key] = append(d.desk[key], answer)
 		d.after(d.h.timing().Lease/2, func() { delete(d.desk, key) })
-		d.post(agent.LeaseRequested{Host: host.name, AskedAt: askedAt, Verified: verified, Index: index,
-			Boot: boot, Hardware: []string{host.machine}})
+		d.post(agent.LeaseRequested{Host: host.name, AskedAt: a.AskedAt, Verified: verified, Index: index,
+			Boot: boot, Hardware: []string{host.machine}, WatchdogTimeout: a.WatchdogTimeout})
 	}
 	confirmed := false
 	d.h.w.log.confirm(d, func(index uint64) {
@@ -132,30 +142,13 @@ func (d *daemon) serveLease(host *host, askedAt time.Duration, answer func(bool,
 	}
 }
 
-func (d *daemon) answerLease(host string, askedAt time.Duration, granted bool, index uint64) {
-	key := deskKey(host, askedAt)
+func (d *daemon) answerLease(host string, r agent.LeaseReply) {
+	key := deskKey(host, r.AskedAt)
 	waiting := d.desk[key]
 	delete(d.desk, key)
 	for _, answer := range waiting {
-		answer(granted, index)
+		answer(r)
 	}
-}
-
-// comparing asks another host how long it would wait for this one: soon again until
-// it has said so.
-func (d *daemon) comparing(o *host) {
-	if o == d.h {
-		return
-	}
-	d.h.w.net.call(d, o, func(there *daemon, answer func(func())) {
-		waits := there.h.waits()
-		answer(func() { d.post(agent.HostWaits{Host: o.name, Waits: waits}) })
-	})
-	pause := d.h.timing().PetInterval
-	if d.compared[o.name] {
-		pause = d.h.timing().Lease
-	}
-	d.after(d.h.trueTime(pause), func() { d.comparing(o) })
 }
 
 // question is one confirmation that is under way at a leader.

@@ -21,7 +21,7 @@ func (d *daemon) registerSite() {
 	if w.log.states[d.h.raft.applied].Config.Revision > 0 {
 		return
 	}
-	c := w.settings(0, w.Timing)
+	c := w.settings(0, w.first)
 	for _, name := range siteGuests {
 		c.Define = append(c.Define, w.definition(name))
 	}
@@ -31,7 +31,7 @@ func (d *daemon) registerSite() {
 
 // settings returns a change of the settings to the given timing.
 func (w *World) settings(base uint64, t agent.Timing) *replicated.SetConfig {
-	c := &replicated.SetConfig{Base: base, Settings: fmt.Sprintf("%+v", t)}
+	c := &replicated.SetConfig{Base: base, Settings: fmt.Sprint(t.Replicated()), Timing: t.Replicated()}
 	for _, h := range w.hosts {
 		if !h.spare {
 			c.Hosts = append(c.Hosts, registration(h))
@@ -175,7 +175,7 @@ func (w *World) heal() {
 	w.log.stalled = 0
 	w.withoutSpares()
 	for _, h := range w.hosts {
-		h.edge, h.mail, h.dog.broken, h.health = min(h.edge, w.now), 0, false, well
+		h.edge, h.mail, h.dog.broken, h.dog.stubborn, h.health = min(h.edge, w.now), 0, false, false, well
 		for _, p := range h.procs {
 			p.stuck, p.hidden, p.deaf, p.freed = false, false, 0, w.now
 		}

@@ -10,21 +10,22 @@ import (
 
 // proc is one hypervisor process.
 type proc struct {
-	h         *host
-	guest     string
-	epoch     uint64
-	status    agent.Status
-	born      time.Duration
-	freed     time.Duration // when it could die again
-	stuck     bool          // does not die (until the host does)
-	hidden    bool          // see LiesAboutDead
-	deaf      time.Duration // its monitor does not answer until then
-	lapsed    time.Duration // true end of a lease that its host lost while it lived, 0: none
-	lapsedBy  *daemon       // which lost it
-	marked    bool          // to run on without a lease (agent.MarkIsolation)
-	ranOn     bool          // counted in Stats.RanIsolated
-	markKnown time.Duration // true time since which its daemon has seen the mark, 0: it has not
-	loaded    bool          // it has taken in its stream to the end
+	h            *host
+	guest        string
+	epoch        uint64
+	status       agent.Status
+	born         time.Duration
+	freed        time.Duration // when it could die again
+	stuck        bool          // does not die (until the host does)
+	hidden       bool          // see LiesAboutDead
+	deaf         time.Duration // its monitor does not answer until then
+	lapsed       time.Duration // true end of a lease that its host lost while it lived, 0: none
+	lapsedExpiry time.Duration // by when the watchdog had to run out then
+	lapsedBy     *daemon       // which lost it
+	marked       bool          // to run on without a lease (agent.MarkIsolation)
+	ranOn        bool          // counted in Stats.RanIsolated
+	markKnown    time.Duration // true time since which its daemon has seen the mark, 0: it has not
+	loaded       bool          // it has taken in its stream to the end
 }
 
 func (h *host) find(guest string, epoch uint64) *proc {

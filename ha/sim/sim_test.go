@@ -50,7 +50,7 @@ func TestTheCheckersSeeEachRuleBrokenOnPurpose(t *testing.T) {
 		script func(*World) // nil: the faults of up to 300 seeds
 	}{
 		{SlowWatchdog, nil}, {SelfResume, nil}, {PetsAlways, nil}, {LiesAboutDead, nil}, {ForgetsMarker, nil}, {KillsTheDeaf, nil},
-		{OwnTimes, aHostOfAnotherFileIsCutOff},
+		{KeepsTimeout, nil},
 		{OpeningPets, aDaemonCrashesInALoop}, {NoQuorumLease, aLeaderIsCutOff},
 	}
 	for _, tt := range tests {
@@ -59,9 +59,7 @@ func TestTheCheckersSeeEachRuleBrokenOnPurpose(t *testing.T) {
 			for n := uint64(1); n <= 300; n++ {
 				o := ForSeed(n)
 				o.Break, o.Script = tt.rule, tt.script
-				if tt.rule == OwnTimes {
-					o = differing(o)
-				}
+				o.TimingChanges = o.TimingChanges || tt.rule == KeepsTimeout
 				if err := New(o).Run(); err != nil {
 					t.Logf("seed %d: %v", n, err)
 					return
@@ -88,44 +86,6 @@ func TestScriptsAreCleanWhenNoRuleIsBroken(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A site file is put on one host after the other, and a daemon may be forgotten.
-func TestNoGuestRunsTwiceWhereSiteFilesDiffer(t *testing.T) {
-	for name, script := range map[string]func(*World){"faults": nil, "cut off": aHostOfAnotherFileIsCutOff} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			for n := uint64(1); n <= 60; n++ {
-				o := differing(ForSeed(n))
-				o.Script = script
-				w := New(o)
-				if err := w.Run(); err != nil {
-					t.Errorf("seed %d, %+v: %v", n, o.Differs, err)
-				}
-				if script != nil && w.Stats.Takeovers == 0 {
-					t.Errorf("seed %d: nothing was taken over", n)
-				}
-			}
-		})
-	}
-}
-
-// aHostOfAnotherFileIsCutOff with guests that do not die, by the seed as the leader.
-func aHostOfAnotherFileIsCutOff(w *World) {
-	w.after(15*time.Second, func() {
-		a := w.host("a")
-		leader := a
-		if w.Seed%2 == 0 {
-			leader = w.host("b")
-		}
-		w.log.elect(leader)
-		w.after(8*time.Second, func() {
-			for _, p := range a.procs {
-				p.stuck = true
-			}
-			cutOff(w, a)
-		})
-	})
 }
 
 // The promise of a takeover: a host that is lost for good is replaced within the

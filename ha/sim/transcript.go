@@ -16,7 +16,7 @@ func (d *daemon) tell(arrow string, what any) {
 	}
 	text := ""
 	switch e := what.(type) {
-	case agent.Tick, agent.PetWatchdog, agent.AskLease, agent.GrantLease, agent.LeaseRequested, agent.HostWaits, agent.GuestsObserved:
+	case agent.Tick, agent.PetWatchdog, agent.AskLease, agent.GrantLease, agent.LeaseRequested, agent.GuestsObserved:
 		return
 	case agent.LeaseReply:
 		if e.Granted {
@@ -37,7 +37,7 @@ func (d *daemon) tell(arrow string, what any) {
 
 // describe is a command in one line.
 func describe(c replicated.Command) string {
-	for _, part := range []any{c.SetConfig, c.SetMaintenance, c.Assign, c.BeginMove,
+	for _, part := range []any{c.SetConfig, c.SettleTiming, c.SetMaintenance, c.Assign, c.BeginMove,
 		c.DestinationReady, c.FinishMove, c.MoveInDoubt, c.ReportStopped, c.HostGone,
 		c.AcceptIsolation, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause, c.ReportHealth, c.AddHost, c.RemoveHost} {
 		if text := fmt.Sprintf("%+v", part); text != "<nil>" {

@@ -17,8 +17,8 @@ type Options struct {
 	// Faults is how long faults go on.
 	Faults time.Duration
 	Timing agent.Timing
-	// Differs holds, for each host whose site file differs from the others', its Timing.
-	Differs map[string]agent.Timing
+	// TimingChanges: an engineer changes the timing again and again. Timing is then the shortest in every field.
+	TimingChanges bool
 	// Fences: the site has fence devices.
 	Fences bool
 	// Break is a rule broken on purpose, to prove that the checkers see it.
@@ -32,25 +32,9 @@ type Options struct {
 // ForSeed returns the options that a seed stands for; everything else comes from it, too.
 func ForSeed(seed uint64) Options {
 	o := Options{Seed: seed, Fences: seed%4 == 0}
-	if seed%16 == 7 {
-		o = differing(o)
+	if o.TimingChanges = seed%7 == 0; o.TimingChanges {
+		o.Faults = 100 * time.Second // a shorter timing takes up to 30 s to settle
 	}
-	return o
-}
-
-// differing: host a has a site file with longer times; by the seed, of its lease, of
-// its watchdog, or of both.
-func differing(o Options) Options {
-	o.Timing = agent.DefaultTiming()
-	o.Timing.RetryMin, o.Timing.RetryMax, o.Timing.PrepareTimeout = time.Second, 8*time.Second, 5*time.Second
-	long := o.Timing
-	if o.Seed%3 != 1 {
-		long.Lease *= 3
-	}
-	if o.Seed%3 != 0 {
-		long.WatchdogTimeout, long.ResetTime = long.WatchdogTimeout+time.Second, long.ResetTime+time.Second/2
-	}
-	o.Differs = map[string]agent.Timing{"a": long}
 	return o
 }
 
@@ -66,7 +50,7 @@ const (
 	ForgetsMarker Breakage = "the commit marker is not made"
 	OpeningPets   Breakage = "a daemon pets the watchdog by closing and opening it"
 	NoQuorumLease Breakage = "leases are granted without asking a quorum"
-	OwnTimes      Breakage = "a host counts its whole lease, however soon the others take its copies for dead"
+	KeepsTimeout  Breakage = "a watchdog keeps its first timeout, and reports the one that was asked for"
 	KillsTheDeaf  Breakage = "a copy whose monitor does not answer is killed"
 )
 
@@ -89,6 +73,7 @@ type World struct {
 	queue queue
 	count uint64
 
+	first    agent.Timing // of the first revision
 	hosts    []*host
 	net      network
 	log      raftLog
@@ -118,6 +103,10 @@ func New(o Options) *World {
 	if w.Timing == (agent.Timing{}) {
 		w.Timing = defaultTiming(w.rng)
 	}
+	w.first = w.Timing
+	if w.TimingChanges {
+		w.first = w.anyTiming()
+	}
 	w.net.init(w)
 	w.log.init(w)
 	w.check.init(w)
@@ -126,7 +115,7 @@ func New(o Options) *World {
 		if i >= w.Servers {
 			h.name, h.role = "w", replicated.Witness
 		}
-		h.machine, h.release = "machine-"+h.name, newRelease
+		h.machine, h.release, h.saved = "machine-"+h.name, newRelease, w.first
 		if o.Seed%4 == 1 {
 			h.release = oldRelease
 		}
@@ -155,6 +144,9 @@ func (w *World) Run() error {
 	} else {
 		w.after(3*time.Second, w.trouble)
 		w.after(3*time.Second, w.operate)
+		if w.TimingChanges {
+			w.after(5*time.Second, w.changeTiming)
+		}
 	}
 	w.after(w.Faults, w.heal)
 	for len(w.queue) > 0 && w.check.violation == nil && !w.check.done {

@@ -13,9 +13,9 @@ import (
 
 // Holder is a host's holder as the daemon sees it.
 type Holder struct {
-	Socket  string // in the run directory, at most 107 bytes
-	Device  string // path of the watchdog
-	Timeout time.Duration
+	Socket  string        // in the run directory, at most 107 bytes
+	Device  string        // path of the watchdog
+	Timeout time.Duration // to ask the driver for; Watchdog.Timeout returns what it runs with
 	// Start starts the holder's process, which must outlive this one. It need
 	// not wait for it.
 	Start func() error
@@ -42,11 +42,7 @@ func (h Holder) Open(notAfter time.Duration, idle bool) (*Watchdog, error) {
 	if err := sameUser(c); err != nil {
 		return nil, fmt.Errorf("watchdog %s: its holder at %s is not ours: %w", h.Device, h.Socket, err)
 	}
-	file, err := h.ask(c, request{Version: holderVersion, Device: h.Device, TimeoutMs: h.Timeout.Milliseconds(), NotAfterNs: int64(notAfter), Idle: idle})
-	if err != nil {
-		return nil, err
-	}
-	return &Watchdog{file}, nil
+	return h.ask(c, request{Version: holderVersion, Device: h.Device, TimeoutMs: h.Timeout.Milliseconds(), NotAfterNs: int64(notAfter), Idle: idle})
 }
 
 // dial connects to the holder, or starts one and waits until it listens.
@@ -72,8 +68,8 @@ func (h Holder) dial() (*net.UnixConn, error) {
 	}
 }
 
-func (h Holder) ask(c *net.UnixConn, r request) (*os.File, error) {
-	fail := func(err error) (*os.File, error) {
+func (h Holder) ask(c *net.UnixConn, r request) (*Watchdog, error) {
+	fail := func(err error) (*Watchdog, error) {
 		return nil, fmt.Errorf("watchdog %s: ask its holder: %w", h.Device, err)
 	}
 	b, err := json.Marshal(r)
@@ -104,8 +100,10 @@ func (h Holder) ask(c *net.UnixConn, r request) (*os.File, error) {
 		return nil, errors.Join(errors.New(a.Error), closeFile(file))
 	case file == nil:
 		return fail(errors.New("its answer carries no descriptor"))
+	case a.TimeoutMs < 1:
+		return fail(errors.Join(errors.New("its answer carries no timeout"), file.Close()))
 	}
-	return file, nil
+	return &Watchdog{file, time.Duration(a.TimeoutMs) * time.Millisecond}, nil
 }
 
 // descriptor takes the one file out of control messages; nil when there is none.

@@ -59,6 +59,7 @@ type fakeDriver struct {
 	mu      sync.Mutex
 	flags   uint32
 	seconds int
+	step    int   // it rounds up to a multiple of this, if not 0
 	fixed   bool  // takes no other timeout
 	stop    error // of disarming
 	calls   []string
@@ -78,7 +79,8 @@ func (d *fakeDriver) setTimeout(seconds int) error {
 	if d.fixed {
 		return unix.EOPNOTSUPP
 	}
-	d.seconds = seconds
+	step := max(d.step, 1)
+	d.seconds = (seconds + step - 1) / step * step
 	return nil
 }
 
@@ -195,6 +197,9 @@ func TestTheNextDaemonGetsTheDescriptionOfTheOneThatWasKilled(t *testing.T) {
 	if n := offset(t, w); n != 3 {
 		t.Errorf("offset of the next daemon's descriptor = %d; want 3, the pets of the one before", n)
 	}
+	if got := w.Timeout(); got != 4*time.Second {
+		t.Errorf("Timeout() = %v; want 4s", got)
+	}
 	if again := holderPID(t, socket); again != holder {
 		t.Errorf("the holder is process %d, was %d; want the same", again, holder)
 	}
@@ -260,10 +265,9 @@ func TestDriversThatCannotFenceAreRefused(t *testing.T) {
 		{"no magic close", &fakeDriver{seconds: 4}, nil, "nowayout=1"},
 		{"no magic close, nowayout off", &fakeDriver{seconds: 4}, map[string]string{"nowayout": "0\n"}, "nowayout=1"},
 		{"no magic close, nowayout", &fakeDriver{seconds: 4}, map[string]string{"nowayout": "1\n"}, ""},
-		{"longer timeout than the site's", &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 60, fixed: true}, nil, "raise it to 60000 on every host"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			err := sysfs(t, c.sysfs).ready("/dev/watchdog", c.driver, 4*time.Second)
+			_, err := sysfs(t, c.sysfs).ready("/dev/watchdog", c.driver, 4*time.Second)
 			if c.want == "" && err != nil {
 				t.Errorf("ready() = %v; want nil", err)
 			}
@@ -274,11 +278,25 @@ func TestDriversThatCannotFenceAreRefused(t *testing.T) {
 	}
 }
 
-func TestATimeoutOfPartsOfASecondIsRoundedUpAndRefused(t *testing.T) {
-	d := &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 60}
-	err := attributes{}.ready("/dev/watchdog", d, 4500*time.Millisecond)
-	if err == nil || !strings.Contains(err.Error(), "raise it to 5000") || d.seconds != 5 {
-		t.Errorf("ready(4.5 s) = %v with %d s; want it refused with 5 s", err, d.seconds)
+func TestReadyReturnsTheTimeoutThatTheDriverRunsWith(t *testing.T) {
+	const s = time.Second
+	for _, c := range []struct {
+		name        string
+		driver      *fakeDriver
+		asked, want time.Duration
+	}{
+		{"shorter", &fakeDriver{seconds: 60}, 4 * s, 4 * s},
+		{"longer", &fakeDriver{seconds: 4}, 10 * s, 10 * s},
+		{"parts of a second", &fakeDriver{seconds: 60}, 4500 * time.Millisecond, 5 * s},
+		{"rejected", &fakeDriver{seconds: 60, fixed: true}, 4 * s, 60 * s},
+		{"shorter and rounded up", &fakeDriver{seconds: 64, step: 8}, 4 * s, 8 * s},
+		{"longer and rounded up", &fakeDriver{seconds: 8, step: 8}, 10 * s, 8 * s},
+	} {
+		c.driver.flags = unix.WDIOF_MAGICCLOSE
+		got, err := attributes{}.ready("/dev/watchdog", c.driver, c.asked)
+		if err != nil || got != c.want || time.Duration(c.driver.seconds)*s != c.want {
+			t.Errorf("%s: ready(%v) = %v, %v with %d s in the driver; want %v", c.name, c.asked, got, err, c.driver.seconds, c.want)
+		}
 	}
 }
 
@@ -327,7 +345,7 @@ func TestARefusedDeviceIsDisarmedOnlyWhereNoGuestRuns(t *testing.T) {
 
 func TestADeviceThatCannotBeDisarmedIsSaidToStayArmed(t *testing.T) {
 	device := newDevice(t, shortDir(t))
-	h := newTestHolder(device, &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 60, fixed: true, stop: unix.EBUSY})
+	h := newTestHolder(device, &fakeDriver{seconds: 4, stop: unix.EBUSY})
 	r := ask(device)
 	r.Idle = true
 	if _, err := h.hand(r); err == nil || !strings.Contains(err.Error(), "stays armed") {

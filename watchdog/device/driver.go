@@ -99,48 +99,45 @@ func (a attributes) checkUnopened(device string) error {
 	return a.staysArmed(device, uint32(options))
 }
 
-// ready makes sure that the open watchdog is armed with that timeout and stays
-// so. It pets only when the driver's timeout has to be changed.
-func (a attributes) ready(device string, d driver, want time.Duration) error {
+// ready makes sure that the open watchdog is armed and stays so. It returns the timeout that the driver runs with,
+// which may differ from want. It pets only when the driver's timeout has to be changed.
+func (a attributes) ready(device string, d driver, want time.Duration) (time.Duration, error) {
 	options, err := d.options()
 	if err != nil {
-		return fmt.Errorf("watchdog %s: ask what its driver can do: %w (is it a watchdog?)", device, err)
+		return 0, fmt.Errorf("watchdog %s: ask what its driver can do: %w (is it a watchdog?)", device, err)
 	}
 	if err := a.staysArmed(device, options); err != nil {
-		return err
+		return 0, err
 	}
-	if err := setTimeout(device, d, want); err != nil {
-		return err
+	timeout, err := setTimeout(device, d, want)
+	if err != nil {
+		return 0, err
 	}
 	// Enable a device that giveUp has stopped. For an enabled device this has no effect.
 	err = d.setOptions(unix.WDIOS_ENABLECARD)
 	if err != nil && !notThere(err) {
-		return fmt.Errorf("arm watchdog %s: %w", device, err)
+		return 0, fmt.Errorf("arm watchdog %s: %w", device, err)
 	}
-	return nil
+	return timeout, nil
 }
 
-// setTimeout in whole seconds, rounded up: firing early would reset a healthy
-// host. A driver that uses a longer one than the site's is refused.
-func setTimeout(device string, d driver, want time.Duration) error {
+// setTimeout asks the driver for want, rounded up to whole seconds because firing early would reset a healthy host.
+// It returns the timeout that the driver runs with. A driver may reject want, or round it up. If it rounds up beyond
+// its previous timeout, that is restored: no lease may cover the longer one.
+func setTimeout(device string, d driver, want time.Duration) (time.Duration, error) {
 	seconds := int((want + time.Second - 1) / time.Second)
-	real, err := d.timeout()
+	previous, err := d.timeout()
+	actual := previous
+	if err == nil && previous != seconds && d.setTimeout(seconds) == nil {
+		actual, err = d.timeout()
+	}
+	if err == nil && actual > max(seconds, previous) && d.setTimeout(previous) == nil {
+		actual, err = d.timeout()
+	}
 	if err != nil {
-		return fmt.Errorf("watchdog %s: read its timeout: %w (the waiting period rests on it)", device, err)
+		return 0, fmt.Errorf("watchdog %s: read its timeout: %w (the failover delay rests on it)", device, err)
 	}
-	if real != seconds {
-		if err := d.setTimeout(seconds); err != nil && !notThere(err) {
-			return fmt.Errorf("watchdog %s: set its timeout to %d s: %w", device, seconds, err)
-		}
-		if real, err = d.timeout(); err != nil {
-			return fmt.Errorf("watchdog %s: read its timeout: %w", device, err)
-		}
-	}
-	if got := time.Duration(real) * time.Second; got > want {
-		return fmt.Errorf("watchdog %s: the driver uses %v, timing.watchdog_timeout_ms says %v: the waiting period would be too short; raise it to %d on every host",
-			device, got, want, got.Milliseconds())
-	}
-	return nil
+	return time.Duration(actual) * time.Second, nil
 }
 
 // notThere: the driver has no such operation.

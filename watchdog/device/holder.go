@@ -38,15 +38,18 @@ type request struct {
 type reply struct {
 	Version int    `json:"version"`
 	Error   string `json:"error,omitempty"`
+	// TimeoutMs is the timeout that the driver runs with. The daemon decides whether that will do.
+	TimeoutMs int64 `json:"timeout_ms,omitempty"`
 }
 
 // holder keeps the device's one open file description.
 type holder struct {
-	device string
-	sys    string
-	now    func() time.Duration
-	driver func(*os.File) driver
-	file   *os.File // nil until it was asked for
+	device  string
+	sys     string
+	now     func() time.Duration
+	driver  func(*os.File) driver
+	file    *os.File      // nil until it was asked for
+	timeout time.Duration // of the driver, when the file was last handed out
 }
 
 // Hold is the holder's whole life. It returns at once, without an error, when
@@ -103,7 +106,7 @@ func (h *holder) serve(c *net.UnixConn) {
 	if err != nil {
 		answer.Error = err.Error()
 	} else {
-		oob = unix.UnixRights(int(file.Fd()))
+		answer.TimeoutMs, oob = h.timeout.Milliseconds(), unix.UnixRights(int(file.Fd()))
 	}
 	b, err := json.Marshal(answer)
 	if err != nil {
@@ -148,13 +151,14 @@ func (h *holder) hand(r request) (*os.File, error) {
 	if err := h.open(); err != nil {
 		return nil, err
 	}
-	err := attributes.ready(h.device, h.driver(h.file), time.Duration(r.TimeoutMs)*time.Millisecond)
+	timeout, err := attributes.ready(h.device, h.driver(h.file), time.Duration(r.TimeoutMs)*time.Millisecond)
 	if err != nil {
 		if r.Idle {
 			err = errors.Join(err, h.giveUp())
 		}
 		return nil, err
 	}
+	h.timeout = timeout
 	return h.file, nil
 }
 

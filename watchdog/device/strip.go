@@ -42,5 +42,8 @@ func (p *PowerStrip) Pet() error {
 	return nil
 }
 
+// Timeout implements Device.
+func (p *PowerStrip) Timeout() time.Duration { return p.timeout }
+
 // Close leaves the outlet armed.
 func (p *PowerStrip) Close() error { return p.conn.Close() }

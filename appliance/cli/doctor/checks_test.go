@@ -273,7 +273,7 @@ func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
 	found := judgeStatus(config.Witness, api.Status{Leader: "a", Alarms: []api.Alarm{
 		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-bus"}, "repeated"),
 		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-other"}, "another bridge"),
-		api.NewAlarm(api.AlarmLeaseShort, api.Subject{}, "another topic"),
+		api.NewAlarm(api.AlarmLogSetAside, api.Subject{}, "another topic"),
 	}})
 	for i := range found {
 		found[i].Check = daemonCheck

@@ -15,7 +15,7 @@ const silenceWait = 500 * time.Millisecond
 // SilentServers are those that the leader does not hear of, none when it cannot be
 // asked.
 func (m *Member) SilentServers(ctx context.Context, leader string) []string {
-	return longerThan(m.Timing.Lease, m.Silences(ctx, leader), leader)
+	return longerThan(m.timing().Lease, m.Silences(ctx, leader), leader)
 }
 
 // longerThan a lease silent, by name, but for the leader: no lease of theirs can hold.

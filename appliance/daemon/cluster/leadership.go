@@ -10,10 +10,10 @@ import (
 // WatchLeadership gives the leadership away when this host leads and does not serve the
 // others. It runs apart from the loop, which may be what hangs.
 func (m *Member) WatchLeadership(ctx context.Context) {
-	judge := agent.NewSuccession(m.Self, m.Timing)
-	for clock.Pause(ctx, m.Timing.PetInterval/2) {
+	judge := agent.NewSuccession(m.Self, m.timing())
+	for clock.Pause(ctx, m.timing().PetInterval/2) {
 		var h agent.Handover
-		if judge, h = judge.Judge(clock.Now(), m.Raft.Term(), m.neighbours.all()); h == (agent.Handover{}) {
+		if judge, h = judge.WithTiming(m.timing()).Judge(clock.Now(), m.Raft.Term(), m.neighbours.all()); h == (agent.Handover{}) {
 			continue
 		}
 		m.Log.Warn("this host gives the leadership away", "to", h.To, "reason", h.Why)

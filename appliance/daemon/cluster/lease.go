@@ -17,7 +17,7 @@ type leaseAnswer struct {
 	decided bool // by the agent, either way
 	index   uint64
 	why     string
-	waits   time.Duration // the leader's waiting period, 0 when it does not say
+	terms   agent.Terms
 }
 
 // leaseDesk (at the leader) holds the requests that wait for the agent's answer. One request
@@ -69,7 +69,8 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 	}
 	answer, forget := m.leases.wait(host, r.AskedAt)
 	defer forget()
-	m.Loop.Post(ctx, agent.LeaseRequested{Host: host, AskedAt: r.AskedAt, Verified: true, Index: index, Boot: r.Boot, Hardware: r.Hardware})
+	m.Loop.Post(ctx, agent.LeaseRequested{Host: host, AskedAt: r.AskedAt, Verified: true, Index: index, Boot: r.Boot, Hardware: r.Hardware,
+		WatchdogTimeout: r.WatchdogTimeout})
 	select {
 	case a := <-answer:
 		return a
@@ -94,7 +95,7 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 // A request that was passed on is never passed on again: nothing goes round in circles,
 // and a request costs at most one more for each host.
 func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.Timing.Lease/2)
+	ctx, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
 	defer cancel()
 	if r.OnBehalfOf != "" {
 		host = r.OnBehalfOf
@@ -106,12 +107,12 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 		return api.PeerLease.Call(ctx, m.Peer(leader), r)
 	}
 	a := m.serveLease(ctx, host, r)
-	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.why, FailoverDelay: m.Timing.FailoverDelay()}, nil
+	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.why, Terms: a.terms}, nil
 }
 
 // Grant answers the request that the agent has granted.
 func (m *Member) Grant(a agent.GrantLease) {
-	m.leases.answer(a.Host, a.AskedAt, leaseAnswer{granted: true, decided: true, index: a.Index})
+	m.leases.answer(a.Host, a.AskedAt, leaseAnswer{granted: true, decided: true, index: a.Index, terms: a.Terms})
 }
 
 // Refuse answers the request that the agent has refused.

@@ -22,12 +22,12 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	if m.WatchdogTrouble() != nil {
 		return // said already: without a watchdog this host must run no guest
 	}
-	bounded, cancel := context.WithTimeout(ctx, m.Timing.Lease/2)
+	bounded, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
 	defer cancel()
-	request := api.LeaseRequest{AskedAt: a.AskedAt, Boot: m.Boot, Hardware: m.Hardware()}
+	request := api.LeaseRequest{AskedAt: a.AskedAt, Boot: m.Boot, Hardware: m.Hardware(), WatchdogTimeout: a.WatchdogTimeout}
 	var got leaseAnswer
 	if leader := m.Raft.Leader(); leader == m.Self {
-		got = m.serveLease(bounded, m.Self, request) // of the same site file
+		got = m.serveLease(bounded, m.Self, request)
 	} else {
 		desks := leaseDesks{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(bounded context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 			return api.PeerLease.Call(bounded, m.Peer(host), r)
@@ -37,12 +37,12 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 			m.Log.Warn("ask for a lease", "leader", leader, "error", err)
 			return
 		}
-		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, why: answer.Reason, waits: answer.FailoverDelay}
+		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, why: answer.Reason, terms: answer.Terms}
 	}
 	if got.decided {
 		m.neighbours.answered(a.AskedAt)
 	}
-	m.Loop.Post(ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.why, Waits: got.waits})
+	m.Loop.Post(ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.why, Terms: got.terms})
 }
 
 // leaseDesks are the hosts that a lease can come through.

@@ -20,7 +20,6 @@ type Deps struct {
 	Config *config.Live
 	Self   string // this host
 	Role   replicated.Role
-	Timing agent.Timing
 	TLS    *tls.Config
 	Raft   *raftlog.Log
 	Loop   *loop.Loop
@@ -49,3 +48,6 @@ func New(d Deps) *Member {
 	m.gate = m.newOrderGate()
 	return m
 }
+
+// timing returns the timing of the current configuration.
+func (m *Member) timing() agent.Timing { return m.Config.Current().Timing.Agent() }

@@ -53,27 +53,19 @@ func (n *neighbours) all() map[string]agent.Neighbour {
 }
 
 // watchNeighbour pings a host over each LAN again and again: the next request to it then
-// goes over one that works. The answer tells how long it would wait for this host, if it
-// led: their site files may differ.
+// goes over one that works.
 func (m *Member) watchNeighbour(ctx context.Context, host string) {
-	said, began, loadAt := m.Timing.FailoverDelay(), clock.Now(), int64(0)
+	began, loadAt := clock.Now(), int64(0)
 	for {
 		if pong, err := m.ping(ctx, host); err == nil {
 			m.neighbours.heard(host, clock.Now(), pong)
-			if pong.FailoverDelay > 0 {
-				m.Loop.Post(ctx, agent.HostWaits{Host: host, Waits: pong.FailoverDelay})
-			}
 			if pong.Load != nil && pong.LoadAtMs != loadAt {
 				loadAt = pong.LoadAtMs
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
 			}
-			if pong.FailoverDelay != said {
-				said = pong.FailoverDelay
-				m.tellWaits(host, said)
-			}
 		}
 		m.Alarms.Set("paths to "+host, deadPaths(host, m.Raft.Votes()[host], m.Peer(host).Paths(), clock.Now()-began)...)
-		if !clock.Pause(ctx, m.Timing.PetInterval) {
+		if !clock.Pause(ctx, m.timing().PetInterval) {
 			return
 		}
 	}
@@ -103,7 +95,7 @@ func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Dur
 }
 
 func (m *Member) ping(ctx context.Context, host string) (api.Pong, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.Timing.Lease/3)
+	ctx, cancel := context.WithTimeout(ctx, m.timing().Lease/3)
 	defer cancel()
 	return m.Peer(host).Ping(ctx)
 }
@@ -113,7 +105,7 @@ func (m *Member) Answers(ctx context.Context, host string) bool {
 	if host == m.Self {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.Timing.Lease/2)
+	ctx, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
 	defer cancel()
 	_, err := m.Peer(host).Ping(ctx)
 	return err == nil
@@ -121,7 +113,7 @@ func (m *Member) Answers(ctx context.Context, host string) bool {
 
 // Ping handles api.PeerPing.
 func (m *Member) Ping(context.Context, string) (api.Pong, error) {
-	pong := api.Pong{FailoverDelay: m.Timing.FailoverDelay(), Reaches: []string{}}
+	pong := api.Pong{Reaches: []string{}}
 	if l := m.load.Load(); l != nil {
 		pong.Load, pong.LoadAtMs = &l.HostLoad, l.atMs
 	}
@@ -131,7 +123,7 @@ func (m *Member) Ping(context.Context, string) (api.Pong, error) {
 		}
 	}
 	if pong.RequestsLeases = m.Role == replicated.Server && m.WatchdogTrouble() == nil; pong.RequestsLeases {
-		pong.Unanswered = m.neighbours.unanswered(clock.Now(), m.Timing.AskInterval())
+		pong.Unanswered = m.neighbours.unanswered(clock.Now(), m.timing().AskInterval())
 	}
 	return pong, nil
 }
@@ -143,14 +135,4 @@ func (m *Member) Paths() []api.HostPaths {
 		list = append(list, api.HostPaths{Host: host, Paths: m.Peer(host).Paths()})
 	}
 	return list
-}
-
-func (m *Member) tellWaits(host string, waits time.Duration) {
-	own := m.Timing.FailoverDelay()
-	if waits == own {
-		m.Log.Info("the site files agree on the waiting period again", "host", host)
-		return
-	}
-	m.Log.Warn("the site files differ in their times: put the same one on every host and restart their daemons; until then the shorter waiting period counts",
-		"host", host, "its_waiting_period", waits, "own_waiting_period", own)
 }

@@ -43,10 +43,7 @@ func hostAlarm(id api.AlarmID, prefix, text string) []api.Alarm {
 }
 
 func leaseAlarms(view agent.View) []api.Alarm {
-	alarms := slices.Concat(
-		hostAlarm(api.AlarmWatchdogWithheld, "the watchdog is not petted and will reset this host: ", view.Withheld),
-		hostAlarm(api.AlarmLeaseShort, "", view.LeaseShort),
-	)
+	alarms := hostAlarm(api.AlarmWatchdogWithheld, "the watchdog is not petted and will reset this host: ", view.Withheld)
 	if !view.Leased {
 		alarms = append(alarms, hostAlarm(api.AlarmNoLease, "no lease: ", view.LeaseRefused)...)
 	}

@@ -16,7 +16,6 @@ import (
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/stationbus"
-	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
 )
 
@@ -27,7 +26,6 @@ type Deps struct {
 	Raft   *raftlog.Log
 	Config *config.Live
 	Self   string // this host
-	Timing agent.Timing
 	Cert   string // file of this host's certificate
 	Binary string // this program, for latency measurements
 

@@ -47,7 +47,7 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 		return api.Accepted{}, err
 	}
 	if len(unheard) > 0 || recovery {
-		done += fmt.Sprintf(". No guest is started before the waiting period of %v is over", b.Timing.FailoverDelay().Round(time.Second))
+		done += fmt.Sprintf(". No guest is started before the waiting period of %v is over", b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
 	}
 	// A script's next command needs the first revision of the configuration, which the leader commits.
 	wait, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))

@@ -32,7 +32,7 @@ type answer struct {
 }
 
 func (b *Backend) newPreflight(ctx context.Context) *preflight {
-	return &preflight{specs: b.Copies.Hypervisor.AllSpecs(), servers: b.Config.Current().Servers(), marginMs: b.Config.Current().Move.MarginMs, fixedMs: b.Moves.FixedMs, timing: b.Timing, answers: map[string]answer{},
+	return &preflight{specs: b.Copies.Hypervisor.AllSpecs(), servers: b.Config.Current().Servers(), marginMs: b.Config.Current().Move.MarginMs, fixedMs: b.Moves.FixedMs, timing: b.Config.Current().Timing.Agent(), answers: map[string]answer{},
 		ask: func(host string) (instances.Capabilities, error) {
 			ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.AskWait))
 			defer cancel()

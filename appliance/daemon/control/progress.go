@@ -185,7 +185,7 @@ func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Pr
 		}
 		if at := time.Now(); at.Sub(asked) >= outlookEvery {
 			why := stalled(state, host, b.outlook(ctx))
-			if asked = time.Now(); still.is(why != "", at, b.Timing.Lease) {
+			if asked = time.Now(); still.is(why != "", at, b.Config.Current().Timing.Agent().Lease) {
 				tell(api.Progress{AtMs: at.UnixMilli(), From: host, Phase: string(h.Service), Outcome: "refused", Reason: why, Final: true})
 				return nil
 			}

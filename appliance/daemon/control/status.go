@@ -44,15 +44,15 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		AtMs:           time.Now().UnixMilli(),
 		Index:          state.Index,
 		LeaseLeftS:     view.LeaseLeft.Seconds(),
-		FailoverDelayS: b.Timing.FailoverDelay().Seconds(),
-		FailoverDelay:  b.Timing.ExplainFailoverDelay(),
+		FailoverDelayS: b.Loop.Snapshot().TimingBound().FailoverDelay().Seconds(),
+		FailoverDelay:  b.Loop.Snapshot().TimingBound().ExplainFailoverDelay(),
 		Alarms:         b.Alarms.List(),
 		Notes:          slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)),
 		Hosts:          hosts,
 		Paths:          b.Cluster.Paths(),
 		Guests:         guests,
 	}
-	s.Redundancy = api.AssessRedundancy(s, b.Timing.Lease)
+	s.Redundancy = api.AssessRedundancy(s, b.Loop.Snapshot().TimingBound().Lease)
 	return s, nil
 }
 

@@ -3,20 +3,24 @@ package fencing
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/host/clock"
-	"bumpless/ha/agent"
 	"bumpless/watchdog"
 	"bumpless/watchdog/device"
 )
 
-// Opener opens the device, which may pet it: not after that time (0: no limit).
+// Opener opens the device and asks it for a timeout. Both may pet it, so neither
+// happens after notAfter (0: no limit). The device may keep another timeout.
 // idle says that no guest runs here, so that a device that cannot be used may
 // be disarmed.
-type Opener func(notAfter time.Duration, idle bool) (device.Device, error)
+type Opener func(timeout, notAfter time.Duration, idle bool) (device.Device, error)
 
 // Watchdog carries out the newest order on a goroutine of its own, since a
 // device may block. Orders do not queue: only the newest counts.
@@ -30,35 +34,54 @@ type Opener func(notAfter time.Duration, idle bool) (device.Device, error)
 type Watchdog struct {
 	open   Opener        // nil: this host has no watchdog
 	device device.Device // nil until it is first needed
-	policy watchdog.Policy
+	config *config.Live
+	alarms *alarm.Registry
 	log    *slog.Logger
 	wake   chan struct{}
 	first  chan struct{} // closed by the first pet
+	// asked is the timeout that the device was last asked for, at askedAt.
+	asked, askedAt time.Duration
+	// unanswered is the longest timeout that was asked for without an answer: the device may have taken it.
+	unanswered time.Duration
 
 	mu     sync.Mutex
 	newest watchdog.Order
 	beats  map[string]time.Duration
-	broken error  // of the last try, nil when the device took the pet
-	said   string // why it was withheld last, "" when it was petted
-	told   bool   // something was said
-	hangs  string // a drill's reason not to pet any more, for good
+	// kept is the timeout that the device runs with although it was asked for another one, else 0. allowed is
+	// MaxTimeout of the last order that had one.
+	kept, allowed time.Duration
+	broken        error  // of the last try, nil when the device took the pet
+	said          string // why it was withheld last, "" when it was petted
+	told          bool   // something was said
+	hangs         string // a drill's reason not to pet any more, for good
 }
 
 // NewWatchdog pets nothing before Run.
-func NewWatchdog(open Opener, t agent.Timing, log *slog.Logger) *Watchdog {
-	return &Watchdog{open: open, log: log, wake: make(chan struct{}, 1), first: make(chan struct{}), beats: map[string]time.Duration{},
-		// The loop gives an order on each of its ticks; half the timeout is
-		// what a healthy host never takes.
-		policy: watchdog.Policy{OrderAge: t.WatchdogTimeout / 2, BeatAge: map[string]time.Duration{"loop": t.WatchdogTimeout / 2}}}
+func NewWatchdog(open Opener, cfg *config.Live, alarms *alarm.Registry, log *slog.Logger) *Watchdog {
+	return &Watchdog{
+		open:   open,
+		config: cfg,
+		alarms: alarms,
+		log:    log,
+		wake:   make(chan struct{}, 1),
+		first:  make(chan struct{}),
+		beats:  map[string]time.Duration{},
+	}
+}
+
+// retryTimeoutAfter is the pause before a device is asked again for a timeout that it did not take.
+const retryTimeoutAfter = 10 * time.Second
+
+func (p *Watchdog) configuredTimeout() time.Duration {
+	return config.Ms(p.config.Current().Timing.WatchdogTimeoutMs)
 }
 
 // OpenIdle opens the device on a host without guests, before Run.
-func (p *Watchdog) OpenIdle() (err error) {
+func (p *Watchdog) OpenIdle() error {
 	if p.open == nil {
 		return nil
 	}
-	p.device, err = p.open(0, true)
-	return err
+	return p.reopen(p.configuredTimeout(), 0, true)
 }
 
 // MayStart says why this host may start no guest: its watchdog must have taken
@@ -67,7 +90,7 @@ func (p *Watchdog) MayStart(ctx context.Context) error {
 	if p.open == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.policy.OrderAge)
+	ctx, cancel := context.WithTimeout(ctx, p.configuredTimeout()/2)
 	defer cancel()
 	select {
 	case <-p.first:
@@ -77,10 +100,14 @@ func (p *Watchdog) MayStart(ctx context.Context) error {
 	return errors.Join(errors.New("this host's watchdog is not armed: nothing would stop the guest when the host hangs"), p.Trouble())
 }
 
-// Trouble is the error of the last try to pet, or nil.
+// Trouble returns why this host must not ask for a lease, or nil: the last pet failed, or the device keeps a timeout
+// that no lease would allow.
 func (p *Watchdog) Trouble() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if configured := p.configuredTimeout(); p.broken == nil && p.kept > max(p.allowed, configured) {
+		return fmt.Errorf("the watchdog keeps a timeout of %v, and the failover delay covers %v", p.kept, configured)
+	}
 	return p.broken
 }
 
@@ -97,6 +124,9 @@ func (p *Watchdog) Beat(part string) func() {
 func (p *Watchdog) Order(o watchdog.Order) {
 	p.mu.Lock()
 	p.newest = o
+	if o.MaxTimeout != 0 {
+		p.allowed = o.MaxTimeout
+	}
 	p.mu.Unlock()
 	select {
 	case p.wake <- struct{}{}:
@@ -118,24 +148,30 @@ func (p *Watchdog) Run(ctx context.Context) {
 
 // once carries out the newest order. A witness has no watchdog.
 func (p *Watchdog) once() {
+	d, o := p.decide()
 	if p.open == nil {
+		if d.Pet && o.Done != nil {
+			o.Done(o.Timeout)
+		}
 		return
 	}
-	d, limit := p.decide()
 	if d.Pet {
-		d = p.tryOn(d, limit)
+		d = p.tryOn(d, o)
 	}
 	p.say(d.Why)
 }
 
 // decide looks at the clock last: the order may have waited for the device.
-func (p *Watchdog) decide() (d watchdog.Decision, limit time.Duration) {
+func (p *Watchdog) decide() (watchdog.Decision, watchdog.Order) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hangs != "" {
-		return watchdog.Decision{Why: p.hangs}, p.newest.NotAfter
+		return watchdog.Decision{Why: p.hangs}, p.newest
 	}
-	return p.policy.Decide(clock.Now(), p.newest, p.beats), p.newest.NotAfter
+	// The loop gives an order on each of its ticks; half the timeout is what a healthy host never takes.
+	age := p.newest.Timeout / 2
+	policy := watchdog.Policy{OrderAge: age, BeatAge: map[string]time.Duration{"loop": age}}
+	return policy.Decide(clock.Now(), p.newest, p.beats), p.newest
 }
 
 // Hang pets no more, as a daemon that hangs: the host will be reset.
@@ -145,13 +181,17 @@ func (p *Watchdog) Hang(why string) {
 	p.hangs = why
 }
 
-// tryOn pets the device, and opens it first when it is not open.
-func (p *Watchdog) tryOn(d watchdog.Decision, limit time.Duration) watchdog.Decision {
+// tryOn pets the device. It opens the device first if it is not open, or needs another timeout.
+func (p *Watchdog) tryOn(d watchdog.Decision, o watchdog.Order) watchdog.Decision {
 	var err error
-	if p.device == nil {
-		if p.device, err = p.open(limit, false); err == nil {
-			d, _ = p.decide() // opening took its time
+	if p.needsOpening(o.Timeout) {
+		if err = p.reopen(o.Timeout, o.NotAfter, false); p.device != nil {
+			err = nil         // the previous device still serves
+			d, o = p.decide() // opening took its time
 		}
+	}
+	if err == nil && d.Pet && o.MaxTimeout != 0 && p.longestTimeout() > o.MaxTimeout {
+		d = watchdog.Decision{Why: fmt.Sprintf("it runs with a timeout of %v, and the lease allows %v", p.longestTimeout(), o.MaxTimeout)}
 	}
 	if err == nil && d.Pet {
 		err = p.device.Pet()
@@ -161,13 +201,54 @@ func (p *Watchdog) tryOn(d watchdog.Decision, limit time.Duration) watchdog.Deci
 		p.letGo()
 	}
 	p.note(d.Pet, err)
+	if d.Pet && o.Done != nil {
+		o.Done(p.longestTimeout())
+	}
 	return d
 }
 
-// letGo of a device that failed: the next order opens it again.
+func (p *Watchdog) needsOpening(timeout time.Duration) bool {
+	if p.device == nil || timeout != p.asked {
+		return true
+	}
+	return (p.device.Timeout() != timeout || p.unanswered > 0) && clock.Now()-p.askedAt > retryTimeoutAfter
+}
+
+// longestTimeout returns the longest timeout that the open device may be running with.
+func (p *Watchdog) longestTimeout() time.Duration { return max(p.device.Timeout(), p.unanswered) }
+
+// reopen replaces the device by one that was asked for timeout. If that fails, it keeps the device that it has. It
+// raises an alarm while the device runs with another timeout.
+func (p *Watchdog) reopen(timeout, notAfter time.Duration, idle bool) error {
+	p.asked, p.askedAt = timeout, clock.Now()
+	next, err := p.open(timeout, notAfter, idle)
+	if err == nil {
+		p.letGo()
+		p.device, p.unanswered = next, 0
+	} else {
+		p.unanswered = max(p.unanswered, timeout)
+	}
+	var kept time.Duration
+	var alarms []api.Alarm
+	if p.device != nil && (err != nil || p.device.Timeout() != timeout) {
+		kept = p.longestTimeout()
+		text := fmt.Sprintf("the watchdog runs with a timeout of %v instead of %v: set timing.watchdog_timeout_ms to a value that it supports", kept, timeout)
+		if err != nil {
+			text = fmt.Sprintf("the watchdog's timeout could not be set to %v: %v", timeout, err)
+		}
+		alarms = append(alarms, api.NewAlarm(api.AlarmWatchdogTimeout, api.Subject{}, text))
+	}
+	p.alarms.Set("watchdog timeout", alarms...)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.kept = kept
+	return err
+}
+
+// letGo closes the device, which leaves it armed. The next order opens it again.
 func (p *Watchdog) letGo() {
 	if p.device != nil {
-		_ = p.device.Close() // it is broken already
+		_ = p.device.Close() // it is broken, or replaced
 		p.device = nil
 	}
 }

@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -9,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/host/clock"
-	"bumpless/ha/agent"
 	"bumpless/watchdog"
 	"bumpless/watchdog/device"
 )
@@ -22,9 +25,11 @@ type fakeDevice struct {
 	idle                 bool
 	openErr, petErr      error
 	opening              func()
+	timeout              time.Duration
+	fixed                bool // keeps its timeout
 }
 
-func (d *fakeDevice) open(notAfter time.Duration, idle bool) (device.Device, error) {
+func (d *fakeDevice) open(timeout, notAfter time.Duration, idle bool) (device.Device, error) {
 	d.opened++
 	d.limit, d.idle = notAfter, idle
 	if d.opening != nil {
@@ -33,8 +38,13 @@ func (d *fakeDevice) open(notAfter time.Duration, idle bool) (device.Device, err
 	if d.openErr != nil {
 		return nil, d.openErr
 	}
+	if !d.fixed {
+		d.timeout = timeout
+	}
 	return d, nil
 }
+
+func (d *fakeDevice) Timeout() time.Duration { return d.timeout }
 
 func (d *fakeDevice) Pet() error {
 	if d.petErr == nil {
@@ -45,15 +55,22 @@ func (d *fakeDevice) Pet() error {
 
 func (d *fakeDevice) Close() error { d.closed++; return nil }
 
+// testTimeout is the configured timeout of the tests' watchdogs.
+const testTimeout = 4 * time.Second
+
+func watchdogConfig(timeout time.Duration) config.Site {
+	return config.Site{Timing: config.Timing{WatchdogTimeoutMs: int(timeout.Milliseconds())}}
+}
+
 func newTestWatchdog(d *fakeDevice, log *bytes.Buffer) *Watchdog {
-	p := NewWatchdog(d.open, agent.DefaultTiming(), slog.New(slog.NewTextHandler(log, nil)))
+	p := NewWatchdog(d.open, config.NewLive(watchdogConfig(testTimeout)), alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.NewTextHandler(log, nil)))
 	p.Beat("loop")()
 	return p
 }
 
 // give carries an order out.
 func give(p *Watchdog, o watchdog.Order) {
-	o.At = clock.Now()
+	o.At, o.Timeout = clock.Now(), cmp.Or(o.Timeout, testTimeout)
 	p.Order(o)
 	p.once()
 }
@@ -85,7 +102,7 @@ func TestAnOrderThatRanOutWhileTheDeviceWasOpenedIsNotCarriedOut(t *testing.T) {
 func TestAHungLoopIsNotPetted(t *testing.T) {
 	var d fakeDevice
 	p := newTestWatchdog(&d, new(bytes.Buffer))
-	p.beats["loop"] = clock.Now() - p.policy.BeatAge["loop"] - time.Second
+	p.beats["loop"] = clock.Now() - testTimeout/2 - time.Second
 	give(p, watchdog.Order{Pet: true})
 	if d.pets != 0 {
 		t.Errorf("pets = %d with a loop that gives no sign of life; want 0", d.pets)
@@ -128,9 +145,13 @@ func TestNoGuestIsStartedBeforeTheFirstPet(t *testing.T) {
 }
 
 func TestAHostWithoutAWatchdogIsNeverInTrouble(t *testing.T) {
-	p := NewWatchdog(nil, agent.DefaultTiming(), slog.New(slog.DiscardHandler))
+	p := NewWatchdog(nil, config.NewLive(watchdogConfig(testTimeout)), alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.DiscardHandler))
 	p.Beat("loop")()
-	give(p, watchdog.Order{Pet: true})
+	var confirmed time.Duration
+	give(p, watchdog.Order{Pet: true, Done: func(timeout time.Duration) { confirmed = timeout }})
+	if confirmed != testTimeout {
+		t.Errorf("confirmed timeout = %v; want %v", confirmed, testTimeout)
+	}
 	if err := errors.Join(p.OpenIdle(), p.MayStart(context.Background()), p.Trouble()); err != nil {
 		t.Errorf("a witness without a watchdog: %v; want nil", err)
 	}
@@ -169,5 +190,53 @@ func TestAWatchdogThatADrillLetsHangIsPettedNoMore(t *testing.T) {
 	give(p, watchdog.Order{Pet: true})
 	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); len(lines) != 2 || !strings.Contains(lines[1], "a drill by eva") {
 		t.Errorf("log = %q; want one pet, and then none for the drill", lines)
+	}
+}
+
+func TestTheDeviceFollowsTheTimeoutOfEachOrder(t *testing.T) {
+	const s = time.Second
+	var d fakeDevice
+	p := newTestWatchdog(&d, new(bytes.Buffer))
+	for _, tt := range []struct {
+		name           string
+		fixed          bool
+		openErr        error
+		timeout, most  time.Duration
+		pettedWith     time.Duration // 0: not petted
+		alarm, trouble bool
+	}{
+		{"first", false, nil, 4 * s, 4 * s, 4 * s, false, false},
+		{"longer", false, nil, 9 * s, 9 * s, 9 * s, false, false},
+		{"longer, and the holder does not answer", false, errors.New("timeout"), 12 * s, 12 * s, 12 * s, true, false},
+		{"back", false, nil, 9 * s, 12 * s, 9 * s, false, false},
+		{"shorter, and the holder does not answer", false, errors.New("timeout"), 5 * s, 9 * s, 9 * s, true, false},
+		{"shorter, refused and covered", true, nil, 4 * s, 9 * s, 9 * s, true, false},
+		{"shorter, refused and not covered", true, nil, 4 * s, 4 * s, 0, true, true},
+		{"the same without a lease", true, nil, 4 * s, 0, 9 * s, true, true},
+		{"longer and refused", true, nil, 20 * s, 20 * s, 9 * s, true, false},
+		{"shorter", false, nil, 4 * s, 20 * s, 4 * s, false, false},
+	} {
+		d.fixed, d.openErr, d.pets = tt.fixed, tt.openErr, 0
+		var got time.Duration
+		give(p, watchdog.Order{Pet: true, Timeout: tt.timeout, MaxTimeout: tt.most, Done: func(timeout time.Duration) { got = timeout }})
+		if got != tt.pettedWith || (d.pets == 1) != (got != 0) {
+			t.Errorf("%s: %d pets, confirmed with %v; want %v", tt.name, d.pets, got, tt.pettedWith)
+		}
+		alarms := p.alarms.List()
+		if (len(alarms) == 1 && alarms[0].ID == api.AlarmWatchdogTimeout) != tt.alarm || (p.Trouble() != nil) != tt.trouble {
+			t.Errorf("%s: alarms %v, Trouble() = %v; want alarm %v, trouble %v", tt.name, alarms, p.Trouble(), tt.alarm, tt.trouble)
+		}
+	}
+}
+
+// The daemon must run to receive a better configuration.
+func TestAHostWithTooSlowAWatchdogStartsAndTakesNoLeaseUntilTheConfigurationAllowsIt(t *testing.T) {
+	p := newTestWatchdog(&fakeDevice{timeout: time.Minute, fixed: true}, new(bytes.Buffer))
+	if err := p.OpenIdle(); err != nil || p.Trouble() == nil {
+		t.Fatalf("OpenIdle() = %v, Trouble() = %v; want nil and an error", err, p.Trouble())
+	}
+	p.config.Set(&config.Snapshot{Site: watchdogConfig(time.Minute)})
+	if err := p.Trouble(); err != nil {
+		t.Errorf("with a configured timeout of 1m, Trouble() = %v; want nil", err)
 	}
 }

@@ -16,12 +16,14 @@ import (
 const HolderVerb = "watchdog-holder"
 
 // WatchdogOf opens this host's watchdog; nil when it has none. binary is this program.
-func WatchdogOf(w config.Watchdog, runDir, binary string, timeout time.Duration) Opener {
+func WatchdogOf(w config.Watchdog, runDir, binary string) Opener {
 	switch w.Kind {
 	case config.WatchdogDevice:
-		h := device.Holder{Socket: filepath.Join(runDir, "watchdog.sock"), Device: w.Path, Timeout: timeout}
+		h := device.Holder{Socket: filepath.Join(runDir, "watchdog.sock"), Device: w.Path}
 		h.Start = func() error { return startHolder(binary, h.Socket, h.Device) }
-		return func(notAfter time.Duration, idle bool) (device.Device, error) {
+		return func(timeout, notAfter time.Duration, idle bool) (device.Device, error) {
+			h := h
+			h.Timeout = timeout
 			d, err := h.Open(notAfter, idle)
 			if err != nil {
 				return nil, err
@@ -29,7 +31,7 @@ func WatchdogOf(w config.Watchdog, runDir, binary string, timeout time.Duration)
 			return d, nil
 		}
 	case config.WatchdogPowerStrip:
-		return func(time.Duration, bool) (device.Device, error) {
+		return func(timeout, _ time.Duration, _ bool) (device.Device, error) {
 			d, err := device.OpenPowerStrip(w.Path, timeout)
 			if err != nil {
 				return nil, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"time"
 
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
@@ -24,7 +23,6 @@ type Deps struct {
 	Config     *config.Live
 	Self       string // name of this host
 	Hypervisor vm.Hypervisor
-	LeaseTime  time.Duration // timing.lease_ms: bounds a look at the copies
 	// MayStart says why this host may start no guest now, or nil.
 	MayStart func(context.Context) error
 	// ReleaseDisks ends what writes to this host's second copy of the guest's disks.

@@ -22,9 +22,12 @@ const (
 	resumeTimeout = 5 * time.Second
 )
 
+// lease returns the configured length of a lease.
+func (h *Host) lease() time.Duration { return config.Ms(h.Config.Current().Timing.LeaseMs) }
+
 // within such a bound, or three leases: a site has long ones where its hosts are slow.
 func (h *Host) within(ctx context.Context, bound time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, max(bound, 3*h.LeaseTime))
+	return context.WithTimeout(ctx, max(bound, 3*h.lease()))
 }
 
 // StartGuest carries out agent.StartGuest.
@@ -188,7 +191,7 @@ func (h *Host) Observe(ctx context.Context) {
 	h.observing.Lock()
 	defer h.observing.Unlock()
 	asked := clock.Now()
-	bounded, cancel := context.WithTimeout(ctx, h.LeaseTime)
+	bounded, cancel := context.WithTimeout(ctx, h.lease())
 	defer cancel()
 	copies, err := h.look(bounded)
 	if err != nil {
@@ -201,14 +204,13 @@ func (h *Host) Observe(ctx context.Context) {
 
 // ObserveRegularly until the daemon ends.
 func (h *Host) ObserveRegularly(ctx context.Context) {
-	ticker := time.NewTicker(h.LeaseTime / 8)
-	defer ticker.Stop()
 	for {
+		next := time.After(h.lease() / 8)
 		h.Observe(ctx)
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-next:
 		}
 	}
 }

@@ -39,14 +39,14 @@ func newTestHost(t *testing.T) *Host {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	timing, self, cfg := agent.DefaultTiming(), "host-a", config.NewLive(config.Site{RunDir: dir})
+	timing := agent.DefaultTiming()
+	self, cfg := "host-a", config.NewLive(config.Site{RunDir: dir, Timing: config.Timing(timing.Replicated())})
 	return New(Deps{
 		Log:              slog.New(slog.DiscardHandler),
 		Loop:             loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now())),
 		Config:           cfg,
 		Self:             self,
 		Hypervisor:       NewHypervisor(cfg, self, nil),
-		LeaseTime:        timing.Lease,
 		MayStart:         func(context.Context) error { return nil },
 		ReleaseDisks:     func(string) error { return nil },
 		ResumeLatencyMs:  func(string) int { return 0 },

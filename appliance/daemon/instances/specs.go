@@ -47,7 +47,7 @@ func disksOf(g config.Guest) (list []vm.Disk) {
 
 // Registration is what the log decides by.
 func Registration(g config.Guest) replicated.GuestSpec {
-	return replicated.GuestSpec{Name: g.Name, Spec: g.Name, MemoryMiB: g.MemoryMiB, Group: g.RedundancyGroup, BudgetMs: g.BudgetMs, Preferred: g.PreferredHost,
+	return replicated.GuestSpec{Name: g.Name, MemoryMiB: g.MemoryMiB, Group: g.RedundancyGroup, BudgetMs: g.BudgetMs, Preferred: g.PreferredHost,
 		LocalDisk: HasLocalDisk(g), HostDevice: tied(g), WhenIsolated: replicated.Isolation(g.WhenIsolated), Hypervisor: LogName(g.Hypervisor)}
 }
 

@@ -84,7 +84,8 @@ func (l *Loop) Step(e agent.Event) []agent.Action {
 
 // Run steps through the events until ctx ends. beat says after each step that the loop
 // lives; do carries out one action, and must not block.
-func (l *Loop) Run(ctx context.Context, tick time.Duration, beat func(), do func(agent.Action)) {
+func (l *Loop) Run(ctx context.Context, beat func(), do func(agent.Action)) {
+	tick := l.Snapshot().TickInterval()
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	for {
@@ -94,6 +95,10 @@ func (l *Loop) Run(ctx context.Context, tick time.Duration, beat func(), do func
 		}
 		actions := l.Step(e)
 		beat()
+		if next := l.Snapshot().TickInterval(); next != tick {
+			tick = next
+			ticker.Reset(tick)
+		}
 		for _, a := range actions {
 			do(a)
 		}

@@ -63,7 +63,7 @@ func (h *Host) lease(t *testing.T) {
 	t.Helper()
 	for _, a := range h.Loop.Step(agent.Tick{}) {
 		if ask, ok := a.(agent.AskLease); ok {
-			h.Loop.Step(agent.LeaseReply{AskedAt: ask.AskedAt, Granted: true})
+			h.Loop.Step(agent.LeaseReply{AskedAt: ask.AskedAt, Granted: true, Terms: agent.DefaultTiming().Terms()})
 			return
 		}
 	}

@@ -67,12 +67,12 @@ func newTestHost(t *testing.T) *Host {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	log, self, timing := slog.New(slog.DiscardHandler), "host-a", agent.DefaultTiming()
-	cfg := config.NewLive(config.Site{RunDir: dir})
+	cfg := config.NewLive(config.Site{Timing: config.Timing(timing.Replicated()), RunDir: dir})
 	l := loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now()))
 	h := &Host{Deps: Deps{Log: log, Loop: l, Self: self, Config: cfg, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
 		LastMoves:  func(func(string) bool, int) []gatewayapi.Result { return nil },
 		EndReplica: func(context.Context, string) error { return nil },
-		Copies: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil), LeaseTime: timing.Lease,
+		Copies: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil),
 			MayStart:         func(context.Context) error { return nil },
 			ResumeLatencyMs:  func(string) int { return 0 },
 			Say:              func(context.Context, string, replicated.Command) {},

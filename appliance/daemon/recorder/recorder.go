@@ -19,7 +19,6 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
-	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -29,7 +28,6 @@ type Deps struct {
 	Config    *config.Live
 	Self      string // this host
 	Loop      *loop.Loop
-	Timing    agent.Timing
 	Leader    func() string
 	Others    func() []string // the other hosts
 	Peer      func(host string) *rpc.Client
@@ -155,8 +153,9 @@ func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 	d.Text = fmt.Sprintf("guest %s is started anew on %s: its copy on %s was lost", guest, e.to, e.taken)
 	d.Claim = "a guest whose copy is lost runs again, and never twice"
 	// The host had been silent for up to the waiting period when the log was told.
-	d.Since = e.began - r.Timing.FailoverDelay() - r.Timing.Lease - listenBefore
-	d.BeganMs -= (r.Timing.FailoverDelay() + r.Timing.Lease).Milliseconds()
+	timing := r.Loop.Snapshot().TimingBound()
+	d.Since = e.began - timing.FailoverDelay() - timing.Lease - listenBefore
+	d.BeganMs -= (timing.FailoverDelay() + timing.Lease).Milliseconds()
 	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.Metric == audit.Blackout })
 	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the station bus has not heard it within %v", heardWait)
 	if r.AwaitHeard(ctx, guest, heardWait) {

@@ -74,7 +74,7 @@ func (h *hosts) start(name string) {
 		h.t.Fatal(err)
 	}
 	log, site := slog.New(slog.NewTextHandler(io.Discard, nil)), config.Site{Site: "north"}
-	r := &Recorder{Deps: Deps{Log: log, Config: config.NewLive(site), Self: name, Timing: agent.DefaultTiming(),
+	r := &Recorder{Deps: Deps{Log: log, Config: config.NewLive(site), Self: name,
 		Loop: loop.New(agent.New(agent.Config{Self: name, Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
 		Peer: func(host string) *rpc.Client { return rpc.NewClient(host, []string{"127.0.0.1"}, h.port[host], tls) },
 		Others: func() (list []string) {

@@ -5,7 +5,6 @@ import (
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/instances"
-	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -58,14 +57,6 @@ func HostSpec(h config.Host) replicated.HostSpec {
 	}
 }
 
-// AgentTiming returns the site's timing in the form of package agent.
-func AgentTiming(t config.Timing) agent.Timing {
-	c := agent.DefaultTiming()
-	c.Lease, c.LeaderLease, c.DriftPPM = config.Ms(t.LeaseMs), config.Ms(t.LeaderLeaseMs), t.ClockDriftPPM
-	c.WatchdogTimeout, c.ResetTime, c.PetInterval = config.Ms(t.WatchdogTimeoutMs), config.Ms(t.ResetTimeMs), config.Ms(t.PetIntervalMs)
-	return c
-}
-
 // Check returns an error if the daemons could not run with next as the successor of old, the newest
 // revision in state. config.Parse has checked each field of next already.
 func Check(state replicated.State, old, next config.Site) error {
@@ -76,7 +67,7 @@ func Check(state replicated.State, old, next config.Site) error {
 	if err := next.CheckChange(old, isMember); err != nil {
 		return err
 	}
-	if err := AgentTiming(next.Timing).Validate(); err != nil {
+	if err := next.Timing.Agent().Validate(); err != nil {
 		return err
 	}
 	for _, u := range next.Users {

@@ -1,0 +1,37 @@
+package raftlog
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// SetElection changes Config.Election. It must be at least 10 ms.
+//
+// Raft takes its heartbeat and election timeouts at once, but not its leader lease and the deadline of its
+// transport, and it takes no election timeout below that lease. So a follower restarts its replica a little later.
+// A leader does so when it has lost the leadership.
+func (l *Log) SetElection(election time.Duration) {
+	if l.stream.timeouts.electionNs.Swap(int64(election)) == int64(election) {
+		return
+	}
+	l.mu.Lock()
+	l.electionSet = time.Now()
+	l.mu.Unlock()
+	r := l.running()
+	rc := r.raft.ReloadableConfig()
+	rc.ElectionTimeout = max(election, raftConfig(r.self, r.election).LeaderLeaseTimeout)
+	rc.HeartbeatTimeout = rc.ElectionTimeout
+	if err := r.raft.ReloadConfig(rc); err != nil {
+		l.cfg.Logger.Error("change the election timeout", "timeout", election, "error", err)
+	}
+}
+
+// needsRestart reports whether r should be restarted now to take the current election timeout. A restart may cause
+// an election, so it waits until the hosts' leases can outlast one: a lease is at least four election timeouts.
+func (l *Log) needsRestart(r *replica) bool {
+	election := l.stream.timeouts.election()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return r.election != election && !r.self.Volatile() && r.raft.State() == raft.Follower && time.Since(l.electionSet) > 4*election
+}

@@ -1,0 +1,83 @@
+package replicated
+
+import "fmt"
+
+// A change of the timing takes effect in two steps. Leases are granted under the new timing at once, but leases that
+// were granted before are still held, and a host's watchdog may still run with its former timeout. Leaders therefore
+// wait for a silent host by Config.TimingBound, which covers the new timing and all earlier ones. A leader lowers the
+// bound with SettleTiming when it has proved that nothing depends on an earlier timing any more. Package agent has
+// the proof.
+
+// Timing holds the site's lease timing. Package agent documents the effect of each field.
+type Timing struct {
+	LeaseMs           int `json:"lease_ms"`
+	LeaderLeaseMs     int `json:"leader_lease_ms"`
+	ClockDriftPPM     int `json:"clock_drift_ppm"`
+	WatchdogTimeoutMs int `json:"watchdog_timeout_ms"`
+	ResetTimeMs       int `json:"reset_time_ms"`
+	PetIntervalMs     int `json:"pet_interval_ms"`
+	ElectionMs        int `json:"election_ms"`
+}
+
+// Bounds of the fields of Timing. They keep the computation of the failover delay from overflowing.
+const (
+	MaxTimingMs      = 600_000
+	MaxClockDriftPPM = 100_000
+)
+
+// Check returns an error if a field is out of range. It does not check that the fields suit each other.
+func (t Timing) Check() error {
+	for _, f := range []struct {
+		name               string
+		value, least, most int
+	}{
+		{"lease_ms", t.LeaseMs, 1, MaxTimingMs},
+		{"leader_lease_ms", t.LeaderLeaseMs, 0, MaxTimingMs},
+		{"clock_drift_ppm", t.ClockDriftPPM, 0, MaxClockDriftPPM},
+		{"watchdog_timeout_ms", t.WatchdogTimeoutMs, 1, MaxTimingMs},
+		{"reset_time_ms", t.ResetTimeMs, 0, MaxTimingMs},
+		{"pet_interval_ms", t.PetIntervalMs, 1, MaxTimingMs},
+		{"election_ms", t.ElectionMs, 1, MaxTimingMs},
+	} {
+		if f.value < f.least || f.value > f.most {
+			return fmt.Errorf("timing.%s is %d: want %d to %d", f.name, f.value, f.least, f.most)
+		}
+	}
+	return nil
+}
+
+// Max returns the larger value of each field of t and u.
+func (t Timing) Max(u Timing) Timing {
+	return Timing{
+		LeaseMs:           max(t.LeaseMs, u.LeaseMs),
+		LeaderLeaseMs:     max(t.LeaderLeaseMs, u.LeaderLeaseMs),
+		ClockDriftPPM:     max(t.ClockDriftPPM, u.ClockDriftPPM),
+		WatchdogTimeoutMs: max(t.WatchdogTimeoutMs, u.WatchdogTimeoutMs),
+		ResetTimeMs:       max(t.ResetTimeMs, u.ResetTimeMs),
+		PetIntervalMs:     max(t.PetIntervalMs, u.PetIntervalMs),
+		ElectionMs:        max(t.ElectionMs, u.ElectionMs),
+	}
+}
+
+// SettleTiming lowers Config.TimingBound to Config.Timing. Only a leader proposes it, to its own log and bound to its
+// term, because it rests on the leases that this leader has granted.
+type SettleTiming struct {
+	// Revision is the Config.Revision that the leader's proof is about. Any other is refused as Stale.
+	Revision uint64 `json:"revision"`
+}
+
+func (c *Config) setTiming(t Timing) {
+	c.Timing, c.TimingBound = t, c.TimingBound.Max(t)
+}
+
+func (s *State) settleTiming(c SettleTiming, by Requester) *Refusal {
+	if c.Revision != s.Config.Revision {
+		return refuse(Stale, "the timing of revision %d cannot be settled: revision %d is in force", c.Revision, s.Config.Revision)
+	}
+	if s.Config.TimingBound == s.Config.Timing {
+		return nil
+	}
+	s.Config.TimingBound = s.Config.Timing
+	s.note(by, Event{Kind: EventTimingSettled, Text: "the shorter timing is in force: all leases under the previous timing have ended"})
+	return nil
+}

@@ -1,0 +1,125 @@
+package sim
+
+import (
+	"time"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// Changes of the timing. The hardware keeps to Options.Timing, and every configuration allows at least that much
+// clock drift and reset time. Hosts learn of a change as the log and the faults let them.
+
+// longestTiming returns the largest value that each field of the timing can have in this run.
+func (w *World) longestTiming() agent.Timing {
+	t := w.Timing
+	if w.TimingChanges {
+		t.Lease, t.LeaderLease, t.DriftPPM = t.Lease+5*time.Second, t.LeaderLease+time.Second, replicated.MaxClockDriftPPM
+		t.WatchdogTimeout, t.ResetTime, t.PetInterval = t.WatchdogTimeout+5*time.Second, t.ResetTime+time.Second, 3*t.PetInterval/2
+	}
+	return t
+}
+
+// anyTiming returns a timing in which each field has its smallest or its largest value.
+func (w *World) anyTiming() agent.Timing {
+	t, long := w.Timing, w.longestTiming()
+	if w.chance(0.2) {
+		return t
+	}
+	for _, f := range [][2]*time.Duration{
+		{&t.Lease, &long.Lease},
+		{&t.LeaderLease, &long.LeaderLease},
+		{&t.WatchdogTimeout, &long.WatchdogTimeout},
+		{&t.ResetTime, &long.ResetTime},
+		{&t.PetInterval, &long.PetInterval},
+	} {
+		if w.chance(0.5) {
+			*f[0] = *f[1]
+		}
+	}
+	if w.chance(0.2) {
+		t.DriftPPM = long.DriftPPM
+	}
+	return t
+}
+
+// timingBound returns the timing by which the leader should wait for a silent host now.
+func (w *World) timingBound() agent.Timing { return w.Timing.With(w.log.state().Config.TimingBound) }
+
+// changeTiming requests another timing, and schedules the next change: before this one has settled, or after.
+func (w *World) changeTiming() {
+	if w.calm {
+		return
+	}
+	w.setTiming(w.anyTiming())
+	w.after(w.between(0, pick(w, []time.Duration{3 * time.Second, 30 * time.Second, 60 * time.Second})), w.changeTiming)
+}
+
+// setTiming requests a timing through any host.
+func (w *World) setTiming(t agent.Timing) {
+	by := replicated.Requester{Name: "engineer", Role: "ENGINEER"}
+	w.order(replicated.Command{By: by, SetConfig: w.settings(w.log.state().Config.Revision, t)})
+}
+
+// followConfig takes over the timing of an applied state. A restarted daemon replays older states, and saving
+// sometimes fails, so a daemon may begin with an older or a newer timing than its first state has.
+func (d *daemon) followConfig(c replicated.Config) {
+	t := d.timing.With(c.Timing)
+	if c.Revision == 0 || t == d.timing {
+		return
+	}
+	d.timing = t
+	if !d.h.w.faulty() || d.h.w.chance(0.7) {
+		d.h.saved = t
+	}
+}
+
+// setWatchdogTimeout asks the hardware for a timeout and returns the timeout that it runs with.
+func (h *host) setWatchdogTimeout(timeout time.Duration) time.Duration {
+	switch {
+	case h.dog.armed && h.w.Break == KeepsTimeout:
+		return timeout
+	case !h.dog.armed || !h.dog.stubborn:
+		h.dog.timeout = timeout
+	}
+	return h.dog.timeout
+}
+
+// watchdogTooSlow reports whether the watchdog keeps a timeout that no lease would allow.
+func (d *daemon) watchdogTooSlow() bool {
+	return d.keptTimeout > max(d.allowed, d.timing.WatchdogTimeout)
+}
+
+// stubbornWatchdog makes a host's watchdog keep its timeout for a while.
+func stubbornWatchdog(w *World, h *host) {
+	if h.on && !h.dog.stubborn {
+		h.dog.stubborn = true
+		w.say(h.name, "its watchdog keeps the timeout %v", h.dog.timeout)
+		w.after(w.between(5*time.Second, 60*time.Second), func() { h.dog.stubborn = false })
+	}
+}
+
+// configured checks an entry of the log that may have changed the timing.
+func (c *checker) configured(before, after replicated.Config) {
+	switch {
+	case before.Timing != after.Timing && before.Revision > 0:
+		c.w.Stats.TimingChanges++
+		c.w.tempt(5, c.w.hosts...)
+	case before.TimingBound != after.TimingBound && before.Revision > 0:
+		c.w.Stats.TimingsSettled++
+	default:
+		return
+	}
+	for _, h := range c.w.hosts {
+		c.covered(h, after)
+	}
+}
+
+// covered checks that a leader that is elected at this moment would wait long enough for all leases of a host.
+func (c *checker) covered(h *host, config replicated.Config) {
+	b := c.w.Timing.With(config.TimingBound)
+	waits := c.longest(b.Lease + b.LeaderLease + b.WatchdogTimeout + b.ResetTime)
+	if dead := c.dead[h.machine]; dead > c.w.now+waits+rounding {
+		c.fail("the failover delay of the leases of %s lasts until %.4f s, and a new leader would wait %v", h.name, dead.Seconds(), waits)
+	}
+}

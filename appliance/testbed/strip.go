@@ -25,8 +25,9 @@ type strip struct {
 
 type outlet struct {
 	listener net.Listener
-	timer    *time.Timer // nil while not armed
-	cuts     int         // how often the strip, not somebody else, cut the host
+	timer    *time.Timer   // nil while not armed
+	timeout  time.Duration // of the last pet
+	cuts     int           // how often the strip, not somebody else, cut the host
 }
 
 // StripSocket is where a host pets its outlet. The path is the same seen from
@@ -41,6 +42,13 @@ func (b *Bed) WatchdogCuts(host string) int {
 	b.strip.mu.Lock()
 	defer b.strip.mu.Unlock()
 	return b.strip.outlets[host].cuts
+}
+
+// WatchdogTimeout returns the timeout of a host's last pet, 0 before the first.
+func (b *Bed) WatchdogTimeout(host string) time.Duration {
+	b.strip.mu.Lock()
+	defer b.strip.mu.Unlock()
+	return b.strip.outlets[host].timeout
 }
 
 func newStrip(b *Bed) (*strip, error) {
@@ -92,6 +100,7 @@ func (s *strip) pet(host string, timeout time.Duration) {
 	if o.timer != nil {
 		o.timer.Stop()
 	}
+	o.timeout = timeout
 	o.timer = time.AfterFunc(timeout, func() { s.expire(host) })
 }
 

@@ -37,7 +37,7 @@ type ClusterOptions struct {
 	ResumeLatencyMs int   // of the site file
 	GuestCPUs       []int // of every server; none: all
 	// QEMU is the binary that the hosts run, "" for the machine's own. With
-	// StandIn's program a guest is there at once, and cannot move.
+	// the fake QEMU a guest is there at once, and cannot move.
 	QEMU string
 	// BusAddresses: the hosts reach each other over the station bus, too.
 	BusAddresses bool

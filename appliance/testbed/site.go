@@ -147,7 +147,7 @@ func ShippedTiming() Timing {
 		Pet: 500 * time.Millisecond, Election: 500 * time.Millisecond}
 }
 
-// FakeGuest is guest number n, from 1, of a cluster whose QEMU is the stand-in.
+// FakeGuest is guest number n, from 1, of a cluster with the fake QEMU.
 func FakeGuest(n int, preferred string) GuestOptions {
 	s := protection.Defaults()
 	s.GocbRef, s.GooseAPPID = FakeRef(n), uint16(0x1000+n)

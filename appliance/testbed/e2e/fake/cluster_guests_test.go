@@ -14,7 +14,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// definitionOf stand-in number n.
+// definitionOf returns the definition of fake guest number n.
 func definitionOf(n int) string {
 	g := FakeGuest(n, "")
 	return fmt.Sprintf("name: %s\nmemory_mib: %d\nbudget_ms: %d\nkernel: /dev/null\ninitrd: /dev/null\ncmdline: %q\nmac: 52:54:00:00:02:%02x\n",
@@ -81,7 +81,7 @@ func TestE2EAGuestsLifeByOrders(t *testing.T) {
 	first := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
 	c.heardFrom(first.Owner, 2)
 
-	c.power("prot2", api.RestartGuest) // the stand-in obeys the power button
+	c.power("prot2", api.RestartGuest) // the fake QEMU obeys the power button
 	again := c.waitFor("runs anew", "prot2", func(g api.Guest) bool { return g.Epoch > first.Epoch })
 	if again.Owner != first.Owner {
 		t.Errorf("restarted on %s; want %s, where it was", again.Owner, first.Owner)

@@ -11,7 +11,7 @@ import (
 )
 
 // fakeCluster has the times that a site file has by default, and guests that
-// are stand-ins for QEMU: it is up in seconds, and no guest of it can move.
+// run on the fake QEMU: it is up in seconds, and no guest of it can move.
 type fakeCluster struct {
 	*Cluster
 	t *testing.T

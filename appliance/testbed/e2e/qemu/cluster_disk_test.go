@@ -77,18 +77,27 @@ func TestE2EAReplicatedDiskKeepsAcknowledgedWritesInAFailover(t *testing.T) {
 	})
 	must(t, err)
 	from := time.Now()
-	c.diskVerified(hostA)
-	must(t, c.Bed.PowerCut(hostA))
-	before, _ := c.Observer.Last(c.settings.GocbRef)
-	// The first report counts the writes that the guest found on its disk.
-	after, err := c.Observer.Wait(c.settings.GocbRef, 3*time.Minute, func(s Sighting) bool {
-		return s.Source == hostB && (s.Report.DiskWritten > 0 || s.Report.DiskCorrupt > 0)
-	})
-	must(t, err)
-	if want := before.Report.DiskWritten; want == 0 || after.Report.DiskWritten < want {
-		t.Errorf("the replica has %d writes; want the %d that host-a acknowledged", after.Report.DiskWritten, want)
+	// writes returns the guest's first report about its disk from that host, and a report 20 writes later.
+	writes := func(host string) (first, later Sighting) {
+		first, err := c.Observer.Wait(c.settings.GocbRef, 3*time.Minute, func(s Sighting) bool {
+			return s.At.After(from) && s.Source == host && s.Report.DiskWritten > 0
+		})
+		must(t, err)
+		later, err = c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool {
+			return s.Report.DiskWritten >= first.Report.DiskWritten+20
+		})
+		must(t, err)
+		return first, later
 	}
-	c.diskVerified(hostB)
+	writes(hostA)
+	must(t, c.Bed.PowerCut(hostA))
+	last, _ := c.Observer.Last(c.settings.GocbRef)
+	// At its start the guest verifies the whole disk, and counts the writes that it finds.
+	found, later := writes(hostB)
+	if got, want := found.Report.DiskWritten, last.Report.DiskWritten; got < want || later.Report.DiskCorrupt != 0 {
+		t.Errorf("the replica has %d writes and %d corrupt blocks; want the %d acknowledged writes and none",
+			got, later.Report.DiskCorrupt, want)
+	}
 	c.since(from)
 }
 

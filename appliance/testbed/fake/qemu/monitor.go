@@ -38,7 +38,7 @@ func (m *monitor) listen(path string) error {
 		for {
 			c, err := l.Accept()
 			if err != nil {
-				fmt.Fprintln(os.Stderr, "stand-in: monitor:", err)
+				fmt.Fprintln(os.Stderr, "fake QEMU: monitor:", err)
 				return
 			}
 			go m.serve(c)

@@ -57,8 +57,8 @@ type Pong struct {
 	// decided about its requests, beyond the usual time between two of them.
 	RequestsLeases bool          `json:"requests_leases"`
 	Unanswered     time.Duration `json:"unanswered_ns"`
-	// Reaches are the other hosts that it exchanges requests with.
-	Reaches []string `json:"reaches"`
+	// Reachable are the other hosts that it exchanges requests with.
+	Reachable []string `json:"reachable"`
 	// Load of the host and its guests, measured at LoadAtMs by its clock; null when it is not known.
 	Load     *plan.HostLoad `json:"load"`
 	LoadAtMs int64          `json:"load_at_ms"`
@@ -95,6 +95,6 @@ type CommitRequest struct {
 
 // CommitAnswer tells whether the guest runs at the destination.
 type CommitAnswer struct {
-	Runs   bool   `json:"runs"`
-	Reason string `json:"reason,omitempty"` // it does not
+	Running bool   `json:"running"`
+	Reason  string `json:"reason,omitempty"` // it does not
 }

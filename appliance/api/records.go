@@ -54,8 +54,8 @@ var (
 
 // RecordsRequest asks for signed records: one by its name, or the newest.
 type RecordsRequest struct {
-	ID     string `json:"id,omitempty"`
-	Newest int    `json:"newest,omitempty"` // 0: as many as fit into an answer
+	ID    string `json:"id,omitempty"`
+	Limit int    `json:"limit,omitempty"` // 0: as many as fit into an answer
 }
 
 // MaxRecordsBytes bounds the records of one answer.

@@ -16,7 +16,7 @@ import (
 func (l *Log) asked(peer string, q question) answer {
 	r := l.running()
 	a := answer{Member: string(r.self), HasLog: len(r.servers()) > 0 || r.self.Volatile(), Site: r.site(),
-		LastIndex: r.raft.LastIndex(), LastTerm: r.lastTerm(), Leader: r.leader(), Beginning: l.beginningNow()}
+		LastIndex: r.raft.LastIndex(), LastTerm: r.lastTerm(), Leader: r.leader(), Bootstrapping: l.beginningNow()}
 	if q.Guests {
 		guests, err := l.cfg.Guests()
 		if err != nil {

@@ -101,7 +101,7 @@ func (l *Log) mayBeginBeside(a reply, absent []string) error {
 		return nil
 	case a.HasLog:
 		return refusal("host %s has a log already: this host joins it by itself; `bumpless status` says what it waits for", a.host)
-	case a.Beginning && a.host < l.cfg.ID: // of two at the same time the first by name goes on
+	case a.Bootstrapping && a.host < l.cfg.ID: // of two at the same time the first by name goes on
 		return refusal("host %s begins the site's log just now: once is enough", a.host)
 	case len(a.Guests) > 0:
 		return refusal("host %s runs guests: %s. A new log would not know of them: stop them first, or find the log that they belong to", a.host, strings.Join(a.Guests, ", "))

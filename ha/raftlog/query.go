@@ -40,8 +40,8 @@ type answer struct {
 	LastTerm  uint64 `json:"last_term,omitempty"`
 	LastIndex uint64 `json:"last_index,omitempty"`
 	Leader    string `json:"leader,omitempty"`
-	// Beginning: a person has just ordered this host to begin the site's log.
-	Beginning bool `json:"beginning,omitempty"`
+	// Bootstrapping: a person has just ordered this host to begin the site's log.
+	Bootstrapping bool `json:"bootstrapping,omitempty"`
 	// Guests of which a process lives there.
 	Guests []string `json:"guests,omitempty"`
 	// Renewed: the asker's log was replaced by Recover, see there.

@@ -50,7 +50,7 @@ func (f *fake) mux(log *slog.Logger) *api.Mux {
 	answers(f, mux, api.ListRecords, nil)
 	answers(f, mux, api.PeerMissedRecords, nil)
 	answers(f, mux, api.PeerLease, api.LeaseAnswer{Granted: true})
-	answers(f, mux, api.PeerCommit, api.CommitAnswer{Runs: true})
+	answers(f, mux, api.PeerCommit, api.CommitAnswer{Running: true})
 	answers(f, mux, api.PeerPing, api.Pong{})
 	api.Handle(mux, api.GetStatus, api.IgnoreRequest(func(context.Context) (api.Status, error) { return api.Status{Site: "north"}, nil }))
 	api.Handle(mux, api.Move, func(_ context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {

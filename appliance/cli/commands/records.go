@@ -16,7 +16,7 @@ import (
 func (v *Verbs) recordsCommand() *cobra.Command {
 	newest := 20
 	list := func(c *cobra.Command, _ []string) error {
-		return v.withRecords(c.Context(), api.RecordsRequest{Newest: newest}, func(_ []audit.Envelope, list []audit.Record) error {
+		return v.withRecords(c.Context(), api.RecordsRequest{Limit: newest}, func(_ []audit.Envelope, list []audit.Record) error {
 			return v.Answer("records", "records", list, func() { output.PrintRecords(v.Screen, list) })
 		})
 	}
@@ -56,7 +56,7 @@ func oneRecord(args []string) api.RecordsRequest {
 	if len(args) == 1 {
 		return api.RecordsRequest{ID: args[0]}
 	}
-	return api.RecordsRequest{Newest: 1}
+	return api.RecordsRequest{Limit: 1}
 }
 
 func (v *Verbs) withRecords(ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error) error {

@@ -19,7 +19,7 @@ func TestADrillIsFollowedAndItsStatusIsItsOutcome(t *testing.T) {
 		{"drill power host-a --force --dry-run", `drill {"kind":"power","target":"host-a","force":true,"dry_run":true}`, "passed", Done},
 		{"drill approve 4f2a11@host-a --dry-run", `drill/approve {"id":"4f2a11@host-a","dry_run":true}`, "ordered by anna", Done},
 		{"drill note host-a-abcd-1 the cable was loose", `note {"id":"host-a-abcd-1","text":"the cable was loose"}`, "noted", Done},
-		{"records", `records {"newest":20}`, "RECORD", Done},
+		{"records", `records {"limit":20}`, "RECORD", Done},
 	} {
 		f := &apitest.Daemon{}
 		out, errs, status := enterLine(f, strings.Fields(c.words)...)

@@ -39,7 +39,7 @@ func (n *neighbours) heard(host string, at time.Duration, p api.Pong) {
 	if n.said == nil {
 		n.said = map[string]agent.Neighbour{}
 	}
-	n.said[host] = agent.Neighbour{HeardAt: at, Asks: p.RequestsLeases, Unanswered: p.Unanswered, Reaches: p.Reaches}
+	n.said[host] = agent.Neighbour{HeardAt: at, Asks: p.RequestsLeases, Unanswered: p.Unanswered, Reaches: p.Reachable}
 }
 
 func (n *neighbours) all() map[string]agent.Neighbour {
@@ -113,13 +113,13 @@ func (m *Member) Answers(ctx context.Context, host string) bool {
 
 // Ping handles api.PeerPing.
 func (m *Member) Ping(context.Context, string) (api.Pong, error) {
-	pong := api.Pong{Reaches: []string{}}
+	pong := api.Pong{Reachable: []string{}}
 	if l := m.load.Load(); l != nil {
 		pong.Load, pong.LoadAtMs = &l.HostLoad, l.atMs
 	}
 	for _, p := range m.Paths() {
 		if slices.ContainsFunc(p.Paths, func(s api.PathStatus) bool { return s.Up }) {
-			pong.Reaches = append(pong.Reaches, p.Host)
+			pong.Reachable = append(pong.Reachable, p.Host)
 		}
 	}
 	if pong.RequestsLeases = m.Role == replicated.Server && m.WatchdogTrouble() == nil; pong.RequestsLeases {

@@ -26,7 +26,7 @@ func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Enve
 		if err != nil {
 			continue // it has just made room
 		}
-		if bytes += len(e.Payload); bytes > api.MaxRecordsBytes || r.Newest > 0 && len(list) == r.Newest {
+		if bytes += len(e.Payload); bytes > api.MaxRecordsBytes || r.Limit > 0 && len(list) == r.Limit {
 			break
 		}
 		list = append(list, e)

@@ -49,8 +49,8 @@ func (h *Host) commitAgain(ctx context.Context, m replicated.Move) bool {
 	if err != nil {
 		answer.Reason = err.Error()
 	}
-	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "runs", answer.Runs, "reason", answer.Reason)
-	return answer.Runs
+	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "running", answer.Running, "reason", answer.Reason)
+	return answer.Running
 }
 
 // Commit handles api.PeerCommit: the move's source has committed, and hears
@@ -61,16 +61,16 @@ func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (ap
 		return api.CommitAnswer{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self)}
 	}
 	if h.underXen(m) { // its xl may just be running the guest, and destroys it if the gateway is replaced
-		return api.CommitAnswer{Runs: h.ran(m), Reason: "nobody but its gateway can tell xl to run the guest: the log decides"}, nil
+		return api.CommitAnswer{Running: h.ran(m), Reason: "nobody but its gateway can tell xl to run the guest: the log decides"}, nil
 	}
 	g := h.gateways.get(r.Move)
 	if g == nil || g.arrival == nil || !g.arrival.Commit() {
-		return api.CommitAnswer{Runs: h.ran(m), Reason: "the move has no gateway here any more: the log decides"}, nil
+		return api.CommitAnswer{Running: h.ran(m), Reason: "the move has no gateway here any more: the log decides"}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitGrace)
 	defer cancel()
 	runs, why := g.arrival.Settle(ctx, g.Kill)
-	return api.CommitAnswer{Runs: runs, Reason: why}, nil
+	return api.CommitAnswer{Running: runs, Reason: why}, nil
 }
 
 // ran: the log says so, or it was seen.

@@ -142,7 +142,7 @@ func TestCOMMITThatIsSentAgainReplacesAGatewayThatHangs(t *testing.T) {
 	a.loaded(t)
 	began := time.Now()
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || !answer.Runs || a.copy.is() != "running" {
+	if err != nil || !answer.Running || a.copy.is() != "running" {
 		t.Errorf("Commit() = %+v, %v, the copy is %s; want it to run", answer, err, a.copy.is())
 	}
 	if took := time.Since(began); took > time.Second {
@@ -157,7 +157,7 @@ func TestCOMMITFindsAGatewayThatDiedALittleEarlier(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenDies)
 	<-a.gateways.get("g-2").Done
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || !answer.Runs || a.copy.is() != "running" {
+	if err != nil || !answer.Running || a.copy.is() != "running" {
 		t.Errorf("Commit() = %+v, %v, the copy is %s; want it to run", answer, err, a.copy.is())
 	}
 	if r := a.result(t); r.Outcome != replicated.Moved {
@@ -171,7 +171,7 @@ func TestCOMMITThatIsTooLateChangesNothing(t *testing.T) {
 		t.Fatalf("the agent is told %+v; want failed", r)
 	}
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || answer.Runs || a.copy.is() != "paused" {
+	if err != nil || answer.Running || a.copy.is() != "paused" {
 		t.Errorf("Commit() = %+v, %v, the copy is %s; want it left: the agent may be killing it", answer, err, a.copy.is())
 	}
 }
@@ -213,7 +213,7 @@ func TestAGatewayThatRunsItsGuestIsLeftAlone(t *testing.T) {
 	a := newArriving(t, replicated.Ready, runsThenHangs)
 	a.loaded(t)
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || !answer.Runs {
+	if err != nil || !answer.Running {
 		t.Errorf("Commit() = %+v, %v; want that it runs", answer, err)
 	}
 	select {
@@ -228,7 +228,7 @@ func TestACopyThatRefusesToRunIsNotReportedAsMoved(t *testing.T) {
 	a.copy.refuses = true
 	a.loaded(t)
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || answer.Runs || !strings.Contains(answer.Reason, "lock") {
+	if err != nil || answer.Running || !strings.Contains(answer.Reason, "lock") {
 		t.Errorf("Commit() = %+v, %v; want QEMU's refusal", answer, err)
 	}
 	if r := a.result(t); r.Outcome != replicated.Failed {
@@ -240,7 +240,7 @@ func TestAHostWithoutALeaseRunsNothingOnCOMMIT(t *testing.T) {
 	a := newArrivingWithoutLease(t, replicated.Ready, readyThenHangs)
 	a.loaded(t)
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || answer.Runs || a.copy.is() != "paused" {
+	if err != nil || answer.Running || a.copy.is() != "paused" {
 		t.Errorf("Commit() = %+v, %v, the copy is %s; want it left paused", answer, err, a.copy.is())
 	}
 }

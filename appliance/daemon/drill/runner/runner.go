@@ -197,7 +197,7 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 	if err := api.RunDrill.Allow(r.By); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
 		return api.Nothing{}, err
 	}
-	c.Log.Warn("a drill's fault", "what", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
+	c.Log.Warn("a drill's fault", "fault", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
 	self, _ := c.Config.Current().Host(c.Self)
 	switch r.Fault {
 	case "lan_a":

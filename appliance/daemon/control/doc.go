@@ -2,7 +2,7 @@
 //
 //	status.go         status, events, explain
 //	health.go         how the hosts' hardware is
-//	orders.go         move
+//	move.go           move
 //	drain.go          drain and resume: refused, planned, entered
 //	preflight.go      asks the hosts of a move, before it is entered, what they would refuse
 //	checkmoves.go     the same for the moves that the leader may begin by itself

@@ -5,7 +5,7 @@ package replicated
 // the guest waits for that host when it is lost: started elsewhere it would run on what an
 // earlier stay left there, and what it had confirmed since would be gone.
 //
-// An operator who knows that the disk is lost for good says so by the site file:
+// An operator who knows that the disk is lost for good changes the configuration:
 // a guest without its local disk may start anywhere.
 
 // diskAllows says why the guest cannot be started on the host, or nil.

@@ -37,7 +37,7 @@ func (w *World) chooseFaults() {
 		}
 	}
 	if w.TimingChanges {
-		w.faults = append(w.faults, stubbornWatchdog, lastMoment, isolate)
+		w.faults = append(w.faults, stubbornWatchdog, bootWithOldTiming, lastMoment, isolate)
 	}
 	if w.ailing {
 		w.faults = append(w.faults, ills...)

@@ -99,6 +99,18 @@ func stubbornWatchdog(w *World, h *host) {
 	}
 }
 
+// bootWithOldTiming reboots a host with a saved configuration that is out of date. Its watchdog is armed with that
+// timeout before the first lease, and may keep it.
+func bootWithOldTiming(w *World, h *host) {
+	h.powerOff("power cut")
+	h.saved = w.longestTiming()
+	w.after(w.between(time.Second, 3*time.Second), func() {
+		if h.powerOn(); w.faulty() && w.chance(0.5) {
+			stubbornWatchdog(w, h)
+		}
+	})
+}
+
 // configured checks an entry of the log that may have changed the timing.
 func (c *checker) configured(before, after replicated.Config) {
 	switch {

@@ -50,10 +50,10 @@ func judgeWatchdog(d device.Description, timeout time.Duration, users []devusers
 	switch {
 	case d.Min > timeout:
 		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("watchdog %s (%s) waits for %v at least; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Min, timeout),
-			Impact: "guests would be started elsewhere before this host is reset; the daemon does not start", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Min.Milliseconds())})
+			Impact: "the failover delay does not cover this watchdog, so the host runs no guest", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Min.Milliseconds())})
 	case d.Max > 0 && d.Max < timeout:
 		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s (%s) waits for %v at most; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Max, timeout),
-			Impact: "it resets the host earlier than the site file says", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d on every host", d.Max.Milliseconds())})
+			Impact: "it resets the host earlier than the site file says", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Max.Milliseconds())})
 	}
 	if strings.Contains(d.Identity, "Software Watchdog") {
 		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s is the kernel's own (softdog)", d.Device), Impact: "it does not reset a host whose kernel hangs, and guests may then run twice", Remedy: "use a hardware watchdog"})

@@ -1,6 +1,3 @@
-// Package monitor has what this host measures and listens to: certificates' dates, the
-// station bus, how soon a guest sends after a move, and any other Source.
-//
-// Most of its types implement alarm.Source. To add one, implement that interface and start it in package daemon
-// (sources.go).
+// Package monitor watches this host and its guests: certificate expiry, bridges, hardware health, load,
+// guest heartbeats and vCPU wait times. Package daemon runs each monitor as a service (services.go).
 package monitor

@@ -8,6 +8,5 @@
 //	commitretry.go  COMMIT once more, through the daemons
 //	lanretry.go     a move once more, over the LAN that is left
 //	progress.go     what the gateways say, for whoever follows a move
-//	recordings.go   a guest is recorded, or moved, never both
 //	movedir.go      how the next daemon finds a gateway again
 package moves

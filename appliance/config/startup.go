@@ -8,7 +8,7 @@ import (
 
 // KeepStartupSettings returns s with the settings that the daemon of host self reads only at its start,
 // as they were in started: the addresses and ports of the hosts that it knew then, and its own role,
-// hypervisor and watchdog. A running daemon cannot give up its listeners or its watchdog safely. All
+// hypervisor, watchdog and health fixture. A running daemon cannot give up its listeners or its watchdog safely. All
 // other settings take effect at once.
 func (s Site) KeepStartupSettings(started Site, self string) Site {
 	s.Hosts = slices.Clone(s.Hosts)
@@ -20,7 +20,7 @@ func (s Site) KeepStartupSettings(started Site, self string) Site {
 		}
 		h.LanA, h.LanB, h.BusAddress, h.RaftPort, h.APIPort = old.LanA, old.LanB, old.BusAddress, old.RaftPort, old.APIPort
 		if h.Name == self {
-			h.Role, h.Hypervisor, h.Watchdog = old.Role, old.Hypervisor, old.Watchdog
+			h.Role, h.Hypervisor, h.Watchdog, h.HealthFixture = old.Role, old.Hypervisor, old.Watchdog, old.HealthFixture
 		}
 	}
 	if _, ok := s.Host(self); !ok { // it was removed from the site, and still runs

@@ -57,7 +57,7 @@ func libvirtXMLOf(n int, bridge string) string {
   <name>%s</name>
   <memory unit="MiB">%d</memory>
   <vcpu>1</vcpu>
-  <os><type arch="x86_64">hvm</type><kernel>/dev/null</kernel><initrd>/dev/null</initrd><cmdline>%s</cmdline></os>
+  <os><type arch="x86_64" machine="q35">hvm</type><kernel>/dev/null</kernel><initrd>/dev/null</initrd><cmdline>%s</cmdline></os>
   <devices>
     <interface type="bridge"><mac address="52:54:00:00:02:%02x"/><source bridge=%q/><model type="virtio"/></interface>
   </devices>
@@ -135,6 +135,7 @@ func TestE2EAllServicesStopAtShutdown(t *testing.T) {
 	if log := c.daemonLog(hostA); !strings.Contains(log, "all services have stopped") {
 		t.Errorf("the daemon did not log that all services have stopped:\n%s", log)
 	}
+	c.status(hostA, "the new daemon has a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
 	e2e.AwaitStream(t, c.Cluster, hostA, guest1, "on-time")
 	time.Sleep(ShippedTiming().Lease)
 	c.undisturbed(1, from)

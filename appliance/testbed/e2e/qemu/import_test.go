@@ -6,11 +6,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/testbed/protection"
 )
 
@@ -78,6 +82,8 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	c.typed(hostA, "console", "prot2", "--no-follow")
 	c.seesScreen("prot2")
 
+	c.supervises("prot2", s.GocbRef)
+
 	to := map[string]string{hostA: hostB, hostB: hostA}[first.Source]
 	from := time.Now()
 	c.typed(hostA, "move", "prot2", to)
@@ -90,6 +96,33 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	}
 	c.seesScreen("prot2")
 	c.measuresLatency()
+	c.recordsBlackout("prot2")
+}
+
+// supervises adds a GOOSE stream to the definition of a running guest, and waits until both servers supervise it.
+func (c *testCluster) supervises(guest, gocbRef string) {
+	c.t.Helper()
+	definition, err := c.bumpless(hostA, "guest", "export", guest)
+	must(c.t, err)
+	path := filepath.Join(c.Options().Dir, guest+".yaml")
+	must(c.t, os.WriteFile(path, fmt.Appendf(nil, "%sstreams: [{goose: %s, max_time_ms: 1000}]\n", definition, gocbRef), 0o600))
+	c.typed(hostA, "guest", "edit", guest, path)
+	e2e.AwaitStream(c.t, c.Cluster, hostA, guest, "on-time")
+	e2e.AwaitStream(c.t, c.Cluster, hostB, guest, "on-time")
+}
+
+// recordsBlackout waits for the signed record of a move with the measured blackout of the guest.
+func (c *testCluster) recordsBlackout(guest string) {
+	c.t.Helper()
+	measured := func(m audit.Measurement) bool { return m.Guest == guest && m.Frames > 0 && m.BlackoutMs != nil }
+	e2e.WaitFor(c.t, "the record of a move with the blackout of "+guest, func() bool {
+		list, err := api.ListRecords.Call(within(c.t), c.Client(hostA), api.RecordsRequest{})
+		must(c.t, err)
+		return slices.ContainsFunc(list, func(e audit.Envelope) bool {
+			r, err := e.Record()
+			return err == nil && r.Kind == audit.Move && slices.ContainsFunc(r.Measured, measured)
+		})
+	})
 }
 
 // makeBootDisk in a folder, for a guest with those settings: see bootDisk.

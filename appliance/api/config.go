@@ -9,6 +9,10 @@ var (
 		Name: "config/show", Effect: EffectRead, Roles: everyone, LargeResponse: true,
 		Summary: "show the site's configuration",
 	})
+	GetConfigHistory = endpoint[Nothing, []ConfigRevision](Route{
+		Name: "config/history", Effect: EffectRead, Roles: everyone, LargeResponse: true,
+		Summary: "list the revisions of the configuration",
+	})
 	ApplyConfig = endpoint[ApplyConfigRequest, ConfigResult](Route{
 		Name: "config/apply", Effect: EffectConfigure, Roles: engineers,
 		Summary: "replace the site's configuration",
@@ -62,4 +66,16 @@ type ConfigResult struct {
 	Changes []config.Change `json:"changes"`
 	// Notes describe consequences of the change, and the steps that must follow it.
 	Notes []string `json:"notes,omitempty"`
+}
+
+// ConfigRevision is one entry of the configuration's history.
+type ConfigRevision struct {
+	Revision int `json:"revision"`
+	// By committed the revision at AtMs, in milliseconds since 1970 by the clock of the host that took
+	// the request.
+	By   Caller `json:"by"`
+	AtMs int64  `json:"at_ms"`
+	// Summary names the parts that changed, such as "settings changed, guest main1 added".
+	Summary string `json:"summary"`
+	Comment string `json:"comment,omitempty"`
 }

@@ -3,10 +3,13 @@ package commands
 import (
 	"context"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/cli/output"
 )
 
 // configCommand has the subcommands that need no file. The command line adds `apply` and `edit`.
@@ -17,7 +20,7 @@ func (v *Verbs) configCommand() *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE:  v.Family,
 	}
-	c.AddCommand(v.showConfigCommand(), v.rollbackConfigCommand())
+	c.AddCommand(v.showConfigCommand(), v.configHistoryCommand(), v.rollbackConfigCommand())
 	return c
 }
 
@@ -41,6 +44,30 @@ func (v *Verbs) showConfigCommand() *cobra.Command {
 				return err
 			}
 			return v.Answer("config", "config", config, func() { v.Screen.Print(config.Text) })
+		},
+	}
+}
+
+func (v *Verbs) configHistoryCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "history",
+		Short: "list who changed the configuration, and when",
+		Long:  "The cluster keeps up to 64 revisions. `config rollback REVISION --dry-run` shows how one differs from the newest.",
+		Args:  NothingMore,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return v.Call(c.Context(), func(ctx context.Context, conn api.Conn) error {
+				list, err := api.GetConfigHistory.Call(ctx, conn, api.Nothing{})
+				if err != nil {
+					return err
+				}
+				rows := [][]string{{"REVISION", "TIME", "USER", "CHANGE", "COMMENT"}}
+				for _, r := range list {
+					at := time.UnixMilli(r.AtMs).UTC().Format(time.RFC3339)
+					user := r.By.Name + " (" + r.By.Role + ")"
+					rows = append(rows, []string{strconv.Itoa(r.Revision), at, user, r.Summary, strings.Join(strings.Fields(r.Comment), " ")})
+				}
+				return v.Answer("config", "history", list, func() { output.Table(v.Screen, rows) })
+			})
 		},
 	}
 }

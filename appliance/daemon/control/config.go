@@ -14,6 +14,7 @@ import (
 
 func (b *Backend) registerConfig(mux *api.Mux) {
 	api.Handle(mux, api.GetConfig, b.getConfig)
+	api.Handle(mux, api.GetConfigHistory, api.IgnoreRequest(b.configHistory))
 	api.Handle(mux, api.ApplyConfig, b.applyConfig)
 	api.Handle(mux, api.RollbackConfig, b.rollbackConfig)
 }
@@ -29,6 +30,21 @@ func (b *Backend) getConfig(ctx context.Context, by api.Caller, _ api.Nothing) (
 		site = site.Redact()
 	}
 	return api.Config{Revision: site.Revision, Text: string(site.YAML())}, nil
+}
+
+// configHistory returns the revisions that the cluster keeps, oldest first.
+func (b *Backend) configHistory(ctx context.Context) ([]api.ConfigRevision, error) {
+	list := []api.ConfigRevision{}
+	for _, c := range b.Cluster.NewestState(ctx).Config.History {
+		list = append(list, api.ConfigRevision{
+			Revision: int(c.Revision),
+			By:       api.Caller{Name: c.By.Name, Role: c.By.Role},
+			AtMs:     c.By.AtMs,
+			Summary:  c.Summary(),
+			Comment:  c.Comment,
+		})
+	}
+	return list, nil
 }
 
 func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyConfigRequest) (api.ConfigResult, error) {

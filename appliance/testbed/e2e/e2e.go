@@ -11,6 +11,7 @@ import (
 	"errors"
 	"net/url"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -80,7 +81,7 @@ func NewBed(t *testing.T, o testbed.Options) *testbed.Bed {
 }
 
 // StartCluster starts a cluster in a new folder, and closes it when the test ends. The functions in more may change
-// the options after Dir and Binary are set.
+// the options after Dir and Binary are set. Unless Off is set, it returns when all hosts are full members.
 func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.ClusterOptions)) *testbed.Cluster {
 	t.Helper()
 	o.Binary = Program(Bumpless)
@@ -105,7 +106,22 @@ func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.
 			t.Error(err)
 		}
 	})
+	if !o.Off {
+		for _, host := range o.Hosts {
+			AwaitMember(t, c, host)
+		}
+	}
 	return c
+}
+
+// AwaitMember waits until the host knows a leader, sees all hosts vote and, if it is a server, has a lease.
+func AwaitMember(t *testing.T, c *testbed.Cluster, host string) {
+	t.Helper()
+	witness := strings.HasPrefix(host, testbed.WitnessHost)
+	_, err := c.Wait(time.Minute, host+" to be a full member", func(s api.Status) bool {
+		return s.Host == host && s.Leader != "" && Votes(s) == len(c.Options().Hosts) && (witness || s.LeaseLeftS > 0)
+	})
+	Must(t, err)
 }
 
 // Drill runs a drill to its end and returns the last line of its output.
@@ -125,15 +141,14 @@ func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine)
 func AwaitStream(t *testing.T, c *testbed.Cluster, host, guest, state string) api.StreamStatus {
 	t.Helper()
 	var last []api.GuestStreams
+	var err error // the host may not know the guest yet
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		var err error
 		last, err = api.ListStreams.Call(Within(t), c.Client(host), api.StreamsRequest{Guest: guest})
-		Must(t, err)
-		if s := last[0].Streams; len(s) > 0 && s[0].State == state {
-			return s[0]
+		if err == nil && len(last) > 0 && len(last[0].Streams) > 0 && last[0].Streams[0].State == state {
+			return last[0].Streams[0]
 		}
 	}
-	t.Fatalf("%s hears %+v; want %s", host, last, state)
+	t.Fatalf("streams on %s = %+v, %v; want %s", host, last, err, state)
 	return api.StreamStatus{}
 }
 

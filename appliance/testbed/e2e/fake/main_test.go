@@ -7,7 +7,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	e2e.Suite{PerCPU: 3, Programs: []string{e2e.Bumpless, e2e.FakeQEMU}}.Main(m)
+	e2e.Suite{
+		PerCPU:   3,
+		Programs: []string{e2e.Bumpless, e2e.FakeQEMU},
+		Longest:  "TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN",
+	}.Main(m)
 }
 
 // Short names for the shared helpers.

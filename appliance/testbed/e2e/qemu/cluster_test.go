@@ -66,20 +66,7 @@ func newClusterWith(t *testing.T, budget time.Duration, timing Timing, more ...f
 // newEmptyCluster returns a cluster without guests in which all hosts vote.
 func newEmptyCluster(t *testing.T) *testCluster {
 	t.Helper()
-	c := launchCluster(t, testBudget, DefaultTiming(), func(o *ClusterOptions) { o.Guests = nil })
-	for _, host := range []string{hostA, hostB} {
-		c.ready(host)
-	}
-	return c
-}
-
-// ready waits until the server has a lease and all hosts vote.
-func (c *testCluster) ready(host string) {
-	c.t.Helper()
-	_, err := c.Wait(time.Minute, host+" to have a lease", func(s api.Status) bool {
-		return s.Host == host && s.Leader != "" && s.LeaseLeftS > 0 && e2e.Votes(s) == len(c.Options().Hosts)
-	})
-	must(c.t, err)
+	return launchCluster(t, testBudget, DefaultTiming(), func(o *ClusterOptions) { o.Guests = nil })
 }
 
 // launchCluster starts a cluster with the guest prot1, and does not wait for the guest.
@@ -238,7 +225,7 @@ func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
 	if blackout := gap - c.settings.GoosePeriod; blackout > e2e.Limit(testBudget) {
 		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
 	}
-	c.ready(hostB)
+	e2e.AwaitMember(t, c.Cluster, hostB)
 	if again := c.move(hostB); again.Outcome != "moved" {
 		t.Errorf("the next move ended %q (%s); want moved", again.Outcome, again.Reason)
 	}

@@ -55,7 +55,7 @@ func TestAHostOfWhichNothingIsKnownIsNotShownAsHealthy(t *testing.T) {
 		want   []string
 		not    string
 	}{
-		{"the leader said so", servers("witness", new(42.0), new(0.1)), []string{"42.0 s", "0.1 s"}, "unknown"},
+		{"the leader said so", servers("witness", new(42.0), new(0.1)), []string{"42.0 s", "0.1 s"}, "  unknown\n"},
 		{"the leader does not answer", servers("witness", nil, nil),
 			[]string{"host-a   server   in-service  no     -       -           -         unknown", "SILENT is known to the leader only: witness does not answer host-b, ask on witness itself"}, "0.0 s"},
 		{"no leader is known", servers("", nil, nil), []string{"unknown", "ask each host which one leads"}, "0.0 s"},

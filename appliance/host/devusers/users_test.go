@@ -2,6 +2,7 @@ package devusers
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +15,9 @@ func TestWhoHasADeviceOpenIsFound(t *testing.T) {
 	}
 	defer f.Close()
 	list := Users("/dev/full", "/dev/does-not-exist")
-	if !slices.ContainsFunc(list, func(p Process) bool { return p.ID == os.Getpid() && strings.Contains(p.String(), "device.test") }) {
+	if !slices.ContainsFunc(list, func(p Process) bool {
+		return p.ID == os.Getpid() && strings.Contains(p.String(), filepath.Base(os.Args[0]))
+	}) {
 		t.Errorf("Users(/dev/full) = %v; want this process, %d, among them", list, os.Getpid())
 	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -51,6 +52,9 @@ func (v *verbs) editConfigCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := v.mayApplyConfig(c.Context(), current); err != nil {
+				return err
+			}
 			text, path, err := terminal.Edit(c.Context(), "site", current.Text)
 			if err != nil {
 				return err
@@ -67,6 +71,20 @@ func (v *verbs) editConfigCommand() *cobra.Command {
 	}
 	f.Add(c)
 	return c
+}
+
+// mayApplyConfig returns the daemon's refusal if the user's role cannot change the configuration, so that the user
+// does not edit in vain. It ignores other errors, because the edit may be what corrects them.
+func (v *verbs) mayApplyConfig(ctx context.Context, current api.Config) error {
+	err := v.Call(ctx, func(ctx context.Context, conn api.Conn) error {
+		r := api.ApplyConfigRequest{Text: current.Text, ConfigOptions: api.ConfigOptions{DryRun: true}}
+		_, err := api.ApplyConfig.Call(ctx, conn, r)
+		return err
+	})
+	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) && refusal.Code == "permission-denied" {
+		return err
+	}
+	return nil
 }
 
 // applyConfig submits a site file. Relative paths of SCL files start at dir.

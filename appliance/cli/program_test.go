@@ -163,6 +163,40 @@ func TestATargetThatCannotBeReachedSaysWhatWouldHelp(t *testing.T) {
 	}
 }
 
+func TestAMissingCAFileNamesTheFlag(t *testing.T) {
+	i := install(t)
+	if err := os.Remove(i.dir + "/pki/ca.crt"); err != nil {
+		t.Fatal(err)
+	}
+	line := "status --site $D/site.yaml --host host-a --cert $D/pki/eva.crt"
+	if _, errs, status := i.enter(line); status != commands.Failed || !strings.Contains(errs, "--ca FILE") {
+		t.Errorf("%q = %d, %q; want a failure that names --ca", line, status, errs)
+	}
+}
+
+func TestConfigEditChecksTheRoleBeforeItOpensTheEditor(t *testing.T) {
+	i := install(t)
+	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("VISUAL", "false")
+	line := "config edit --site $D/site.yaml --host host-a --cert $D/pki/vic.crt"
+	if _, errs, status := i.enter(line); status != commands.Refused || !strings.Contains(errs, "role VIEWER") {
+		t.Errorf("%q = %d, %q; want a refusal of the role", line, status, errs)
+	}
+	t.Setenv("VISUAL", "true")
+	if out, errs, status := i.enter("config edit --site $D/site.yaml"); status != commands.Done {
+		t.Errorf("config edit as an ENGINEER = %d, %q, %q; want success", status, out, errs)
+	}
+}
+
+func TestAJSONErrorHasTheSameCommandAsAResult(t *testing.T) {
+	i := install(t)
+	for _, line := range []string{"config show", "config apply $D/none.yaml", "config rollback x"} {
+		if out, _, _ := i.enter(line + " --json --site $D/site.yaml"); !strings.Contains(out, `"command":"config"`) {
+			t.Errorf("%s --json = %q; want the command config", line, out)
+		}
+	}
+}
+
 // strangers are a certificate of another site, in other, and the socket that a
 // daemon left behind, stale.sock.
 func (i *installed) strangers() {

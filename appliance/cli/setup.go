@@ -43,7 +43,8 @@ cluster. After that, FILE is not read again: use ` + "`bumpless config edit` or 
 				return err
 			}
 			return v.Answer("setup", "host_file", t.hostFilePath(), func() {
-				v.Screen.Printf("wrote %s for site %s; start the daemon, and run `bumpless init` on one host of a new site\n", t.hostFilePath(), site.Site)
+				v.Screen.Printf("wrote %s for site %s; run `bumpless doctor`, start or restart the daemon, "+
+					"and run `bumpless init` on one host of a new site\n", t.hostFilePath(), site.Site)
 			})
 		},
 	}

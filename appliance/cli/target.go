@@ -3,6 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 
@@ -111,6 +114,9 @@ func (t *target) at(host string) (*rpc.Client, error) {
 	}
 	files := link.Files{Cert: t.cert, Key: cmp.Or(t.key, strings.TrimSuffix(t.cert, ".crt")+".key"), CA: cmp.Or(t.ca, site.PKIDir+"/ca.crt")}
 	tlsConfig, err := terminal.Interruptible(t.ctx, files.Load)
+	if missing := (*fs.PathError)(nil); t.ca == "" && errors.As(err, &missing) && missing.Path == files.CA {
+		return nil, fmt.Errorf("%w; pass the site's ca.crt with --ca FILE", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -52,6 +52,9 @@ func (f *Daemon) Register(mux *api.Mux) {
 	accepts(f, mux, "", api.AddHost, api.RemoveHost, api.ReplaceHost)
 	api.Handle(mux, api.WatchConsole, f.Console)
 	api.Handle(mux, api.WriteConsole, f.Type)
+	api.Handle(mux, api.ApplyConfig, func(context.Context, api.Caller, api.ApplyConfigRequest) (api.ConfigResult, error) {
+		return api.ConfigResult{Revision: 1}, nil
+	})
 	api.Handle(mux, api.GetConfig, func(context.Context, api.Caller, api.Nothing) (api.Config, error) {
 		return api.Config{Revision: 1, Text: string(config.Example)}, nil
 	})

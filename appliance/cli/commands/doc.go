@@ -33,6 +33,7 @@
 //	release       string           of `version`
 //	check         object           of `check`: file, site, hosts, guests, failover_delay, failover_delay_s, notes
 //	config        Config           of `config show`; a change of the configuration has result, a ConfigResult
+//	history       [ConfigRevision] of `config history`
 //	images        []Image          of `image list`
 //	snapshots     []Snapshot       of `guest snapshots`
 //	snapshot      SnapshotDone     of `guest snapshot`, `guest restore` and `guest remove-snapshot`

@@ -91,6 +91,10 @@ func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string,
 	}
 	// A flag that is not understood may stand before --json.
 	v.JSON = v.JSON || slices.Contains(args, "--json")
+	// An error has the same command name as a result: "config" for `config apply`.
+	for c.HasParent() && c.Parent().HasParent() {
+		c = c.Parent()
+	}
 	return v.Report(c.Name(), err, errs)
 }
 

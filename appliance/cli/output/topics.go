@@ -34,7 +34,8 @@ the log that they are as of; a status has both in it. An order with --dry-run or
 --no-wait ends with accepted;
 guest import and export have definition, guest add has notes, guest snapshot, restore and remove-snapshot
 have snapshot, guest snapshots has snapshots, image has images and progress (many), console
-has line (many), screen has address, latency has latency, qemu has tested, config has config or result. The kind error
+has line (many), screen has address, latency has latency, qemu has tested, config has config, history or
+result, setup has host_file. The kind error
 has code and text: see the topic refusals. Units are in the names of the fields.
 Fields may be added; none changes its meaning within a version. run, gateway and
 completion do not answer in JSON.

@@ -65,6 +65,9 @@ func (b *Backend) rollbackConfig(ctx context.Context, by api.Caller, r api.Rollb
 	}
 	if r.Revision == 0 { // "the one before" must not come to mean another revision
 		r.Base = cmp.Or(r.Base, int(state.Config.Revision))
+		if r.Base == 1 {
+			return api.ConfigResult{}, refuse(replicated.NotFound, "revision 1 is the first configuration: there is nothing to roll back")
+		}
 		r.Revision = r.Base - 1
 	}
 	next, err := siteconfig.Read(state, uint64(max(0, r.Revision)))

@@ -81,6 +81,7 @@ func TestE2EASiteIsKeptAsOneFile(t *testing.T) {
 	shown := c.expect("revision: 1\n", WitnessHost, "config", "show")
 	c.expect("no change; revision 1", hostA, "config", "apply", c.file("shown.yaml", shown))
 
+	c.expectRefusal("nothing to roll back", hostA, "config", "rollback")
 	c.expectRefusal("bad.yaml:2:10: $.version", hostA, "config", "apply", c.file("bad.yaml", strings.Replace(shown, "version: 1", "version: 7", 1)))
 
 	// One revision changes a setting and a guest, and adds a user and a guest whose stream is in an SCL file.

@@ -123,6 +123,7 @@ type PowerRequest struct {
 
 // CheckGuestRequest asks a host whether it could run a guest.
 type CheckGuestRequest struct {
+	// Definition of the guest. If it is empty, the host checks only that it has the QEMU binary of Site.
 	Definition string `json:"definition"`
 	// Site is a proposed configuration, in YAML, whose settings count instead of the current ones.
 	Site string `json:"site,omitempty"`

@@ -41,6 +41,20 @@ func (s Site) NeedRestart(old Site) (hosts []string) {
 	return hosts
 }
 
+// NeedsReboot reports whether a change from old to s replaces the watchdog of a server. That watchdog stays
+// armed when the daemon ends, and resets the host because the next daemon pets another one.
+func (s Site) NeedsReboot(old Site, host string) bool {
+	was, _ := old.Host(host)
+	h, ok := s.Host(host)
+	return ok && was.Role == Server && h.Watchdog != was.Watchdog
+}
+
+// RebootAdvice returns the steps that an operator must take for a host for which NeedsReboot is true.
+func RebootAdvice(host string) string {
+	return fmt.Sprintf("the new watchdog of host %[1]s takes effect at its next boot: run `bumpless drain %[1]s`, then reboot it; "+
+		"if only its daemon is restarted, the old watchdog resets the host", host)
+}
+
 // CheckChange returns an error if a running site cannot change from old to s: its name and directories
 // are fixed, and each host for which isMember is true must stay reachable while daemons are restarted one
 // at a time.

@@ -22,7 +22,7 @@ type DefineGuest struct {
 	Definition string `json:"definition"`
 	// WantRunning counts for a new guest only: later the operator's last order stands.
 	WantRunning bool `json:"want_running"`
-	// DiskHost is the only host that has the local disks of a new guest.
+	// DiskHost is the only host that has the local disks of a guest. It counts only if the state knows none.
 	DiskHost string `json:"disk_host,omitempty"`
 }
 
@@ -52,7 +52,7 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	if changed {
 		g.Definition, g.Defined = c.Definition, s.Index
 	}
-	if !known && c.LocalDisk {
+	if c.LocalDisk && g.DiskHost == "" {
 		g.DiskHost = c.DiskHost
 	}
 	g.Running, g.RunningMiB, g.RunningDevice, g.RunningLocalDisk = former.Running, former.RunningMiB, former.RunningDevice, former.RunningLocalDisk

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,9 @@ type configEdit struct {
 	comment string
 	// stopped leaves new guests stopped, whatever their autostart field is.
 	stopped bool
-	dryRun  bool
+	// choosesDisks lets a new guest's preferred host select its local disks, even if another host has newer images.
+	choosesDisks bool
+	dryRun       bool
 }
 
 // maxEditAttempts bounds how often an edit is recomputed because another one was committed first.
@@ -71,17 +74,20 @@ func (b *Backend) prepareEdit(ctx context.Context, state replicated.State, by ap
 	if err := siteconfig.Check(state, old, next); err != nil {
 		return c, r, refuse(replicated.NotAllowed, "%v", err)
 	}
+	if err := b.checkBinary(ctx, old, next); err != nil {
+		return c, r, err
+	}
 	set := siteconfig.Command(old, next)
 	set.Comment = e.comment
 	for i := range set.Define {
 		set.Define[i].WantRunning = set.Define[i].WantRunning && !e.stopped
-		notes, err := b.admitGuest(ctx, state, by, old, next, &set.Define[i], e.dryRun)
+		notes, err := b.admitGuest(ctx, state, by, old, next, &set.Define[i], e)
 		if err != nil {
 			return c, r, err
 		}
 		r.Notes = append(r.Notes, notes...)
 	}
-	r.Notes = append(r.Notes, hostNotes(state, old, next)...)
+	r.Notes = slices.Concat(r.Notes, budgetNotes(old, next), hostNotes(state, old, next))
 	c = replicated.Command{Version: replicated.CommandVersion, By: order(by), SetConfig: set}
 	return c, r, cluster.Refusal(replicated.Check(state, c).Err())
 }
@@ -94,11 +100,58 @@ func newestConfig(state replicated.State) (config.Site, error) {
 	return siteconfig.Read(state, state.Config.Revision)
 }
 
+// checkBinary refuses a new QEMU binary that a server lacks: no guest could start there or move there. A
+// server that does not answer is not checked.
+func (b *Backend) checkBinary(ctx context.Context, old, next config.Site) error {
+	if next.QEMU.Binary == old.QEMU.Binary {
+		return nil
+	}
+	for _, host := range old.Servers() {
+		check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Site: string(next.YAML())})
+		if err == nil && len(check.Missing) > 0 {
+			return refuse("missing-prerequisite", "host %s could not start guests: %s", host, strings.Join(check.Missing, "; "))
+		}
+	}
+	return nil
+}
+
+// budgetNotes returns a note for each guest that cannot be moved within its budget under next, unless neither
+// the guest nor the reason has changed.
+func budgetNotes(old, next config.Site) (notes []string) {
+	for _, g := range next.Guests {
+		was, _ := old.Guest(g.Name)
+		problem := budgetProblem(next, g)
+		if problem != "" && (problem != budgetProblem(old, was) || !bytes.Equal(was.YAML(), g.YAML())) {
+			notes = append(notes, fmt.Sprintf("guest %s cannot be moved: %s", g.Name, problem))
+		}
+	}
+	return notes
+}
+
+func budgetProblem(s config.Site, g config.Guest) string {
+	if kept := s.Move.MarginMs + s.Move.ResumeLatencyMs; g.BudgetMs <= kept {
+		return fmt.Sprintf("it is not moved within %d ms: %d ms of a budget are kept as move.margin_ms, and %d ms for its resume until "+
+			"moves have measured that: say more than %d", g.BudgetMs, s.Move.MarginMs, s.Move.ResumeLatencyMs, kept)
+	}
+	if err := s.Timing.Agent().CoversStop(g.BudgetMs); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
 // hostNotes returns the steps that an operator must take after a change of the hosts.
 func hostNotes(state replicated.State, old, next config.Site) (notes []string) {
-	if hosts := next.NeedRestart(old); len(hosts) > 0 {
+	var restart []string
+	for _, host := range next.NeedRestart(old) {
+		if next.NeedsReboot(old, host) {
+			notes = append(notes, config.RebootAdvice(host))
+		} else {
+			restart = append(restart, host)
+		}
+	}
+	if len(restart) > 0 {
 		notes = append(notes, fmt.Sprintf("addresses, role, hypervisor and watchdog take effect when a daemon starts: "+
-			"restart the daemons of %s, one at a time; guests keep running", strings.Join(hosts, ", ")))
+			"restart the daemons of %s, one at a time; guests keep running", strings.Join(restart, ", ")))
 	}
 	for _, name := range next.HostNames() {
 		if _, member := state.Hosts[name]; !member && !slices.Contains(old.HostNames(), name) {

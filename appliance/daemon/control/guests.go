@@ -54,7 +54,7 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 		a.Text = defined(state, r, g, g.Starts() && !r.Off)
 		return site.WithGuest(g), nil
 	}
-	result, err := b.changeConfig(ctx, by, configEdit{apply: edit, stopped: r.Off, dryRun: r.DryRun})
+	result, err := b.changeConfig(ctx, by, configEdit{apply: edit, stopped: r.Off, choosesDisks: r.Guest == "", dryRun: r.DryRun})
 	if a.Plan = result.Notes; len(result.Changes) == 0 {
 		a.Text = "the guest already has this definition; nothing was changed"
 	} else if r.DryRun {
@@ -65,26 +65,24 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 
 // admitGuest checks a new or changed guest of the configuration next against the servers. It sets
 // define.DiskHost, and returns notes for the user.
-func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api.Caller, old, next config.Site, define *replicated.DefineGuest, dryRun bool) ([]string, error) {
+func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api.Caller, old, next config.Site, define *replicated.DefineGuest, e configEdit) ([]string, error) {
 	g, _ := next.Guest(define.Name)
 	was, known := old.Guest(g.Name)
 	if err := mayGive(by, was, g); err != nil {
 		return nil, err
 	}
-	ask := api.CheckGuestRequest{Definition: define.Definition, New: !known, DisksPending: dryRun}
+	// The state does not know where the local disks of a stopped guest are if it gets them back, as in a rollback.
+	gainsDisks := define.LocalDisk && !instances.HasLocalDisk(was) && state.Guests[g.Name].Owner == ""
+	ask := api.CheckGuestRequest{Definition: define.Definition, New: !known || gainsDisks, DisksPending: e.dryRun}
 	if len(config.Diff(old.WithoutGuests(), next.WithoutGuests())) > 0 {
 		ask.Site = string(next.YAML())
 	}
-	notes, err := b.whoCanRun(ctx, state, g, define, ask)
+	notes, err := b.whoCanRun(ctx, state, g, define, ask, e.choosesDisks)
 	if err != nil {
 		return nil, err
 	}
 	for _, partner := range next.StopNeedlessly(g, next.WithoutGuest(g.Name).Guests) {
 		notes = append(notes, fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: say when_isolated: run (`bumpless guest edit %s`)", partner, partner))
-	}
-	if kept := next.Move.MarginMs + next.Move.ResumeLatencyMs; g.BudgetMs <= kept {
-		notes = append(notes, fmt.Sprintf("it is not moved within %d ms: %d ms of a budget are kept as move.margin_ms, and %d ms for its resume until moves have measured that: say more than %d",
-			g.BudgetMs, next.Move.MarginMs, next.Move.ResumeLatencyMs, kept))
 	}
 	return notes, nil
 }
@@ -104,7 +102,8 @@ func defined(s replicated.State, r api.GuestRequest, g config.Guest, starts bool
 
 // whoCanRun asks each server. A guest that none can run is refused. A new guest with local disks
 // begins where their images are. In a dry run those that are yet to be made of images may be missing.
-func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest, ask api.CheckGuestRequest) (plan []string, err error) {
+func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest,
+	ask api.CheckGuestRequest, choosesDisks bool) (plan []string, err error) {
 	var able, withDisks, written []string
 	devices := map[string]api.GuestCheck{} // by host
 	for _, host := range b.Config.Current().Servers() {
@@ -144,11 +143,17 @@ func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g confi
 	if !define.LocalDisk || !ask.New {
 		return plan, nil
 	}
-	switch {
+	_, known := state.Guests[g.Name]
+	switch newer := newerDisks(devices, g.PreferredHost); {
+	case len(withDisks) == 0 && known:
+		return plan, nil
 	case len(withDisks) == 0 && ask.DisksPending && slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }):
 		return append(plan, "its disks are made first"), nil
 	case len(withDisks) == 0:
 		return plan, refuse(replicated.DiskElsewhere, "no server has the images of guest %s's local disks: copy them to one", g.Name)
+	case newer != "" && !choosesDisks:
+		return plan, refuse(replicated.DiskElsewhere, "%s have images of guest %s's local disks, and those of its preferred host are older: "+
+			"set preferred_host to %s, or delete the images that are outdated", strings.Join(written, " and "), g.Name, newer)
 	case slices.Contains(withDisks, g.PreferredHost):
 		define.DiskHost = g.PreferredHost
 	case len(withDisks) > 1:
@@ -157,6 +162,21 @@ func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g confi
 		define.DiskHost = withDisks[0]
 	}
 	return append(plan, "it begins on "+define.DiskHost+", which has its disks"), nil
+}
+
+// newerDisks returns the host whose images of a guest's local disks were written last, if host has older
+// ones. Otherwise it returns "".
+func newerDisks(checks map[string]api.GuestCheck, host string) (newer string) {
+	if !checks[host].HasDisks {
+		return ""
+	}
+	newest := checks[host].DisksModifiedMs
+	for _, other := range slices.Sorted(maps.Keys(checks)) {
+		if c := checks[other]; c.HasDisks && c.DisksModifiedMs > newest {
+			newer, newest = other, c.DisksModifiedMs
+		}
+	}
+	return newer
 }
 
 // otherDisks names a shared disk that is another one on one of the hosts, "" for none: what the guest

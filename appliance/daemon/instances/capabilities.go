@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -119,6 +120,9 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 		site = proposed.On(site.Local())
 	}
 	self, _ := site.Host(h.Self)
+	if r.Definition == "" {
+		return api.GuestCheck{Missing: missingBinary(site, self)}, nil
+	}
 	g, err := site.ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
 		return api.GuestCheck{Missing: []string{err.Error()}}, nil
@@ -142,6 +146,16 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 		check.DisksInUse, check.DisksWrongFormat, check.DisksModifiedMs = disks.InUse, disks.Format, disks.WrittenMs
 	}
 	return check, nil
+}
+
+// missingBinary returns a problem if self is a QEMU server that lacks the site's QEMU binary.
+func missingBinary(site config.Site, self config.Host) []string {
+	if self.Role == config.Server && self.Hypervisor == config.QEMUHypervisor {
+		if _, err := exec.LookPath(site.QEMU.Binary); err != nil {
+			return []string{"qemu.binary: " + err.Error()}
+		}
+	}
+	return []string{}
 }
 
 // foldersOfLater has the folder in the place of each shared disk that is yet to be made of an image:

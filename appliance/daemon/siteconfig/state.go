@@ -83,9 +83,10 @@ func Check(state replicated.State, old, next config.Site) error {
 			}
 		}
 		// An instance keeps the definition that it was started with, and must be able to move with it.
+		// No other guest may get its disks or MAC addresses.
 		if was := state.Guests[g.Name]; len(was.MayRun) > 0 {
-			if _, err := next.ParseGuest("running instance", []byte(was.Runs()), nil); err != nil {
-				return fmt.Errorf("guest %[1]s still runs with a definition that the new settings do not support; "+
+			if _, err := next.ParseGuest("running instance", []byte(was.Runs()), next.Guests); err != nil {
+				return fmt.Errorf("guest %[1]s still runs with a definition that conflicts with the new configuration; "+
 					"change the guest and run `bumpless restart %[1]s` first: %[2]w", g.Name, err)
 			}
 		}

@@ -200,7 +200,9 @@ func (s *Store) publish(state replicated.State) {
 	s.Set(next)
 
 	var restart []api.Alarm
-	if pending := config.Diff(next.Site.WithoutGuests(), applied.Site.WithoutGuests()); len(pending) > 0 {
+	if applied.Site.NeedsReboot(s.started, s.o.Self) {
+		restart = append(restart, api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, config.RebootAdvice(s.o.Self)))
+	} else if pending := config.Diff(next.Site.WithoutGuests(), applied.Site.WithoutGuests()); len(pending) > 0 {
 		restart = append(restart, api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, fmt.Sprintf(
 			"the change of %s takes effect when this host's daemon is restarted; restart one daemon at a time, guests keep running",
 			pending[0].Field)))
@@ -285,9 +287,8 @@ func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
 		c := replicated.Command{
 			Version:   replicated.CommandVersion,
 			By:        replicated.Requester{Name: s.o.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()},
-			SetConfig: Command(config.Site{}, s.Applied()),
+			SetConfig: firstRevision(s.Applied()),
 		}
-		c.SetConfig.Comment = "initial configuration"
 		proposal, cancel := context.WithTimeout(ctx, s.started.Timing.Patience(5*time.Second))
 		r, err := raft.Propose(proposal, c)
 		cancel()
@@ -297,4 +298,18 @@ func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
 		}
 	}
 	return nil
+}
+
+// firstRevision returns the command that commits site to a new log. If site comes from an earlier log,
+// guests with local disks stay stopped: only that log knew which host has their newest images.
+func firstRevision(site config.Site) *replicated.SetConfig {
+	c := Command(config.Site{}, site)
+	c.Comment = "initial configuration"
+	for i, d := range c.Define {
+		if site.Revision > 0 && d.LocalDisk && d.WantRunning {
+			c.Define[i].WantRunning = false
+			c.Comment = "restored from a lost log; guests with local disks stay stopped: delete outdated images before you start them"
+		}
+	}
+	return c
 }

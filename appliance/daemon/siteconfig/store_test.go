@@ -203,12 +203,32 @@ func TestCheckRefusesWhatDaemonsCouldNotRunWith(t *testing.T) {
 		"is redacted":                  func(s *config.Site) { s.Users = []config.User{{Name: "ann", Password: config.Redacted}} },
 		"servers do not read":          func(s *config.Site) { s.Guests[1].Streams = []config.Stream{{SCD: "a.scd", IED: "A"}} },
 		"`bumpless restart main1`":     func(s *config.Site) { s.Move.MarginMs, s.Guests[0].BudgetMs = 400, 500 },
+		"is used by guest main2":       func(s *config.Site) { s.Guests[0].MAC, s.Guests[1].MAC = "52:54:00:00:00:77", s.Guests[0].MAC },
 		"hosts[host-b] would be unrea": func(s *config.Site) { s.Hosts[1].APIPort++ },
 	} {
 		old, next := h.edited(state, "", "")
 		edit(&next)
 		if err := Check(state, old, next); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Check() = %v; want an error with %q", err, want)
+		}
+	}
+}
+
+func TestTheAlarmOfAChangedWatchdogAsksForAReboot(t *testing.T) {
+	h := newHost(t)
+	h.start().Follow(h.edit(h.firstRevision("log-1"), "/dev/watchdog", "/dev/watchdog1"))
+	if alarms := h.options.Alarms.List(); len(alarms) != 1 || !strings.Contains(alarms[0].Text, "`bumpless drain host-a`, then reboot") {
+		t.Errorf("alarms = %v; want one that asks for a drain and a reboot", alarms)
+	}
+}
+
+func TestAfterALostLogAGuestWithLocalDisksStaysStopped(t *testing.T) {
+	site := newHost(t).site
+	site.Guests[0].Disks, site.Guests[1].Disks = []config.Disk{{Kind: config.DiskLocal, Path: "/srv/a.img"}}, nil
+	for revision, want := range map[int]bool{0: true, 7: false} {
+		site.Revision = revision
+		if d := firstRevision(site).Define; d[0].WantRunning != want || !d[1].WantRunning {
+			t.Errorf("from revision %d: WantRunning = %v with a local disk, %v without; want %v, true", revision, d[0].WantRunning, d[1].WantRunning, want)
 		}
 	}
 }

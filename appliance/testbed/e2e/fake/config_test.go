@@ -188,3 +188,38 @@ func TestE2EASiteFileChangesAGuestThatWasAdded(t *testing.T) {
 	})
 	c.waitFor("has its group", "prot2", func(g api.Guest) bool { return g.Group == "bay-1" })
 }
+
+func TestE2EARollbackDoesNotStartAGuestOnOutdatedDisks(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	image := DiskDir + "/prot2.img"
+	c.shell(hostB, "truncate -s 2M "+image)
+	diskless := definitionOf(2) + "preferred_host: host-a\nautostart: false\n"
+	c.addGuest(api.GuestRequest{Definition: diskless + "disks: [{path: " + image + ", kind: local, size_mib: 2}]\n"})
+	c.shell(hostA, "truncate -s 2M "+image+" && touch -d '1 hour ago' "+image) // as an earlier move leaves it
+	definition := func() api.GuestDefinition {
+		d, err := api.GetDefinition.Call(within(t), c.Client(hostA), api.GuestNameRequest{Guest: "prot2"})
+		must(t, err)
+		return d
+	}
+	_, err := api.EditGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Guest: "prot2", Definition: diskless, PrevIndex: definition().Index})
+	must(t, err)
+
+	c.expectRefusal("those of its preferred host are older", hostA, "config", "rollback", "2")
+	c.shell(hostA, "mv "+image+" "+image+".old")
+	c.expect("revision 4 is in force", hostA, "config", "rollback", "2")
+	if got := definition().DiskHost; got != hostB {
+		t.Errorf("DiskHost after the rollback = %q; want %s", got, hostB)
+	}
+
+	c.shell(hostA, "mv "+image+".old "+image)
+	c.expect("no part of the site", hostA, "guest", "remove", "prot2")
+	c.expectRefusal("those of its preferred host are older", hostA, "config", "rollback")
+}
+
+func TestE2EAQEMUBinaryThatAServerLacksIsRefused(t *testing.T) {
+	c := newFakeCluster(t)
+	c.heardFrom(hostA, 1)
+	next := strings.Replace(c.expect("binary: ", hostA, "config", "show"), "binary: ", "binary: /missing", 1)
+	c.expectRefusal("could not start guests: qemu.binary", WitnessHost, "config", "apply", c.file("next.yaml", next))
+}

@@ -112,7 +112,7 @@ func TestE2EASiteIsKeptAsOneFile(t *testing.T) {
 	c.power("prot2", api.StopGuest)
 	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	c.expect("revision 3 is in force", hostA, "config", "rollback", "1", "--prune")
-	for _, want := range []string{"initial configuration", "root (ENGINEER)", "settings changed, guest prot1 changed, guest prot2 added", "rollback to revision 1"} {
+	for _, want := range []string{"initial configuration", "root@host-b (ENGINEER)", "settings changed, guest prot1 changed, guest prot2 added", "rollback to revision 1"} {
 		c.expect(want, WitnessHost, "config", "history")
 	}
 	c.expect("no change; revision 3", hostA, "config", "apply", c.SiteFile())

@@ -45,7 +45,8 @@ func (s Site) Redact() Site {
 }
 
 // Diff returns the differences between two configurations, sorted by field. It ignores the revision.
-func Diff(from, to Site) (changes []Change) {
+func Diff(from, to Site) []Change {
+	changes := []Change{}
 	from.Revision, to.Revision = 0, 0
 	before, after := map[string]string{}, map[string]string{}
 	flatten(reflect.ValueOf(from), "", before)
@@ -102,4 +103,15 @@ func flatten(v reflect.Value, path string, fields map[string]string) {
 	default:
 		fields[path] = fmt.Sprint(v)
 	}
+}
+
+// SameHardware reports whether an instance that was started as g is also an instance of other. The two
+// may differ in the fields that only the cluster reads, such as the streams and the budget.
+func (g Guest) SameHardware(other Guest) bool {
+	hardware := func(g Guest) string {
+		g.Streams, g.BudgetMs, g.RedundancyGroup, g.WhenIsolated, g.PreferredHost, g.Autostart = nil, 0, "", "", "", nil
+		g.HeartbeatMs = min(g.HeartbeatMs, 1) // the port is hardware, its cycle time is not
+		return string(g.YAML())
+	}
+	return hardware(g) == hardware(other)
 }

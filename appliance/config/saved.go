@@ -151,6 +151,9 @@ func Setup(path string, site Site, force bool) error {
 		return fmt.Errorf("%w (revision %d)", ErrAlreadyMember, old.Site.Revision)
 	}
 	site.Revision = 0
+	if _, err := Parse("in canonical form", site.YAML()); err != nil {
+		return fmt.Errorf("the daemon could not read this configuration back: %w", WithoutPositions(err))
+	}
 	if err := l.Save(Saved{Site: site}); err != nil {
 		return err
 	}

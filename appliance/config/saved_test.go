@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -102,4 +103,12 @@ func FuzzHostFiles(f *testing.F) {
 			t.Error("parseSaved() accepted a site without hosts")
 		}
 	})
+}
+
+func TestSetupRefusesWhatTheDaemonCouldNotReadBack(t *testing.T) {
+	path, site := installed(t)
+	site.Guests[0].Streams = slices.Repeat([]Stream{{GOOSE: "ref", RatePerS: 4000}}, maxStreams+1) // as from a large SCL file
+	if err := Setup(path, site, true); err == nil || !strings.Contains(err.Error(), "65 streams") {
+		t.Errorf("Setup() = %v; want an error that names the field", err)
+	}
 }

@@ -63,6 +63,13 @@ func (s Site) CheckChange(old Site, isMember func(host string) bool) error {
 	for _, c := range Diff(Site{Site: old.Site}.On(old.Local()), Site{Site: s.Site}.On(s.Local())) {
 		errs = append(errs, fmt.Errorf("%s cannot change from %s to %s: it is set when the site is installed", c.Field, c.Old, c.New))
 	}
+	return errors.Join(append(errs, s.CheckAddresses(old, isMember))...)
+}
+
+// CheckAddresses returns an error if a daemon that uses the addresses of old could not reach a member
+// that has its addresses from s.
+func (s Site) CheckAddresses(old Site, isMember func(host string) bool) error {
+	var errs []error
 	for _, h := range s.Hosts {
 		was, known := old.Host(h.Name)
 		if !known || !isMember(h.Name) {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
@@ -82,7 +83,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 	if err != nil {
 		console.ServeAppliance(ctx, p.device, consoleBaud, nil, func(config.User) console.Appliance {
 			return m.warned(console.Appliance{Prompt: "setup", Greeting: "Bumpless: this host belongs to no site yet. `help` lists what to do, in order." + m.offer(),
-				Commands: m.setupCommands(p, "setup")})
+				Commands: m.setupCommands(p, api.Caller{Name: "setup", Role: api.Engineer})})
 		}, m.log)
 		return
 	}
@@ -111,7 +112,7 @@ func (m *machine) siteConsole(site config.Site, host config.Host, who config.Use
 		a.Commands = m.plainCommands()
 		return a
 	}
-	a.Commands = append(m.setupCommands(p, caller.Name), console.Command{Use: "replace HOST CODE", Short: "set up a new machine in the place of a lost host; its console shows the code",
+	a.Commands = append(m.setupCommands(p, caller), console.Command{Use: "replace HOST CODE", Short: "set up a new machine in the place of a lost host; its console shows the code",
 		Run: m.replaceHost(a.Backend, caller)},
 		console.Command{Use: "apply-config", Short: "paste a site file to replace the cluster's configuration", Text: true, Run: applyConfig(a.Backend)})
 	return a
@@ -152,14 +153,14 @@ func (m *machine) plainCommands() []console.Command {
 }
 
 // setupCommands for whoever may change what this machine is; who it is stands in the log.
-func (m *machine) setupCommands(p *consolePort, who string) []console.Command {
+func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Command {
 	return append([]console.Command{
 		{Use: "ports", Short: "the network ports, with link and address", Run: listPorts},
 		{Use: "name NAME", Short: "this host's name in the site file", Run: setName},
 		{Use: "lan-a PORT ADDRESS/LENGTH", Short: "the port on LAN A, such as eth0 10.1.0.1/24", Run: setLAN(func(c *machineConfig) *port { return &c.LanA })},
 		{Use: "lan-b PORT ADDRESS/LENGTH", Short: "the port on LAN B", Run: setLAN(func(c *machineConfig) *port { return &c.LanB })},
 		{Use: "bus PORT [PORT] BRIDGE", Short: "the port on the station bus, two for PRP, and bus_bridge of the site file", Run: setBus},
-		{Use: "site [force]", Short: "paste the site file as this host's initial configuration", Text: true, Run: setSite},
+		{Use: "site [force]", Short: "paste the site file as this host's initial configuration", Text: true, Run: setSite(who.Role == api.Engineer)},
 		{Use: "ca", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
 		{Use: "csr", Short: "a request for this host's certificate, for `bumpless pki sign`", Run: makeRequest},
 		{Use: "certificate", Short: "paste the certificate that was made of it", Text: true, Run: m.setCertificate},
@@ -171,7 +172,7 @@ func (m *machine) setupCommands(p *consolePort, who string) []console.Command {
 		{Use: "secure-boot", Short: "let the firmware start nothing but signed releases from now on", Run: enrollKeys},
 		{Use: "reboot", Short: "restart this host", Run: m.whenIdle(func() error { return m.restart(slot.Requested) })},
 		{Use: "poweroff", Short: "switch this host off", Run: m.whenIdle(powerOff)},
-		{Use: "rescue", Short: "root's shell at this port, once the machine's power button is pressed", Run: m.rescue(p, who)},
+		{Use: "rescue", Short: "root's shell at this port, once the machine's power button is pressed", Run: m.rescue(p, who.Name)},
 		{Use: "install FILE [retry]", Short: "install a version from the guests' disk, and restart into it", Run: m.installFile},
 	}, append(m.faultCommands(), m.plainCommands()...)...)
 }

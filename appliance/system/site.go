@@ -43,19 +43,26 @@ func belongs() (site config.Site, host config.Host, err error) {
 	return saved.Site, host, nil
 }
 
-// setSite takes a pasted site file as the initial configuration of a new machine.
-func setSite(out io.Writer, args []string) error {
-	site, err := config.Parse("site.yaml", []byte(args[len(args)-1]))
-	if err != nil {
-		return err
+// setSite returns a console command that saves a pasted site file as the initial configuration. On a
+// member of a cluster it needs mayForce, because the file names the users of the console and their roles.
+func setSite(mayForce bool) func(io.Writer, []string) error {
+	return func(out io.Writer, args []string) error {
+		force := len(args) == 2 && args[0] == "force"
+		if force && !mayForce {
+			return fmt.Errorf("`site force` needs the role %s", api.Engineer)
+		}
+		site, err := config.Parse("site.yaml", []byte(args[len(args)-1]))
+		if err != nil {
+			return err
+		}
+		if err := config.Setup(config.DefaultHostFile, site, force); errors.Is(err, config.ErrAlreadyMember) {
+			return fmt.Errorf("%w: change it with `apply-config`; `site force` replaces it on this host only", err)
+		} else if err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "site %s: %d hosts, %d guests\n", site.Site, len(site.Hosts), len(site.Guests))
+		return nil
 	}
-	if err := config.Setup(config.DefaultHostFile, site, len(args) == 2 && args[0] == "force"); errors.Is(err, config.ErrAlreadyMember) {
-		return fmt.Errorf("%w: change it with `apply-config`; `site force` replaces it on this host only", err)
-	} else if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "site %s: %d hosts, %d guests\n", site.Site, len(site.Hosts), len(site.Guests))
-	return nil
 }
 
 // applyConfig returns a console command that submits a pasted site file, as `bumpless config apply` does.

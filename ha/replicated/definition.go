@@ -22,6 +22,9 @@ type DefineGuest struct {
 	Definition string `json:"definition"`
 	// WantRunning counts for a new guest only: later the operator's last order stands.
 	WantRunning bool `json:"want_running"`
+	// SameHardwareAs is a definition with the same virtual hardware as Definition, or "". If the guest's
+	// instances were made from it, no restart is pending.
+	SameHardwareAs string `json:"same_hardware_as,omitempty"`
 	// DiskHost is the only host that has the local disks of a guest. It counts only if the state knows none.
 	DiskHost string `json:"disk_host,omitempty"`
 }
@@ -39,8 +42,8 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	}
 	former := g
 	switch {
-	case g.Running == c.Definition:
-		former.startsAnew() // the change that was pending is undone
+	case g.Running == c.Definition || c.SameHardwareAs == g.Runs():
+		former.startsAnew() // no change is pending, or the pending one is undone
 	case g.Running == "" && len(g.MayRun) > 0 && g.Definition != c.Definition:
 		former.Running, former.RunningMiB, former.RunningDevice, former.RunningLocalDisk = g.Definition, g.MemoryMiB, g.HostDevice, g.LocalDisk
 	}

@@ -151,3 +151,16 @@ func TestALocalDiskThatACopyDoesNotHaveStaysWhereItIs(t *testing.T) {
 	l.do(operator, Command{SetPower: &SetPower{Guest: "hmi", To: PowerOn}})
 	l.place("hmi", "a")
 }
+
+func TestADefinitionWithTheSameHardwareNeedsNoRestart(t *testing.T) {
+	l := defined(t).place("hmi", "a")
+	d := define("hmi", "v1 with streams", 1024)
+	d.SameHardwareAs = "v1"
+	if g := l.define(d).state.Guests["hmi"]; g.Running != "" || g.Runs() != d.Definition {
+		t.Errorf("Running = %q, Runs() = %q; want no pending restart", g.Running, g.Runs())
+	}
+	d.Definition = "v1 with other streams" // compared with a definition that no longer runs
+	if g := l.define(d).state.Guests["hmi"]; g.Runs() != "v1 with streams" {
+		t.Errorf("Runs() = %q; want the instance to keep its definition", g.Runs())
+	}
+}

@@ -92,3 +92,9 @@ func (s *State) emptyHost(name string) (Host, *Refusal) {
 	}
 	return h, nil
 }
+
+// IsMember reports whether the named host has been added to the site and not removed.
+func (s State) IsMember(host string) bool {
+	h, known := s.Hosts[host]
+	return known && h.Service != Removed
+}

@@ -74,12 +74,20 @@ func (b *Backend) prepareEdit(ctx context.Context, state replicated.State, by ap
 	if err := siteconfig.Check(state, old, next); err != nil {
 		return c, r, refuse(replicated.NotAllowed, "%v", err)
 	}
+	// This daemon still uses the addresses of its start, as its peers may: two changes in a row, without
+	// restarts in between, must not replace all of a host's addresses either.
+	if err := next.CheckAddresses(b.Config.Current().Site, state.IsMember); err != nil {
+		return c, r, refuse(replicated.NotAllowed, "restart the daemons for the previous change of addresses first: %v", err)
+	}
 	if err := b.checkBinary(ctx, old, next); err != nil {
 		return c, r, err
 	}
 	set := siteconfig.Command(old, next)
 	set.Comment = e.comment
 	for i := range set.Define {
+		if name := set.Define[i].Name; keepsHardware(state, next, name) {
+			set.Define[i].SameHardwareAs = state.Guests[name].Runs()
+		}
 		set.Define[i].WantRunning = set.Define[i].WantRunning && !e.stopped
 		notes, err := b.admitGuest(ctx, state, by, old, next, &set.Define[i], e)
 		if err != nil {
@@ -90,6 +98,13 @@ func (b *Backend) prepareEdit(ctx context.Context, state replicated.State, by ap
 	r.Notes = slices.Concat(r.Notes, budgetNotes(old, next), hostNotes(state, old, next))
 	c = replicated.Command{Version: replicated.CommandVersion, By: order(by), SetConfig: set}
 	return c, r, cluster.Refusal(replicated.Check(state, c).Err())
+}
+
+// keepsHardware reports whether the guest's instances already have the hardware that next defines.
+func keepsHardware(state replicated.State, next config.Site, guest string) bool {
+	g, _ := next.Guest(guest)
+	running, err := next.ParseGuest(guest, []byte(state.Guests[guest].Runs()), nil)
+	return err == nil && running.SameHardware(g)
 }
 
 // newestConfig returns the configuration of state.

@@ -51,7 +51,7 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 		case r.Guest == "" && known && !same:
 			return site, refuse(replicated.AlreadyExists, "guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
 		}
-		a.Text = defined(state, r, g, g.Starts() && !r.Off)
+		a.Text = defined(state, site.WithGuest(g), r, g, g.Starts() && !r.Off)
 		return site.WithGuest(g), nil
 	}
 	result, err := b.changeConfig(ctx, by, configEdit{apply: edit, stopped: r.Off, choosesDisks: r.Guest == "", dryRun: r.DryRun})
@@ -88,9 +88,9 @@ func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api
 }
 
 // defined says what a new definition does.
-func defined(s replicated.State, r api.GuestRequest, g config.Guest, starts bool) string {
+func defined(s replicated.State, next config.Site, r api.GuestRequest, g config.Guest, starts bool) string {
 	switch running := len(s.Guests[g.Name].MayRun) > 0; {
-	case r.Guest != "" && running:
+	case r.Guest != "" && running && !keepsHardware(s, next, g.Name):
 		return fmt.Sprintf("guest %s is changed; changes of its hardware wait for its next start: `bumpless restart %s`", g.Name, g.Name)
 	case r.Guest != "":
 		return fmt.Sprintf("guest %s is changed", g.Name)

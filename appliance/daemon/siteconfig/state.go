@@ -60,11 +60,7 @@ func HostSpec(h config.Host) replicated.HostSpec {
 // Check returns an error if the daemons could not run with next as the successor of old, the newest
 // revision in state. config.Parse has checked each field of next already.
 func Check(state replicated.State, old, next config.Site) error {
-	isMember := func(name string) bool {
-		h, known := state.Hosts[name]
-		return known && h.Service != replicated.Removed
-	}
-	if err := next.CheckChange(old, isMember); err != nil {
+	if err := next.CheckChange(old, state.IsMember); err != nil {
 		return err
 	}
 	if err := next.Timing.Agent().Validate(); err != nil {

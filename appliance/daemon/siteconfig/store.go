@@ -232,7 +232,9 @@ func (s *Store) save() {
 	saved, unsaved := s.applied, s.unsaved
 	s.unsaved = false
 	s.mu.Unlock()
-	if !unsaved {
+	// The daemon cannot start with a revision that lacks its own host. A host that joins later replays
+	// such revisions, and a removed host can receive one.
+	if _, included := saved.Site.Host(s.o.Self); !unsaved || !included {
 		return
 	}
 	err := s.local.Save(saved)

@@ -232,3 +232,16 @@ func TestAfterALostLogAGuestWithLocalDisksStaysStopped(t *testing.T) {
 		}
 	}
 }
+
+func TestARevisionWithoutThisHostDoesNotPreventTheNextStart(t *testing.T) {
+	h := newHost(t)
+	s := h.start()
+	var err error
+	h.site, err = config.Parse("others", []byte(strings.ReplaceAll(string(h.site.YAML()), "host-a", "host-c")))
+	must(t, err)
+	s.Follow(h.firstRevision("log-1"))
+	h.flush(s)
+	if got := h.start().Current().Revision; got != 0 {
+		t.Errorf("revision after a restart = %d; want the initial configuration", got)
+	}
+}

@@ -104,6 +104,9 @@ func TestE2EASiteIsKeptAsOneFile(t *testing.T) {
 		c.awaitSaved(host, 2)
 	}
 	c.waitFor("has its new budget", guest1, func(g api.Guest) bool { return g.BudgetMs == 1100 })
+	if out := c.expect(guest1, hostB, "guest", "export", guest1, "--json"); strings.Contains(out, "pending_restart") {
+		t.Errorf("a new budget needs no restart:\n%s", out)
+	}
 	e2e.AwaitStream(t, c.Cluster, hostA, "prot2", "on-time")
 	e2e.AwaitStream(t, c.Cluster, hostB, "prot2", "on-time")
 

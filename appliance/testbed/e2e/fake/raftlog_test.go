@@ -138,7 +138,10 @@ func TestE2ETheAddressesOfLanAChangeHostByHost(t *testing.T) {
 		if out := c.changeSiteFile(edit); !strings.Contains(out, "restart the daemons") {
 			t.Errorf("config apply = %q; want a note on the restart", out)
 		}
-		revision++
+		if revision++; revision == 2 { // no daemon has been restarted, so LAN B is the only one in common
+			both := strings.ReplaceAll(edit(c.SiteText()), "lan_b: 10.77.2.", "lan_b: 10.99.2.")
+			c.expectRefusal("previous change of addresses", hostA, "config", "apply", c.file("both.yaml", both))
+		}
 		for _, host := range c.Options().Hosts {
 			c.status(host, "an alarm for the restart", hasAlarm(api.AlarmConfigRestartPending))
 			c.awaitSaved(host, revision)

@@ -43,11 +43,14 @@ MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/ke
 
 demo: demo-$(or $(ONLY),site) ## run a site with real guests: out/demo.html; ONLY=debian imports a Debian guest, ONLY=image boots the image
 
+# The packages with a file that the tags knownbugs and faults exclude.
+WITHOUT_TAGS = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude-dir=$(OUT) '^//go:build !(knownbugs|faults)' .)))
+
 # Many unit tests wait for timers, so two packages run on each CPU.
 check: deps ## run gofmt, vet, staticcheck and the unit tests
 	@test -z "$$(gofmt -l .)" || { echo 'not formatted (run gofmt -w):'; gofmt -l .; exit 1; }
-	$(GO) vet ./...
 	$(GO) vet -tags knownbugs,faults ./...
+	$(GO) vet $(WITHOUT_TAGS)
 	$(GO) tool -modfile=tools.mod staticcheck ./...
 	$(GO) test -vet=off -p $$((2 * $$(nproc))) -skip '^Test(E2E|Speed)' ./...
 

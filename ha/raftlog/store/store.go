@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 )
 
@@ -143,7 +144,7 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	switch {
 	case err == nil, errors.As(err, &errno): // the disk's own error
 		return disk, err
-	case errors.Is(err, bbolt.ErrTimeout):
+	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, errors.New("another process holds the file: does another daemon of this host still run?")
 	}
 	return nil, fmt.Errorf("%w: %w", ErrDamaged, err)

@@ -26,5 +26,4 @@ var (
 	startCluster = e2e.StartCluster
 	votes        = e2e.Votes
 	drilled      = e2e.Drill
-	waitFor      = e2e.WaitFor
 )

@@ -245,6 +245,7 @@ func (d *Daemon) buildControl() {
 		Raft:     d.raft,
 		Config:   d.config.Live,
 		Self:     d.self.Name,
+		Boot:     d.machine.boot,
 		Binary:   d.binary,
 		Orders:   d.control,
 		Cluster:  d.cluster,

@@ -23,7 +23,7 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 		return first + e.Host
 	}
 	former := slices.Contains(h.PreviousBoots, e.Boot)
-	if h.Boot != "" && (former || !shares(h.Hardware, e.Hardware)) {
+	if h.Boot != "" && (former || !h.SameMachine(e.Hardware)) {
 		period := s.TimingBound().FailoverDelay()
 		silent := s.silence(s.now, e.Host) >= period
 		if !silent && former {
@@ -32,7 +32,7 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 		if !silent {
 			return fmt.Sprintf("another machine, or this one before it was booted, had a lease as host %s: this one has its place when that one has been silent for %v; if it is not, was a disk or its image copied?", e.Host, period.Round(time.Millisecond))
 		}
-		if guest := s.runsIsolated(e.Host); guest != "" && !shares(h.Hardware, e.Hardware) {
+		if guest := s.runsIsolated(e.Host); guest != "" && !h.SameMachine(e.Hardware) {
 			return fmt.Sprintf("guest %s may still run on the machine that was host %s before: %s", guest, e.Host, s.confirmFormer(e.Host))
 		}
 	}
@@ -74,8 +74,4 @@ func (s *step) runsIsolated(host string) string {
 		}
 	}
 	return ""
-}
-
-func shares(a, b []string) bool {
-	return slices.ContainsFunc(a, func(x string) bool { return slices.Contains(b, x) })
 }

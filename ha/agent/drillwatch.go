@@ -16,7 +16,7 @@ type drillView struct {
 // and no other drill begins before it has ended.
 func (s *step) watchDrill() {
 	d := s.state.Drill
-	if !d.On() || d.Runner == s.cfg.Self {
+	if !d.On() || d.Runner == s.cfg.Self && !d.Displaced {
 		return // a restarted daemon of this host finds its drill in the log
 	}
 	if v := s.leader.drill; v.number != d.Number || v.renewed != d.Renewed {

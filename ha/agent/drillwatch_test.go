@@ -28,3 +28,21 @@ func TestALeaderTakesOverADrillWhoseConductorIsSilent(t *testing.T) {
 		t.Error("the drill of a silent conductor is not taken over")
 	}
 }
+
+func TestALeaderTakesOverADrillOfTheMachineThatItHasReplaced(t *testing.T) {
+	for _, displaced := range []bool{false, true} {
+		b := newBench(t, site(t), "a")
+		b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
+		state := b.state
+		state.Index++
+		state.Drill = replicated.Drill{Number: 1, Runner: "a", Displaced: displaced}
+		b.step(2*s, StateChanged{State: state})
+		taken := false
+		for _, p := range find[Propose](b.step(2*s+replicated.DrillSilence, Tick{})) {
+			taken = taken || p.Command.TakeDrill != nil
+		}
+		if taken != displaced {
+			t.Errorf("Displaced = %v: proposes TakeDrill = %v; want %v", displaced, taken, displaced)
+		}
+	}
+}

@@ -25,6 +25,11 @@ type AdmitBoot struct {
 	PrevIndex uint64 `json:"prev_index,omitempty"`
 }
 
+// SameMachine reports whether hardware identifies the machine that is admitted as h. See AdmitBoot.Hardware.
+func (h Host) SameMachine(hardware []string) bool {
+	return slices.ContainsFunc(h.Hardware, func(address string) bool { return slices.Contains(hardware, address) })
+}
+
 // bootSpeaks refuses what a machine says that is not, or no longer, the host it is named
 // after. A witness asks for no lease, so that none of its boots is admitted.
 func (s *State) bootSpeaks(c Command) *Refusal {
@@ -52,6 +57,9 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 		h.PreviousBoots = append(others, h.Boot)
 		h.PreviousBoots = h.PreviousBoots[max(0, len(h.PreviousBoots)-maxFormerBoots):]
 		h.Level = 0 // until it says so: it may have another release
+	}
+	if s.Drill.Runner == c.Host && !h.SameMachine(c.Hardware) {
+		s.Drill.Displaced = true
 	}
 	h.Boot, h.BootIndex, h.Hardware = c.Boot, s.Index, slices.Clone(c.Hardware)
 	s.Hosts[c.Host] = h

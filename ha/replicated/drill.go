@@ -39,6 +39,9 @@ type Drill struct {
 	// Orphaned names the host that began it, when that was lost: what is left to do is to put
 	// things back.
 	Orphaned string `json:"orphaned,omitempty"`
+	// Displaced reports whether another machine was admitted under the name Runner during the drill. The former
+	// machine may still conduct it, so the drill can be neither renewed nor ended until the leader takes it over.
+	Displaced bool `json:"displaced,omitempty"`
 	// RequestedBy who ordered it, and when it began.
 	RequestedBy Requester `json:"requested_by,omitzero"`
 	// Approved: the second person, where the site demands one.
@@ -81,7 +84,7 @@ func (s *State) holdDrill(c HoldDrill, by Requester) *Refusal {
 	d := s.Drill
 	same := d.Number == c.Number && d.Kind == c.Kind && d.Target == c.Target
 	switch {
-	case d.On() && same && d.Runner == by.Name:
+	case d.On() && same && d.Runner == by.Name && !d.Displaced:
 		s.Drill.Renewed = s.Index
 		return nil
 	case d.On():
@@ -102,7 +105,7 @@ func (s *State) takeDrill(c TakeDrill, by Requester) *Refusal {
 	if d.Orphaned == "" {
 		d.Orphaned = d.Runner
 	}
-	d.Runner, d.Renewed = by.Name, s.Index
+	d.Runner, d.Renewed, d.Displaced = by.Name, s.Index, false
 	s.Drill = d
 	s.note(by, Event{Kind: EventDrillOrphaned, Text: fmt.Sprintf("drill %s is ended by host %s: host %s, which conducted it, is not heard of", d, by.Name, c.From)})
 	return nil
@@ -115,6 +118,9 @@ func (s *State) endDrill(c EndDrill, by Requester) *Refusal {
 	}
 	if d.Runner != by.Name {
 		return refuse(NotAllowed, "host %s cannot end drill %s: host %s conducts it", by.Name, d, d.Runner)
+	}
+	if d.Displaced {
+		return refuse(NotAllowed, "host %s cannot end drill %s: another machine with that name may still conduct it", by.Name, d)
 	}
 	s.Drill.Runner = ""
 	s.note(by, Event{Kind: EventDrillEnded, Text: fmt.Sprintf("drill %s has ended", d)})

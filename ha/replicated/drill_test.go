@@ -44,3 +44,29 @@ func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 		t.Errorf("at the end the drill is %+v; want the second one, by c", d)
 	}
 }
+
+func TestOnlyTheMachineThatBeganADrillMayEndIt(t *testing.T) {
+	for machine, want := range map[string][2]Code{"first": {"", ""}, "spare": {Busy, NotAllowed}} {
+		state := site(t).state
+		do := func(host string, c Command, want Code) {
+			t.Helper()
+			var r Result
+			if state, r = Apply(state, conducts(host, c)); r.Code != want {
+				t.Fatalf("boot of the %s machine, entry %d: Apply() = %q (%s); want %q", machine, state.Index, r.Code, r.Text, want)
+			}
+		}
+		admit := func(boot, machine string) Command {
+			return Command{AdmitBoot: &AdmitBoot{Host: "b", Boot: boot, Hardware: []string{machine}, PrevIndex: state.Hosts["b"].BootIndex}}
+		}
+		hold, end := Command{HoldDrill: &HoldDrill{Number: 1, Kind: "move", Target: "scada"}}, Command{EndDrill: &EndDrill{Number: 1}}
+		do("a", admit("1", "first"), "")
+		do("b", hold, "")
+		do("a", admit("2", machine), "")
+		do("b", hold, want[0])
+		do("b", end, want[1])
+		if state.Drill.On() {
+			do("b", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}, "")
+			do("b", end, "")
+		}
+	}
+}

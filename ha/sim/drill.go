@@ -59,7 +59,7 @@ func (d *daemon) endDrill(number uint64) {
 // endsDrills: a drill that the log gives to this host, and that this daemon does not conduct, is
 // one of a former daemon, or of a host that was lost; or it was ended just now.
 func (d *daemon) endsDrills() {
-	if on := d.h.w.log.states[d.h.raft.applied].Drill; on.Runner == d.h.name && d.drill.number == 0 {
+	if on := d.h.w.log.states[d.h.raft.applied].Drill; on.Runner == d.h.name && !on.Displaced && d.drill.number == 0 {
 		d.enter(d.says(replicated.Command{EndDrill: &replicated.EndDrill{Number: on.Number}}), false, func(bool, replicated.Result) {})
 	}
 	d.after(time.Second, d.endsDrills)

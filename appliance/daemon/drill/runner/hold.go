@@ -82,6 +82,7 @@ func (c conducted) hold(ctx context.Context, h replicated.HoldDrill) (held conte
 
 func (c *Runner) asHost(entry replicated.Command) replicated.Command {
 	entry.Version, entry.By = replicated.CommandVersion, replicated.Requester{Name: c.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}
+	entry.Boot = c.Boot
 	return entry
 }
 
@@ -102,7 +103,7 @@ func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 			c.returnPower(ctx)
 			led = clock.Now()
 		}
-		if c.Loop.State().Drill.Runner != c.Self || !c.drilling.TryLock() {
+		if d := c.Loop.State().Drill; d.Runner != c.Self || d.Displaced || !c.drilling.TryLock() {
 			continue
 		}
 		c.endOrphaned(ctx)

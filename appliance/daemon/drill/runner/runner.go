@@ -41,6 +41,7 @@ type Deps struct {
 	Raft   *raftlog.Log
 	Config *config.Live
 	Self   string // this host
+	Boot   string // this boot of this machine, see replicated.AdmitBoot
 	Binary string // this program, which puts a LAN up again when the daemon cannot
 
 	Orders   Orders

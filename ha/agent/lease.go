@@ -10,9 +10,10 @@ import (
 // checkLease turns a lease that was lost for good into lapsed, and ends lapsed when
 // the last copy that needs a lease is dead. A daemon that never had a lease waits for
 // one as long as a lease lasts before it kills what a former daemon left (see the
-// package comment); one that had a lease waits for Timing.Grace.
+// package comment); one that had a lease waits for Timing.Grace. Either the saved timing
+// or the replayed state may be outdated, so the longer lease of the two counts.
 func (s *step) checkLease() {
-	end := s.born + s.cfg.Timing.Lease
+	end := s.born + max(s.cfg.Timing.Lease, s.siteTiming().Lease)
 	if s.lease.granted {
 		end = s.lease.until + s.lease.timing.Grace()
 	}

@@ -122,3 +122,21 @@ func TestTheLeaderSettlesAShorterTimingOneFailoverDelayAfterItsLastUse(t *testin
 		}
 	}
 }
+
+func TestARestartedDaemonWaitsForTheLongerOfItsSavedAndItsAppliedLease(t *testing.T) {
+	long := DefaultTiming()
+	longTiming(&long)
+	for name, tt := range map[string]struct {
+		saved   Timing
+		applied func(*Timing)
+	}{"saved is shorter": {DefaultTiming(), longTiming}, "applied is shorter": {long, defaultTiming}} {
+		a := New(Config{Self: "a", Role: replicated.Server, Timing: tt.saved}, 0)
+		a.Advance(0, StateChanged{State: site(t).place("scada", "a").setTiming(tt.applied).state})
+		a.Advance(0, GuestsObserved{Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
+		for want, at := range []time.Duration{long.Lease - 1, long.Lease} {
+			if got := len(find[KillGuest](a.Advance(at, Tick{}))); got != want {
+				t.Errorf("%s: %d kills at %v; want %d", name, got, at, want)
+			}
+		}
+	}
+}

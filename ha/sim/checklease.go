@@ -124,10 +124,30 @@ func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 	if end >= c.lease[h.machine] || c.holder[h.machine] != h.d {
 		c.terms[h.machine] = t
 	}
+	if c.holder[h.machine] != h.d {
+		h.d.keepsUntil = 0
+	}
+	h.d.keepsUntil = max(h.d.keepsUntil, end)
 	c.lease[h.machine], c.holder[h.machine] = max(c.lease[h.machine], end), h.d
 	c.expiry[h.machine] = max(c.expiry[h.machine], end+c.longest(terms.MaxWatchdogTimeout))
 	c.dead[h.machine] = max(c.dead[h.machine], asked+c.longest(t.Lease+t.LeaderLease+terms.MaxWatchdogTimeout+t.ResetTime))
 	c.covered(h, c.w.log.state().Config)
+}
+
+// learned records a timing that a daemon has read from its disk or from the log. Until its first lease, the daemon
+// must keep guests alive for one lease of its saved or its applied timing, whichever is longer.
+func (c *checker) learned(d *daemon, t agent.Timing) {
+	d.longestLease = max(d.longestLease, t.Lease)
+	if c.holder[d.h.machine] != d && (d.keepsUntil == 0 || c.w.now < d.keepsUntil) {
+		d.keepsUntil = d.born + d.h.trueTime(max(d.began.Lease, t.Lease))
+	}
+}
+
+// held reports whether h has a lease that its daemon must honor. A lease ends with the daemon that received it, and
+// the next daemon cannot know its length. That makes a difference only if the lease was granted under a longer
+// timing than the next daemon has.
+func (c *checker) held(h *host) bool {
+	return c.w.now < c.lease[h.machine] && (h.d == nil || c.w.now < h.d.keepsUntil)
 }
 
 // longest is the true time in which d may pass on a clock that is slow.
@@ -140,7 +160,7 @@ func (c *checker) longest(d time.Duration) time.Duration {
 func (c *checker) killed(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
 	c.stopped(p)
-	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.w.now < c.lease[p.h.machine] && c.leased0[p.h.machine] < p.born {
+	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.held(p.h) && c.leased0[p.h.machine] < p.born {
 		c.fail("%s is killed on %s, and move %s has let it run: what it has done since is lost", p, p.h.name, m.ID)
 	}
 	if p.status != agent.Running || !g.WantRunning || p.epoch <= g.StopUpTo || g.Owner != p.h.name || g.Instance != p.epoch || g.MayRun[p.h.name] != p.epoch {
@@ -150,7 +170,7 @@ func (c *checker) killed(p *proc) {
 	// that was under way when the lease was lost is undone.
 	recent := c.w.now - c.longest(c.w.Timing.Lease)
 	ranOn := p.marked && p.markKnown > 0 && c.w.now > p.markKnown+longestJob && c.w.now > p.h.edge+c.w.longestTiming().Lease && c.w.now > p.h.d.holds
-	if (c.w.now < c.lease[p.h.machine] || ranOn) && c.leased0[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent && c.wanted[p.guest] < p.born {
+	if (c.held(p.h) || ranOn) && c.leased0[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent && c.wanted[p.guest] < p.born {
 		c.fail("%s is killed on %s, where it runs well", p, p.h.name)
 	}
 }
@@ -198,7 +218,7 @@ func (c *checker) lapsed(h *host) {
 	if !h.up() || c.w.now < h.edge+c.w.longestTiming().Lease || h.d.slow > 0 {
 		return
 	}
-	end := max(c.lease[h.machine]+c.longest(c.terms[h.machine].Grace()), h.d.awake+c.longest(h.d.began.Lease)) + killsWithin
+	end := max(c.lease[h.machine]+c.longest(c.terms[h.machine].Grace()), h.d.awake+c.longest(h.d.longestLease)) + killsWithin
 	for _, p := range h.procs {
 		if !p.stuck && !c.free(p) && c.w.now > end && c.w.now > max(p.born, p.freed)+killsWithin {
 			c.fail("%s is not killed on %s, whose lease ended at %.4f s", p, h.name, c.lease[h.machine].Seconds())
@@ -214,7 +234,7 @@ func (c *checker) lapsed(h *host) {
 // stopped notes that a daemon, or the watchdog, ends p.
 func (c *checker) stopped(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
-	if p.status == agent.Running && g.WantRunning && p.epoch > g.StopUpTo && g.Owner == p.h.name && g.Instance == p.epoch && c.w.now > c.lease[p.h.machine] {
+	if p.status == agent.Running && g.WantRunning && p.epoch > g.StopUpTo && g.Owner == p.h.name && g.Instance == p.epoch && !c.held(p.h) {
 		c.stops[copyID{p.guest, p.epoch}] = p.h.name
 		t := c.w.longestTiming()
 		if well := c.w.now - c.apart[p.h.machine]; well > c.longest(t.Lease+t.Grace())+answerWithin {

@@ -16,12 +16,17 @@ type daemon struct {
 	agent   agent.Agent
 	began   agent.Timing  // saved when it began
 	timing  agent.Timing  // of the configuration that it has applied
+	born    time.Duration // true time
 	tick    time.Duration // the interval of its ticker
 	tickers int           // number of that ticker
 	frozen  bool
 	held    []func()
 	saw     map[copyID]bool // running, for the checker
 	awake   time.Duration   // true time since which it has not been frozen
+
+	// For the checker: the true time until which this daemon must keep guests alive, and the longest lease of the
+	// configurations that it has known.
+	keepsUntil, longestLease time.Duration
 
 	events []agent.Event
 	busy   bool            // a run of the loop is due
@@ -38,9 +43,11 @@ type daemon struct {
 }
 
 func newDaemon(h *host, id int) *daemon {
-	return &daemon{h: h, id: id, began: h.saved, timing: h.saved, awake: h.w.now, saw: map[copyID]bool{}, jobs: map[string]bool{}, leases: newLeases(), moves: newMoves(),
+	d := &daemon{h: h, id: id, began: h.saved, timing: h.saved, born: h.w.now, awake: h.w.now, saw: map[copyID]bool{}, jobs: map[string]bool{}, leases: newLeases(), moves: newMoves(),
 		agent: agent.New(agent.Config{Self: h.name, Role: h.role, Timing: h.saved, Boot: h.boot(), Level: h.release, Fences: h.w.Fences, Wakes: h.w.wakes(),
 			Automation: plan.Automation{RestoreAfter: restoreAfter, PartnersMayShare: h.w.Seed%2 == 0}}, h.clock())}
+	h.w.check.learned(d, h.saved)
+	return d
 }
 
 // run does something in this daemon: never after its end, and not while frozen.
@@ -148,6 +155,7 @@ func (d *daemon) step(e agent.Event) {
 func (d *daemon) learn(e agent.Event) {
 	if s, ok := e.(agent.StateChanged); ok {
 		d.followConfig(s.State.Config)
+		d.h.w.check.learned(d, d.timing)
 	}
 	if o, ok := e.(agent.GuestsObserved); ok {
 		for _, c := range o.Copies {

@@ -198,3 +198,16 @@ func cutOff(w *World, h *host) {
 		}
 	}
 }
+
+// These seeds have found faults. A change of the simulator's random choices changes what they play.
+func TestRegressionSeeds(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		1963: "a second machine with the conductor's name ends its drill",
+		4466: "a daemon restarts without contact after the lease was shortened",
+		4977: "a daemon restarts with a saved lease that is shorter than the configured one",
+	} {
+		if err := New(ForSeed(seed)).Run(); err != nil {
+			t.Errorf("seed %d (%s): %v", seed, what, err)
+		}
+	}
+}

@@ -18,7 +18,7 @@ var mutants = []mutant{
 		"if s.lease.lapsed && !s.needsLease() && s.leased(s.now) {", "if s.lease.lapsed && s.leased(s.now) {",
 		"a copy lives on although its host was without a lease"},
 	{"a daemon that never gets a lease lets its guests run", "ha/agent/lease.go",
-		"end := s.born + s.cfg.Timing.Lease\n", "end := s.born + 100*s.cfg.Timing.Lease\n",
+		"end := s.born + max(", "end := s.born + 100*max(",
 		"a copy is not killed on a host without a lease"},
 	{"a lease is granted without a quorum's confirmation", "ha/agent/lease.go",
 		"case !s.leader.leads || !e.Verified:", "case !s.leader.leads:",

@@ -112,8 +112,10 @@ func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 	if end <= c.w.now {
 		return // ran out on its way
 	}
-	if old := c.lease[h.machine]; c.w.now > old+rounding {
+	if c.w.now > min(c.lease[h.machine], h.d.keepsUntil)+rounding { // see held
 		c.leased0[h.machine] = c.w.now
+	}
+	if old := c.lease[h.machine]; c.w.now > old+rounding {
 		lost := c.w.now > old+h.trueTime(c.terms[h.machine].Grace())+rounding
 		for _, p := range h.procs {
 			if lost && !c.free(p) && p.lapsed == 0 && p.born < old && c.holder[h.machine] == h.d {

@@ -202,9 +202,11 @@ func cutOff(w *World, h *host) {
 // These seeds have found faults. A change of the simulator's random choices changes what they play.
 func TestRegressionSeeds(t *testing.T) {
 	for seed, what := range map[uint64]string{
-		1963: "a second machine with the conductor's name ends its drill",
-		4466: "a daemon restarts without contact after the lease was shortened",
-		4977: "a daemon restarts with a saved lease that is shorter than the configured one",
+		1963:  "a second machine with the conductor's name ends its drill",
+		4466:  "a daemon restarts without contact after the lease was shortened",
+		4977:  "a daemon restarts with a saved lease that is shorter than the configured one",
+		14091: "the first lease of a restarted daemon arrives after it has decided to kill",
+		14476: "a restarted daemon has saved a short lease and replays a long one",
 	} {
 		if err := New(ForSeed(seed)).Run(); err != nil {
 			t.Errorf("seed %d (%s): %v", seed, what, err)

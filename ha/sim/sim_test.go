@@ -207,6 +207,9 @@ func TestRegressionSeeds(t *testing.T) {
 		4977:  "a daemon restarts with a saved lease that is shorter than the configured one",
 		14091: "the first lease of a restarted daemon arrives after it has decided to kill",
 		14476: "a restarted daemon has saved a short lease and replays a long one",
+		14994: "a daemon restarts without contact after the lease was lengthened",
+		17997: "a daemon restarts after a change of the lease",
+		19236: "a daemon restarts after a change of the lease",
 	} {
 		if err := New(ForSeed(seed)).Run(); err != nil {
 			t.Errorf("seed %d (%s): %v", seed, what, err)

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -73,13 +74,23 @@ func (s *site) listeners(id string) (list []net.Listener) {
 	return list
 }
 
-// freeAddress on the loopback, of an IP that no other process uses: its port stays free.
+var portsUsed atomic.Int32
+
+// freeAddress returns a loopback address that stays free. No other process uses its IP, no port is returned twice, and
+// the ports lie below those that the kernel assigns.
 func freeAddress(t *testing.T) string {
 	pid := os.Getpid()
-	ln, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.%d:0", 1+pid>>16&0x7f, pid>>8&0xff, pid&0xff))
-	must(t, err)
-	defer ln.Close()
-	return ln.Addr().String()
+	var err error
+	for range 100 { // skip ports on which another program listens for all addresses
+		address := fmt.Sprintf("127.%d.%d.%d:%d", 1+pid>>16&0x7f, pid>>8&0xff, pid&0xff, 2000+portsUsed.Add(1)%8000)
+		var ln net.Listener
+		if ln, err = net.Listen("tcp", address); err == nil {
+			must(t, ln.Close())
+			return address
+		}
+	}
+	t.Fatal(err)
+	return ""
 }
 
 func (s *site) tls(name string) *tls.Config {
@@ -131,7 +142,13 @@ func (s *site) begin() {
 			absent = append(absent, p.ID)
 		}
 	}
+	// Begin changes nothing unless all open hosts answer in time. On a busy machine they may be late.
 	_, err := s.logs["host-a"].Begin(ctx, BeginOptions{Absent: absent})
+	for err != nil && strings.Contains(err.Error(), "does not answer") && ctx.Err() == nil {
+		s.t.Log(err)
+		time.Sleep(100 * time.Millisecond)
+		_, err = s.logs["host-a"].Begin(ctx, BeginOptions{Absent: absent})
+	}
 	must(s.t, err)
 	s.allVote()
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"bumpless/appliance/config"
 	. "bumpless/appliance/testbed/emulator"
 )
 
@@ -79,4 +80,32 @@ func program(t *testing.T, args ...string) {
 	if out, err := exec.Command(images+"bumpless", args...).CombinedOutput(); err != nil {
 		t.Fatal(fmt.Errorf("bumpless %v: %w: %s", args, err, out))
 	}
+}
+
+func TestE2EAnApplianceFollowsAConfigurationThatIsPastedAtItsConsole(t *testing.T) {
+	t.Parallel()
+	m := prepared(t)
+	eventually(t, m, "config history", "initial configuration")
+	if out, err := m.Paste(alonePrompt, "site", alone, patience); !strings.Contains(out, "apply-config") {
+		t.Fatalf("site = %s, %v; want a refusal that names apply-config", out, err)
+	}
+	hash, err := config.HashPassword("correct horse")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The console belongs to the machine process, not to the daemon. It asks for a login once it has users.
+	withUser := alone + "users:\n  - name: ann\n    role: VIEWER\n    password:\n      " + hash + "\n"
+	if out, err := m.Paste("host-a login: ", "apply-config", withUser, patience); err != nil {
+		t.Fatalf("apply-config = %s, %v; want a login prompt", out, err)
+	}
+	for _, step := range [][2]string{{"ann", "Password: "}, {"correct horse", alonePrompt}} {
+		if err := m.Type(step[0]); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := m.Expect(step[1], patience); err != nil {
+			t.Fatal(out, err)
+		}
+	}
+	eventually(t, m, "config history", "settings changed")
+	eventually(t, m, "config rollback", "ann has the role VIEWER")
 }

@@ -27,7 +27,13 @@ func (l *Log) asked(peer string, q question) answer {
 	if term, _ := r.leads(); term == 0 {
 		return a
 	}
-	if a.Renewed = slices.Contains(l.State().Site.Replaced, q.Site); a.Renewed || q.Join == "" {
+	if slices.Contains(l.State().Site.Replaced, q.Site) {
+		// Recover removes all other members. A host that is a member has joined since, and reports the former site ID
+		// only until it has applied the entry that replaces it.
+		a.Renewed = suffrage(r.servers(), store.Member(q.Join)) == absent
+		return a
+	}
+	if q.Join == "" {
 		return a
 	}
 	m, err := store.ParseMember(q.Join)

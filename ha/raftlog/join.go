@@ -106,6 +106,9 @@ func (l *Log) rejoin(r *replica, host string) {
 		return
 	}
 	renew := func() {
+		if l.running().self != r.self {
+			return // an earlier request has set that log aside
+		}
 		if err := l.setLogAside("host " + host + " leads the site with a log that a person has put in its place"); err != nil {
 			l.cfg.Logger.Error("take part in the renewed log", "error", err)
 		}

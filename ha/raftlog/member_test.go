@@ -96,6 +96,11 @@ func TestAHostWithAReplacedLogTakesPartWithANewOne(t *testing.T) {
 	if got := s.logs["host-b"].Health().SetAside; got == "" {
 		t.Error("host-b does not say that its log was set aside")
 	}
+	// While it catches up, a new member has the state from before the recovery, with the former site ID.
+	q := question{Join: string(s.logs["host-b"].running().self), Site: s.logs["host-a"].State().Site.Replaced[0]}
+	if s.logs["host-a"].asked("host-b", q).Renewed {
+		t.Error("asked() makes a member that has joined since the recovery set its log aside")
+	}
 }
 
 func TestOnlyOneOfTwoHostsBeginsTheSite(t *testing.T) {

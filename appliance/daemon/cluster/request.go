@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
 )
@@ -16,7 +17,7 @@ import (
 func (m *Member) Order(ctx context.Context, c replicated.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
-	r, err := m.enter(ctx, c, false)
+	r, err := acrossElection(ctx, func() (replicated.Result, error) { return m.enter(ctx, c, false) })
 	if errors.Is(err, errNotEntered) {
 		return &api.Refusal{Code: "no-leader", Text: err.Error()}
 	}
@@ -30,10 +31,26 @@ func (m *Member) Order(ctx context.Context, c replicated.Command) error {
 	return nil
 }
 
+// acrossElection calls submit until the command has reached a leader's log, for up to leaderWait. A user's
+// request therefore survives a change of the leader. A command whose fate is unknown is never repeated.
+func acrossElection(ctx context.Context, submit func() (replicated.Result, error)) (replicated.Result, error) {
+	const retryInterval = 50 * time.Millisecond
+	for end := time.Now().Add(leaderWait); ; {
+		r, err := submit()
+		if !errors.Is(err, errNotEntered) || time.Now().After(end) || !clock.Pause(ctx, retryInterval) {
+			return r, err
+		}
+	}
+}
+
 // StateForOrder is the newest state, by which an order is judged. Without a leader none can be
 // entered, and a dry run has to say so too.
 func (m *Member) StateForOrder(ctx context.Context) (replicated.State, error) {
+	hadLeader := m.Raft.Leader() != ""
 	state := m.NewestState(ctx)
+	if hadLeader && m.Raft.Leader() == "" { // the leadership has changed hands just now
+		state = m.NewestState(ctx)
+	}
 	if m.Raft.Leader() == "" {
 		return state, &api.Refusal{Code: "no-leader", Text: raftlog.NoLeader(len(m.Config.Current().Hosts))}
 	}

@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"bumpless/ha/replicated"
+)
+
+func TestARequestIsRepeatedOnlyIfItWasNotAppended(t *testing.T) {
+	unknown := errors.New("connection reset")
+	for name, c := range map[string]struct {
+		err     error
+		lasting time.Duration
+		want    error
+	}{
+		"a change of the leader": {errNotEntered, leaderWait / 2, nil},
+		"no quorum":              {errNotEntered, time.Hour, errNotEntered},
+		"an unknown outcome":     {unknown, time.Millisecond, unknown},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			_, err := acrossElection(t.Context(), func() (replicated.Result, error) {
+				if time.Since(began) < c.lasting {
+					return replicated.Result{}, c.err
+				}
+				return replicated.Result{}, nil
+			})
+			if !errors.Is(err, c.want) || time.Since(began) > 2*leaderWait {
+				t.Errorf("%s: acrossElection() = %v after %v; want %v", name, err, time.Since(began), c.want)
+			}
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"
 )
 
@@ -14,7 +15,12 @@ import (
 // lose the writes of a guest that changes only a few pages, and the digest then rolls the move back. See
 // MEASUREMENTS.md.
 func TestE2EASilentGuestMovesWithoutAnAlarm(t *testing.T) {
-	c := newTestCluster(t)
+	c := newTestCluster(t, func(o *testbed.ClusterOptions) {
+		// With IPv6, the guest's kernel sends router solicitations.
+		o.EditSite = func(site string) string {
+			return strings.Replace(site, testbed.BootLine, testbed.BootLine+" ipv6.disable=1", 1)
+		}
+	})
 	publishAs(t, c.Cluster, "52:54:00:00:01:01", protection.Silent)
 	waitFor(t, "the guest to be silent", func() bool {
 		last, _ := c.Observer.Last(c.settings.GocbRef)

@@ -30,7 +30,7 @@ func bootSensorServer(t *testing.T) *sensorServer {
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	in := func(name string) string { return filepath.Join(dir, name) }
-	compile := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", in("init"), "./sensorguest")
+	compile := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", in("init"), "bumpless/appliance/testbed/guests/sensorguest")
 	compile.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("compile sensorguest: %v: %s", err, out)

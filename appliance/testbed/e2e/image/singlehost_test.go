@@ -107,5 +107,5 @@ func TestE2EAnApplianceFollowsAConfigurationThatIsPastedAtItsConsole(t *testing.
 		}
 	}
 	eventually(t, m, "config history", "settings changed")
-	eventually(t, m, "config rollback", "ann has the role VIEWER")
+	eventually(t, m, "config rollback", "ann@host-a has the role VIEWER")
 }

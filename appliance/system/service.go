@@ -28,7 +28,7 @@ const turnFile = dataDir + "/update.turn"
 // maxBundle is what two full slots could hold, in bytes.
 const maxBundle = disk.RootSize + disk.ESPSize
 
-// answerWait lets the answer leave before the host restarts.
+// serverTimeout lets the answer leave before the host restarts.
 const answerWait = time.Second
 
 // service handles the requests about this machine, which the daemon forwards to it.

@@ -11,23 +11,23 @@ import (
 	"time"
 )
 
-// Options of a bed.
+// Options configures a test bed.
 type Options struct {
-	Hosts []string // in the order of their numbers, from 1
-	Dir   string   // for the hosts' disks and logs
-	// LinkBitsPerS of each LAN's port, towards its host; 0: not shaped.
+	Hosts []string // host names; the first host gets number 1
+	Dir   string   // directory for the hosts' disks and logs
+	// LinkBitsPerS limits the traffic from each LAN to each host, in bits per second. 0 means no limit.
 	LinkBitsPerS int64
 }
 
-// Bed is a small substation; see the package comment.
+// Bed is a small simulated substation. See the package comment for its layout.
 type Bed struct {
 	options Options
 	hosts   map[string]*Host
 	strip   *strip
 }
 
-// LANs of the bed, and its station bus: names of bridges in the fabric and of
-// interfaces on the hosts (the bus is bus0 there, under the bridge BusBridge).
+// Names of the two LANs and the station bus. Each is a bridge in the fabric. LANA and LANB are also interface
+// names on the hosts, where the bus interface is bus0 and belongs to the bridge BusBridge.
 const (
 	LANA      = "lana"
 	LANB      = "lanb"
@@ -35,9 +35,9 @@ const (
 	BusBridge = "br-bus"
 )
 
-const setupWait = 60 * time.Second
+const setupTimeout = 60 * time.Second
 
-// New builds the bed and boots all hosts. Enter must have been called.
+// New builds a test bed and boots all its hosts. Call Enter first.
 func New(o Options) (*Bed, error) {
 	b := &Bed{options: o, hosts: map[string]*Host{}}
 	for _, bridge := range []string{Bus, LANA, LANB} {
@@ -55,7 +55,7 @@ func New(o Options) (*Bed, error) {
 	for i, name := range o.Hosts {
 		h := &Host{Name: name, Number: i + 1, Dir: filepath.Join(o.Dir, name), bed: b}
 		if err := os.MkdirAll(h.Dir, 0o700); err != nil {
-			return nil, fmt.Errorf("make the disk of %s: %w", name, err)
+			return nil, fmt.Errorf("create the disk directory of %s: %w", name, err)
 		}
 		b.hosts[name] = h
 		if err := b.Boot(name); err != nil {
@@ -66,16 +66,16 @@ func New(o Options) (*Bed, error) {
 	return b, nil
 }
 
-// Host by its name; nil when there is none.
+// Host returns the host with the given name, or nil if there is none.
 func (b *Bed) Host(name string) *Host { return b.hosts[name] }
 
-// Boot gives a host power and plugs its cables in. A host on which that fails is off again.
+// Boot powers a host on and connects it to the networks. If that fails, it powers the host off again.
 func (b *Bed) Boot(name string) error {
 	h := b.hosts[name]
 	h.switching.Lock()
 	defer h.switching.Unlock()
 	if h.On() {
-		return fmt.Errorf("power on %s: it is on", name)
+		return fmt.Errorf("power on %s: the host is already on", name)
 	}
 	if err := b.boot(h); err != nil {
 		return errors.Join(err, b.cut(h))
@@ -87,9 +87,9 @@ func (b *Bed) boot(h *Host) error {
 	if err := h.PowerOn(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), setupWait)
+	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
-	// The first answer says that process 1 has mounted what it needs.
+	// Once the host's init process answers, it has mounted its file systems.
 	if _, err := h.Exec(ctx, "true"); err != nil {
 		return err
 	}
@@ -121,21 +121,22 @@ ip link set %[1]s up
 ip addr add %[5]s/24 dev %[1]s
 ip addr add %[2]s/24 dev lana; ip link set lana address %[4]s up
 ip addr add %[3]s/24 dev lanb; ip link set lanb address %[6]s up
-`, BusBridge, Address(h.Number, LANA), Address(h.Number, LANB), PortMAC(h.Number, LANA), Address(h.Number, Bus), PortMAC(h.Number, LANB))
+`, BusBridge, Address(h.Number, LANA), Address(h.Number, LANB), PortMAC(h.Number, LANA), Address(h.Number, Bus),
+		PortMAC(h.Number, LANB))
 	_, err := h.Exec(ctx, "sh", "-c", script)
 	return err
 }
 
-// Address of host number n in a LAN.
+// Address returns the IP address of host number n in the given LAN.
 func Address(n int, lan string) string {
 	return fmt.Sprintf("10.77.%d.%d", map[string]int{LANA: 1, LANB: 2, Bus: 3}[lan], n)
 }
 
-// Port is the fabric's end of a host's cable.
+// Port returns the name of the fabric interface that connects the host to the LAN.
 func Port(host, lan string) string { return host + "." + lan }
 
-// PowerCut ends every process of a host at once, and unplugs its cables: the
-// kernel takes its time to dissolve the host's end.
+// PowerCut kills all processes of a host at once. It also deletes the host's links, because the kernel is slow to
+// remove them along with the host's network namespace.
 func (b *Bed) PowerCut(host string) error {
 	h := b.hosts[host]
 	h.switching.Lock()
@@ -150,12 +151,12 @@ func (b *Bed) cut(h *Host) error {
 	b.strip.disarm(h.Name)
 	err := h.PowerCut()
 	for _, lan := range []string{Bus, LANA, LANB} {
-		_ = IP("link del", Port(h.Name, lan)) // it may have gone with its other end
+		_ = IP("link del", Port(h.Name, lan)) // the kernel may already have removed the veth pair
 	}
 	return err
 }
 
-// Close switches everything off.
+// Close powers off all hosts and removes the bridges.
 func (b *Bed) Close() error {
 	var errs []error
 	b.strip.close()
@@ -168,10 +169,10 @@ func (b *Bed) Close() error {
 	return errors.Join(errs...)
 }
 
-// IP runs the ip command in the fabric. Words are split at blanks.
+// IP runs the ip command in the fabric. It splits each argument at spaces.
 func IP(words ...string) error { return Run("ip", words...) }
 
-// Run runs a program in the fabric. Words are split at blanks.
+// Run runs a program in the fabric. It splits each argument at spaces.
 func Run(program string, words ...string) error {
 	args := strings.Fields(strings.Join(words, " "))
 	cmd := exec.Command(program, args...)

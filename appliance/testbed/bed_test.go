@@ -48,7 +48,7 @@ func within(t *testing.T) context.Context {
 func reaches(t *testing.T, from *Host, address string) bool {
 	t.Helper()
 	_, err := from.Exec(within(t), "timeout", "1", "bash", "-c", "exec 3<>/dev/tcp/"+address+"/7")
-	// Nobody listens on port 7: a refusal says that the host was reached.
+	// Nothing listens on port 7, so "connection refused" proves that the host is reachable.
 	return err != nil && strings.Contains(err.Error(), "refused")
 }
 
@@ -73,14 +73,17 @@ func TestHostsReachEachOtherOverBothLANs(t *testing.T) {
 	}
 }
 
-func TestAPowerCutEndsEveryProcessAndKeepsTheDisk(t *testing.T) {
+func TestPowerCutKillsProcessesAndKeepsDisk(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a"}})
 	h := b.Host("host-a")
 	script := "setsid sleep 1000 & echo on > " + h.Dir + "/disk; echo on > /run/memory; exec sleep 1000"
 	if _, err := h.StartDaemon(within(t), "sh", "-c", script); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the daemon's files", func() bool { _, err := h.Exec(within(t), "test", "-e", "/run/memory"); return err == nil })
+	waitFor(t, "the daemon's files", func() bool {
+		_, err := h.Exec(within(t), "test", "-e", "/run/memory")
+		return err == nil
+	})
 	if err := b.PowerCut("host-a"); err != nil {
 		t.Fatal(err)
 	}
@@ -96,20 +99,20 @@ func TestAPowerCutEndsEveryProcessAndKeepsTheDisk(t *testing.T) {
 	}
 }
 
-func TestAHostWhoseCablesCannotBePluggedInIsOffAndCanBeBootedAgain(t *testing.T) {
+func TestFailedBootLeavesHostOffAndCanBeRetried(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a", "host-b"}})
 	must(t, b.PowerCut("host-a"))
-	must(t, IP("link add", Port("host-a", LANB), "type bridge")) // the cable of a host that is not wholly gone
+	must(t, IP("link add", Port("host-a", LANB), "type bridge")) // simulates a leftover link from the previous boot
 	if err := b.Boot("host-a"); err == nil || b.Host("host-a").On() {
 		t.Fatalf("Boot() = %v, on: %t; want an error, and the host off", err, b.Host("host-a").On())
 	}
 	must(t, b.Boot("host-a"))
 	if !reaches(t, b.Host("host-b"), Address(1, LANB)) {
-		t.Error("the host is on without its cables")
+		t.Error("host-a is unreachable after the second boot")
 	}
 }
 
-func TestKillingTheDaemonLeavesWhatItStarted(t *testing.T) {
+func TestKillDaemonLeavesItsChildrenRunning(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a"}})
 	h := b.Host("host-a")
 	if _, err := h.StartDaemon(within(t), "sh", "-c", "setsid sleep 1000 & exec sleep 1000"); err != nil {
@@ -120,7 +123,7 @@ func TestKillingTheDaemonLeavesWhatItStarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := sleepers(t); n != 1 {
-		t.Errorf("%d processes are left, want the one that the daemon started", n)
+		t.Errorf("%d processes are left; want 1, the daemon's child", n)
 	}
 }
 

@@ -9,31 +9,30 @@ import (
 	"bumpless/watchdog/fence/fakebmc"
 )
 
-// BMC of a server: it answers IPMI in LAN A, also when its host is off, and switches the
-// host's power. Its address is the fabric's.
+// BMC simulates a server's baseboard management controller. It serves IPMI in LAN A, even while its host is off,
+// and switches the host's power. Its IP address belongs to the fabric.
 type BMC struct {
 	cluster *Cluster
 	host    string
 	server  *fakebmc.BMC
 
-	mu     sync.Mutex
-	stuck  bool
-	orders int
+	mu       sync.Mutex
+	stuck    bool
+	requests int
 }
 
-// Stick makes the BMC one that says OK to every order and does nothing, and that always
-// says "on".
+// Stick makes the BMC faulty: it acknowledges every power request, does nothing, and always reports "on".
 func (b *BMC) Stick() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.stuck = true
 }
 
-// Orders counts how often the host was to be switched.
-func (b *BMC) Orders() int {
+// PowerRequests returns how many requests to switch the power the BMC has received.
+func (b *BMC) PowerRequests() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.orders
+	return b.requests
 }
 
 // PowerOn implements fakebmc.Chassis.
@@ -46,33 +45,33 @@ func (b *BMC) PowerOn() bool {
 // Switch implements fakebmc.Chassis. A server boots after the BMC has answered.
 func (b *BMC) Switch(on bool) error {
 	b.mu.Lock()
-	b.orders++
+	b.requests++
 	stuck := b.stuck
 	b.mu.Unlock()
 	switch {
 	case stuck || on == b.cluster.Bed.Host(b.host).On():
 		return nil
 	case on:
-		go func() { _ = b.cluster.PowerOn(b.host) }() // what fails shows in the test
+		go func() { _ = b.cluster.PowerOn(b.host) }() // a failed boot makes the test fail later
 		return nil
 	}
 	return b.cluster.Bed.PowerCut(b.host)
 }
 
-// BMCAddress is the fabric's, in LAN A.
+// BMCAddress returns the LAN A address of the BMC of the host with the given number.
 func BMCAddress(host int) string { return Address(100+host, LANA) }
 
 func (c *Cluster) bmcPassword() string { return filepath.Join(c.options.Dir, "bmc-password") }
 
-// BMC of a host; nil for a site without fences.
+// BMC returns the host's BMC, or nil if ClusterOptions.Fences is not set.
 func (c *Cluster) BMC(host string) *BMC { return c.bmcs[host] }
 
 func (c *Cluster) startBMCs() error {
 	if err := os.WriteFile(c.bmcPassword(), []byte(fakebmc.Password), 0o600); err != nil {
 		return fmt.Errorf("write the BMCs' password: %w", err)
 	}
-	// A bridge has the lowest address of its ports, which go with their hosts, unless it
-	// was given one. The BMCs must be found when a host is off.
+	// Give the bridge a fixed MAC address, so that the BMCs stay reachable while a host is off. By default a bridge
+	// uses the lowest address of its ports, and a port disappears with its host.
 	if err := IP("link set", LANA, "address 02:00:00:00:bc:01"); err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// BusyCPUs keeps every CPU busy, with four processes for each that never sleep, until end is
-// called. Twice is harmless.
+// BusyCPUs starts four busy-looping processes for each CPU. They run until end is called.
+// Calling end twice is harmless.
 func BusyCPUs() (end func(), err error) {
 	var all []*exec.Cmd
 	end = sync.OnceFunc(func() {
@@ -31,8 +31,8 @@ func BusyCPUs() (end func(), err error) {
 	return end, nil
 }
 
-// StarvedFor is how long tests starve a host: STARVED_S seconds, which `make test-long ONLY=speed` sets,
-// or the usual time.
+// StarvedFor returns how long tests starve a host of resources. The environment variable STARVED_S (in seconds, set
+// by `make test-long ONLY=speed`) overrides the usual duration.
 func StarvedFor(usual time.Duration) time.Duration {
 	if s, err := strconv.Atoi(os.Getenv("STARVED_S")); err == nil {
 		return time.Duration(s) * time.Second

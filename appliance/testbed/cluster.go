@@ -20,44 +20,44 @@ import (
 // WitnessHost is the name of the host that only votes.
 const WitnessHost = "witness"
 
-// isWitness: a site with 3 servers has a second one, "witness2".
+// isWitness reports whether the host is a witness. A site with 3 servers has a second witness, "witness2".
 func isWitness(host string) bool { return strings.HasPrefix(host, WitnessHost) }
 
-// ClusterOptions of a whole appliance on a bed.
+// ClusterOptions configures a cluster of Bumpless hosts on a test bed.
 type ClusterOptions struct {
-	Dir             string // of the hosts' disks, logs and certificates; a short path
-	Binary          string // the bumpless program
-	Kernel, Initrd  string // of the protection guest
+	Dir             string // directory for disks, logs and certificates; keep the path short
+	Binary          string // path of the bumpless program
+	Kernel, Initrd  string // boot files of the protection guest
 	Hosts           []string
 	Guests          []GuestOptions
 	Timing          Timing
-	LinkBitsPerS    int64 // of each LAN port; 0: not shaped
+	LinkBitsPerS    int64 // rate limit of each LAN port; 0 means no limit
 	Policy          string
 	MarginMs        int
-	ResumeLatencyMs int   // of the site file
-	GuestCPUs       []int // of every server; none: all
-	// QEMU is the binary that the hosts run, "" for the machine's own. With
-	// the fake QEMU a guest is there at once, and cannot move.
+	ResumeLatencyMs int   // move.resume_latency_ms in the configuration
+	GuestCPUs       []int // CPUs that guests may use on each server; empty means all
+	// QEMU is the path of the QEMU binary that the hosts run; "" selects the installed QEMU. With the fake QEMU,
+	// guests start instantly but cannot move.
 	QEMU string
-	// BusAddresses: the hosts reach each other over the station bus, too.
+	// BusAddresses lets the hosts also reach each other over the station bus.
 	BusAddresses bool
-	// Fences: each server has a BMC that the others reach, see Cluster.BMC.
+	// Fences gives each server a BMC that the other hosts can reach. See Cluster.BMC.
 	Fences bool
-	// WakeOnLAN: each server is switched on by a magic packet in LAN A.
+	// WakeOnLAN lets a magic packet in LAN A power on each server.
 	WakeOnLAN bool
-	// EditSite changes the site file before it is written; nil for none.
+	// EditSite, if not nil, modifies the text of the configuration before it is written.
 	EditSite func(string) string
 	// BeforeStart is run for each host right before its first daemon is started.
 	BeforeStart func(c *Cluster, host string) error
-	// CertificatesFrom is when the hosts' certificates begin; now unless it is set.
+	// CertificatesFrom is the start of the host certificates' validity. The default is now.
 	CertificatesFrom time.Time
 	// NoSampledValues leaves out the merging unit, which costs CPU time. Fake guests do not subscribe to it.
 	NoSampledValues bool
-	// Off: the hosts have power, and no daemon is started.
+	// Off powers the hosts on without starting their daemons.
 	Off bool
 }
 
-// Cluster is a bed whose hosts run the appliance.
+// Cluster is a test bed whose hosts run the Bumpless daemon.
 type Cluster struct {
 	Bed      *Bed
 	Observer *Observer
@@ -66,11 +66,10 @@ type Cluster struct {
 	unit     *mergingunit.Unit
 	consoles map[string]*Terminal
 	bmcs     map[string]*BMC
-	wake     *ether.Conn // nil: no port listens while its host is off
+	wake     *ether.Conn // receives Wake-on-LAN packets; nil without WakeOnLAN
 }
 
-// NewCluster builds the bed, makes the site's certificates and its site file,
-// and starts every host's daemon.
+// NewCluster builds a test bed, creates the site's certificates and configuration, and starts every host's daemon.
 func NewCluster(o ClusterOptions) (*Cluster, error) {
 	c := &Cluster{options: o, consoles: map[string]*Terminal{}, bmcs: map[string]*BMC{}}
 	if err := c.build(); err != nil {
@@ -81,7 +80,8 @@ func NewCluster(o ClusterOptions) (*Cluster, error) {
 
 func (c *Cluster) build() error {
 	var err error
-	if c.Bed, err = New(Options{Hosts: c.options.Hosts, Dir: c.options.Dir, LinkBitsPerS: c.options.LinkBitsPerS}); err != nil {
+	bed := Options{Hosts: c.options.Hosts, Dir: c.options.Dir, LinkBitsPerS: c.options.LinkBitsPerS}
+	if c.Bed, err = New(bed); err != nil {
 		return err
 	}
 	for _, host := range c.options.Hosts {
@@ -143,22 +143,22 @@ func (c *Cluster) build() error {
 	if c.options.Off {
 		return nil
 	}
-	return c.Begin()
+	return c.Bootstrap()
 }
 
-// Begin begins the site's log on the first host, as a person does once in a site's life.
-// Every host's daemon must run, or have been started just now.
-func (c *Cluster) Begin() error {
+// Bootstrap bootstraps the Raft cluster on the first host, as an operator does once for a new site.
+// The daemons of all hosts must be running or starting.
+func (c *Cluster) Bootstrap() error {
 	var err error
-	for end := time.Now().Add(daemonWait); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(context.Background(), daemonWait)
+	for end := time.Now().Add(daemonTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
 		_, err = api.Init.Call(ctx, c.Client(c.options.Hosts[0]), api.InitRequest{})
 		cancel()
 		if err == nil {
 			return nil
 		}
 	}
-	return fmt.Errorf("begin the site's log: %w%s", err, c.Logs())
+	return fmt.Errorf("bootstrap the cluster: %w%s", err, c.Logs())
 }
 
 func (c *Cluster) certificates() error {
@@ -180,7 +180,7 @@ func (c *Cluster) certificates() error {
 // PKIDir returns the folder of the site's keys and certificates.
 func (c *Cluster) PKIDir() string { return filepath.Join(c.options.Dir, "pki") }
 
-// SiteFile is the path of the site file, the same seen from every host.
+// SiteFile returns the path of the configuration file. The path is the same on every host.
 func (c *Cluster) SiteFile() string { return filepath.Join(c.options.Dir, "site.yaml") }
 
 // SiteText returns the site file as the cluster generates it, before EditSite changes it.
@@ -189,17 +189,17 @@ func (c *Cluster) SiteText() string { return c.siteFile() }
 // Options returns the options that the cluster was built with.
 func (c *Cluster) Options() ClusterOptions { return c.options }
 
-// Console is the operator's end of a host's serial port.
+// Console returns the operator's end of a host's serial port.
 func (c *Cluster) Console(host string) *Terminal { return c.consoles[host] }
 
-const daemonWait = 20 * time.Second
+const daemonTimeout = 20 * time.Second
 
 // HostFile is the path of the host file on every host.
 const HostFile = DiskDir + "/host.yaml"
 
 // SetUp runs `bumpless setup` with the site file on a host, as an installer does.
 func (c *Cluster) SetUp(host string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), daemonWait)
+	ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
 	defer cancel()
 	_, err := c.Bed.Host(host).Exec(ctx, c.options.Binary, "setup", "--force", "--host-file", HostFile, c.SiteFile())
 	return err
@@ -207,14 +207,13 @@ func (c *Cluster) SetUp(host string) error {
 
 // StartDaemon starts a host's daemon.
 func (c *Cluster) StartDaemon(host string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), daemonWait)
+	ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
 	defer cancel()
 	_, err := c.Bed.Host(host).StartDaemon(ctx, c.options.Binary, "run", "--host-file", HostFile, "--host", host)
 	return err
 }
 
-// PowerOn boots a host that is off, and starts its daemon. A host on which that fails is
-// off again.
+// PowerOn boots a host that is off and starts its daemon. If that fails, it powers the host off again.
 func (c *Cluster) PowerOn(host string) error {
 	if err := c.Bed.Boot(host); err != nil {
 		return err
@@ -229,8 +228,7 @@ func (c *Cluster) PowerOn(host string) error {
 	return nil
 }
 
-// Client talks to a host's daemon as the host's root would, through the
-// host's own file system.
+// Client returns a client that calls the host's daemon over its unix socket, like root on that host.
 func (c *Cluster) Client(host string) *rpc.Client {
 	return rpc.NewLocalClient(c.Socket(host))
 }
@@ -240,7 +238,8 @@ func (c *Cluster) Socket(host string) string {
 	return fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).PID(), RunDir)
 }
 
-// Wait asks the hosts' daemons for their status until one says what ok wants.
+// Wait polls the hosts' daemons until ok accepts the status of one of them, and returns that status.
+// It fails after limit, with what as the description of the awaited state.
 func (c *Cluster) Wait(limit time.Duration, what string, ok func(api.Status) bool) (api.Status, error) {
 	var last api.Status
 	var lastErr error
@@ -264,7 +263,7 @@ func (c *Cluster) Wait(limit time.Duration, what string, ok func(api.Status) boo
 	return last, fmt.Errorf("waited %v for %s; last status: %+v; last error: %v%s", limit, what, last, lastErr, c.Logs())
 }
 
-// Logs are the ends of the daemons' logs, for an error.
+// Logs returns the last 4000 bytes of each daemon's log, for use in error messages.
 func (c *Cluster) Logs() (text string) {
 	for _, host := range c.options.Hosts {
 		b, err := os.ReadFile(filepath.Join(c.options.Dir, host, "daemon.log"))
@@ -289,7 +288,7 @@ func (c *Cluster) SaveLogs(dir, prefix string) error {
 	return errors.Join(errs...)
 }
 
-// Close ends everything.
+// Close powers off all hosts and releases the cluster's resources.
 func (c *Cluster) Close() error {
 	var errs []error
 	if c.Observer != nil {

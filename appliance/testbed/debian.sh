@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Builds CACHE/debian-2.img (a new number for other content): Debian as its packages install it, on a disk with a GPT, an EFI system
-# partition (systemd-boot) and an ext4 root. Whoever opens its serial line is root. What is
-# there already is not made again; the packages come from the machine's own mirror.
+# Builds CACHE/debian-2.img unless it exists. Increase the number when the content changes.
+# The image is a stock Debian on a GPT disk with an EFI system partition (systemd-boot) and an ext4 root.
+# Its serial console logs in as root automatically. The packages come from this machine's apt mirror.
 set -euo pipefail
 
 cache=$1
 image=$cache/debian-2.img
 [ ! -e "$image" ] || exit 0
-[ "$(id -u)" -eq 0 ] || { echo 'debian: run it as root once: packages are installed into a folder of their own' >&2; exit 1; }
+[ "$(id -u)" -eq 0 ] || { echo 'debian: run this script once as root; it installs packages into a chroot' >&2; exit 1; }
 
 missing=()
 need() { # file, package
@@ -26,8 +26,8 @@ fi
 tmp=$(realpath "$(mktemp -d "$cache/debian-XXXXXX")")
 root=$tmp/root
 
-# clean_up removes the folder. Where the build was interrupted, the machine's own /proc, /sys and
-# /dev may still be mounted in it: they are unmounted first, and never deleted into.
+# clean_up removes the temporary folder. After an interrupted build, this machine's /proc, /sys and /dev may
+# still be mounted inside it. They are unmounted first, so that rm never descends into them.
 clean_up() {
   local mount
   while read -r mount; do
@@ -51,7 +51,7 @@ mkdir -p "$root/etc/systemd/system/serial-getty@ttyS0.service.d"
 printf '[Service]\nExecStart=\nExecStart=-/sbin/agetty --autologin root --noclear %%I linux\n' \
   >"$root/etc/systemd/system/serial-getty@ttyS0.service.d/autologin.conf"
 
-# mib FOLDER: its size and a quarter, in MiB.
+# mib FOLDER prints the folder's size in MiB, plus 25 % and 64 MiB of headroom.
 mib() { echo $(($(du -sm "$1" | cut -f1) * 5 / 4 + 64)); }
 
 echo 'debian: make the disk'

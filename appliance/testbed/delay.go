@@ -11,18 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Delay adds oneWay to the way of every frame between a host and a LAN, in each
-// direction, until stop is called. Kernels without netem have no such link; here
-// frames pass through two taps, whole as TCP's segmentation offload leaves them
-// (64 KiB), so that 1 Gbit/s costs some 2000 reads a second.
+// Delay delays every frame between a host and a LAN by oneWay in each direction, until stop is called.
+// Some kernels lack netem, so the frames pass through two taps and this process. They stay unsegmented, as TCP
+// segmentation offload leaves them (up to 64 KiB), so 1 Gbit/s costs only about 2000 reads per second.
 //
-//	port -- bridge -- tap ==held for oneWay==> tap -- LAN
+//	port -- bridge -- tap ==delayed by oneWay==> tap -- LAN
 func (b *Bed) Delay(host, lan string, oneWay time.Duration) (stop func() error, err error) {
 	return b.worsen(host, lan, oneWay, 0)
 }
 
-// Lossy loses so many of 100 frames between a host and a LAN, in each direction, until
-// stop is called.
+// Lossy drops the given percentage of frames between a host and a LAN in each direction, until stop is called.
 func (b *Bed) Lossy(host, lan string, percent int) (stop func() error, err error) {
 	return b.worsen(host, lan, 100*time.Microsecond, percent)
 }
@@ -31,9 +29,9 @@ func (b *Bed) worsen(host, lan string, oneWay time.Duration, loss int) (stop fun
 	return b.Through(host, lan, func(from, to *os.File) { delay(from, to, oneWay, loss) })
 }
 
-// Through has every frame between a host and a LAN pass through this process, until stop is
-// called. carry takes them from one tap to the other, in one direction, until the taps are
-// closed. Each frame stands behind a virtio_net_hdr of 10 bytes.
+// Through routes every frame between a host and a LAN through this process, until stop is called.
+// It runs carry once for each direction; carry must forward frames from one tap to the other until the taps are
+// closed. Each frame is preceded by a 10-byte virtio_net_hdr.
 func (b *Bed) Through(host, lan string, carry func(from, to *os.File)) (stop func() error, err error) {
 	d := &detour{bridge: "d-" + Port(host, lan)}
 	stop = func() error {
@@ -48,10 +46,10 @@ func (b *Bed) Through(host, lan string, carry func(from, to *os.File)) (stop fun
 	return stop, nil
 }
 
-// detour is a link through this process.
+// detour is a network link that is routed through this process.
 type detour struct {
 	bridge    string
-	near, far *os.File // taps: beside the host's port, in the LAN
+	near, far *os.File // taps: near is bridged to the host's port, far to the LAN
 	running   sync.WaitGroup
 }
 
@@ -77,14 +75,14 @@ func (d *detour) close() error {
 	var errs []error
 	for _, tap := range []*os.File{d.near, d.far} {
 		if tap != nil {
-			errs = append(errs, tap.Close()) // its interface goes with it
+			errs = append(errs, tap.Close()) // closing a tap also removes its interface
 		}
 	}
 	d.running.Wait()
 	return errors.Join(append(errs, IP("link del", d.bridge))...)
 }
 
-// openLinkTap makes a tap that takes and gives unsegmented frames.
+// openLinkTap creates a tap on the bridge that reads and writes unsegmented frames.
 func openLinkTap(name, bridge string) (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -94,7 +92,7 @@ func openLinkTap(name, bridge string) (*os.File, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("make tap %s: %w", name, err)
 	}
-	tap := os.NewFile(uintptr(fd), name) // only now: an unattached tap cannot be polled
+	tap := os.NewFile(uintptr(fd), name) // not earlier: an unattached tap cannot be polled
 	if err := IP("link set", name, "master", bridge, "up"); err != nil {
 		tap.Close()
 		return nil, err
@@ -120,20 +118,20 @@ func configureLinkTap(fd int, name string) error {
 	return nil
 }
 
-// maxFrame is a frame of the largest IP packet, with its virtio_net_hdr.
+// maxFrame is the size in bytes of a frame with the largest IP packet, including its virtio_net_hdr.
 const maxFrame = 64<<10 + 64
 
-// maxHeld frames are on their way at a time: more than 1 Gbit/s has in 100 ms,
-// even in frames that were not put together.
+// maxHeld is the capacity of the delay queue, in frames. It covers 100 ms at 1 Gbit/s even without
+// segmentation offload.
 const maxHeld = 10_000
 
-// held is a frame on its way.
+// held is a frame that waits in the delay queue.
 type held struct {
 	due   time.Time
 	frame []byte
 }
 
-// delay carries frames so much later, and loses some of 100.
+// delay forwards frames between two taps after oneWay, and drops loss percent of them.
 func delay(from, to *os.File, oneWay time.Duration, loss int) {
 	queue := make(chan held, maxHeld)
 	var sender sync.WaitGroup
@@ -156,7 +154,7 @@ func delay(from, to *os.File, oneWay time.Duration, loss int) {
 		}
 		select {
 		case queue <- held{time.Now().Add(oneWay), append([]byte(nil), buffer[:n]...)}:
-		default: // a queue that is full drops, as a switch's does
+		default: // drop the frame if the queue is full, as a switch does
 		}
 	}
 }

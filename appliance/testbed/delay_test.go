@@ -43,7 +43,7 @@ func echo(t *testing.T, b *Bed) net.Conn {
 	return c
 }
 
-// roundTrip is the shortest of some echoes.
+// roundTrip returns the shortest round-trip time of 30 echoes.
 func roundTrip(t *testing.T, c net.Conn) time.Duration {
 	t.Helper()
 	best := time.Hour
@@ -60,7 +60,7 @@ func roundTrip(t *testing.T, c net.Conn) time.Duration {
 	return best
 }
 
-func TestADelayedLinkAddsItsRoundTripAndGoesAway(t *testing.T) {
+func TestDelayAddsLatencyUntilStopped(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a", "host-b"}})
 	c := echo(t, b)
 	before := roundTrip(t, c)
@@ -76,7 +76,7 @@ func TestADelayedLinkAddsItsRoundTripAndGoesAway(t *testing.T) {
 		t.Errorf("round trip without delay: %v and %v", before, after)
 	}
 	if during < 20*time.Millisecond || during > 40*time.Millisecond {
-		t.Errorf("round trip = %v; want 20 ms and a little", during)
+		t.Errorf("round trip = %v; want 20 to 40 ms", during)
 	}
 }
 
@@ -94,14 +94,14 @@ func TestSpeedADelayedLinkCarriesAGigabit(t *testing.T) {
 		rate = max(rate, megabytesPerS(t, c))
 	}
 	if rate < enough {
-		t.Errorf("%.0f MB/s there and back; a link of 1 Gbit/s carries 125", rate)
+		t.Errorf("echo throughput = %.0f MB/s; want at least %d MB/s on a 1 Gbit/s link", rate, enough)
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// megabytesPerS that come back.
+// megabytesPerS echoes 32 MiB over c and returns the throughput in MB/s.
 func megabytesPerS(t *testing.T, c net.Conn) float64 {
 	t.Helper()
 	const size = 32 << 20

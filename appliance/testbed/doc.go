@@ -1,7 +1,7 @@
-// Package testbed builds a small substation on one machine: servers and a
-// witness as Linux namespaces, a station bus, LAN A and LAN B, a power strip,
-// a merging unit that plays Sampled Values, and an observer that sees what a
-// relay's neighbours would see.
+// Package testbed simulates a small substation on one machine. Servers and a witness run in Linux namespaces.
+// Around them are a station bus, LAN A, LAN B, a power strip, a merging unit that sends Sampled Values, and an
+// observer that records the guests' GOOSE frames as a neighbouring relay would receive them.
+// The "fabric" is the network namespace that holds the bridges and the test program itself.
 //
 //	      station bus (bridge bus)         observer, merging unit: in the fabric
 //	   ┌──────┴─────────┬───────────┐
@@ -13,8 +13,8 @@
 //	  └──│────────────┴──│────────┘  │     power cut: everything dies at once
 //	     └───────────────┴───────────┘
 //
-// A LAN's ports can be shaped, delayed, stalled and cut.
+// LAN ports can be rate-limited, delayed, stalled and disconnected.
 //
-// All of it lives in namespaces of the process that called Enter, so that two
-// beds never collide and a crash leaves nothing behind.
+// Everything runs inside namespaces of the process that called Enter, so two test beds never collide and a crash
+// leaves nothing behind.
 package testbed

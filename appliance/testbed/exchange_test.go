@@ -16,13 +16,13 @@ import (
 	"bumpless/migrate/link"
 )
 
-// desk answers each request for a lease with as many bytes as it was sent.
-func desk(_ context.Context, _ api.Caller, r api.LeaseRequest) (api.LeaseAnswer, error) {
+// echoLease answers a lease request with a response of the same size.
+func echoLease(_ context.Context, _ api.Caller, r api.LeaseRequest) (api.LeaseAnswer, error) {
 	return api.LeaseAnswer{Granted: true, Reason: r.Boot}, nil
 }
 
-// exchangeBed is a host with a control API, and a client of it in the fabric, which has
-// an address in each LAN.
+// exchangeBed starts one host that serves the control API. It returns the test bed and a client in the fabric, which
+// has an address in each LAN.
 func exchangeBed(t *testing.T) (*Bed, *rpc.Client) {
 	t.Helper()
 	dir, bed := t.TempDir(), newBed(t, Options{Hosts: []string{hostA}})
@@ -45,15 +45,15 @@ func exchangeBed(t *testing.T) (*Bed, *rpc.Client) {
 		return err
 	}))
 	mux := api.NewMux(slog.New(slog.DiscardHandler))
-	api.Handle(mux, api.PeerLease, desk)
+	api.Handle(mux, api.PeerLease, echoLease)
 	server := rpc.NewServer(hostA, mux, slog.New(slog.DiscardHandler))
 	go func() { _ = server.Serve(listener, served) }()
 	t.Cleanup(func() { server.Close() })
 	return bed, rpc.NewClient(hostA, []string{"10.77.1.1", "10.77.2.1"}, 7002, calling)
 }
 
-// A request goes over a LAN only while whole exchanges do: each fault of LAN A leaves
-// connections possible, or existing ones in place.
+// The client must choose a LAN by whether complete requests succeed on it. None of these faults of LAN A is visible
+// from the connection state alone: connecting still works, or existing connections stay open.
 func TestRequestsAreAnsweredWhileOneLANWorks(t *testing.T) { exchangeWithFaults(t, 15, 10*time.Second) }
 
 // A lease lasts 3 s, and is requested every second.
@@ -70,7 +70,8 @@ func exchangeWithFaults(t *testing.T, n int, limit time.Duration) {
 			return func() { must(t, b.Heal(hostA, LANA)) }
 		},
 		"OneWay": func(t *testing.T, b *Bed) func() {
-			_, err := b.Host(hostA).Exec(within(t), "ip", "neigh", "replace", "10.77.1.200", "dev", LANA, "lladdr", "02:00:00:00:00:fe", "nud", "permanent")
+			_, err := b.Host(hostA).Exec(within(t),
+				"ip", "neigh", "replace", "10.77.1.200", "dev", LANA, "lladdr", "02:00:00:00:00:fe", "nud", "permanent")
 			must(t, err)
 			return func() {}
 		},
@@ -113,8 +114,8 @@ func exchangeWithFaults(t *testing.T, n int, limit time.Duration) {
 	}
 }
 
-// Jumbo frames at both hosts, and a switch port between them that drops these, on both
-// LANs: nothing else can help.
+// Both hosts use jumbo frames, but a switch port between them drops these frames. The fault is on both LANs, so
+// switching to the other LAN does not help.
 func TestRequestsAreAnsweredWhereLargeFramesAreDropped(t *testing.T) { exchangeLargeFrames(t) }
 
 func TestSpeedRequestsAreAnsweredWithinASecondWhereLargeFramesAreDropped(t *testing.T) {
@@ -135,8 +136,7 @@ func exchangeLargeFrames(t *testing.T) time.Duration {
 	return exchanges(t, client, 20, 8000, 0)
 }
 
-// exchanges asks for so many leases with so many bytes, and returns how long the slowest
-// took.
+// exchanges sends n lease requests of the given size in bytes, and returns the duration of the slowest.
 func exchanges(t *testing.T, c *rpc.Client, n, bytes int, rest time.Duration) (worst time.Duration) {
 	t.Helper()
 	text := strings.Repeat("x", bytes)

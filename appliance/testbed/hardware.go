@@ -9,17 +9,17 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// hardwareDir is what a host's daemon reads in the place of this machine's /sys, /proc and
-// /dev: the beds of one machine share its hardware, and none should depend on it.
+// hardwareDir returns the fixture directory that the host's daemon reads instead of /sys, /proc and /dev.
+// All test beds on a machine share its hardware, so tests must not depend on its real sensors.
 func (c *Cluster) hardwareDir(host string) string {
 	return filepath.Join(c.options.Dir, "hardware", host)
 }
 
-// makeHardware gives each host a disk that is well.
+// makeHardware gives each host a healthy fake NVMe disk.
 func (c *Cluster) makeHardware() error {
 	for _, host := range c.options.Hosts {
 		if err := errors.Join(os.MkdirAll(filepath.Join(c.hardwareDir(host), "dev"), 0o755), c.WarnOfDisk(host, 0)); err != nil {
-			return fmt.Errorf("make the hardware of %s: %w", host, err)
+			return fmt.Errorf("create the hardware fixture of %s: %w", host, err)
 		}
 	}
 	return nil
@@ -27,15 +27,15 @@ func (c *Cluster) makeHardware() error {
 
 // Critical warnings of an NVMe disk (SMART log page 02h).
 const (
-	DiskSpareLow = 1 << 0 // a degraded host
-	DiskReadOnly = 1 << 3 // a failing one
+	DiskSpareLow = 1 << 0 // makes the host degraded
+	DiskReadOnly = 1 << 3 // makes the host failing
 )
 
-// WarnOfDisk sets the critical warnings that a host's disk reports from now on; 0: it is well.
+// WarnOfDisk sets the critical warning bits that the host's NVMe disk reports. 0 means healthy.
 func (c *Cluster) WarnOfDisk(host string, warnings byte) error {
 	page := make([]byte, 512)
 	page[0] = warnings
-	// In one step: a daemon may read it just now.
+	// Write atomically, because the daemon may be reading the file.
 	path := filepath.Join(c.hardwareDir(host), "dev/nvme0")
 	return atomicfile.Write(path, page, 0o644)
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// The site's before_stop program lets the bed do something at the last moment
-// before a guest is stopped: it asks by a file, and goes on when the bed has
-// answered by another one. Without somebody who waits it does nothing.
+// hookScript is the site's before_stop program. It lets a test act just before a move stops a guest.
+// The script creates the file hook-asked and waits until the test creates hook-answered.
+// It does nothing unless the hook is armed.
 const hookScript = `#!/bin/sh
 [ -e %[1]s/hook-armed ] || exit 0
 : >%[1]s/hook-asked
@@ -32,8 +32,8 @@ func (c *Cluster) writeHook() error {
 	return nil
 }
 
-// BeforeStop arms the hook: act is called when the next guest is about to be
-// stopped. The channel brings its error, or that of ctx.
+// BeforeStop arranges for act to be called just before the next move stops its guest.
+// The returned channel receives the error of act, or that of ctx if ctx ends first.
 func (c *Cluster) BeforeStop(ctx context.Context, act func() error) (<-chan error, error) {
 	flag := func(name string) string { return filepath.Join(c.options.Dir, "hook-"+name) }
 	for _, name := range []string{"asked", "answered"} {

@@ -15,15 +15,14 @@ import (
 	"syscall"
 )
 
-// Host is one machine of the bed. Its Dir survives a power cut (it is the
-// disk), its RunDir does not.
+// Host is one simulated machine of the test bed. Its Dir is its disk and survives a power cut. Its RunDir does not.
 type Host struct {
 	Name   string
 	Number int
 	Dir    string
 
 	bed       *Bed
-	switching sync.Mutex // held while the host is booted, or cut off and unplugged
+	switching sync.Mutex // held while the host is being booted or powered off
 
 	mu      sync.Mutex
 	cmd     *exec.Cmd
@@ -33,17 +32,17 @@ type Host struct {
 	gone    chan struct{} // closed when the host is off
 }
 
-// RunDir is the same path on every host, and another tmpfs on each. DiskDir is
-// where every host sees its own Dir, so that one site file fits all.
+// RunDir is a separate tmpfs on each host. DiskDir is where each host mounts its own Dir.
+// The paths are the same everywhere, so that one configuration fits all hosts.
 const (
 	RunDir  = "/run"
 	DiskDir = "/run/disk"
 )
 
-// request to a host's supervisor, and its answer, as lines of JSON.
+// request is a message to a host's supervisor. Requests and answers are sent as lines of JSON.
 type request struct {
 	ID   int      `json:"id"`
-	Op   string   `json:"op"` // exec: run to the end; start: start the daemon; kill: SIGKILL it
+	Op   string   `json:"op"` // "exec" runs a command; "start", "stop" and "kill" control the daemon
 	Args []string `json:"args,omitempty"`
 	Log  string   `json:"log,omitempty"`
 }
@@ -55,12 +54,12 @@ type answer struct {
 	Error  string `json:"error,omitempty"`
 }
 
-// PowerOn boots the host: namespaces, links, an empty run directory.
+// PowerOn starts the host's supervisor in new namespaces, with an empty run directory.
 func (h *Host) PowerOn() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.cmd != nil {
-		return fmt.Errorf("power on %s: it is on", h.Name)
+		return fmt.Errorf("power on %s: the host is already on", h.Name)
 	}
 	ours, theirs, err := socketPair()
 	if err != nil {
@@ -100,7 +99,7 @@ func (h *Host) listen(c net.Conn, gone chan struct{}) {
 	close(gone)
 }
 
-// PowerCut ends every process of the host at once, and takes its links down.
+// PowerCut kills all processes of the host at once, which also takes its links down.
 func (h *Host) PowerCut() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,7 +107,7 @@ func (h *Host) PowerCut() error {
 		return nil
 	}
 	err := h.cmd.Process.Kill()
-	_ = waitOwn(h.cmd) // killed: the status says only that
+	_ = waitOwn(h.cmd) // the exit status only reports the kill
 	h.control.Close()
 	h.cmd = nil
 	if err != nil {
@@ -117,7 +116,7 @@ func (h *Host) PowerCut() error {
 	return nil
 }
 
-// On tells whether the host has power.
+// On reports whether the host has power.
 func (h *Host) On() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -138,7 +137,7 @@ func (h *Host) ask(ctx context.Context, r request) (answer, error) {
 	h.mu.Lock()
 	if h.cmd == nil {
 		h.mu.Unlock()
-		return answer{}, fmt.Errorf("%s is off", h.Name)
+		return answer{}, fmt.Errorf("%s is powered off", h.Name)
 	}
 	h.next++
 	r.ID = h.next
@@ -150,7 +149,7 @@ func (h *Host) ask(ctx context.Context, r request) (answer, error) {
 	}
 	h.mu.Unlock()
 	if err != nil {
-		return answer{}, fmt.Errorf("ask %s: %w", h.Name, err)
+		return answer{}, fmt.Errorf("send a request to the supervisor of %s: %w", h.Name, err)
 	}
 	select {
 	case a := <-ch:
@@ -159,14 +158,13 @@ func (h *Host) ask(ctx context.Context, r request) (answer, error) {
 		}
 		return a, nil
 	case <-gone:
-		return answer{}, fmt.Errorf("%s went off", h.Name)
+		return answer{}, fmt.Errorf("%s lost power during the request", h.Name)
 	case <-ctx.Done():
-		return answer{}, fmt.Errorf("ask %s: %w", h.Name, ctx.Err())
+		return answer{}, fmt.Errorf("wait for the supervisor of %s: %w", h.Name, ctx.Err())
 	}
 }
 
-// Exec runs a command on the host and returns what it wrote; the error holds
-// that too.
+// Exec runs a command on the host and returns its combined output. An error also includes the output.
 func (h *Host) Exec(ctx context.Context, args ...string) ([]byte, error) {
 	a, err := h.ask(ctx, request{Op: "exec", Args: args})
 	if err != nil {
@@ -175,8 +173,7 @@ func (h *Host) Exec(ctx context.Context, args ...string) ([]byte, error) {
 	return a.Output, nil
 }
 
-// StartDaemon starts the host's main program; its output is appended to a file
-// in Dir.
+// StartDaemon starts the host's daemon and appends its output to daemon.log in Dir.
 func (h *Host) StartDaemon(ctx context.Context, args ...string) (pid int, err error) {
 	a, err := h.ask(ctx, request{Op: "start", Args: args, Log: filepath.Join(h.Dir, "daemon.log")})
 	if err != nil {
@@ -185,20 +182,19 @@ func (h *Host) StartDaemon(ctx context.Context, args ...string) (pid int, err er
 	return a.PID, nil
 }
 
-// KillDaemon kills the main program and returns when it is gone; what it
-// started lives on.
+// KillDaemon sends SIGKILL to the daemon and waits for it to exit. The daemon's children keep running.
 func (h *Host) KillDaemon(ctx context.Context) error {
 	_, err := h.ask(ctx, request{Op: "kill"})
 	return err
 }
 
-// StopDaemon sends SIGTERM to the main program and returns when it has ended.
+// StopDaemon sends SIGTERM to the daemon and waits for it to exit.
 func (h *Host) StopDaemon(ctx context.Context) error {
 	_, err := h.ask(ctx, request{Op: "stop"})
 	return err
 }
 
-// superviseHost is process 1 of a host.
+// superviseHost runs as a host's init process (PID 1) and serves the test bed's requests.
 func superviseHost() {
 	name, disk := os.Args[2], os.Args[3]
 	control := os.NewFile(3, "control")
@@ -208,7 +204,7 @@ func superviseHost() {
 		os.Exit(1)
 	}
 	os.Unsetenv(roleVariable)
-	go reapStrangers()
+	go reapOrphans()
 	s := supervisor{out: json.NewEncoder(control)}
 	lines := bufio.NewScanner(control)
 	lines.Buffer(make([]byte, 0, 64<<10), 1<<20)
@@ -222,7 +218,7 @@ func superviseHost() {
 }
 
 func bootHost(name, disk string) error {
-	if err := settle(name); err != nil {
+	if err := initNamespaces(name); err != nil {
 		return err
 	}
 	return mountDirs(disk)
@@ -253,7 +249,7 @@ func (s *supervisor) serve(r request) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.out.Encode(a) // the bed is gone, and so will be this host
+	_ = s.out.Encode(a) // fails only if the test bed has exited, which also kills this host
 }
 
 func runOwn(cmd *exec.Cmd) ([]byte, error) {
@@ -305,6 +301,6 @@ func (s *supervisor) end(signal os.Signal) {
 	if cmd == nil {
 		return
 	}
-	_ = cmd.Process.Signal(signal) // it may have ended
+	_ = cmd.Process.Signal(signal) // the daemon may already have exited
 	<-ended
 }

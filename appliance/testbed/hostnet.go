@@ -9,10 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// InNetwork calls f in the host's network namespace, for a program that plays a
-// host without its daemon: what f starts, listens on or dials belongs to that
-// network, and to this process in everything else. f must not leave that work
-// to other goroutines.
+// InNetwork calls f in the host's network namespace, so that a test can act as a host without running its daemon.
+// Sockets and processes that f creates use the host's network; all other namespaces stay unchanged.
+// Only the calling goroutine enters the namespace, so f must create them itself.
 func (h *Host) InNetwork(f func() error) error {
 	theirs, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", h.PID()))
 	if err != nil {
@@ -32,9 +31,8 @@ func (h *Host) InNetwork(f func() error) error {
 	}
 	ended := f()
 	if err := unix.Setns(int(ours.Fd()), unix.CLONE_NEWNET); err != nil {
-		// Still locked: no other goroutine finds itself in that network. Letting
-		// the thread end instead would kill the hosts that it has started, which
-		// have a Pdeathsig.
+		// Keep the thread locked, so that no other goroutine runs in the host's network. Ending the thread instead
+		// would kill the hosts that it started, because they have a Pdeathsig.
 		return errors.Join(ended, fmt.Errorf("leave the network of %s: %w", h.Name, err))
 	}
 	runtime.UnlockOSThread()

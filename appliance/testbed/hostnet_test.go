@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestWorkInAHostsNetworkBelongsToThatNetwork(t *testing.T) {
+func TestInNetworkUsesTheHostsNetwork(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a", "host-b"}})
 	var listener net.Listener
 	err := b.Host("host-b").InNetwork(func() (err error) {
@@ -28,21 +28,21 @@ func TestWorkInAHostsNetworkBelongsToThatNetwork(t *testing.T) {
 		return err
 	}
 	if err := b.Host("host-a").InNetwork(dial); err != nil {
-		t.Error("host-a does not reach what listens on host-b:", err)
+		t.Error("host-a cannot connect to the listener on host-b:", err)
 	}
-	// The bed itself has no address in the LAN, and is where it was.
+	// The test process is back in the fabric, which has no address in the LAN.
 	if err := dial(); err == nil {
 		t.Error("the bed reaches host-b as if it were a host")
 	}
 	if _, err := net.InterfaceByName(Port("host-a", LANA)); err != nil {
-		t.Error("the bed's own network is not back:", err)
+		t.Error("the test process did not return to the fabric's network:", err)
 	}
 }
 
-func TestHostsLiveOnAfterWorkInTheirNetworks(t *testing.T) {
+func TestHostsSurviveConcurrentInNetwork(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a", "host-b"}})
 	refused := errors.New("refused")
-	// More goroutines than there are threads: each may use, and end, any of them.
+	// Use more goroutines than threads, so that every thread is used and could be terminated by a bug.
 	done := make(chan error)
 	for range 64 {
 		go func() {
@@ -51,7 +51,7 @@ func TestHostsLiveOnAfterWorkInTheirNetworks(t *testing.T) {
 	}
 	for range 64 {
 		if err := <-done; !errors.Is(err, refused) {
-			t.Errorf("InNetwork() = %v; want what the work returned", err)
+			t.Errorf("InNetwork() = %v; want the callback's error", err)
 		}
 	}
 	for _, host := range []string{"host-a", "host-b"} {
@@ -61,7 +61,7 @@ func TestHostsLiveOnAfterWorkInTheirNetworks(t *testing.T) {
 	}
 }
 
-func TestALinkIsShapedAndFreedAgain(t *testing.T) {
+func TestSetLinkSetsAndRemovesRateLimit(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a"}})
 	for _, c := range []struct {
 		bitsPerS int64

@@ -1,10 +1,8 @@
 #!/usr/bin/env bash
-# Installs what the build, the tests and the demo need and this machine lacks:
-# QEMU 10 or later, tshark, and the small tools around them. What is there is
-# left alone, so that a second run asks nothing of the network.
+# Installs the missing dependencies of the build, the tests and the demo: QEMU 10 or later, tshark and some
+# small tools. Installed packages are left alone, so a second run needs no network.
 #
-# Debian 13 has QEMU 10; Debian 12 has it in bookworm-backports, which is added
-# beside the mirror that the machine already uses.
+# Debian 13 has QEMU 10. On Debian 12 the script adds bookworm-backports from the machine's apt mirror.
 set -euo pipefail
 
 readonly QEMU_MAJOR=10
@@ -19,15 +17,14 @@ qemu_major() {
   qemu-system-x86_64 --version 2>/dev/null | sed -n 's/^QEMU emulator version \([0-9]*\)\..*/\1/p'
 }
 
-# libvirt that sets QEMU's switchover-ack, which Debian 12's own 9.0 does not know:
-# `virsh migrate` is tested with the relay.
+# The relay is tested with `virsh migrate`. That needs a libvirt that sets QEMU's switchover-ack capability,
+# which version 9.0 in Debian 12 does not.
 readonly LIBVIRT_MAJOR=11
 libvirt_major() {
   /usr/sbin/libvirtd --version 2>/dev/null | sed -n 's/.*libvirtd (libvirt) \([0-9]*\)\..*/\1/p'
 }
 
-# The cloud kernel's package list is asked when the guest is built; it must be
-# there once.
+# kernel_known succeeds if the cloud kernel is cached or in apt's package lists. The guest's build needs it.
 kernel_known() {
   compgen -G 'out/cache/kernel/*' >/dev/null || apt-cache show linux-image-cloud-amd64 >/dev/null 2>&1
 }
@@ -47,13 +44,13 @@ need mcopy mtools
 [ -x /usr/sbin/mkfs.fat ] || missing+=(dosfstools)
 [ -x /usr/sbin/veritysetup ] || missing+=(cryptsetup-bin)
 [ -x /usr/sbin/depmod ] || missing+=(kmod)
-[ -x /usr/sbin/mke2fs ] || missing+=(e2fsprogs) # not in everybody's PATH
+[ -x /usr/sbin/mke2fs ] || missing+=(e2fsprogs) # /usr/sbin is not in every user's PATH
 [ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing+=(ovmf) # firmware of guests that boot from a disk
 [ -e /usr/lib/systemd/boot/efi/systemd-bootx64.efi ] || missing+=(systemd-boot-efi) # boots test guests from their disks
 [ -x /usr/sbin/nft ] || missing+=(nftables)
 old_qemu=no
 [ "$(qemu_major || true)" -ge "$QEMU_MAJOR" ] 2>/dev/null || old_qemu=yes
-# qemu-img makes and looks into disk images; it comes from where QEMU does.
+# qemu-img creates and inspects disk images. It is installed from the same source as QEMU.
 command -v qemu-img >/dev/null 2>&1 || old_qemu=yes
 
 old_libvirt=no
@@ -88,7 +85,7 @@ if [ $old_qemu$old_libvirt != nono ] && [ "${VERSION_CODENAME:-}" = bookworm ]; 
   [ -e "$BACKPORTS" ] || add_backports
   qemu_from=(-t bookworm-backports)
 fi
-# Another installation may be going on.
+# install waits up to 300 s for the dpkg lock, because another installation may be running.
 install() { apt-get install -y -qq --no-install-recommends -o DPkg::Lock::Timeout=300 "$@" >/dev/null; }
 echo 'install: read the package lists'
 apt-get update -qq

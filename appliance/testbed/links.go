@@ -10,8 +10,7 @@ import (
 	"bumpless/appliance/testbed/mergingunit"
 )
 
-// SetLink shapes what goes to the host over a LAN, in bits per second (tbf); 0
-// ends that.
+// SetLink limits the traffic from a LAN to the host to bitsPerS, using tbf. 0 removes the limit.
 func (b *Bed) SetLink(host, lan string, bitsPerS int64) error {
 	if bitsPerS == 0 {
 		return Run("tc", "qdisc replace dev", Port(host, lan), "root noqueue")
@@ -19,44 +18,45 @@ func (b *Bed) SetLink(host, lan string, bitsPerS int64) error {
 	// A bucket of 4 ms, at least 16 KiB, so that short bursts pass and the
 	// rate holds over the tens of milliseconds that a switchover takes.
 	burst := max(16<<10, bitsPerS/8/250)
-	return Run("tc", "qdisc replace dev", Port(host, lan), "root tbf rate", fmt.Sprint(bitsPerS), "burst", fmt.Sprint(burst), "latency 20ms")
+	return Run("tc", "qdisc replace dev", Port(host, lan),
+		"root tbf rate", fmt.Sprint(bitsPerS), "burst", fmt.Sprint(burst), "latency 20ms")
 }
 
-// Stall lets nothing pass over the host's port, in either direction, without
-// telling anybody: its carrier stays up.
+// Stall silently drops all traffic between the host and the LAN. The port's carrier stays up.
 func (b *Bed) Stall(host, lan string) error {
 	return IP("link set", Port(host, lan), "nomaster")
 }
 
-// Deafen lets nothing that one host sends to another over a LAN arrive, without telling
-// anybody: its frames go to an address that nobody has. What comes back is not touched.
+// DropOneWay silently drops all packets that host from sends to host to over the LAN, by directing them to an
+// unused MAC address. The opposite direction is unaffected.
 func (b *Bed) Deafen(from, to, lan string) error {
 	return b.neighbour("replace", from, to, lan, "lladdr 02:00:00:00:00:fe nud permanent")
 }
 
-// Hear ends a Deafen.
+// HealOneWay undoes DropOneWay.
 func (b *Bed) Hear(from, to, lan string) error { return b.neighbour("del", from, to, lan, "") }
 
 func (b *Bed) neighbour(change, from, to, lan, entry string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), setupWait)
+	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
-	args := append([]string{"ip", "neigh", change, Address(b.hosts[to].Number, lan), "dev", lan}, strings.Fields(entry)...)
+	args := []string{"ip", "neigh", change, Address(b.hosts[to].Number, lan), "dev", lan}
+	args = append(args, strings.Fields(entry)...)
 	_, err := b.hosts[from].Exec(ctx, args...)
 	return err
 }
 
-// Heal ends a Stall or a Cut.
+// Heal undoes Stall or Cut.
 func (b *Bed) Heal(host, lan string) error {
 	return IP("link set", Port(host, lan), "master", lan, "up")
 }
 
-// Cut pulls the cable: the carrier is lost at both ends.
+// Cut unplugs the host's cable to the LAN. Both ends lose the carrier.
 func (b *Bed) Cut(host, lan string) error { return IP("link set", Port(host, lan), "down") }
 
-// LinkBytes counts the bytes that a host has sent over both LANs since it was
-// plugged in, at the fabric's ports: frames whole, whatever they carry.
+// LinkBytes returns how many bytes the host has sent over both LANs since it booted.
+// It counts complete frames of every protocol at the fabric's ports.
 func (b *Bed) LinkBytes(host string) (int64, error) {
-	// /proc/net is of this process's network namespace, /sys is of another.
+	// /proc/net shows this process's network namespace, whereas /sys shows a different one.
 	table, err := os.ReadFile("/proc/net/dev")
 	if err != nil {
 		return 0, fmt.Errorf("count the bytes of %s: %w", host, err)
@@ -76,15 +76,15 @@ func (b *Bed) LinkBytes(host string) (int64, error) {
 		found++
 	}
 	if found != 2 {
-		return 0, fmt.Errorf("count the bytes of %s: %d of its 2 ports are there", host, found)
+		return 0, fmt.Errorf("count the bytes of %s: found only %d of its 2 ports", host, found)
 	}
 	return sum, nil
 }
 
-// The merging unit's port on the station bus, and its own end of it.
+// The two ends of the merging unit's veth pair. muPort is on the station bus; the unit sends on MergingUnitPort.
 const muPort, MergingUnitPort = "mu.bus", "mu"
 
-// plugInMergingUnit has it play a stream of so many samples per second until it is closed.
+// plugInMergingUnit connects a merging unit to the station bus. It sends rate samples per second until closed.
 func plugInMergingUnit(svID string, rate uint16) (*mergingunit.Unit, error) {
 	if err := IP("link add", muPort, "type veth peer name", MergingUnitPort); err != nil {
 		return nil, err

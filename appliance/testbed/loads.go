@@ -12,9 +12,8 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// ShowOwnLoads gives each server so many CPUs, and has its daemon read what that host's own
-// processes use of them: the beds of one machine share its CPUs, and would be hot and cold
-// together. Until end is called.
+// ShowOwnLoads fakes each server's /proc/stat until end is called. The file shows the given number of CPUs and
+// only the load of that server's processes. Otherwise all hosts on this machine would report the same load.
 func (c *Cluster) ShowOwnLoads(cpus int) (end func()) {
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -37,8 +36,8 @@ func (c *Cluster) ShowOwnLoads(cpus int) (end func()) {
 	return sync.OnceFunc(func() { close(stop); <-done })
 }
 
-// copyLoad writes /proc/stat of a host with the CPU time of its processes, and theirs. What cannot
-// be read or written shows in the test as a load that is not known.
+// copyLoad writes the stat files of the host's processes, and a /proc/stat with their total CPU time, to the host's
+// hardware fixture. It ignores errors, which the test sees as an unknown load.
 func (c *Cluster) copyLoad(host string, pid, cpus int) {
 	proc := filepath.Join(c.hardwareDir(host), "proc")
 	processes, _ := filepath.Glob(fmt.Sprintf("/proc/%d/root/proc/[0-9]*/stat", pid))
@@ -46,7 +45,7 @@ func (c *Cluster) copyLoad(host string, pid, cpus int) {
 	for _, path := range processes {
 		stat, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has just ended
+			continue // the process has just exited
 		}
 		var user, system int
 		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))

@@ -23,8 +23,8 @@ func mountDirs(disk string) error {
 	return physicalPorts()
 }
 
-// physicalPorts makes the ports to both LANs look like hardware, by which a machine is
-// known again after a power cut. /sys is another network namespace's otherwise.
+// physicalPorts makes both LAN ports appear as physical devices in /sys. The daemon uses physical ports to recognize
+// a machine after a power cut. Without this mount, /sys would show another network namespace.
 func physicalPorts() error {
 	const ports = "/sys/class/net"
 	if err := unix.Mount("ports", ports, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0755,size=64k"); err != nil {
@@ -33,7 +33,10 @@ func physicalPorts() error {
 	for _, lan := range []string{LANA, LANB} {
 		dir := filepath.Join(ports, lan)
 		const permanent = "0\n"
-		if err := errors.Join(os.MkdirAll(filepath.Join(dir, "device"), 0o755), os.WriteFile(filepath.Join(dir, "addr_assign_type"), []byte(permanent), 0o644)); err != nil {
+		if err := errors.Join(
+			os.MkdirAll(filepath.Join(dir, "device"), 0o755),
+			os.WriteFile(filepath.Join(dir, "addr_assign_type"), []byte(permanent), 0o644),
+		); err != nil {
 			return fmt.Errorf("describe port %s: %w", lan, err)
 		}
 	}

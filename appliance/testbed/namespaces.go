@@ -13,7 +13,7 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// What a process that was started from this binary is to be.
+// The test bed re-executes its own binary. This environment variable selects the role of the new process.
 const (
 	roleVariable = "BUMPLESS_TESTBED_ROLE"
 	roleFabric   = "fabric"
@@ -23,12 +23,11 @@ const (
 
 const fabricFlags = syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC
 
-// Enter moves the program into the namespaces of a test bed: it runs the
-// program again there and exits with its status. In there it returns. It must
-// be called first in main or TestMain, since the hosts of a bed begin there too.
+// Enter moves the program into the namespaces of a test bed. It re-executes the program in new namespaces and exits
+// with that process's status; only in the new process does Enter return. Call it first in main or TestMain,
+// because the simulated hosts also start from there.
 //
-// A user namespace is used where the kernel allows one, so that nothing needs
-// root; otherwise root is needed.
+// Enter uses a user namespace if the kernel allows it. Otherwise it needs root.
 func Enter() {
 	switch role := os.Getenv(roleVariable); role {
 	case roleHost:
@@ -36,7 +35,7 @@ func Enter() {
 		os.Exit(0)
 	case roleProbe, roleFabric:
 		os.Unsetenv(roleVariable)
-		err := settle("")
+		err := initNamespaces("")
 		if role == roleProbe {
 			os.Exit(map[bool]int{true: 0, false: 1}[err == nil])
 		}
@@ -55,20 +54,21 @@ func Enter() {
 }
 
 func enter() (int, error) {
-	// Daemons lock themselves in memory, which a user namespace gives no right to.
+	// Daemons lock their memory. Raise the limit here, because a user namespace does not allow that.
 	all := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
-	_ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &all) // only root may; a daemon says what it cannot lock
-	if user := again(roleProbe, true); user.Run() == nil {
-		return follow(again(roleFabric, true))
+	_ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &all) // needs root; a daemon logs it if locking fails
+	if user := reexec(roleProbe, true); user.Run() == nil {
+		return runWithSignals(reexec(roleFabric, true))
 	}
 	if os.Getuid() != 0 {
-		return 1, errors.New("this kernel allows no user namespaces (sysctl kernel.unprivileged_userns_clone or kernel.apparmor_restrict_unprivileged_userns?): run it as root")
+		return 1, errors.New("this kernel does not allow user namespaces (check sysctl " +
+			"kernel.unprivileged_userns_clone and kernel.apparmor_restrict_unprivileged_userns): run as root")
 	}
-	return follow(again(roleFabric, false))
+	return runWithSignals(reexec(roleFabric, false))
 }
 
-// again is this program, to be run in new namespaces.
-func again(role string, userNamespace bool) *exec.Cmd {
+// reexec returns a command that runs this program in new namespaces, in the given role.
+func reexec(role string, userNamespace bool) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), roleVariable+"="+role)
@@ -78,16 +78,16 @@ func again(role string, userNamespace bool) *exec.Cmd {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: fabricFlags, Pdeathsig: syscall.SIGKILL}
 	if userNamespace {
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: usersOf("uid")}}
+		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: mappedIDs("uid")}}
 		cmd.SysProcAttr.GidMappingsEnableSetgroups = os.Getuid() == 0 // libvirt sets its groups
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: usersOf("gid")}}
+		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: mappedIDs("gid")}}
 	}
 	return cmd
 }
 
-// usersOf the machine that a test bed has: all of them where it is root's, so that a guest's QEMU
-// has a user of its own as on a real host. kind is uid or gid.
-func usersOf(kind string) int {
+// mappedIDs returns how many IDs of the given kind ("uid" or "gid") to map into the test bed's user namespace.
+// Root maps all of them, so that each guest's QEMU can run as its own user, as on a real host. Other users map one.
+func mappedIDs(kind string) int {
 	var inside, outside, count int
 	b, err := os.ReadFile("/proc/self/" + kind + "_map")
 	if err == nil {
@@ -99,9 +99,9 @@ func usersOf(kind string) int {
 	return count
 }
 
-// follow runs the program and passes signals on; as process 1 of its namespace
-// it takes everything with it when it ends.
-func follow(cmd *exec.Cmd) (int, error) {
+// runWithSignals runs cmd, forwards signals to it and returns its exit status. The command is PID 1 of its
+// namespace, so all its descendants are killed when it exits.
+func runWithSignals(cmd *exec.Cmd) (int, error) {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	if err := cmd.Start(); err != nil {
@@ -109,7 +109,7 @@ func follow(cmd *exec.Cmd) (int, error) {
 	}
 	go func() {
 		for s := range signals {
-			_ = cmd.Process.Signal(s) // it may have ended
+			_ = cmd.Process.Signal(s) // the process may already have exited
 		}
 	}()
 	err := cmd.Wait()
@@ -120,8 +120,8 @@ func follow(cmd *exec.Cmd) (int, error) {
 	return 0, err
 }
 
-// settle makes new namespaces usable: own mounts, own /proc, loopback up.
-func settle(hostname string) error {
+// initNamespaces makes mounts private, mounts /proc, sets the host name and brings up the loopback interface.
+func initNamespaces(hostname string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}

@@ -13,14 +13,14 @@ import (
 	"bumpless/iec61850/goose"
 )
 
-// Sighting is one GOOSE frame of a guest, as a neighbour on the bus saw it.
+// Sighting is one GOOSE frame of a guest, as observed on the station bus.
 type Sighting struct {
 	At     time.Time // the kernel's time stamp at the port
-	Source string    // the port that it came from: which host sent it
+	Source string    // name of the host that sent the frame
 	Report protection.Report
 }
 
-// Observer sees every guest's GOOSE at the port of the host that sends it.
+// Observer records every guest's GOOSE frames at the bus port of the sending host.
 type Observer struct {
 	mu     sync.Mutex
 	seen   map[string][]Sighting // by gocbRef
@@ -29,11 +29,10 @@ type Observer struct {
 	failed error
 }
 
-// maxSightings bounds what is kept of one guest: 100 frames/s for half an hour.
+// maxSightings limits the frames stored for each guest: 100 frames/s for half an hour.
 const maxSightings = 180_000
 
-// NewObserver begins to observe. ports maps the name of a source to the
-// interface at which its frames arrive.
+// NewObserver starts an observer. ports maps each source name to the interface on which its frames arrive.
 func NewObserver(ports map[string]string) (*Observer, error) {
 	o := &Observer{seen: map[string][]Sighting{}}
 	for source, port := range ports {
@@ -45,7 +44,7 @@ func NewObserver(ports map[string]string) (*Observer, error) {
 	return o, nil
 }
 
-// Watch adds a port. A host that was off has a new one.
+// Watch adds a port to observe. Call it again after a host reboots, because its port is then recreated.
 func (o *Observer) Watch(source, port string) error {
 	c, err := ether.Open(port, goose.EtherType)
 	if err != nil {
@@ -91,23 +90,23 @@ func (o *Observer) add(guest string, s Sighting) {
 	}
 }
 
-// Close ends observing; what was seen stays.
+// Close stops the observer. The recorded sightings remain available.
 func (o *Observer) Close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, c := range o.conns {
-		_ = c.Close() // twice is harmless
+		_ = c.Close() // closing twice is harmless
 	}
 }
 
-// Frames that were seen, of all guests.
+// Frames returns the number of frames observed from all guests.
 func (o *Observer) Frames() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.frames
 }
 
-// Last sighting of the guest.
+// Last returns the guest's latest sighting, and whether there is one.
 func (o *Observer) Last(gocbRef string) (Sighting, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -118,8 +117,7 @@ func (o *Observer) Last(gocbRef string) (Sighting, bool) {
 	return list[len(list)-1], true
 }
 
-// Between returns the guest's sightings from one moment to another, in order,
-// with the last one before.
+// Between returns the guest's sightings in the given period, sorted by time and preceded by the last earlier one.
 func (o *Observer) Between(gocbRef string, from, to time.Time) Sightings {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -130,10 +128,10 @@ func (o *Observer) Between(gocbRef string, from, to time.Time) Sightings {
 	return list[max(0, first-1):last]
 }
 
-// Sightings in order of time.
+// Sightings is a list of sightings, sorted by time.
 type Sightings []Sighting
 
-// LargestGap between two frames, and when it began.
+// LargestGap returns the longest time between two consecutive frames, and when it began.
 func (s Sightings) LargestGap() (gap time.Duration, began time.Time) {
 	for i := 1; i < len(s); i++ {
 		if d := s[i].At.Sub(s[i-1].At); d > gap {
@@ -143,8 +141,8 @@ func (s Sightings) LargestGap() (gap time.Duration, began time.Time) {
 	return gap, began
 }
 
-// LargestGapUntil is the largest gap that had begun by end, whole. Where nothing has ended
-// one it lasts until now.
+// LargestGapUntil returns the full length of the largest gap that began no later than end, and when it began.
+// A gap that no frame has closed yet is measured up to now.
 func (s Sightings) LargestGapUntil(end, now time.Time) (gap time.Duration, began time.Time) {
 	last := sort.Search(len(s), func(i int) bool { return s[i].At.After(end) })
 	gap, began = s[:min(last+1, len(s))].LargestGap()
@@ -154,14 +152,12 @@ func (s Sightings) LargestGapUntil(end, now time.Time) (gap time.Duration, began
 	return gap, began
 }
 
-// presence: two frames of one source with less than this between them belong
-// to one copy that runs all the time.
+// presence is the longest gap between two frames of one source that still counts as a continuously running instance.
 const presence = time.Second
 
-// CopiesMax is the largest number of sources that sent at the same moment: a
-// source is present from its first frame to its last one, as long as no gap is
-// longer than presence. A copy that hands over to another one overlaps it in
-// no moment, however quick it is; two copies that run overlap within a period.
+// MaxInstances returns the largest number of hosts that ran the guest at the same time. A host counts from its first
+// frame to its last, as long as no gap exceeds presence. The instances before and after a move never overlap,
+// however fast the move is. Two instances that really run together overlap within one GOOSE period.
 func (s Sightings) CopiesMax() int {
 	type edge struct {
 		at    time.Time
@@ -198,7 +194,7 @@ func (s Sightings) CopiesMax() int {
 	return most
 }
 
-// Source of the last frame, "" when there is none.
+// Source returns the host that sent the last frame, or "" if there are no frames.
 func (s Sightings) Source() string {
 	if len(s) == 0 {
 		return ""
@@ -206,7 +202,7 @@ func (s Sightings) Source() string {
 	return s[len(s)-1].Source
 }
 
-// Wait until the guest was seen with what ok wants, or the time is up.
+// Wait polls the guest's latest sighting until ok accepts it. It returns an error after limit.
 func (o *Observer) Wait(gocbRef string, limit time.Duration, ok func(Sighting) bool) (Sighting, error) {
 	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if s, seen := o.Last(gocbRef); seen && ok(s) {

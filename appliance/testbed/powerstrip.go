@@ -13,9 +13,8 @@ import (
 	"time"
 )
 
-// strip is the power strip: it feeds every host, and is every host's watchdog.
-// A host arms its outlet by the first "pet MILLISECONDS"; from then on it is
-// switched off when it is not petted for that long.
+// strip is a simulated power strip that acts as every host's watchdog. A host arms its outlet with the first
+// "pet MILLISECONDS". From then on, the strip cuts the power if no further pet arrives within that time.
 type strip struct {
 	bed *Bed
 
@@ -26,18 +25,17 @@ type strip struct {
 type outlet struct {
 	listener net.Listener
 	timer    *time.Timer   // nil while not armed
-	timeout  time.Duration // of the last pet
-	cuts     int           // how often the strip, not somebody else, cut the host
+	timeout  time.Duration // timeout given with the last pet
+	cuts     int           // number of power cuts caused by watchdog expiry
 }
 
-// StripSocket is where a host pets its outlet. The path is the same seen from
-// the fabric and from the host.
+// StripSocket returns the path of the socket on which a host pets its watchdog. The path is the same in the fabric
+// and on the host.
 func (b *Bed) StripSocket(host string) string {
 	return filepath.Join(b.options.Dir, host+".power")
 }
 
-// WatchdogCuts is how often a host's outlet was switched off because it was not
-// petted.
+// WatchdogCuts returns how often the host lost power because it did not pet its watchdog.
 func (b *Bed) WatchdogCuts(host string) int {
 	b.strip.mu.Lock()
 	defer b.strip.mu.Unlock()
@@ -108,10 +106,10 @@ func (s *strip) expire(host string) {
 	s.mu.Lock()
 	s.outlets[host].cuts++
 	s.mu.Unlock()
-	_ = s.bed.PowerCut(host) // off already is what is wanted
+	_ = s.bed.PowerCut(host) // it does not matter if the host is already off
 }
 
-// disarm is for a host that is being switched off or on.
+// disarm stops the watchdog timer of a host that is being switched off or on.
 func (s *strip) disarm(host string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,11 +11,11 @@ import (
 // Terminal is an operator's end of a host's serial port.
 type Terminal struct {
 	*os.File
-	device string   // the host's end
-	held   *os.File // it, open: a port exists whether or not a daemon uses it
+	device string   // path of the host's end
+	held   *os.File // keeps the host's end open, so that the port exists even without a daemon
 }
 
-// newTerminal makes a pair of pseudo terminals.
+// newTerminal creates a pseudo-terminal pair.
 func newTerminal() (*Terminal, error) {
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -35,7 +35,7 @@ func newTerminal() (*Terminal, error) {
 	return &Terminal{File: master, device: device, held: held}, nil
 }
 
-// Close unplugs both ends.
+// Close closes both ends of the terminal.
 func (t *Terminal) Close() error { return errors.Join(t.held.Close(), t.File.Close()) }
 
 func unlock(master *os.File) (number uint32, err error) {

@@ -13,14 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// own are the processes that exec.Cmd waits for: process 1 must not reap them
-// under its nose.
+// own holds the child processes that an exec.Cmd waits for. The init process must not reap them itself.
 var own = struct {
-	sync.Mutex // held while a process is born, so that none dies unnoted
+	sync.Mutex // held while a process starts, so that it is registered before it can be reaped
 	pids       map[int]bool
 }{pids: map[int]bool{}}
 
-// startOwn starts a command that will be waited for.
+// startOwn starts cmd and registers it in own. The caller must call waitOwn.
 func startOwn(cmd *exec.Cmd) error {
 	own.Lock()
 	defer own.Unlock()
@@ -39,23 +38,22 @@ func waitOwn(cmd *exec.Cmd) error {
 	return err
 }
 
-// reapStrangers is the duty of process 1: processes whose parent died come to
-// it, and stay as zombies until it waits for them.
-func reapStrangers() {
+// reapOrphans does the duty of an init process. It waits for orphaned processes, which would otherwise stay zombies.
+func reapOrphans() {
 	ended := make(chan os.Signal, 16)
 	signal.Notify(ended, syscall.SIGCHLD)
 	for range ended {
 		own.Lock()
 		for _, pid := range zombies() {
 			if !own.pids[pid] {
-				_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // somebody else's after all
+				_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // fails if the process is not our child after all
 			}
 		}
 		own.Unlock()
 	}
 }
 
-// zombies are the dead children of this process that were not born by it.
+// zombies returns the PIDs of the zombie processes whose parent is PID 1.
 func zombies() []int {
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")
 	if err != nil {

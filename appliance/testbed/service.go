@@ -15,39 +15,37 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-// Service is a GOOSE and an SV stream from one host to another over one LAN. Each
-// frame is seen twice, where it enters the LAN and where it has come through, so
-// that what the LAN did to it is known apart from what this machine's scheduler
-// did to its sender.
+// Service sends a GOOSE stream and an SV stream from one host to another over one LAN. It timestamps each frame where
+// it enters the LAN and where it arrives. That separates delays in the LAN from scheduling delays of the sender.
 type Service struct {
-	conns            []*ether.Conn
-	stop             chan struct{}
-	playing, hearing sync.WaitGroup
-	samples, states  crossings
+	conns              []*ether.Conn
+	stop               chan struct{}
+	playing, receiving sync.WaitGroup
+	samples, states    crossings
 
 	mu     sync.Mutex
 	failed error
 }
 
 const (
-	serviceRate = 4000    // SV frames per second, one sample each: 80 samples a cycle at 50 Hz
-	serviceMost = 1 << 20 // frames of a stream that are kept: four minutes of SV
-	// straggle is how long the last frames may take to come through.
+	serviceRate      = 4000    // SV frames per second, one sample each: 80 samples a cycle at 50 Hz
+	maxServiceFrames = 1 << 20 // frames recorded for each stream: four minutes of SV
+	// straggle is how long Close waits for the last frames to arrive.
 	straggle = 300 * time.Millisecond
 )
 
-// gooseGaps are the times between GOOSE frames, again and again.
+// gooseGaps is the repeating sequence of intervals between GOOSE frames.
 var gooseGaps = []time.Duration{4 * time.Millisecond, 8 * time.Millisecond, 16 * time.Millisecond, 20 * time.Millisecond}
 
-// crossings of one stream: when each frame entered the LAN and left it, by its
-// number, in ns; 0: not seen.
+// crossings records when each frame of one stream entered and left the LAN. The slices are indexed by frame number
+// and hold Unix times in nanoseconds, or 0 for a frame that was not seen.
 type crossings struct {
 	mu            sync.Mutex
 	entered, left []int64
 }
 
 func (c *crossings) saw(n uint32, at time.Time, left bool) {
-	if n >= serviceMost {
+	if n >= maxServiceFrames {
 		return
 	}
 	c.mu.Lock()
@@ -62,7 +60,7 @@ func (c *crossings) saw(n uint32, at time.Time, left bool) {
 	(*list)[n] = at.UnixNano()
 }
 
-// NewService begins to play from one host to the other.
+// NewService starts sending both streams from one host to the other.
 func NewService(from, to *Host, lan string) (*Service, error) {
 	s := &Service{stop: make(chan struct{})}
 	open := func(h *Host, name string, types ...uint16) (c *ether.Conn, err error) {
@@ -84,20 +82,35 @@ func NewService(from, to *Host, lan string) (*Service, error) {
 		s.closeAll()
 		return nil, fmt.Errorf("start a service from %s to %s: %w", from.Name, to.Name, err)
 	}
-	s.hearing.Add(2)
-	go s.hear(enters, false)
-	go s.hear(leaves, true)
+	s.receiving.Add(2)
+	go s.receive(enters, false)
+	go s.receive(leaves, true)
 	s.playing.Add(2)
-	go s.play(func(n int) time.Duration { return time.Duration(n) * time.Second / serviceRate }, func(n int) (ether.Frame, error) {
-		// The running number is the first channel's value: smpCnt is the same again each second.
+	svDue := func(n int) time.Duration { return time.Duration(n) * time.Second / serviceRate }
+	go s.play(svDue, func(n int) (ether.Frame, error) {
+		// The first channel carries the frame number, because smpCnt wraps every second.
 		values := [sv.Channels]sv.Measurement{{Value: int32(n)}}
-		payload, err := sv.Marshal(sv.Frame{APPID: 0x4002, ASDUs: []sv.ASDU{{SvID: "BUSA", SmpCnt: uint16(n % serviceRate), ConfRev: 1, SmpSynch: 2, SeqData: sv.EncodePhsMeas(values)}}})
+		payload, err := sv.Marshal(sv.Frame{APPID: 0x4002, ASDUs: []sv.ASDU{{
+			SvID:     "BUSA",
+			SmpCnt:   uint16(n % serviceRate),
+			ConfRev:  1,
+			SmpSynch: 2,
+			SeqData:  sv.EncodePhsMeas(values),
+		}}})
 		return ether.Frame{Dst: mergingunit.Destination, EtherType: sv.EtherType, Payload: payload}, err
 	}, out)
 	go s.play(gooseDue, func(n int) (ether.Frame, error) {
-		payload, err := goose.Marshal(goose.Frame{APPID: 0x1002, PDU: goose.PDU{GocbRef: "BUSALD0/LLN0$GO$gcb", TimeAllowedToLiveMs: 60, DatSet: "BUSALD0/LLN0$ds",
-			StNum: 1, SqNum: uint32(n), ConfRev: 1, AllData: []goose.Data{{Kind: goose.Boolean, Bool: true}}}})
-		return ether.Frame{Dst: ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x02}, EtherType: goose.EtherType, Payload: payload}, err
+		payload, err := goose.Marshal(goose.Frame{APPID: 0x1002, PDU: goose.PDU{
+			GocbRef:             "BUSALD0/LLN0$GO$gcb",
+			TimeAllowedToLiveMs: 60,
+			DatSet:              "BUSALD0/LLN0$ds",
+			StNum:               1,
+			SqNum:               uint32(n),
+			ConfRev:             1,
+			AllData:             []goose.Data{{Kind: goose.Boolean, Bool: true}},
+		}})
+		dst := ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x02}
+		return ether.Frame{Dst: dst, EtherType: goose.EtherType, Payload: payload}, err
 	}, out)
 	return s, nil
 }
@@ -112,7 +125,7 @@ func gooseDue(n int) (at time.Duration) {
 	return at
 }
 
-// play sends frame n when it is due; one that is late is sent at once.
+// play sends each frame n at the time due(n) until the service stops. A late frame is sent immediately.
 func (s *Service) play(due func(n int) time.Duration, frame func(n int) (ether.Frame, error), out *ether.Conn) {
 	defer s.playing.Done()
 	start := time.Now()
@@ -140,8 +153,8 @@ func (s *Service) fail(err error) {
 	s.failed = errors.Join(s.failed, err)
 }
 
-func (s *Service) hear(c *ether.Conn, left bool) {
-	defer s.hearing.Done()
+func (s *Service) receive(c *ether.Conn, left bool) {
+	defer s.receiving.Done()
 	for {
 		f, err := c.Receive(time.Time{})
 		if err == nil {
@@ -171,7 +184,7 @@ func (s *Service) saw(f ether.Frame, left bool) error {
 	return err
 }
 
-// Close ends the service; its figures stay.
+// Close stops the streams. The measurements remain available.
 func (s *Service) Close() error {
 	select {
 	case <-s.stop:
@@ -182,33 +195,33 @@ func (s *Service) Close() error {
 	s.playing.Wait()
 	time.Sleep(straggle)
 	s.closeAll()
-	s.hearing.Wait()
+	s.receiving.Wait()
 	return s.failed
 }
 
 func (s *Service) closeAll() {
 	for _, c := range s.conns {
-		_ = c.Close() // it only ends a socket
+		_ = c.Close() // an error from closing a socket does not matter here
 	}
 }
 
-// Crossing is what a LAN did to one stream's frames that entered it during some
-// time.
+// Crossing summarizes the loss and latency of one stream's frames in a LAN during some period.
 type Crossing struct {
 	Frames, Lost  int
-	Median, Most  time.Duration // from where a frame entered to where it left
+	Median, Most  time.Duration // median and maximum transit time
 	P999          time.Duration
-	LargestGap    time.Duration // between two frames that left, one after the other
-	LargestEnters time.Duration // the same where they entered: the sender's own
+	LargestGap    time.Duration // largest gap between consecutive frames at the receiver
+	LargestEnters time.Duration // largest gap between consecutive frames at the sender
 }
 
 func (c Crossing) String() string {
-	return fmt.Sprintf("%d frames, %d lost, on their way %v (median), %v (99.9 %%), %v (most); largest gap %v, at the sender %v",
+	return fmt.Sprintf("%d frames, %d lost, transit time %v (median), %v (99.9 %%), %v (max); "+
+		"largest gap %v, at the sender %v",
 		c.Frames, c.Lost, c.Median, c.P999, c.Most, c.LargestGap, c.LargestEnters)
 }
 
-// Between judges frames that entered from one moment to another, once the
-// service is closed.
+// Between returns the statistics of the SV and GOOSE frames that entered the LAN in the given period.
+// Call it after Close.
 func (s *Service) Between(from, to time.Time) (samples, states Crossing) {
 	return s.samples.between(from, to), s.states.between(from, to)
 }
@@ -232,7 +245,9 @@ func (c *crossings) between(from, to time.Time) (r Crossing) {
 	}
 	slices.Sort(took)
 	if len(took) > 0 {
-		r.Median, r.P999, r.Most = time.Duration(took[len(took)/2]), time.Duration(took[len(took)*999/1000]), time.Duration(took[len(took)-1])
+		r.Median = time.Duration(took[len(took)/2])
+		r.P999 = time.Duration(took[len(took)*999/1000])
+		r.Most = time.Duration(took[len(took)-1])
 	}
 	r.LargestGap, r.LargestEnters = largestGap(left), largestGap(entered)
 	return r

@@ -9,35 +9,35 @@ import (
 	"bumpless/watchdog/fence/fakebmc"
 )
 
-// GuestOptions describe one protection guest of a cluster.
+// GuestOptions describes one protection guest of a cluster.
 type GuestOptions struct {
 	Name      string
 	MemoryMiB int
 	BudgetMs  int
-	Preferred string // host
+	Preferred string // preferred host
 	Group     string // redundancy group
 	Settings  protection.Settings
-	DiskMiB   int // of a local disk, see LocalDisk; 0: none
-	// Replicate: the other server has a second copy of the disk.
+	DiskMiB   int // size of the local disk (see LocalDisk); 0 means no disk
+	// Replicate keeps a replica of the disk on the other server.
 	Replicate bool
-	// Streams: the site file names the guest's GOOSE, so that its partners move only while it
-	// is able to trip. The guest has a heartbeat, too.
+	// Streams declares the guest's GOOSE stream and a heartbeat in the configuration. The guest's partners may then
+	// move only while this guest is able to trip.
 	Streams bool
 }
 
-// LocalDisk is where every host keeps its image of the guest's local disk.
+// LocalDisk returns the path of the guest's local disk image. The path is the same on every host.
 func LocalDisk(guest string) string { return DiskDir + "/" + guest + ".img" }
 
 // BootLine is the part of a test guest's kernel command line that makes it boot
 // quickly under emulation.
 const BootLine = "console=ttyS0 quiet mitigations=off panic=1 tsc=reliable no_timer_check random.trust_cpu=on"
 
-// ResumeLatencyMs is the site file's move.resume_latency_ms for emulated guests: QEMU
-// translates a guest's code again when it resumes at its destination. 45 to 60 ms were seen on one machine with two cores, 80 to 130 (and 201 once) on another.
+// ResumeLatencyMs is move.resume_latency_ms for emulated guests. QEMU must translate a guest's code again when it
+// resumes on the destination. That took 45 to 60 ms on one machine with two cores, and 80 to 130 ms (once 201 ms)
+// on another.
 const ResumeLatencyMs = 100
 
-// siteFile writes the cluster's site file: the same for every host, as in the
-// field.
+// siteFile returns the text of the cluster's configuration. As on a real site, it is the same for every host.
 func (c *Cluster) siteFile() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -48,16 +48,18 @@ func (c *Cluster) siteFile() string {
 	line("state_dir: %s/state", DiskDir)
 	line("run_dir: %s/bumpless", RunDir)
 	line("pki_dir: %s", c.PKIDir())
-	line("timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, pet_interval_ms: %d, election_ms: %d}",
+	line("timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, "+
+		"pet_interval_ms: %d, election_ms: %d}",
 		ms(t.Lease), ms(t.LeaderLease), ms(t.Watchdog), ms(t.Reset), ms(t.Pet), ms(t.Election))
 	line("qemu: {accel: tcg%s}", prefixed(", binary: ", c.options.QEMU))
-	line("move: {policy: %s, margin_ms: %d, resume_latency_ms: %d, before_stop: %q, before_stop_ms: 5000}", c.options.Policy, c.options.MarginMs, c.options.ResumeLatencyMs, c.HookPath())
+	line("move: {policy: %s, margin_ms: %d, resume_latency_ms: %d, before_stop: %q, before_stop_ms: 5000}",
+		c.options.Policy, c.options.MarginMs, c.options.ResumeLatencyMs, c.HookPath())
 	if mbit := c.options.LinkBitsPerS / 1e6; mbit > 0 {
 		line("links: {lan_a: {capacity_mbit_per_s: %d}, lan_b: {capacity_mbit_per_s: %d}}", mbit, mbit)
 	}
-	// How quickly this machine's disk writes depends on what else runs here.
+	// Disable the disk_write rule, because disk latency depends on what else runs on this machine.
 	line("health: {poll_s: 2, healthy_after_s: 4, thresholds: [{rule: disk_write, degraded: 0}]}")
-	line("automation: {restore: off}") // guests return when a test orders it
+	line("automation: {restore: off}") // guests move back only when a test requests it
 	line("hosts:")
 	for i, name := range c.options.Hosts {
 		line("  - name: %s", name)
@@ -69,7 +71,7 @@ func (c *Cluster) siteFile() string {
 		}
 		if isWitness(name) {
 			line("    role: witness")
-			line("    bus_bridge: %s", BusBridge) // it measures what the others do
+			line("    bus_bridge: %s", BusBridge) // the witness measures the servers' streams
 			continue
 		}
 		line("    role: server")
@@ -84,7 +86,8 @@ func (c *Cluster) siteFile() string {
 			line("    wake_mac: %s", PortMAC(i+1, LANA))
 		}
 		if c.options.Fences {
-			line("    fence: {kind: ipmi, address: %s, user: %s, password_file: %s}", BMCAddress(i+1), fakebmc.User, c.bmcPassword())
+			line("    fence: {kind: ipmi, address: %s, user: %s, password_file: %s}",
+				BMCAddress(i+1), fakebmc.User, c.bmcPassword())
 		}
 	}
 	if len(c.options.Guests) > 0 {
@@ -102,20 +105,22 @@ func (c *Cluster) siteFile() string {
 			line("    preferred_host: %s", g.Preferred)
 		}
 		if g.DiskMiB > 0 {
-			line("    disks: [{path: %s, kind: local, size_mib: %d, replicate: %v}]", LocalDisk(g.Name), g.DiskMiB, g.Replicate)
+			line("    disks: [{path: %s, kind: local, size_mib: %d, replicate: %v}]",
+				LocalDisk(g.Name), g.DiskMiB, g.Replicate)
 		}
 		if g.Group != "" {
 			line("    redundancy_group: %s", g.Group)
 		}
 		if g.Streams {
 			line("    heartbeat_ms: %d", ms(g.Settings.GoosePeriod))
-			line("    streams: [{goose: %s, address: %q, max_time_ms: %d}]", g.Settings.GocbRef, g.Settings.GooseDst.String(), ms(g.Settings.GoosePeriod))
+			line("    streams: [{goose: %s, address: %q, max_time_ms: %d}]",
+				g.Settings.GocbRef, g.Settings.GooseDst.String(), ms(g.Settings.GoosePeriod))
 		}
 	}
 	return b.String()
 }
 
-// prefixed text, or nothing where there is none.
+// prefixed returns prefix+text, or "" if text is empty.
 func prefixed(prefix, text string) string {
 	if text == "" {
 		return ""
@@ -125,29 +130,26 @@ func prefixed(prefix, text string) string {
 
 func ms(d time.Duration) int64 { return d.Milliseconds() }
 
-// Timing of a cluster's site file, see config.Timing.
+// Timing is the timing section of a cluster's configuration. See config.Timing.
 type Timing struct {
 	Lease, LeaderLease, Watchdog, Reset, Pet, Election time.Duration
 }
 
-// DefaultTiming is quick enough to watch. Nothing in it is shorter than a busy
-// test machine may stall: its processes are not scheduled for 170 ms at times.
-// The lease outlives a leader that is cut off, an election and a third of
-// itself, which is how old it may be when that begins: with 3 s and an election
-// of 1.5 s a guest was killed and started anew after a stall of 0.6 s.
+// DefaultTiming returns timeouts that keep tests short but tolerate a busy machine, where processes sometimes stall
+// for 170 ms. The lease must outlast an isolated leader, an election, and the third of the lease that may have
+// passed already. With a 3 s lease and a 1.5 s election, a stall of 0.6 s once killed and restarted a guest.
 func DefaultTiming() Timing {
 	return Timing{Lease: 5 * time.Second, LeaderLease: time.Second, Watchdog: 4 * time.Second, Reset: time.Second,
 		Pet: 500 * time.Millisecond, Election: time.Second}
 }
 
-// ShippedTiming is what a site file has by default (package config), so that what is
-// shipped is tested.
+// ShippedTiming returns the product's default timeouts (see package config), so that tests cover them too.
 func ShippedTiming() Timing {
 	return Timing{Lease: 3 * time.Second, LeaderLease: time.Second, Watchdog: 4 * time.Second, Reset: 2 * time.Second,
 		Pet: 500 * time.Millisecond, Election: 500 * time.Millisecond}
 }
 
-// FakeGuest is guest number n, from 1, of a cluster with the fake QEMU.
+// FakeGuest returns the options of guest number n (starting at 1) for a cluster with the fake QEMU.
 func FakeGuest(n int, preferred string) GuestOptions {
 	s := protection.Defaults()
 	s.GocbRef, s.GooseAPPID = FakeRef(n), uint16(0x1000+n)
@@ -155,5 +157,5 @@ func FakeGuest(n int, preferred string) GuestOptions {
 	return GuestOptions{Name: fmt.Sprintf("prot%d", n), MemoryMiB: 160, BudgetMs: 1200, Preferred: preferred, Settings: s}
 }
 
-// FakeRef is the control block of guest number n.
+// FakeRef returns the GOOSE control block reference of guest number n.
 func FakeRef(n int) string { return fmt.Sprintf("PROT%dLD0/LLN0$GO$gcbTrip", n) }

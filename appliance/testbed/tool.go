@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// Tool is what the test bed's programs (bench, faults, demo) have in common.
+// Tool holds the flags that the test bed's programs (benchmarks, fault injectors, demos) share.
 type Tool struct {
 	Out, Binary, Cache string
 }
@@ -19,14 +19,13 @@ type Tool struct {
 func NewTool(out, writes string) *Tool {
 	t := &Tool{}
 	flag.StringVar(&t.Out, "out", out, "folder for "+writes)
-	flag.StringVar(&t.Binary, "binary", "out/bumpless", "the program")
+	flag.StringVar(&t.Binary, "binary", "out/bumpless", "path of the bumpless program")
 	flag.StringVar(&t.Cache, "cache", "out/cache", "folder of the protection guest (make guest)")
 	return t
 }
 
-// Main does the work until it ends or the program is interrupted, and exits with
-// status 1 if it fails. Call it behind flag.Parse; the work has a folder for files
-// that are of no use afterwards.
+// Main runs work with a temporary directory and a context that SIGINT or SIGTERM cancels. If work fails, Main prints
+// the error with the prefix failed and exits with status 1. Call it after flag.Parse.
 func (t *Tool) Main(failed string, work func(ctx context.Context, dir string) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -37,7 +36,7 @@ func (t *Tool) Main(failed string, work func(ctx context.Context, dir string) er
 }
 
 func (t *Tool) run(ctx context.Context, work func(ctx context.Context, dir string) error) error {
-	// Hosts have working folders of their own.
+	// Make the paths absolute, because the hosts have different working directories.
 	for _, path := range []*string{&t.Out, &t.Binary, &t.Cache} {
 		absolute, err := filepath.Abs(*path)
 		if err != nil {
@@ -45,7 +44,7 @@ func (t *Tool) run(ctx context.Context, work func(ctx context.Context, dir strin
 		}
 		*path = absolute
 	}
-	dir, err := os.MkdirTemp("", "bumpless-") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "bumpless-") // keep it short: a socket path is limited to 108 bytes
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAToolsWorkHasAFolderWhileItLastsAndAbsolutePaths(t *testing.T) {
+func TestToolProvidesTempDirAndAbsolutePaths(t *testing.T) {
 	var folder string
 	failure := errors.New("no guest")
 	tool := &Tool{Out: "out/x", Binary: "/opt/bumpless", Cache: "."}
@@ -20,7 +20,7 @@ func TestAToolsWorkHasAFolderWhileItLastsAndAbsolutePaths(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(folder); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("Stat(%q) = %v; want it gone with what was in it", folder, err)
+		t.Errorf("Stat(%q) = %v; want the directory removed", folder, err)
 	}
 	here, err := os.Getwd()
 	if err != nil {

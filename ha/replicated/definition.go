@@ -92,7 +92,7 @@ func (s *State) removeGuest(name string, by Requester) *Refusal {
 // would take if that is more.
 func (g Guest) HoldsMiB() int { return max(g.MemoryMiB, g.RunningMiB) }
 
-// startsAnew: the next copy is of the newest definition.
+// restartsGuest: the next copy is of the newest definition.
 func (g *Guest) startsAnew() {
 	g.Running, g.RunningMiB, g.RunningDevice, g.RunningLocalDisk = "", 0, false, false
 }

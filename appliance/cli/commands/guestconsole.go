@@ -14,7 +14,7 @@ import (
 	"bumpless/appliance/cli/terminal"
 )
 
-// answerWait is for what a guest says to the end of a file that was typed at it.
+// serverTimeout is for what a guest says to the end of a file that was typed at it.
 const answerWait = 2 * time.Second
 
 // leaveKey ends a session at a guest's console: Ctrl-], as in telnet and virsh.

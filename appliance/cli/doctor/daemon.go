@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-// answerWait for this host's own daemon.
+// serverTimeout for this host's own daemon.
 const answerWait = 3 * time.Second
 
 func (m *machine) checkDaemon(ctx context.Context) []Finding {

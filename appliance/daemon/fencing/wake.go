@@ -89,7 +89,7 @@ func (fs *Fences) askToSleep(ctx context.Context, a agent.PowerDown) {
 	}
 }
 
-// answerWait lets the answer leave before this host is off.
+// serverTimeout lets the answer leave before this host is off.
 const answerWait = time.Second
 
 // Sleep switches this host off, which the leader has emptied, if it can be woken again.

@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// Pool of the guests' disks, which User may use.
+	// Pool is the Ceph pool for the guests' disks. User has access to it.
 	Pool = "guests"
 	User = "bumpless"
 
-	monitorHost = 250 // its number in LAN A
+	monitorHost = 250 // the monitor's host number in LAN A
 	etc         = "/etc/ceph"
 )
 
-// Cluster of Ceph.
+// Cluster is a Ceph cluster with one monitor and one OSD.
 type Cluster struct {
 	dir     string
 	daemons []*exec.Cmd
 }
 
-// Prepare a cluster whose files are in dir. Every host that is booted from now on has its /etc/ceph.
-// testbed.Enter must have been called.
+// Prepare writes the configuration of a Ceph cluster to dir. Hosts that boot afterwards see it in /etc/ceph.
+// Call testbed.Enter first.
 func Prepare(dir string) (*Cluster, error) {
 	for _, program := range []string{"ceph-mon", "ceph-osd", "ceph-authtool", "rbd"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -54,7 +54,7 @@ func Prepare(dir string) (*Cluster, error) {
 	return c, nil
 }
 
-// daemonsConf is for one OSD, which has one copy of everything.
+// daemonsConf configures Ceph for a single OSD without replication.
 const daemonsConf = `[global]
 fsid = 5b0c1f1e-6f5e-4f0c-9d33-0d4b1a4f7a11
 mon_host = ADDRESS
@@ -76,16 +76,19 @@ osd_client_watch_timeout = 15
 
 func (c *Cluster) conf() string { return filepath.Join(c.dir, "ceph.conf") }
 
-// Start the cluster, whose LAN A is there by now, and make images of so many MiB in Pool.
+// Start starts the Ceph daemons and creates the images (name to size in MiB) in Pool. LAN A must already exist.
 func (c *Cluster) Start(ctx context.Context, images map[string]int) error {
 	const osdID = "5b0c1f1e-6f5e-4f0c-9d33-0d4b1a4f7a12"
 	keyring := filepath.Join(c.dir, "keyring")
 	key := func(name, mon, osd string) []string {
-		return []string{"ceph-authtool", "--create-keyring", keyring + "." + name, "--gen-key", "-n", name, "--cap", "mon", mon, "--cap", "osd", osd}
+		return []string{"ceph-authtool", "--create-keyring", keyring + "." + name, "--gen-key", "-n", name,
+			"--cap", "mon", mon, "--cap", "osd", osd}
 	}
 	steps := [][]string{
 		{"ip", "addr", "add", testbed.Address(monitorHost, testbed.LANA) + "/24", "dev", testbed.LANA},
-		key("client.admin", "allow *", "allow *"), key("mon.", "allow *", "allow *"), key("osd.0", "allow profile osd", "allow *"),
+		key("client.admin", "allow *", "allow *"),
+		key("mon.", "allow *", "allow *"),
+		key("osd.0", "allow profile osd", "allow *"),
 		{"sh", "-c", "cat " + keyring + ".* >" + keyring},
 		{"ceph-mon", "-i", "a", "--mkfs", "--keyring", keyring},
 		{"&", "ceph-mon", "-i", "a", "-f"},
@@ -93,7 +96,8 @@ func (c *Cluster) Start(ctx context.Context, images map[string]int) error {
 		{"ceph-osd", "-i", "0", "--mkfs", "--osd-uuid", osdID, "--no-mon-config"},
 		{"&", "ceph-osd", "-i", "0", "-f", "--no-mon-config"},
 		{"ceph", "osd", "pool", "create", Pool},
-		{"ceph", "auth", "get-or-create", "client." + User, "mon", "profile rbd", "osd", "profile rbd pool=" + Pool, "-o", etc + "/ceph.client." + User + ".keyring"},
+		{"ceph", "auth", "get-or-create", "client." + User, "mon", "profile rbd", "osd", "profile rbd pool=" + Pool,
+			"-o", etc + "/ceph.client." + User + ".keyring"},
 	}
 	for name, mib := range images {
 		steps = append(steps, []string{"rbd", "create", Pool + "/" + name, "--size", fmt.Sprint(mib)})
@@ -106,7 +110,7 @@ func (c *Cluster) Start(ctx context.Context, images map[string]int) error {
 	return nil
 }
 
-// do one step; one that begins with & goes on.
+// do runs one setup command. If the first word is "&", it starts the command in the background.
 func (c *Cluster) do(ctx context.Context, words []string) error {
 	environment := append(os.Environ(), "CEPH_CONF="+c.conf())
 	if words[0] == "&" {
@@ -126,10 +130,10 @@ func (c *Cluster) do(ctx context.Context, words []string) error {
 	return nil
 }
 
-// Close ends the daemons, and gives later hosts the machine's own /etc/ceph.
+// Close kills the Ceph daemons and unmounts the test's /etc/ceph.
 func (c *Cluster) Close() error {
 	for _, d := range c.daemons {
-		_ = d.Process.Kill() // it may have ended
+		_ = d.Process.Kill() // the daemon may already have exited
 		_ = d.Wait()
 	}
 	c.daemons = nil

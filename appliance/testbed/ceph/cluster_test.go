@@ -33,15 +33,15 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// site has a guest whose only disk is an image of Ceph.
+// site is a cluster with one guest whose only disk is a Ceph RBD image.
 type site struct {
 	*testing.T
 	*testbed.Cluster
-	ref string // of the guest's GOOSE
+	ref string // the guest's GOOSE control block reference
 }
 
 func newSite(t *testing.T) *site {
-	dir, err := os.MkdirTemp("", "cl") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "cl") // keep it short: a socket path is limited to 108 bytes
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	binary := filepath.Join(dir, "bumpless")
@@ -58,11 +58,24 @@ func newSite(t *testing.T) *site {
 	t.Cleanup(func() { must(t, storage.Close()) })
 	settings := protection.Defaults()
 	settings.DiskMiB, settings.DiskWritesPerS, settings.Dirty = diskMiB, 100, nil
-	c, err := testbed.NewCluster(testbed.ClusterOptions{Dir: dir, Binary: binary, Kernel: filepath.Join(cache, "guest-vmlinuz"), Initrd: filepath.Join(cache, "guest-initrd"),
-		Hosts: []string{hostA, hostB, testbed.WitnessHost}, Timing: testbed.DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: testbed.ResumeLatencyMs,
-		Guests: []testbed.GuestOptions{{Name: guest, MemoryMiB: 160, BudgetMs: 1200, Preferred: hostA, Settings: settings}},
+	c, err := testbed.NewCluster(testbed.ClusterOptions{
+		Dir:             dir,
+		Binary:          binary,
+		Kernel:          filepath.Join(cache, "guest-vmlinuz"),
+		Initrd:          filepath.Join(cache, "guest-initrd"),
+		Hosts:           []string{hostA, hostB, testbed.WitnessHost},
+		Timing:          testbed.DefaultTiming(),
+		LinkBitsPerS:    1_000_000_000,
+		Policy:          "bumpless",
+		MarginMs:        100,
+		ResumeLatencyMs: testbed.ResumeLatencyMs,
+		Guests: []testbed.GuestOptions{
+			{Name: guest, MemoryMiB: 160, BudgetMs: 1200, Preferred: hostA, Settings: settings},
+		},
 		EditSite: func(file string) string {
-			return strings.Replace(file, "  - name: "+guest+"\n", "  - name: "+guest+"\n    disks: [{path: rbd:"+Pool+"/"+guest+", kind: shared, ceph_user: "+User+"}]\n", 1)
+			name := "  - name: " + guest + "\n"
+			disks := "    disks: [{path: rbd:" + Pool + "/" + guest + ", kind: shared, ceph_user: " + User + "}]\n"
+			return strings.Replace(file, name, name+disks, 1)
 		},
 		BeforeStart: func(_ *testbed.Cluster, host string) error {
 			if host != hostA {
@@ -75,13 +88,17 @@ func newSite(t *testing.T) *site {
 	return &site{t, c, settings.GocbRef}
 }
 
-// written waits until the guest on that host has written to its disk, and has read all of it twice
-// since from.
+// written waits until the guest on the given host has written to its disk and has verified the entire disk twice,
+// all after the time from.
 func (s *site) written(host string, from time.Time) testbed.Sighting {
 	s.Helper()
-	first, err := s.Observer.Wait(s.ref, time.Minute, func(x testbed.Sighting) bool { return x.At.After(from) && x.Source == host && x.Report.DiskWritten > 0 })
+	first, err := s.Observer.Wait(s.ref, time.Minute, func(x testbed.Sighting) bool {
+		return x.At.After(from) && x.Source == host && x.Report.DiskWritten > 0
+	})
 	must(s.T, err)
-	last, err := s.Observer.Wait(s.ref, time.Minute, func(x testbed.Sighting) bool { return x.Report.DiskPasses >= first.Report.DiskPasses+2 })
+	last, err := s.Observer.Wait(s.ref, time.Minute, func(x testbed.Sighting) bool {
+		return x.Report.DiskPasses >= first.Report.DiskPasses+2
+	})
 	must(s.T, err)
 	if last.Report.DiskCorrupt != 0 || last.Report.CorruptPages != 0 || last.Source != host {
 		s.Fatalf("the guest on %s reports %+v; want nothing corrupt, on %s", last.Source, last.Report, host)
@@ -89,8 +106,8 @@ func (s *site) written(host string, from time.Time) testbed.Sighting {
 	return last
 }
 
-// still is the longest time without an acknowledged write since a sighting.
-func (s *site) still(since testbed.Sighting) (longest time.Duration) {
+// longestWriteStall returns the longest time without an acknowledged write since the given sighting.
+func (s *site) longestWriteStall(since testbed.Sighting) (longest time.Duration) {
 	last := since
 	for _, x := range s.Observer.Between(s.ref, since.At, time.Now()) {
 		if x.Report.DiskWritten != last.Report.DiskWritten {
@@ -115,21 +132,22 @@ func (s *site) move(to string) (last api.Progress) {
 	return last
 }
 
-func TestE2EAGuestWithADiskInCephMovesAndIsTakenOverWithAllThatWasWritten(t *testing.T) {
+func TestE2ECephDiskKeepsWritesInMoveAndFailover(t *testing.T) {
 	began := time.Now()
 	s := newSite(t)
-	t.Logf("%5.1f s  the site is there", time.Since(began).Seconds())
+	t.Logf("%5.1f s  the site is up", time.Since(began).Seconds())
 	before := s.written(hostA, began)
 	t.Logf("%5.1f s  the guest has %d writes on its disk", time.Since(began).Seconds(), before.Report.DiskWritten)
 	if last := s.move(hostB); last.Outcome != "moved" {
 		t.Fatalf("the move ended %q (%s); want moved", last.Outcome, last.Reason)
 	}
 	moved := s.written(hostB, time.Now())
-	if still := s.still(before); still > 5*time.Second {
-		t.Errorf("the guest's writes stood still for %v at the move; want Ceph's lock handed over", still)
+	if still := s.longestWriteStall(before); still > 5*time.Second {
+		t.Errorf("the guest's writes stalled for %v during the move; want Ceph's lock handed over", still)
 	}
 	if moved.Report.BootID != before.Report.BootID || moved.Report.DiskWritten <= before.Report.DiskWritten {
-		t.Errorf("after the move the guest reports %+v; want the same boot, and more written than %d", moved.Report, before.Report.DiskWritten)
+		t.Errorf("after the move the guest reports %+v; want the same boot and more than %d writes",
+			moved.Report, before.Report.DiskWritten)
 	}
 	t.Logf("%5.1f s  moved, and %d writes", time.Since(began).Seconds(), moved.Report.DiskWritten)
 
@@ -138,7 +156,9 @@ func TestE2EAGuestWithADiskInCephMovesAndIsTakenOverWithAllThatWasWritten(t *tes
 	last, _ := s.Observer.Last(s.ref)
 	after := s.written(hostA, cut)
 	if after.Report.BootID == before.Report.BootID || after.Report.DiskWritten < last.Report.DiskWritten {
-		t.Errorf("after the takeover the guest reports %+v; want another boot, and all %d writes that were acknowledged", after.Report, last.Report.DiskWritten)
+		t.Errorf("after the failover the guest reports %+v; want a new boot and all %d acknowledged writes",
+			after.Report, last.Report.DiskWritten)
 	}
-	t.Logf("%5.1f s  taken over %.1f s after the power cut, with %d writes of %d", time.Since(began).Seconds(), after.At.Sub(cut).Seconds(), after.Report.DiskWritten, last.Report.DiskWritten)
+	t.Logf("%5.1f s  failed over %.1f s after the power cut, with %d writes of %d",
+		time.Since(began).Seconds(), after.At.Sub(cut).Seconds(), after.Report.DiskWritten, last.Report.DiskWritten)
 }

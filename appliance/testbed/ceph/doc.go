@@ -1,7 +1,7 @@
-// Package ceph runs a small Ceph cluster beside a test bed: one monitor and one OSD that keeps its
-// objects in memory, both Debian's. The bed's hosts reach it over LAN A, and find its address and
-// the key of one user in /etc/ceph, as on real servers.
+// Package ceph runs a small Ceph cluster next to a test bed, using Debian's packages. It has one monitor and one OSD
+// that stores its objects in memory. The hosts reach it over LAN A. As on real servers, they find its address and
+// a user's key in /etc/ceph.
 //
-// Its processes belong to the bed's namespaces and end with the program, also if that crashes.
-// Nothing of the machine's own /etc/ceph is touched.
+// The Ceph processes run in the test bed's namespaces and exit with the program, even if it crashes.
+// The machine's real /etc/ceph is not modified.
 package ceph

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs what the tests with a Ceph cluster need and this machine lacks: a monitor, an OSD,
-# Ceph's tools, and the driver of the QEMU that is installed. No daemon of Ceph is started.
+# Installs the missing packages for the Ceph tests: a monitor, an OSD, Ceph's tools, and the RBD driver for the
+# installed QEMU. It does not start any Ceph daemon.
 set -euo pipefail
 
 qemu=$(dpkg-query -W -f '${Version}' qemu-system-x86)
@@ -8,7 +8,7 @@ packages=()
 for program in ceph-mon ceph-osd rbd:ceph-common; do
   command -v "${program%%:*}" >/dev/null 2>&1 || packages+=("${program##*:}")
 done
-# QEMU loads drivers of its own build only.
+# QEMU loads only drivers from exactly the same build.
 [ "$(dpkg-query -W -f '${Version}' qemu-block-extra 2>/dev/null || true)" = "$qemu" ] || packages+=("qemu-block-extra=$qemu")
 [ ${#packages[@]} -gt 0 ] || exit 0
 

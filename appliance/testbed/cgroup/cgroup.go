@@ -11,24 +11,24 @@ import (
 	"time"
 )
 
-// MemoryGroup is a control group that this program and all that it starts from now on are in,
-// so that their memory can be made tight without taking it from the rest of the machine.
+// MemoryGroup is a cgroup that contains this process and all processes that it starts later.
+// It limits their memory without affecting the rest of the machine.
 type MemoryGroup struct {
 	dir, parent string
-	limit       string // the file with the limit, in bytes
-	unlimited   string // what it holds without one
-	usage       string // the file with what is used, in bytes
-	before      int64  // faults
+	limit       string // name of the file that sets the limit, in bytes
+	unlimited   string // value of that file that means no limit
+	usage       string // name of the file that reports the usage, in bytes
+	before      int64  // major page faults at the time of Tighten
 }
 
-// memoryHierarchies where a kernel has its control groups: version 1 (cgroup-v1/memory.rst) and
+// memoryHierarchies describes the memory controller of cgroup version 1 (cgroup-v1/memory.rst) and
 // version 2 (cgroup-v2.rst, "Memory").
 var memoryHierarchies = []MemoryGroup{
 	{parent: "/sys/fs/cgroup/memory", limit: "memory.limit_in_bytes", unlimited: "-1", usage: "memory.usage_in_bytes"},
 	{parent: "/sys/fs/cgroup", limit: "memory.max", unlimited: "max", usage: "memory.current"},
 }
 
-// EnterMemoryGroup makes a group and enters it. Leave it when all that was started has ended.
+// EnterMemoryGroup creates a cgroup and moves this process into it. Call Leave after all child processes have exited.
 func EnterMemoryGroup() (*MemoryGroup, error) {
 	var errs []error
 	for _, g := range memoryHierarchies {
@@ -47,14 +47,15 @@ func EnterMemoryGroup() (*MemoryGroup, error) {
 		}
 		return &g, nil
 	}
-	return nil, fmt.Errorf("no control group for memory: run it as root, on a kernel with the memory controller (CONFIG_MEMCG): %w", errors.Join(errs...))
+	return nil, fmt.Errorf("cannot create a memory cgroup: run as root on a kernel with CONFIG_MEMCG: %w",
+		errors.Join(errs...))
 }
 
 const memoryGroupPrefix = "bumpless-test-"
 
-// removeOldGroups of runs that were killed. The kernel keeps those that a process is in.
+// removeOldGroups removes cgroups left by killed test runs. The kernel refuses to remove one that has processes.
 func removeOldGroups(parent string) {
-	old, _ := filepath.Glob(filepath.Join(parent, memoryGroupPrefix+"*")) // the pattern is a good one
+	old, _ := filepath.Glob(filepath.Join(parent, memoryGroupPrefix+"*")) // the pattern is valid
 	for _, dir := range old {
 		made, err := strconv.ParseInt(strings.TrimPrefix(filepath.Base(dir), memoryGroupPrefix), 10, 64)
 		if err == nil && time.Since(time.Unix(0, made)) > time.Minute {
@@ -67,8 +68,8 @@ func enterGroup(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0o644)
 }
 
-// Tighten leaves the group what cannot be reclaimed without swap, and so many bytes more: programs'
-// code and files are dropped, and read from the disk again whenever they are needed.
+// Tighten limits the group to the memory that cannot be reclaimed without swap, plus more bytes.
+// The kernel then evicts program code and cached files, and must read them from disk again on each use.
 func (g *MemoryGroup) Tighten(more int64) error {
 	now, err := g.stat()
 	if err != nil {
@@ -84,7 +85,7 @@ func (g *MemoryGroup) Tighten(more int64) error {
 		return err
 	}
 	limit := strconv.FormatInt(used-now.files()+more, 10)
-	// The kernel reclaims a part at each attempt.
+	// Retry, because the kernel reclaims only part of the memory on each attempt.
 	for range 50 {
 		if err = os.WriteFile(filepath.Join(g.dir, g.limit), []byte(limit), 0o644); err == nil {
 			return nil
@@ -94,24 +95,24 @@ func (g *MemoryGroup) Tighten(more int64) error {
 	return err
 }
 
-// Faults are pages that had to be read from a disk since Tighten.
+// Faults returns the number of pages read from disk (major page faults) since Tighten.
 func (g *MemoryGroup) Faults() (int64, error) {
 	now, err := g.stat()
 	return now.faults() - g.before, err
 }
 
-// Loosen takes the limit away.
+// Loosen removes the memory limit.
 func (g *MemoryGroup) Loosen() error {
 	return os.WriteFile(filepath.Join(g.dir, g.limit), []byte(g.unlimited), 0o644)
 }
 
-// Leave the group, and remove it.
+// Leave moves this process out of the group and removes the group.
 func (g *MemoryGroup) Leave() error {
 	if err := enterGroup(g.parent); err != nil {
 		return err
 	}
 	var err error
-	for range 50 { // what has just ended may still be counted
+	for range 50 { // processes that just exited may still count as members
 		if err = os.Remove(g.dir); err == nil {
 			return nil
 		}
@@ -120,12 +121,12 @@ func (g *MemoryGroup) Leave() error {
 	return err
 }
 
-// memoryFigures of memory.stat.
+// memoryFigures holds the counters of a cgroup's memory.stat file.
 type memoryFigures map[string]int64
 
 func (f memoryFigures) faults() int64 { return max(f["total_pgmajfault"], f["pgmajfault"]) }
 
-// files that are on a disk too, in bytes.
+// files returns the size of the group's file cache in bytes.
 func (f memoryFigures) files() int64 {
 	return max(f["total_active_file"], f["active_file"]) + max(f["total_inactive_file"], f["inactive_file"])
 }

@@ -1,3 +1,2 @@
-// Package cgroup makes memory tight for some of the machine's programs, as it is on a server that has
-// too little of it.
+// Package cgroup limits the memory of a group of processes, to simulate a server under memory pressure.
 package cgroup

@@ -86,7 +86,7 @@ func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.
 	t.Helper()
 	o.Binary = Program(Bumpless)
 	var err error
-	o.Dir, err = os.MkdirTemp("", "bl-") // short: a socket's path has 108 bytes
+	o.Dir, err = os.MkdirTemp("", "bl-") // keep it short: a socket path is limited to 108 bytes
 	Must(t, err)
 	t.Cleanup(func() { os.RemoveAll(o.Dir) })
 	for _, f := range more {

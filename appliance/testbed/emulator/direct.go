@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// unpackKernel takes a unified kernel image apart into dir, for QEMU's own boot loader. It
-// returns the command line that is in it. Where image is dir, its parts are there already.
+// unpackKernel extracts the kernel and initrd of a unified kernel image into dir, so that QEMU can boot them directly.
+// It returns the image's kernel command line. If image equals dir, the parts have already been extracted.
 func unpackKernel(image, dir string) (cmdline string, err error) {
 	if image == dir {
 		text, err := os.ReadFile(dir + "/cmdline")

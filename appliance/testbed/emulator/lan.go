@@ -18,29 +18,28 @@ import (
 	"bumpless/iec61850/goose"
 )
 
-// LAN is an Ethernet hub between machines, over unix sockets: it needs no rights and
-// no addresses of this machine. It hears the guests, as a neighbour on the station
-// bus does.
+// LAN is an Ethernet hub between emulated machines. It uses unix sockets, so it needs no privileges and no IP
+// addresses. It also records the guests' GOOSE frames, like a neighbouring device on the station bus.
 type LAN struct {
 	path   string
 	conn   *net.UnixConn
 	mu     sync.Mutex
-	ports  []string // of machines
+	ports  []string // socket paths of the machines
 	cut    map[string]bool
-	frames int // of guests
+	frames int // number of guest frames received
 	last   protection.Report
-	from   string     // the port that the last one came from
-	source ether.Addr // of the last one
-	vlan   ether.VLAN // of the last one
+	from   string     // port of the last guest frame
+	source ether.Addr // source address of the last guest frame
+	vlan   ether.VLAN // VLAN tag of the last guest frame
 	at     time.Time
-	gap    time.Duration // the largest since Gap
-	boots  []uint32      // of guests, one after the other
+	gap    time.Duration // largest gap since the last call of Gap
+	boots  []uint32      // guest boot IDs, in sequence of arrival
 }
 
-// NewLAN makes one whose sockets lie in dir.
+// NewLAN creates a LAN whose sockets are in dir.
 func NewLAN(dir, name string) (*LAN, error) {
 	l := &LAN{path: filepath.Join(dir, name), cut: map[string]bool{}}
-	_ = os.Remove(l.path) // of a run before
+	_ = os.Remove(l.path) // left over from an earlier run
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: l.path, Net: "unixgram"})
 	if err != nil {
 		return nil, fmt.Errorf("make LAN %s: %w", name, err)
@@ -50,15 +49,15 @@ func NewLAN(dir, name string) (*LAN, error) {
 	return l, nil
 }
 
-// Port adds a machine, and returns what QEMU is told.
+// Port adds a port for a machine and returns the value for QEMU's -netdev option.
 func (l *LAN) Port(id, machine string) string {
 	path := l.path + "-" + machine
-	_ = os.Remove(path) // of the machine's run before
+	_ = os.Remove(path) // left over from the machine's previous run
 	l.plug(path)
 	return fmt.Sprintf("dgram,id=%s,local.type=unix,local.path=%s,remote.type=unix,remote.path=%s", id, path, l.path)
 }
 
-// plug a port in.
+// plug connects the socket at path to the hub.
 func (l *LAN) plug(path string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,14 +66,14 @@ func (l *LAN) plug(path string) {
 	}
 }
 
-// Cut pulls a machine's cable, or plugs it in again.
+// Cut disconnects a machine from the LAN, or reconnects it if cut is false.
 func (l *LAN) Cut(machine string, cut bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cut[l.path+"-"+machine] = cut
 }
 
-// queued frames for a machine that is slow to take them, as in a switch.
+// queued is how many frames the hub buffers for a slow machine, as a switch would.
 const queued = 1024
 
 func (l *LAN) run() {
@@ -93,7 +92,7 @@ func (l *LAN) run() {
 		if err != nil || from == nil {
 			continue
 		}
-		l.hear(buffer[:n], from.Name)
+		l.record(buffer[:n], from.Name)
 		frame := bytes.Clone(buffer[:n])
 		for _, to := range l.others(from.Name) {
 			if queues[to] == nil {
@@ -102,14 +101,14 @@ func (l *LAN) run() {
 			}
 			select {
 			case queues[to] <- frame:
-			default: // lost
+			default: // the queue is full, so drop the frame
 			}
 		}
 	}
 }
 
-// deliver frames to a machine. The socket is connected, so that a write waits for room
-// at the other end: there is room for 10 frames.
+// deliver sends queued frames to a machine. The receiving socket buffers only 10 frames. deliver uses a connected
+// socket, because writes then block until there is room.
 func deliver(to string, queue <-chan []byte) {
 	var conn *net.UnixConn
 	for frame := range queue {
@@ -119,7 +118,7 @@ func deliver(to string, queue <-chan []byte) {
 		if conn == nil {
 			continue // the machine is off
 		}
-		if _, err := conn.Write(frame); err != nil { // it was switched off, and is another process when it comes back
+		if _, err := conn.Write(frame); err != nil { // the machine was switched off; reconnect later
 			conn.Close()
 			conn = nil
 		}
@@ -129,7 +128,7 @@ func deliver(to string, queue <-chan []byte) {
 	}
 }
 
-// sendingSuffix of a port that sends from a socket of its own.
+// sendingSuffix is appended to a port's path to name its separate socket for sending, if it has one.
 const sendingSuffix = "-out"
 
 func (l *LAN) others(from string) (list []string) {
@@ -147,12 +146,12 @@ func (l *LAN) others(from string) (list []string) {
 	return list
 }
 
-func (l *LAN) hear(b []byte, from string) {
+func (l *LAN) record(b []byte, from string) {
 	frame, err := ether.DecodeFrame(b)
 	if err != nil {
 		return
 	}
-	// A card that puts a virtual function into a VLAN adds its tag to that of the frame, as GOOSE has one.
+	// GOOSE frames have a VLAN tag. A card that puts a virtual function into a VLAN adds a second tag, so skip it.
 	const tagged, tagBytes = 0x8100, 4
 	if frame.EtherType == tagged && len(frame.Payload) >= tagBytes {
 		frame.EtherType, frame.Payload = binary.BigEndian.Uint16(frame.Payload[2:]), frame.Payload[tagBytes:]
@@ -181,8 +180,8 @@ func (l *LAN) hear(b []byte, from string) {
 	l.last, l.at, l.from, l.source, l.vlan = r, now, from, frame.Src, frame.VLAN
 }
 
-// Await waits until a guest is heard after now from a machine, "" for any, and
-// returns which it was.
+// Await waits for a new guest frame from the given machine ("" for any). It returns the guest's report and the name
+// of the machine.
 func (l *LAN) Await(machine string, wait time.Duration) (protection.Report, string, error) {
 	began := time.Now()
 	for time.Since(began) < wait {
@@ -194,32 +193,32 @@ func (l *LAN) Await(machine string, wait time.Duration) (protection.Report, stri
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	return protection.Report{}, "", fmt.Errorf("no guest was heard from %q within %v", machine, wait)
+	return protection.Report{}, "", fmt.Errorf("no guest frame received from %q within %v", machine, wait)
 }
 
-// Source is the MAC address that the last frame of a guest came from.
+// Source returns the source MAC address of the last guest frame.
 func (l *LAN) Source() ether.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.source
 }
 
-// VLAN of the last frame of a guest; 0 for none.
+// VLAN returns the VLAN ID of the last guest frame, or 0 if it had none.
 func (l *LAN) VLAN() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return int(l.vlan.ID)
 }
 
-// Boots are the guest's boot IDs in the order in which they were heard. Two copies that run at one
-// time are heard in turn: then an ID comes back after another one.
+// Boots returns the guest's boot IDs in the sequence in which they were received. If two instances run at once,
+// their frames alternate, so an ID appears more than once.
 func (l *LAN) Boots() []uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.boots)
 }
 
-// Gap is the largest time between two frames of the guest since it was asked last.
+// Gap returns the longest time between two guest frames since the previous call.
 func (l *LAN) Gap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -228,5 +227,5 @@ func (l *LAN) Gap() time.Duration {
 	return gap
 }
 
-// Close ends the LAN.
+// Close shuts the hub down.
 func (l *LAN) Close() error { return l.conn.Close() }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// socket stands for a machine's port.
+// socket returns a socket that acts as a machine's port.
 func socket(t *testing.T, l *LAN, name string) *net.UnixConn {
 	t.Helper()
 	l.Port("n0", name)
@@ -19,8 +19,8 @@ func socket(t *testing.T, l *LAN, name string) *net.UnixConn {
 	return c
 }
 
-// heard is the next frame at a port, "" when none comes.
-func heard(t *testing.T, c *net.UnixConn, wait time.Duration) string {
+// nextFrame returns the next frame at a port, or "" if none arrives in time.
+func nextFrame(t *testing.T, c *net.UnixConn, wait time.Duration) string {
 	t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func heard(t *testing.T, c *net.UnixConn, wait time.Duration) string {
 }
 
 func TestFramesReachAllOthers(t *testing.T) {
-	dir, err := os.MkdirTemp("", "bl") // a socket's path is short
+	dir, err := os.MkdirTemp("", "bl") // keep it short: a socket path is limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,23 +50,23 @@ func TestFramesReachAllOthers(t *testing.T) {
 		}
 	}
 	send("one")
-	if x, y := heard(t, b, 10*time.Second), heard(t, c, 10*time.Second); x != "one" || y != "one" {
-		t.Errorf("the others heard %q and %q; want one", x, y)
+	if x, y := nextFrame(t, b, 10*time.Second), nextFrame(t, c, 10*time.Second); x != "one" || y != "one" {
+		t.Errorf("the other ports received %q and %q; want one", x, y)
 	}
 	l.Cut("b", true)
 	send("two")
-	if x := heard(t, c, 10*time.Second); x != "two" {
-		t.Errorf("c heard %q; want two", x)
+	if x := nextFrame(t, c, 10*time.Second); x != "two" {
+		t.Errorf("c received %q; want two", x)
 	}
-	if x, y := heard(t, b, 100*time.Millisecond), heard(t, a, 100*time.Millisecond); x != "" || y != "" {
-		t.Errorf("a cut cable carries %q, and the sender hears %q", x, y)
+	if x, y := nextFrame(t, b, 100*time.Millisecond), nextFrame(t, a, 100*time.Millisecond); x != "" || y != "" {
+		t.Errorf("the disconnected port received %q and the sender %q; want nothing", x, y)
 	}
-	// More than a socket takes at once: they wait.
+	// Send more frames than a socket buffers. The hub must queue them.
 	for range 100 {
 		send("many")
 	}
 	for i := range 100 {
-		if heard(t, c, 10*time.Second) != "many" {
+		if nextFrame(t, c, 10*time.Second) != "many" {
 			t.Fatalf("frame %d is lost", i)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package emulator starts appliances from a disk image: QEMU with UEFI firmware, a
-// watchdog and a serial port, at which a test types as a person would.
+// Package emulator boots the appliance's disk image in QEMU, with UEFI firmware, a watchdog and a serial port.
+// Tests type commands at the serial port as an operator would.
 package emulator
 
 import (
@@ -24,42 +24,40 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// Firmware of QEMU's PCs (Debian's package ovmf).
+// Paths of the UEFI firmware for QEMU, from Debian's package ovmf.
 const (
 	firmwareCode = "/usr/share/OVMF/OVMF_CODE_4M.fd"
 	firmwareVars = "/usr/share/OVMF/OVMF_VARS_4M.fd"
 )
 
-// Options of a machine.
+// Options configures an emulated machine.
 type Options struct {
 	Name      string
-	Dir       string // its disk, its firmware's variables and its serial log
-	Image     string // copied for a new disk
-	DiskSize  int64  // bytes; more than the image, as a real disk
+	Dir       string // directory for the disk, the firmware variables and the serial log
+	Image     string // disk image that a new disk is copied from
+	DiskSize  int64  // in bytes; larger than the image, like a real disk
 	MemoryMiB int
 	CPUs      int
 	// LANs that the machine is on, one for each network port.
 	LANs []*LAN
-	// MAC of the first port; the last digit counts up.
+	// MAC is the base address of the ports. Its last digit is replaced by the port number, starting at 1.
 	MAC string
-	// Drive is one more disk, read-only; "" for none.
+	// Drive is the path of an additional read-only disk, or "" for none.
 	Drive string
-	// Steady: the machine's clocks follow the work that its CPU does, so that a busy host
-	// makes it no slower by its own clocks, and no watchdog fires for that. Clocks of
-	// several machines drift apart.
+	// Steady derives the machine's clocks from its instruction count. A busy host then does not slow the machine by its
+	// own clock, so no watchdog fires spuriously. The clocks of different machines drift apart.
 	Steady bool
-	// TPM: the machine has a TPM 2.0. Without the folder of that name in Dir it is a new one.
+	// TPM gives the machine a TPM 2.0. Its state is in the folder "tpm" in Dir; without that folder the TPM is blank.
 	TPM bool
-	// Record each write to the disk and to the firmware's flash in disk.log and vars.log
-	// (QEMU's blklogwrites). The disk has a cache then, whose contents a power cut loses.
+	// Record logs each write to the disk in disk.log and each write to the firmware flash in vars.log (QEMU's
+	// blklogwrites). The disk then has a write cache, whose contents a power cut loses.
 	Record bool
-	// KernelOptions are added to the signed command line, as a firmware's SMBIOS
-	// strings can where Secure Boot is off.
+	// KernelOptions are appended to the signed kernel command line through SMBIOS strings. This works only while
+	// Secure Boot is off.
 	KernelOptions string
-	// Direct is a unified kernel image that QEMU starts without the firmware, "" for a start
-	// as on hardware. It saves half of the time that an emulated machine needs; there are no
-	// versions then, and no updates. With Dir itself, the files vmlinuz, initrd and cmdline in it
-	// are started.
+	// Direct is the path of a unified kernel image that QEMU boots without firmware; "" boots as on hardware.
+	// Direct boot halves the start time, but supports neither versions nor updates. If Direct equals Dir, QEMU boots
+	// the files vmlinuz, initrd and cmdline in that directory.
 	Direct string
 }
 
@@ -67,19 +65,19 @@ type Options struct {
 type Machine struct {
 	Options
 	process *exec.Cmd
-	cmdline string // of the kernel that is started without the firmware
+	cmdline string // kernel command line for a direct boot
 	gone    chan struct{}
 	serial  net.Conn
 
-	mu    sync.Mutex
-	heard bytes.Buffer // not expected yet
-	log   *os.File
+	mu      sync.Mutex
+	pending bytes.Buffer // serial output that Expect has not consumed yet
+	log     *os.File
 }
 
-// Start switches a machine on. Its disk is made of the image the first time.
+// Start powers a machine on. The first start creates its disk from the image.
 func Start(o Options) (*Machine, error) {
 	m := &Machine{Options: o, gone: make(chan struct{})}
-	_ = os.Remove(m.Path("serial")) // of the run before
+	_ = os.Remove(m.Path("serial")) // left over from an earlier run
 	if err := o.Prepare(); err != nil {
 		return nil, fmt.Errorf("start machine %s: %w", o.Name, err)
 	}
@@ -93,22 +91,22 @@ func Start(o Options) (*Machine, error) {
 		if !o.Record {
 			break
 		}
-		if err := os.WriteFile(m.Path(logOf(file)), nil, 0o644); err != nil { // QEMU wants it to be there
+		if err := os.WriteFile(m.Path(logOf(file)), nil, 0o644); err != nil { // QEMU requires the file to exist
 			return nil, fmt.Errorf("start machine %s: %w", o.Name, err)
 		}
 	}
-	said, err := os.Create(m.Path("qemu.log"))
+	output, err := os.Create(m.Path("qemu.log"))
 	if err != nil {
 		return nil, err
 	}
-	defer said.Close()
+	defer output.Close()
 	if o.TPM {
 		if err := m.startTPM(); err != nil {
 			return nil, fmt.Errorf("start machine %s: %w", o.Name, err)
 		}
 	}
 	m.process = exec.Command("qemu-system-x86_64", m.arguments()...)
-	m.process.Stdout, m.process.Stderr = said, said
+	m.process.Stdout, m.process.Stderr = output, output
 	if err := m.launch(); err != nil {
 		return nil, fmt.Errorf("start machine %s: %w", o.Name, err)
 	}
@@ -120,8 +118,8 @@ func Start(o Options) (*Machine, error) {
 	return m, nil
 }
 
-// launch QEMU so that it never outlives this process, however that ends, and holds
-// none of its files: a lock would stay taken.
+// launch starts QEMU so that it is killed when this process exits. QEMU inherits no open files, because it would
+// keep their locks held.
 func (m *Machine) launch() error {
 	if err := unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return err
@@ -129,13 +127,13 @@ func (m *Machine) launch() error {
 	m.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started := make(chan error)
 	go func() {
-		// The signal comes when the thread ends that started QEMU: it stays until then.
+		// Pdeathsig fires when the thread that started QEMU exits, so keep this thread until QEMU has exited.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := m.process.Start()
 		started <- err
 		if err == nil {
-			_ = m.process.Wait() // killed, mostly
+			_ = m.process.Wait() // usually reports that QEMU was killed
 			close(m.gone)
 		}
 	}()
@@ -145,8 +143,7 @@ func (m *Machine) launch() error {
 // Path returns the path of a file in the machine's folder.
 func (o Options) Path(name string) string { return filepath.Join(o.Dir, name) }
 
-// Prepare makes the disk out of the image, and the firmware's flash, where there is none
-// yet.
+// Prepare creates the machine's disk from the image, and its firmware flash, unless the disk already exists.
 func (o Options) Prepare() error {
 	if err := os.MkdirAll(o.Dir, 0o755); err != nil {
 		return err
@@ -162,16 +159,17 @@ func (o Options) Prepare() error {
 	return os.Truncate(o.Path("disk.img"), o.DiskSize)
 }
 
-// drive of QEMU on a file of the machine, whose writes are recorded where that is wanted.
+// drive returns QEMU's -drive options for a file of the machine. With Record set, they log all writes.
 func (o Options) drive(file string) string {
 	if !o.Record {
-		// What the machine has written outlives QEMU, not this computer: no need to wait for its disk.
+		// The data must survive QEMU but not a crash of this computer, so skip flushes.
 		return "format=raw,cache=unsafe,file=" + o.Path(file)
 	}
-	return "driver=blklogwrites,cache=writeback,file.driver=file,file.filename=" + o.Path(file) + ",log.driver=file,log.filename=" + o.Path(logOf(file))
+	return "driver=blklogwrites,cache=writeback,file.driver=file,file.filename=" + o.Path(file) +
+		",log.driver=file,log.filename=" + o.Path(logOf(file))
 }
 
-// logOf the writes to a file.
+// logOf returns the name of the write log for a disk or flash file.
 func logOf(file string) string { return strings.TrimSuffix(file, filepath.Ext(file)) + ".log" }
 
 func (m *Machine) arguments() []string {
@@ -184,7 +182,8 @@ func (m *Machine) arguments() []string {
 	if m.Direct != "" {
 		a = append(a, "-kernel", m.Path("vmlinuz"), "-initrd", m.Path("initrd"), "-append", m.cmdline+" "+m.KernelOptions)
 	} else {
-		a = append(a, "-drive", "if=pflash,format=raw,readonly=on,file="+firmwareCode, "-drive", "if=pflash,"+m.drive("vars.fd"))
+		a = append(a, "-drive", "if=pflash,format=raw,readonly=on,file="+firmwareCode,
+			"-drive", "if=pflash,"+m.drive("vars.fd"))
 	}
 	if m.Steady {
 		a = append(a, "-accel", "tcg,thread=single", "-icount", "shift=2") // 4 ns for each instruction
@@ -192,7 +191,8 @@ func (m *Machine) arguments() []string {
 		a = append(a, "-accel", "tcg,thread=multi")
 	}
 	if m.TPM {
-		a = append(a, "-chardev", "socket,id=tpm,path="+m.Path(tpmSocket), "-tpmdev", "emulator,id=tpm0,chardev=tpm", "-device", "tpm-tis,tpmdev=tpm0")
+		a = append(a, "-chardev", "socket,id=tpm,path="+m.Path(tpmSocket),
+			"-tpmdev", "emulator,id=tpm0,chardev=tpm", "-device", "tpm-tis,tpmdev=tpm0")
 	}
 	if m.Drive != "" {
 		a = append(a, "-drive", "if=virtio,format=raw,readonly=on,file="+m.Drive)
@@ -208,7 +208,7 @@ func (m *Machine) arguments() []string {
 	return a
 }
 
-// connect to the serial port, and keep what comes.
+// connect connects to the serial port and starts recording its output.
 func (m *Machine) connect() (err error) {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if m.serial, err = net.Dial("unix", m.Path("serial")); err == nil {
@@ -228,40 +228,41 @@ func (m *Machine) connect() (err error) {
 	return nil
 }
 
-// Write takes what the serial port says.
+// Write buffers output of the serial port for Expect and appends it to serial.log.
 func (m *Machine) Write(b []byte) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.heard.Write(b)
+	m.pending.Write(b)
 	return m.log.Write(b)
 }
 
-// Expect waits until the serial port has said text, and returns what came before.
+// Expect waits until the serial port prints text, and returns the output before it.
 func (m *Machine) Expect(text string, wait time.Duration) (string, error) {
 	for end := time.Now().Add(wait); ; time.Sleep(20 * time.Millisecond) {
 		m.mu.Lock()
-		before, _, found := bytes.Cut(m.heard.Bytes(), []byte(text))
-		said := strings.ReplaceAll(string(before), "\r", "")
+		before, _, found := bytes.Cut(m.pending.Bytes(), []byte(text))
+		output := strings.ReplaceAll(string(before), "\r", "")
 		if found {
-			m.heard.Next(len(before) + len(text))
+			m.pending.Next(len(before) + len(text))
 		}
 		m.mu.Unlock()
 		if found {
-			return said, nil
+			return output, nil
 		}
 		if !m.Runs() || time.Now().After(end) {
-			return said, fmt.Errorf("%s did not say %q within %v; it said: %s", m.Name, text, wait, said[max(0, len(said)-2000):])
+			return output, fmt.Errorf("%s did not print %q within %v; its output: %s",
+				m.Name, text, wait, output[max(0, len(output)-2000):])
 		}
 	}
 }
 
-// Type enters a line.
+// Type sends a line to the serial port.
 func (m *Machine) Type(line string) error {
 	_, err := io.WriteString(m.serial, line+"\r")
 	return err
 }
 
-// Runs tells whether the machine is on.
+// Runs reports whether the machine is powered on.
 func (m *Machine) Runs() bool {
 	select {
 	case <-m.gone:
@@ -271,7 +272,7 @@ func (m *Machine) Runs() bool {
 	}
 }
 
-// Command enters a line and returns what it printed, up to the next prompt.
+// Command types a line and returns the machine's output up to the next prompt.
 func (m *Machine) Command(prompt, line string, wait time.Duration) (string, error) {
 	if err := m.Type(line); err != nil {
 		return "", err
@@ -282,7 +283,7 @@ func (m *Machine) Command(prompt, line string, wait time.Duration) (string, erro
 	return m.Expect(prompt, wait)
 }
 
-// Paste enters a command whose text follows, a line at a time.
+// Paste types a command that reads multi-line input, then sends text line by line. It returns the command's output.
 func (m *Machine) Paste(prompt, command, text string, wait time.Duration) (string, error) {
 	if err := m.Type(command); err != nil {
 		return "", err
@@ -305,8 +306,8 @@ func (m *Machine) Paste(prompt, command, text string, wait time.Duration) (strin
 	return m.Expect(prompt, wait)
 }
 
-// Monitor of the machine, which tells of resets and of the watchdog. There is one at a
-// time.
+// Monitor connects to the machine's QMP monitor, which reports resets and watchdog events.
+// Only one client can be connected at a time.
 func (m *Machine) Monitor() (*qmp.Client, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -327,6 +328,6 @@ func (m *Machine) Reset() error {
 
 // Kill cuts the power.
 func (m *Machine) Kill() {
-	_ = m.process.Process.Kill() // gone already
+	_ = m.process.Process.Kill() // QEMU may already have exited
 	<-m.gone
 }

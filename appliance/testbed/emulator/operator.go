@@ -12,15 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// operatorRole as the first argument makes a program that calls BecomeOperator a
-// person's computer on a LAN.
+// operatorRole, passed as the first argument, makes BecomeOperator act as an operator's computer on a LAN.
 const operatorRole = "operator-on-lan"
 
-// operatorAddress on LAN A.
+// operatorAddress is the address of the operator's computer in LAN A.
 const operatorAddress = "10.77.1.99/24"
 
-// Operator runs a command on a computer of its own that is on the site's LAN A. The
-// program that calls it must call BecomeOperator first of all.
+// Operator returns a command that runs in its own network namespace, connected to the site's LAN A.
+// The calling program must call BecomeOperator at its start.
 func (s *Site) Operator(command ...string) *exec.Cmd {
 	lan := s.LANs[LANA]
 	port := lan.path + "-operator"
@@ -35,8 +34,8 @@ func (s *Site) Operator(command ...string) *exec.Cmd {
 	return c
 }
 
-// BecomeOperator does nothing in a program that Operator did not start. Otherwise it
-// carries out the command, and ends with its status.
+// BecomeOperator runs the requested command and exits with its status, if this process was started by Operator.
+// Otherwise it does nothing.
 func BecomeOperator() {
 	if len(os.Args) < 5 || os.Args[1] != operatorRole {
 		return
@@ -58,21 +57,26 @@ func operate(lan, port string, command []string) error {
 	if err != nil {
 		return err
 	}
-	for _, args := range [][]string{{"link", "set", "lo", "up"}, {"address", "add", operatorAddress, "dev", "lan0"}, {"link", "set", "lan0", "up"}} {
+	for _, args := range [][]string{
+		{"link", "set", "lo", "up"},
+		{"address", "add", operatorAddress, "dev", "lan0"},
+		{"link", "set", "lan0", "up"},
+	} {
 		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
 			return fmt.Errorf("ip %v: %w: %s", args, err, out)
 		}
 	}
-	// Two sockets: one that is connected takes nothing from others, and only such a one
-	// waits for room at the other end.
+	// Use two sockets. Sending needs a connected socket, because only that blocks until the receiver has room.
+	// But a connected socket cannot receive from other senders.
 	for _, path := range []string{port, port + sendingSuffix} {
-		_ = os.Remove(path) // of the command before
+		_ = os.Remove(path) // left over from the previous command
 	}
 	in, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: port, Net: "unixgram"})
 	if err != nil {
 		return err
 	}
-	out, err := net.DialUnix("unixgram", &net.UnixAddr{Name: port + sendingSuffix, Net: "unixgram"}, &net.UnixAddr{Name: lan, Net: "unixgram"})
+	out, err := net.DialUnix("unixgram",
+		&net.UnixAddr{Name: port + sendingSuffix, Net: "unixgram"}, &net.UnixAddr{Name: lan, Net: "unixgram"})
 	if err != nil {
 		return err
 	}
@@ -81,11 +85,11 @@ func operate(lan, port string, command []string) error {
 	c := exec.Command(command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	runtime.LockOSThread() // the signal comes when this thread ends
+	runtime.LockOSThread() // Pdeathsig fires when this thread exits
 	return c.Run()
 }
 
-// pass frames on, one at a time, until one end is closed.
+// pass forwards frames from read to write until read fails.
 func pass(read, write func([]byte) (int, error)) {
 	frame := make([]byte, 64<<10)
 	for {
@@ -111,6 +115,6 @@ func openTap(name string) (*os.File, error) {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("make tap %s: %w", name, err)
 	}
-	// Go waits for frames by epoll, which never reports a tap that had no interface when it was added.
+	// Wrap the descriptor only now. Go polls with epoll, which never reports a tap that was added before TUNSETIFF.
 	return os.NewFile(uintptr(fd), name), nil
 }

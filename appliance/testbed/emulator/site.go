@@ -14,43 +14,43 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// Prompt of the console of a host that is being set up.
+// Prompt is the console prompt of a host that is not set up yet.
 const Prompt = "setup> "
 
-// LANs of a site's machines, in the order of their ports.
+// Indexes into Site.LANs. They are also the positions of a machine's network ports.
 const (
 	LANA = iota
 	LANB
 	StationBus
 )
 
-// Site is two servers and a witness, each a machine that was made of one image and
-// set up at its serial port.
+// Site is two emulated servers and a witness. All boot the same image and are set up through their serial ports.
 type Site struct {
 	Dir, Image string
-	Binary     string // bumpless, for the site's certificates
-	Cache      string // with the guest's kernel and initrd
-	Vhost      bool   // of the guest's port
+	Binary     string // path of bumpless, used to create the certificates
+	Cache      string // directory with the guest's kernel and initrd
+	Vhost      bool   // whether the guest's network port uses vhost
 	LANs       []*LAN // LAN A, LAN B and the station bus
 	Direct     string // see Options
-	// Accel of the guests, kvm or tcg.
+	// Accel is the QEMU accelerator for the guests, "kvm" or "tcg".
 	Accel string
 	Say   func(format string, args ...any)
 
 	Machines map[string]*Machine
-	mu       sync.Mutex // of Machines, and of the certificates' folder
+	mu       sync.Mutex // guards Machines and the certificate folder
 }
 
-// Hosts of the site. The last one is the witness.
+// Hosts lists the names of the site's hosts. The last one is the witness.
 var Hosts = []string{"host-a", "host-b", "witness"}
 
-// siteFile of the machines. They are emulated, three at once: all times are long.
+// siteFile returns the site's configuration. All timeouts are long, because three machines are emulated at once.
 func (s *Site) siteFile() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("version: 1")
 	line("site: boot-demo")
-	line("timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, pet_interval_ms: 2000, election_ms: 15000}")
+	line("timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, " +
+		"pet_interval_ms: 2000, election_ms: 15000}")
 	line("qemu: {accel: %s}", s.Accel)
 	line("move: {margin_ms: 500, resume_latency_ms: 2000}")
 	line("health: {thresholds: [{rule: disk_write, degraded: 0}]}") // emulated disks are slow
@@ -80,7 +80,7 @@ func (s *Site) siteFile() string {
 	settings := protection.Defaults()
 	settings.GoosePeriod, settings.SvRatePerS = 100*time.Millisecond, 2
 	settings.Dirty = []protection.Region{{Name: "hot", MiB: 2, PagesPerS: 50, WriteBytes: 64}}
-	// A line at the console has 512 characters.
+	// Fold the value, because the console accepts at most 512 characters per line.
 	line("    cmdline: >-")
 	for _, word := range strings.Fields(testbed.BootLine + " " + settings.CommandLine()) {
 		line("      %s", word)
@@ -91,7 +91,7 @@ func (s *Site) siteFile() string {
 	return b.String()
 }
 
-// guestDisk is a disk with the guest's files, as somebody would plug in.
+// guestDisk creates a disk image with the guest's kernel and initrd, like a drive that an operator plugs in.
 func (s *Site) guestDisk() error {
 	files := filepath.Join(s.Dir, "guests")
 	if err := os.MkdirAll(files, 0o755); err != nil {
@@ -117,11 +117,11 @@ func (s *Site) run(name string, args ...string) error {
 
 func (s *Site) pki(args ...string) error { return s.run(s.Binary, append([]string{"pki"}, args...)...) }
 
-// Bus is the station bus.
+// Bus returns the station bus.
 func (s *Site) Bus() *LAN { return s.LANs[StationBus] }
 
-// Start switches the machines on, and sets those up at their serial ports that are new.
-// again: the site was begun by an earlier run, which may have ended half-way.
+// Start powers the machines on and sets up the new ones through their serial ports.
+// Set again to reuse the certificates and the guest disk of an earlier run, even an interrupted one.
 func (s *Site) Start(again bool) error {
 	s.Machines = map[string]*Machine{}
 	for _, name := range []string{"lan-a", "lan-b", "bus"} {
@@ -139,10 +139,10 @@ func (s *Site) Start(again bool) error {
 	return each(s.startOne)
 }
 
-// machineWait is for a machine: three are emulated at once, on whatever CPUs are free.
-const machineWait = 30 * time.Minute
+// machineTimeout is the timeout for each step of a machine. It is long because three emulated machines share the CPUs.
+const machineTimeout = 30 * time.Minute
 
-// each host at the same time.
+// each calls do for all hosts concurrently and joins the errors.
 func each(do func(i int) error) error {
 	var all sync.WaitGroup
 	errs := make([]error, len(Hosts))
@@ -159,13 +159,13 @@ func (s *Site) startOne(i int) error {
 	if err != nil {
 		return err
 	}
-	said, err := m.Expect("> ", machineWait)
+	output, err := m.Expect("> ", machineTimeout)
 	if err != nil {
 		return err
 	}
 	s.Say("%s is ready, %.0f s after power-on", name, time.Since(began).Seconds())
-	if !strings.HasSuffix(said+"> ", Prompt) {
-		return nil // set up before
+	if !strings.HasSuffix(output+"> ", Prompt) {
+		return nil // already set up
 	}
 	if err := s.setUp(m, i+1); err != nil {
 		return fmt.Errorf("set up %s: %w", name, err)
@@ -174,10 +174,20 @@ func (s *Site) startOne(i int) error {
 	return nil
 }
 
-// start machine number i, from 0.
+// start powers on machine number i, counting from 0.
 func (s *Site) start(i int) (*Machine, error) {
-	o := Options{Name: Hosts[i], Dir: filepath.Join(s.Dir, Hosts[i]), Image: s.Image, DiskSize: 2 << 30, MemoryMiB: 896, Drive: s.guests(),
-		LANs: s.LANs, MAC: fmt.Sprintf("52:54:00:77:%02x:00", i+1), KernelOptions: "setcpuid=constant_tsc", Direct: s.Direct}
+	o := Options{
+		Name:          Hosts[i],
+		Dir:           filepath.Join(s.Dir, Hosts[i]),
+		Image:         s.Image,
+		DiskSize:      2 << 30,
+		MemoryMiB:     896,
+		Drive:         s.guests(),
+		LANs:          s.LANs,
+		MAC:           fmt.Sprintf("52:54:00:77:%02x:00", i+1),
+		KernelOptions: "setcpuid=constant_tsc",
+		Direct:        s.Direct,
+	}
 	if o.Name == "witness" {
 		o.Drive, o.MemoryMiB = "", 512
 	}
@@ -191,7 +201,7 @@ func (s *Site) start(i int) (*Machine, error) {
 	return m, nil
 }
 
-// port of a machine by its place, from `ports`.
+// port finds the name of the port with the given MAC address in the output of the `ports` command.
 func port(list string, mac string) (string, error) {
 	for line := range strings.Lines(list) {
 		if words := strings.Fields(line); len(words) > 1 && words[1] == mac {
@@ -201,9 +211,9 @@ func port(list string, mac string) (string, error) {
 	return "", fmt.Errorf("no port has the address %s: %s", mac, list)
 }
 
-// setUp types what a person would.
+// setUp configures a new machine by typing at its console, as an operator would.
 func (s *Site) setUp(m *Machine, number int) error {
-	const wait = machineWait
+	const wait = machineTimeout
 	list, err := m.Command(Prompt, "ports", wait)
 	if err != nil {
 		return err
@@ -216,8 +226,8 @@ func (s *Site) setUp(m *Machine, number int) error {
 	}
 	for _, line := range []string{"name " + m.Name, fmt.Sprintf("lan-a %s 10.77.1.%d/24", names[LANA], number),
 		fmt.Sprintf("lan-b %s 10.77.2.%d/24", names[LANB], number), "bus " + names[StationBus] + " br-bus"} {
-		if said, err := m.Command(Prompt, line, wait); err != nil || strings.Contains(said, "not done") {
-			return errors.Join(err, fmt.Errorf("%s: %s", line, said))
+		if output, err := m.Command(Prompt, line, wait); err != nil || strings.Contains(output, "not done") {
+			return errors.Join(err, fmt.Errorf("%s: %s", line, output))
 		}
 	}
 	request, err := m.Command(Prompt, "csr", wait)
@@ -239,12 +249,12 @@ func (s *Site) setUp(m *Machine, number int) error {
 		if err != nil {
 			return err
 		}
-		if said, err := m.Paste(Prompt, text[0], string(pem), wait); err != nil || strings.Contains(said, "not done") {
-			return errors.Join(err, fmt.Errorf("%s: %s", text[0], said))
+		if output, err := m.Paste(Prompt, text[0], string(pem), wait); err != nil || strings.Contains(output, "not done") {
+			return errors.Join(err, fmt.Errorf("%s: %s", text[0], output))
 		}
 	}
-	if said, err := m.Paste(Prompt, "site", s.siteFile(), wait); err != nil || strings.Contains(said, "not done") {
-		return errors.Join(err, fmt.Errorf("site: %s", said))
+	if output, err := m.Paste(Prompt, "site", s.siteFile(), wait); err != nil || strings.Contains(output, "not done") {
+		return errors.Join(err, fmt.Errorf("site: %s", output))
 	}
 	if err := m.Type("start"); err != nil {
 		return err
@@ -253,7 +263,7 @@ func (s *Site) setUp(m *Machine, number int) error {
 	return err
 }
 
-// Bumpless is a command line of an engineer on LAN A.
+// Bumpless returns a bumpless command that runs on an engineer's computer in LAN A.
 func (s *Site) Bumpless(args ...string) (*exec.Cmd, error) {
 	dir, file := filepath.Join(s.Dir, "pki"), filepath.Join(s.Dir, "site.yaml")
 	if _, err := os.Stat(filepath.Join(dir, "alice.crt")); err != nil {
@@ -268,7 +278,9 @@ func (s *Site) Bumpless(args ...string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.Operator(append([]string{binary, "--site", file, "--cert", filepath.Join(dir, "alice.crt"), "--ca", filepath.Join(dir, "ca.crt")}, args...)...), nil
+	command := []string{binary, "--site", file,
+		"--cert", filepath.Join(dir, "alice.crt"), "--ca", filepath.Join(dir, "ca.crt")}
+	return s.Operator(append(command, args...)...), nil
 }
 
 // Stop switches the machines off.
@@ -277,6 +289,6 @@ func (s *Site) Stop() {
 		m.Kill()
 	}
 	for _, l := range s.LANs {
-		_ = l.Close() // twice is harmless
+		_ = l.Close() // closing twice is harmless
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// The guest powers itself off when it cannot read its command line, and is started again and again.
+// A guest that cannot parse its kernel command line powers off, and would be restarted endlessly.
 func TestTheGuestCanReadItsCommandLine(t *testing.T) {
 	s, err := config.Parse("site", []byte((&Site{Accel: "kvm"}).siteFile()))
 	if err != nil {

@@ -1,3 +1,3 @@
-// Package mergingunit plays Sampled Values: sine waves of nominal current and voltage, which trip no
-// relay.
+// Package mergingunit simulates a merging unit. It sends Sampled Values with sine waves of nominal current and
+// voltage, which do not trip a relay.
 package mergingunit

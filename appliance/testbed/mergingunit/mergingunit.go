@@ -9,23 +9,23 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-// Unit plays one stream.
+// Unit is a simulated merging unit that sends one Sampled Values stream.
 type Unit struct {
 	conn *ether.Conn
 	stop chan struct{}
 	done sync.WaitGroup
 }
 
-// samplesPerFrame: a guest under emulation takes an interrupt for each frame,
-// and one sample a frame would be all that it does.
+// samplesPerFrame batches samples, because an emulated guest takes an interrupt for each frame.
+// With one sample per frame it would have no time for anything else.
 const samplesPerFrame = 8
 
-// Destination of the streams.
+// Destination is the multicast MAC address of the stream.
 var Destination = ether.Addr{0x01, 0x0c, 0xcd, 0x04, 0x00, 0x01}
 
-// New begins to play at a network port. rate is in samples per second.
+// New starts sending the stream on a network interface. rate is in samples per second.
 func New(port, svID string, rate uint16) (*Unit, error) {
-	conn, err := ether.Open(port) // for sending: it lets no frame in
+	conn, err := ether.Open(port) // send only: without EtherTypes it receives nothing
 	if err != nil {
 		return nil, fmt.Errorf("start the merging unit: %w", err)
 	}
@@ -54,8 +54,13 @@ func (m *Unit) play(svID string, rate uint16) {
 		case <-time.After(wait):
 		}
 		if payload, err := sv.Marshal(samples(svID, rate, sent*samplesPerFrame)); err == nil {
-			// A full queue loses a frame, as a real bus does: the guest counts it.
-			_ = m.conn.Send(ether.Frame{Dst: Destination, VLAN: ether.VLAN{Present: true, Priority: 4}, EtherType: sv.EtherType, Payload: payload})
+			// A full queue drops the frame, as a real bus does. The guest counts the loss.
+			_ = m.conn.Send(ether.Frame{
+				Dst:       Destination,
+				VLAN:      ether.VLAN{Present: true, Priority: 4},
+				EtherType: sv.EtherType,
+				Payload:   payload,
+			})
 		}
 		sent++
 	}
@@ -65,7 +70,13 @@ func samples(svID string, rate uint16, first int) sv.Frame {
 	f := sv.Frame{APPID: 0x4001}
 	for i := range samplesPerFrame {
 		n := (first + i) % int(rate)
-		f.ASDUs = append(f.ASDUs, sv.ASDU{SvID: svID, SmpCnt: uint16(n), ConfRev: 1, SmpSynch: 2, SeqData: sv.EncodePhsMeas(waves(float64(n) / float64(rate)))})
+		f.ASDUs = append(f.ASDUs, sv.ASDU{
+			SvID:     svID,
+			SmpCnt:   uint16(n),
+			ConfRev:  1,
+			SmpSynch: 2,
+			SeqData:  sv.EncodePhsMeas(waves(float64(n) / float64(rate))),
+		})
 	}
 	return f
 }

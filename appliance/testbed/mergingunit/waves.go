@@ -13,7 +13,7 @@ const (
 	voltage10mV = 63_500_00 // RMS, phase to earth
 )
 
-// waves are the eight channels of PhsMeas1 at a moment, in seconds.
+// waves returns the eight channels of the data set PhsMeas1 at time t, in seconds.
 func waves(t float64) (m [sv.Channels]sv.Measurement) {
 	for phase := range 3 {
 		angle := 2*math.Pi*frequencyHz*t - float64(phase)*2*math.Pi/3

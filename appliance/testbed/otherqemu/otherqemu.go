@@ -1,5 +1,5 @@
-// Package otherqemu unpacks a QEMU of another point release beside the installed one, with all
-// the libraries that it needs: nothing is installed.
+// Package otherqemu unpacks a QEMU of a different point release than the installed one into a cache directory,
+// with all its libraries. It does not install anything.
 package otherqemu
 
 import (
@@ -17,14 +17,14 @@ import (
 	"bumpless/image/build"
 )
 
-// releases of Debian with a QEMU 10.0, of different point releases.
+// releases lists Debian releases that ship different point releases of QEMU 10.0.
 var releases = []string{"trixie", "bookworm-backports"}
 
-// Name of the program in the cache that runs it, as the installed one is run.
+// Name is the file name, in the cache, of the wrapper that runs the other QEMU. It takes QEMU's usual arguments.
 const Name = "other-qemu"
 
-// Prepare fetches it into the cache, once, and returns the program's path. There is no network to
-// fetch it by in the namespaces of a test bed.
+// Prepare downloads the other QEMU unless it is cached, and returns the path of its wrapper.
+// Call it outside the test bed's namespaces, which have no internet access.
 func Prepare(ctx context.Context, cache string, progress func(string)) (program string, err error) {
 	cache, err = filepath.Abs(cache)
 	if err != nil {
@@ -45,10 +45,11 @@ func Prepare(ctx context.Context, cache string, progress func(string)) (program 
 			return link, errors.Join(os.RemoveAll(link), os.Symlink(program, link))
 		}
 	}
-	return "", fmt.Errorf("prepare another QEMU: Debian's %s have the installed one, %s", strings.Join(releases, " and "), installed)
+	return "", fmt.Errorf("prepare another QEMU: Debian's %s both ship the installed version, %s",
+		strings.Join(releases, " and "), installed)
 }
 
-// prepare one release's. Tests of two packages may prepare at a time: one waits for the other.
+// prepare unpacks the QEMU of one Debian release. A lock file serializes concurrent test packages.
 func prepare(ctx context.Context, dir, release string, progress func(string)) (program string, err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
@@ -57,7 +58,7 @@ func prepare(ctx context.Context, dir, release string, progress func(string)) (p
 	if err != nil {
 		return "", err
 	}
-	defer lock.Close() // the lock goes with the file
+	defer lock.Close() // closing the file releases the lock
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return "", err
 	}
@@ -66,10 +67,11 @@ func prepare(ctx context.Context, dir, release string, progress func(string)) (p
 		return "", err
 	}
 	program = filepath.Join(dir, "qemu-system-x86_64")
-	return program, errors.Join(os.WriteFile(program+".new", []byte(script(root)), 0o755), os.Rename(program+".new", program))
+	err = os.WriteFile(program+".new", []byte(script(root)), 0o755)
+	return program, errors.Join(err, os.Rename(program+".new", program))
 }
 
-// script runs the program with the libraries of its own release, down to the C library's loader.
+// script returns a shell script that runs the QEMU under root with the libraries and dynamic loader of its release.
 func script(root string) string {
 	return fmt.Sprintf(`#!/bin/sh
 root=%s
@@ -79,7 +81,7 @@ exec $root/usr/lib64/ld-linux-x86-64.so.2 --library-path $root/usr/lib/x86_64-li
 `, root)
 }
 
-// version as a QEMU says it.
+// version returns the version string that a QEMU binary prints.
 func version(ctx context.Context, program string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

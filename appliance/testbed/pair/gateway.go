@@ -10,16 +10,16 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// Gateway is a process of `bumpless gateway ROLE`, and its daemon's end of it.
+// Gateway is a running `bumpless gateway ROLE` process, seen from the daemon's side.
 type Gateway struct {
 	*supervise.Gateway
 
 	role      string
-	addresses chan []string // of a destination that listens
+	addresses chan []string // receives the addresses on which a destination listens
 }
 
-// StartGateway starts a gateway in the host's network; dir takes its log. saw is
-// called with each of its lines, in order, and must not wait.
+// StartGateway starts a gateway in the host's network, with its log in dir.
+// It calls saw for each event in sequence; saw must not block.
 func (p *Pair) StartGateway(host, role, dir string, config any, saw func(gatewayapi.Event)) (*Gateway, error) {
 	g, err := p.spawn(host, role, dir)
 	if err != nil {
@@ -28,8 +28,8 @@ func (p *Pair) StartGateway(host, role, dir string, config any, saw func(gateway
 	return g, g.Begin(config, saw)
 }
 
-// ExpectMove of the copy that runs on the host, as its daemon does when a move begins:
-// the source's gateway waits for Begin; dir takes its log.
+// ExpectMove prestarts the source gateway for the instance on the host, as the daemon does at the start of a move.
+// The gateway then waits for Begin. Its log is in dir.
 func (p *Pair) ExpectMove(host, dir string) (*Gateway, error) {
 	pid, err := p.PID(host, p.Epoch)
 	if err != nil {
@@ -43,14 +43,16 @@ func (p *Pair) ExpectMove(host, dir string) (*Gateway, error) {
 }
 
 func (p *Pair) spawn(host, role, dir string) (*Gateway, error) {
-	g, err := supervise.Start(p.Binary, role, dir, func(c *exec.Cmd) error { return p.Bed.Host(host).InNetwork(c.Start) })
+	g, err := supervise.Start(p.Binary, role, dir, func(c *exec.Cmd) error {
+		return p.Bed.Host(host).InNetwork(c.Start)
+	})
 	if err != nil {
 		return nil, err
 	}
 	return &Gateway{Gateway: g, role: role, addresses: make(chan []string, 1)}, nil
 }
 
-// Begin hands a gateway its configuration. It is killed if that does not work.
+// Begin sends the gateway its configuration, and kills the gateway if that fails.
 func (g *Gateway) Begin(config any, saw func(gatewayapi.Event)) error {
 	return g.Gateway.Begin(config, func(e gatewayapi.Event) {
 		if len(e.Addresses) > 0 {
@@ -63,7 +65,7 @@ func (g *Gateway) Begin(config any, saw func(gatewayapi.Event)) error {
 	})
 }
 
-// Addresses at which a destination listens; it is waited for.
+// Addresses waits until a destination gateway listens, and returns its addresses.
 func (g *Gateway) Addresses() ([]string, error) {
 	select {
 	case list := <-g.addresses:

@@ -1,7 +1,6 @@
-// Package pair is two hosts of the test bed without daemons: a guest on one of
-// them, and what is needed to bring it to the other one and back again. Whoever
-// uses it plays the two daemons and the log: a copy goes on only where theirs
-// would let it.
+// Package pair runs a guest on two test-bed hosts without daemons, and provides what is needed to move it back and
+// forth. The caller takes the role of both daemons and of the Raft log. It must let an instance run only when they
+// would.
 package pair
 
 import (
@@ -21,10 +20,10 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Hosts of every pair. A guest is booted on the first one.
+// Hosts lists the names of a pair's hosts. The guest boots on the first.
 var Hosts = []string{"src", "dst"}
 
-// Other host of the two.
+// Other returns the name of the pair's other host.
 func Other(host string) string {
 	if host == Hosts[0] {
 		return Hosts[1]
@@ -35,26 +34,26 @@ func Other(host string) string {
 // Guest is the name of the guest.
 const Guest = "prot"
 
-// Pair of hosts with a guest.
+// Pair is two hosts and one guest.
 type Pair struct {
-	Dir      string // for everything that is written; a short path: a socket's has 108 bytes
-	Binary   string // bumpless
+	Dir      string // directory for all files; keep it short, as a socket path is limited to 108 bytes
+	Binary   string // path of the bumpless program
 	Bed      *testbed.Bed
 	Observer *testbed.Observer
 
-	Settings protection.Settings // of the guest
+	Settings protection.Settings // the guest's settings
 	Runners  map[string]*qemu.Runner
 	At       string // host of the guest; "" before the first boot
-	Epoch    uint64 // of the copy that runs
+	Epoch    uint64 // epoch of the running instance
 	BootID   uint32
 
-	writesDisk bool   // it has a disk that it writes to
-	last       uint64 // epoch that was given out
-	corrupt    uint64 // pages that the guest has found since it booted
-	failures   uint64 // of its load's programs
+	writesDisk bool   // whether the guest has a writable disk
+	last       uint64 // last epoch assigned
+	corrupt    uint64 // corrupt pages that the guest has found since it booted
+	failures   uint64 // workload failures reported so far
 }
 
-// New builds the bed. Enter must have been called (package testbed).
+// New builds a test bed with two hosts. Call testbed.Enter first.
 func New(dir, binary string) (*Pair, error) {
 	p := &Pair{Dir: dir, Binary: binary, Runners: map[string]*qemu.Runner{}}
 	var err error
@@ -75,25 +74,30 @@ func (p *Pair) certificates() error {
 		return err
 	}
 	for _, host := range Hosts {
-		if err := a.Host(host, net.ParseIP(p.Address(host, testbed.LANA)), net.ParseIP(p.Address(host, testbed.LANB))); err != nil {
+		lanA, lanB := net.ParseIP(p.Address(host, testbed.LANA)), net.ParseIP(p.Address(host, testbed.LANB))
+		if err := a.Host(host, lanA, lanB); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// TLS files of a host.
+// TLS returns the paths of a host's certificate, its key and the CA certificate.
 func (p *Pair) TLS(host string) link.Files {
 	dir := filepath.Join(p.Dir, "pki")
-	return link.Files{Cert: filepath.Join(dir, host+".crt"), Key: filepath.Join(dir, host+".key"), CA: filepath.Join(dir, "ca.crt")}
+	return link.Files{
+		Cert: filepath.Join(dir, host+".crt"),
+		Key:  filepath.Join(dir, host+".key"),
+		CA:   filepath.Join(dir, "ca.crt"),
+	}
 }
 
-// Address of a host in a LAN.
+// Address returns a host's IP address in a LAN.
 func (p *Pair) Address(host, lan string) string {
 	return testbed.Address(p.Bed.Host(host).Number, lan)
 }
 
-// Close ends every copy and both hosts.
+// Close kills all instances of the guest and powers both hosts off.
 func (p *Pair) Close() error {
 	if p.Observer != nil {
 		p.Observer.Close()
@@ -103,16 +107,16 @@ func (p *Pair) Close() error {
 	return errors.Join(p.ShutDown(ctx), p.Bed.Close())
 }
 
-// Bounds of what is waited for.
+// Timeouts for killing, starting, booting and verifying the guest.
 const (
 	KillWait   = 10 * time.Second
 	StartWait  = 30 * time.Second
 	BootWait   = 2 * time.Minute
-	RoundWait  = 5 * time.Minute // for the first round of a load of programs, under emulation
+	RoundWait  = 5 * time.Minute // for the first round of a workload under emulation
 	VerifyWait = 2 * time.Minute
 )
 
-// ShutDown kills every copy of the guest.
+// ShutDown kills every instance of the guest.
 func (p *Pair) ShutDown(ctx context.Context) error {
 	var errs []error
 	for host := range p.Runners {
@@ -122,17 +126,15 @@ func (p *Pair) ShutDown(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Kill ends the copies on a host with an epoch up to upTo, and returns when
-// they are gone.
+// Kill kills the host's instances whose epoch is at most upTo, and waits for them to exit.
 func (p *Pair) Kill(ctx context.Context, host string, upTo uint64) error {
 	_, err := p.Runners[host].Kill(ctx, Guest, upTo)
 	return err
 }
 
-// Boot starts the guest on the first host and waits until it has filled its
-// memory and verified it, and its disk if it has one to write to. A load of
-// programs has then ended its first round: its servers run, its files are read,
-// its data is there. specs are the guest's on each host; they must fit settings.
+// Boot starts the guest on the first host. It waits until the guest has filled and verified its memory and any
+// writable disk. With a workload it also waits for the first round, so that servers and data are warmed up.
+// specs returns the guest's definition for each host, which must match settings.
 func (p *Pair) Boot(ctx context.Context, settings protection.Settings, specs func(host string) vm.Spec) error {
 	if err := p.ShutDown(ctx); err != nil {
 		return err
@@ -141,7 +143,11 @@ func (p *Pair) Boot(ctx context.Context, settings protection.Settings, specs fun
 	for _, host := range Hosts {
 		spec := specs(host)
 		p.writesDisk = slices.ContainsFunc(spec.Disks, func(d vm.Disk) bool { return !d.ReadOnly })
-		p.Runners[host] = &qemu.Runner{Store: vm.Store{RunDir: filepath.Join(p.Dir, host), Specs: map[string]vm.Spec{Guest: spec}}, Binary: "qemu-system-x86_64", HostNamespaces: true}
+		p.Runners[host] = &qemu.Runner{
+			Store:          vm.Store{RunDir: filepath.Join(p.Dir, host), Specs: map[string]vm.Spec{Guest: spec}},
+			Binary:         "qemu-system-x86_64",
+			HostNamespaces: true,
+		}
 	}
 	began := time.Now()
 	epoch, err := p.Start(ctx, Hosts[0], false)
@@ -164,15 +170,16 @@ func (p *Pair) booted(began time.Time) (testbed.Sighting, error) {
 	}
 	seen, err := p.Observer.Wait(p.Settings.GocbRef, wait, func(s testbed.Sighting) bool {
 		r := s.Report
-		return s.At.After(began) && r.VerifyPasses >= 2 && (!p.writesDisk || r.DiskPasses > 0) && (!program || r.LoadRounds > 0 || r.LoadFailures > 0)
+		return s.At.After(began) && r.VerifyPasses >= 2 && (!p.writesDisk || r.DiskPasses > 0) &&
+			(!program || r.LoadRounds > 0 || r.LoadFailures > 0)
 	})
 	if err == nil && seen.Report.LoadFailures > 0 {
-		err = errors.New("its load fails")
+		err = errors.New("the guest's workload failed")
 	}
 	return seen, err
 }
 
-// Console is the end of what the guest said, for a message.
+// Console returns the last 2000 bytes of the guest's console output, for error messages.
 func (p *Pair) Console() string {
 	ctx, cancel := context.WithTimeout(context.Background(), KillWait)
 	defer cancel()
@@ -183,38 +190,40 @@ func (p *Pair) Console() string {
 	return text[max(0, len(text)-2000):]
 }
 
-// Start starts a copy in the host's network, and returns its epoch.
+// Start starts an instance of the guest in the host's network, and returns its epoch.
 func (p *Pair) Start(ctx context.Context, host string, incoming bool) (epoch uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, StartWait)
 	defer cancel()
 	p.last++
-	return p.last, p.Bed.Host(host).InNetwork(func() error { return p.Runners[host].Start(ctx, Guest, p.last, incoming) })
+	return p.last, p.Bed.Host(host).InNetwork(func() error {
+		return p.Runners[host].Start(ctx, Guest, p.last, incoming)
+	})
 }
 
-// PID of a copy's process.
+// PID returns the process ID of the instance with the given epoch.
 func (p *Pair) PID(host string, epoch uint64) (int, error) {
-	c, found, err := p.copy(host, epoch)
+	c, found, err := p.instance(host, epoch)
 	if err == nil && !found {
-		err = fmt.Errorf("copy %d of the guest on %s is gone", epoch, host)
+		err = fmt.Errorf("the guest has no instance with epoch %d on %s", epoch, host)
 	}
 	return c.PID, err
 }
 
-// State of a copy; "" when there is none.
+// State returns the state of the instance with the given epoch, or "" if there is none.
 func (p *Pair) State(ctx context.Context, host string, epoch uint64) (vm.State, error) {
-	c, found, err := p.copy(host, epoch)
+	c, found, err := p.instance(host, epoch)
 	if err != nil || !found {
 		return "", err
 	}
 	return p.Runners[host].Look(ctx, c), nil
 }
 
-func (p *Pair) copy(host string, epoch uint64) (vm.Instance, bool, error) {
-	copies, err := p.Runners[host].Find()
+func (p *Pair) instance(host string, epoch uint64) (vm.Instance, bool, error) {
+	instances, err := p.Runners[host].Find()
 	if err != nil {
 		return vm.Instance{}, false, err
 	}
-	for _, c := range copies {
+	for _, c := range instances {
 		if c.Epoch == epoch {
 			return c, true, nil
 		}
@@ -222,7 +231,7 @@ func (p *Pair) copy(host string, epoch uint64) (vm.Instance, bool, error) {
 	return vm.Instance{}, false, nil
 }
 
-// Arrived notes that the guest runs on the other host, as that copy.
+// Arrived records that the guest now runs on the given host with the given epoch.
 func (p *Pair) Arrived(host string, epoch uint64) error {
 	p.At, p.Epoch = host, epoch
 	return p.Runners[host].MarkRan(Guest, epoch)

@@ -8,9 +8,9 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// Verify waits until the guest has passed over its memory twice, and over its disk if it
-// has one: the second pass that ends has begun here and now. It returns the pages that it has newly
-// found corrupt. A guest that rebooted or went silent is an error.
+// Verify waits for two verification passes over the guest's memory and disk. The second pass is certain to have
+// started on the current host after this call. Verify returns the number of newly found corrupt pages.
+// It returns an error if the guest rebooted or stopped publishing.
 func (p *Pair) Verify() (uint64, error) {
 	from := time.Now()
 	here := func(s testbed.Sighting) bool { return s.At.After(from) && s.Source == p.At }
@@ -37,21 +37,21 @@ func (p *Pair) Verify() (uint64, error) {
 	return found, nil
 }
 
-// Afterglow: the guest's code is translated anew for that long at the
-// destination (TCG), and what it takes counts as blackout.
+// Afterglow is how long QEMU's TCG spends retranslating the guest's code on the destination.
+// Gaps in that period count as blackout.
 const Afterglow = time.Second
 
-// Blackout since began of a guest that was on the host from: the largest gap
-// until a second after the guest came over, or after end if it did not, less the
-// period.
+// Blackout returns the blackout of a move from host from that started at began. It is the largest gap between GOOSE
+// frames, minus the GOOSE period. Gaps count until Afterglow after the guest's first frame from the other host,
+// or after end if the guest did not move.
 func (p *Pair) Blackout(from string, began, end time.Time) time.Duration {
 	now := time.Now()
 	seen := p.Observer.Between(p.Settings.GocbRef, began, now)
 	return blackout(seen, from, end, now, p.Settings.GoosePeriod)
 }
 
-// blackout needs the second after end too: a gap ends with the guest's next
-// frame, which is later than the hypervisor's word that it runs on.
+// blackout implements Blackout. It includes the time after end even if the guest did not move, because the guest's
+// next frame comes later than the hypervisor's report that the guest has resumed.
 func blackout(seen testbed.Sightings, from string, end, now time.Time, period time.Duration) time.Duration {
 	for _, s := range seen {
 		if s.Source != from {

@@ -1,5 +1,5 @@
-// Package protection is what the protection guest and the observer agree on:
-// the GOOSE data set by which the guest tells of itself.
+// Package protection defines what the protection guest and the tests share: the guest's settings, its GOOSE data set,
+// its control frames, and the checksummed pages and blocks with which it detects corruption.
 package protection
 
 import (
@@ -8,25 +8,24 @@ import (
 	"bumpless/iec61850/goose"
 )
 
-// Report is the guest's data set, in the order of its members. All counters
-// start with the boot of the guest.
+// Report is the guest's GOOSE data set, with the fields in wire sequence. The counters start at the guest's boot.
 type Report struct {
-	BootID       uint32 // random at each boot: tells a restarted guest from a moved one
+	BootID       uint32 // random at each boot; distinguishes a restart from a move
 	PagesWritten uint64
 	VerifyPasses uint64 // passes over all of the dirtied memory
 	CorruptPages uint64 // pages found lost, stale or damaged
 	SVReceived   uint64 // samples
 	SVLost       uint64 // samples
 	Trip         bool   // the last sample was above the pick-up value
-	DiskWritten  uint64 // blocks written and flushed, in the disk's life; 0 without a disk
+	DiskWritten  uint64 // blocks written and flushed in the disk's lifetime; 0 without a disk
 	DiskPasses   uint64 // passes over all of the disk's blocks
 	DiskCorrupt  uint64 // blocks found lost, stale or damaged, and I/O errors
-	LoadRounds   uint64 // rounds of the load that ended well; 0 without a load
-	LoadFailures uint64 // times that a program of the load failed, or its result was wrong
+	LoadRounds   uint64 // successful workload rounds; 0 without a workload
+	LoadFailures uint64 // workload rounds that failed or gave a wrong result
 }
 
-// The number of members tells the versions of the data set apart: the third one
-// has the load's. ConfRev goes along with it.
+// The number of members identifies the version of the data set. Version 3 added the workload counters.
+// ConfRev is the current version.
 const (
 	membersV2 = 10
 	members   = 12
@@ -45,14 +44,15 @@ func (r Report) DataSet() []goose.Data {
 	}
 }
 
-// ParseReport decodes a data set, of this version or of the one before. The quality of a guest
-// in test is not part of the report.
+// ParseReport decodes a data set of the current or the previous version. It ignores the quality member that a guest
+// in test mode appends.
 func ParseReport(data []goose.Data) (Report, error) {
 	if n := len(data); n > 0 && data[n-1].Kind == goose.BitString {
 		data = data[:n-1]
 	}
 	if len(data) != members && len(data) != membersV2 {
-		return Report{}, fmt.Errorf("parse the guest's report: %d members, want %d or %d", len(data), membersV2, members)
+		return Report{}, fmt.Errorf("parse the guest's report: %d members, want %d or %d",
+			len(data), membersV2, members)
 	}
 	var n [members]uint64
 	for i, d := range data {
@@ -75,5 +75,5 @@ func ParseReport(data []goose.Data) (Report, error) {
 		LoadRounds: n[10], LoadFailures: n[11]}, nil
 }
 
-// trip is the member that is a boolean.
+// trip is the index of Report.Trip, the only boolean in the data set.
 const trip = 6

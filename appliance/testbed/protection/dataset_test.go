@@ -7,8 +7,9 @@ import (
 	"bumpless/iec61850/goose"
 )
 
-func TestAReportComesBackAsItWasSent(t *testing.T) {
-	r := Report{BootID: 0xffffffff, PagesWritten: 1, VerifyPasses: 2, CorruptPages: 3, SVReceived: 4, SVLost: 5, Trip: true, DiskWritten: 6, DiskPasses: 7, DiskCorrupt: 8, LoadRounds: 9, LoadFailures: 10}
+func TestReportRoundTrip(t *testing.T) {
+	r := Report{BootID: 0xffffffff, PagesWritten: 1, VerifyPasses: 2, CorruptPages: 3, SVReceived: 4, SVLost: 5,
+		Trip: true, DiskWritten: 6, DiskPasses: 7, DiskCorrupt: 8, LoadRounds: 9, LoadFailures: 10}
 	got, err := ParseReport(r.DataSet())
 	if err != nil || got != r {
 		t.Errorf("ParseReport() = %+v, %v; want %+v", got, err, r)
@@ -37,7 +38,7 @@ func TestAWrongReportIsRefused(t *testing.T) {
 	}
 }
 
-func TestSettingsComeBackFromTheCommandLine(t *testing.T) {
+func TestCommandLineRoundTrip(t *testing.T) {
 	s := Defaults()
 	s.DiskMiB, s.DiskWritesPerS = 3, 77
 	got, err := ParseCommandLine("quiet " + s.CommandLine())
@@ -45,11 +46,11 @@ func TestSettingsComeBackFromTheCommandLine(t *testing.T) {
 		t.Errorf("ParseCommandLine() = %+v, %v; want %+v", got, err, s)
 	}
 	if _, err := ParseCommandLine("bumpless.disk_mib=0"); err == nil {
-		t.Error("ParseCommandLine() takes a disk of 0 MiB")
+		t.Error("ParseCommandLine() accepts a disk of 0 MiB")
 	}
 }
 
-func TestALoadIsOneOfThoseThatTheGuestKnows(t *testing.T) {
+func TestOnlyKnownLoadsAreAccepted(t *testing.T) {
 	for _, load := range Loads {
 		s := Defaults()
 		s.Load = load

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// Device is a disk. Reads and writes are of whole blocks from an aligned buffer.
+// Device is a disk that reads and writes complete blocks through an aligned buffer.
 type Device interface {
 	io.ReaderAt
 	io.WriterAt
@@ -15,34 +15,32 @@ type Device interface {
 	Sync() error
 }
 
-// Blocks is a disk whose every block proves itself, as Pages is memory: it
-// bears its place, a sequence number and a checksum, and the sequence number
-// that it should have is kept in memory. A write that was flushed and is not
-// there later is found, and so is an older version that came back.
+// Blocks detects corruption on a disk, as Pages does in memory. Each block holds its position, a sequence number and
+// a checksum, and the expected sequence numbers are kept in memory. This detects a flushed write that was lost and
+// a block that reverted to an older version.
 type Blocks struct {
 	device   Device
-	buffer   []byte   // of several blocks
-	expected []uint64 // sequence of each block
+	buffer   []byte   // holds several blocks
+	expected []uint64 // expected sequence number of each block
 }
 
-// BlockSize in bytes.
+// BlockSize is the size of a disk block in bytes.
 const BlockSize = PageSize
 
-// diskPlace tells a block's place from every page's.
+// diskPlace is set in a block's position, so that a block is never mistaken for a memory page.
 const diskPlace = 1 << 63
 
-// NewBlocks takes n blocks of a device. The buffer is aligned as the device
-// wants it, and a multiple of BlockSize.
+// NewBlocks returns a Blocks for the first n blocks of a device. The buffer must be aligned as the device requires,
+// and its length must be a multiple of BlockSize.
 func NewBlocks(device Device, buffer []byte, n int) *Blocks {
 	return &Blocks{device: device, buffer: buffer, expected: make([]uint64, n)}
 }
 
-// Len is the number of blocks.
+// Len returns the number of blocks.
 func (b *Blocks) Len() int { return len(b.expected) }
 
-// Begin takes over what is on the disk: a blank block is written once, one that
-// an earlier boot wrote must prove itself. It returns how many were written and
-// how many were neither.
+// Begin scans the disk after a boot. It keeps valid blocks from an earlier boot, and rewrites blank and corrupt ones.
+// It returns how many blocks it wrote, and how many of them were corrupt.
 func (b *Blocks) Begin() (written, corrupt int, err error) {
 	blank := make([]byte, BlockSize)
 	var fresh []int
@@ -51,11 +49,11 @@ func (b *Blocks) Begin() (written, corrupt int, err error) {
 		switch {
 		case bytes.Equal(block, blank):
 			fresh = append(fresh, i)
-		case proves(block, diskPlace|uint64(i), sequence):
+		case isValid(block, diskPlace|uint64(i), sequence):
 			b.expected[i] = sequence
 		default:
 			corrupt++
-			fresh = append(fresh, i) // so that it is told once
+			fresh = append(fresh, i) // rewrite it, so that it is counted only once
 		}
 	})
 	for _, i := range fresh {
@@ -69,8 +67,8 @@ func (b *Blocks) Begin() (written, corrupt int, err error) {
 	return len(fresh), corrupt, err
 }
 
-// Writes that the disk has taken in its life, over all boots: the sum of its blocks' sequence
-// numbers.
+// Writes returns the number of writes in the disk's lifetime, across all boots. It is the sum of the blocks'
+// sequence numbers.
 func (b *Blocks) Writes() (n uint64) {
 	for _, sequence := range b.expected {
 		n += sequence
@@ -78,15 +76,15 @@ func (b *Blocks) Writes() (n uint64) {
 	return n
 }
 
-// each reads every block.
-func (b *Blocks) each(look func(i int, block []byte)) error {
+// each reads every block and passes it to the callback.
+func (b *Blocks) each(check func(i int, block []byte)) error {
 	for i := 0; i < b.Len(); {
 		n, err := b.read(i)
 		if err != nil {
 			return err
 		}
 		for at := range n {
-			look(i+at, b.buffer[at*BlockSize:(at+1)*BlockSize])
+			check(i+at, b.buffer[at*BlockSize:(at+1)*BlockSize])
 		}
 		i += n
 	}
@@ -128,14 +126,14 @@ func (b *Blocks) Write(i int) error {
 	return b.sync()
 }
 
-// Verify reads blocks from block i on and tells how many, and how many of them
-// are not what was last written.
+// Verify reads one buffer of blocks, starting at block i. It returns how many blocks it read, and how many of them
+// differ from what was last written.
 func (b *Blocks) Verify(i int) (n, corrupt int, err error) {
 	if n, err = b.read(i); err != nil {
 		return 0, 0, err
 	}
 	for at := range n {
-		if !proves(b.buffer[at*BlockSize:(at+1)*BlockSize], diskPlace|uint64(i+at), b.expected[i+at]) {
+		if !isValid(b.buffer[at*BlockSize:(at+1)*BlockSize], diskPlace|uint64(i+at), b.expected[i+at]) {
 			corrupt++
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// memoryDisk keeps what was written, and may lie or fail.
+// memoryDisk is an in-memory Device whose data and errors a test can manipulate.
 type memoryDisk struct {
 	data  []byte
 	syncs int
@@ -39,13 +39,13 @@ func verifyAll(t *testing.T, b *Blocks) (corrupt int) {
 	return corrupt
 }
 
-func TestABlockThatIsNotWhatWasWrittenIsFound(t *testing.T) {
+func TestVerifyFindsCorruptBlocks(t *testing.T) {
 	for name, harm := range map[string]func(d *memoryDisk, old []byte){
-		"nothing":             nil,
-		"a bit flips":         func(d *memoryDisk, _ []byte) { d.data[5*BlockSize+100] ^= 1 },
-		"an old version":      func(d *memoryDisk, old []byte) { copy(d.data[5*BlockSize:], old) },
-		"another one's block": func(d *memoryDisk, _ []byte) { copy(d.data[5*BlockSize:6*BlockSize], d.data[6*BlockSize:]) },
-		"blank":               func(d *memoryDisk, _ []byte) { clear(d.data[5*BlockSize : 6*BlockSize]) },
+		"nothing":           nil,
+		"a bit flips":       func(d *memoryDisk, _ []byte) { d.data[5*BlockSize+100] ^= 1 },
+		"an old version":    func(d *memoryDisk, old []byte) { copy(d.data[5*BlockSize:], old) },
+		"a misplaced block": func(d *memoryDisk, _ []byte) { copy(d.data[5*BlockSize:6*BlockSize], d.data[6*BlockSize:]) },
+		"blank":             func(d *memoryDisk, _ []byte) { clear(d.data[5*BlockSize : 6*BlockSize]) },
 	} {
 		d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
 		b := newBlocks(t, d)
@@ -64,14 +64,14 @@ func TestABlockThatIsNotWhatWasWrittenIsFound(t *testing.T) {
 	}
 }
 
-func TestWhatAnEarlierBootWroteMustProveItself(t *testing.T) {
+func TestBeginVerifiesBlocksOfAnEarlierBoot(t *testing.T) {
 	d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
 	if err := newBlocks(t, d).Write(3); err != nil {
 		t.Fatal(err)
 	}
 	again := NewBlocks(d, make([]byte, 16*BlockSize), testBlocks)
 	if written, corrupt, err := again.Begin(); written != 0 || corrupt != 0 || err != nil {
-		t.Errorf("Begin() on a whole disk = %d, %d, %v; want 0, 0", written, corrupt, err)
+		t.Errorf("Begin() on an intact disk = %d, %d, %v; want 0, 0", written, corrupt, err)
 	}
 	if n := verifyAll(t, again); n != 0 {
 		t.Errorf("%d corrupt blocks after a restart; want none", n)
@@ -83,7 +83,7 @@ func TestWhatAnEarlierBootWroteMustProveItself(t *testing.T) {
 	}
 }
 
-func TestEveryWriteIsFlushedAndItsErrorTold(t *testing.T) {
+func TestWriteFlushesAndReturnsErrors(t *testing.T) {
 	d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
 	b := newBlocks(t, d)
 	before := d.syncs

@@ -5,10 +5,8 @@ import (
 	"sync"
 )
 
-// Pages is memory whose every page proves itself: it bears its place, a
-// sequence number and a checksum, and what its sequence number should be is
-// kept elsewhere. So a page that was lost, swapped, or brought back in an older
-// version is found.
+// Pages detects corruption in memory. Each page holds its position, a sequence number and a checksum, and the expected
+// sequence numbers are kept separately. This detects a page that was lost, swapped or reverted to an older version.
 //
 //	0  u64 place (region, page)    8  u64 sequence    16  u64 checksum of all else
 //	24 …   pseudo-random, from place and sequence
@@ -16,7 +14,7 @@ type Pages struct {
 	mu       sync.Mutex
 	memory   []byte
 	region   uint64
-	expected []uint64 // sequence of each page
+	expected []uint64 // expected sequence number of each page
 }
 
 const pageHeader = 24
@@ -30,7 +28,7 @@ func NewPages(memory []byte, region int) *Pages {
 	return p
 }
 
-// Len is the number of pages.
+// Len returns the number of pages.
 func (p *Pages) Len() int { return len(p.expected) }
 
 func (p *Pages) page(i int) []byte { return p.memory[i*PageSize : (i+1)*PageSize] }
@@ -46,14 +44,14 @@ func (p *Pages) Write(i, n int) {
 	p.expected[i] = sequence
 }
 
-// Verify tells whether page i is what was last written.
+// Verify reports whether page i holds what was last written to it.
 func (p *Pages) Verify(i int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return proves(p.page(i), p.place(i), p.expected[i])
+	return isValid(p.page(i), p.place(i), p.expected[i])
 }
 
-// stamp makes a page of the place and sequence number, rewriting n of its bytes.
+// stamp rewrites n bytes of a page, then sets its position, sequence number and checksum.
 func stamp(page []byte, place, sequence uint64, n int) {
 	x := mix(place ^ sequence<<20)
 	room := (PageSize - pageHeader) / 8
@@ -67,14 +65,14 @@ func stamp(page []byte, place, sequence uint64, n int) {
 	binary.LittleEndian.PutUint64(page[16:], checksum(page))
 }
 
-// proves tells whether the page is whole, and of that place and sequence number.
-func proves(page []byte, place, sequence uint64) bool {
+// isValid reports whether the page has a correct checksum and the given position and sequence number.
+func isValid(page []byte, place, sequence uint64) bool {
 	return binary.LittleEndian.Uint64(page) == place &&
 		binary.LittleEndian.Uint64(page[8:]) == sequence &&
 		binary.LittleEndian.Uint64(page[16:]) == checksum(page)
 }
 
-// checksum covers the page but for the checksum itself.
+// checksum returns the checksum of the page, excluding the checksum field.
 func checksum(page []byte) uint64 {
 	sum := mix(binary.LittleEndian.Uint64(page)) + binary.LittleEndian.Uint64(page[8:])
 	for at := pageHeader; at < PageSize; at += 8 {
@@ -91,8 +89,7 @@ func next(x uint64) uint64 {
 	return x ^ x<<17
 }
 
-// mix is splitmix64's finaliser; the result is never 0, which xorshift cannot
-// leave.
+// mix is the finalizer of splitmix64. It never returns 0, because xorshift would be stuck at 0.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

@@ -4,17 +4,17 @@ import (
 	"bumpless/iec61850/goose"
 )
 
-// Mode is how the guest publishes. A frame of ResetEtherType orders it, as it does a Reset.
+// Mode selects how the guest publishes GOOSE. A test sets it with a control frame of type ResetEtherType.
 type Mode string
 
-// Modes. A guest begins with Publishes.
+// The publishing modes. A guest starts in mode Publishes.
 const (
 	Publishes Mode = "publishes"
-	Silent    Mode = "silent"  // it runs, and sends nothing
-	InTest    Mode = "in-test" // its data set ends with a quality that says test
+	Silent    Mode = "silent"  // the guest runs but sends nothing
+	InTest    Mode = "in-test" // the data set ends with a quality member whose test bit is set
 )
 
-// Modes by the number that stands for them in the guest's shared memory.
+// Modes lists all modes. The guest stores its mode in shared memory as an index into this list.
 var Modes = []Mode{Publishes, Silent, InTest}
 
 // TestQuality is what a guest in test appends to its data set (IEC 61850-7-3, Quality).

@@ -1,15 +1,15 @@
 package protection
 
-// ResetEtherType carries the order to reset, as the payload's first bytes up to a zero:
-// IEEE's local experimental EtherType 1 (IEEE 802, clause 9.2.3).
+// ResetEtherType is the EtherType of the guest's control frames. The payload is a Reset or a Mode, terminated by a
+// zero byte. The value is IEEE's local experimental EtherType 1 (IEEE 802, clause 9.2.3).
 const ResetEtherType = 0x88b5
 
-// Reset is what a test makes the guest do to itself. Each resets its network device.
+// Reset is a kind of reset that a test can request from the guest. Every kind resets the guest's network device.
 type Reset string
 
-// Resets that the guest knows.
+// The resets that the guest supports.
 const (
 	Reboot       Reset = "reboot"        // as reboot(8) does
-	WatchdogEnds Reset = "watchdog-ends" // its i6300esb is started, and nobody pets it
-	DriverReload Reset = "driver-reload" // the network device is taken from its driver, and given back
+	WatchdogEnds Reset = "watchdog-ends" // start the i6300esb watchdog and let it expire
+	DriverReload Reset = "driver-reload" // unbind and rebind the network device's driver
 )

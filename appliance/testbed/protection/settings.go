@@ -10,8 +10,7 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// Settings of the protection guest. They travel on its kernel command line as
-// bumpless.NAME=VALUE words.
+// Settings configures the protection guest. It is passed on the kernel command line as bumpless.NAME=VALUE words.
 type Settings struct {
 	GoosePeriod  time.Duration
 	GooseAPPID   uint16
@@ -22,43 +21,42 @@ type Settings struct {
 	SvRatePerS   uint16
 	VerifyPassMs int // one pass over all memory takes at least this long
 	Dirty        []Region
-	// If the guest has a disk: how much of it is used, and how many blocks are
-	// written each second.
+	// DiskMiB is how much of its disk the guest uses, if it has one. DiskWritesPerS is the rate of block writes.
 	DiskMiB, DiskWritesPerS int
-	// Load is what runs beside the protection, out of the userland on the first
-	// disk; one of Loads, or "" for nothing, and no userland.
+	// Load is a workload from Loads that runs from the userland on the first disk.
+	// "" means no workload and no userland.
 	Load string
 }
 
-// Loads that the guest can run.
+// Loads lists the workloads that the guest can run.
 var Loads = []string{LoadRedis, LoadPostgreSQL, LoadCompile}
 
-// Names of loads.
+// Names of the workloads.
 const (
 	LoadRedis      = "redis"
 	LoadPostgreSQL = "postgresql"
 	LoadCompile    = "compile"
 )
 
-// Region of memory that the guest keeps dirtying.
+// Region is an area of memory that the guest keeps dirtying.
 type Region struct {
 	Name       string
 	MiB        int
 	PagesPerS  int
-	WriteBytes int // of each page; PageSize rewrites it whole
+	WriteBytes int // bytes changed in each page write; PageSize rewrites the entire page
 }
 
-// PageSize in bytes.
+// PageSize is the size of a memory page in bytes.
 const PageSize = 4096
 
-// Bounds of a region.
+// Limits on the number, size and write rate of regions.
 const (
 	maxRegions   = 8
 	maxRegionMiB = 16 << 10
 	maxPagesPerS = 1 << 20
 )
 
-// Defaults of the guest: GOOSE every 10 ms, a small hot and a warm region.
+// Defaults returns the default settings: GOOSE every 10 ms, a small hot memory region and a larger warm one.
 func Defaults() Settings {
 	return Settings{
 		GoosePeriod: 10 * time.Millisecond, GooseAPPID: 0x1001,
@@ -69,7 +67,7 @@ func Defaults() Settings {
 	}
 }
 
-// CommandLine writes the settings as kernel command line words.
+// CommandLine returns the settings as kernel command line parameters.
 func (s Settings) CommandLine() string {
 	var regions []string
 	for _, r := range s.Dirty {
@@ -94,8 +92,7 @@ func (s Settings) CommandLine() string {
 	return "bumpless." + strings.Join(words, " bumpless.")
 }
 
-// ParseCommandLine reads the settings out of a kernel command line; what is
-// not said keeps its default.
+// ParseCommandLine reads the settings from a kernel command line. Missing settings keep their defaults.
 func ParseCommandLine(line string) (Settings, error) {
 	s := Defaults()
 	for _, word := range strings.Fields(line) {
@@ -143,7 +140,7 @@ func (s *Settings) set(name, value string) (err error) {
 		s.DiskWritesPerS, err = number(value, 0, 100_000)
 	case "load":
 		if s.Load = value; !slices.Contains(Loads, value) {
-			err = fmt.Errorf("no load %q, there are %v", value, Loads)
+			err = fmt.Errorf("unknown load %q, want one of %v", value, Loads)
 		}
 	case "dirty":
 		s.Dirty, err = parseRegions(value)

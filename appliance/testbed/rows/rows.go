@@ -1,6 +1,5 @@
-// Package rows keeps what a long measurement has found so far on disk: a JSON
-// array with one row a line, written anew after each, so that what is interrupted
-// loses nothing and can go on.
+// Package rows stores the results of a long measurement on disk, as a JSON array with one row per line.
+// The file is rewritten after each row, so an interrupted measurement loses nothing and can resume.
 package rows
 
 import (
@@ -14,15 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// File of rows, in a folder that is this run's alone.
+// File is a file of result rows. It holds an exclusive lock on its folder.
 type File[Row any] struct {
 	Rows []Row
 	path string
 	lock *os.File
 }
 
-// Open takes the folder. The rows of an earlier run are kept when resume is set,
-// and replaced by the first new one otherwise.
+// Open locks the folder and returns the named file in it. If resume is set, it loads the rows of an earlier run.
+// Otherwise the first Add replaces them.
 func Open[Row any](dir, name string, resume bool) (*File[Row], error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -45,10 +44,10 @@ func Open[Row any](dir, name string, resume bool) (*File[Row], error) {
 	return f, nil
 }
 
-// Path of the file.
+// Path returns the path of the file.
 func (f *File[Row]) Path() string { return f.path }
 
-// Close gives the folder back.
+// Close unlocks the folder.
 func (f *File[Row]) Close() { f.lock.Close() }
 
 // Read returns the rows of a file; none when there is no such file.
@@ -84,7 +83,7 @@ func (f *File[Row]) Add(row Row) error {
 	return Replace(f.path, append(b, "\n]\n"...))
 }
 
-// Replace writes a file whole or not at all.
+// Replace atomically replaces the contents of a file.
 func Replace(path string, b []byte) error {
 	if err := os.WriteFile(path+".new", b, 0o644); err != nil {
 		return err

@@ -23,7 +23,7 @@ func open(t *testing.T, dir string, resume bool) *File[row] {
 	return f
 }
 
-func TestEveryRowIsOnDiskAtOnceAndResumedFrom(t *testing.T) {
+func TestRowsAreSavedImmediatelyAndResumed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "folder")
 	f := open(t, dir, false)
 	var want []row
@@ -42,11 +42,11 @@ func TestEveryRowIsOnDiskAtOnceAndResumedFrom(t *testing.T) {
 		t.Errorf("resumed with %v; want %v", again.Rows, want)
 	}
 	again.Close()
-	anew := open(t, dir, false)
-	if len(anew.Rows) != 0 {
-		t.Errorf("begun with %v; want none", anew.Rows)
+	fresh := open(t, dir, false)
+	if len(fresh.Rows) != 0 {
+		t.Errorf("rows without resume = %v; want none", fresh.Rows)
 	}
-	if got, err := Read[row](anew.Path()); err != nil || !slices.Equal(got, want) {
+	if got, err := Read[row](fresh.Path()); err != nil || !slices.Equal(got, want) {
 		t.Errorf("on disk: %v, %v; want the old rows until there is a new one", got, err)
 	}
 }
@@ -56,7 +56,7 @@ func TestTwoRunsDoNotShareAFolder(t *testing.T) {
 	f := open(t, dir, false)
 	if second, err := Open[row](dir, name, false); err == nil {
 		second.Close()
-		t.Error("a second run was let in")
+		t.Error("Open() succeeded on a locked folder")
 	}
 	f.Close()
 	open(t, dir, false)
@@ -70,7 +70,7 @@ func TestRowsThatCannotBeReadAreNotReplaced(t *testing.T) {
 	}
 	if f, err := Open[row](dir, name, true); err == nil {
 		f.Close()
-		t.Error("half a file was resumed from")
+		t.Error("Open() resumed from a truncated file")
 	}
 	if b, err := os.ReadFile(path); err != nil || string(b) != "[{" {
 		t.Errorf("the file holds %q, %v; want it as it was", b, err)

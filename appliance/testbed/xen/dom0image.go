@@ -15,18 +15,25 @@ import (
 	"bumpless/image/build"
 )
 
-// Drivers of dom0, in the order in which they are loaded, and what they depend on.
-var dom0Drivers = []string{"xen-evtchn", "xen-gntdev", "xen-gntalloc", "xen-privcmd", "xenfs", "xen-netback", "xen-blkback", "bridge", "virtio_pci", "virtio_net", "virtio_blk", "i6300esb"}
+// dom0Drivers lists the kernel modules of dom0 in load sequence. Their dependencies are added automatically.
+var dom0Drivers = []string{
+	"xen-evtchn", "xen-gntdev", "xen-gntalloc", "xen-privcmd", "xenfs", "xen-netback", "xen-blkback",
+	"bridge", "virtio_pci", "virtio_net", "virtio_blk", "i6300esb",
+}
 
-// guestDrivers of the guest.
+// guestDrivers lists the kernel modules of the guests.
 var guestDrivers = []string{"xen-netfront", "xen-blkfront"}
 
-// Files of Debian's packages that dom0 has, folders with all that is in them. What programs are
-// linked with comes along.
-var dom0Files = []string{"bin/bash", "bin/busybox", "bin/ip", "sbin/bridge", "bin/udevadm", "usr/bin/flock", "etc/xen", "usr/lib/xen-common", "usr/lib/xen-4.17/bin",
-	"usr/sbin/xl", "usr/bin/xenstore-read", "usr/bin/xenstore-write", "usr/bin/xenstore-ls", "usr/bin/xenstore-exists", "usr/bin/xenstore-rm", "usr/bin/xenstore-list", "usr/bin/xenstore-watch"}
+// dom0Files lists the files and folders that dom0 gets from Debian's packages. Shared libraries are added
+// automatically.
+var dom0Files = []string{
+	"bin/bash", "bin/busybox", "bin/ip", "sbin/bridge", "bin/udevadm", "usr/bin/flock",
+	"etc/xen", "usr/lib/xen-common", "usr/lib/xen-4.17/bin", "usr/sbin/xl",
+	"usr/bin/xenstore-read", "usr/bin/xenstore-write", "usr/bin/xenstore-ls", "usr/bin/xenstore-exists",
+	"usr/bin/xenstore-rm", "usr/bin/xenstore-list", "usr/bin/xenstore-watch",
+}
 
-// guests that a host has initramfs of, by name, and the programs in them.
+// guests maps the name of each guest initramfs in dom0 to the Go package of its init process.
 var guests = map[string]string{"initrd": "testbed/guests/domu", "protection": "testbed/guests/protguest"}
 
 // packDom0 makes the initramfs of dom0, with the guests' files in /guest.
@@ -65,8 +72,8 @@ func (p Parts) packDom0(ctx context.Context, dir string) error {
 	return os.WriteFile(p.initramfs, packed, 0o644)
 }
 
-// guestKernel is packed so that xl unpacks it fast: the xz of Debian's image takes an emulated host
-// 10 to 30 s at each start of a guest.
+// guestKernel returns the guest's kernel compressed with gzip. Debian's image uses xz, which takes an emulated host
+// 10 to 30 s to unpack at each start of a guest.
 func (p Parts) guestKernel() ([]byte, error) {
 	kernel, err := os.ReadFile(p.kernel)
 	if err != nil {
@@ -83,10 +90,11 @@ func (p Parts) guestKernel() ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// Compile a program of the appliance into a file, static, so that it runs in dom0 and as the first
-// program of a guest.
+// Compile builds the named package below bumpless/appliance into the file to, and returns the file's contents.
+// The binary is static, so it runs in dom0 and as a guest's init process.
 func Compile(ctx context.Context, to, name string) ([]byte, error) {
-	c := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", to, filepath.Join("bumpless/appliance", name))
+	c := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", to,
+		filepath.Join("bumpless/appliance", name))
 	c.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := c.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("compile %s: %w: %s", name, err, out)
@@ -94,7 +102,7 @@ func Compile(ctx context.Context, to, name string) ([]byte, error) {
 	return os.ReadFile(to)
 }
 
-// collection of files out of unpacked packages. Links become the files that they name.
+// collection gathers files from unpacked packages for an initramfs. Symbolic links are replaced by their targets.
 type collection struct {
 	root  string
 	files map[string]build.File
@@ -111,7 +119,7 @@ func (c collection) list() (all []build.File) {
 	return all
 }
 
-// add a file or a folder, relative to the root.
+// add adds a file or a folder to the collection. The path is relative to the root.
 func (c collection) add(path string) error {
 	return filepath.WalkDir(filepath.Join(c.root, path), func(from string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -141,10 +149,10 @@ func (c collection) addFile(name, from string) error {
 	return c.addLibraries(from)
 }
 
-// libraryFolders of Debian's packages, as the dynamic loader looks for them.
+// libraryFolders is the search path for shared libraries in the unpacked packages.
 var libraryFolders = []string{"lib/x86_64-linux-gnu", "usr/lib/x86_64-linux-gnu", "usr/lib/xen-4.17/lib/x86_64-linux-gnu"}
 
-// addLibraries that a program or a library is linked with, into one folder.
+// addLibraries adds the shared libraries that an ELF file needs. It puts them all in one folder.
 func (c collection) addLibraries(program string) error {
 	f, err := elf.Open(program)
 	if err != nil {
@@ -156,7 +164,7 @@ func (c collection) addLibraries(program string) error {
 		return err
 	}
 	if len(names) > 0 {
-		names = append(names, "ld-linux-x86-64.so.2", "libgcc_s.so.1") // xl needs the second one to end a thread
+		names = append(names, "ld-linux-x86-64.so.2", "libgcc_s.so.1") // xl needs libgcc_s to end a thread
 	}
 	for _, name := range names {
 		from, err := c.library(name)
@@ -181,5 +189,5 @@ func (c collection) library(name string) (string, error) {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("no package brings %s", name)
+	return "", fmt.Errorf("no package provides %s", name)
 }

@@ -12,10 +12,10 @@ import (
 	"bumpless/migrate/link"
 )
 
-// MoverPath of the program that has the gateways, in dom0.
+// MoverPath is the path in dom0 of the program that runs the gateways (see guests/mover).
 const MoverPath = "/bin/mover"
 
-// PutMover puts the gateways' program and a certificate into dom0, and returns where the certificate is.
+// PutMover copies the mover program and the TLS files into dom0. It returns the paths of the TLS files there.
 func (h *Host) PutMover(ctx context.Context, dir string, files link.Files) (link.Files, error) {
 	program, err := Compile(ctx, filepath.Join(dir, "mover"), "testbed/guests/mover")
 	if err != nil {
@@ -38,14 +38,14 @@ func (h *Host) PutMover(ctx context.Context, dir string, files link.Files) (link
 	return files, err
 }
 
-// Gateway of a move, in dom0 of a host.
+// Gateway is a migration gateway process that runs in a host's dom0.
 type Gateway struct {
 	host   *Host
 	conn   Conn
 	events *json.Decoder
 }
 
-// StartGateway in a directory of its own. It ends with the connection.
+// StartGateway starts a gateway in the directory dir of dom0. The gateway exits when its connection is closed.
 func (h *Host) StartGateway(ctx context.Context, role, dir string, config any) (*Gateway, error) {
 	c, err := h.Open(ctx, fmt.Sprintf("mkdir -p %s && cd %s && exec %s gateway %s", dir, dir, MoverPath, role))
 	if err != nil {
@@ -58,15 +58,16 @@ func (h *Host) StartGateway(ctx context.Context, role, dir string, config any) (
 	return &Gateway{h, c, json.NewDecoder(c)}, nil
 }
 
-// Await an event, or the end. told is called for each; nil is allowed.
-func (g *Gateway) Await(told func(gatewayapi.Event), match func(gatewayapi.Event) bool) (gatewayapi.Event, error) {
+// Await returns the first event that match accepts, or an error if the gateway finishes first.
+// It calls onEvent, unless nil, for every event.
+func (g *Gateway) Await(onEvent func(gatewayapi.Event), match func(gatewayapi.Event) bool) (gatewayapi.Event, error) {
 	for {
 		var e gatewayapi.Event
 		if err := g.events.Decode(&e); err != nil {
 			return e, fmt.Errorf("host %s: read the gateway's events: %w", g.host.Name, err)
 		}
-		if told != nil {
-			told(e)
+		if onEvent != nil {
+			onEvent(e)
 		}
 		if match(e) {
 			return e, nil
@@ -77,14 +78,14 @@ func (g *Gateway) Await(told func(gatewayapi.Event), match func(gatewayapi.Event
 	}
 }
 
-// Result of the gateway.
-func (g *Gateway) Result(told func(gatewayapi.Event)) (gatewayapi.Result, error) {
-	e, err := g.Await(told, func(e gatewayapi.Event) bool { return e.Result != nil && e.Phase == "" })
+// Result waits for the gateway to finish and returns its result. It calls onEvent, unless nil, for every event.
+func (g *Gateway) Result(onEvent func(gatewayapi.Event)) (gatewayapi.Result, error) {
+	e, err := g.Await(onEvent, func(e gatewayapi.Event) bool { return e.Result != nil && e.Phase == "" })
 	if err != nil {
 		return gatewayapi.Result{}, err
 	}
 	return *e.Result, nil
 }
 
-// Close ends the gateway, if it has not ended.
+// Close closes the connection, which stops the gateway if it is still running.
 func (g *Gateway) Close() { g.conn.Close() }

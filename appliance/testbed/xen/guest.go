@@ -7,12 +7,12 @@ import (
 	"strconv"
 )
 
-// GuestOptions of the guest's kernel. On a busy machine an emulated clock stands still for a while:
-// the kernel must not conclude from it that the CPU hangs, or change its clock.
+// GuestOptions is the guest's kernel command line. On a busy machine an emulated clock sometimes stalls.
+// These options stop the kernel from then reporting a hung CPU or switching its clock source.
 const GuestOptions = "console=hvc0 quiet mitigations=off nokaslr audit=0 panic=1 clocksource=xen tsc=unstable nowatchdog"
 
-// GuestConfig is a configuration file of xl for the guest that every host has files of. options are
-// added to its kernel's command line. 112 MiB boot, 80 do not.
+// GuestConfig returns an xl configuration file for the test guest, whose files are on every host. options is appended
+// to the kernel command line. The guest boots with 112 MiB of memory, but not with 80 MiB.
 func GuestConfig(name string, memoryMiB int, options string) string {
 	return fmt.Sprintf(`name = "%s"
 type = "pvh"
@@ -25,18 +25,18 @@ on_crash = "preserve"
 `, name, memoryMiB, GuestOptions, options)
 }
 
-// Beat is a line that the guest printed, see command domu.
+// Beat is one status line from the test guest's console. See command domu.
 type Beat struct {
 	Number          int
 	Boot            string
 	Passes, Corrupt int
-	Writes          int // that its disk has taken
+	Writes          int // writes in the disk's lifetime
 }
 
 var beatLine = regexp.MustCompile(`beat (\d+) boot (\w+) passes (\d+) corrupt (\d+) writes (\d+)\r?\n`)
 
-// LastBeat that a guest printed on this host. xenconsoled keeps it in a file after the guest left. The
-// file has the name under which the domain came, which is another one in a move.
+// LastBeat returns the last status line that the guest printed on this host, even if the guest has moved away.
+// xenconsoled names its log after the domain's initial name, which has a suffix if the domain arrived by migration.
 func (h *Host) LastBeat(ctx context.Context, guest string) (b Beat, err error) {
 	out, err := h.Run(ctx, "tail -c 300 $(ls -t /var/log/xen/console/guest-"+guest+"*.log | head -n 1)")
 	if err != nil {

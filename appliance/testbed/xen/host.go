@@ -17,38 +17,39 @@ import (
 	"time"
 )
 
-// Options of a host.
+// Options configures an emulated Xen host.
 type Options struct {
 	Name string
-	Log  string // file: what Xen and dom0 print
-	// MemoryMiB of the whole host; 0 for 1280. Dom0 has 600 of them.
+	Log  string // file for the console output of Xen and dom0
+	// MemoryMiB is the host's total memory, of which dom0 gets 600 MiB. The default is 1280.
 	MemoryMiB int
-	// Devices are more options of its QEMU.
+	// Devices holds additional arguments for the host's QEMU.
 	Devices []string
 }
 
 // Host is an emulated server that runs Xen.
 type Host struct {
 	Name string
-	// Address of its command server on this machine. From within a host it is Inside.
+	// Address is where this machine reaches the host's command server. Other hosts use Inside(Address).
 	Address string
 	process *exec.Cmd
 	gone    chan struct{}
 }
 
-// Inside a host, this machine's loopback interface has another address.
+// Inside translates a loopback address of this machine into the address at which an emulated host reaches it.
 func Inside(address string) string {
 	_, port, _ := net.SplitHostPort(address)
 	return net.JoinHostPort("10.0.2.2", port)
 }
 
-// Options of Xen and of dom0's kernel: no mitigations, no checks of what an emulated CPU has.
+// Command lines of Xen and of dom0's kernel. They disable mitigations and checks of the emulated CPU's features.
 const (
-	hypervisorOptions = "console=com1 com1=115200,8n1 noreboot dom0_mem=600M,max:600M dom0_max_vcpus=1 spec-ctrl=no xpti=0 smep=0 smap=0 watchdog=0"
-	kernelOptions     = "console=hvc0 mitigations=off nokaslr panic=1 audit=0"
+	hypervisorOptions = "console=com1 com1=115200,8n1 noreboot dom0_mem=600M,max:600M dom0_max_vcpus=1 " +
+		"spec-ctrl=no xpti=0 smep=0 smap=0 watchdog=0"
+	kernelOptions = "console=hvc0 mitigations=off nokaslr panic=1 audit=0"
 )
 
-// Start a host, and wait until xl answers there: 20 to 40 s.
+// Start boots a host and waits until xl works there, which takes 20 to 40 s.
 func Start(ctx context.Context, p Parts, o Options) (*Host, error) {
 	port, err := freePort()
 	if err != nil {
@@ -60,23 +61,25 @@ func Start(ctx context.Context, p Parts, o Options) (*Host, error) {
 	h := &Host{Name: o.Name, Address: fmt.Sprintf("127.0.0.1:%d", port), gone: make(chan struct{})}
 	libraries := filepath.Join(p.root, "lib/x86_64-linux-gnu")
 	more := filepath.Join(p.root, "usr/lib/x86_64-linux-gnu")
-	// Its own libraries, by its own loader: this machine may have another release.
+	// Run QEMU with its own libraries and loader, because this machine may have a different Debian release.
 	args := []string{"--library-path", libraries + ":" + more, filepath.Join(p.root, "usr/bin/qemu-system-x86_64"),
 		"-L", filepath.Join(p.root, "usr/share/qemu"), "-L", filepath.Join(p.root, "usr/share/seabios"),
-		"-name", o.Name, "-accel", "tcg,thread=multi", "-cpu", "qemu64,+svm,+npt", "-m", strconv.Itoa(o.MemoryMiB), "-smp", "1",
-		"-display", "none", "-nodefaults", "-serial", "file:" + o.Log, "-kernel", p.hypervisor, "-append", hypervisorOptions,
+		"-name", o.Name, "-accel", "tcg,thread=multi", "-cpu", "qemu64,+svm,+npt",
+		"-m", strconv.Itoa(o.MemoryMiB), "-smp", "1", "-display", "none", "-nodefaults", "-serial", "file:" + o.Log,
+		"-kernel", p.hypervisor, "-append", hypervisorOptions,
 		"-initrd", fmt.Sprintf("%s %s host=%s,%s", p.kernel, kernelOptions, o.Name, p.initramfs),
-		"-netdev", fmt.Sprintf("user,id=commands,hostfwd=tcp:%s-:9000", h.Address), "-device", "virtio-net-pci,netdev=commands,romfile="}
+		"-netdev", fmt.Sprintf("user,id=commands,hostfwd=tcp:%s-:9000", h.Address),
+		"-device", "virtio-net-pci,netdev=commands,romfile="}
 	h.process = exec.Command(filepath.Join(libraries, "ld-linux-x86-64.so.2"), append(args, o.Devices...)...)
 	h.process.Env = append(os.Environ(), "QEMU_MODULE_DIR="+filepath.Join(more, "qemu"))
-	var said bytes.Buffer
-	h.process.Stdout, h.process.Stderr = &said, &said
+	var output bytes.Buffer
+	h.process.Stdout, h.process.Stderr = &output, &output
 	if err := h.launch(); err != nil {
 		return nil, fmt.Errorf("start host %s: %w", o.Name, err)
 	}
 	if err := h.await(ctx); err != nil {
 		h.Kill()
-		return nil, fmt.Errorf("start host %s: %w; its log is %s; QEMU said: %s", o.Name, err, o.Log, said.String())
+		return nil, fmt.Errorf("start host %s: %w; its log is %s; QEMU's output: %s", o.Name, err, o.Log, output.String())
 	}
 	return h, nil
 }
@@ -89,25 +92,25 @@ func freePort() (int, error) {
 	return l.Addr().(*net.TCPAddr).Port, l.Close()
 }
 
-// launch QEMU so that it never outlives this process.
+// launch starts QEMU so that it is killed when this process exits.
 func (h *Host) launch() error {
 	h.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started := make(chan error)
 	go func() {
-		// The signal comes when the thread ends that started QEMU: it stays until then.
+		// Pdeathsig fires when the thread that started QEMU exits, so keep this thread until QEMU has exited.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := h.process.Start()
 		started <- err
 		if err == nil {
-			_ = h.process.Wait() // killed, mostly
+			_ = h.process.Wait() // usually reports that QEMU was killed
 			close(h.gone)
 		}
 	}()
 	return <-started
 }
 
-// await xl.
+// await polls until `xl list` succeeds on the host.
 func (h *Host) await(ctx context.Context) error {
 	for {
 		ask, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -118,7 +121,7 @@ func (h *Host) await(ctx context.Context) error {
 		}
 		select {
 		case <-h.gone:
-			return errors.New("its QEMU ended")
+			return errors.New("the host's QEMU exited")
 		case <-ctx.Done():
 			return fmt.Errorf("xl does not answer: %w: %w", ctx.Err(), err)
 		case <-time.After(500 * time.Millisecond):
@@ -126,12 +129,13 @@ func (h *Host) await(ctx context.Context) error {
 	}
 }
 
-// statusMark begins the line with a command's exit status, behind its output.
+// statusMark separates a command's output from its exit status.
 const statusMark = "\nexit status "
 
-// Run a shell command in dom0. Its output has what it printed as errors, too.
+// Run runs a shell command in dom0 and returns its combined standard output and standard error.
 func (h *Host) Run(ctx context.Context, command string) (string, error) {
-	c, err := h.Open(ctx, "{ "+command+"\n} 2>&1 </dev/null; printf '"+strings.ReplaceAll(statusMark, "\n", `\n`)+"%d' $?")
+	mark := strings.ReplaceAll(statusMark, "\n", `\n`)
+	c, err := h.Open(ctx, "{ "+command+"\n} 2>&1 </dev/null; printf '"+mark+"%d' $?")
 	if err != nil {
 		return "", err
 	}
@@ -176,12 +180,12 @@ type Conn interface {
 	CloseWrite() error
 }
 
-// quote a text of several lines as a single line for bash.
+// quote returns a multi-line text as a single-line bash string.
 func quote(text string) string {
 	return "$'" + strings.NewReplacer(`\`, `\\`, "'", `\'`, "\n", `\n`).Replace(text) + "'"
 }
 
-// Put a file into dom0.
+// Put writes a file in dom0, creating its folder if needed.
 func (h *Host) Put(ctx context.Context, path string, data []byte) error {
 	c, err := h.Open(ctx, fmt.Sprintf("mkdir -p %s && cat >%s && echo done", filepath.Dir(path), path))
 	if err != nil {
@@ -202,11 +206,11 @@ func (h *Host) Put(ctx context.Context, path string, data []byte) error {
 
 // Kill cuts the power.
 func (h *Host) Kill() {
-	_ = h.process.Process.Kill() // gone already
+	_ = h.process.Process.Kill() // QEMU may already have exited
 	<-h.gone
 }
 
-// On tells whether the host has power.
+// On reports whether the host has power.
 func (h *Host) On() bool {
 	select {
 	case <-h.gone:

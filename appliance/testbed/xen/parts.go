@@ -16,25 +16,27 @@ import (
 	"bumpless/image/build"
 )
 
-// release of Debian that has QEMU 7.2.
+// release is the Debian release that has QEMU 7.2.
 const release = "bookworm"
 
-// packages that the hosts are made of, beside what they depend on.
-var packages = []string{"xen-system-amd64", "linux-image-amd64", "qemu-system-x86", "seabios", "busybox-static", "bash", "iproute2", "util-linux"}
+// packages lists the Debian packages that a host is built from, without their dependencies.
+var packages = []string{
+	"xen-system-amd64", "linux-image-amd64", "qemu-system-x86", "seabios",
+	"busybox-static", "bash", "iproute2", "util-linux",
+}
 
-// Parts of the hosts, as files.
+// Parts holds the paths of the files that an emulated host boots from.
 type Parts struct {
 	root       string // Debian's packages, unpacked
 	modules    string // folder of the kernel's modules
-	image      string // the kernel as the guest boots it
+	image      string // Debian's compressed kernel image
 	hypervisor string
-	kernel     string // the same as an ELF file, as Xen boots dom0's
-	initramfs  string // of dom0
+	kernel     string // the kernel as an ELF file, which Xen boots as dom0
+	initramfs  string // dom0's initramfs
 }
 
-// Prepare fetches Debian's packages into the cache, once, and builds the parts in dir. It runs in
-// the module's root folder, since it compiles the programs of dom0 and of the guest. Tests of two
-// packages may prepare at a time: each waits for the other.
+// Prepare downloads Debian's packages unless they are cached, and builds the parts in dir. Run it from the module's
+// root folder, because it compiles the programs of dom0 and the guests. A lock file serializes concurrent calls.
 func Prepare(ctx context.Context, cache, dir string, progress func(string)) (p Parts, err error) {
 	unlock, err := lock(filepath.Join(cache, "xen.lock"))
 	if err == nil {
@@ -47,7 +49,7 @@ func Prepare(ctx context.Context, cache, dir string, progress func(string)) (p P
 	return p, nil
 }
 
-// lock a file, which need not exist.
+// lock takes an exclusive lock on a file, creating it if needed.
 func lock(path string) (unlock func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
@@ -60,7 +62,7 @@ func lock(path string) (unlock func(), err error) {
 		f.Close()
 		return nil, err
 	}
-	return func() { f.Close() }, nil // the lock goes with the file
+	return func() { f.Close() }, nil // closing the file releases the lock
 }
 
 func prepare(ctx context.Context, cache, dir string, progress func(string)) (p Parts, err error) {
@@ -76,7 +78,9 @@ func prepare(ctx context.Context, cache, dir string, progress func(string)) (p P
 	if p.image, p.modules, err = build.Kernel(p.root); err != nil {
 		return p, err
 	}
-	p.hypervisor, p.kernel, p.initramfs = filepath.Join(dir, "hypervisor"), filepath.Join(dir, "vmlinux"), filepath.Join(dir, "dom0")
+	p.hypervisor = filepath.Join(dir, "hypervisor")
+	p.kernel = filepath.Join(dir, "vmlinux")
+	p.initramfs = filepath.Join(dir, "dom0")
 	if err := p.unpackHypervisor(); err != nil {
 		return p, err
 	}
@@ -87,7 +91,7 @@ func prepare(ctx context.Context, cache, dir string, progress func(string)) (p P
 	return p, p.packDom0(ctx, dir)
 }
 
-// unpackHypervisor: QEMU's multiboot loader takes no compressed one.
+// unpackHypervisor decompresses Xen, because QEMU's multiboot loader cannot load a compressed image.
 func (p Parts) unpackHypervisor() error {
 	found, err := filepath.Glob(filepath.Join(p.root, "boot/xen-*-amd64.gz"))
 	if err != nil || len(found) != 1 {
@@ -106,7 +110,7 @@ func (p Parts) unpackHypervisor() error {
 	return errors.Join(err, os.WriteFile(p.hypervisor, data, 0o644))
 }
 
-// unpackKernel: it is an xz stream inside of its image, with other things behind it.
+// unpackKernel extracts the ELF kernel from the kernel image, where it is an xz stream followed by other data.
 func (p Parts) unpackKernel(ctx context.Context) error {
 	image, err := os.ReadFile(p.image)
 	if err != nil {

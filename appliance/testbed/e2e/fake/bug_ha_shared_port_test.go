@@ -29,7 +29,7 @@ func TestE2ETwoMachinesThatShareOnePortAddressRunOneCopy(t *testing.T) {
 	for _, host := range []string{hostA, hostB, WitnessHost} {
 		must(t, c.StartDaemon(host))
 	}
-	must(t, c.Begin())
+	must(t, c.Bootstrap())
 	c.heardFrom(hostA, 1)
 	time.Sleep(2 * time.Second)
 	from := time.Now()

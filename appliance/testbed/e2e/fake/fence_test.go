@@ -102,7 +102,7 @@ func TestE2EABMCThatLiesStartsNoGuest(t *testing.T) {
 	cut := time.Now()
 	must(t, c.Bed.PowerCut(hostA))
 	begun, proof := c.proved(hostB, hostA, st.Index)
-	t.Logf("the takeover began after %v, %d orders to the BMC; %s", begun.Sub(cut).Round(time.Millisecond), c.BMC(hostA).Orders(), proof)
+	t.Logf("the takeover began after %v, %d orders to the BMC; %s", begun.Sub(cut).Round(time.Millisecond), c.BMC(hostA).PowerRequests(), proof)
 	// The last lease may have been granted up to a third of a lease before the cut.
 	if least := time.Duration(st.FailoverDelayS*1e9) - 2*ShippedTiming().Lease/3; begun.Sub(cut) < least || !strings.Contains(proof, string(replicated.DelayElapsed)) {
 		t.Errorf("the takeover began after %v by %s; want the waiting period, %v at least", begun.Sub(cut), proof, least)

@@ -214,7 +214,7 @@ func TestE2ETwoServersAreAddedWithoutARestartOfTheOthers(t *testing.T) {
 	for _, host := range first {
 		must(t, c.StartDaemon(host))
 	}
-	must(t, c.Begin())
+	must(t, c.Bootstrap())
 	c.heardFrom(hostA, 1)
 	from := time.Now()
 	add := func(host string) error {

@@ -17,22 +17,22 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// With the tag knownbugs the stand-in has the real block layer of QEMU.
+// With the build tag knownbugs, the fake QEMU uses the real block layer of QEMU.
 
-// disks is a qemu-storage-daemon with the guest's images; nil for a guest without any.
+// disks is the monitor of a qemu-storage-daemon that holds the guest's images. It is nil if the guest has no disks.
 var disks *qmp.Client
 
-// diskSocket is where the first disk is written to, in the guest's place.
+// diskSocket is the NBD socket through which simulated guest writes reach the first disk.
 var diskSocket string
 
 func init() {
 	if err := openDisks(os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "stand-in:", err)
+		fmt.Fprintln(os.Stderr, "fake QEMU:", err)
 		os.Exit(1)
 	}
 }
 
-// openDisks as QEMU would, and end with them.
+// openDisks opens the -blockdev arguments in a qemu-storage-daemon. This process exits when that daemon does.
 func openDisks(args []string) error {
 	if !slices.Contains(args, "-blockdev") {
 		return nil
@@ -45,12 +45,16 @@ func openDisks(args []string) error {
 			words = append(words, "--blockdev", args[i+1])
 		}
 	}
-	c := exec.Command("qemu-storage-daemon", append(words, "--nbd-server", "addr.type=unix,addr.path="+diskSocket, "--export", "type=nbd,id=e,node-name=d0,name=d0,writable=on", "--monitor", "chardev=c")...)
-	c.Stderr, c.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // it inherits the copy's folder
+	c := exec.Command("qemu-storage-daemon", append(words,
+		"--nbd-server", "addr.type=unix,addr.path="+diskSocket,
+		"--export", "type=nbd,id=e,node-name=d0,name=d0,writable=on",
+		"--monitor", "chardev=c")...)
+	// The daemon inherits the instance's folder.
+	c.Stderr, c.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := c.Start(); err != nil {
 		return err
 	}
-	go func() { fmt.Fprintln(os.Stderr, "stand-in: its disks:", c.Wait()); os.Exit(1) }()
+	go func() { fmt.Fprintln(os.Stderr, "fake QEMU: qemu-storage-daemon exited:", c.Wait()); os.Exit(1) }()
 	var err error
 	for range 1000 {
 		if disks, err = qmp.Dial(context.Background(), dir+"/disks.sock"); err == nil {
@@ -61,8 +65,8 @@ func openDisks(args []string) error {
 	return err
 }
 
-// ofDisks answers a line of the monitor that concerns them.
-func ofDisks(line []byte) (answer string, is bool) {
+// diskCommand answers a QMP command that concerns the disks. It returns false for any other command.
+func diskCommand(line []byte) (answer string, is bool) {
 	var q struct {
 		Execute   string
 		Arguments map[string]any

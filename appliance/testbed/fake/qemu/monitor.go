@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// monitor answers QMP as far as a daemon asks it of a guest that does not move.
+// monitor implements the QMP commands that the daemon needs for a guest that never moves.
 type monitor struct {
 	incoming bool
 	running  atomic.Bool
 }
 
-// monitorSockets are the paths of all socket character devices.
+// monitorSockets returns the paths of all socket character devices in QEMU's arguments.
 func monitorSockets(args []string) (paths []string) {
 	for _, a := range args {
 		if rest, ok := strings.CutPrefix(a, "socket,id="); ok {
@@ -58,7 +58,7 @@ func (m *monitor) serve(c net.Conn) {
 		if json.Unmarshal(lines.Bytes(), &q) != nil {
 			return
 		}
-		if answer, is := ofDisks(lines.Bytes()); is {
+		if answer, is := diskCommand(lines.Bytes()); is {
 			fmt.Fprintf(c, `{%s, "id": %s}`+"\n", answer, q.ID)
 			continue
 		}
@@ -70,8 +70,8 @@ func (m *monitor) answer(command string) string {
 	switch command {
 	case "stop":
 		m.running.Store(false)
-	case "system_powerdown": // its guest obeys at once
-		time.AfterFunc(50*time.Millisecond, func() { os.Exit(0) }) // QEMU answers first
+	case "system_powerdown": // the fake guest shuts down immediately
+		time.AfterFunc(50*time.Millisecond, func() { os.Exit(0) }) // exit after the reply is sent
 	case "ringbuf-read":
 		return `"aGVsbG8K"`
 	case "cont":

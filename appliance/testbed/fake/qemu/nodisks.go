@@ -2,5 +2,6 @@
 
 package main
 
-// ofDisks answers nothing: without the tag knownbugs the stand-in has no disks. See bug_storage_disks.go.
-func ofDisks([]byte) (answer string, is bool) { return "", false }
+// diskCommand handles no command, because the fake QEMU has disks only with the build tag knownbugs.
+// See bug_storage_disks.go.
+func diskCommand([]byte) (answer string, is bool) { return "", false }

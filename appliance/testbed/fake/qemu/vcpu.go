@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nameVCPU gives the calling goroutine a thread of its own, named as QEMU names that of
-// the first virtual CPU: the daemon measures how long such threads wait.
+// nameVCPU locks the calling goroutine to a thread and names it like QEMU's first vCPU thread.
+// The daemon finds vCPU threads by name to measure how long they wait for a CPU.
 func nameVCPU() error {
 	runtime.LockOSThread()
 	name, err := unix.BytePtrFromString("CPU 0/TCG")

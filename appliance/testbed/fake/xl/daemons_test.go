@@ -27,7 +27,7 @@ const (
 	budgetMs = 2500
 )
 
-// site whose daemons run, and whose domains do not.
+// site is a cluster with real daemons and the fake xl.
 type site struct {
 	*testing.T
 	*testbed.Cluster
@@ -46,18 +46,20 @@ func newSite(t *testing.T) *site {
 		MarginMs:        100,
 		EditSite:        underXen,
 		NoSampledValues: true,
-		Guests:          []testbed.GuestOptions{{Name: guest, MemoryMiB: 128, BudgetMs: budgetMs, Preferred: hostA, Settings: protection.Defaults()}},
+		Guests: []testbed.GuestOptions{
+			{Name: guest, MemoryMiB: 128, BudgetMs: budgetMs, Preferred: hostA, Settings: protection.Defaults()},
+		},
 	})
 	return &site{T: t, Cluster: c, binary: c.Options().Binary}
 }
 
-// underXen makes a site file of one for QEMU.
+// underXen changes a configuration for QEMU into one for Xen.
 func underXen(file string) string {
 	file = strings.ReplaceAll(file, "    role: server\n", "    role: server\n    hypervisor: xen\n")
 	return strings.ReplaceAll(file, "  - name: "+guest+"\n", "  - name: "+guest+"\n    hypervisor: xen\n")
 }
 
-// run a shell command on a host.
+// run runs a shell command on a host and returns its output.
 func (s *site) run(host, command string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
 	defer cancel()
@@ -65,14 +67,14 @@ func (s *site) run(host, command string) (string, error) {
 	return string(out), err
 }
 
-// runsOnlyOn waits until the guest's only domain is on a host, and returns when it was started.
+// runsOnlyOn waits until the guest's only domain is on the given host, and returns its boot time.
 func (s *site) runsOnlyOn(host string) string {
 	s.Helper()
 	_, boot := s.runsOnce(host)
 	return boot
 }
 
-// runsOnce waits until the guest's only domain is on one of some hosts: on which, and when it was started.
+// runsOnce waits until the guest's only domain is on one of the hosts. It returns that host and the boot time.
 func (s *site) runsOnce(hosts ...string) (host, boot string) {
 	s.Helper()
 	var lists string
@@ -83,10 +85,11 @@ func (s *site) runsOnce(hosts ...string) (host, boot string) {
 			if !s.Bed.Host(h).On() {
 				continue
 			}
-			out, _ := s.run(h, "xl list | grep bumpless") // grep fails where there is none
+			out, _ := s.run(h, "xl list | grep bumpless") // grep fails if there is no domain
 			lists += h + ": " + out + "\n"
 			domains += strings.Count(out, "bumpless.")
-			if strings.Contains(out, running) && !strings.Contains(out, "--incoming") && !strings.Contains(out, "--migratedaway") {
+			if strings.Contains(out, running) &&
+				!strings.Contains(out, "--incoming") && !strings.Contains(out, "--migratedaway") {
 				host = h
 			}
 		}
@@ -98,20 +101,21 @@ func (s *site) runsOnce(hosts ...string) (host, boot string) {
 			return host, boot
 		}
 	}
-	s.Fatalf("the guest is to run on one of %s alone; xl list says\n%s", hosts, lists)
+	s.Fatalf("want the guest to run on exactly one of %s; xl list prints\n%s", hosts, lists)
 	return "", ""
 }
 
-// move the guest as a person does; the text says how it ended.
+// move runs `bumpless move` as an operator would, and returns its output.
 func (s *site) move(to string) (string, error) {
 	return s.run(to, s.binary+" --site "+s.SiteFile()+" move "+guest+" "+to+" 2>&1")
 }
 
-// Daemons start a guest under Xen, move it, roll a move back, and start the guest anew when its host loses
-// power. There is one copy at most.
+// The daemons start a guest under Xen, move it, roll a move back, and restart the guest when its host loses power.
+// There is never more than one instance.
 func TestE2EXenDaemonsMoveAndRestoreAGuest(t *testing.T) {
 	s := newSite(t)
-	if _, err := s.Wait(time.Minute, "the guest on "+hostA, func(st api.Status) bool { return len(st.Guests) == 1 && st.Guests[0].Owner == hostA }); err != nil {
+	onHostA := func(st api.Status) bool { return len(st.Guests) == 1 && st.Guests[0].Owner == hostA }
+	if _, err := s.Wait(time.Minute, "the guest on "+hostA, onHostA); err != nil {
 		t.Fatal(err)
 	}
 	boot := s.runsOnlyOn(hostA)
@@ -136,6 +140,6 @@ func TestE2EXenDaemonsMoveAndRestoreAGuest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b := s.runsOnlyOn(hostA); b == boot {
-		t.Error("the guest runs on after its host lost power; want it started anew")
+		t.Error("the guest has the same boot time after its host lost power; want it restarted")
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// change of a domain, as a host's journal has it.
+// change is one entry in a host's journal of domain states.
 type change struct {
 	at     time.Time
-	domain string // host and number
+	domain string // host name and domain ID
 	flags  string
 }
 
-// journal of both hosts, in order: they have one clock.
+// journal returns the journals of both hosts, merged by time. The hosts share one clock.
 func (s *site) journal() (all []change) {
 	s.Helper()
 	for _, host := range []string{hostA, hostB} {
@@ -33,8 +33,8 @@ func (s *site) journal() (all []change) {
 	return all
 }
 
-// copiesSince some time: how many ran at once, at most, and the longest time in which none did.
-func copiesSince(since time.Time, journal []change) (most int, pause time.Duration) {
+// instancesSince returns the most instances that ran at once since the given time, and the longest period with none.
+func instancesSince(since time.Time, journal []change) (most int, pause time.Duration) {
 	runs, stopped := map[string]bool{}, time.Time{}
 	for _, c := range journal {
 		before := len(runs)

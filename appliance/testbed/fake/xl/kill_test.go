@@ -16,16 +16,16 @@ const (
 	sourceXL    = "xl"
 )
 
-// death of one side's gateway in a step of a move, of the source's xl, or of the process that holds
-// its pipes.
+// death is a test case that kills one process during one step of a move. The process is either side's gateway,
+// the source's xl, or the process that holds that xl's pipes.
 type death struct {
 	of, in string
-	runs   string // where the guest runs then; "" for either host
+	runs   string // where the guest must run afterwards; "" for either host
 }
 
-// Before COMMIT the guest goes on at its source. Behind it the destination's xl runs it, whoever dies.
-// A source whose guest was not stopped yet takes the end of the destination's gateway for that of a
-// LAN, and repeats the move over the other one.
+// Before COMMIT the guest continues on the source. After COMMIT the destination's xl runs it, whichever process dies.
+// If the destination's gateway dies before the guest is stopped, the source assumes a LAN failure and retries the move
+// over the other LAN.
 var deaths = []death{
 	{source, starting, source},
 	{source, firstPass, source},
@@ -49,26 +49,26 @@ var deaths = []death{
 	{destination, yielding, source},
 	{destination, resuming, destination},
 	{destination, reporting, destination},
-	{destination, committing, source}, // its xl was not told to run the guest
+	{destination, committing, source}, // the destination's xl was never cleared to run the guest
 	{pipes, firstPass, source},
 	{pipes, lastPass, source},
-	{pipes, yielding, ""}, // started anew
+	{pipes, yielding, ""}, // the guest is restarted
 	{pipes, resuming, destination},
 	{pipes, releasing, destination},
 	{sourceXL, firstPass, source},
-	{sourceXL, lastPass, ""}, // started anew
+	{sourceXL, lastPass, ""}, // the guest is restarted
 }
 
-// startsAnew tells whether no xl can continue the guest: that of the source has ended while it was
-// suspended, and that of the destination was not told to run it.
-func (d death) startsAnew() bool {
+// restartsGuest reports whether neither xl can resume the guest. That happens if the source's xl exits while the guest
+// is suspended and the destination's xl has not been cleared to run it.
+func (d death) restartsGuest() bool {
 	return d.of == pipes && d.in == yielding || d.of == sourceXL && d.in == lastPass
 }
 
-// committing: the source has committed, and the destination's gateway has not heard of it.
+// committing is the step in which the source has committed, but the destination's gateway has not received COMMIT.
 const committing = "committing"
 
-// stepAt is the host whose xl comes to a step.
+// stepAt returns the side of the move whose xl reaches the step.
 func stepAt(step string) string {
 	if slices.Contains([]string{receiving, loading, resuming, reporting}, step) {
 		return destination
@@ -76,7 +76,7 @@ func stepAt(step string) string {
 	return source
 }
 
-func TestE2EXenDaemonsWhoeverDiesTheGuestRunsOnce(t *testing.T) {
+func TestE2EXenDaemonsRunGuestOnceAfterAnyKill(t *testing.T) {
 	s := newSite(t)
 	boot := s.runsOnlyOn(hostA)
 	from, to := hostA, hostB
@@ -87,22 +87,22 @@ func TestE2EXenDaemonsWhoeverDiesTheGuestRunsOnce(t *testing.T) {
 			s.moveAndKill(from, to, d)
 			places := map[string][]string{source: {from}, destination: {to}, "": {from, to}}[d.runs]
 			at, b := s.runsOnce(places...)
-			if (b != boot) != d.startsAnew() {
-				t.Fatalf("the guest was started at %s, and before at %s", b, boot)
+			if (b != boot) != d.restartsGuest() {
+				t.Fatalf("boot time = %s, previously %s; want restarted = %t", b, boot, d.restartsGuest())
 			}
 			boot = b
 			if at == to {
 				from, to = to, from
 			}
-			most, pause := copiesSince(began, s.journal())
-			t.Logf("no copy ran for %d ms", pause.Milliseconds())
+			most, pause := instancesSince(began, s.journal())
+			t.Logf("no instance ran for %d ms", pause.Milliseconds())
 			if most != 1 {
-				t.Errorf("%d copies ran at once; want 1", most)
+				t.Errorf("%d instances ran at once; want 1", most)
 			}
 			if limit := pauseLimit(d); pause > limit {
-				t.Errorf("no copy ran for %v; want at most %v", pause, limit)
+				t.Errorf("no instance ran for %v; want at most %v", pause, limit)
 			}
-			s.order(to) // the next move of the same guest
+			s.requestMove(to) // the guest must still be able to move
 			if b := s.runsOnlyOn(to); b != boot {
 				t.Fatalf("the next move: the guest was started at %s; want %s, as before", b, boot)
 			}
@@ -111,16 +111,17 @@ func TestE2EXenDaemonsWhoeverDiesTheGuestRunsOnce(t *testing.T) {
 	}
 }
 
-// pauseLimit is the guest's budget, but where both hosts may have to ask the log who runs it.
+// pauseLimit returns the longest allowed blackout. It is the guest's budget, unless the hosts may have to consult the
+// cluster state to decide which of them runs the guest.
 func pauseLimit(d death) time.Duration {
-	if d.startsAnew() || d.in == committing || d.in == yielding && d.of == destination {
+	if d.restartsGuest() || d.in == committing || d.in == yielding && d.of == destination {
 		return 10 * time.Second
 	}
 	return budgetMs * time.Millisecond
 }
 
-// order a move, once the last one has ended.
-func (s *site) order(to string) {
+// requestMove requests a move, retrying until the previous move has finished.
+func (s *site) requestMove(to string) {
 	s.Helper()
 	var err error
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -131,13 +132,14 @@ func (s *site) order(to string) {
 	s.Fatal(err)
 }
 
-// moveAndKill orders a move, and kills a gateway in one of its steps.
+// moveAndKill requests a move and kills the process of d in the step of d.
 func (s *site) moveAndKill(from, to string, d death) {
 	s.Helper()
 	hosts := map[string]string{source: from, destination: to, pipes: from, sourceXL: from}
 	signal := func(role, name string) string {
 		if word, is := map[string]string{pipes: "xen-pipe", sourceXL: "migrate"}[role]; is {
-			return `for p in /proc/[0-9]*; do grep -qszx ` + word + ` $p/cmdline && [ $p/cwd -ef ` + lastMove + ` ] && kill -` + name + ` ${p#/proc/}; done; true`
+			return `for p in /proc/[0-9]*; do grep -qszx ` + word + ` $p/cmdline && [ $p/cwd -ef ` + lastMove +
+				` ] && kill -` + name + ` ${p#/proc/}; done; true`
 		}
 		return "kill -" + name + " $(cat " + lastMove + "/" + role + ".pid)"
 	}
@@ -146,12 +148,12 @@ func (s *site) moveAndKill(from, to string, d death) {
 		step = yielding
 	}
 	s.must(xl, "printf "+step+" > "+holdFile)
-	s.order(to)
+	s.requestMove(to)
 	s.must(xl, "until [ -e "+heldFile+" ]; do sleep 0.01; done")
 	if d.in == committing {
 		s.must(to, signal(destination, "STOP"))
 		if d.of == source {
-			defer s.must(to, signal(destination, "CONT")+" || true") // its daemon may have ended it
+			defer s.must(to, signal(destination, "CONT")+" || true") // the daemon may have killed the gateway
 		}
 		s.must(xl, "rm "+heldFile+" "+holdFile)
 		s.must(from, "until [ -e "+lastMove+"/"+gatewayapi.CommittedMarker+" ]; do sleep 0.01; done")
@@ -163,7 +165,7 @@ func (s *site) moveAndKill(from, to string, d death) {
 // lastMove is the run directory of a host's last move.
 const lastMove = "$(ls -td /run/bumpless/moves/* | head -n 1)"
 
-// must run a shell command on a host.
+// must runs a shell command on a host, and ends the test if it fails.
 func (s *site) must(host, command string) string {
 	s.Helper()
 	out, err := s.run(host, command)

@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/libxc/libxctest"
 )
 
-// What two xl say to each other (tools/xl/xl.h).
+// Handshake messages between the sending and the receiving xl (tools/xl/xl.h).
 const (
 	banner    = "xl migration receiver ready, send binary domain data.\n"
 	readyText = "domain received, ready to unpause\x00"
@@ -29,12 +29,12 @@ func expect(from io.Reader, want string) error {
 		return err
 	}
 	if string(b) != want {
-		return fmt.Errorf("%q came, want %q", b, want)
+		return fmt.Errorf("received %q, want %q", b, want)
 	}
 	return nil
 }
 
-// migrate a domain into a command, as xl does.
+// migrate sends a domain to the standard input of a shell command, as `xl migrate` does.
 func (h host) migrate(name, command string) error {
 	reach(starting)
 	c := exec.Command("sh", "-c", command)
@@ -59,7 +59,7 @@ func (h host) migrate(name, command string) error {
 	}
 	if err != nil {
 		to.Close()
-		_ = c.Wait() // killed or not, it has ended
+		_ = c.Wait() // the exit status does not matter
 		return errors.Join(fmt.Errorf("migration failed, resuming at sender: %w", err), h.set(name, running))
 	}
 	reach(yielding)
@@ -88,10 +88,10 @@ func (h host) migrate(name, command string) error {
 	return errors.Join(errors.New("migration failed due to problems at target"), err, h.set(name, running))
 }
 
-// frames of the domain's memory. The first one holds its boot time.
+// frames is the number of memory pages of a domain. The first page holds its boot time.
 const frames = 300
 
-// send five passes, and the last one suspended.
+// send writes the domain's migration stream: five live passes, then a final pass with the domain suspended.
 func (h host) send(name string, to io.Writer) error {
 	boot, err := os.ReadFile(filepath.Join(string(h), name+".boot"))
 	if err != nil {
@@ -128,7 +128,7 @@ func (h host) send(name string, to io.Writer) error {
 	return err
 }
 
-// receive a domain from standard input, as xl does.
+// receive reads a domain from standard input, as `xl migrate-receive` does.
 func (h host) receive() error {
 	if _, err := os.Stdout.WriteString(banner); err != nil {
 		return err
@@ -158,8 +158,8 @@ func (h host) receive() error {
 		err = expect(os.Stdin, goText)
 	}
 	if err != nil {
-		if _, unheard := os.Stdout.WriteString(report + "\x03"); unheard != nil {
-			return unheard // and the copy stays, as xl leaves it
+		if _, writeErr := os.Stdout.WriteString(report + "\x03"); writeErr != nil {
+			return writeErr // like the real xl, leave the incoming domain behind
 		}
 		return errors.Join(fmt.Errorf("failure, destroying our copy: %w", err), h.destroy(arriving))
 	}
@@ -168,12 +168,12 @@ func (h host) receive() error {
 		return err
 	}
 	reach(reporting)
-	time.Sleep(300 * time.Millisecond) // longer than a move's margin, as an emulated host was seen to take
+	time.Sleep(300 * time.Millisecond) // longer than a move's margin, as measured on an emulated host
 	_, err = os.Stdout.WriteString(report + "\x00")
 	return err
 }
 
-// load the domain's memory, and find its boot time there.
+// load reads the domain's memory from the stream and returns the boot time stored in it.
 func load(r *libxc.Reader) (boot string, err error) {
 	for {
 		batch, err := r.Batch()
@@ -188,9 +188,9 @@ func load(r *libxc.Reader) (boot string, err error) {
 			if err := r.Contents(page); err != nil {
 				return "", err
 			}
-			said, pass, _ := strings.Cut(string(page), "\n")
+			firstLine, pass, _ := strings.Cut(string(page), "\n")
 			if p.Frame == 0 {
-				boot = said
+				boot = firstLine
 			}
 			if strings.HasPrefix(pass, "pass 5") {
 				reach(receiving)

@@ -6,32 +6,32 @@ import (
 	"time"
 )
 
-// Steps of a move at which a test can hold xl, in their order.
+// Steps of a migration at which a test can pause xl, from first to last.
 const (
-	starting    = "starting"     // source: it has not asked for the destination yet
+	starting    = "starting"     // source: has not contacted the destination yet
 	firstPass   = "first-pass"   // source: half of the memory was sent
 	laterPass   = "later-pass"   // source
 	lastPass    = "last-pass"    // source: the guest is suspended
-	receiving   = "receiving"    // destination: some of the last pass has come
+	receiving   = "receiving"    // destination: part of the last pass has arrived
 	deviceState = "device-state" // source: all memory was sent
-	loading     = "loading"      // destination: it has everything, and has not said so
+	loading     = "loading"      // destination: has received everything, but not acknowledged it
 	yielding    = "yielding"     // source: the destination is ready
-	resuming    = "resuming"     // destination: the guest is its own, and does not run yet
-	reporting   = "reporting"    // destination: the guest runs, and nobody was told
-	releasing   = "releasing"    // source: the guest runs elsewhere, its copy is still there
+	resuming    = "resuming"     // destination: owns the guest, which does not run yet
+	reporting   = "reporting"    // destination: runs the guest, but has not reported that
+	releasing   = "releasing"    // source: the guest runs elsewhere, but the old domain still exists
 )
 
 // passSteps are the steps within the six passes.
 var passSteps = [6]string{0: firstPass, 3: laterPass, 5: lastPass}
 
-// Files of the test's, beside the domains.
+// Files through which a test controls and observes the fake xl.
 const (
 	holdFile    = "/run/xen-hold"
 	heldFile    = "/run/xen-held"
 	journalFile = "/run/xen-journal"
 )
 
-// reach a step, and wait there while a test wants that.
+// reach blocks for as long as the test holds xl at the given step.
 func reach(step string) {
 	for held := false; holds(step); time.Sleep(2 * time.Millisecond) {
 		if !held {
@@ -45,10 +45,10 @@ func holds(step string) bool {
 	return err == nil && string(text) == step
 }
 
-// gone are the flags of a domain that is no more.
+// gone is the journal's state for a destroyed domain.
 const gone = "gone"
 
-// note in the journal what a domain is from now on.
+// note appends a domain's new state to the journal.
 func note(id int, flags string) error {
 	f, err := os.OpenFile(journalFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {

@@ -11,11 +11,11 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-const epoch = 1 // of the guest's only copy
+const epoch = 1 // epoch of the guest's only instance
 
-// orders that the host is given, by their names.
-var orders = map[string]func(h *host, words []string) error{
-	// alone VLAN: starts the guest with nothing but its card, in that VLAN.
+// commands maps the names of the serial port's commands to their handlers.
+var commands = map[string]func(h *host, words []string) error{
+	// "alone VLAN" starts the guest with the passed-through card as its only port, in that VLAN.
 	"alone": func(h *host, words []string) error {
 		vlan, err := strconv.Atoi(strings.Join(words, " "))
 		if err != nil {
@@ -29,17 +29,17 @@ var orders = map[string]func(h *host, words []string) error{
 		}
 		return h.start()
 	},
-	// start: the guest, with a port that stands in for its card.
+	// "start" starts the guest with its card and a standby virtio port.
 	"start": func(h *host, _ []string) error { return h.start() },
-	// realtime: starts the guest without a card, as a protection; threads: prints those of its QEMU.
+	// "realtime" starts the guest as a real-time guest without a card. "threads" prints the threads of its QEMU.
 	"realtime": func(h *host, _ []string) error { return h.startRealtime() },
 	"threads":  func(h *host, _ []string) error { return h.printThreads() },
-	// take the card away as a move does, and give it back as a move that is called off.
+	// "take" unplugs the card as a move does. "give" returns it as a cancelled move does.
 	"take": func(h *host, _ []string) error { return h.take() },
 	"give": func(h *host, _ []string) error { return h.source.Cancel() },
 }
 
-// take the card away.
+// take unplugs the guest's card by beginning a move.
 func (h *host) take() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -14,7 +14,7 @@ import (
 	"bumpless/appliance/vm/qemu"
 )
 
-// startRealtime starts the guest on the second CPU and in huge pages, with a port by vhost in VLAN 9.
+// startRealtime starts the guest pinned to the second CPU, with huge pages and a vhost port in VLAN 9.
 func (h *host) startRealtime() error {
 	spec := relay
 	spec.Devices, spec.Ports = nil, []vm.Port{{MAC: mac, Bridge: bus, VLAN: 9, Vhost: true}}
@@ -28,23 +28,24 @@ func (h *host) startRealtime() error {
 	return h.start()
 }
 
-// threadStatus are lines of /proc/PID/task/TID/status (proc_pid_status(5)).
-var threadStatus = regexp.MustCompile(`(?s)^Name:\t([^\n]*).*\nPid:\t(\d+).*\nCpus_allowed_list:\t(\S+).*\nvoluntary_ctxt_switches:\t(\d+)`)
+// threadStatus extracts fields from /proc/PID/task/TID/status (proc_pid_status(5)).
+var threadStatus = regexp.MustCompile(
+	`(?s)^Name:\t([^\n]*).*\nPid:\t(\d+).*\nCpus_allowed_list:\t(\S+).*\nvoluntary_ctxt_switches:\t(\d+)`)
 
-// printThreads of the guest's QEMU, as the kernel schedules them.
+// printThreads prints the scheduling policy, CPUs and wake-up count of each thread of the guest's QEMU.
 func (h *host) printThreads() error {
-	copies, err := h.runner.Find()
-	if err != nil || len(copies) != 1 {
-		return fmt.Errorf("%d copies of the guest: %v", len(copies), err)
+	instances, err := h.runner.Find()
+	if err != nil || len(instances) != 1 {
+		return fmt.Errorf("found %d instances of the guest, want 1: %v", len(instances), err)
 	}
-	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", copies[0].PID))
+	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", instances[0].PID))
 	for _, file := range files {
 		text, _ := os.ReadFile(file) // a thread may have ended
 		m := threadStatus.FindStringSubmatch(string(text))
 		if m == nil {
 			continue
 		}
-		thread, _ := strconv.Atoi(m[2]) // digits
+		thread, _ := strconv.Atoi(m[2]) // the pattern matched only digits
 		if scheduled, err := unix.SchedGetAttr(thread, 0); err == nil {
 			fmt.Printf("%s: policy %d on CPUs %s, woken %s times\n", m[1], scheduled.Policy, m[3], m[4])
 		}

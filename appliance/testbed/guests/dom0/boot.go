@@ -12,12 +12,15 @@ import (
 	"bumpless/image/build"
 )
 
-// programs of Xen.
+// programs is the directory of Xen's tools.
 const programs = "/usr/lib/xen-4.17/bin/"
 
-// boot brings dom0 up to where xl works.
+// boot initializes dom0 far enough for xl to work.
 func boot() error {
-	for _, m := range [][2]string{{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}, {"devpts", "/dev/pts"}, {"tmpfs", "/run"}, {"tmpfs", "/tmp"}} {
+	for _, m := range [][2]string{
+		{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"},
+		{"devpts", "/dev/pts"}, {"tmpfs", "/run"}, {"tmpfs", "/tmp"},
+	} {
 		if err := mount(m[0], m[1]); err != nil {
 			return err
 		}
@@ -37,12 +40,14 @@ func boot() error {
 	if err != nil {
 		return err
 	}
-	for _, dir := range []string{"/var/lib/xen", "/var/lib/xenstored", "/var/log/xen/console", "/run/xen", "/run/xenstored", "/root"} {
+	for _, dir := range []string{
+		"/var/lib/xen", "/var/lib/xenstored", "/var/log/xen/console", "/run/xen", "/run/xenstored", "/root",
+	} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
 	}
-	// Xen's script for disks looks at /dev/stdin, which udev makes elsewhere.
+	// Xen's block hotplug script needs /dev/stdin, which udev would normally create.
 	if err := errors.Join(os.Symlink("/run", "/var/run"), os.Symlink("/proc/self/fd/0", "/dev/stdin")); err != nil {
 		return err
 	}
@@ -67,7 +72,7 @@ func mount(kind, at string) error {
 	return nil
 }
 
-// useConsole: the kernel finds none before /dev is there.
+// useConsole connects the standard streams to /dev/console. The kernel could not do it, because /dev was empty at boot.
 func useConsole() error {
 	console, err := os.OpenFile("/dev/console", os.O_RDWR, 0)
 	if err != nil {
@@ -94,13 +99,13 @@ func loadDrivers() error {
 		err = unix.FinitModule(int(f.Fd()), "", 0)
 		f.Close()
 		if err != nil && !errors.Is(err, unix.EEXIST) {
-			fmt.Printf("dom0: load %s: %v\n", path, err) // xl tells what it lacks
+			fmt.Printf("dom0: load %s: %v\n", path, err) // not fatal: xl reports a driver that it needs
 		}
 	}
 	return nil
 }
 
-// setting NAME=VALUE of the kernel's command line.
+// setting returns the value of NAME=VALUE on the kernel command line.
 func setting(name string) (string, error) {
 	line, err := os.ReadFile("/proc/cmdline")
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxCommand bounds a request's line, in bytes.
+// maxCommand is the maximum length of a command line in bytes.
 const maxCommand = 1 << 20
 
-// serve commands on port 9000.
+// serve accepts shell commands on TCP port 9000.
 func serve() error {
 	l, err := net.Listen("tcp", ":9000")
 	if err != nil {
@@ -38,8 +38,8 @@ func serve() error {
 // scheduler sleeps for 20 us at a time, and each timer costs an emulated host much more than that.
 const lazyTimers = "echo 2000000 >/proc/self/timerslack_ns; "
 
-// run the command that the connection begins with. The command has the connection itself, with
-// no buffer between: a migration that is held back stops at once.
+// run reads a command from the connection and runs it. The command uses the socket directly, without a buffer in
+// between, so that back pressure stops a migration immediately.
 func run(c *net.TCPConn) error {
 	defer c.Close()
 	line, err := readLine(c)
@@ -64,13 +64,13 @@ func run(c *net.TCPConn) error {
 	err = p.Run()
 	var status *exec.ExitError
 	if errors.As(err, &status) {
-		err = nil // whoever wants to know it has the shell print it
+		err = nil // a client that needs the exit status prints it in the shell command
 	}
 	_ = c.CloseWrite() // the other end may be gone
 	return err
 }
 
-// readLine byte by byte: what follows it belongs to the command.
+// readLine reads one line without buffering, because the bytes after it are the command's input.
 func readLine(r io.Reader) (string, error) {
 	var line []byte
 	for b := make([]byte, 1); len(line) < maxCommand; line = append(line, b[0]) {

@@ -13,20 +13,20 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// The first diskBlocks of a disk are used. One is written in each diskCycle, and diskBatch are looked
-// at, so that a pass takes 4 s, as one over the memory.
+// The guest uses the first diskBlocks blocks of its disk. In each diskCycle it writes one block and verifies
+// diskBatch blocks. A full pass thus takes 4 s, like a pass over the memory.
 const (
 	diskBlocks = 256
 	diskBatch  = 16
 	diskCycle  = 250 * time.Millisecond
 )
 
-// device without the kernel's cache: what is read comes from the host.
+// device is a disk opened with O_DIRECT, so that reads come from the host and not from the guest's cache.
 type device struct{ *os.File }
 
 func (d device) Sync() error { return unix.Fdatasync(int(d.Fd())) }
 
-// startDisk begins to write and to look at blocks, if the guest has a disk.
+// startDisk starts writing and verifying blocks, if the guest has a disk.
 func startDisk(writes, corrupt *atomic.Uint64) error {
 	f, err := os.OpenFile("/dev/xvda", os.O_RDWR|unix.O_DIRECT, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -35,7 +35,8 @@ func startDisk(writes, corrupt *atomic.Uint64) error {
 	if err != nil {
 		return fmt.Errorf("open the disk: %w", err)
 	}
-	buffer, err := unix.Mmap(-1, 0, diskBatch*protection.BlockSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	buffer, err := unix.Mmap(-1, 0, diskBatch*protection.BlockSize,
+		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		return fmt.Errorf("allocate the disk's buffer: %w", err)
 	}

@@ -12,12 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// quiet is held while a block is written, and from a freeze of the guest agent to its thaw: the
-// disk has no file system that the kernel could freeze.
+// quiet emulates fsfreeze for the raw disk, which has no file system. It is held during each block write, and by the
+// guest agent from freeze to thaw.
 var quiet sync.Mutex
 
-// startAgent answers as QEMU's guest agent does, where the machine has its port: as far as a
-// host asks for it.
+// startAgent emulates the QEMU guest agent commands that a host uses, if the machine has the agent's port.
 func startAgent() error {
 	port, err := openPort("org.qemu.guest_agent.0")
 	if port != nil {
@@ -26,7 +25,7 @@ func startAgent() error {
 	return err
 }
 
-// answer reads the port as a file: it gives nothing while nobody on the host is connected.
+// answer serves guest agent commands. Reads fail while the host is not connected, so it retries them.
 func answer(port *os.File) {
 	frozen := false
 	for in := bufio.NewReader(port); ; {

@@ -11,8 +11,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// counters are what the data set reports. They lie in memory that the
-// publishing process shares.
+// counters holds the values of the GOOSE data set. It lives in memory shared with the publisher process.
 type counters struct {
 	bootID                       atomic.Uint32
 	trip                         atomic.Uint32 // 0 or 1
@@ -27,7 +26,8 @@ type counters struct {
 
 func (c *counters) report() protection.Report {
 	return protection.Report{BootID: c.bootID.Load(), PagesWritten: c.written.Load(), VerifyPasses: c.passes.Load(),
-		CorruptPages: c.corrupt.Load(), SVReceived: c.samplesReceived.Load(), SVLost: c.samplesLost.Load(), Trip: c.trip.Load() != 0,
+		CorruptPages: c.corrupt.Load(), SVReceived: c.samplesReceived.Load(), SVLost: c.samplesLost.Load(),
+		Trip:        c.trip.Load() != 0,
 		DiskWritten: c.diskWritten.Load(), DiskPasses: c.diskPasses.Load(), DiskCorrupt: c.diskCorrupt.Load(),
 		LoadRounds: c.loadRounds.Load(), LoadFailures: c.loadFailures.Load()}
 }

@@ -12,7 +12,8 @@ import (
 // slice is how often the writers and the verifiers wake up.
 const slice = 5 * time.Millisecond
 
-// sliceOf memory: longer in a guest that publishes rarely, since its host is slow.
+// sliceOf returns the wake-up interval of the memory workers. A long GOOSE period implies a slow host, so it
+// lengthens the interval.
 func sliceOf(s protection.Settings) time.Duration {
 	return min(max(slice, s.GoosePeriod/2), 10*slice)
 }
@@ -32,8 +33,8 @@ func startDirtying(s protection.Settings, c *counters) error {
 	return nil
 }
 
-// write rewrites the region's pages in turn at the region's rate. Work that
-// was missed (the guest was stopped) is not made up for.
+// write rewrites the region's pages in turn, at the region's rate. After a pause of the guest it catches up on at
+// most 0.1 s of missed work.
 func write(pages *protection.Pages, r protection.Region, every time.Duration, c *counters) {
 	next, owed, last := 0, 0.0, time.Now()
 	for {
@@ -48,7 +49,7 @@ func write(pages *protection.Pages, r protection.Region, every time.Duration, c 
 	}
 }
 
-// verify passes over all regions again and again, one pass in about length.
+// verify checks all regions in an endless loop. Each pass takes about length.
 func verify(all []*protection.Pages, every, length time.Duration, c *counters) {
 	total := 0
 	for _, p := range all {

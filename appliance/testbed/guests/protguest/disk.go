@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// diskDevice is the first virtio disk, or the one behind the userland.
+// diskDevice returns the path of the test disk: the first virtio disk, or the second if the first holds the userland.
 func diskDevice(s protection.Settings) string {
 	if s.Load != "" {
 		return "/dev/vdb"
@@ -21,11 +21,10 @@ func diskDevice(s protection.Settings) string {
 	return "/dev/vda"
 }
 
-// verifyBlocks are read at once.
+// verifyBlocks is the number of blocks that one read verifies.
 const verifyBlocks = 16
 
-// disk is the block device without the kernel's cache: what is read comes from
-// the host.
+// disk is a block device opened with O_DIRECT, so that reads come from the host and not from the guest's cache.
 type disk struct{ *os.File }
 
 func (d disk) Sync() error { return unix.Fdatasync(int(d.Fd())) }
@@ -41,9 +40,10 @@ func startDisk(s protection.Settings, c *counters) error {
 	}
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
-		return fmt.Errorf("ask for the disk's size: %w", err)
+		return fmt.Errorf("get the disk's size: %w", err)
 	}
-	buffer, err := unix.Mmap(-1, 0, verifyBlocks*protection.BlockSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	buffer, err := unix.Mmap(-1, 0, verifyBlocks*protection.BlockSize,
+		unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		return fmt.Errorf("allocate the disk's buffer: %w", err)
 	}
@@ -52,8 +52,8 @@ func startDisk(s protection.Settings, c *counters) error {
 	return nil
 }
 
-// useDisk writes and verifies in turn, from one goroutine: a write that takes
-// long delays what is verified, never what is published.
+// useDisk alternates between writing and verifying blocks in one goroutine. A slow write therefore delays
+// verification, but never the GOOSE publisher.
 func useDisk(blocks *protection.Blocks, s protection.Settings, c *counters) {
 	_, corrupt, err := blocks.Begin()
 	c.diskWritten.Store(blocks.Writes())
@@ -66,7 +66,7 @@ func useDisk(blocks *protection.Blocks, s protection.Settings, c *counters) {
 		now := time.Now()
 		owed = min(owed+now.Sub(last).Seconds()*float64(s.DiskWritesPerS), float64(s.DiskWritesPerS)/10+1)
 		for last = now; owed >= 1; owed-- {
-			quiet.Lock() // the guest agent holds it, too
+			quiet.Lock() // blocks while the guest agent has frozen the disk
 			err := blocks.Write(next)
 			quiet.Unlock()
 			c.diskFound(0, err)
@@ -85,8 +85,8 @@ func useDisk(blocks *protection.Blocks, s protection.Settings, c *counters) {
 	}
 }
 
-// diskFound counts what is wrong. An I/O error is as bad as a block that is
-// lost: QEMU reports one only when the host could not keep its promise.
+// diskFound counts corrupt blocks. An I/O error counts as a corrupt block, because QEMU reports one only if the host
+// failed to store or read the data.
 func (c *counters) diskFound(corrupt int, err error) {
 	if err != nil {
 		corrupt++

@@ -11,7 +11,7 @@ import (
 // heartbeatPort is the virtio-serial port that the host reads, see guests[].heartbeat_ms.
 const heartbeatPort = "org.bumpless.heartbeat"
 
-// startHeartbeat writes a line in each cycle, where the machine has the port.
+// startHeartbeat writes a line to the heartbeat port in each cycle, if the machine has that port.
 func startHeartbeat(cycle time.Duration) error {
 	port, err := openPort(heartbeatPort)
 	if port != nil {
@@ -20,7 +20,7 @@ func startHeartbeat(cycle time.Duration) error {
 	return err
 }
 
-// openPort opens the virtio-serial port of that name; nil where the machine has none.
+// openPort opens the virtio-serial port with the given name. It returns nil if there is no such port.
 func openPort(wanted string) (*os.File, error) {
 	names, err := filepath.Glob("/sys/class/virtio-ports/*/name")
 	if err != nil {
@@ -34,7 +34,7 @@ func openPort(wanted string) (*os.File, error) {
 	return nil, nil
 }
 
-// beat waits for as long as nobody on the host reads.
+// beat writes the heartbeats. A write blocks while the host is not reading.
 func beat(port *os.File, cycle time.Duration) {
 	for range time.Tick(cycle) {
 		if _, err := port.WriteString("\n"); err != nil {

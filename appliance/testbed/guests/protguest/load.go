@@ -14,31 +14,32 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// load is made of real programs. Its server, if it has one, runs all the time;
-// prepare is done once it answers, and round again and again.
+// load is a workload of real programs. Its optional server runs continuously. Once the server responds, the prepare
+// commands run once, and then the round commands run in a loop.
 type load struct {
 	setUp   func() error
 	server  []string
-	answers []string // succeeds when the server answers
+	answers []string // command that succeeds once the server responds
 	prepare [][]string
 	round   [][]string
-	// result of a round, the same each time; nil: only the exit status counts.
+	// result returns a round's output, which must be the same each time. If nil, only the exit status is checked.
 	result func() ([]byte, error)
 }
 
-// loads by name; cases.go of the bench says what each dirties.
+// loads maps names to workloads. cmd/bench-migrate/cases.go describes the memory that each one dirties.
 var loads = map[string]func() load{
 	protection.LoadRedis: func() load {
 		const socket = "/tmp/redis.sock"
 		return load{
-			// A cache: nothing is saved, so that no snapshot falls into one run of
-			// a bench and not into another.
-			server:  []string{"/usr/bin/redis-server", "--port", "0", "--unixsocket", socket, "--save", "", "--appendonly", "no", "--dir", "/tmp"},
+			// Disable persistence, so that no snapshot disturbs one benchmark run but not another.
+			server: []string{"/usr/bin/redis-server", "--port", "0", "--unixsocket", socket,
+				"--save", "", "--appendonly", "no", "--dir", "/tmp"},
 			answers: []string{"/usr/bin/redis-cli", "-s", socket, "ping"},
-			// The rounds write to keys that are there: the data does not grow while a
-			// bench compares one method with another.
-			prepare: [][]string{{"/usr/bin/redis-benchmark", "-s", socket, "-t", "set,incr,hset", "-r", "50000", "-n", "150000", "-d", "256", "-P", "16", "-q"}},
-			round:   [][]string{{"/usr/bin/redis-benchmark", "-s", socket, "-t", "set,get,incr,lpush,rpop,hset", "-r", "50000", "-n", "10000", "-d", "256", "-q"}},
+			// Create the keys first, so that the data does not grow while a benchmark compares methods.
+			prepare: [][]string{{"/usr/bin/redis-benchmark", "-s", socket,
+				"-t", "set,incr,hset", "-r", "50000", "-n", "150000", "-d", "256", "-P", "16", "-q"}},
+			round: [][]string{{"/usr/bin/redis-benchmark", "-s", socket,
+				"-t", "set,get,incr,lpush,rpop,hset", "-r", "50000", "-n", "10000", "-d", "256", "-q"}},
 		}
 	},
 	protection.LoadPostgreSQL: func() load {
@@ -51,28 +52,32 @@ var loads = map[string]func() load{
 				}
 				return runInUserland(bin+"/initdb", "-D", data, "-A", "trust", "-U", "load", "--no-sync", "--locale=C")
 			},
-			server: []string{bin + "/postgres", "-D", data, "-k", "/tmp", "-c", "listen_addresses=", "-c", "shared_buffers=64MB", "-c", "min_wal_size=32MB",
-				"-c", "max_wal_size=64MB", "-c", "jit=off"},
+			server: []string{bin + "/postgres", "-D", data, "-k", "/tmp", "-c", "listen_addresses=",
+				"-c", "shared_buffers=64MB", "-c", "min_wal_size=32MB", "-c", "max_wal_size=64MB", "-c", "jit=off"},
 			answers: []string{bin + "/pg_isready", "-h", "/tmp", "-d", "postgres"},
 			prepare: [][]string{{bin + "/pgbench", "-h", "/tmp", "-U", "load", "-i", "-q", "-s", "3", "postgres"}},
 			round:   [][]string{{bin + "/pgbench", "-h", "/tmp", "-U", "load", "-n", "-c", "4", "-T", "10", "postgres"}},
 		}
 	},
 	protection.LoadCompile: func() load {
-		return load{setUp: writeSources, round: [][]string{{"/usr/bin/make", "-s", "-B", "-C", "/tmp/source"}}, result: hashObjects}
+		return load{
+			setUp:  writeSources,
+			round:  [][]string{{"/usr/bin/make", "-s", "-B", "-C", "/tmp/source"}},
+			result: hashObjects,
+		}
 	},
 }
 
-// newest of what matches a pattern in the userland, as the userland names it.
+// newest returns the last path in the userland that matches the pattern, relative to the userland's root.
 func newest(pattern string) string {
 	found, err := filepath.Glob(userlandDir + pattern)
 	if err != nil || len(found) == 0 {
-		return "/nowhere" // whatever is started there says so
+		return "/nowhere" // starting a program from this path fails with a clear error
 	}
 	return found[len(found)-1][len(userlandDir):]
 }
 
-// startLoad begins the load that the settings name, if they do.
+// startLoad starts the workload that the settings select, if any.
 func startLoad(s protection.Settings, c *counters) error {
 	if s.Load == "" {
 		return nil
@@ -91,10 +96,10 @@ func startLoad(s protection.Settings, c *counters) error {
 	return nil
 }
 
-// answerWait is for a server under emulation that has just been started.
-const answerWait = time.Minute
+// serverTimeout is how long a newly started server may take to respond under emulation.
+const serverTimeout = time.Minute
 
-// run goes on until something fails.
+// run runs the workload. It returns only on error.
 func (l load) run(c *counters) error {
 	if l.setUp != nil {
 		if err := l.setUp(); err != nil {
@@ -107,7 +112,7 @@ func (l load) run(c *counters) error {
 			return err
 		}
 		defer func() {
-			_ = server.Process.Kill() // it may have ended: that is why the round failed
+			_ = server.Process.Kill() // the server may have crashed, which made the round fail
 			_ = server.Wait()
 		}()
 		if err := l.awaitServer(); err != nil {
@@ -123,7 +128,7 @@ func (l load) run(c *counters) error {
 }
 
 func (l load) awaitServer() error {
-	for end := time.Now().Add(answerWait); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(serverTimeout); ; time.Sleep(200 * time.Millisecond) {
 		err := runInUserland(l.answers...)
 		if err == nil || time.Now().After(end) {
 			return err
@@ -131,8 +136,7 @@ func (l load) awaitServer() error {
 	}
 }
 
-// rounds come again and again; a result that differs from the first one's means
-// that something was changed which nobody changed.
+// rounds repeats the round until it fails. A result that differs from the first one indicates memory corruption.
 func (l load) rounds(c *counters) error {
 	var first []byte
 	for {
@@ -150,7 +154,7 @@ func (l load) rounds(c *counters) error {
 				first = now
 			}
 			if !bytes.Equal(now, first) {
-				return errors.New("CORRUPT: the same round gave another result")
+				return errors.New("CORRUPT: the round's result differs from the first round's")
 			}
 		}
 		c.loadRounds.Add(1)
@@ -159,20 +163,20 @@ func (l load) rounds(c *counters) error {
 
 func runInUserland(words ...string) error {
 	cmd := inUserland(words...)
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &output
 	err := startNice(cmd, loadNice)
 	if err == nil {
 		err = cmd.Wait()
 	}
 	var status *exec.ExitError
 	if errors.As(err, &status) {
-		return fmt.Errorf("%s: %w: %.300s", words[0], err, said.Bytes()[max(0, said.Len()-300):])
+		return fmt.Errorf("%s: %w: %.300s", words[0], err, output.Bytes()[max(0, output.Len()-300):])
 	}
 	return err
 }
 
-// hashObjects of what was compiled.
+// hashObjects returns the SHA-256 hash of the compiled object files.
 func hashObjects() ([]byte, error) {
 	objects, err := filepath.Glob(userlandDir + "/tmp/source/*.o")
 	if err != nil || len(objects) != sourceFiles {

@@ -8,24 +8,24 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// network is what uses the guest's network device.
+// network holds the parts of the guest that use its network device.
 type network struct {
 	settings  protection.Settings
 	state     *counters
-	shared    *os.File // of state
+	shared    *os.File // shared memory that holds state
 	publisher *exec.Cmd
 }
 
-// start all of it, on a device that has just come.
+// start brings eth0 up and starts the control listener, the subscriber and the publisher.
 func (n *network) start() error {
 	if err := ether.Up("eth0"); err != nil {
 		return err
 	}
-	orders, err := ether.Open("eth0", protection.ResetEtherType)
+	control, err := ether.Open("eth0", protection.ResetEtherType)
 	if err != nil {
 		return err
 	}
-	go n.obey(orders)
+	go n.serveControl(control)
 	if err := startSubscriber(n.settings, n.state); err != nil {
 		return err
 	}

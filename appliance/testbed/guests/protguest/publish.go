@@ -17,16 +17,14 @@ import (
 // publisherRole is the argument that makes this program the publisher.
 const publisherRole = "publisher"
 
-// publisherNice is the priority of the publishing process. It is not a
-// real-time one: Go's runtime spins where it expects another thread to go on
-// shortly, and on a single CPU a real-time spinner keeps that thread from
-// running (gaps of 1.2 to 1.9 s were seen).
+// publisherNice is the nice value of the publisher process. A real-time priority would be worse. Go's runtime spins
+// while it waits for another thread, and on a single CPU a spinning real-time thread starves that thread.
+// This caused gaps of 1.2 to 1.9 s.
 const publisherNice = -20
 
-// startPublisher starts the publishing process. It is one of its own because
-// a goroutine beside the memory writers is not woken in time: on return from
-// its sleep it may wait in Go's global queue, which a busy scheduler looks at
-// once in 61 rounds only (gaps of 280 ms, several a minute, were seen).
+// startPublisher starts the GOOSE publisher as a separate process. A goroutine next to the memory writers would wake
+// up late, because it can land in Go's global run queue, which a busy scheduler checks only every 61st round.
+// This caused several gaps of 280 ms per minute.
 func startPublisher(shared *os.File) (*exec.Cmd, error) {
 	cmd := exec.Command("/proc/self/exe", publisherRole)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
@@ -34,8 +32,8 @@ func startPublisher(shared *os.File) (*exec.Cmd, error) {
 	return cmd, startNice(cmd, publisherNice)
 }
 
-// startNice starts a process with a priority of its own, which it inherits from
-// the thread that makes it.
+// startNice starts a process with the given nice value. It sets the value on the calling thread for the process to
+// inherit, then resets it.
 func startNice(cmd *exec.Cmd, nice int) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -58,7 +56,7 @@ func runPublisher() error {
 	if err != nil {
 		return err
 	}
-	conn, err := ether.Open("eth0") // for sending: it lets no frame in
+	conn, err := ether.Open("eth0") // send only: without EtherTypes it receives nothing
 	if err != nil {
 		return err
 	}
@@ -66,8 +64,7 @@ func runPublisher() error {
 	return nil
 }
 
-// publish sends the data set every period, as a new state each time since its
-// counters have changed.
+// publish sends the data set once per period. Each frame is a new GOOSE state, because the counters have changed.
 func publish(conn *ether.Conn, s protection.Settings, c *counters) {
 	publisher := goose.NewPublisher(goose.Frame{APPID: s.GooseAPPID, PDU: goose.PDU{
 		GocbRef: s.GocbRef, DatSet: s.GocbRef + "$ds", GoID: "protguest", ConfRev: protection.ConfRev,
@@ -76,9 +73,9 @@ func publish(conn *ether.Conn, s protection.Settings, c *counters) {
 	for next := time.Duration(0); ; next += s.GoosePeriod {
 		if wait := next - time.Since(start); wait > 0 {
 			ts := unix.NsecToTimespec(int64(wait))
-			_ = unix.ClockNanosleep(unix.CLOCK_MONOTONIC, 0, &ts, nil) // early is harmless
+			_ = unix.ClockNanosleep(unix.CLOCK_MONOTONIC, 0, &ts, nil) // waking early is harmless
 		} else if wait < -s.GoosePeriod {
-			next = time.Since(start) // late: go on from here, no burst
+			next = time.Since(start) // too late: skip the missed frames instead of sending a burst
 		}
 		now := time.Since(start)
 		data := c.report().DataSet()

@@ -14,8 +14,8 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// obey waits for an order to reset, or to publish in another way, and carries it out.
-func (n *network) obey(conn *ether.Conn) {
+// serveControl executes control frames, which request a reset or a change of the publishing mode.
+func (n *network) serveControl(conn *ether.Conn) {
 	defer conn.Close()
 	for {
 		f, err := conn.Receive(time.Time{})
@@ -28,35 +28,35 @@ func (n *network) obey(conn *ether.Conn) {
 			n.state.mode.Store(uint32(i))
 			continue
 		}
-		order := protection.Reset(word)
-		fmt.Println("protguest: ordered:", order)
-		switch order {
+		reset := protection.Reset(word)
+		fmt.Println("protguest: reset requested:", reset)
+		switch reset {
 		case protection.Reboot:
 			err = unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
 		case protection.WatchdogEnds:
 			err = startWatchdog()
 		case protection.DriverReload:
 			if err = n.reload(); err == nil {
-				return // its next listener has begun
+				return // reload has started a new listener
 			}
 		}
 		if err != nil {
-			fmt.Printf("protguest: FAILED: %s: %v\n", order, err)
+			fmt.Printf("protguest: FAILED: %s: %v\n", reset, err)
 		}
 	}
 }
 
-// reload takes the network device from its driver and gives it back, and starts anew what
-// uses it.
+// reload unbinds and rebinds the network device's driver, then restarts everything that uses the device.
 func (n *network) reload() error {
 	device, err := filepath.EvalSymlinks("/sys/class/net/eth0/device")
 	if err != nil {
 		return err
 	}
-	_ = n.publisher.Process.Kill() // it may have ended
+	_ = n.publisher.Process.Kill() // the publisher may already have exited
 	_ = n.publisher.Wait()
 	for _, step := range []string{"unbind", "bind"} {
-		if err := os.WriteFile("/sys/bus/virtio/drivers/virtio_net/"+step, []byte(filepath.Base(device)), 0); err != nil {
+		err := os.WriteFile("/sys/bus/virtio/drivers/virtio_net/"+step, []byte(filepath.Base(device)), 0)
+		if err != nil {
 			return err
 		}
 	}

@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-func TestEachSourceIsValidCAndTheSameAtEachBoot(t *testing.T) {
+func TestSourceIsValidAndDeterministic(t *testing.T) {
 	for i := range sourceFiles {
 		text := source(i)
 		if text != source(i) || text == source(i+1) {
-			t.Errorf("source(%d) is not the same each time, or the next one's", i)
+			t.Errorf("source(%d) differs between calls, or equals the next file", i)
 		}
 		gcc := exec.Command("gcc", "-std=c11", "-fsyntax-only", "-Wall", "-Werror", "-xc", "-")
 		gcc.Stdin = strings.NewReader(text)

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The userland is Debian's programs (mkguest), read-only, as the first virtio
-// disk. What is written goes to memory: that is what a load is there to dirty.
+// The userland is a read-only Debian file system on the first virtio disk, built by cmd/guest. Workloads write to
+// tmpfs mounts, because their purpose is to dirty memory.
 const (
 	userlandDevice = "/dev/vda"
 	userlandDir    = "/userland"
-	// loadUser is the user "load" of the userland: postgres refuses to be root.
+	// loadUser is the UID of the userland's user "load". PostgreSQL refuses to run as root.
 	loadUser = 1000
-	// loadNice: what the protection does, its verification among it, comes first.
+	// loadNice is the workload's nice value. It gives priority to the relay functions and to verification.
 	loadNice = 10
 )
 
@@ -57,11 +57,14 @@ func or(a, b string) string {
 	return a
 }
 
-// inUserland is a command of the userland, as its user.
+// inUserland returns a command that runs chrooted in the userland as loadUser.
 func inUserland(words ...string) *exec.Cmd {
 	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Dir = "/tmp"
 	cmd.Env = []string{"PATH=/usr/bin:/bin", "HOME=/tmp", "LC_ALL=C", "TMPDIR=/tmp"}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: userlandDir, Credential: &syscall.Credential{Uid: loadUser, Gid: loadUser}}
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Chroot:     userlandDir,
+		Credential: &syscall.Credential{Uid: loadUser, Gid: loadUser},
+	}
 	return cmd
 }

@@ -14,19 +14,20 @@ import (
 
 // Registers of Intel's 6300ESB watchdog (datasheet 300641, chapter 16).
 const (
-	esbDevice = "0x25ab" // of Intel, on the PCI bus
+	esbDevice = "0x25ab" // PCI device ID (the vendor is Intel)
 
-	esbTimer1 = 0x00 // in the device's memory: two timers, the second one begins when the first ends
+	esbTimer1 = 0x00 // memory-mapped; the second timer starts when the first expires
 	esbTimer2 = 0x04
-	esbReload = 0x0c // takes two words that unlock one write to any of the three
+	esbReload = 0x0c // writing 0x80 and 0x86 here unlocks one write to these three registers
 
-	esbLock    = 0x68 // in its PCI configuration
+	esbLock    = 0x68 // in PCI configuration space
 	esbEnabled = 1 << 1
 
-	esbSecond = 1007 // steps of 2^15 clocks of 33 MHz
+	esbSecond = 1007 // one second, in ticks of 2^15 cycles at 33 MHz
 )
 
-// startWatchdog resets the machine after 2 s. The guest's kernel has no driver for it.
+// startWatchdog arms the watchdog to reset the machine after 2 s. It programs the registers itself, because the
+// guest's kernel has no driver for the device.
 func startWatchdog() error {
 	device, err := findWatchdog()
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package serverinit is what the inits of emulated servers have in common.
+// Package serverinit has the code that the init processes of emulated servers share.
 package serverinit
 
 import (
@@ -8,8 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Main runs a server's init, which does not return as long as all is well, and switches the server off
-// after its error.
+// Main calls run, which returns only on failure. It then prints the error and powers the server off.
 func Main(name string, run func() error) {
 	err := run()
 	fmt.Printf("%s: FAILED: %v\n", name, err)
@@ -17,9 +16,11 @@ func Main(name string, run func() error) {
 	_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 }
 
-// Mount the kernel's file systems.
+// Mount mounts proc, sysfs, devtmpfs and tracefs.
 func Mount() error {
-	for _, m := range []struct{ kind, at string }{{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}, {"tracefs", "/sys/kernel/tracing"}} {
+	for _, m := range []struct{ kind, at string }{
+		{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}, {"tracefs", "/sys/kernel/tracing"},
+	} {
 		if err := unix.Mount(m.kind, m.at, m.kind, 0, ""); err != nil && err != unix.EBUSY {
 			return fmt.Errorf("mount %s: %w", m.at, err)
 		}

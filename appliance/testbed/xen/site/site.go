@@ -1,6 +1,5 @@
-// Package site runs a whole site on emulated Xen hosts: two servers whose dom0 have the daemon, and
-// a witness on this machine. They are joined by LAN A, LAN B and a station bus, on which the guest is
-// heard.
+// Package site runs a complete site on emulated Xen hosts. Two servers run the daemon in dom0, and a witness runs on
+// this machine. LAN A, LAN B and a station bus connect them. Tests observe the guest's frames on the station bus.
 package site
 
 import (
@@ -22,19 +21,19 @@ import (
 	"bumpless/appliance/testbed/xen"
 )
 
-// Servers of the site. The witness is on LAN A only.
+// Servers lists the names of the site's servers. The witness is connected to LAN A only.
 var Servers = []string{"xen-a", "xen-b"}
 
 const (
 	witness        = "witness"
-	witnessAddress = "10.77.1.99" // as package vm gives it to a computer on LAN A
-	// Guest that the site runs.
+	witnessAddress = "10.77.1.99" // the address that package emulator gives an operator's computer
+	// Guest is the name of the site's guest.
 	Guest = "prot1"
 )
 
-// Site of two servers and a witness.
+// Site is two emulated Xen servers and a witness.
 type Site struct {
-	Dir   string // of certificates, the site file and logs
+	Dir   string // directory for certificates, the configuration and logs
 	Hosts map[string]*xen.Host
 	Bus   *emulator.LAN
 
@@ -43,8 +42,9 @@ type Site struct {
 	witness *exec.Cmd
 }
 
-// Timing of a site whose hosts are emulated, and wait for this machine's CPUs.
-const timing = "{lease_ms: 30000, leader_lease_ms: 1000, watchdog_timeout_ms: 30000, reset_time_ms: 2000, pet_interval_ms: 2000, election_ms: 7000}"
+// timing has long timeouts, because the emulated hosts compete for this machine's CPUs.
+const timing = "{lease_ms: 30000, leader_lease_ms: 1000, watchdog_timeout_ms: 30000, reset_time_ms: 2000, " +
+	"pet_interval_ms: 2000, election_ms: 7000}"
 
 func siteFile() string {
 	var b strings.Builder
@@ -52,36 +52,38 @@ func siteFile() string {
 	line("version: 1\nsite: xen\npki_dir: /etc/bumpless/pki\ntiming: %s", timing)
 	line("hosts:")
 	for i, name := range Servers {
-		line("  - {name: %s, role: server, hypervisor: xen, lan_a: 10.77.1.%d, lan_b: 10.77.2.%d, memory_for_guests_mib: 256, bus_bridge: br-bus, watchdog: {kind: device}}", name, i+1, i+1)
+		line("  - {name: %s, role: server, hypervisor: xen, lan_a: 10.77.1.%d, lan_b: 10.77.2.%d, "+
+			"memory_for_guests_mib: 256, bus_bridge: br-bus, watchdog: {kind: device}}", name, i+1, i+1)
 	}
 	line("  - {name: %s, role: witness, lan_a: %s}", witness, witnessAddress)
 	settings := protection.Defaults()
 	settings.GoosePeriod, settings.SvRatePerS = 100*time.Millisecond, 2
 	settings.Dirty = []protection.Region{{Name: "hot", MiB: 2, PagesPerS: 20, WriteBytes: 64}}
 	line("guests:")
-	line("  - name: %s\n    hypervisor: xen\n    memory_mib: 128\n    kernel: /guest/vmlinux.gz\n    initrd: /guest/protection", Guest)
+	line("  - name: %s\n    hypervisor: xen\n    memory_mib: 128", Guest)
+	line("    kernel: /guest/vmlinux.gz\n    initrd: /guest/protection")
 	line("    cmdline: %q", xen.GuestOptions+" "+settings.CommandLine())
 	line("    mac: 52:54:00:00:01:01\n    budget_ms: 20000\n    preferred_host: %s", Servers[0])
 	return b.String()
 }
 
-// Start the hosts, the daemons and the site's log.
-func Start(ctx context.Context, parts xen.Parts, dir string, say func(string)) (*Site, error) {
+// Start boots the hosts, starts the daemons and bootstraps the cluster. It calls progress after each step.
+func Start(ctx context.Context, parts xen.Parts, dir string, progress func(string)) (*Site, error) {
 	s := &Site{Dir: dir, Hosts: map[string]*xen.Host{}, binary: filepath.Join(dir, "bumpless")}
 	for _, step := range []struct {
 		what string
 		do   func() error
 	}{
-		{"certificates, the site file and the LANs are made", s.prepare},
+		{"the certificates, the configuration and the LANs are ready", s.prepare},
 		{"the program is compiled", func() error { _, err := xen.Compile(ctx, s.binary, ""); return err }},
 		{"Xen runs on both servers", func() error { return s.startHosts(ctx, parts) }},
 		{"the daemons run", func() error { return s.startDaemons(ctx) }},
-		{"the site's log has begun", func() error { return s.begin(ctx) }},
+		{"the cluster is bootstrapped", func() error { return s.bootstrap(ctx) }},
 	} {
 		if err := step.do(); err != nil {
-			return s, fmt.Errorf("%s: no: %w", step.what, err)
+			return s, fmt.Errorf("step %q failed: %w", step.what, err)
 		}
-		say(step.what)
+		progress(step.what)
 	}
 	return s, nil
 }
@@ -109,8 +111,10 @@ func (s *Site) prepare() error {
 			return err
 		}
 	}
-	outside := strings.ReplaceAll(siteFile(), "pki_dir: /etc/bumpless/pki", fmt.Sprintf("pki_dir: %s\nstate_dir: %s\nrun_dir: %s", s.file("pki"), s.file("state"), s.file("run")))
-	return errors.Join(a.Host(witness, net.ParseIP(witnessAddress)), os.WriteFile(s.file("site.yaml"), []byte(siteFile()), 0o644),
+	outside := strings.ReplaceAll(siteFile(), "pki_dir: /etc/bumpless/pki",
+		fmt.Sprintf("pki_dir: %s\nstate_dir: %s\nrun_dir: %s", s.file("pki"), s.file("state"), s.file("run")))
+	return errors.Join(a.Host(witness, net.ParseIP(witnessAddress)),
+		os.WriteFile(s.file("site.yaml"), []byte(siteFile()), 0o644),
 		os.WriteFile(s.file("witness.yaml"), []byte(outside), 0o644))
 }
 
@@ -120,7 +124,8 @@ func (s *Site) startHosts(ctx context.Context, parts xen.Parts) error {
 		devices := []string{"-device", "i6300esb", "-action", "watchdog=poweroff"}
 		for n, l := range s.lans {
 			id := fmt.Sprintf("lan%d", n)
-			devices = append(devices, "-netdev", l.Port(id, name), "-device", fmt.Sprintf("virtio-net-pci,romfile=,netdev=%s,mac=52:54:00:77:%02x:%02x", id, i+1, n+1))
+			devices = append(devices, "-netdev", l.Port(id, name),
+				"-device", fmt.Sprintf("virtio-net-pci,romfile=,netdev=%s,mac=52:54:00:77:%02x:%02x", id, i+1, n+1))
 		}
 		h, err := xen.Start(ctx, parts, xen.Options{Name: name, Log: s.file(name + ".log"), Devices: devices})
 		if err != nil {
@@ -133,7 +138,7 @@ func (s *Site) startHosts(ctx context.Context, parts xen.Parts) error {
 	})
 }
 
-// each server at once.
+// each calls do for all servers concurrently and joins the errors.
 func (s *Site) each(do func(i int, name string) error) error {
 	errs := make([]error, len(Servers))
 	var wait sync.WaitGroup
@@ -145,9 +150,9 @@ func (s *Site) each(do func(i int, name string) error) error {
 }
 
 const (
-	// DaemonLog of a host, in dom0.
+	// DaemonLog is the path of the daemon's log in dom0.
 	DaemonLog = "/var/log/bumpless"
-	// Bumpless is how a command begins there.
+	// Bumpless is the prefix of a bumpless command line in dom0.
 	Bumpless = "bumpless "
 )
 
@@ -158,7 +163,8 @@ func (s *Site) startDaemons(ctx context.Context) error {
 	}
 	defer log.Close()
 	hostFile := s.file("witness-host.yaml")
-	if out, err := exec.CommandContext(ctx, s.binary, "setup", "--force", "--host-file", hostFile, s.file("witness.yaml")).CombinedOutput(); err != nil {
+	setup := exec.CommandContext(ctx, s.binary, "setup", "--force", "--host-file", hostFile, s.file("witness.yaml"))
+	if out, err := setup.CombinedOutput(); err != nil {
 		return fmt.Errorf("set up the witness: %w: %s", err, out)
 	}
 	s.witness = (&emulator.Site{LANs: s.lans}).Operator(s.binary, "run", "--host-file", hostFile, "--host", witness)
@@ -169,8 +175,13 @@ func (s *Site) startDaemons(ctx context.Context) error {
 	}
 	return s.each(func(i int, name string) error {
 		h := s.Hosts[name]
-		for to, from := range map[string]string{"/bin/bumpless": "bumpless", "/etc/bumpless/site.yaml": "site.yaml", "/etc/bumpless/pki/ca.crt": "pki/ca.crt",
-			"/etc/bumpless/pki/" + name + ".crt": "pki/" + name + ".crt", "/etc/bumpless/pki/" + name + ".key": "pki/" + name + ".key"} {
+		for to, from := range map[string]string{
+			"/bin/bumpless":                      "bumpless",
+			"/etc/bumpless/site.yaml":            "site.yaml",
+			"/etc/bumpless/pki/ca.crt":           "pki/ca.crt",
+			"/etc/bumpless/pki/" + name + ".crt": "pki/" + name + ".crt",
+			"/etc/bumpless/pki/" + name + ".key": "pki/" + name + ".key",
+		} {
 			data, err := os.ReadFile(s.file(from))
 			if err != nil {
 				return err
@@ -195,8 +206,9 @@ setsid bumpless run --host %s >%s 2>&1 </dev/null &`, i+1, i+1, name, DaemonLog)
 	})
 }
 
-// begin the site's log, as a person does once. The others are asked whether they have one already.
-func (s *Site) begin(ctx context.Context) error {
+// bootstrap runs `bumpless init` until it succeeds. The command fails until the other hosts confirm that they have
+// no Raft log yet.
+func (s *Site) bootstrap(ctx context.Context) error {
 	for {
 		_, err := s.Hosts[Servers[0]].Run(ctx, Bumpless+"init")
 		if err == nil {
@@ -210,13 +222,14 @@ func (s *Site) begin(ctx context.Context) error {
 	}
 }
 
-// Logs are the ends of the daemons' logs, for an error.
+// Logs returns the end of each daemon's log, for use in error messages.
 func (s *Site) Logs() (text string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	for _, name := range Servers {
 		if h := s.Hosts[name]; h != nil && h.On() {
-			out, err := h.Run(ctx, "tail -c 3000 "+DaemonLog+"; xl list; tail -n 5 /var/log/xen/xen-hotplug.log; tail -c 600 /var/log/xen/console/guest-*")
+			out, err := h.Run(ctx, "tail -c 3000 "+DaemonLog+"; xl list; tail -n 5 /var/log/xen/xen-hotplug.log; "+
+				"tail -c 600 /var/log/xen/console/guest-*")
 			text += fmt.Sprintf("--- %s (%v)\n%s\n", name, err, out)
 		}
 	}
@@ -224,7 +237,7 @@ func (s *Site) Logs() (text string) {
 	return text + "--- witness\n" + string(log[max(0, len(log)-2000):])
 }
 
-// Stop everything.
+// Stop kills the hosts and the witness, and closes the LANs.
 func (s *Site) Stop() {
 	for _, h := range s.Hosts {
 		h.Kill()

@@ -4,50 +4,63 @@ import (
 	"slices"
 )
 
-// Automation is what the leader does by itself in each situation: off (nothing), advise (it
-// is shown by `bumpless advise`, and a person decides) or act.
+// Automation sets what the leader does automatically in each situation. The modes are off (do nothing),
+// advise (show the suggestion in `bumpless advise` and let an operator decide) and act (carry it out).
 type Automation struct {
-	// Evacuate: the health of a host is failing. Its guests are moved away, one at a time.
-	// Default act.
+	// Evacuate sets the response to a host whose hardware is failing: its guests are moved away, one at a time.
+	// One of off, advise and act. Default act.
 	Evacuate string `yaml:"evacuate"`
-	// Restore: guests return to the host that they left because it was drained or failing,
-	// when it has been well for RestoreAfterS. Default act.
+	// Restore moves guests back to a host that was drained or failing, once that host has been healthy for
+	// restore_after_s. One of off, advise and act. Default act.
 	Restore string `yaml:"restore"`
-	// Relieve: a host is overloaded for minutes. Default advise.
+	// Relieve moves guests off a host that has been overloaded for sustained_load_s. One of off, advise and act.
+	// Default advise.
 	Relieve string `yaml:"relieve"`
-	// Spread: guests could be divided more evenly. Default advise.
+	// Spread moves guests to balance the load between servers. One of off, advise and act. Default advise.
 	Spread string `yaml:"spread"`
-	// Consolidate: all servers are idle. With act the leader empties one of them, has it switched
-	// off, and switches it on before it is needed: by its fence device, or by Wake-on-LAN. Default
-	// advise.
+	// Consolidate saves power while all servers are idle. With act, the leader drains one server, powers it off,
+	// and powers it on again before it is needed. Every server then needs a fence device or a wake_mac.
+	// One of off, advise and act. Default advise.
 	Consolidate string `yaml:"consolidate"`
-	// RestoreAfterS: how long a host must have been well before guests return, 1 to 604800.
-	// It doubles each time that a guest leaves the same host again. Default 600.
+	// RestoreAfterS is how long a host must be healthy before guests return to it, in seconds, 1 to 604800.
+	// The delay doubles each time a guest leaves the same host again. Default 600.
 	RestoreAfterS int `yaml:"restore_after_s"`
-	// SustainedLoadS: how long a load must last before guests are moved for it (relieve, spread,
-	// consolidate), 10 to 86400. Default 300.
+	// SustainedLoadS is how long a load must last before relieve, spread or consolidate moves a guest, in
+	// seconds, 10 to 86400. Default 300.
 	SustainedLoadS int `yaml:"sustained_load_s"`
-	// PartnersMayShare: a guest may leave a failing host for the one that its partner is on,
-	// when no other can take it. On two servers it has nowhere else to go. Default false:
-	// both would be lost if that host died.
+	// PartnersMayShare lets a guest move from a failing host to its partner's host if no other server can take
+	// it. On a site with two servers that is the only possible destination. Default false, because the loss of
+	// that one host would then stop both partners.
 	PartnersMayShare bool `yaml:"partners_may_share"`
 }
 
-// What the leader does in a situation.
+// Values of the modes in Automation.
 const (
 	ModeOff    = "off"
 	ModeAdvise = "advise"
 	ModeAct    = "act"
 )
 
-var standardModes = map[string]string{"evacuate": ModeAct, "restore": ModeAct, "relieve": ModeAdvise, "spread": ModeAdvise, "consolidate": ModeAdvise}
-
-// modes by the name of the situation.
-func (a *Automation) modes() map[string]*string {
-	return map[string]*string{"evacuate": &a.Evacuate, "restore": &a.Restore, "relieve": &a.Relieve, "spread": &a.Spread, "consolidate": &a.Consolidate}
+var defaultModes = map[string]string{
+	"evacuate":    ModeAct,
+	"restore":     ModeAct,
+	"relieve":     ModeAdvise,
+	"spread":      ModeAdvise,
+	"consolidate": ModeAdvise,
 }
 
-// Modes by the name of the situation.
+// modes returns pointers to the mode fields, keyed by their YAML names.
+func (a *Automation) modes() map[string]*string {
+	return map[string]*string{
+		"evacuate":    &a.Evacuate,
+		"restore":     &a.Restore,
+		"relieve":     &a.Relieve,
+		"spread":      &a.Spread,
+		"consolidate": &a.Consolidate,
+	}
+}
+
+// Modes returns the configured mode of each situation, keyed by its YAML name, such as "evacuate".
 func (a Automation) Modes() map[string]string {
 	modes := map[string]string{}
 	for situation, mode := range a.modes() {
@@ -66,11 +79,11 @@ func (c *checker) automation(a Automation) {
 	c.between("$.automation.sustained_load_s", a.SustainedLoadS, 10, 86_400)
 }
 
-// Wakes tells whether the other hosts can switch this one on.
+// Wakes reports whether other hosts can power this host on, by a fence device or by Wake-on-LAN.
 func (h Host) Wakes() bool { return h.Fence.Kind != "" || h.WakeMAC != "" }
 
-// sleepless server, which nobody could switch on again; "" for none.
-func (s Site) sleepless() string {
+// serverWithoutWake returns the name of the first server that cannot be powered on remotely, or "" if all can.
+func (s Site) serverWithoutWake() string {
 	for _, h := range s.Hosts {
 		if h.Role != Witness && !h.Wakes() {
 			return h.Name
@@ -79,7 +92,7 @@ func (s Site) sleepless() string {
 	return ""
 }
 
-// serversOf a hypervisor, by their names.
+// serversOf returns the names of the servers that run the given hypervisor.
 func (s Site) serversOf(hypervisor string) (names []string) {
 	for _, h := range s.Hosts {
 		if mayServe(h) && h.Hypervisor == hypervisor {
@@ -89,9 +102,9 @@ func (s Site) serversOf(hypervisor string) (names []string) {
 	return names
 }
 
-// Stranded guests have nowhere to go when their host is drained or fails: their partners hold
-// every other server with their hypervisor. By group; empty where PartnersMayShare. Those of
-// OnOneServer are not among them.
+// Stranded returns, by redundancy group, the guests that cannot leave a drained or failing host because their
+// partners occupy every other server with their hypervisor. The result is empty if PartnersMayShare is set.
+// It excludes the guests that OnOneServer returns.
 func (s Site) Stranded() map[string][]string {
 	groups := map[string][]string{}
 	if s.Automation.PartnersMayShare {
@@ -113,8 +126,8 @@ func (s Site) Stranded() map[string][]string {
 	return groups
 }
 
-// OnOneServer are guests that have nowhere to go either, by the only server that has their
-// hypervisor.
+// OnOneServer returns the guests that cannot move because only one server runs their hypervisor, keyed by
+// the name of that server.
 func (s Site) OnOneServer() map[string][]string {
 	guests := map[string][]string{}
 	for _, g := range s.Guests {

@@ -327,7 +327,8 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].machine", `""`, "is not a machine type"},
 	{"$.guests[0].cpu", `"a b"`, "is not a CPU model"},
 	{"$.guests[0].cpus", "mine", `"mine", want shared, dedicated or realtime`},
-	{"$.guests[0].cpus", "realtime", "realtime, but server host-b has 0 CPUs for guests alone, and the guest has 2 vCPUs"},
+	{"$.guests[0].cpus", "realtime",
+		"realtime, but server host-b has 0 CPUs for guests alone, and the guest has 2 vCPUs"},
 	{"$.guests[0].huge_pages", "4K", `"4K", want 2M or 1G`},
 	{"$.guests[0].kernel", "vmlinuz", "want an absolute path"},
 	{"$.guests[0].initrd", "/" + text(255), "at most 255 bytes"},
@@ -444,7 +445,8 @@ func leaves(s reflect.Type, path string) (all []string) {
 
 func TestAWrongTypeIsNamedWithItsLineAndColumn(t *testing.T) {
 	wrong := map[string][]string{
-		"$.timing.lease_ms":          {"3000.5", "1e3", `"3000"`, "0x1000", "010", "1_000", "3 s", "true", "[1]", "{a: 1}", "99999999999999999999", "~"},
+		"$.timing.lease_ms": {"3000.5", "1e3", `"3000"`, "0x1000", "010", "1_000",
+			"3 s", "true", "[1]", "{a: 1}", "99999999999999999999", "~"},
 		"$.site":                     {"5", "true", "1.5", "[a]", "{a: b}", "null", "!!str x", "&a x"},
 		"$.guests[0].autostart":      {"1", `"yes"`, "[true]", "null"},
 		"$.guests[0].when_isolated":  {"1"},
@@ -460,7 +462,8 @@ func TestAWrongTypeIsNamedWithItsLineAndColumn(t *testing.T) {
 		for _, value := range values {
 			text, line, _ := put(t, field, value)
 			if field == "$.hosts[0].watchdog" { // its fields go
-				text = strings.Replace(strings.Replace(text, "      kind: device\n", "", 1), "      path: /dev/watchdog\n", "", 1)
+				text = strings.Replace(strings.Replace(text, "      kind: device\n", "", 1),
+					"      path: /dev/watchdog\n", "", 1)
 			}
 			_, err := Parse("full.yaml", []byte(text))
 			var e *Error
@@ -473,7 +476,8 @@ func TestAWrongTypeIsNamedWithItsLineAndColumn(t *testing.T) {
 
 func TestListsAreChecked(t *testing.T) {
 	for value, want := range map[string]string{
-		"[2, x]": "35:21: $.hosts[0].guest_cpus[1]: want a whole number", "[-1]": "35:18: $.hosts[0].guest_cpus[0]: -1, want 0 to 1023",
+		"[2, x]": "35:21: $.hosts[0].guest_cpus[1]: want a whole number", "[-1]": "35:18: $.hosts[0].guest_cpus[0]: " +
+			"-1, want 0 to 1023",
 		"[1024]": "35:18: $.hosts[0].guest_cpus[0]: 1024, want 0 to 1023", "[2, 3, 2]": "35:24: $.hosts[0].guest_cpus[2]: CPU 2 is in the list already",
 		"[" + strings.Repeat("1,", 1024) + "1]": "35:5: $.hosts[0].guest_cpus: a list of 1025, at most 1024",
 		"[[2]]":                                 "35:18: $.hosts[0].guest_cpus[0]: want a whole number",
@@ -485,7 +489,8 @@ func TestListsAreChecked(t *testing.T) {
 	}
 	for _, c := range []struct{ list, item, want string }{
 		{"hosts:", "  - {name: h%d, role: witness, lan_a: 10.9.0.%d}\n", "26:1: $.hosts: 19 hosts, want 1 to 16"},
-		{"guests:", "  - {name: g%d, memory_mib: 16, kernel: /k, initrd: /i, mac: \"52:54:00:00:05:%02x\", budget_ms: 300}\n", "61:1: $.guests: 66 guests, at most 64"},
+		{"guests:", "  - {name: g%d, memory_mib: 16, kernel: /k, initrd: /i, mac: \"52:54:00:00:05:%02x\", budget_ms: " +
+			"300}\n", "61:1: $.guests: 66 guests, at most 64"},
 	} {
 		var items strings.Builder
 		for i := range map[string]int{"hosts:": 16, "guests:": 64}[c.list] {
@@ -499,7 +504,8 @@ func TestListsAreChecked(t *testing.T) {
 }
 
 func TestAMissingFieldThatIsRequiredIsNamedWithAPlace(t *testing.T) {
-	for _, field := range []string{"$.version", "$.site", "$.hosts[0].name", "$.hosts[0].role", "$.hosts[0].lan_a", "$.hosts[0].memory_for_guests_mib",
+	for _, field := range []string{"$.version", "$.site", "$.hosts[0].name", "$.hosts[0].role", "$.hosts[0].lan_a",
+		"$.hosts[0].memory_for_guests_mib",
 		"$.hosts[0].bus_bridge", "$.hosts[0].watchdog.kind", "$.guests[0].name", "$.guests[0].memory_mib", "$.guests[0].kernel", "$.guests[0].initrd",
 		"$.guests[0].budget_ms"} {
 		lines := strings.Split(full, "\n")
@@ -511,7 +517,8 @@ func TestAMissingFieldThatIsRequiredIsNamedWithAPlace(t *testing.T) {
 		lines[at] = keep
 		_, err := Parse("f", []byte(strings.Join(lines, "\n")))
 		var e *Error
-		if !errors.As(err, &e) || !strings.Contains(err.Error(), field+": ") || e.Line < 1 || e.Line > at+2 || e.Column < 1 {
+		if !errors.As(err, &e) || !strings.Contains(err.Error(), field+": ") || e.Line < 1 || e.Line > at+2 ||
+			e.Column < 1 {
 			t.Errorf("without %s: Parse() = %v; want it named, with a place", field, err)
 		}
 	}
@@ -522,13 +529,37 @@ func TestAFieldThatMayBeMissingHasItsDefault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := Site{Version: 1, Site: "s", StateDir: "/var/lib/bumpless", RunDir: "/run/bumpless", PKIDir: "/etc/bumpless/pki",
-		Timing:     Timing{LeaseMs: 3000, LeaderLeaseMs: 1000, ClockDriftPPM: 500, WatchdogTimeoutMs: 4000, ResetTimeMs: 2000, PetIntervalMs: 500, ElectionMs: 500},
-		QEMU:       QEMU{Binary: "qemu-system-x86_64", Accel: "kvm"},
-		Move:       Move{Policy: "bumpless", MarginMs: 30, Connections: 2, TimeoutS: 600, DeltaCachePercent: 50, BeforeStopMs: 2000},
-		Links:      Links{LanA: Link{ReserveMbitPerS: 10}, LanB: Link{ReserveMbitPerS: 10}},
-		Automation: Automation{Evacuate: "act", Restore: "act", Relieve: "advise", Spread: "advise", Consolidate: "advise", RestoreAfterS: 600, SustainedLoadS: 300},
-		Health:     Health{PollS: 10, HealthyAfterS: 120},
+	want := Site{Version: 1, Site: "s", StateDir: "/var/lib/bumpless", RunDir: "/run/bumpless",
+		PKIDir: "/etc/bumpless/pki",
+		Timing: Timing{
+			LeaseMs:           3000,
+			LeaderLeaseMs:     1000,
+			ClockDriftPPM:     500,
+			WatchdogTimeoutMs: 4000,
+			ResetTimeMs:       2000,
+			PetIntervalMs:     500,
+			ElectionMs:        500,
+		},
+		QEMU: QEMU{Binary: "qemu-system-x86_64", Accel: "kvm"},
+		Move: Move{
+			Policy:            "bumpless",
+			MarginMs:          30,
+			Connections:       2,
+			TimeoutS:          600,
+			DeltaCachePercent: 50,
+			BeforeStopMs:      2000,
+		},
+		Links: Links{LanA: Link{ReserveMbitPerS: 10}, LanB: Link{ReserveMbitPerS: 10}},
+		Automation: Automation{
+			Evacuate:       "act",
+			Restore:        "act",
+			Relieve:        "advise",
+			Spread:         "advise",
+			Consolidate:    "advise",
+			RestoreAfterS:  600,
+			SustainedLoadS: 300,
+		},
+		Health: Health{PollS: 10, HealthyAfterS: 120},
 		Hosts: []Host{{Name: "h", Role: Witness, LanA: "10.0.0.1", RaftPort: 7001, APIPort: 7002, Hypervisor: "qemu",
 			Watchdog: Watchdog{Path: "/dev/watchdog"}, Console: Console{Baud: 115200, Role: "OPERATOR", LogoutS: 600}}}}
 	if !reflect.DeepEqual(s, want) {
@@ -538,12 +569,14 @@ func TestAFieldThatMayBeMissingHasItsDefault(t *testing.T) {
 
 func TestAZeroThatIsWrittenIsNoDefault(t *testing.T) {
 	text := full
-	for _, field := range []string{"leader_lease_ms: 1000", "clock_drift_ppm: 500", "reset_time_ms: 2000", "reserve_mbit_per_s: 10"} {
+	for _, field := range []string{"leader_lease_ms: 1000",
+		"clock_drift_ppm: 500", "reset_time_ms: 2000", "reserve_mbit_per_s: 10"} {
 		name, _, _ := strings.Cut(field, ":")
 		text = strings.Replace(text, field, name+": 0", 1)
 	}
 	s, err := Parse("f", []byte(text))
-	if err != nil || s.Timing.LeaderLeaseMs != 0 || s.Timing.ClockDriftPPM != 0 || s.Timing.ResetTimeMs != 0 || s.Links.LanA.ReserveMbitPerS != 0 {
+	if err != nil || s.Timing.LeaderLeaseMs != 0 || s.Timing.ClockDriftPPM != 0 || s.Timing.ResetTimeMs != 0 ||
+		s.Links.LanA.ReserveMbitPerS != 0 {
 		t.Errorf("Parse() = %+v, %+v, %v; want the zeros that are written", s.Timing, s.Links, err)
 	}
 }

@@ -11,17 +11,17 @@ import (
 	"strings"
 )
 
-// Bounds of what a site may have.
+// Size limits of a configuration.
 const (
 	maxHosts  = 16
 	maxGuests = 64
 	maxPath   = 255
-	maxSocket = 107 // sun_path has 108 bytes with the final 0
+	maxSocket = 107 // sun_path has 108 bytes, including the terminating NUL
 )
 
 var name = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-// Names that go into command lines, which must not become something else there.
+// These names are passed on command lines, so the patterns exclude anything that could inject an option.
 var (
 	iface   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,14}$`)
 	machine = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`)
@@ -30,9 +30,9 @@ var (
 
 var pciAddress = regexp.MustCompile(`^[0-9a-f]{4}:[0-9a-f]{2}:[0-1][0-9a-f]\.[0-7]$`)
 
-const nameRule = "want 1 to 32 of a-z, 0-9 and -, not at an end"
+const nameRule = "want 1 to 32 of a-z, 0-9 and -, with no - at the start or end"
 
-// HostName tells whether the site file takes it as a host's name.
+// HostName returns an error if n is not a valid host name.
 func HostName(n string) error {
 	if !name.MatchString(n) {
 		return fmt.Errorf("%.60q: %s", n, nameRule)
@@ -40,18 +40,18 @@ func HostName(n string) error {
 	return nil
 }
 
-// GuestName tells whether a guest can be called so.
+// GuestName returns an error if n is not a valid guest name.
 func GuestName(n string) error { return HostName(n) }
 
-// InterfaceName tells whether the site file takes it as the name of a bridge.
+// InterfaceName returns an error if n is not a valid name for a network interface or a bridge.
 func InterfaceName(n string) error {
 	if !iface.MatchString(n) {
-		return fmt.Errorf("%.60q: want 1 to 15 letters, digits, '.', '_' and '-', not one of these first", n)
+		return fmt.Errorf("%.60q: want 1 to 15 letters, digits, '.', '_' and '-', starting with a letter or digit", n)
 	}
 	return nil
 }
 
-// SiteName tells whether the site file takes it as the site's name.
+// SiteName returns an error if n is not a valid site name.
 func SiteName(n string) error {
 	if n == "" || len(n) > 64 {
 		return errors.New("want a name of 1 to 64 bytes")
@@ -62,13 +62,16 @@ func SiteName(n string) error {
 // local checks the fields that the site file and the host file have in common.
 func (c *checker) local(s Local) {
 	c.must(c.has("$.version"), "$.version", "missing: write 'version: %d'", Version)
-	c.must(!c.has("$.version") || s.Version == Version, "$.version", "%d, this release understands %d", s.Version, Version)
+	c.must(!c.has("$.version") || s.Version == Version, "$.version",
+		"%d, this release understands %d", s.Version, Version)
 	err := SiteName(s.Site)
 	c.must(err == nil, "$.site", "%v", err)
 	c.path("$.state_dir", s.StateDir, maxPath)
-	c.must(len(s.RunDir) <= 40, "$.run_dir", "%d bytes long, at most 40: sockets lie below it", len(s.RunDir))
+	c.must(len(s.RunDir) <= 40, "$.run_dir",
+		"%d bytes long, at most 40: it holds unix sockets, whose paths are limited", len(s.RunDir))
 	c.path("$.run_dir", s.RunDir, maxPath)
-	c.must(!strings.Contains(s.RunDir, ","), "$.run_dir", "%q has a comma, behind which QEMU would read another option of its sockets", s.RunDir)
+	c.must(!strings.Contains(s.RunDir, ","), "$.run_dir",
+		"%q has a comma, which QEMU would read as an option separator in socket paths", s.RunDir)
 	c.path("$.pki_dir", s.PKIDir, maxPath)
 }
 
@@ -80,10 +83,13 @@ func (c *checker) site(s Site) {
 		c.must(err == nil, "$.syslog", "%.60q, want ADDRESS:PORT, such as 10.1.0.9:6514", s.Syslog)
 	}
 	c.vlans(s)
-	c.must(s.PTP.Domain == 0 || s.PTP.Domain == 254, "$.ptp.domain", "%d, want 0 (IEC/IEEE 61850-9-3) or 254 (IEEE C37.238)", s.PTP.Domain)
+	c.must(s.PTP.Domain == 0 || s.PTP.Domain == 254, "$.ptp.domain",
+		"%d, want 0 (IEC/IEEE 61850-9-3) or 254 (IEEE C37.238)", s.PTP.Domain)
 	c.timing(s.Timing)
-	c.must(s.QEMU.Binary != "" && len(s.QEMU.Binary) <= maxPath, "$.qemu.binary", "want a path or name of 1 to %d bytes", maxPath)
-	c.must(slices.Contains([]string{"kvm", "tcg"}, s.QEMU.Accel), "$.qemu.accel", "%.60q, want kvm or tcg", s.QEMU.Accel)
+	c.must(s.QEMU.Binary != "" && len(s.QEMU.Binary) <= maxPath, "$.qemu.binary",
+		"want a path or name of 1 to %d bytes", maxPath)
+	c.must(slices.Contains([]string{"kvm", "tcg"}, s.QEMU.Accel), "$.qemu.accel",
+		"%.60q, want kvm or tcg", s.QEMU.Accel)
 	c.must(slices.Contains(policies, s.Move.Policy), "$.move.policy", "%.60q, want one of %v", s.Move.Policy, policies)
 	c.between("$.move.margin_ms", s.Move.MarginMs, 1, 10_000)
 	c.between("$.move.resume_latency_ms", s.Move.ResumeLatencyMs, 0, 600_000)
@@ -97,22 +103,25 @@ func (c *checker) site(s Site) {
 	c.link("$.links.lan_a", s.Links.LanA)
 	c.link("$.links.lan_b", s.Links.LanB)
 	c.automation(s.Automation)
-	if without := s.sleepless(); s.Automation.Consolidate == ModeAct {
-		c.must(without == "", "$.automation.consolidate", "act switches servers off and on: server %s needs a fence or a wake_mac", without)
+	if without := s.serverWithoutWake(); s.Automation.Consolidate == ModeAct {
+		c.must(without == "", "$.automation.consolidate",
+			"mode act powers servers off and on: server %s needs a fence or a wake_mac", without)
 	}
 	c.health(s.Health)
 	c.must(len(s.Hosts) >= 1 && len(s.Hosts) <= maxHosts, "$.hosts", "%d hosts, want 1 to %d", len(s.Hosts), maxHosts)
 	if len(s.Hosts) == 0 {
-		return // what follows would be wrong for want of hosts
+		return // without hosts, the remaining checks would report misleading errors
 	}
-	c.must(len(s.Hosts)%2 == 1, "$.hosts", "%d hosts: an even number of votes survives no more failures than one less; add a witness", len(s.Hosts))
+	c.must(len(s.Hosts)%2 == 1, "$.hosts",
+		"%d hosts: an even number of hosts tolerates no more failures than one host fewer; add a witness", len(s.Hosts))
 	c.must(len(s.Guests) <= maxGuests, "$.guests", "%d guests, at most %d", len(s.Guests), maxGuests)
 	seen := map[string]string{}
 	for i, h := range s.Hosts {
 		c.host(fmt.Sprintf("$.hosts[%d]", i), h, seen)
 		c.healthFixture(fmt.Sprintf("$.hosts[%d].health_fixture", i), h, s)
-		c.must(h.Watchdog.Kind != WatchdogDevice || s.Timing.WatchdogTimeoutMs%1000 == 0, "$.timing.watchdog_timeout_ms",
-			"%d, want whole seconds: the watchdog device of host %.60q counts in them", s.Timing.WatchdogTimeoutMs, h.Name)
+		c.must(h.Watchdog.Kind != WatchdogDevice || s.Timing.WatchdogTimeoutMs%1000 == 0,
+			"$.timing.watchdog_timeout_ms",
+			"%d, want whole seconds: the watchdog device of host %.60q counts in seconds", s.Timing.WatchdogTimeoutMs, h.Name)
 	}
 	for i, g := range s.Guests {
 		c.guest(fmt.Sprintf("$.guests[%d]", i), g, s, seen)
@@ -133,27 +142,28 @@ func (c *checker) vlans(s Site) {
 	}
 }
 
-// maxMbit is faster than any port of a server today.
+// maxMbit is the highest accepted link speed in Mbit/s. It exceeds the speed of any current server port.
 const maxMbit = 1_000_000
 
 func (c *checker) link(at string, l Link) {
 	c.between(at+".capacity_mbit_per_s", l.CapacityMbitPerS, 0, maxMbit)
 	c.between(at+".reserve_mbit_per_s", l.ReserveMbitPerS, 0, maxMbit)
 	c.must(l.CapacityMbitPerS == 0 || l.ReserveMbitPerS < l.CapacityMbitPerS, at+".reserve_mbit_per_s",
-		"%d, want less than capacity_mbit_per_s (%d): moves would have nothing", l.ReserveMbitPerS, l.CapacityMbitPerS)
+		"%d, want less than capacity_mbit_per_s (%d): no bandwidth would be left for moves", l.ReserveMbitPerS, l.CapacityMbitPerS)
 }
 
-// policies are the ones that migrate/policy has; a test keeps them equal.
+// policies lists the migration policies of package migrate/policy. A test keeps the two lists equal.
 var policies = []string{"ar", "bumpless", "delayed", "layered", "memory-pattern", "precopy"}
 
 func (c *checker) between(field string, n, low, high int) {
 	c.must(n >= low && n <= high, field, "%d, want %d to %d", n, low, high)
 }
 
-// path wants an absolute one: what a relative one is relative to depends on how
-// the daemon was started.
+// path checks that value is an absolute path of at most limit bytes. A relative path would depend on the
+// daemon's working directory.
 func (c *checker) path(field, value string, limit int) {
-	c.must(filepath.IsAbs(value) && len(value) <= limit, field, "%.200q, want an absolute path of at most %d bytes", value, limit)
+	c.must(filepath.IsAbs(value) && len(value) <= limit, field,
+		"%.200q, want an absolute path of at most %d bytes", value, limit)
 }
 
 func (c *checker) timing(t Timing) {
@@ -164,13 +174,17 @@ func (c *checker) timing(t Timing) {
 	c.between("$.timing.reset_time_ms", t.ResetTimeMs, 0, 600_000)
 	c.between("$.timing.pet_interval_ms", t.PetIntervalMs, 10, 60_000)
 	c.between("$.timing.election_ms", t.ElectionMs, 100, 60_000)
-	c.must(t.LeaseMs >= 4*t.PetIntervalMs, "$.timing.lease_ms", "%d must be at least four petting intervals of %d", t.LeaseMs, t.PetIntervalMs)
-	c.must(t.LeaseMs >= 4*t.ElectionMs, "$.timing.lease_ms", "%d must be at least four times election_ms (%d): no lease is granted while a leader is elected, and a host whose lease runs out kills its guests", t.LeaseMs, t.ElectionMs)
-	c.must(t.WatchdogTimeoutMs >= 2*t.PetIntervalMs, "$.timing.watchdog_timeout_ms", "%d must be at least two petting intervals of %d, or a late tick resets the host", t.WatchdogTimeoutMs, t.PetIntervalMs)
+	c.must(t.LeaseMs >= 4*t.PetIntervalMs, "$.timing.lease_ms",
+		"%d must be at least four petting intervals of %d", t.LeaseMs, t.PetIntervalMs)
+	c.must(t.LeaseMs >= 4*t.ElectionMs, "$.timing.lease_ms",
+		"%d must be at least four times election_ms (%d): no lease is granted while a leader is elected, "+
+			"and a host whose lease runs out kills its guests", t.LeaseMs, t.ElectionMs)
+	c.must(t.WatchdogTimeoutMs >= 2*t.PetIntervalMs, "$.timing.watchdog_timeout_ms",
+		"%d must be at least two petting intervals of %d, or one late pet resets the host", t.WatchdogTimeoutMs, t.PetIntervalMs)
 }
 
 func (c *checker) unique(field, kind, value string, seen map[string]string) {
-	if value == "" { // missing, which is told already
+	if value == "" { // another check reports the missing value
 		return
 	}
 	key := kind + " " + value
@@ -206,16 +220,21 @@ func (c *checker) host(at string, h Host, seen map[string]string) {
 		low = 16
 	}
 	c.between(at+".memory_for_guests_mib", h.MemoryForGuestsMiB, low, 16<<20)
-	c.must(h.Role != Server || h.BusBridge != "", at+".bus_bridge", "missing: a server needs the name of its station bus bridge")
-	c.must(h.BusBridge == "" || iface.MatchString(h.BusBridge), at+".bus_bridge", "%.60q is not the name of a network interface: want 1 to 15 of letters, digits, ., _ and -", h.BusBridge)
+	c.must(h.Role != Server || h.BusBridge != "", at+".bus_bridge",
+		"missing: a server needs the name of its station bus bridge")
+	c.must(h.BusBridge == "" || iface.MatchString(h.BusBridge), at+".bus_bridge",
+		"%.60q is not the name of a network interface: want 1 to 15 of letters, digits, ., _ and -", h.BusBridge)
 	for _, network := range slices.Sorted(maps.Keys(h.Networks)) {
 		c.must(name.MatchString(network), at+".networks", "%.60q: %s", network, nameRule)
-		c.must(network != StationNetwork, at+".networks", "%s is what bus_bridge stands for: leave it out", network)
-		c.must(iface.MatchString(h.Networks[network]), at+".networks", "%s: %.60q is not the name of a network interface", network, h.Networks[network])
+		c.must(network != StationNetwork, at+".networks",
+			"the network %s is defined by bus_bridge: leave it out", network)
+		c.must(iface.MatchString(h.Networks[network]), at+".networks",
+			"%s: %.60q is not the name of a network interface", network, h.Networks[network])
 	}
 	for _, device := range slices.Sorted(maps.Keys(h.Devices)) {
 		c.must(name.MatchString(device), at+".devices", "%.60q: %s", device, nameRule)
-		c.must(pciAddress.MatchString(h.Devices[device]), at+".devices", "%s: %.60q is not a PCI address, such as 0000:07:00.0 (`lspci -D`)", device, h.Devices[device])
+		c.must(pciAddress.MatchString(h.Devices[device]), at+".devices",
+			"%s: %.60q is not a PCI address, such as 0000:07:00.0 (`lspci -D`)", device, h.Devices[device])
 	}
 	before := map[int]bool{}
 	for i, n := range h.GuestCPUs {
@@ -231,8 +250,9 @@ func (c *checker) watchdog(at string, h Host) {
 	if h.Role != Server {
 		kinds = append(kinds, "", WatchdogNone)
 	}
-	// The test bed's kind is not offered: it guards no real server.
-	c.must(slices.Contains(kinds, h.Watchdog.Kind), at+".kind", "%.60q, want %s: a server without a watchdog could run a guest twice", h.Watchdog.Kind, WatchdogDevice)
+	// The message does not suggest the test bed's power-strip kind, which cannot protect a real server.
+	c.must(slices.Contains(kinds, h.Watchdog.Kind), at+".kind",
+		"%.60q, want %s: a server without a watchdog could run a guest twice", h.Watchdog.Kind, WatchdogDevice)
 	c.path(at+".path", h.Watchdog.Path, maxSocket)
 }
 
@@ -256,15 +276,16 @@ func (c *checker) address(field, value string, seen map[string]string) {
 		return
 	}
 	a = a.Unmap()
-	c.must(oneHost(a), field, "%s is not the address of one host", a)
+	c.must(isUnicast(a), field, "%s is not the address of one host", a)
 	c.must(!a.Is6() || !a.IsLinkLocalUnicast() || a.Zone() != "", field,
-		"%s is a link-local address, which needs its interface: write %s%%eth1 where that is the interface's name on every host", a, a)
+		"%s is a link-local address, which needs its interface: "+
+			"write %s%%eth1 where that is the interface's name on every host", a, a)
 	c.unique(field, "address", a.String(), seen)
 }
 
-// oneHost tells whether an address can be a host's: not 0.0.0.0/8, multicast,
-// 240.0.0.0/4 or the broadcast address (RFC 6890).
-func oneHost(a netip.Addr) bool {
+// isUnicast reports whether a is a unicast address. It rejects 0.0.0.0/8, multicast, 240.0.0.0/4 and the
+// broadcast address (RFC 6890).
+func isUnicast(a netip.Addr) bool {
 	if a.Is4() {
 		first := a.As4()[0]
 		return first > 0 && first < 224
@@ -272,12 +293,12 @@ func oneHost(a netip.Addr) bool {
 	return !a.IsUnspecified() && !a.IsMulticast()
 }
 
-// mayServe: a host whose role is unknown may be meant as a server. The role is
-// told, and nothing that follows from it.
+// mayServe reports whether h is a server or has an invalid role. Treating an invalid role as a server means that
+// the checks report only the role, and no errors that follow from it.
 func mayServe(h Host) bool { return h.Role != Witness }
 
-// largest memory_for_guests_mib of a server.
-func largest(s Site) int {
+// maxGuestMemory returns the highest memory_for_guests_mib of all servers.
+func maxGuestMemory(s Site) int {
 	most := 0
 	for _, h := range s.Hosts {
 		if mayServe(h) {
@@ -287,7 +308,7 @@ func largest(s Site) int {
 	return most
 }
 
-// groups: the guests of a group never share a host, so there must be enough.
+// groups checks that no redundancy group has more guests than there are servers, since partners never share a host.
 func (c *checker) groups(s Site) {
 	servers := 0
 	for _, h := range s.Hosts {
@@ -302,6 +323,6 @@ func (c *checker) groups(s Site) {
 		}
 		members[g.RedundancyGroup]++
 		c.must(members[g.RedundancyGroup] <= servers, fmt.Sprintf("$.guests[%d].redundancy_group", i),
-			"group %q has more guests than there are servers (%d): they could never run apart", g.RedundancyGroup, servers)
+			"group %q has more guests than there are servers (%d): each partner needs its own server", g.RedundancyGroup, servers)
 	}
 }

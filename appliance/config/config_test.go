@@ -26,13 +26,19 @@ func TestTheExampleLoads(t *testing.T) {
 func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 	for _, c := range []struct{ what, old, new, want string }{
 		{"unknown field", "site: north-substation", "site: n\nlocation: x", `4:1`},
-		{"misspelt field", "evacuate: act", "evacuat: act", `unknown field "evacuat", want one of consolidate, evacuate,`},
-		{"value with a unit", "lease_ms: 3000", "lease_ms: 3000ms", "6:13: $.timing.lease_ms: want a whole number in plain digits, without a unit"},
-		{"missing number", "    mac: 52:54:00:00:01:01\n    budget_ms: 300\n", "    mac: 52:54:00:00:01:01\n", "$.guests[0].budget_ms: missing: want more than"},
+		{"misspelt field",
+			"evacuate: act", "evacuat: act", `unknown field "evacuat", want one of consolidate, evacuate,`},
+		{"value with a unit", "lease_ms: 3000",
+			"lease_ms: 3000ms", "6:13: $.timing.lease_ms: want a whole number in plain digits, without a unit"},
+		{"missing number", "    mac: 52:54:00:00:01:01\n    budget_ms: 300\n",
+			"    mac: 52:54:00:00:01:01\n", "$.guests[0].budget_ms: missing: want more than"},
 		{"missing text", "    role: witness\n", "", "$.hosts[2].role: missing: want server or witness"},
 		{"missing address", "    lan_a: 10.1.0.3\n", "", "$.hosts[2].lan_a: missing: "},
-		{"threshold without a value", "automation:", "health: {thresholds: [{rule: fan}]}\nautomation:", "missing: want degraded, failing or both"},
-		{"free space fails above degraded", "automation:", "health: {thresholds: [{rule: disk_free, degraded: 100, failing: 200}]}\nautomation:", "want failing to be the worse value"},
+		{"threshold without a value", "automation:",
+			"health: {thresholds: [{rule: fan}]}\nautomation:", "missing: want degraded, failing or both"},
+		{"free space fails above degraded", "automation:",
+			"health: {thresholds: [{rule: disk_free, degraded: 100, failing: 200}]}\nautomation:", "want failing to " +
+				"be the worse value"},
 		{"wrong type", "lease_ms: 3000", "lease_ms: soon", "6:13"},
 		{"duplicate key", "qemu:\n  accel: kvm", "qemu:\n  accel: kvm\n  accel: tcg", "15:3"},
 		{"out of range", "lease_ms: 3000", "lease_ms: 1", "6:13: $.timing.lease_ms"},
@@ -40,15 +46,20 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		{"unknown policy", "policy: bumpless", "policy: magic", "18:11: $.move.policy"},
 		{"address twice", "lan_a: 10.1.0.2", "lan_a: 10.1.0.1", "used by $.hosts[0].lan_a already"},
 		{"bad address", "lan_a: 10.1.0.2", "lan_a: 10.1.0.256", "is not an IP address"},
-		{"broadcast address", "lan_a: 10.1.0.2", "lan_a: 255.255.255.255", "255.255.255.255 is not the address of one host"},
-		{"mapped multicast address", "lan_a: 10.1.0.2", "lan_a: '::ffff:224.0.0.1'", "224.0.0.1 is not the address of one host"},
+		{"broadcast address",
+			"lan_a: 10.1.0.2", "lan_a: 255.255.255.255", "255.255.255.255 is not the address of one host"},
+		{"mapped multicast address",
+			"lan_a: 10.1.0.2", "lan_a: '::ffff:224.0.0.1'", "224.0.0.1 is not the address of one host"},
 		{"network address", "lan_a: 10.1.0.2", "lan_a: 0.1.0.2", "0.1.0.2 is not the address of one host"},
-		{"link-local address", "lan_a: 10.1.0.2", "lan_a: 'fe80::1'", "fe80::1 is a link-local address, which needs its interface: write fe80::1%eth1"},
-		{"no-break space", "site: north", "site:\u00a0north", "3:6: a no-break space or other special blank (U+00A0): write a plain space"},
+		{"link-local address", "lan_a: 10.1.0.2",
+			"lan_a: 'fe80::1'", "fe80::1 is a link-local address, which needs its interface: write fe80::1%eth1"},
+		{"no-break space", "site: north", "site:\u00a0north",
+			"3:6: a no-break space or other special blank (U+00A0): write a plain space"},
 		{"no-break spaces as indentation", "  lease_ms: 3000", "\u00a0\u00a0lease_ms: 3000", "6:1: a no-break space"},
 		{"typographic quotes", "site: north", "site: “north”", "3:7: a typographic quote (U+201C): write \" or '"},
 		{"typographic dash", "  - name: witness", "  – name: witness", "44:3: a typographic dash (U+2013): write -"},
-		{"server without watchdog", "watchdog: {kind: device, path: /dev/watchdog}", "watchdog: {kind: none}", "could run a guest twice"},
+		{"server without watchdog",
+			"watchdog: {kind: device, path: /dev/watchdog}", "watchdog: {kind: none}", "could run a guest twice"},
 		{"multicast mac", "52:54:00:00:01:01", "01:0c:cd:01:00:01", "not the address of one station"},
 		{"budget within margin", "budget_ms: 300", "budget_ms: 30", "more than move.margin_ms"},
 		{"preferred witness", "preferred_host: host-b", "preferred_host: witness", "is not a server"},
@@ -81,9 +92,12 @@ func TestOneMistakeIsOneProblem(t *testing.T) {
 	hosts, guests := strings.Index(text, "hosts:\n"), strings.Index(text, "guests:\n")
 	for _, c := range []struct{ what, text, want string }{
 		{"no hosts", text[:hosts] + text[guests:], "$.hosts: 0 hosts, want 1 to 16"},
-		{"unknown role", strings.Replace(text, "role: witness", "role: arbiter", 1), `"arbiter", want server or witness`},
-		{"unknown role of a server", strings.Replace(text, "role: server", "role: sever", 1), `"sever", want server or witness`},
-		{"no watchdog", strings.Replace(text, "    watchdog: {kind: device, path: /dev/watchdog}\n", "", 1), "missing: want device: a server without"},
+		{"unknown role", strings.Replace(text, "role: witness", "role: arbiter", 1),
+			`"arbiter", want server or witness`},
+		{"unknown role of a server", strings.Replace(text, "role: server", "role: sever", 1),
+			`"sever", want server or witness`},
+		{"no watchdog", strings.Replace(text, "    watchdog: {kind: device, path: /dev/watchdog}\n", "", 1),
+			"missing: want device: a server without"},
 	} {
 		_, err := Parse("site.yaml", []byte(c.text))
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
@@ -101,9 +115,10 @@ func TestWhatEditorsAddIsTaken(t *testing.T) {
 		"a directive":           "%YAML 1.2\n---\n" + text,
 		"marks around the file": "---\n" + text + "...\n",
 		"an empty document":     text + "---\n# nothing more\n",
-		"a comment's own signs": "# the\u00a0site – “north”\n" + strings.Replace(text, "version: 1", "version: 1 # –\u00a0x", 1),
-		"a link-local address":  strings.Replace(text, "lan_a: 10.1.0.2", "lan_a: 'fe80::1%lana'", 1),
-		"quotes within a text":  strings.Replace(text, "site: north-substation", "site: Umspannwerk “Nord” – 1", 1),
+		"a comment's own signs": "# the\u00a0site – “north”\n" + strings.Replace(text,
+			"version: 1", "version: 1 # –\u00a0x", 1),
+		"a link-local address": strings.Replace(text, "lan_a: 10.1.0.2", "lan_a: 'fe80::1%lana'", 1),
+		"quotes within a text": strings.Replace(text, "site: north-substation", "site: Umspannwerk “Nord” – 1", 1),
 	} {
 		if _, err := Parse("site.yaml", []byte(file)); err != nil {
 			t.Errorf("%s: Parse() = %v; want the file read", what, err)
@@ -126,7 +141,8 @@ func TestUTF16IsNamed(t *testing.T) {
 		for _, b := range Example {
 			text += string([]byte{b, 0})
 		}
-		if _, err := Parse("site.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), "UTF-16: save it as UTF-8") {
+		if _, err := Parse("site.yaml", []byte(text)); err == nil ||
+			!strings.Contains(err.Error(), "UTF-16: save it as UTF-8") {
 			t.Errorf("%s: Parse() = %v; want the encoding named", what, err)
 		}
 	}
@@ -134,7 +150,8 @@ func TestUTF16IsNamed(t *testing.T) {
 
 func TestAMissingHostFileNamesTheRemedy(t *testing.T) {
 	_, _, err := LoadLocal("none.yaml")
-	if err == nil || !strings.HasSuffix(err.Error(), "no such file or directory: on a host, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE") {
+	if err == nil || !strings.HasSuffix(err.Error(),
+		"no such file or directory: on a host, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE") {
 		t.Errorf("Load() = %v; want the advice", err)
 	}
 }

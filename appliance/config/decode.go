@@ -13,25 +13,24 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// maxList bounds a list in the site file, whatever its kind.
+// maxList is the maximum number of entries in any YAML list or map.
 const maxList = 1024
 
-// document is a site file as it was written: what stands where.
+// document records which fields a YAML file contains and where they are, for defaults and error positions.
 type document struct {
 	file string
-	at   map[string]*token.Position // of each field that is there, by its path
+	at   map[string]*token.Position // position of each field in the file, keyed by its YAML path
 }
 
-// fill sets v to what the node says, and notes where each field stands. It does
-// what the YAML library's decoder would do, but takes no value of another type
-// (a fraction for an integer, a number for a name, nothing for a default), and
-// no anchor or alias, which could make a small file a large one.
+// fill decodes the YAML node n into v and records the position of each field. It is stricter than the YAML
+// library's decoder. It rejects values of the wrong type (a fraction for an integer, a number for a string, null
+// for a default). It also rejects anchors and aliases, which could expand a small file into a huge one.
 func (d *document) fill(v reflect.Value, n ast.Node, path string) *Error {
 	switch n := n.(type) {
 	case *ast.AnchorNode, *ast.AliasNode, *ast.MergeKeyNode, *ast.TagNode:
-		return d.wrong(n, path, "anchors, aliases and tags are not read: write the value out")
+		return d.valueError(n, path, "anchors, aliases and tags are not supported: write the value out")
 	case *ast.NullNode:
-		return d.wrong(n, path, "no value: give one, or leave the field out")
+		return d.valueError(n, path, "no value: give one, or leave the field out")
 	}
 	switch v.Kind() {
 	case reflect.Struct:
@@ -53,13 +52,13 @@ func (d *document) fillScalar(v reflect.Value, n ast.Node, path string) *Error {
 	case reflect.Int:
 		whole, err := strconv.Atoi(text)
 		if _, is := n.(*ast.IntegerNode); !is || err != nil || strconv.Itoa(whole) != text {
-			return d.wrong(n, path, "want a whole number in plain digits, without a unit")
+			return d.valueError(n, path, "want a whole number in plain digits, without a unit")
 		}
 		v.SetInt(int64(whole))
 	case reflect.Bool:
 		b, is := n.(*ast.BoolNode)
 		if !is {
-			return d.wrong(n, path, "want true or false")
+			return d.valueError(n, path, "want true or false")
 		}
 		v.SetBool(b.Value)
 	case reflect.String:
@@ -69,27 +68,27 @@ func (d *document) fillScalar(v reflect.Value, n ast.Node, path string) *Error {
 		case *ast.LiteralNode:
 			text = n.Value.Value
 		default:
-			return d.wrong(n, path, "want text; put it in quotes if it looks like something else")
+			return d.valueError(n, path, "want text; put it in quotes if it looks like something else")
 		}
 		if i := strings.IndexFunc(text, unprintable); i >= 0 {
-			return d.wrong(n, path, fmt.Sprintf("%+q cannot be printed at byte %d", text, i))
+			return d.valueError(n, path, fmt.Sprintf("%+q has an unprintable character at byte %d", text, i))
 		}
 		v.SetString(text)
 	}
 	return nil
 }
 
-// unprintable characters could forge a log or cut a path short; U+FFFD also
-// stands for bytes that are not UTF-8.
+// unprintable reports whether r is rejected in strings. Control characters could forge log lines or truncate a
+// path. U+FFFD is rejected because invalid UTF-8 decodes to it.
 func unprintable(r rune) bool { return !strconv.IsPrint(r) || r == utf8.RuneError }
 
 func (d *document) fillList(v reflect.Value, n ast.Node, path string) *Error {
 	list, ok := n.(*ast.SequenceNode)
 	if !ok {
-		return d.wrong(n, path, "want a list")
+		return d.valueError(n, path, "want a list")
 	}
 	if len(list.Values) > maxList {
-		return d.wrong(n, path, fmt.Sprintf("a list of %d, at most %d", len(list.Values), maxList))
+		return d.valueError(n, path, fmt.Sprintf("a list of %d entries, at most %d", len(list.Values), maxList))
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(list.Values), len(list.Values)))
 	for i, e := range list.Values {
@@ -102,7 +101,7 @@ func (d *document) fillList(v reflect.Value, n ast.Node, path string) *Error {
 	return nil
 }
 
-// pairsOf a group of fields; false for anything else.
+// pairsOf returns the key-value pairs of a YAML mapping, or false if n is not a mapping.
 func pairsOf(n ast.Node) ([]*ast.MappingValueNode, bool) {
 	switch n := n.(type) {
 	case *ast.MappingNode:
@@ -113,24 +112,24 @@ func pairsOf(n ast.Node) ([]*ast.MappingValueNode, bool) {
 	return nil, false
 }
 
-// fillMap fills one whose keys are names that the writer chooses.
+// fillMap decodes a YAML mapping whose keys are names chosen by the user.
 func (d *document) fillMap(v reflect.Value, n ast.Node, path string) *Error {
 	pairs, ok := pairsOf(n)
 	if !ok {
-		return d.wrong(n, path, "want names with values, such as {process: br-process}")
+		return d.valueError(n, path, "want names with values, such as {process: br-process}")
 	}
 	if len(pairs) > maxList {
-		return d.wrong(n, path, fmt.Sprintf("%d names, at most %d", len(pairs), maxList))
+		return d.valueError(n, path, fmt.Sprintf("%d names, at most %d", len(pairs), maxList))
 	}
 	v.Set(reflect.MakeMapWithSize(v.Type(), len(pairs)))
 	for _, p := range pairs {
 		key, ok := p.Key.(*ast.StringNode)
 		if !ok {
-			return d.wrongKey(p.Key, path, "want a name; put it in quotes if it looks like something else")
+			return d.keyError(p.Key, path, "want a name; put it in quotes if it looks like something else")
 		}
 		at := path + "." + key.Value
 		if _, twice := d.at[at]; twice {
-			return d.wrongKey(key, path, fmt.Sprintf("%q is there twice", key.Value))
+			return d.keyError(key, path, fmt.Sprintf("%q appears twice", key.Value))
 		}
 		d.at[at] = placeOf(key, p.Value)
 		value := reflect.New(v.Type().Elem()).Elem()
@@ -145,21 +144,22 @@ func (d *document) fillMap(v reflect.Value, n ast.Node, path string) *Error {
 func (d *document) fillStruct(v reflect.Value, n ast.Node, path string) *Error {
 	pairs, ok := pairsOf(n)
 	if !ok {
-		return d.wrong(n, path, "want fields, each written as `name: value`")
+		return d.valueError(n, path, "want fields, each written as `name: value`")
 	}
 	fields := fieldsOf(v)
 	for _, p := range pairs {
 		key, ok := p.Key.(*ast.StringNode)
 		if !ok {
-			return d.wrongKey(p.Key, path, "want the name of a field; anchors and aliases are not read")
+			return d.keyError(p.Key, path, "want the name of a field; anchors and aliases are not supported")
 		}
 		at := path + "." + key.Value
 		field, known := fields[key.Value]
 		if !known {
-			return d.wrongKey(key, path, fmt.Sprintf("unknown field %q, want one of %s", key.Value, strings.Join(slices.Sorted(maps.Keys(fields)), ", ")))
+			valid := strings.Join(slices.Sorted(maps.Keys(fields)), ", ")
+			return d.keyError(key, path, fmt.Sprintf("unknown field %q, want one of %s", key.Value, valid))
 		}
 		if _, twice := d.at[at]; twice {
-			return d.wrongKey(key, path, fmt.Sprintf("field %q is there twice", key.Value))
+			return d.keyError(key, path, fmt.Sprintf("field %q appears twice", key.Value))
 		}
 		d.at[at] = placeOf(key, p.Value)
 		if err := d.fill(field, p.Value, at); err != nil {
@@ -169,8 +169,8 @@ func (d *document) fillStruct(v reflect.Value, n ast.Node, path string) *Error {
 	return nil
 }
 
-// placeOf a field is that of a simple value; else that of its name, since a
-// list or a group of fields begins elsewhere.
+// placeOf returns the position to report for a field. That is the position of the value if it is a scalar, and
+// otherwise the position of the key, because a list or mapping starts on another line.
 func placeOf(key *ast.StringNode, value ast.Node) *token.Position {
 	if _, simple := value.(ast.ScalarNode); simple {
 		return value.GetToken().Position
@@ -178,7 +178,7 @@ func placeOf(key *ast.StringNode, value ast.Node) *token.Position {
 	return key.GetToken().Position
 }
 
-// fieldsOf maps the names in the file to the struct's fields.
+// fieldsOf returns the fields of the struct v, keyed by their YAML names.
 func fieldsOf(v reflect.Value) map[string]reflect.Value {
 	fields := map[string]reflect.Value{}
 	for i := range v.NumField() {
@@ -187,8 +187,8 @@ func fieldsOf(v reflect.Value) map[string]reflect.Value {
 	return fields
 }
 
-// wrong is an error in the value of the field.
-func (d *document) wrong(n ast.Node, path, problem string) *Error {
+// valueError returns an error positioned at the value of the field at path.
+func (d *document) valueError(n ast.Node, path, problem string) *Error {
 	at := d.at[path]
 	if at == nil { // the whole document
 		at = n.GetToken().Position
@@ -196,16 +196,16 @@ func (d *document) wrong(n ast.Node, path, problem string) *Error {
 	return &Error{File: d.file, Line: at.Line, Column: at.Column, Field: path, Problem: problem}
 }
 
-// wrongKey is an error in the name of a field of the group at path.
-func (d *document) wrongKey(key ast.Node, path, problem string) *Error {
+// keyError returns an error positioned at a key of the mapping at path.
+func (d *document) keyError(key ast.Node, path, problem string) *Error {
 	at := key.GetToken().Position
 	return &Error{File: d.file, Line: at.Line, Column: at.Column, Field: path, Problem: problem}
 }
 
-// has tells whether the field was written.
+// has reports whether the file contains the field.
 func (d *document) has(field string) bool { return d.at[field] != nil }
 
-// place of the field, or of the nearest one above it that was written.
+// place returns the position of the field or, if the file omits the field, of its nearest ancestor.
 func (d *document) place(field string) (line, column int) {
 	for ; field != ""; field = parent(field) {
 		if p := d.at[field]; p != nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// ParseGuest reads a guest's own definition, with the fields of the site file's guests, and
-// checks it against the site. name is the file's, for errors; others are the site's other guests,
-// whose MACs and disks it must not have.
+// ParseGuest parses a guest definition and validates it against the site. A definition has the same fields as an
+// entry of Site.Guests. name is the file name used in errors. others are the site's other guests, whose MAC
+// addresses and disks the new guest must not reuse.
 func (s Site) ParseGuest(name string, b []byte, others []Guest) (Guest, error) {
 	var g Guest
 	d, err := decode(name, b, &g)
@@ -23,7 +23,7 @@ func (s Site) ParseGuest(name string, b []byte, others []Guest) (Guest, error) {
 	seen := map[string]string{}
 	for _, o := range others {
 		if o.Name == g.Name {
-			continue // the log says what is to be done about that
+			continue // the cluster decides how to handle a guest of the same name
 		}
 		for _, p := range o.AllPorts() {
 			seen["mac "+strings.ToLower(p.MAC)] = "guest " + o.Name
@@ -54,8 +54,8 @@ func withKind(kind string, err error) error {
 	return err
 }
 
-// ReadTree reads any YAML document of fields, for files of other programs. Aliases are refused:
-// they could make a small file a large tree.
+// ReadTree parses an arbitrary YAML mapping, such as a file of another program. It rejects aliases, which could
+// expand a small file into a huge tree.
 func ReadTree(name string, b []byte) (map[string]any, error) {
 	_, body, err := parse(name, b)
 	if err != nil {
@@ -65,7 +65,13 @@ func ReadTree(name string, b []byte) (map[string]any, error) {
 	ast.Walk(&a, body)
 	if a.found != nil {
 		at := a.found.GetToken().Position
-		return nil, &Error{Kind: "file", File: name, Line: at.Line, Column: at.Column, Problem: "anchors and aliases are not read: write the value out"}
+		return nil, &Error{
+			Kind:    "file",
+			File:    name,
+			Line:    at.Line,
+			Column:  at.Column,
+			Problem: "anchors and aliases are not supported: write the value out",
+		}
 	}
 	var tree map[string]any
 	if err := yaml.NodeToValue(body, &tree); err != nil {
@@ -74,7 +80,7 @@ func ReadTree(name string, b []byte) (map[string]any, error) {
 	return tree, nil
 }
 
-// aliases finds the first one.
+// aliases is an ast.Visitor that finds the first YAML alias.
 type aliases struct{ found ast.Node }
 
 // Visit implements ast.Visitor.

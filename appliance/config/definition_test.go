@@ -36,7 +36,8 @@ func TestAGuestsDefinitionIsReadAndWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if g.Firmware != FirmwareUEFI || g.Disks[0].Bus != BusSATA || g.Disks[1].Bus != BusSATA || len(g.AllPorts()) != 2 || g.AllPorts()[0].Model != ModelE1000e {
+	if g.Firmware != FirmwareUEFI || g.Disks[0].Bus != BusSATA || g.Disks[1].Bus != BusSATA || len(g.AllPorts()) != 2 ||
+		g.AllPorts()[0].Model != ModelE1000e {
 		t.Errorf("ParseGuest() = %+v; want UEFI, SATA and two e1000e for windows", g)
 	}
 	text := g.YAML()
@@ -51,7 +52,8 @@ func TestWhatIsWrongInADefinitionIsNamedWithItsPlace(t *testing.T) {
 	for _, c := range []struct{ old, new, want string }{
 		{"memory_mib: 4096", "memory: 4096", `definition g.yaml:2:1: $: unknown field "memory"`},
 		{"memory_mib: 4096", "memory_mib: 9000", "definition g.yaml:2:13: $.memory_mib: 9000 fits no server"},
-		{"network: scada", "network: dmz", `definition g.yaml:6:19: $.ports[0].network: "dmz" is no network of server a`},
+		{"network: scada",
+			"network: dmz", `definition g.yaml:6:19: $.ports[0].network: "dmz" is no network of server a`},
 		{"00:00:02", "00:00:01", "mac 52:54:00:00:00:01 is used by guest old already"},
 		{"/srv/gateway.qcow2", "/old", "disk /old is used by guest old already"},
 		{"budget_ms: 300", "budget_ms: 300\nkernel: /k", "booted without one"},
@@ -60,11 +62,13 @@ func TestWhatIsWrongInADefinitionIsNamedWithItsPlace(t *testing.T) {
 		if c.want == "booted without one" {
 			text = strings.Replace(text, "os: windows", "firmware: bios", 1)
 		}
-		if _, err := s.ParseGuest("g.yaml", []byte(text), s.Guests); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := s.ParseGuest("g.yaml", []byte(text), s.Guests); err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: ParseGuest() = %v; want %s", c.new, err, c.want)
 		}
 	}
-	if _, err := s.ParseGuest("g.yaml", []byte("name: x\nmemory_mib: 64\nbudget_ms: 100\nports: []\n"), nil); err == nil || !strings.Contains(err.Error(), "nothing to boot from") {
+	if _, err := s.ParseGuest("g.yaml", []byte("name: x\nmemory_mib: 64\nbudget_ms: 100\nports: []\n"),
+		nil); err == nil || !strings.Contains(err.Error(), "nothing to boot from") {
 		t.Errorf("a guest without disks: ParseGuest() = %v; want it refused", err)
 	}
 }
@@ -86,23 +90,30 @@ func TestWrongNetworksAreNamed(t *testing.T) {
 func TestDevicesOfHostsAreChecked(t *testing.T) {
 	s := station(t)
 	s.Hosts[0].Devices = map[string]string{"card": "0000:07:00.0"}
-	for devices, want := range map[string]string{"[card]": "", "[disk]": `$.devices[0]: "disk" is no device of any host`} {
+	for devices, want := range map[string]string{
+		"[card]": "",
+		"[disk]": `$.devices[0]: "disk" is no device of any host`,
+	} {
 		_, err := s.ParseGuest("g", []byte(gateway+"devices: "+devices+"\n"), nil)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("devices: %s: ParseGuest() = %v; want %q", devices, err, want)
 		}
 	}
 	const port = "devices: [card]\nports: [{mac: 52:54:00:00:00:07, standby_for: card"
-	for ports, want := range map[string]string{port + "}]": "", port + ", model: e1000e}]": "want virtio", port + "}]\nmachine: pc-i440fx-10.0": "want a q35",
-		"ports: [{mac: 52:54:00:00:00:07, model: e1000e, vhost: true}]": "vhost: a port of the model e1000e cannot have it",
-		port + "}, {mac: 52:54:00:00:00:08, standby_for: card}]":        "another port stands in for card"} {
-		_, err := s.ParseGuest("g", []byte("name: x\nmemory_mib: 64\nbudget_ms: 100\nkernel: /k\ninitrd: /i\n"+ports+"\n"), nil)
+	for ports, want := range map[string]string{port + "}]": "", port + ", model: e1000e}]": "want virtio",
+		port + "}]\nmachine: pc-i440fx-10.0": "want a q35",
+		"ports: [{mac: 52:54:00:00:00:07, model: e1000e, vhost: true}]": "vhost: a port of the model e1000e cannot " +
+			"have it",
+		port + "}, {mac: 52:54:00:00:00:08, standby_for: card}]": "another port stands in for card"} {
+		_, err := s.ParseGuest("g",
+			[]byte("name: x\nmemory_mib: 64\nbudget_ms: 100\nkernel: /k\ninitrd: /i\n"+ports+"\n"), nil)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: ParseGuest() = %v; want %q", ports, err, want)
 		}
 	}
 	text := strings.Replace(string(Example), "bus_bridge: br-bus", "bus_bridge: br-bus\n    devices: {card: eth0}", 1)
-	if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), `card: "eth0" is not a PCI address`) {
+	if _, err := Parse("f", []byte(text)); err == nil ||
+		!strings.Contains(err.Error(), `card: "eth0" is not a PCI address`) {
 		t.Errorf("a device that is no address: Parse() = %v; want it named", err)
 	}
 }
@@ -111,7 +122,8 @@ func FuzzParseGuest(f *testing.F) {
 	f.Add([]byte(gateway))
 	f.Add([]byte("name: x\nports: {a: b}\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		g, err := Site{Hosts: []Host{{Role: Server, BusBridge: "br", MemoryForGuestsMiB: 1 << 20}}}.ParseGuest("f", b, nil)
+		g, err := Site{Hosts: []Host{{Role: Server, BusBridge: "br", MemoryForGuestsMiB: 1 << 20}}}.ParseGuest("f", b,
+			nil)
 		if err != nil {
 			return
 		}

@@ -33,7 +33,8 @@ func (c Change) String() string {
 
 // Redacted replaces a password hash for callers that may not read it. It has the form of a hash, so that
 // the configuration still parses, but no password matches it and the cluster refuses to store it.
-var Redacted = fmt.Sprintf("%s:%d:%s:%s", hashScheme, hashRounds, "redacted"+strings.Repeat("A", 14), strings.Repeat("A", 43))
+var Redacted = fmt.Sprintf("%s:%d:%s:%s",
+	hashScheme, hashRounds, "redacted"+strings.Repeat("A", 14), strings.Repeat("A", 43))
 
 // Redact returns the site without its password hashes.
 func (s Site) Redact() Site {

@@ -7,46 +7,48 @@ import (
 	"bumpless/appliance/host/rbd"
 )
 
-// Disk of a guest.
+// Disk is a virtual disk or CD drive of a guest.
 type Disk struct {
-	// Path of the image, or of a block device: the same on every server, and
-	// of one guest only. The file system must have locks and direct I/O. Or an
-	// image of a Ceph cluster, which QEMU reaches itself: rbd:POOL/IMAGE or
-	// rbd:POOL/NAMESPACE/IMAGE, always shared and raw. Required.
+	// Path is the absolute path of the image file or block device. It must be the same on every server, and only
+	// one guest may use it. The file system must support locks and direct I/O. For an image in a Ceph cluster,
+	// which QEMU accesses directly, write rbd:POOL/IMAGE or rbd:POOL/NAMESPACE/IMAGE; such a disk must be shared
+	// and raw. Required.
 	Path string `yaml:"path"`
-	// Kind: shared, every server reaches the same image (NFS 4, a SAN); QEMU's
-	// lock on it goes along with the guest. local, each server has an image of
-	// its own; the content is sent along with a move, within move.timeout_s, and
-	// after the sudden loss of a server the guest cannot be started elsewhere:
-	// what it wrote is there only. cd, a disc in a drive: the same file on every
-	// server, which any number of guests may read. Under Xen a disk is a block
-	// device that all servers reach. Required.
+	// Kind is shared, local or cd. Required.
+	//
+	// With shared, every server accesses the same image (NFS 4, a SAN), and a move hands over QEMU's lock on it.
+	// Under Xen, every disk must be a shared block device.
+	//
+	// With local, each server has its own image, and a move transfers the content within move.timeout_s. Unless
+	// replicate is set, the guest cannot fail over, because its data exists only on the failed server.
+	//
+	// With cd, the file is a read-only disc. It must exist on every server, and any number of guests may use it.
 	Kind string `yaml:"kind"`
-	// Format: raw (default) or qcow2.
+	// Format is the image format, raw or qcow2. Default raw.
 	Format string `yaml:"format"`
-	// SizeMiB of a local disk, 1 to 16777216: it is made, with this size, at a
-	// move's destination, and replaces what an earlier stay left there. It must
-	// be the size of the image that the guest begins with. Required for a local
-	// disk, and none of a shared one, which nobody makes.
+	// SizeMiB is the size of a local disk in MiB, 1 to 16777216. It must match the guest's initial image. A move
+	// creates an image of this size on the destination, replacing any older image there. Required for a local
+	// disk, and not allowed for other kinds.
 	SizeMiB int `yaml:"size_mib"`
-	// Replicate a local disk to another server, which then takes the guest over with all that
-	// was written. Each write waits until both have it. All local disks of a guest are
-	// replicated, or none; the guest must stop when it is isolated (when_isolated). Default false.
+	// Replicate keeps a synchronous replica of a local disk on another server, so that the guest can fail over
+	// without losing data. Each write waits until both servers have it. Set it on all local disks of a guest or
+	// on none. The guest needs when_isolated: stop. Default false.
 	Replicate bool `yaml:"replicate"`
-	// Image that the disk is made of when the guest is added, by its name (`bumpless image list`).
-	// Default none: the file is there.
+	// Image names an uploaded image (see `bumpless image list`) from which the disk is created when the guest is
+	// added. Not allowed for a cd, for Ceph or under Xen. Default none: the file at path must already exist.
 	Image string `yaml:"image"`
-	// Bus: virtio; sata or scsi for a system without virtio drivers. Default virtio;
-	// sata for a cd, and with os: windows.
+	// Bus is virtio, sata or scsi. Use sata or scsi for an operating system without virtio drivers. Default virtio,
+	// or sata for a cd and with os: windows.
 	Bus string `yaml:"bus"`
-	// CephUser of an rbd: image, without "client."; each server has the key in
+	// CephUser is the Ceph user for an rbd: disk, without the prefix "client.". Each server needs the key in
 	// /etc/ceph/ceph.client.USER.keyring. Default admin.
 	CephUser string `yaml:"ceph_user"`
-	// CephMonitors of an rbd: image, as HOST:PORT. Default: those of /etc/ceph/ceph.conf.
+	// CephMonitors lists the Ceph monitors for an rbd: disk as HOST:PORT, at most 16. Default: the monitors in
+	// /etc/ceph/ceph.conf.
 	CephMonitors []string `yaml:"ceph_monitors"`
 }
 
-// Kinds and formats of disks.
+// Values of Disk.Kind, Disk.Format and Disk.Bus.
 const (
 	DiskShared  = "shared"
 	DiskLocal   = "local"
@@ -65,13 +67,14 @@ func (c *checker) disks(at string, g Guest, seen map[string]string) {
 	for i, d := range g.Disks {
 		disk := fmt.Sprintf("%s[%d]", at, i)
 		c.disk(disk, d, seen)
-		if d.Kind != DiskLocal || g.Hypervisor != XenHypervisor { // which has no such disk at all
+		if d.Kind != DiskLocal || g.Hypervisor != XenHypervisor { // xenDisk already rejects local disks under Xen
 			c.diskSize(disk, d)
 		}
 	}
 }
 
-// replicas: what the guest writes in isolation could reach no other server.
+// replicas checks that all local disks of g are replicated or none, and that a guest with replicated disks stops
+// when its host is isolated. Writes during isolation could not reach the replica.
 func (c *checker) replicas(at string, g Guest) {
 	local, replicated := 0, 0
 	for _, d := range g.Disks {
@@ -85,8 +88,10 @@ func (c *checker) replicas(at string, g Guest) {
 	if replicated == 0 {
 		return
 	}
-	c.must(replicated == local, at+".disks", "%d of %d local disks are replicated: another server needs all of them", replicated, local)
-	c.must(g.WhenIsolated != IsolatedRun, at+".when_isolated", "run, but the disks are replicated, and what the guest wrote in isolation would be on its own host only: want stop")
+	c.must(replicated == local, at+".disks",
+		"%d of %d local disks are replicated: a failover needs all of them", replicated, local)
+	c.must(g.WhenIsolated != IsolatedRun, at+".when_isolated",
+		"run, but the disks are replicated, and writes during isolation would not reach the replica: want stop")
 }
 
 func (c *checker) disk(at string, d Disk, seen map[string]string) {
@@ -94,7 +99,7 @@ func (c *checker) disk(at string, d Disk, seen map[string]string) {
 		c.onCeph(at, d)
 	} else {
 		c.path(at+".path", d.Path, maxPath)
-		const elsewhere = "%.200q, but the disk is no image of Ceph, such as rbd:POOL/IMAGE: leave it out"
+		const elsewhere = "%.200q, but the disk is not a Ceph image, such as rbd:POOL/IMAGE: leave it out"
 		c.must(d.CephUser == "", at+".ceph_user", elsewhere, d.CephUser)
 		c.must(len(d.CephMonitors) == 0, at+".ceph_monitors", elsewhere, d.CephMonitors)
 	}
@@ -104,10 +109,12 @@ func (c *checker) disk(at string, d Disk, seen map[string]string) {
 	c.oneOf(at+".kind", d.Kind, DiskShared, DiskLocal, DiskCD)
 	c.oneOf(at+".format", d.Format, FormatRaw, FormatQcow2)
 	c.oneOf(at+".bus", d.Bus, BusVirtio, BusSATA, BusSCSI)
-	c.must(!d.Replicate || d.Kind == DiskLocal, at+".replicate", "a %s disk needs no copy: it is for local ones", d.Kind)
-	c.must(d.Image == "" || d.Kind != DiskCD, at+".image", "%.60q, but a cd is read as it is: leave it out", d.Image)
+	c.must(!d.Replicate || d.Kind == DiskLocal, at+".replicate",
+		"a %s disk needs no replica: only local disks can be replicated", d.Kind)
+	c.must(d.Image == "" || d.Kind != DiskCD, at+".image",
+		"%.60q, but a cd is read directly from its path: leave it out", d.Image)
 	c.must(d.Image == "" || name.MatchString(d.Image), at+".image", "%.60q: %s", d.Image, nameRule)
-	c.must(d.Kind != DiskCD || d.Bus != BusVirtio, at+".bus", "virtio has no drives for a cd: want sata or scsi")
+	c.must(d.Kind != DiskCD || d.Bus != BusVirtio, at+".bus", "virtio does not support cd drives: want sata or scsi")
 }
 
 func (c *checker) diskSize(at string, d Disk) {
@@ -115,7 +122,8 @@ func (c *checker) diskSize(at string, d Disk) {
 	case DiskLocal:
 		c.between(at+".size_mib", d.SizeMiB, 1, 16<<20)
 	case DiskShared, DiskCD:
-		c.must(d.SizeMiB == 0, at+".size_mib", "%d, but a %s disk is made by nobody: leave it out", d.SizeMiB, d.Kind)
+		c.must(d.SizeMiB == 0, at+".size_mib",
+			"%d, but a %s disk has the size of its image: leave it out", d.SizeMiB, d.Kind)
 	}
 }
 
@@ -128,7 +136,10 @@ func (c *checker) onCeph(at string, d Disk) {
 	c.must(noUser == nil, at+".ceph_user", "%v", noUser)
 	c.must(noMonitor == nil, at+".ceph_monitors", "%v", noMonitor)
 	c.must(len(d.CephMonitors) <= maxMonitors, at+".ceph_monitors", "%d, at most %d", len(d.CephMonitors), maxMonitors)
-	c.must(d.Kind == DiskShared || d.Kind == "", at+".kind", "%.60q, but every server reaches an image of Ceph: want shared", d.Kind)
-	c.must(d.Format == FormatRaw, at+".format", "%.60q, but an image of Ceph holds the disk itself: want raw (`qemu-img convert -O raw` into it)", d.Format)
-	c.must(d.Image == "", at+".image", "%.60q: an image of Ceph is made with Ceph's tools, or by `qemu-img convert`: leave it out", d.Image)
+	c.must(d.Kind == DiskShared || d.Kind == "", at+".kind",
+		"%.60q, but all servers share a Ceph image: want shared", d.Kind)
+	c.must(d.Format == FormatRaw, at+".format",
+		"%.60q, but a Ceph image holds raw data: want raw (convert it with `qemu-img convert -O raw`)", d.Format)
+	c.must(d.Image == "", at+".image",
+		"%.60q: create a Ceph image with Ceph's tools or `qemu-img convert`, and leave this field out", d.Image)
 }

@@ -25,11 +25,17 @@ guests:
 }
 
 func TestDisksAreRead(t *testing.T) {
-	s, err := Parse("f", []byte(withDisks("[{path: /a, kind: shared}, {path: /b, kind: local, format: qcow2, size_mib: 64}]", "[]")))
+	s, err := Parse("f",
+		[]byte(withDisks("[{path: /a, kind: shared}, {path: /b, kind: local, format: qcow2, size_mib: 64}]", "[]")))
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []Disk{{Path: "/a", Kind: DiskShared, Format: FormatRaw, Bus: BusVirtio}, {Path: "/b", Kind: DiskLocal, Format: FormatQcow2, SizeMiB: 64, Bus: BusVirtio}}
+	want := []Disk{{
+		Path:   "/a",
+		Kind:   DiskShared,
+		Format: FormatRaw,
+		Bus:    BusVirtio,
+	}, {Path: "/b", Kind: DiskLocal, Format: FormatQcow2, SizeMiB: 64, Bus: BusVirtio}}
 	if got := s.Guests[0].Disks; !reflect.DeepEqual(got, want) {
 		t.Errorf("disks = %+v; want %+v", got, want)
 	}
@@ -40,23 +46,33 @@ func TestWrongDisksAreNamedWithTheirPlace(t *testing.T) {
 		{"[{kind: shared}]", "[]", `f:12:13: $.guests[0].disks[0].path: missing: want an absolute path`},
 		{"[{path: /a}]", "[]", `f:12:13: $.guests[0].disks[0].kind: missing: want shared, local or cd`},
 		{"[{path: /a, kind: local}]", "[]", "f:12:13: $.guests[0].disks[0].size_mib: missing: want 1 to"},
-		{"[{path: /a, kind: shared, size_mib: 64}]", "[]", "f:12:48: $.guests[0].disks[0].size_mib: 64, but a shared disk is made by nobody"},
-		{"[{path: /a, kind: shared}, {path: /a, kind: shared}]", "[]", "f:12:46: $.guests[0].disks[1].path: disk /a is used by $.guests[0].disks[0].path already"},
-		{"[{path: /a, kind: shared}]", "[{path: //a/., kind: shared}]", "$.guests[1].disks[0].path: disk /a is used by $.guests[0].disks[0].path already"},
-		{"[{path: /a, kind: shared, replicate: true}]", "[]", "f:12:49: $.guests[0].disks[0].replicate: a shared disk needs no copy"},
-		{"[{path: /a, kind: local, size_mib: 1, replicate: true}, {path: /b, kind: local, size_mib: 1}]", "[]", "1 of 2 local disks are replicated"},
+		{"[{path: /a, kind: shared, size_mib: 64}]", "[]",
+			"f:12:48: $.guests[0].disks[0].size_mib: 64, but a shared disk is made by nobody"},
+		{"[{path: /a, kind: shared}, {path: /a, kind: shared}]", "[]",
+			"f:12:46: $.guests[0].disks[1].path: disk /a is used by $.guests[0].disks[0].path already"},
+		{"[{path: /a, kind: shared}]", "[{path: //a/., kind: shared}]",
+			"$.guests[1].disks[0].path: disk /a is used by $.guests[0].disks[0].path already"},
+		{"[{path: /a, kind: shared, replicate: true}]", "[]",
+			"f:12:49: $.guests[0].disks[0].replicate: a shared disk needs no copy"},
+		{"[{path: /a, kind: local, size_mib: 1, replicate: true}, {path: /b, kind: local, size_mib: 1}]", "[]",
+			"1 of 2 local disks are replicated"},
 		{"[{path: /a, kind: shared, bus: ide}]", "[]", `"ide", want virtio, sata or scsi`},
-		{"[{path: rbd:vms/a, kind: local, size_mib: 1}]", "[]", `"local", but every server reaches an image of Ceph: want shared`},
+		{"[{path: rbd:vms/a, kind: local, size_mib: 1}]", "[]",
+			`"local", but every server reaches an image of Ceph: want shared`},
 		{"[{path: rbd:vms/a, kind: shared, format: qcow2}]", "[]", "holds the disk itself: want raw"},
 		{"[{path: rbd:vms/a, kind: shared, image: debian}]", "[]", "an image of Ceph is made with Ceph's tools"},
 		{"[{path: rbd:a, kind: shared}]", "[]", "f:12:20: $.guests[0].disks[0].path: \"rbd:a\", want rbd:POOL/IMAGE"},
-		{"[{path: rbd:vms/a, kind: shared, ceph_user: 'a:b'}]", "[]", "$.guests[0].disks[0].ceph_user: \"a:b\" is no user"},
-		{"[{path: rbd:vms/a, kind: shared, ceph_monitors: [10.1.0.9]}]", "[]", "$.guests[0].disks[0].ceph_monitors: \"10.1.0.9\" is no monitor"},
+		{"[{path: rbd:vms/a, kind: shared, ceph_user: 'a:b'}]", "[]",
+			"$.guests[0].disks[0].ceph_user: \"a:b\" is no user"},
+		{"[{path: rbd:vms/a, kind: shared, ceph_monitors: [10.1.0.9]}]", "[]",
+			"$.guests[0].disks[0].ceph_monitors: \"10.1.0.9\" is no monitor"},
 		{"[{path: /a, kind: shared, ceph_monitors: ['10.1.0.9:6789']}]", "[]", "the disk is no image of Ceph"},
 		{"[{path: /a, kind: shared, ceph_user: libvirt}]", "[]", "the disk is no image of Ceph"},
-		{"[{path: rbd:vms/a, kind: shared}]", "[{path: rbd:vms/a, kind: shared}]", "$.guests[1].disks[0].path: disk rbd:vms/a is used by $.guests[0].disks[0].path already"},
+		{"[{path: rbd:vms/a, kind: shared}]", "[{path: rbd:vms/a, kind: shared}]",
+			"$.guests[1].disks[0].path: disk rbd:vms/a is used by $.guests[0].disks[0].path already"},
 		{"{path: /a}", "[]", "$.guests[0].disks: want a list"},
-		{"[" + strings.Repeat("{path: /a, kind: shared}, ", 8) + "{path: /b, kind: shared}]", "[]", "f:12:5: $.guests[0].disks: 9 disks, at most 8"},
+		{"[" + strings.Repeat("{path: /a, kind: shared}, ", 8) + "{path: /b, kind: shared}]", "[]",
+			"f:12:5: $.guests[0].disks: 9 disks, at most 8"},
 	} {
 		_, err := Parse("f", []byte(withDisks(c.first, c.second)))
 		if err == nil || !strings.Contains(err.Error(), c.want) {

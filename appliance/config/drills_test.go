@@ -28,7 +28,8 @@ func TestAWindowIsOpenOnItsDayAndPastMidnight(t *testing.T) {
 			t.Errorf("%q open %v after Sunday 00:00 = %v; want %v", c.window, c.at, got, c.want)
 		}
 	}
-	for _, text := range []string{"", "sun", "sunday 02:00-04:00", "sun 24:00-25:00", "sun 02:60-04:00", "sun 02:00-02:00", "sun 2:00-4:00"} {
+	for _, text := range []string{"", "sun",
+		"sunday 02:00-04:00", "sun 24:00-25:00", "sun 02:60-04:00", "sun 02:00-02:00", "sun 2:00-4:00"} {
 		if _, err := ParseWindow(text); err == nil {
 			t.Errorf("ParseWindow(%q) = nil; want an error", text)
 		}

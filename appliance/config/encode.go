@@ -11,9 +11,9 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// The Raft log stores a configuration in canonical form: fields in the order of the structs, guests
-// sorted by name, defaults written out, no comments. Two files that mean the same have the same
-// canonical form, and a later release with other defaults reads it the same way.
+// The Raft log stores a configuration in canonical form: fields in struct order, guests sorted by name,
+// defaults written out, no comments. Two equivalent files have the same canonical form, and a later
+// release with different defaults reads it the same way.
 
 // YAML returns the site in canonical form. Parse reads it back.
 func (s Site) YAML() []byte {
@@ -80,7 +80,7 @@ func encode(fields yaml.MapSlice) []byte {
 	return b
 }
 
-// explicit returns the fields of the struct v that are set, or whose default in the struct defaults is.
+// explicit returns the fields of the struct v that are non-zero in v or in the struct defaults.
 func explicit(v, defaults reflect.Value) (fields yaml.MapSlice) {
 	for i := range v.NumField() {
 		if value, set := explicitValue(v.Field(i), defaults.Field(i)); set {

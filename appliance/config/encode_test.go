@@ -36,9 +36,11 @@ var unusual = []string{
 	"leader_lease_ms: 1000", "leader_lease_ms: 0",
 	"role: OPERATOR}", "role: OPERATOR, logout_s: 0}",
 	"restore: act", "restore: off",
-	"cmdline: console=ttyS0", "cmdline: \"1e3\"\n    autostart: false\n    streams: [{goose: 'a$b', conf_rev: 7}, {sv: \"4000\", rate_per_s: 4800}]",
+	"cmdline: console=ttyS0", "cmdline: \"1e3\"\n    autostart: false\n    streams: [{goose: 'a$b', conf_rev: 7}, " +
+		"{sv: \"4000\", rate_per_s: 4800}]",
 	"bus_bridge: br-bus", "bus_bridge: br-bus\n    networks: {\"1\": \"2\", \"true\": \"null\"}",
-	"qemu:", "health: {thresholds: [{rule: disk_write, degraded: 0}]}\nusers: [{name: ann, role: VIEWER, password: \"" + testHash + "\"}]\nqemu:",
+	"qemu:", "health: {thresholds: [{rule: disk_write, degraded: 0}]}\nusers: [{name: ann, role: VIEWER, password: \"" +
+		testHash + "\"}]\nqemu:",
 }
 
 func TestCanonicalFormKeepsEveryValue(t *testing.T) {
@@ -54,7 +56,8 @@ func TestCanonicalFormKeepsEveryValue(t *testing.T) {
 }
 
 func TestWritingADefaultIsNoChange(t *testing.T) {
-	plain, explicit := edited(t), edited(t, "    vcpus: 2\n", "    vcpus: 2\n    autostart: true\n    os: linux\n", "  election_ms: 500", "  # none")
+	plain, explicit := edited(t), edited(t,
+		"    vcpus: 2\n", "    vcpus: 2\n    autostart: true\n    os: linux\n", "  election_ms: 500", "  # none")
 	if changes := Diff(plain, explicit); len(changes) > 0 || !bytes.Equal(plain.YAML(), explicit.YAML()) {
 		t.Errorf("Diff() = %v; want no change and the same canonical form", changes)
 	}

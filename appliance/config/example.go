@@ -4,7 +4,7 @@ import (
 	_ "embed"
 )
 
-// Example is a site file that loads, with a comment for each choice.
+// Example is a valid site file with explanatory comments.
 //
 //go:embed example.yaml
 var Example []byte

@@ -3,22 +3,22 @@ version: 1
 site: north-substation
 
 timing:
-  lease_ms: 3000              # a host may run guests this long after asking; at least 4 x election_ms
+  lease_ms: 3000              # how long a host may run guests per lease; at least 4 x election_ms
   leader_lease_ms: 1000
   clock_drift_ppm: 500
   watchdog_timeout_ms: 4000
-  reset_time_ms: 2000         # measure it: from the watchdog's expiry to a dead CPU
+  reset_time_ms: 2000         # from the watchdog's expiry until the CPUs stop; measure it
   pet_interval_ms: 500
-  election_ms: 500            # without word from the leader before another is elected
+  election_ms: 500            # a new leader is elected after this long without a heartbeat
 
 qemu:
   accel: kvm
 
 move:
   policy: bumpless
-  margin_ms: 30               # of every budget, kept for a roll-back's resume
+  margin_ms: 30               # reserved in every budget to resume the guest after a rollback
 
-links:                        # of which moves leave the reserve, or what the service sends if that is more
+links:                        # moves leave the reserve free, or the measured traffic if that is more
   lan_a: {capacity_mbit_per_s: 1000, reserve_mbit_per_s: 100}
   lan_b: {capacity_mbit_per_s: 1000, reserve_mbit_per_s: 100}
 
@@ -57,7 +57,7 @@ guests:
     budget_ms: 300
     redundancy_group: bay-1
     preferred_host: host-a
-    # What it publishes, so that main2 is moved only while main1 is able to trip:
+    # The streams that main1 publishes, so that main2 is moved only while main1 is able to trip:
     # streams: [{scd: station.scd, ied: MAIN1}]
   - name: main2
     memory_mib: 2048
@@ -71,7 +71,7 @@ guests:
     preferred_host: host-b
 
 automation:                   # off, advise (`bumpless advise` shows it) or act
-  evacuate: act               # a host's health is failing: its guests are moved away
-  restore: act                # they return when it has been well for restore_after_s
+  evacuate: act               # move guests off a host whose hardware is failing
+  restore: act                # move them back when the host has been healthy for restore_after_s
   restore_after_s: 600
-  partners_may_share: false   # true: main1 may flee to main2's server when its own is failing
+  partners_may_share: false   # true: main1 may move to main2's server when its own is failing

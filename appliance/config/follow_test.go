@@ -15,15 +15,16 @@ func TestFollowRestartsOnlyWhenItsPartChanges(t *testing.T) {
 		var calls []string
 		done := make(chan error)
 		go func() {
-			done <- Follow(ctx, live, func(s *Snapshot) string { return s.Syslog }, func(ctx context.Context, v string) error {
-				calls = append(calls, "start "+v)
-				if v == "" {
-					return nil
-				}
-				<-ctx.Done()
-				calls = append(calls, "stop "+v)
-				return ctx.Err()
-			})
+			done <- Follow(ctx, live, func(s *Snapshot) string { return s.Syslog },
+				func(ctx context.Context, v string) error {
+					calls = append(calls, "start "+v)
+					if v == "" {
+						return nil
+					}
+					<-ctx.Done()
+					calls = append(calls, "stop "+v)
+					return ctx.Err()
+				})
 		}()
 		for _, s := range []Site{{Syslog: "a", DrillApprovalS: 5}, {}, {DrillApprovalS: 6}, {Syslog: "b"}} {
 			synctest.Wait()
@@ -42,7 +43,8 @@ func TestFollowRestartsOnlyWhenItsPartChanges(t *testing.T) {
 
 func TestFollowReturnsTheErrorOfRun(t *testing.T) {
 	want := errors.New("broken")
-	err := Follow(t.Context(), NewLive(Site{}), func(*Snapshot) int { return 0 }, func(context.Context, int) error { return want })
+	err := Follow(t.Context(), NewLive(Site{}), func(*Snapshot) int { return 0 },
+		func(context.Context, int) error { return want })
 	if err != want {
 		t.Errorf("Follow() = %v; want %v", err, want)
 	}

@@ -8,114 +8,121 @@ import (
 	"strings"
 )
 
-// DefaultMachine type of guests.
+// DefaultMachine is the default QEMU machine type of a guest.
 const DefaultMachine = "pc-q35-10.0"
 
-// Guest is one virtual machine. The site file and a guest's own definition (`bumpless guest
-// add`) have the same fields.
+// Guest is one virtual machine. An entry under guests in the configuration and a definition file for
+// `bumpless guest add` have the same fields.
 type Guest struct {
-	// Name, unique. Required.
+	// Name identifies the guest and must be unique in the site. It has 1 to 32 of a-z, 0-9 and -, with no - at the
+	// start or end. Required.
 	Name string `yaml:"name"`
-	// MemoryMiB, 16 at least and no more than a server has for guests.
-	// Required. VCPUs, 1 to 256; default 1.
+	// MemoryMiB is the guest's memory in MiB. It must be at least 16, and at most the largest
+	// memory_for_guests_mib of any server. Required.
 	MemoryMiB int `yaml:"memory_mib"`
-	VCPUs     int `yaml:"vcpus"`
-	// HugePages that its memory is made of, 2M or 1G. Each server needs them set aside. Default none.
+	// VCPUs is the number of virtual CPUs, 1 to 256. Default 1.
+	VCPUs int `yaml:"vcpus"`
+	// HugePages backs the guest's memory with huge pages of this size, 2M or 1G. Each server must have the pages
+	// reserved, and memory_mib must be a multiple of the size. Default none.
 	HugePages string `yaml:"huge_pages"`
-	// Hypervisor that the guest is made for, qemu or xen: it runs on servers that have it. Default
-	// qemu.
+	// Hypervisor is qemu or xen. The guest runs only on servers with the same hypervisor. Default qemu.
 	Hypervisor string `yaml:"hypervisor"`
-	// Machine type of QEMU, with its version: both ends of a move must have
-	// it. Default pc-q35-10.0; none under Xen.
+	// Machine is the versioned QEMU machine type. The source and the destination of a move must both support it.
+	// Not allowed under Xen. Default pc-q35-10.0.
 	Machine string `yaml:"machine"`
-	// CPU model; default max with tcg, host with kvm. Servers with different
-	// CPUs need a named model. None under Xen.
+	// CPU is the QEMU CPU model, with optional flags, such as EPYC,+x2apic. If the servers have different CPUs,
+	// name a model that all of them support. Not allowed under Xen. Default host with kvm, max with tcg.
 	CPU string `yaml:"cpu"`
-	// CPUs that its vCPUs have of the host's guest_cpus: shared, with other guests; dedicated, one for each
-	// vCPU; realtime, the same, where nothing but the kernel interrupts them, and with the guest's
-	// memory locked. Default shared.
+	// CPUs sets how the vCPUs use the host's guest_cpus. With shared, they share those CPUs with other guests. With
+	// dedicated, each vCPU has a CPU of its own. With realtime, each vCPU has a CPU of its own on which only the
+	// kernel can interrupt it, and the guest's memory is locked. Default shared.
 	CPUs string `yaml:"cpus"`
-	// Firmware boots the guest from its disks, in their order: uefi; uefi-secure, which starts
-	// signed systems only; bios. Its UEFI variables go along with a move. Default uefi, and none
-	// for a guest with a kernel.
+	// Firmware boots the guest from its disks, in the listed sequence. It is uefi, uefi-secure (Secure Boot, which
+	// starts only signed systems) or bios. UEFI variables move with the guest. Not allowed together with kernel.
+	// Default uefi.
 	Firmware string `yaml:"firmware"`
-	// Kernel, Initrd and Cmdline (2048 bytes at most) to boot directly, instead of a
-	// firmware. Default none.
-	Kernel  string `yaml:"kernel"`
-	Initrd  string `yaml:"initrd"`
+	// Kernel is the absolute path of a kernel to boot directly, without firmware. Required under Xen. Default none.
+	Kernel string `yaml:"kernel"`
+	// Initrd is the absolute path of the initial RAM disk. Required with kernel, and not allowed without it.
+	Initrd string `yaml:"initrd"`
+	// Cmdline is the kernel command line, at most 2048 bytes. Allowed only with kernel. Default none.
 	Cmdline string `yaml:"cmdline"`
-	// OS: linux, or windows, whose clock shows local time and whose disks and ports are sata
-	// and e1000e where nothing else is said. Default linux.
+	// OS is linux or windows. With windows, the guest's clock runs in local time, disks default to sata, and ports
+	// default to e1000e. Default linux.
 	OS string `yaml:"os"`
-	// MAC of the guest's port on the station bus. Unique: it stays the same wherever the guest
-	// runs. Required, unless Ports are given.
+	// MAC is the address of the guest's port on the station bus. It must be unique in the site, and it stays the
+	// same on every server. Required unless ports is set.
 	MAC string `yaml:"mac"`
-	// Ports beside that, at most 8. Default none.
+	// Ports lists network ports in addition to the one that mac defines, at most 8. Default none.
 	Ports []Port `yaml:"ports"`
-	// BudgetMs is the hard downtime budget: a planned move never stops the
-	// guest for longer. Required. The lease must cover the stop: above LeaseMs less
-	// 600 (less PetIntervalMs and 100, where that is more) the guest cannot be moved.
+	// BudgetMs is the hard downtime budget in milliseconds: a planned move never pauses the guest for longer. It
+	// must be above move.margin_ms and at most 600000. The lease must cover the pause, so the guest cannot move if
+	// the budget exceeds timing.lease_ms minus 600 (or minus timing.pet_interval_ms + 100, if that is larger).
+	// Required.
 	BudgetMs int `yaml:"budget_ms"`
-	// RedundancyGroup: guests of one group never share a host and never move
-	// at the same time. Default none.
+	// RedundancyGroup names a group of partners, such as Main 1 and Main 2 of a bay. Guests of one group never
+	// share a host and never move at the same time. Default none.
 	RedundancyGroup string `yaml:"redundancy_group"`
-	// WhenIsolated says what the guest does when its host reaches no quorum. run: it runs
-	// on, and no other host starts it before its host, a fence or a person has said that
-	// it stopped. stop: it is killed after the lease, so that another host starts it after
-	// the waiting period. Default run where the guest's partners hold all other servers,
-	// otherwise stop.
+	// WhenIsolated sets what happens to the guest when its host loses the quorum. With run, the guest keeps running,
+	// and it fails over only after its host, a fence device or an operator confirms that it has stopped. With stop,
+	// the guest is killed when the lease expires, and it fails over after the failover delay. Default run if no
+	// other server could take the guest (for example because its partners occupy them all), otherwise stop.
 	WhenIsolated string `yaml:"when_isolated"`
-	// PreferredHost; default none.
+	// PreferredHost names the server on which the guest should preferably run. Default none.
 	PreferredHost string `yaml:"preferred_host"`
-	// Autostart the guest when it is first seen; default true. Later the
-	// operator's last order stands.
+	// Autostart starts the guest when it is added. After that, the operator's last start or stop request applies.
+	// Default true.
 	Autostart *bool `yaml:"autostart"`
-	// Disks, at most 8, in the order in which they are booted; /dev/vda, /dev/vdb, … in a guest
-	// with virtio disks only, /dev/xvda, /dev/xvdb, … under Xen. Default none.
+	// Disks lists the guest's disks in boot sequence, at most 8. A guest with only virtio disks sees them as
+	// /dev/vda, /dev/vdb and so on; under Xen they are /dev/xvda, /dev/xvdb and so on. Default none.
 	Disks []Disk `yaml:"disks"`
-	// HeartbeatMs is the cycle time of the protection in the guest, which writes a line in each
-	// cycle to the virtio-serial port org.bumpless.heartbeat; 10 to 60000. Default 0: the guest
-	// has no such port, which would make the stop of each move 2 ms longer.
+	// HeartbeatMs is the cycle time of the protection application in the guest, in milliseconds, 10 to 60000. The
+	// application must write one line per cycle to the virtio-serial port org.bumpless.heartbeat. The port adds
+	// 2 ms to the blackout of each move. Default 0: the guest has no such port.
 	HeartbeatMs int `yaml:"heartbeat_ms"`
-	// Streams that the guest publishes, at most 64; default none.
+	// Streams lists the GOOSE and Sampled Values streams that the guest publishes, at most 64. Default none.
 	Streams []Stream `yaml:"streams"`
-	// Display gives the guest a screen and a pointer; default false. Agent gives it the port of
-	// QEMU's guest agent; default false. Each device makes the stop of a move 1 to 3 ms longer.
+	// Display gives the guest a screen and a pointing device. Each device adds 1 to 3 ms to the blackout of a move.
+	// Default false.
 	Display bool `yaml:"display"`
-	Agent   bool `yaml:"agent"`
-	// Devices of the host that the guest has for itself, by their names in hosts[].devices. Such a
-	// guest cannot move while it runs. Default none.
+	// Agent gives the guest a port for the QEMU guest agent. The port adds 1 to 3 ms to the blackout of a move.
+	// Default false.
+	Agent bool `yaml:"agent"`
+	// Devices lists PCI devices of the host to pass through to the guest, by their names in hosts[].devices. Such a
+	// guest cannot move while it runs, unless each device has a standby port (see standby_for). Default none.
 	Devices []string `yaml:"devices"`
-	// TPM gives it a TPM 2.0, as Windows 11 wants; default false. Its keys go along with a move.
+	// TPM gives the guest a TPM 2.0, which Windows 11 requires. Its keys move with the guest. Default false.
 	TPM bool `yaml:"tpm"`
-	// Watchdog of the guest itself (Intel 6300ESB), and what it does when the guest hangs: reset
-	// or poweroff. Default none.
+	// Watchdog gives the guest its own watchdog device (Intel 6300ESB) and sets the action when the guest hangs,
+	// reset or poweroff. Default none.
 	Watchdog string `yaml:"watchdog"`
 }
 
-// Port of a guest.
+// Port is a network interface of a guest.
 type Port struct {
-	// Network by its name: station is the station bus, others are in hosts[].networks. Default
-	// station.
+	// Network is the name of the network to connect to. The name station means the station bus; define other
+	// networks in hosts[].networks on every server. Default station.
 	Network string `yaml:"network"`
-	// MAC, unique in the site. Required.
+	// MAC is the port's Ethernet address. It must be unique in the site. Required.
 	MAC string `yaml:"mac"`
-	// VLAN that the port is in, 1 to 4094: the guest's frames have no tag, the network's have it. The
-	// network's bridge must filter VLANs on every server. Default none: tags pass as they are.
+	// VLAN makes the port an access port of this VLAN, 1 to 4094. Frames are untagged in the guest and tagged on
+	// the network. The network's bridge must have VLAN filtering enabled on every server. Default none: tags pass
+	// through unchanged.
 	VLAN int `yaml:"vlan"`
-	// Model: virtio, or e1000e for a system without virtio drivers. Default virtio; e1000e with
+	// Model is virtio, or e1000e for an operating system without virtio drivers. Default virtio, or e1000e with
 	// os: windows.
 	Model string `yaml:"model"`
-	// Vhost has the host's kernel carry the frames of a virtio port (vhost-net), so that they do not
-	// wait for QEMU's main thread. Default false: what it adds to the stop of a move is not measured.
+	// Vhost lets the host's kernel forward the frames of a virtio port (vhost-net), so that they do not wait for
+	// QEMU's main thread. Default false, because its effect on the blackout of a move has not been measured.
 	Vhost bool `yaml:"vhost"`
-	// StandbyFor is one of the guest's devices, a network card: the port takes its place while the
-	// guest moves, so that it can. The guest's system must join the two (Linux does: net_failover),
-	// and the card must have the port's MAC. Default none.
+	// StandbyFor names a passed-through network card in the guest's devices. This port replaces the card during a
+	// move, which makes the guest movable. The guest's operating system must bond the two (Linux does, with
+	// net_failover), and the card must have this port's MAC address. It needs model virtio and a q35 machine.
+	// Default none.
 	StandbyFor string `yaml:"standby_for"`
 }
 
-// Words of a definition.
+// Values of the enumerated fields of Guest and Port.
 const (
 	FirmwareUEFI       = "uefi"
 	FirmwareUEFISecure = "uefi-secure"
@@ -133,30 +140,30 @@ const (
 	ModelE1000e    = "e1000e"
 )
 
-// maxPorts bounds a guest's ports.
+// maxPorts is the maximum length of Guest.Ports.
 const maxPorts = 8
 
-// Starts tells whether the guest is to be started when it is first seen.
+// Starts reports whether the guest starts automatically when it is added.
 func (g Guest) Starts() bool { return g.Autostart == nil || *g.Autostart }
 
-// AllPorts of the guest, that of its MAC first.
+// AllPorts returns all network ports of the guest. The port defined by g.MAC, if any, comes first.
 func (g Guest) AllPorts() []Port {
 	if g.MAC == "" {
 		return g.Ports
 	}
-	model, _ := g.standardDevices()
+	model, _ := g.defaultDevices()
 	return append([]Port{{Network: StationNetwork, MAC: g.MAC, Model: model}}, g.Ports...)
 }
 
-// standardDevices are the models that the guest's system surely has drivers for.
-func (g Guest) standardDevices() (port, disk string) {
+// defaultDevices returns the port model and disk bus for which the guest's OS has built-in drivers.
+func (g Guest) defaultDevices() (port, disk string) {
 	if g.OS == Windows {
 		return ModelE1000e, BusSATA
 	}
 	return ModelVirtio, BusVirtio
 }
 
-// BridgeOf a network on the host; "" where it has none.
+// BridgeOf returns the host's bridge for the named network, or "" if it has none.
 func (h Host) BridgeOf(network string) string {
 	if network == StationNetwork {
 		return h.BusBridge
@@ -164,7 +171,7 @@ func (h Host) BridgeOf(network string) string {
 	return h.Networks[network]
 }
 
-// guestDefaults fills the fields that has says were not written.
+// guestDefaults sets the default of each field of g for which has returns false.
 func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 	text := func(field string, value *string, standard string) {
 		if !has(at + field) {
@@ -190,8 +197,8 @@ func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 		firmware = ""
 	}
 	text(".firmware", &g.Firmware, firmware)
-	text(".when_isolated", &g.WhenIsolated, s.standardIsolation(*g))
-	model, bus := g.standardDevices()
+	text(".when_isolated", &g.WhenIsolated, s.defaultIsolation(*g))
+	model, bus := g.defaultDevices()
 	for i := range g.Ports {
 		port := fmt.Sprintf(".ports[%d]", i)
 		text(port+".network", &g.Ports[i].Network, StationNetwork)
@@ -215,27 +222,33 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 	c.between(at+".memory_mib", g.MemoryMiB, 16, 16<<20)
 	c.between(at+".vcpus", g.VCPUs, 1, 256)
 	c.ports(at, g, s, seen)
-	c.must(g.BudgetMs > s.Move.MarginMs && g.BudgetMs <= 600_000, at+".budget_ms", "%d, want more than move.margin_ms (%d) and at most 600000", g.BudgetMs, s.Move.MarginMs)
+	c.must(g.BudgetMs > s.Move.MarginMs && g.BudgetMs <= 600_000, at+".budget_ms",
+		"%d, want more than move.margin_ms (%d) and at most 600000", g.BudgetMs, s.Move.MarginMs)
 	c.boots(at, g)
 	c.hypervisor(at, g, s)
 	if g.Hypervisor != XenHypervisor {
-		c.must(machine.MatchString(g.Machine), at+".machine", "%.60q is not a machine type, such as pc-q35-10.0", g.Machine)
+		c.must(machine.MatchString(g.Machine), at+".machine",
+			"%.60q is not a machine type, such as pc-q35-10.0", g.Machine)
 		c.must(cpu.MatchString(g.CPU), at+".cpu", "%.60q is not a CPU model, such as host or EPYC,+x2apic", g.CPU)
 		c.knownDevices(at+".devices", g, s)
 	}
 	c.ownCPUs(at+".cpus", g, s)
 	if g.HugePages != "" {
 		c.oneOf(at+".huge_pages", g.HugePages, "2M", "1G")
-		c.must(g.MemoryMiB%max(1, map[string]int{"2M": 2, "1G": 1024}[g.HugePages]) == 0, at+".memory_mib", "%d is no multiple of its huge pages of %s", g.MemoryMiB, g.HugePages)
+		c.must(g.MemoryMiB%max(1, map[string]int{"2M": 2, "1G": 1024}[g.HugePages]) == 0, at+".memory_mib",
+			"%d is not a multiple of the huge page size %s", g.MemoryMiB, g.HugePages)
 	}
 	c.oneOf(at+".os", g.OS, Linux, Windows)
-	c.must(g.RedundancyGroup == "" || name.MatchString(g.RedundancyGroup), at+".redundancy_group", "%.60q: %s", g.RedundancyGroup, nameRule)
-	c.must(g.MemoryMiB <= largest(s), at+".memory_mib", "%d fits no server: the largest has %d for guests", g.MemoryMiB, largest(s))
+	c.must(g.RedundancyGroup == "" || name.MatchString(g.RedundancyGroup), at+".redundancy_group",
+		"%.60q: %s", g.RedundancyGroup, nameRule)
+	c.must(g.MemoryMiB <= maxGuestMemory(s), at+".memory_mib",
+		"%d MiB fits no server: the largest has %d MiB for guests", g.MemoryMiB, maxGuestMemory(s))
 	c.oneOf(at+".when_isolated", g.WhenIsolated, IsolatedRun, IsolatedStop)
 	if g.PreferredHost != "" {
 		h, ok := s.Host(g.PreferredHost)
 		c.must(ok && mayServe(h), at+".preferred_host", "%.60q is not a server of this site", g.PreferredHost)
-		c.must(!ok || h.Hypervisor == g.Hypervisor, at+".preferred_host", "%s runs %s, the guest is made for %s", h.Name, h.Hypervisor, g.Hypervisor)
+		c.must(!ok || h.Hypervisor == g.Hypervisor, at+".preferred_host",
+			"%s runs %s, but the guest needs %s", h.Name, h.Hypervisor, g.Hypervisor)
 	}
 	c.disks(at+".disks", g, seen)
 	c.replicas(at, g)
@@ -251,18 +264,21 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 func (c *checker) knownDevices(field string, g Guest, s Site) {
 	for i, device := range g.Devices {
 		known := slices.ContainsFunc(s.Hosts, func(h Host) bool { return h.Devices[device] != "" })
-		c.must(known, fmt.Sprintf("%s[%d]", field, i), "%.60q is no device of any host: name its PCI address in hosts[].devices", device)
+		c.must(known, fmt.Sprintf("%s[%d]", field, i),
+			"%.60q is not a device of any host: add its PCI address to hosts[].devices", device)
 	}
 }
 
-// ownCPUs: each server must have as many as the guest wants for itself.
+// ownCPUs checks that every server has enough guest CPUs for a guest with dedicated or realtime CPUs.
 func (c *checker) ownCPUs(field string, g Guest, s Site) {
 	c.oneOf(field, g.CPUs, CPUsShared, CPUsDedicated, CPUsRealtime)
-	if g.CPUs == CPUsShared || g.CPUs == CPUsRealtime && g.Hypervisor == XenHypervisor { // which cannot have them
+	// the Xen check rejects realtime
+	if g.CPUs == CPUsShared || g.CPUs == CPUsRealtime && g.Hypervisor == XenHypervisor {
 		return
 	}
 	for _, h := range s.Hosts {
-		c.must(!mayServe(h) || len(h.GuestCPUs) >= g.VCPUs, field, "%s, but server %s has %d CPUs for guests alone, and the guest has %d vCPUs: name them in hosts[].guest_cpus", g.CPUs, h.Name, len(h.GuestCPUs), g.VCPUs)
+		c.must(!mayServe(h) || len(h.GuestCPUs) >= g.VCPUs, field,
+			"%s, but server %s reserves %d CPUs for guests, and the guest has %d vCPUs: add CPUs to hosts[].guest_cpus", g.CPUs, h.Name, len(h.GuestCPUs), g.VCPUs)
 	}
 }
 
@@ -270,18 +286,19 @@ func (c *checker) oneOf(field, value string, words ...string) {
 	c.must(slices.Contains(words, value), field, "%.60q, want %s", value, list(words, "or"))
 }
 
-// boots: either a kernel, or a firmware and a disk to boot from.
+// boots checks that the guest has either a kernel, or firmware and a disk to boot from.
 func (c *checker) boots(at string, g Guest) {
 	if g.Kernel == "" && !c.has(at+".kernel") {
-		c.must(g.Initrd == "" && g.Cmdline == "", at+".kernel", "missing: initrd and cmdline belong to one")
+		c.must(g.Initrd == "" && g.Cmdline == "", at+".kernel", "missing: initrd and cmdline need a kernel")
 		c.oneOf(at+".firmware", g.Firmware, FirmwareUEFI, FirmwareUEFISecure, FirmwareBIOS)
 		c.must(len(g.Disks) > 0, at, "nothing to boot from: give the guest disks, or a kernel and an initrd")
 		return
 	}
-	c.must(g.Firmware == "", at+".firmware", "%.60q, but a guest with a kernel is booted without one: leave it out", g.Firmware)
+	c.must(g.Firmware == "", at+".firmware",
+		"%.60q, but a guest with a kernel boots without firmware: leave it out", g.Firmware)
 	c.path(at+".kernel", g.Kernel, maxPath)
 	c.path(at+".initrd", g.Initrd, maxPath)
-	c.must(len(g.Cmdline) <= 2048, at+".cmdline", "%d bytes, the kernel takes 2048", len(g.Cmdline))
+	c.must(len(g.Cmdline) <= 2048, at+".cmdline", "%d bytes, the kernel accepts at most 2048", len(g.Cmdline))
 }
 
 func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
@@ -294,38 +311,41 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 		c.mac(field+".mac", p.MAC, seen)
 		c.between(field+".vlan", p.VLAN, 0, 4094)
 		c.oneOf(field+".model", p.Model, ModelVirtio, ModelE1000e)
-		c.must(!p.Vhost || p.Model != ModelE1000e, field+".vhost", "a port of the model %s cannot have it: want virtio", p.Model)
-		c.standIn(field, i, g)
+		c.must(!p.Vhost || p.Model != ModelE1000e, field+".vhost",
+			"port model %s does not support vhost: want virtio", p.Model)
+		c.standbyPort(field, i, g)
 		for _, h := range s.Hosts {
 			c.must(!mayServe(h) || h.BridgeOf(p.Network) != "", field+".network",
-				"%.60q is no network of server %s: name its bridge there in hosts[].networks", p.Network, h.Name)
+				"%.60q is not a network of server %s: add its bridge to hosts[].networks", p.Network, h.Name)
 		}
 	}
 }
 
-// standIn of the guest's i-th port.
-func (c *checker) standIn(field string, i int, g Guest) {
+// standbyPort checks the standby_for field of the guest's i-th port.
+func (c *checker) standbyPort(field string, i int, g Guest) {
 	device := g.Ports[i].StandbyFor
-	if device == "" || g.Hypervisor == XenHypervisor { // which has no devices of the host
+	if device == "" || g.Hypervisor == XenHypervisor { // the Xen check rejects standby_for
 		return
 	}
 	field += ".standby_for"
-	c.must(slices.Contains(g.Devices, device), field, "%.60q is no device of the guest: name it in its devices", device)
-	c.must(g.Ports[i].Model == ModelVirtio, field, "a port of the model %s cannot take a device's place: want virtio", g.Ports[i].Model)
-	c.must(strings.Contains(g.Machine, "q35"), field, "a machine %s cannot unplug a device: want a q35", g.Machine)
+	c.must(slices.Contains(g.Devices, device), field,
+		"%.60q is not a device of the guest: add it to the guest's devices", device)
+	c.must(g.Ports[i].Model == ModelVirtio, field,
+		"port model %s cannot be a standby for a device: want virtio", g.Ports[i].Model)
+	c.must(strings.Contains(g.Machine, "q35"), field, "machine type %s cannot unplug a device: want a q35", g.Machine)
 	for _, other := range g.Ports[:i] {
-		c.must(other.StandbyFor != device, field, "another port stands in for %s already", device)
+		c.must(other.StandbyFor != device, field, "another port is already the standby for %s", device)
 	}
 }
 
 func (c *checker) mac(field, mac string, seen map[string]string) {
 	hw, err := net.ParseMAC(mac)
 	station := err == nil && len(hw) == 6 && hw[0]&1 == 0 && !bytes.Equal(hw, make([]byte, 6))
-	c.must(station, field, "%.60q is not the address of one station, such as 52:54:00:12:34:56", mac)
+	c.must(station, field, "%.60q is not a unicast MAC address, such as 52:54:00:12:34:56", mac)
 	c.unique(field, "mac", hw.String(), seen)
 }
 
-// QEMUMachines are the machine types of the site file's guests; the default one where it has none.
+// QEMUMachines returns the distinct machine types of the site's QEMU guests, or DefaultMachine if there are none.
 func (s Site) QEMUMachines() (types []string) {
 	for _, g := range s.Guests {
 		if g.Hypervisor == QEMUHypervisor && !slices.Contains(types, g.Machine) {

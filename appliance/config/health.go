@@ -7,28 +7,31 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// Health says how a host's hardware is watched.
+// Health configures the monitoring of each host's hardware.
 type Health struct {
-	// PollS between two looks at all sensors, 1 to 3600. Default 10: a look costs a few
-	// milliseconds. A BMC is asked once a minute.
+	// PollS is the interval between readings of all sensors, in seconds, 1 to 3600. One reading takes a few
+	// milliseconds. A BMC is polled only once a minute. Default 10.
 	PollS int `yaml:"poll_s"`
-	// HealthyAfterS: so long a value must be well before a host counts as better, 1 to 86400.
-	// Default 120: power supplies come back within minutes, and go again.
+	// HealthyAfterS is how long a sensor must stay in range before the host's health improves, in seconds, 1 to
+	// 86400. Default 120, because a faulty power supply often recovers and fails again within minutes.
 	HealthyAfterS int `yaml:"healthy_after_s"`
-	// Thresholds that are other than those of the rules. Default none.
+	// Thresholds overrides the built-in thresholds of health rules. Default none.
 	Thresholds []Threshold `yaml:"thresholds"`
 }
 
-// Threshold of a rule, in its unit. 0 switches it off; -1, the default, leaves it as it is.
+// Threshold overrides the thresholds of one health rule.
 type Threshold struct {
-	// Rule by its name, see `bumpless help thresholds`. Required.
+	// Rule is the name of the rule; see `bumpless help thresholds`. Required.
 	Rule string `yaml:"rule"`
-	// Degraded and Failing: from this value on the state counts.
+	// Degraded is the value, in the rule's unit, from which the host counts as degraded. 0 disables this threshold.
+	// Set degraded, failing or both. Default -1: keep the built-in threshold.
 	Degraded int `yaml:"degraded"`
-	Failing  int `yaml:"failing"`
+	// Failing is the value, in the rule's unit, from which the host counts as failing. It must be worse than
+	// degraded. 0 disables this threshold. Default -1: keep the built-in threshold.
+	Failing int `yaml:"failing"`
 }
 
-// Rules of health with the site's thresholds.
+// Rules returns the health rules with the site's thresholds applied.
 func (h Health) Rules() []health.Rule {
 	var list []health.Override
 	for _, t := range h.Thresholds {
@@ -37,7 +40,7 @@ func (h Health) Rules() []health.Rule {
 	return health.With(list)
 }
 
-// maxThreshold is more than any rule counts to.
+// maxThreshold is the largest accepted threshold. It exceeds any value that a rule measures.
 const maxThreshold = 1_000_000_000
 
 func (c *checker) health(h Health) {
@@ -50,20 +53,25 @@ func (c *checker) health(h Health) {
 		c.unique(at+".rule", "rule", t.Rule, seen)
 		c.between(at+".degraded", t.Degraded, health.Keep, maxThreshold)
 		c.between(at+".failing", t.Failing, health.Keep, maxThreshold)
-		c.must(t.Degraded != health.Keep || t.Failing != health.Keep, at+".degraded", "missing: want degraded, failing or both")
+		c.must(t.Degraded != health.Keep || t.Failing != health.Keep, at+".degraded",
+			"missing: want degraded, failing or both")
 		if t.Degraded > 0 && t.Failing > 0 {
-			c.must(health.Ordered(t.Rule, t.Degraded, t.Failing), at+".failing", "%d, but the host is degraded from %d on: want failing to be the worse value", t.Failing, t.Degraded)
+			c.must(health.Ordered(t.Rule, t.Degraded, t.Failing), at+".failing",
+				"%d, but the degraded threshold is %d: want failing to be the worse value", t.Failing, t.Degraded)
 		}
-		c.must(t.Rule != "memory_corrected" || t.Failing <= 0, at+".failing", "corrected memory errors empty no host: most servers that have them serve on for years")
+		c.must(t.Rule != "memory_corrected" || t.Failing <= 0, at+".failing",
+			"corrected memory errors cannot mark a host as failing: most servers with such errors run for years")
 	}
 }
 
-// healthFixture on a real host would hide its damage, or empty it for none.
+// healthFixture allows a fixture only in the test bed. On a real host it would hide hardware faults, or evacuate
+// a healthy host.
 func (c *checker) healthFixture(at string, h Host, s Site) {
 	if h.HealthFixture == "" {
 		return
 	}
 	testBed := slices.ContainsFunc(s.Hosts, func(h Host) bool { return h.Watchdog.Kind == WatchdogPowerStrip })
-	c.must(testBed, at, "only for the test bed, whose servers have a %s as watchdog: this host's own hardware would not be watched", WatchdogPowerStrip)
+	c.must(testBed, at,
+		"only for the test bed, whose servers have a %s as watchdog: this host's real hardware would not be monitored", WatchdogPowerStrip)
 	c.path(at, h.HealthFixture, maxPath)
 }

@@ -36,25 +36,33 @@ func TestAFileThatIsMadeToHurtIsRefusedSoon(t *testing.T) {
 		"dashes":                  {strings.Repeat("- ", 1000) + "a", "f:1:1: nested more than 16"},
 		"indentation":             {strings.Repeat(" ", 1000) + "a", "f:1:1: nested more than 16"},
 		"an alias bomb":           {bomb(), "f:2:7: $.site: anchors, aliases and tags are not read"},
-		"an alias bomb in a list": {strings.Replace(full, "guest_cpus: [2, 3]", "guest_cpus: &a [&b [2, 3], *b, *b]", 1), "f:35:17: $.hosts[0].guest_cpus: anchors, aliases"},
-		"an anchor":               {strings.Replace(full, "site: north", "site: &a north", 1), "f:2:7: $.site: anchors, aliases and tags"},
-		"an alias":                {strings.Replace(full, "site: north", "site: *a", 1), "f:2:7: $.site: anchors, aliases and tags"},
-		"a merge":                 {strings.Replace(full, "  accel: kvm", "  <<: {accel: kvm}", 1), "f:16:3: $.qemu: want the name of a field"},
-		"a merge of an alias":     {strings.Replace(full, "  accel: kvm", "  <<: *a", 1), "f:16:3: $.qemu: want the name of a field"},
-		"a tag":                   {strings.Replace(full, "site: north", "site: !!str north", 1), "f:2:7: $.site: anchors, aliases and tags"},
+		"an alias bomb in a list": {strings.Replace(full, "guest_cpus: [2, 3]",
+			"guest_cpus: &a [&b [2, 3], *b, *b]", 1), "f:35:17: $.hosts[0].guest_cpus: anchors, aliases"},
+		"an anchor": {strings.Replace(full, "site: north", "site: &a north", 1),
+			"f:2:7: $.site: anchors, aliases and tags"},
+		"an alias": {strings.Replace(full, "site: north", "site: *a", 1),
+			"f:2:7: $.site: anchors, aliases and tags"},
+		"a merge": {strings.Replace(full, "  accel: kvm", "  <<: {accel: kvm}", 1),
+			"f:16:3: $.qemu: want the name of a field"},
+		"a merge of an alias": {strings.Replace(full, "  accel: kvm", "  <<: *a", 1),
+			"f:16:3: $.qemu: want the name of a field"},
+		"a tag": {strings.Replace(full, "site: north", "site: !!str north", 1),
+			"f:2:7: $.site: anchors, aliases and tags"},
 		"a key that is a list":    {"? [a, b]\n: c\n", "f:2:1"},
 		"a key that is a number":  {"1: 2\n" + full, "f:1:1: $: want the name of a field"},
 		"a key that is an alias":  {"*a : 2\n" + full, "f:1:"},
 		"the same key many times": {fill("a: b\n"), "f:2:1"},
 		"a field twice":           {"version: 1\n" + full, "f:2:1"},
 		"many documents":          {full + "---\n" + full, "YAML documents, want one"},
-		"many list items":         {"hosts:\n" + fill("  - x\n")[:200_000], "f:1:1: $.hosts: a list of 33333, at most 1024"},
-		"nothing":                 {"", "it is empty"},
-		"nothing but a comment":   {"# site\n", "it is empty"},
-		"no fields":               {"north", "f:1:1: $: want fields"},
-		"bytes that are not text": {"version: 1\nsite: \xff\xfe\n", "f:2:7: $.site: \"\\ufffd\\ufffd\" cannot be printed at byte 0"},
-		"a tab for indentation":   {"version: 1\n\tsite: x", "f:2:1"},
-		"a quote without end":     {"site: \"" + fill("x\n")[:200_000], "f:1:7"},
+		"many list items": {"hosts:\n" + fill("  - x\n")[:200_000],
+			"f:1:1: $.hosts: a list of 33333, at most 1024"},
+		"nothing":               {"", "it is empty"},
+		"nothing but a comment": {"# site\n", "it is empty"},
+		"no fields":             {"north", "f:1:1: $: want fields"},
+		"bytes that are not text": {"version: 1\nsite: \xff\xfe\n",
+			"f:2:7: $.site: \"\\ufffd\\ufffd\" cannot be printed at byte 0"},
+		"a tab for indentation": {"version: 1\n\tsite: x", "f:2:1"},
+		"a quote without end":   {"site: \"" + fill("x\n")[:200_000], "f:1:7"},
 	} {
 		begin := time.Now()
 		_, err := Parse("f", []byte(c.text))
@@ -93,7 +101,9 @@ func TestLoadReadsNoMoreThanTheBound(t *testing.T) {
 func TestALargestSiteFitsTheBound(t *testing.T) {
 	var b strings.Builder
 	for i := range maxGuests {
-		fmt.Fprintf(&b, "  - {name: g%d, memory_mib: 16, kernel: /k, initrd: /i, mac: \"52:54:00:00:02:%02x\", budget_ms: 300,\n     cmdline: %s}\n", i, i, text(2048))
+		fmt.Fprintf(&b,
+			"  - {name: g%d, memory_mib: 16, kernel: /k, initrd: /i, mac: \"52:54:00:00:02:%02x\", budget_ms: "+
+				"300,\n     cmdline: %s}\n", i, i, text(2048))
 	}
 	file, _, _ := strings.Cut(full, "guests:\n")
 	if s, err := Parse("f", []byte(file+"guests:\n"+b.String())); err != nil || len(s.Guests) != maxGuests {
@@ -119,7 +129,8 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := Parse("fuzz", b)
 		if err != nil {
-			checkPlace(t, err, strings.Count(string(b), "\n")+strings.Count(string(b), "\r")+2) // YAML ends a line at either
+			// YAML ends a line at either
+			checkPlace(t, err, strings.Count(string(b), "\n")+strings.Count(string(b), "\r")+2)
 			return
 		}
 		out, err := yaml.Marshal(s)
@@ -127,7 +138,8 @@ func FuzzParse(f *testing.F) {
 			t.Fatal(err)
 		}
 		// What was not written comes as null or "".
-		out = []byte(strings.NewReplacer("autostart: null\n", "autostart: true\n", ": null\n", ": []\n").Replace(string(out)))
+		out = []byte(strings.NewReplacer("autostart: null\n",
+			"autostart: true\n", ": null\n", ": []\n").Replace(string(out)))
 		again, err := Parse("again", out)
 		if err != nil {
 			t.Fatalf("%s\ncannot be read back: %v", out, err)

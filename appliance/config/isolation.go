@@ -4,16 +4,16 @@ import (
 	"cmp"
 )
 
-// What a guest does on a host that reaches no quorum; see Guest.WhenIsolated.
+// Values of Guest.WhenIsolated, which sets what happens to a guest when its host loses the quorum.
 const (
 	IsolatedRun  = "run"
 	IsolatedStop = "stop"
 )
 
-// standardIsolation is run for a guest that no second server could take anyway: its
-// partners hold the others, or those have another hypervisor. Stopping it would protect nothing.
-func (s Site) standardIsolation(g Guest) string {
-	same := func(hypervisor string) bool { // the defaults of guests behind this one are not set yet
+// defaultIsolation returns the default of when_isolated for g. It is IsolatedRun if no other server could take
+// the guest, because its partners occupy them or they run another hypervisor. Stopping such a guest gains nothing.
+func (s Site) defaultIsolation(g Guest) string {
+	same := func(hypervisor string) bool { // later guests do not have their defaults yet
 		return cmp.Or(hypervisor, QEMUHypervisor) == cmp.Or(g.Hypervisor, QEMUHypervisor)
 	}
 	free := 0
@@ -33,12 +33,13 @@ func (s Site) standardIsolation(g Guest) string {
 	return IsolatedStop
 }
 
-// StopNeedlessly names those partners of a new guest that are stopped in isolation, although no
-// other server could take them once the new guest runs.
+// StopNeedlessly returns the partners of the new guest g that have when_isolated: stop, although no other server
+// could take them once g runs.
 func (s Site) StopNeedlessly(g Guest, others []Guest) (names []string) {
 	s.Guests = append([]Guest{g}, others...)
 	for _, p := range others {
-		if g.RedundancyGroup != "" && p.RedundancyGroup == g.RedundancyGroup && p.WhenIsolated == IsolatedStop && s.standardIsolation(p) == IsolatedRun {
+		partner := g.RedundancyGroup != "" && p.RedundancyGroup == g.RedundancyGroup
+		if partner && p.WhenIsolated == IsolatedStop && s.defaultIsolation(p) == IsolatedRun {
 			names = append(names, p.Name)
 		}
 	}

@@ -7,7 +7,8 @@ import (
 func TestAGuestRunsOnInIsolationWhereNoOtherServerCouldTakeIt(t *testing.T) {
 	server, witness := Host{Role: Server}, Host{Role: Witness}
 	two, three := []Host{server, server, witness}, []Host{server, server, server}
-	main1, main2, scada := Guest{Name: "main1", RedundancyGroup: "main"}, Guest{Name: "main2", RedundancyGroup: "main"}, Guest{Name: "scada"}
+	main1, main2, scada := Guest{Name: "main1", RedundancyGroup: "main"}, Guest{Name: "main2",
+		RedundancyGroup: "main"}, Guest{Name: "scada"}
 	for _, c := range []struct {
 		what   string
 		hosts  []Host
@@ -19,10 +20,11 @@ func TestAGuestRunsOnInIsolationWhereNoOtherServerCouldTakeIt(t *testing.T) {
 		{"main 1 beside main 2 on three servers", three, []Guest{main1, main2, scada}, main1, IsolatedStop},
 		{"a guest without partners", two, []Guest{main1, main2, scada}, scada, IsolatedStop},
 		{"a group of one", two, []Guest{main1, scada}, main1, IsolatedStop},
-		{"the only server that runs Xen", []Host{server, {Role: Server, Hypervisor: XenHypervisor}, witness}, []Guest{scada}, Guest{Name: "prot1", Hypervisor: XenHypervisor}, IsolatedRun},
+		{"the only server that runs Xen", []Host{server, {Role: Server, Hypervisor: XenHypervisor}, witness},
+			[]Guest{scada}, Guest{Name: "prot1", Hypervisor: XenHypervisor}, IsolatedRun},
 		{"a single server", []Host{server}, []Guest{scada}, scada, IsolatedRun},
 	} {
-		if got := (Site{Hosts: c.hosts, Guests: c.guests}).standardIsolation(c.guest); got != c.want {
+		if got := (Site{Hosts: c.hosts, Guests: c.guests}).defaultIsolation(c.guest); got != c.want {
 			t.Errorf("%s: when_isolated = %q; want %q", c.what, got, c.want)
 		}
 	}
@@ -40,7 +42,8 @@ func TestThePartnersOfTheExampleRunOnInIsolation(t *testing.T) {
 	}
 	for _, g := range s.Guests {
 		if g.RedundancyGroup == "" || g.WhenIsolated != IsolatedRun {
-			t.Errorf("guest %s of group %q: when_isolated = %q; want %s", g.Name, g.RedundancyGroup, g.WhenIsolated, IsolatedRun)
+			t.Errorf("guest %s of group %q: when_isolated = %q; want %s", g.Name, g.RedundancyGroup, g.WhenIsolated,
+				IsolatedRun)
 		}
 	}
 }

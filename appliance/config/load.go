@@ -14,20 +14,19 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// maxFile bounds the site file and maxLine a line of it, in bytes; maxDepth
-// bounds its nesting. A real one has a few kilobytes and four levels; one with
-// as many hosts and guests as there may be has 200 KiB.
+// Limits on a YAML file: its size and line length in bytes, and its nesting depth. A typical site file has a few
+// kilobytes and four levels. A file with the maximum number of hosts and guests has 200 KiB.
 const (
 	maxFile  = 256 << 10
 	maxLine  = 4096
 	maxDepth = 16
 )
 
-// Error says what is wrong in a file, and where.
+// Error describes a problem in a configuration file, with its position.
 type Error struct {
-	Kind         string // of the file: "" for the site file
+	Kind         string // kind of file, such as "host file"; "" means the site file
 	File         string
-	Line, Column int    // from 1; 0 when no place can be given
+	Line, Column int    // 1-based; 0 if the position is unknown
 	Field        string // a YAML path such as $.hosts[0].lan_a
 	Problem      string
 }
@@ -60,8 +59,8 @@ func WithoutPositions(err error) error {
 	return errors.Join(problems...)
 }
 
-// Load reads and checks a site file of at most 256 KiB. The error is the first
-// *Error in reading it, or joins every *Error that the checks found.
+// Load reads and validates a site file of at most 256 KiB. If decoding fails, it returns the first *Error.
+// If validation fails, it returns one *Error for each problem, joined.
 func Load(path string) (Site, error) {
 	b, err := readAtMost(path, maxFile)
 	if err != nil {
@@ -70,7 +69,7 @@ func Load(path string) (Site, error) {
 	return Parse(path, b)
 }
 
-// Parse is Load for a file that was read already; name is for errors.
+// Parse is like Load, but takes the content of the file. name is the file name used in errors.
 func Parse(name string, b []byte) (Site, error) {
 	var s Site
 	d, err := decode(name, b, &s)
@@ -86,7 +85,7 @@ func Parse(name string, b []byte) (Site, error) {
 	return s, nil
 }
 
-// decode fills the struct that into points to with the one YAML document in b.
+// decode decodes the single YAML document in b into the struct that into points to.
 func decode(name string, b []byte, into any) (*document, error) {
 	d, body, err := parse(name, b)
 	if err != nil {
@@ -98,7 +97,7 @@ func decode(name string, b []byte, into any) (*document, error) {
 	return d, nil
 }
 
-// parse the one YAML document in b.
+// parse returns the syntax tree of b, which must contain exactly one YAML document.
 func parse(name string, b []byte) (*document, ast.Node, error) {
 	if len(b) > maxFile {
 		return nil, nil, &Error{File: name, Problem: fmt.Sprintf("more than %d bytes", maxFile)}
@@ -107,7 +106,7 @@ func parse(name string, b []byte) (*document, ast.Node, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := tooCostly(name, b); err != nil {
+	if err := checkComplexity(name, b); err != nil {
 		return nil, nil, err
 	}
 	if err := typographic(name, b); err != nil {
@@ -120,17 +119,16 @@ func parse(name string, b []byte) (*document, ast.Node, error) {
 	documents := content(file.Docs)
 	switch {
 	case len(documents) == 0:
-		return nil, nil, &Error{File: name, Problem: "it is empty"}
+		return nil, nil, &Error{File: name, Problem: "the file is empty"}
 	case len(documents) > 1:
 		return nil, nil, &Error{File: name, Problem: fmt.Sprintf("%d YAML documents, want one", len(documents))}
 	}
 	return &document{file: name, at: map[string]*token.Position{}}, documents[0], nil
 }
 
-// tooCostly refuses what would cost the parser much more than its size says:
-// it recurses, and its stack must not be the sender's to choose; and its time
-// grows with the square of a line's length.
-func tooCostly(name string, b []byte) error {
+// checkComplexity rejects input that would be disproportionately expensive to parse. The parser is recursive, so deep
+// nesting could exhaust the stack, and its running time is quadratic in the length of a line.
+func checkComplexity(name string, b []byte) error {
 	deep := fmt.Sprintf("nested more than %d levels deep", maxDepth)
 	for i, line := range bytes.Split(b, []byte("\n")) {
 		indent := len(line) - len(bytes.TrimLeft(line, " "))
@@ -140,7 +138,8 @@ func tooCostly(name string, b []byte) error {
 			return &Error{File: name, Line: i + 1, Column: 1, Problem: deep}
 		}
 		if len(line) > maxLine {
-			return &Error{File: name, Line: i + 1, Column: maxLine + 1, Problem: fmt.Sprintf("a line of %d bytes, at most %d", len(line), maxLine)}
+			problem := fmt.Sprintf("a line of %d bytes, at most %d", len(line), maxLine)
+			return &Error{File: name, Line: i + 1, Column: maxLine + 1, Problem: problem}
 		}
 	}
 	if bytes.Count(b, []byte("["))+bytes.Count(b, []byte("{")) > 4096 {
@@ -155,7 +154,7 @@ func located(name string, err error) error {
 	if errors.As(err, &y) {
 		e.Problem = y.GetMessage()
 		if strings.Contains(e.Problem, "character '\t'") {
-			e.Problem = "a tab: indent with spaces"
+			e.Problem = "found a tab: indent with spaces"
 		}
 		if t := y.GetToken(); t != nil && t.Position != nil {
 			e.Line, e.Column = t.Position.Line, t.Position.Column
@@ -164,13 +163,14 @@ func located(name string, err error) error {
 	return e
 }
 
-// checker collects what is wrong.
+// checker validates a decoded document and collects the errors.
 type checker struct {
 	*document
 	found []error
 }
 
-// must notes a problem at the field, or at the nearest field above it.
+// must records an error for the field unless ok is true. If the file omits the field, the error has the position of
+// the field's nearest ancestor.
 func (c *checker) must(ok bool, field, format string, args ...any) {
 	if ok {
 		return

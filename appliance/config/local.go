@@ -14,25 +14,28 @@ const DefaultHostFile = "/etc/bumpless/host.yaml"
 // Local is the host file: what a host needs to reach the cluster, and nothing else. All other settings
 // are in the Raft log. `bumpless setup` writes the file.
 type Local struct {
-	// Version of the format, 1. Required.
+	// Version is the version of the file format and must be 1. Required.
 	Version int `yaml:"version"`
 	// Site is the substation's name. Required.
 	Site string `yaml:"site"`
-	// StateDir, RunDir and PKIDir are this host's directories; see Site for their defaults.
+	// StateDir is this host's directory for data that must survive a reboot. Default /var/lib/bumpless.
 	StateDir string `yaml:"state_dir"`
-	RunDir   string `yaml:"run_dir"`
-	PKIDir   string `yaml:"pki_dir"`
-	// Peers are the hosts that a daemon asks for the configuration if it has none saved. Required.
+	// RunDir is this host's directory for sockets and other data that must not survive a reboot. It must be on a
+	// tmpfs, and the path has at most 40 bytes. Default /run/bumpless.
+	RunDir string `yaml:"run_dir"`
+	// PKIDir is this host's directory for certificates and its private key. Default /etc/bumpless/pki.
+	PKIDir string `yaml:"pki_dir"`
+	// Peers lists 1 to 16 hosts from which the daemon fetches the configuration if it has none saved. Required.
 	Peers []Peer `yaml:"peers"`
 }
 
 // Peer is the address of a host's control API.
 type Peer struct {
-	// Name, as in the host's certificate. Required.
+	// Name is the host's name, as in its certificate. Required.
 	Name string `yaml:"name"`
-	// Addresses are its IP addresses, 1 to 3. Required.
+	// Addresses lists the host's IP addresses, 1 to 3. Required.
 	Addresses []string `yaml:"addresses"`
-	// APIPort at all addresses. Required.
+	// APIPort is the TCP port of the host's API, the same on all its addresses. Required.
 	APIPort int `yaml:"api_port"`
 }
 
@@ -68,7 +71,8 @@ func SocketPath(s Site) string { return Local{RunDir: s.RunDir}.Socket() }
 
 // YAML returns the text of the host file.
 func (l Local) YAML() []byte {
-	const header = "# What this host needs to reach the cluster. Change all other settings with `bumpless config edit`.\n"
+	const header = "# What this host needs to reach the cluster. Change all other settings with `bumpless config " +
+		"edit`.\n"
 	return append([]byte(header), encode(explicit(reflect.ValueOf(l), reflect.ValueOf(Local{})))...)
 }
 
@@ -79,7 +83,10 @@ func ParseLocal(name string, b []byte) (Local, error) {
 	d, err := decode(name, b, &l)
 	if err != nil {
 		if _, siteErr := Parse(name, b); siteErr == nil {
-			err = &Error{File: name, Problem: "this is a site file; run `bumpless setup` with it to create the host file"}
+			err = &Error{
+				File:    name,
+				Problem: "this is a site file; run `bumpless setup` with it to create the host file",
+			}
 		}
 		return Local{}, withKind("host file", err)
 	}
@@ -97,7 +104,8 @@ func ParseLocal(name string, b []byte) (Local, error) {
 		c.must(err == nil, at+".name", "%v", err)
 		c.unique(at+".name", "host", p.Name, seen)
 		c.between(at+".api_port", p.APIPort, 1, 65535)
-		c.must(len(p.Addresses) >= 1 && len(p.Addresses) <= 3, at+".addresses", "%d addresses, want 1 to 3", len(p.Addresses))
+		c.must(len(p.Addresses) >= 1 && len(p.Addresses) <= 3, at+".addresses",
+			"%d addresses, want 1 to 3", len(p.Addresses))
 		for j, address := range p.Addresses {
 			c.address(fmt.Sprintf("%s.addresses[%d]", at, j), address, seen)
 		}

@@ -16,11 +16,11 @@ import (
 const (
 	savedName      = "config.json"
 	savedVersion   = 1
-	maxSaved       = 8 * maxFile // JSON can escape a byte as six
+	maxSaved       = 8 * maxFile // JSON escaping can turn one byte into six
 	lastGoodSuffix = ".last-good"
 )
 
-// LoadLocal reads the host file at path. If that fails and a last good copy lies beside it, LoadLocal
+// LoadLocal reads the host file at path. If that fails and a last good copy exists next to it, LoadLocal
 // returns the copy, and the failure as problem. It returns err only if neither can be used.
 func LoadLocal(path string) (l Local, problem, err error) {
 	if l, problem = readLocal(path); problem == nil {

@@ -40,7 +40,8 @@ func TestABrokenHostFileFallsBackToTheLastGoodOne(t *testing.T) {
 	}
 	damage(t, path)
 	l, problem, err := LoadLocal(path)
-	if err != nil || problem == nil || !strings.Contains(problem.Error(), "host.yaml:2:") || !reflect.DeepEqual(l, site.Local()) {
+	if err != nil || problem == nil || !strings.Contains(problem.Error(), "host.yaml:2:") ||
+		!reflect.DeepEqual(l, site.Local()) {
 		t.Errorf("LoadLocal() of a broken file = %+v, %v, %v; want the last good one and the position", l, problem, err)
 	}
 	damage(t, path+lastGoodSuffix)
@@ -88,7 +89,8 @@ func TestSetupKeepsTheClustersConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	if saved, err := site.Local().Saved(); err != nil || saved.Site.Revision != 0 || saved.LogID != "" {
-		t.Errorf("Saved() after a forced Setup() = revision %d of %q, %v; want an initial configuration", saved.Site.Revision, saved.LogID, err)
+		t.Errorf("Saved() after a forced Setup() = revision %d of %q, %v; want an initial configuration",
+			saved.Site.Revision, saved.LogID, err)
 	}
 }
 
@@ -107,7 +109,8 @@ func FuzzHostFiles(f *testing.F) {
 
 func TestSetupRefusesWhatTheDaemonCouldNotReadBack(t *testing.T) {
 	path, site := installed(t)
-	site.Guests[0].Streams = slices.Repeat([]Stream{{GOOSE: "ref", RatePerS: 4000}}, maxStreams+1) // as from a large SCL file
+	// as from a large SCL file
+	site.Guests[0].Streams = slices.Repeat([]Stream{{GOOSE: "ref", RatePerS: 4000}}, maxStreams+1)
 	if err := Setup(path, site, true); err == nil || !strings.Contains(err.Error(), "65 streams") {
 		t.Errorf("Setup() = %v; want an error that names the field", err)
 	}

@@ -5,11 +5,9 @@
 // cluster, and keeps the last applied configuration on disk (Saved). Live publishes the configuration
 // inside a daemon.
 //
-// A file is decoded strictly. A field that is not known, has the wrong type or is
-// out of range is an error with its line and column; a daemon does not start on
-// a file that it only half understands. Anchors, aliases and tags are not read.
-// A file has at most 256 KiB, with lines of at most 4096 bytes; larger ones are
-// refused before they are parsed.
+// Files are decoded strictly. A field that is unknown, has the wrong type or is out of range is an error with its
+// line and column, so a daemon never starts with a partly understood file. YAML anchors, aliases and tags are not
+// supported. A file has at most 256 KiB and lines of at most 4096 bytes; larger input is rejected before parsing.
 package config
 
 import (
@@ -22,243 +20,251 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Version of the site file's format.
+// Version is the version of the file formats that this release reads and writes.
 const Version = 1
 
-// Site is the whole file. Every field says its effect, its unit, its default
-// and why that default.
+// Site is the complete configuration of a substation's cluster. All paths in it are absolute and have at most
+// 255 bytes, unless a field states otherwise.
 type Site struct {
-	// Revision of the cluster's configuration that the file is based on. `bumpless config show` prints
-	// it, and `config apply` refuses to change a newer one. Default 0: the file replaces any revision.
+	// Revision is the revision of the cluster's configuration that this file is based on. `bumpless config show`
+	// prints it, and `config apply` refuses to overwrite a newer revision. Default 0: the file replaces any revision.
 	Revision int `yaml:"revision"`
-	// Version of the format, 1. Required, so that a file is never read by the
-	// rules of another release.
+	// Version is the version of the file format and must be 1. It prevents another release from misreading the
+	// file. Required.
 	Version int `yaml:"version"`
-	// Site is the substation's name, shown everywhere. Required.
+	// Site is the name of the substation, 1 to 64 bytes. It cannot change after installation. Required.
 	Site string `yaml:"site"`
-	// StateDir holds what must survive a reboot: the replicated log.
-	// Default /var/lib/bumpless. All paths in the file are absolute and have at
-	// most 255 bytes.
+	// StateDir is the directory for data that must survive a reboot, such as the Raft log. It cannot change after
+	// installation. Default /var/lib/bumpless.
 	StateDir string `yaml:"state_dir"`
-	// RunDir holds what must not survive one: sockets, marks of moves. It must
-	// be on a tmpfs. Default /run/bumpless. At most 40 bytes long: sockets lie
-	// below it, and a socket's path has 108.
+	// RunDir is the directory for data that must not survive a reboot, such as sockets and the markers of moves.
+	// It must be on a tmpfs. The path has no comma and at most 40 bytes, because socket paths are limited to 108.
+	// It cannot change after installation. Default /run/bumpless.
 	RunDir string `yaml:"run_dir"`
-	// PKIDir holds ca.crt, NAME.crt and NAME.key of this host (see `bumpless
-	// pki`). Default /etc/bumpless/pki.
+	// PKIDir is the directory with ca.crt and the host's NAME.crt and NAME.key (see `bumpless pki`). It cannot
+	// change after installation. Default /etc/bumpless/pki.
 	PKIDir string `yaml:"pki_dir"`
-	// Syslog server that appliances send their log to, ADDRESS:PORT, by TLS (RFC 5425);
-	// its certificate is of the site's authority. Default none. Hosts that were installed
-	// by hand leave it to their system.
+	// Syslog is the ADDRESS:PORT of a syslog server to which appliances send their logs over TLS (RFC 5425). The
+	// server's certificate must be signed by the site's CA. Manually installed hosts ignore this field and use
+	// their system's logging. Default none.
 	Syslog string `yaml:"syslog"`
 
-	// VLANs of the station bus by the networks' names, 1 to 4094: appliances make the bridge
-	// of such a network, see Host.Networks. Default none. Hosts that were installed by hand
-	// have their bridges already.
+	// VLANs maps network names to VLAN IDs on the station bus, 1 to 4094. Appliances create the bridge that
+	// hosts[].networks names for each such network. On manually installed hosts, the bridges must already exist.
+	// Default none.
 	VLANs map[string]int `yaml:"vlans"`
-	// PTP of the appliances' own clocks.
+	// PTP configures the clock synchronization of the appliances.
 	PTP PTP `yaml:"ptp"`
 
-	Timing     Timing     `yaml:"timing"`
-	QEMU       QEMU       `yaml:"qemu"`
-	Move       Move       `yaml:"move"`
-	Links      Links      `yaml:"links"`
+	// Timing sets the lease, watchdog and election times, which determine the failover delay.
+	Timing Timing `yaml:"timing"`
+	// QEMU selects the QEMU program that runs the guests.
+	QEMU QEMU `yaml:"qemu"`
+	// Move configures live migration.
+	Move Move `yaml:"move"`
+	// Links limits the bandwidth that moves may use on each LAN.
+	Links Links `yaml:"links"`
+	// Automation sets when the leader moves guests without an operator.
 	Automation Automation `yaml:"automation"`
-	Health     Health     `yaml:"health"`
-	Hosts      []Host     `yaml:"hosts"`
-	Guests     []Guest    `yaml:"guests"`
-	// Users who log in at serial consoles. Default none: whoever sits at a port has its
-	// role, see Console.
+	// Health configures the monitoring of the hosts' hardware.
+	Health Health `yaml:"health"`
+	// Hosts lists the servers and witnesses. Their number must be odd and at most 15. Required.
+	Hosts []Host `yaml:"hosts"`
+	// Guests lists the virtual machines, at most 64. Default none.
+	Guests []Guest `yaml:"guests"`
+	// Users lists the accounts for the serial consoles, at most 64. Default none: consoles need no login, and
+	// grant the role in hosts[].console.role.
 	Users []User `yaml:"users"`
-	// Drills that the site runs by itself; default none.
+	// Drills lists the drills that the site runs on a schedule, at most 128. Default none.
 	Drills []Drill `yaml:"drills"`
-	// DrillApprovalS: a drill that a person orders waits so long for the approval of another
-	// person, 0 to 86400. Default 0: it needs none. Those of Drills have that of who wrote the file.
+	// DrillApprovalS is how long a drill that one user requests waits for a second user's approval, in seconds,
+	// 0 to 86400. Scheduled drills count as approved by the author of the configuration. Default 0: drills need no
+	// approval.
 	DrillApprovalS int `yaml:"drill_approval_s"`
 }
 
-// Timing are the times that "never two running copies" rests on. They may change
-// while the site runs. The waiting period before a silent host's guests are
-// started elsewhere is
+// Timing holds the times that guarantee that a guest never runs twice. They can be changed while the site runs.
+// The failover delay, after which the guests of an unreachable host start elsewhere, is
 //
 //	lease + leader lease + watchdog timeout + reset time + drift
 //
-// It is computed, checked and printed at start-up.
+// The daemon computes, checks and prints it at startup.
 type Timing struct {
-	// LeaseMs: how long a host may run guests after it asked. Shorter: quicker
-	// takeover; longer: a longer loss of the leader is ridden out. At least four
-	// times PetIntervalMs, and four times ElectionMs: no lease is granted while a
-	// leader is elected, and a host whose lease runs out kills its guests.
-	// Default 3000.
+	// LeaseMs is how long a host may run guests after it requests a lease, in milliseconds, 100 to 600000. A shorter
+	// lease gives a faster failover; a longer lease tolerates a longer time without a leader. It must be at least
+	// four times pet_interval_ms and four times election_ms, because no lease is granted during an election and a
+	// host whose lease expires kills its guests. Default 3000.
 	LeaseMs int `yaml:"lease_ms"`
-	// LeaderLeaseMs: reserve for a leader that does not know yet that it lost
-	// its quorum. Default 1000.
+	// LeaderLeaseMs is the allowance for a leader that has lost its quorum but has not noticed yet, in milliseconds,
+	// 0 to 600000. It adds to the failover delay. Default 1000.
 	LeaderLeaseMs int `yaml:"leader_lease_ms"`
-	// ClockDriftPPM: how far two hosts' clocks run apart at most, in parts per
-	// million. Default 500, five times a bad quartz.
+	// ClockDriftPPM is the maximum difference between the clock rates of two hosts, in parts per million, 0 to
+	// 100000. Default 500, five times the drift of a poor quartz oscillator.
 	ClockDriftPPM int `yaml:"clock_drift_ppm"`
-	// WatchdogTimeoutMs from the last pet to the reset. Default 4000: hardware
-	// watchdogs count whole seconds (with kind device it must be a multiple of
-	// 1000), and two late pets must not reset a host.
+	// WatchdogTimeoutMs is the time from the last pet until the watchdog resets the host, in milliseconds, 100 to
+	// 600000. It must be at least twice pet_interval_ms. With watchdog kind device it must be a multiple of 1000,
+	// because hardware watchdogs count in seconds. Default 4000, so that two late pets do not reset a host.
 	WatchdogTimeoutMs int `yaml:"watchdog_timeout_ms"`
-	// ResetTimeMs from the watchdog's expiry until the CPUs have stopped.
-	// Default 2000; measure it on your hardware.
+	// ResetTimeMs is the time from the watchdog's expiry until the CPUs have stopped, in milliseconds, 0 to 600000.
+	// Measure it on your hardware. Default 2000.
 	ResetTimeMs int `yaml:"reset_time_ms"`
-	// PetIntervalMs is the longest time between two pets. Default 500.
+	// PetIntervalMs is the longest time between two pets of the watchdog, in milliseconds, 10 to 60000. Default 500.
 	PetIntervalMs int `yaml:"pet_interval_ms"`
-	// ElectionMs without word from the leader before another is elected.
-	// At most a quarter of LeaseMs. Whatever hosts wait for from each other follows it:
-	// raise it where they are slow. Default 500.
+	// ElectionMs is how long hosts wait for a heartbeat from the leader before they elect a new one, in
+	// milliseconds, 100 to 60000. It must be at most a quarter of lease_ms. Other timeouts between hosts scale with
+	// it, so raise it for slow hosts. Default 500.
 	ElectionMs int `yaml:"election_ms"`
 }
 
-// QEMU that runs the guests.
+// QEMU selects the QEMU program that runs the guests, and its accelerator.
 type QEMU struct {
-	// Binary; a path, or a name that is looked up in PATH. Version 10 at least. Default
-	// qemu-system-x86_64.
+	// Binary is the path of the QEMU program, or a name to find in PATH. It must be version 10 or later.
+	// Default qemu-system-x86_64.
 	Binary string `yaml:"binary"`
-	// Accel is kvm (default) or tcg, emulation, for trials without hardware.
+	// Accel is kvm (hardware virtualization) or tcg (emulation, for trials). Default kvm.
 	Accel string `yaml:"accel"`
 }
 
-// Move says how guests move.
+// Move configures the live migration of guests.
 type Move struct {
-	// Policy by name; default bumpless. See `bumpless help policies`.
+	// Policy is the migration policy, one of ar, bumpless, delayed, layered, memory-pattern and precopy. See
+	// `bumpless help policies`. Default bumpless.
 	Policy string `yaml:"policy"`
-	// MarginMs of every budget is kept for a roll-back's resume: 1 to 10000,
-	// less than each guest's budget. Default 30:
-	// the longest resume that was seen took 18 ms.
+	// MarginMs is the part of every budget that is reserved for resuming the guest after a rollback, in
+	// milliseconds, 1 to 10000. It must be less than every guest's budget_ms. Default 30; the longest measured
+	// resume took 18 ms.
 	MarginMs int `yaml:"margin_ms"`
-	// ResumeLatencyMs of every budget is kept for the time from a guest's resume at its
-	// destination to its first frame, 0 to 600000. Each move measures it, and five of them take
-	// its place, for that guest and that host. Default 0: not known. Under emulation 100.
+	// ResumeLatencyMs is the part of every budget that is reserved for the time from the guest's resume on the
+	// destination to its first frame, in milliseconds, 0 to 600000. Each move measures this time. After five moves,
+	// the measurements replace this value for that guest and host. Use 100 under emulation. Default 0 (unknown).
 	ResumeLatencyMs int `yaml:"resume_latency_ms"`
-	// Connections between the gateways, over both LANs in turn: 1 to 16.
+	// Connections is the number of network connections of a move, 1 to 16. They alternate between the two LANs.
 	// Default 2, one for each LAN.
 	Connections int `yaml:"connections"`
-	// TimeoutS of a whole move. Default 600.
+	// TimeoutS is the time limit for a complete move, in seconds, 1 to 86400. Default 600.
 	TimeoutS int `yaml:"timeout_s"`
-	// DeltaCachePercent of a guest's memory is what each gateway of its move may
-	// keep, so that a page which is sent again goes as what has changed of it:
-	// 0 to 100. Admission counts it on both hosts. Less costs bytes on the link,
-	// nothing else. Default 50: a busy guest has content in half of its memory.
+	// DeltaCachePercent is the size of the migration process's page cache, in percent of the guest's memory, 0 to
+	// 100. If a cached page must be sent again, only its changes are sent. Both hosts need this much free memory
+	// to admit a move. A smaller cache only increases network traffic. Default 50, because a busy guest has data in
+	// about half of its memory.
 	DeltaCachePercent int `yaml:"delta_cache_percent"`
-	// BeforeStop is a program that is run on the source right before a guest
-	// is stopped, with the guest, the source and the destination as arguments.
-	// A status other than 0 refuses the stop: the guest is not touched. It is
-	// the place for a check that only the site knows (is somebody at work in the
-	// bay?). Partners are looked at by themselves, see Stream. It has BeforeStopMs. Default none.
+	// BeforeStop is the absolute path of a program that runs on the source just before a move pauses the guest. Its
+	// arguments are the guest, the source and the destination. A non-zero exit status prevents the pause, and the
+	// guest keeps running. Use it for site-specific checks, such as whether staff are working in the bay. Partners
+	// are checked without it; see guests[].streams. Default none.
 	BeforeStop string `yaml:"before_stop"`
-	// BeforeStopMs bounds BeforeStop. Default 2000.
+	// BeforeStopMs is the time limit for the before_stop program, in milliseconds, 1 to 60000. Default 2000.
 	BeforeStopMs int `yaml:"before_stop_ms"`
 }
 
-// Links are the LANs between the hosts, which moves share with a service.
+// Links describes the LANs between the hosts, which moves share with other traffic.
 type Links struct {
+	// LanA sets the bandwidth limits of LAN A.
 	LanA Link `yaml:"lan_a"`
+	// LanB sets the bandwidth limits of LAN B.
 	LanB Link `yaml:"lan_b"`
 }
 
-// Link is one LAN. A move uses its capacity less the reserve, or less what the
-// service was measured to send over the host's interface if that is more, from
-// the first byte to the last.
+// Link sets the bandwidth limits of one LAN. A move uses at most the capacity minus the reserve. If the other
+// traffic measured on the host's interface exceeds the reserve, that traffic is subtracted instead. The limit
+// applies throughout the move.
 type Link struct {
-	// CapacityMbitPerS of the slowest port or trunk between two servers. Default
-	// 0: what the source's interface says; if it says nothing, or the true figure
-	// is smaller, the reserve is not kept.
+	// CapacityMbitPerS is the speed of the slowest port or trunk between two servers, in Mbit/s, 0 to 1000000.
+	// Default 0: use the speed that the source's interface reports. If the interface reports no speed, or the path
+	// is slower than the interface, the reserve is then not guaranteed.
 	CapacityMbitPerS int `yaml:"capacity_mbit_per_s"`
-	// ReserveMbitPerS is never used by moves, whatever the service sends just
-	// now. Less than CapacityMbitPerS. Default 10: two SV streams of 80 samples a
-	// cycle, and a hundredth of a gigabit. What others send to the destination is
-	// not measured: add it.
+	// ReserveMbitPerS is the bandwidth that moves always leave free, in Mbit/s. It must be less than
+	// capacity_mbit_per_s. Traffic that other devices send to the destination is not measured, so include it here.
+	// Default 10, which is two SV streams of 80 samples per cycle, or 1% of a gigabit link.
 	ReserveMbitPerS int `yaml:"reserve_mbit_per_s"`
 }
 
-// PTP is how appliances keep their clocks, by IEC/IEEE 61850-9-3.
+// PTP configures how appliances synchronize their clocks (IEC/IEEE 61850-9-3).
 type PTP struct {
-	// Client: the clock follows the grandmaster on the station bus. Default false: nothing
-	// sets it.
+	// Client synchronizes the host's clock with the PTP grandmaster on the station bus. Default false: the clock
+	// is not synchronized.
 	Client bool `yaml:"client"`
-	// Domain 0 (default) is that of IEC/IEEE 61850-9-3, 254 that of IEEE C37.238.
+	// Domain is the PTP domain, 0 for IEC/IEEE 61850-9-3 or 254 for IEEE C37.238. Default 0.
 	Domain int `yaml:"domain"`
 }
 
-// InOrder are the LANs, in the order of a host's addresses.
+// InOrder returns LAN A and LAN B, with the same indexes as in Host.Addresses.
 func (l Links) InOrder() []Link { return []Link{l.LanA, l.LanB} }
 
-// Host is one machine.
+// Host is one physical machine of the site, a server or a witness.
 type Host struct {
-	// Name, as in its certificate. Required.
+	// Name is the host's name, as in its certificate. It has 1 to 32 of a-z, 0-9 and -, with no - at the start or
+	// end. Required.
 	Name string `yaml:"name"`
-	// Role: server runs guests, witness only votes. Required.
+	// Role is server (runs guests and votes) or witness (only votes). Required.
 	Role string `yaml:"role"`
-	// LanA and LanB are the host's addresses in the two LANs; lan_b may be
-	// missing. Required: lan_a.
+	// LanA is the host's IP address in LAN A. Required.
 	LanA string `yaml:"lan_a"`
+	// LanB is the host's IP address in LAN B. Default none: the host uses only LAN A.
 	LanB string `yaml:"lan_b"`
-	// BusAddress of the host on the station bus, in a network of its own; default none. The
-	// log and leases go there when neither LAN carries them, a guest's memory never does.
+	// BusAddress is the host's IP address on the station bus, in a separate subnet. Raft and lease traffic use it
+	// when both LANs fail. Moves never use it. Default none.
 	BusAddress string `yaml:"bus_address"`
-	// RaftPort and APIPort at all addresses. Defaults 7001 and 7002.
+	// RaftPort is the port for Raft traffic on all the host's addresses, 1 to 65535. Default 7001.
 	RaftPort int `yaml:"raft_port"`
-	APIPort  int `yaml:"api_port"`
-	// Hypervisor that runs guests here: qemu, or xen, whose dom0 this system is. Default qemu.
+	// APIPort is the port of the API on all the host's addresses, 1 to 65535. It must differ from raft_port.
+	// Default 7002.
+	APIPort int `yaml:"api_port"`
+	// Hypervisor is qemu or xen. With xen, Bumpless runs in dom0. Default qemu.
 	Hypervisor string `yaml:"hypervisor"`
-	// MemoryForGuestsMiB bounds the sum of the guests' memory. Required for a
-	// server: the rest belongs to the host and to moves.
+	// MemoryForGuestsMiB limits the total memory of the guests on this server, in MiB, at least 16. Leave the rest
+	// of the memory for the host and for moves. Required for a server.
 	MemoryForGuestsMiB int `yaml:"memory_for_guests_mib"`
-	// GuestCPUs of the guests' vCPUs alone, each once, 0 to 1023; default none: vCPUs run on
-	// all. The daemon, a move's gateways and what else QEMU does have the others, so that a
-	// move takes nothing from a guest: name them where protection deadlines count, and
-	// leave one or two.
+	// GuestCPUs lists the CPUs that are reserved for vCPUs, by distinct numbers from 0 to 1023. The daemon, the
+	// migration processes and QEMU's other threads run on the remaining CPUs, so a move takes no CPU time from a
+	// guest. Set it if guests have protection deadlines, and leave one or two CPUs for the host. Default none:
+	// vCPUs run on all CPUs.
 	GuestCPUs []int `yaml:"guest_cpus"`
-	// BusBridge is the bridge that joins guests to the station bus. Required
-	// for a server.
+	// BusBridge is the name of the Linux bridge that connects guests to the station bus. Required for a server.
 	BusBridge string `yaml:"bus_bridge"`
-	// Networks are the bridges that join guests to other networks, by the networks' names: the
-	// same names on every server. Default none. The name station stands for BusBridge.
+	// Networks maps the names of additional networks to the Linux bridges that connect guests to them. Use the same
+	// network names on every server. The name station is reserved for bus_bridge. Default none.
 	Networks map[string]string `yaml:"networks"`
-	// Devices of this host that guests may have for themselves, by names that are the same on every
-	// server: PCI addresses such as 0000:07:00.0. Default none.
+	// Devices maps names to the PCI addresses of devices that can be passed through to guests, such as
+	// 0000:07:00.0. Use the same names on every server. Default none.
 	Devices map[string]string `yaml:"devices"`
 
+	// Watchdog selects the watchdog that resets this host if it hangs. Required for a server.
 	Watchdog Watchdog `yaml:"watchdog"`
-	Console  Console  `yaml:"console"`
-	Fence    Fence    `yaml:"fence"`
-	// WakeMAC is the address of the port in LAN A or LAN B that switches the host on when a magic
-	// packet comes (Wake-on-LAN): a server without a fence device may then sleep, see
-	// Automation.Consolidate. Default none.
+	// Console configures the host's serial console. Default none.
+	Console Console `yaml:"console"`
+	// Fence is the device that controls this server's power. Not allowed for a witness. Default none.
+	Fence Fence `yaml:"fence"`
+	// WakeMAC is the MAC address of the host's Wake-on-LAN port in LAN A or LAN B. It lets automation.consolidate
+	// power off a server that has no fence device. Default none.
 	WakeMAC string `yaml:"wake_mac"`
-	// HealthFixture is a folder whose files are read in the place of the machine's /sys, /proc
-	// and /dev, so that damage can be played. Only for the test bed, whose servers have a
-	// power-strip as watchdog. Default none.
+	// HealthFixture is a directory whose files replace /sys, /proc and /dev for health monitoring, to simulate
+	// hardware faults. Allowed only in the test bed, whose servers have watchdog kind power-strip. Default none.
 	HealthFixture string `yaml:"health_fixture"`
 }
 
-// Watchdog of a host.
+// Watchdog selects the watchdog that resets a host if it hangs.
 type Watchdog struct {
-	// Kind: device, a Linux watchdog (/dev/watchdog) whose driver stays armed
-	// when it is closed, by magic close or nowayout; power-strip, a unix
-	// socket of the test bed; none, for a witness. Required for a server:
-	// without one nothing stops a host that hangs, and "never two copies"
-	// could not be promised.
+	// Kind is device, power-strip or none. A device is a Linux watchdog whose driver stays armed when the device is
+	// closed (magic close or nowayout). A power-strip is a unix socket of the test bed. Only a witness may have
+	// none. Required for a server, because a hung server without a watchdog could cause a guest to run twice.
 	Kind string `yaml:"kind"`
-	// Path of the device or socket, of at most 107 bytes. Default
-	// /dev/watchdog.
+	// Path is the absolute path of the device or socket, at most 107 bytes. Default /dev/watchdog.
 	Path string `yaml:"path"`
 }
 
-// Console is the serial port, the last way in.
+// Console configures the serial console, which gives access to a host when the network is down.
 type Console struct {
-	// Device, for example /dev/ttyS0; "" for none.
+	// Device is the path of the serial port, such as /dev/ttyS0. Default none: the host has no console.
 	Device string `yaml:"device"`
-	// Baud rate; default 115200.
+	// Baud is the speed of the port in bit/s, a standard rate from 1200 to 921600. Default 115200.
 	Baud int `yaml:"baud"`
-	// Role of IEC 62351-8 that whoever sits at the port has. Default OPERATOR:
-	// who can touch the port can also pull the plug. Where the site has people, they log in
-	// and have their own.
+	// Role is the IEC 62351-8 role of anyone at the port: VIEWER, OPERATOR, ENGINEER, INSTALLER, SECADM, SECAUD or
+	// RBACMNT. If the site has users, they log in and get their own roles instead. Default OPERATOR, because
+	// anyone with access to the port can also cut the power.
 	Role string `yaml:"role"`
-	// LogoutS without a key end a person's session. 0: none does. Default 600.
+	// LogoutS is the idle time after which a user is logged out, in seconds, 0 to 86400. 0 disables the logout.
+	// Default 600.
 	LogoutS int `yaml:"logout_s"`
 }
 
@@ -281,7 +287,7 @@ const (
 	WatchdogNone       = "none"
 )
 
-// Host by its name.
+// Host returns the named host, and whether it exists.
 func (s Site) Host(name string) (Host, bool) {
 	for _, h := range s.Hosts {
 		if h.Name == name {
@@ -291,7 +297,7 @@ func (s Site) Host(name string) (Host, bool) {
 	return Host{}, false
 }
 
-// Addresses of the host, one for each LAN that it is on.
+// Addresses returns the host's address in LAN A and, if it has one, in LAN B.
 func (h Host) Addresses() []string {
 	if h.LanB == "" {
 		return []string{h.LanA}
@@ -299,7 +305,7 @@ func (h Host) Addresses() []string {
 	return []string{h.LanA, h.LanB}
 }
 
-// ControlAddresses are where the host is reached for the log and for leases.
+// ControlAddresses returns the host's addresses for Raft and lease traffic: its LAN addresses and its bus address.
 func (h Host) ControlAddresses() []string {
 	if h.BusAddress == "" {
 		return h.Addresses()
@@ -307,8 +313,8 @@ func (h Host) ControlAddresses() []string {
 	return append(h.Addresses(), h.BusAddress)
 }
 
-// defaults fills the fields that has says were not written. One that was
-// written as 0 or "" stays, for the checks to judge.
+// defaults sets the default of each field for which has returns false. A field that is explicitly 0 or "" keeps
+// that value, so that validation sees it.
 func (s *Site) defaults(has func(field string) bool) {
 	text := func(at string, field *string, standard string) {
 		if !has(at) {
@@ -342,7 +348,7 @@ func (s *Site) defaults(has func(field string) bool) {
 	number("$.links.lan_a.reserve_mbit_per_s", &s.Links.LanA.ReserveMbitPerS, 10)
 	number("$.links.lan_b.reserve_mbit_per_s", &s.Links.LanB.ReserveMbitPerS, 10)
 	for situation, field := range s.Automation.modes() {
-		text("$.automation."+situation, field, standardModes[situation])
+		text("$.automation."+situation, field, defaultModes[situation])
 	}
 	number("$.automation.restore_after_s", &s.Automation.RestoreAfterS, 600)
 	number("$.automation.sustained_load_s", &s.Automation.SustainedLoadS, 300)
@@ -374,11 +380,11 @@ func (s *Site) defaults(has func(field string) bool) {
 // Agent returns t in the form of package agent.
 func (t Timing) Agent() agent.Timing { return agent.DefaultTiming().With(replicated.Timing(t)) }
 
-// Patience with another host that usually answers within that time: twice ElectionMs at
-// least, which says how slow a site's hosts may be.
+// Patience returns the timeout for a call to another host that normally completes within usual. The result is at
+// least twice ElectionMs, which indicates how slow the site's hosts can be.
 func (t Timing) Patience(usual time.Duration) time.Duration {
 	return max(usual, 2*Ms(t.ElectionMs))
 }
 
-// Ms makes a duration of a field in milliseconds.
+// Ms converts n milliseconds to a time.Duration.
 func Ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// KeepStartupSettings returns s with the settings that the daemon of host self reads only at its start,
-// as they were in started: the addresses and ports of the hosts that it knew then, and its own role,
-// hypervisor, watchdog and health fixture. A running daemon cannot give up its listeners or its watchdog safely. All
-// other settings take effect at once.
+// KeepStartupSettings returns s with the startup-only settings of host self's daemon taken from started, the
+// configuration that the daemon started with. Those settings are the addresses and ports of the hosts in started,
+// and self's role, hypervisor, watchdog and health fixture. A running daemon cannot safely replace its listeners or
+// its watchdog. All other settings take effect at once.
 func (s Site) KeepStartupSettings(started Site, self string) Site {
 	s.Hosts = slices.Clone(s.Hosts)
 	for i := range s.Hosts {
@@ -23,7 +23,7 @@ func (s Site) KeepStartupSettings(started Site, self string) Site {
 			h.Role, h.Hypervisor, h.Watchdog, h.HealthFixture = old.Role, old.Hypervisor, old.Watchdog, old.HealthFixture
 		}
 	}
-	if _, ok := s.Host(self); !ok { // it was removed from the site, and still runs
+	if _, ok := s.Host(self); !ok { // the host was removed from the site, but its daemon still runs
 		if old, ok := started.Host(self); ok {
 			s.Hosts = append(s.Hosts, old)
 		}
@@ -51,7 +51,8 @@ func (s Site) NeedsReboot(old Site, host string) bool {
 
 // RebootAdvice returns the steps that an operator must take for a host for which NeedsReboot is true.
 func RebootAdvice(host string) string {
-	return fmt.Sprintf("the new watchdog of host %[1]s takes effect at its next boot: run `bumpless drain %[1]s`, then reboot it; "+
+	return fmt.Sprintf("the new watchdog of host %[1]s takes effect at its next boot: "+
+		"run `bumpless drain %[1]s`, then reboot it; "+
 		"if only its daemon is restarted, the old watchdog resets the host", host)
 }
 
@@ -61,7 +62,8 @@ func RebootAdvice(host string) string {
 func (s Site) CheckChange(old Site, isMember func(host string) bool) error {
 	var errs []error
 	for _, c := range Diff(Site{Site: old.Site}.On(old.Local()), Site{Site: s.Site}.On(s.Local())) {
-		errs = append(errs, fmt.Errorf("%s cannot change from %s to %s: it is set when the site is installed", c.Field, c.Old, c.New))
+		errs = append(errs,
+			fmt.Errorf("%s cannot change from %s to %s: it is set when the site is installed", c.Field, c.Old, c.New))
 	}
 	return errors.Join(append(errs, s.CheckAddresses(old, isMember))...)
 }
@@ -75,9 +77,12 @@ func (s Site) CheckAddresses(old Site, isMember func(host string) bool) error {
 		if !known || !isMember(h.Name) {
 			continue
 		}
-		keepsAddress := slices.ContainsFunc(h.ControlAddresses(), func(a string) bool { return slices.Contains(was.ControlAddresses(), a) })
+		keepsAddress := slices.ContainsFunc(h.ControlAddresses(), func(a string) bool {
+			return slices.Contains(was.ControlAddresses(), a)
+		})
 		if !keepsAddress || h.RaftPort != was.RaftPort || h.APIPort != was.APIPort {
-			errs = append(errs, fmt.Errorf("hosts[%[1]s] would be unreachable during the change: keep its ports and change one LAN at a time, "+
+			errs = append(errs, fmt.Errorf("hosts[%[1]s] would be unreachable during the change: "+
+				"keep its ports and change one LAN at a time, "+
 				"or run `bumpless host remove %[1]s` first", h.Name))
 		}
 	}

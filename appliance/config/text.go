@@ -10,32 +10,32 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// plainText is the file as the YAML parser wants it: without a byte order mark,
-// and with LF at the end of each line. CR LF counts as two lines there, and its
-// errors would name the wrong one.
+// plainText removes a byte order mark and converts line endings to LF. The YAML parser counts CR LF as two lines,
+// so its errors would otherwise have wrong line numbers.
 func plainText(name string, b []byte) ([]byte, error) {
 	if utf16(b) {
 		return nil, &Error{File: name, Line: 1, Column: 1, Problem: "the text is UTF-16: save it as UTF-8"}
 	}
-	b = bytes.TrimPrefix(b, []byte("\xef\xbb\xbf")) // some editors' mark; YAML 1.2, 5.2, allows it
+	b = bytes.TrimPrefix(b, []byte("\xef\xbb\xbf")) // some editors write a BOM; YAML 1.2, 5.2, allows it
 	b = bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))
 	return bytes.ReplaceAll(b, []byte("\r"), []byte("\n")), nil
 }
 
-// utf16 tells it by its byte order mark, or by the zero byte in each ASCII
+// utf16 reports whether b is UTF-16 text. It detects a byte order mark, or the zero byte of a leading ASCII
 // character.
 func utf16(b []byte) bool {
-	return bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) || len(b) >= 2 && (b[0] == 0) != (b[1] == 0)
+	return bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) || len(b) >= 2 &&
+		(b[0] == 0) != (b[1] == 0)
 }
 
-// typographic finds characters that word processors, mail programs and web pages
-// put in the place of YAML's own. The parser takes them for letters, and its
-// error would name something else. Comments may hold them.
+// typographic rejects the typographic spaces, dashes and quotes that word processors, mail programs and web pages
+// substitute for YAML syntax. The parser treats them as letters and would report a misleading error. They are
+// allowed in comments.
 func typographic(name string, b []byte) error {
 	line := 0
 	for text := range strings.Lines(string(b)) {
 		line++
-		text, _, _ = strings.Cut(" "+text, " #") // the comment, at the line's start too
+		text, _, _ = strings.Cut(" "+text, " #") // strip a comment, even one at the start of the line
 		text = text[min(1, len(text)):]
 		for i, r := range text {
 			problem := ""
@@ -55,14 +55,14 @@ func typographic(name string, b []byte) error {
 	return nil
 }
 
-// valueBegins tells whether a value begins behind this part of a line.
+// valueBegins reports whether a YAML value can start after the line prefix before.
 func valueBegins(before string) bool {
 	before = strings.TrimSpace(before)
 	return before == "" || strings.ContainsRune(":-[{,", rune(before[len(before)-1]))
 }
 
-// content returns the documents that hold any: a directive (%YAML 1.2) and an
-// end mark make the parser's list longer.
+// content returns the bodies of the non-empty documents. The parser also returns a document for a directive
+// (%YAML 1.2) and for an end marker.
 func content(docs []*ast.DocumentNode) (list []ast.Node) {
 	for _, d := range docs {
 		switch d.Body.(type) {
@@ -74,7 +74,7 @@ func content(docs []*ast.DocumentNode) (list []ast.Node) {
 	return list
 }
 
-// list joins words as a sentence does: a, b or c.
+// list joins words with commas and puts the conjunction last before the final word, as in "a, b or c".
 func list(words []string, last string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")

@@ -12,18 +12,18 @@ import (
 	"strings"
 )
 
-// User who logs in at the hosts' serial consoles. Over the network a certificate
-// takes the place of the password.
+// User is an account for the hosts' serial consoles. Over the network, users authenticate with a certificate
+// instead of a password.
 type User struct {
-	// Name, as in the person's certificate. Required.
+	// Name is the login name, the same as in the user's certificate. It has 1 to 32 of a-z, 0-9 and -. Required.
 	Name string `yaml:"name"`
-	// Role of IEC 62351-8. Required.
+	// Role is the user's IEC 62351-8 role: VIEWER, OPERATOR, ENGINEER, INSTALLER, SECADM, SECAUD or RBACMNT. Required.
 	Role string `yaml:"role"`
-	// Password as `bumpless pki password` prints it: a salted hash. Required.
+	// Password is the salted password hash that `bumpless pki password` prints. Required.
 	Password string `yaml:"password"`
 }
 
-// maxUsers bounds the list.
+// maxUsers is the maximum number of console users.
 const maxUsers = 64
 
 func (c *checker) users(s Site) {
@@ -32,15 +32,15 @@ func (c *checker) users(s Site) {
 	for i, p := range s.Users {
 		at := fmt.Sprintf("$.users[%d]", i)
 		c.must(name.MatchString(p.Name), at+".name", "%.60q: %s", p.Name, nameRule)
-		c.unique(at+".name", "person", p.Name, seen)
+		c.unique(at+".name", "user", p.Name, seen)
 		c.must(slices.Contains(roles, p.Role), at+".role", "%.60q, want one of %v", p.Role, roles)
 		_, err := parseHash(p.Password)
 		c.must(err == nil, at+".password", "%v", err)
 	}
 }
 
-// A password's hash is written as pbkdf2-sha256:ROUNDS:SALT:KEY, the last two in base64
-// (RFC 8018, PBKDF2 with HMAC-SHA-256).
+// passwordHash is a parsed password hash. Its text form is pbkdf2-sha256:ROUNDS:SALT:KEY, with SALT and KEY in
+// base64 (RFC 8018, PBKDF2 with HMAC-SHA-256).
 type passwordHash struct {
 	rounds    int
 	salt, key []byte
@@ -48,7 +48,7 @@ type passwordHash struct {
 
 const (
 	hashScheme = "pbkdf2-sha256"
-	// hashRounds cost a server some 0.1 s.
+	// hashRounds is the PBKDF2 iteration count, which takes about 0.1 s on a server.
 	hashRounds         = 600_000
 	minRounds          = 1000
 	maxRounds          = 10_000_000
@@ -77,18 +77,20 @@ func parseHash(text string) (h passwordHash, err error) {
 	return h, nil
 }
 
-// HashPassword returns what the site file has in the password's place.
+// HashPassword returns a salted hash for User.Password. The password must have 10 to 128 printable ASCII characters.
 func HashPassword(password string) (string, error) { return hashPassword(password, hashRounds) }
 
 func hashPassword(password string, rounds int) (string, error) {
 	if len(password) < minPassword || len(password) > maxPW {
-		return "", fmt.Errorf("a password has %d to %d characters, this one %d", minPassword, maxPW, len(password))
+		return "", fmt.Errorf("a password must have %d to %d characters; this one has %d", minPassword, maxPW,
+			len(password))
 	}
 	if strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
-		return "", fmt.Errorf("a password has ASCII letters, digits, signs and blanks only: not every terminal sends others")
+		return "", fmt.Errorf(
+			"a password must have only printable ASCII characters: not every terminal can send others")
 	}
 	salt := make([]byte, saltSize)
-	rand.Read(salt) // never fails, by its contract
+	rand.Read(salt) // documented never to fail
 	key, err := pbkdf2.Key(sha256.New, password, salt, rounds, keySize)
 	if err != nil {
 		return "", fmt.Errorf("hash the password: %w", err)
@@ -97,19 +99,21 @@ func hashPassword(password string, rounds int) (string, error) {
 	return fmt.Sprintf("%s:%d:%s:%s", hashScheme, rounds, encode(salt), encode(key)), nil
 }
 
-// nobody has the password of a name that is not in the list: looking for it takes as
-// long as for one that is.
-var nobody = User{Password: fmt.Sprintf("%s:%d:%s:%s", hashScheme, hashRounds, strings.Repeat("A", 22), strings.Repeat("A", 43))}
+// unknownUser is checked in place of a user who does not exist, so that the time a login takes does not reveal
+// which names are valid.
+var unknownUser = User{
+	Password: fmt.Sprintf("%s:%d:%s:%s", hashScheme, hashRounds, strings.Repeat("A", 22), strings.Repeat("A", 43)),
+}
 
-// LogIn finds the person with that name and password.
+// LogIn returns the user with that name and password, and whether there is one.
 func (s Site) LogIn(name, password string) (User, bool) {
-	who := nobody
+	who := unknownUser
 	if i := slices.IndexFunc(s.Users, func(p User) bool { return p.Name == name }); i >= 0 {
 		who = s.Users[i]
 	}
 	h, err := parseHash(who.Password)
 	if err != nil {
-		return User{}, false // the site file was checked
+		return User{}, false // cannot happen with a validated configuration
 	}
 	key, err := pbkdf2.Key(sha256.New, password, h.salt, h.rounds, keySize)
 	if err != nil || subtle.ConstantTimeCompare(key, h.key) != 1 || who.Name == "" {

@@ -13,7 +13,8 @@ func TestAPersonLogsInWithHerOwnPassword(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	site := Site{Users: []User{{Name: "alice", Role: "ENGINEER", Password: alices}, {Name: "bob", Role: "VIEWER", Password: bobs}}}
+	site := Site{Users: []User{{Name: "alice", Role: "ENGINEER", Password: alices},
+		{Name: "bob", Role: "VIEWER", Password: bobs}}}
 	for _, c := range []struct{ name, password, role string }{
 		{"alice", "correct horse", "ENGINEER"}, {"bob", "battery staple", "VIEWER"},
 		{"bob", "correct horse", ""}, {"alice", "", ""}, {"eve", "correct horse", ""}, {"", "", ""},

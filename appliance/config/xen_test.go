@@ -23,21 +23,29 @@ func TestASiteHasHostsOfBothHypervisors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Hosts[0].Hypervisor != "qemu" || s.Guests[0].Hypervisor != "qemu" || s.Guests[1].Hypervisor != "xen" {
-		t.Errorf("hypervisors = %s, %s, %s; want qemu, qemu, xen", s.Hosts[0].Hypervisor, s.Guests[0].Hypervisor, s.Guests[1].Hypervisor)
+		t.Errorf("hypervisors = %s, %s, %s; want qemu, qemu, xen", s.Hosts[0].Hypervisor, s.Guests[0].Hypervisor,
+			s.Guests[1].Hypervisor)
 	}
 	for _, c := range []struct{ from, to, want string }{
 		{"hypervisor: xen}\n  - {name: w", "hypervisor: vmware}\n  - {name: w", "want qemu or xen"},
 		{", hypervisor: xen}\n  - {name: w", "}\n  - {name: w", "no server of this site runs xen"},
-		{"hypervisor: xen, kernel", "hypervisor: xen, preferred_host: a, kernel", "a runs qemu, the guest is made for xen"},
-		{"hypervisor: xen, kernel", "hypervisor: xen, tpm: true, kernel", "guests[1].tpm: a guest under Xen cannot have this yet"},
-		{"hypervisor: xen, kernel", "hypervisor: xen, huge_pages: 2M, kernel", "guests[1].huge_pages: a guest under Xen cannot have this yet"},
-		{"hypervisor: xen, kernel", "hypervisor: xen, ports: [{mac: '52:54:00:00:00:03', vlan: 7}], kernel", "guests[1].ports[0].vlan: a guest under Xen cannot have this yet"},
-		{"hypervisor: xen, kernel", "hypervisor: xen, cpu: Haswell, kernel", "guests[1].cpu: a guest under Xen cannot have this yet"},
-		{"hypervisor: xen, kernel", "hypervisor: xen, machine: pc-q35-10.0, kernel", "guests[1].machine: a guest under Xen cannot have this yet"},
+		{"hypervisor: xen, kernel",
+			"hypervisor: xen, preferred_host: a, kernel", "a runs qemu, the guest is made for xen"},
+		{"hypervisor: xen, kernel",
+			"hypervisor: xen, tpm: true, kernel", "guests[1].tpm: a guest under Xen cannot have this yet"},
+		{"hypervisor: xen, kernel",
+			"hypervisor: xen, huge_pages: 2M, kernel", "guests[1].huge_pages: a guest under Xen cannot have this yet"},
+		{"hypervisor: xen, kernel", "hypervisor: xen, ports: [{mac: '52:54:00:00:00:03', vlan: 7}], kernel",
+			"guests[1].ports[0].vlan: a guest under Xen cannot have this yet"},
+		{"hypervisor: xen, kernel",
+			"hypervisor: xen, cpu: Haswell, kernel", "guests[1].cpu: a guest under Xen cannot have this yet"},
+		{"hypervisor: xen, kernel", "hypervisor: xen, machine: pc-q35-10.0, kernel",
+			"guests[1].machine: a guest under Xen cannot have this yet"},
 		{"kernel: /k, initrd: /i", "disks: [{path: /e, kind: shared}]", "started from a kernel"},
 	} {
 		text := strings.Replace(mixedSite, c.from, c.to, 1)
-		if _, err := Parse("site.yaml", []byte(text)); text == mixedSite || err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Parse("site.yaml", []byte(text)); text == mixedSite || err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("with %q: %v; want %q", c.to, err, c.want)
 		}
 	}
@@ -45,16 +53,17 @@ func TestASiteHasHostsOfBothHypervisors(t *testing.T) {
 
 func TestADiskUnderXenIsABlockDeviceThatAllServersReach(t *testing.T) {
 	for disk, want := range map[string]string{
-		"path: /dev/disk/by-id/a, kind: shared":                      "",
-		"path: /dev/disk/by-id/a, kind: shared, format: raw":         "",
-		"path: /srv/a.img, kind: shared":                             `disks[0].path: "/srv/a.img", but a disk under Xen is a block device`,
-		"path: 'rbd:pool/image', kind: shared":                       `disks[0].path: "rbd:pool/image", but a disk under Xen is a block device`,
-		"path: /dev/vg/a, kind: local, size_mib: 9":                  `disks[0].kind: "local", but a guest under Xen`,
-		"path: /dev/vg/a, kind: local, size_mib: 9, replicate: true": "disks[0].replicate: true, but the disks of a guest under Xen",
-		"path: /dev/sr0, kind: cd":                                   `disks[0].kind: "cd", but a guest under Xen`,
-		"path: /dev/disk/by-id/a, kind: shared, format: qcow2":       `disks[0].format: "qcow2", but a guest under Xen`,
-		"path: /dev/disk/by-id/a, kind: shared, bus: scsi":           `disks[0].bus: "scsi", but under Xen`,
-		"path: /dev/disk/by-id/a, kind: shared, image: debian":       `disks[0].image: "debian", but no disk is made`,
+		"path: /dev/disk/by-id/a, kind: shared":              "",
+		"path: /dev/disk/by-id/a, kind: shared, format: raw": "",
+		"path: /srv/a.img, kind: shared":                     `disks[0].path: "/srv/a.img", but a disk under Xen is a block device`,
+		"path: 'rbd:pool/image', kind: shared":               `disks[0].path: "rbd:pool/image", but a disk under Xen is a block device`,
+		"path: /dev/vg/a, kind: local, size_mib: 9":          `disks[0].kind: "local", but a guest under Xen`,
+		"path: /dev/vg/a, kind: local, size_mib: 9, replicate: true": "disks[0].replicate: true, " +
+			"but the disks of a guest under Xen",
+		"path: /dev/sr0, kind: cd":                             `disks[0].kind: "cd", but a guest under Xen`,
+		"path: /dev/disk/by-id/a, kind: shared, format: qcow2": `disks[0].format: "qcow2", but a guest under Xen`,
+		"path: /dev/disk/by-id/a, kind: shared, bus: scsi":     `disks[0].bus: "scsi", but under Xen`,
+		"path: /dev/disk/by-id/a, kind: shared, image: debian": `disks[0].image: "debian", but no disk is made`,
 	} {
 		text := strings.Replace(mixedSite, "hypervisor: xen, kernel", "hypervisor: xen, disks: [{"+disk+"}], kernel", 1)
 		_, err := Parse("site.yaml", []byte(text))
@@ -84,7 +93,8 @@ func TestARefusalUnderXenNamesWhatWasWritten(t *testing.T) {
 		"os: windows, disks: [{path: /dev/vg/a, kind: shared}]":     "os: a guest under Xen cannot have this yet",
 		"os: windows, ports: [{mac: '52:54:00:00:00:03'}]":          "os: a guest under Xen cannot have this yet",
 		"cpus: realtime": "cpus: a guest under Xen cannot have this yet",
-		"ports: [{mac: '52:54:00:00:00:03', standby_for: card}]": "ports[0].standby_for: a guest under Xen cannot have this yet",
+		"ports: [{mac: '52:54:00:00:00:03', standby_for: card}]": "ports[0].standby_for: a guest under Xen cannot " +
+			"have this yet",
 		"devices: [card]": "devices: a guest under Xen cannot have this yet",
 	} {
 		text := strings.Replace(mixedSite, "hypervisor: xen, kernel", "hypervisor: xen, "+written+", kernel", 1)
@@ -96,7 +106,9 @@ func TestARefusalUnderXenNamesWhatWasWritten(t *testing.T) {
 }
 
 func TestGuestsThatOneServerAloneCanRunAreNamed(t *testing.T) {
-	twoForQEMU := strings.Replace(mixedSite, "  - {name: w, role: witness, lan_a: 10.0.0.3}", "  - {name: c, role: server, lan_a: 10.0.0.3, memory_for_guests_mib: 1000, bus_bridge: br, watchdog: {kind: device}}", 1)
+	twoForQEMU := strings.Replace(mixedSite, "  - {name: w, role: witness, lan_a: 10.0.0.3}",
+		"  - {name: c, role: server, lan_a: 10.0.0.3, memory_for_guests_mib: 1000, bus_bridge: br, watchdog: {kind: "+
+			"device}}", 1)
 	partners := strings.NewReplacer("budget_ms: 100, disks", "budget_ms: 100, redundancy_group: p, disks", "guests:\n", `guests:
   - {name: f, memory_mib: 100, mac: "52:54:00:00:00:09", budget_ms: 100, redundancy_group: p, disks: [{path: /f, kind: shared}]}
 `).Replace(twoForQEMU)

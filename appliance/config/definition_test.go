@@ -51,15 +51,15 @@ func TestWhatIsWrongInADefinitionIsNamedWithItsPlace(t *testing.T) {
 	s := station(t)
 	for _, c := range []struct{ old, new, want string }{
 		{"memory_mib: 4096", "memory: 4096", `definition g.yaml:2:1: $: unknown field "memory"`},
-		{"memory_mib: 4096", "memory_mib: 9000", "definition g.yaml:2:13: $.memory_mib: 9000 fits no server"},
+		{"memory_mib: 4096", "memory_mib: 9000", "definition g.yaml:2:13: $.memory_mib: 9000 MiB fits no server"},
 		{"network: scada",
-			"network: dmz", `definition g.yaml:6:19: $.ports[0].network: "dmz" is no network of server a`},
+			"network: dmz", `definition g.yaml:6:19: $.ports[0].network: "dmz" is not a network of server a`},
 		{"00:00:02", "00:00:01", "mac 52:54:00:00:00:01 is used by guest old already"},
 		{"/srv/gateway.qcow2", "/old", "disk /old is used by guest old already"},
-		{"budget_ms: 300", "budget_ms: 300\nkernel: /k", "booted without one"},
+		{"budget_ms: 300", "budget_ms: 300\nkernel: /k", "boots without firmware"},
 	} {
 		text := strings.Replace(gateway, c.old, c.new, 1)
-		if c.want == "booted without one" {
+		if c.want == "boots without firmware" {
 			text = strings.Replace(text, "os: windows", "firmware: bios", 1)
 		}
 		if _, err := s.ParseGuest("g.yaml", []byte(text), s.Guests); err == nil ||
@@ -75,7 +75,7 @@ func TestWhatIsWrongInADefinitionIsNamedWithItsPlace(t *testing.T) {
 
 func TestWrongNetworksAreNamed(t *testing.T) {
 	for networks, want := range map[string]string{
-		"{station: br-x}": "networks: station is what bus_bridge stands for",
+		"{station: br-x}": "networks: the network station is defined by bus_bridge",
 		"{process: a/b}":  `networks: process: "a/b" is not the name of a network interface`,
 		"{a: br, a: br}":  `mapping key "a" already defined`,
 		"{A_B: br}":       `networks: "A_B": want 1 to 32 of`,
@@ -92,7 +92,7 @@ func TestDevicesOfHostsAreChecked(t *testing.T) {
 	s.Hosts[0].Devices = map[string]string{"card": "0000:07:00.0"}
 	for devices, want := range map[string]string{
 		"[card]": "",
-		"[disk]": `$.devices[0]: "disk" is no device of any host`,
+		"[disk]": `$.devices[0]: "disk" is not a device of any host`,
 	} {
 		_, err := s.ParseGuest("g", []byte(gateway+"devices: "+devices+"\n"), nil)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
@@ -104,7 +104,7 @@ func TestDevicesOfHostsAreChecked(t *testing.T) {
 		port + "}]\nmachine: pc-i440fx-10.0": "want a q35",
 		"ports: [{mac: 52:54:00:00:00:07, model: e1000e, vhost: true}]": "vhost: a port of the model e1000e cannot " +
 			"have it",
-		port + "}, {mac: 52:54:00:00:00:08, standby_for: card}]": "another port stands in for card"} {
+		port + "}, {mac: 52:54:00:00:00:08, standby_for: card}]": "another port is already the standby for card"} {
 		_, err := s.ParseGuest("g",
 			[]byte("name: x\nmemory_mib: 64\nbudget_ms: 100\nkernel: /k\ninitrd: /i\n"+ports+"\n"), nil)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -26,7 +26,7 @@ guests: []
 		{"{kind: ipmi, address: 'a b', user: u, password_file: /p}", "want an address or a name"},
 		{"{kind: ipmi, address: '10.0.9.2:0', user: u, password_file: /p}", "want an address or a name"},
 		{"{kind: ipmi, address: 10.0.9.2, password_file: /p}", "fence.user"},
-		{"{kind: ipmi, address: 10.0.9.2, user: seventeen-letters, password_file: /p}", "IPMI takes 16"},
+		{"{kind: ipmi, address: 10.0.9.2, user: seventeen-letters, password_file: /p}", "IPMI allows at most 16"},
 		{"{kind: ipmi, address: 10.0.9.2, user: u}", "fence.password_file"},
 		{"{kind: ipmi, address: 10.0.9.2, user: u, password_file: /p, program: /x}", "only for kind exec"},
 		{"{kind: exec, program: strip}", "fence.program"},

@@ -30,7 +30,7 @@ func TestASiteHasHostsOfBothHypervisors(t *testing.T) {
 		{"hypervisor: xen}\n  - {name: w", "hypervisor: vmware}\n  - {name: w", "want qemu or xen"},
 		{", hypervisor: xen}\n  - {name: w", "}\n  - {name: w", "no server of this site runs xen"},
 		{"hypervisor: xen, kernel",
-			"hypervisor: xen, preferred_host: a, kernel", "a runs qemu, the guest is made for xen"},
+			"hypervisor: xen, preferred_host: a, kernel", "a runs qemu, but the guest needs xen"},
 		{"hypervisor: xen, kernel",
 			"hypervisor: xen, tpm: true, kernel", "guests[1].tpm: a guest under Xen cannot have this yet"},
 		{"hypervisor: xen, kernel",
@@ -63,7 +63,7 @@ func TestADiskUnderXenIsABlockDeviceThatAllServersReach(t *testing.T) {
 		"path: /dev/sr0, kind: cd":                             `disks[0].kind: "cd", but a guest under Xen`,
 		"path: /dev/disk/by-id/a, kind: shared, format: qcow2": `disks[0].format: "qcow2", but a guest under Xen`,
 		"path: /dev/disk/by-id/a, kind: shared, bus: scsi":     `disks[0].bus: "scsi", but under Xen`,
-		"path: /dev/disk/by-id/a, kind: shared, image: debian": `disks[0].image: "debian", but no disk is made`,
+		"path: /dev/disk/by-id/a, kind: shared, image: debian": `disks[0].image: "debian", but disks are not created`,
 	} {
 		text := strings.Replace(mixedSite, "hypervisor: xen, kernel", "hypervisor: xen, disks: [{"+disk+"}], kernel", 1)
 		_, err := Parse("site.yaml", []byte(text))
@@ -89,7 +89,7 @@ func TestARefusalUnderXenNamesWhatWasWritten(t *testing.T) {
 	for written, want := range map[string]string{
 		"disks: [{path: /dev/sr0, kind: cd}]":                       `disks[0].kind: "cd"`,
 		"disks: [{path: /dev/vg/a, kind: local}]":                   `disks[0].kind: "local"`,
-		"disks: [{path: /dev/vg/a, kind: shared, replicate: true}]": "disks[0].replicate: a shared disk needs no copy",
+		"disks: [{path: /dev/vg/a, kind: shared, replicate: true}]": "disks[0].replicate: a shared disk needs no replica",
 		"os: windows, disks: [{path: /dev/vg/a, kind: shared}]":     "os: a guest under Xen cannot have this yet",
 		"os: windows, ports: [{mac: '52:54:00:00:00:03'}]":          "os: a guest under Xen cannot have this yet",
 		"cpus: realtime": "cpus: a guest under Xen cannot have this yet",

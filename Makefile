@@ -10,7 +10,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 TESTBED := ./appliance/testbed
 PARTS = @$(GO) build -o $(OUT)/test/parts $(TESTBED)/cmd/test && $(OUT)/test/parts
 
-.PHONY: build help install image demo check test test-long bench sim deps guest clean
+.PHONY: build help install image demo check test test-long bench sim docs vulncheck deps guest clean
 
 build: ## compile out/bumpless
 	@$(GO) build -o $(OUT)/bumpless ./appliance
@@ -29,6 +29,7 @@ install: build ## install the program, its systemd units, shell completion and a
 	@$(call completion,fish,fish/vendor_completions.d/bumpless.fish)
 	install -d -m 700 $(DESTDIR)/etc/bumpless/pki
 	install -D -m 644 appliance/config/example.yaml $(DESTDIR)$(PREFIX)/share/doc/bumpless/site.example.yaml
+	cp -r appliance/docs $(DESTDIR)$(PREFIX)/share/doc/bumpless/
 
 completion = $(OUT)/bumpless completion $(1) | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/share/$(2)
 
@@ -66,6 +67,12 @@ bench: ## measure live migration
 sim: ## simulate SEEDS=2000 clusters under faults, from SEED=1 on; TRANSCRIPT=1 prints the events of SEED
 	@$(GO) build -o $(OUT)/sim ./ha/sim/play
 	@$(OUT)/sim -first $(or $(SEED),1) -seeds $(or $(SEEDS),2000) -transcript $(if $(TRANSCRIPT),$(SEED),0)
+
+docs: ## regenerate the reference pages in appliance/docs from the code
+	UPDATE=1 $(GO) test -count=1 -run TestReferencesAreUpToDate .
+
+vulncheck: ## check the code and its dependencies against the Go vulnerability database
+	$(GO) tool -modfile=tools.mod govulncheck ./...
 
 deps: ## install the Debian packages that the tests need (QEMU 10, tshark and others); needs root the first time
 	@$(TESTBED)/install.sh

@@ -1,4 +1,3 @@
-// Package bumpless holds no code: the program is in appliance, the
-// decisions in ha, the moves in migrate. arch_test.go holds the table of imports
-// that the house forbids, docs_test.go holds the documents to the program.
+// Package bumpless contains the tests that apply to the whole repository: the import rules, the vocabulary, and the
+// consistency of the documentation with the code. The program is in package appliance.
 package bumpless

@@ -1,0 +1,65 @@
+package bumpless
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// vocabulary lists terms that the project does not use, each with its replacement.
+var vocabulary = []struct{ avoid, use string }{
+	{`hear|hears|heard|hearing|unheard|deaf`, "receive, received, last seen"},
+	{`say|says|said|saying`, "report, return, print; to a user: run, pass, set"},
+	{`tell|tells|told`, "reports whether, notify, a callback on..."},
+	{`anew`, "restart, recreate, again"},
+	{`asks? back`, "ask for confirmation"},
+	{`mends?|mended`, "fix"},
+	{`a person|somebody|nobody|whoever`, "user, operator, caller; or name the component"},
+	{`(own|kernel's|host's|person's|wrong|without) words?`, "report, statement, heartbeat"},
+	{`orders|ordered (to|it|by)|an order|the order`, "request, command, action"},
+	{`(into|enters?|entered|begin|begins|begun) the (site's )?log`, "propose, commit; bootstrap the cluster"},
+	{`judges?|judged`, "evaluate, validate, check"},
+	{`deserted`, "orphaned"},
+	{`conductor|conducts?|conducted`, "coordinator, runner, run"},
+	{`strike`, "inject a fault"},
+	{`insists?|insisted`, "force"},
+	{`landscape`, "generation"},
+	{`held still|holds? \w+ still`, "freeze, frozen"},
+	{`stands? in for|stood in`, "standby for, failover pair"},
+	{`is whole|are whole|not whole|disks whole`, "complete, in sync, healthy"},
+	{`takes? part`, "joins, is a member"},
+	{`upkeep|habits`, "maintenance; input normalization"},
+	{`trouble`, "error, fault"},
+	{`waiting period`, "failover delay"},
+	{`a look|looks? at|looked`, "poll, check, read"},
+}
+
+// TestVocabulary checks file names, identifiers, comments, strings and pages. Only this file is exempt.
+func TestVocabulary(t *testing.T) {
+	var patterns []*regexp.Regexp
+	var all []string
+	for _, v := range vocabulary {
+		patterns, all = append(patterns, regexp.MustCompile(`^(`+v.avoid+`)$`)), append(all, v.avoid)
+	}
+	avoided := regexp.MustCompile(`\b(` + strings.Join(all, "|") + `)\b`)
+	camel := regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	for _, path := range sources(t, ".go", ".md", ".sh", ".tmpl", ".yaml", ".service", ".slice", "Makefile") {
+		if path == "vocabulary_test.go" {
+			continue
+		}
+		// Line 0 is the file's name. "vocabulary:allow" marks a line with a name that we do not control.
+		for n, line := range strings.Split(path+"\n"+read(t, path), "\n") {
+			if strings.Contains(line, "vocabulary:allow") {
+				continue
+			}
+			words := strings.ToLower(strings.ReplaceAll(camel.ReplaceAllString(line, "$1 $2"), "_", " "))
+			for _, found := range avoided.FindAllString(words, -1) {
+				for i, p := range patterns {
+					if p.MatchString(found) {
+						t.Errorf("%s:%d: %q: rewrite the sentence with: %s", path, n, found, vocabulary[i].use)
+					}
+				}
+			}
+		}
+	}
+}

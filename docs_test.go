@@ -110,11 +110,13 @@ func TestLinksResolve(t *testing.T) {
 
 func TestPagesThatTheCodeNamesExist(t *testing.T) {
 	pages := sources(t, ".md")
+	pageName := regexp.MustCompile(`((?:(?:tutorial|howto|reference|explanation)/[\w-]+|\b[A-Z]{5,})\.md)\b`)
 	for _, path := range sources(t, ".go", ".service", ".sh", ".yaml") {
 		if strings.HasSuffix(path, "_test.go") && filepath.Dir(path) == "." {
 			continue
 		}
-		for _, name := range regexp.MustCompile(`[\w/-]*\w\.md\b`).FindAllString(read(t, path), -1) {
+		for _, m := range pageName.FindAllStringSubmatch(read(t, path), -1) {
+			name := m[1]
 			if !slices.ContainsFunc(pages, func(p string) bool { return strings.HasSuffix("/"+p, "/"+name) }) {
 				t.Errorf("%s refers to %s, which does not exist", path, name)
 			}

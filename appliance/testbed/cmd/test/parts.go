@@ -49,7 +49,7 @@ const (
 var mainPaths = []string{
 	"TestE2EADrainedHostsGuestMovesWithinItsBudget",
 	"TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget",
-	"TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore",
+	"TestE2EFailoverWaitsForTheFailoverDelay",
 	"TestE2EAReplicatedDiskKeepsAcknowledgedWritesInAFailover",
 	"TestE2EAGuestImportedFromLibvirtBootsAndMovesWithItsLocalDisks",
 }

@@ -64,12 +64,12 @@ func libvirtXMLOf(n int, bridge string) string {
 </domain>`, g.Name, g.MemoryMiB, g.Settings.CommandLine(), n, bridge)
 }
 
-func TestE2EAGuestFromLibvirtXMLIsSupervisedAndMeasuredWithoutADaemonRestart(t *testing.T) {
+func TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	xml := c.file("prot2.xml", libvirtXMLOf(2, "br-old"))
 	c.expect("part of the site", hostA, "guest", "add", xml, "--network", "br-old=station", "--budget-ms", "1200", "--preferred-host", hostB)
-	from := c.heardFrom(hostB, 2).At
+	from := c.awaitFrame(hostB, 2).At
 
 	// libvirt's XML has no streams, so they are added to the running guest's definition.
 	streams := fmt.Sprintf("streams: [{goose: %s, max_time_ms: 1000}]\n", FakeRef(2))
@@ -80,10 +80,10 @@ func TestE2EAGuestFromLibvirtXMLIsSupervisedAndMeasuredWithoutADaemonRestart(t *
 
 	c.undisturbed(2, from)
 
-	// The fake QEMU cannot migrate, so the blackout is that of a failover.
+	// The fake QEMU cannot migrate, so measure the blackout of a failover.
 	time.Sleep(2 * time.Second) // for enough frames to know the guest's usual interval
 	must(t, c.Bed.PowerCut(hostB))
-	c.heardFrom(hostA, 2)
+	c.awaitFrame(hostA, 2)
 	r := c.awaitRecord(hostA, audit.Failover)
 	if !slices.ContainsFunc(r.Measured, func(m audit.Measurement) bool {
 		return m.Host == hostA && m.Guest == "prot2" && m.BlackoutMs != nil && *m.BlackoutMs > 1000
@@ -93,16 +93,16 @@ func TestE2EAGuestFromLibvirtXMLIsSupervisedAndMeasuredWithoutADaemonRestart(t *
 	c.noDaemonRestarted()
 }
 
-func TestE2EAnAddedGuestHasStreamsAndItsFailoverIsRecordedAsRestored(t *testing.T) {
+func TestE2EAddedGuestsFailoverIsRecordedAsRestored(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	more := fmt.Sprintf("preferred_host: host-b\nheartbeat_ms: 100\nstreams: [{goose: %s, max_time_ms: 1000}]\n", FakeRef(2))
 	c.expect("part of the site", hostA, "guest", "add", c.file("prot2.yaml", definitionOf(2)+more))
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostB, 2)
 	e2e.AwaitStream(t, c.Cluster, hostA, "prot2", "on-time")
 
 	must(t, c.Bed.PowerCut(hostB))
-	c.heardFrom(hostA, 2)
+	c.awaitFrame(hostA, 2)
 	if r := c.awaitRecord(hostA, audit.Failover); r.Outcome != "restored" {
 		t.Errorf("the record of the failover has the outcome %q (%s); want restored", r.Outcome, r.OutcomeReason)
 	}
@@ -110,7 +110,7 @@ func TestE2EAnAddedGuestHasStreamsAndItsFailoverIsRecordedAsRestored(t *testing.
 
 func TestE2EARunningGuestKeepsItsHardwareWhenSiteSettingsChange(t *testing.T) {
 	c := newFakeCluster(t)
-	from := c.heardFrom(hostA, 1).At
+	from := c.awaitFrame(hostA, 1).At
 	hasOldSettings := hasAlarm(api.AlarmGuestOldSettings)
 
 	c.changeSiteFile(func(text string) string { return strings.Replace(text, "accel: tcg", "accel: kvm", 1) })
@@ -128,7 +128,7 @@ func TestE2EARunningGuestKeepsItsHardwareWhenSiteSettingsChange(t *testing.T) {
 
 func TestE2EAllServicesStopAtShutdown(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests[0].Streams = true })
-	from := c.heardFrom(hostA, 1).At
+	from := c.awaitFrame(hostA, 1).At
 	e2e.AwaitStream(t, c.Cluster, hostA, guest1, "on-time")
 	must(t, c.Bed.Host(hostA).StopDaemon(within(t)))
 	must(t, c.StartDaemon(hostA))

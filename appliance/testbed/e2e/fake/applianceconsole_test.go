@@ -9,10 +9,10 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-// The connection is made as in package system.
-func TestE2EAnOperatorAtAnAppliancesConsoleIsNoEngineer(t *testing.T) {
+// The test connects to the daemon in the same way as the appliance's console (package system).
+func TestE2EConsoleOperatorLacksEngineerRights(t *testing.T) {
 	c := newFakeCluster(t, partners)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	port := rpc.NewLocalClientAs(c.Socket(hostA), api.Caller{Name: "olga@host-a", Role: api.Operator})
 	var out strings.Builder
 	status := commands.Run(within(t), port, &out, []string{"drill", "failover", "prot3", "--force"})

@@ -22,8 +22,7 @@ func (c *fakeCluster) network(host, commands string) {
 	}
 }
 
-// warns waits until the host's status has a warning with that text, or no more for
-// not.
+// warns waits until one of the host's alarms contains text or, if not is set, until none does.
 func (c *fakeCluster) warns(host, text string, not bool) {
 	c.t.Helper()
 	var got []string
@@ -36,12 +35,12 @@ func (c *fakeCluster) warns(host, text string, not bool) {
 			return
 		}
 	}
-	c.t.Fatalf("%s warns of %q; want %q: %v", host, got, text, !not)
+	c.t.Fatalf("alarms of %s = %q; want presence of %q to be %v", host, got, text, !not)
 }
 
-func TestE2EAGuestIsHeardAgainOnABridgeThatWasMadeAnew(t *testing.T) {
+func TestE2EGuestReconnectsToRecreatedBridge(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.network(hostA, "link del "+BusBridge)
 	c.warns(hostA, "bridge br-bus does not exist", false)
 	c.warns(hostA, "guest prot1 runs, but is not heard on the station bus", false)
@@ -49,15 +48,15 @@ func TestE2EAGuestIsHeardAgainOnABridgeThatWasMadeAnew(t *testing.T) {
 		link set bus0 master br-bus up
 		link set br-bus up`)
 	made := time.Now()
-	silent := c.heardFrom(hostA, 1).At.Sub(made)
-	t.Logf("heard %v after the bridge was there", silent)
+	silent := c.awaitFrame(hostA, 1).At.Sub(made)
+	t.Logf("first frame %v after the bridge was created", silent)
 	if limit := e2e.Limit(time.Second); silent > limit {
-		t.Errorf("heard %v after the bridge was there; want %v at most", silent, limit)
+		t.Errorf("first frame %v after the bridge was created; want %v at most", silent, limit)
 	}
 	c.warns(hostA, "", true)
 }
 
-func TestE2EAGuestStartsBeforeItsBridgeIsThere(t *testing.T) {
+func TestE2EGuestStartsBeforeItsBridgeExists(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error {
 			if host != hostA {
@@ -74,11 +73,11 @@ func TestE2EAGuestStartsBeforeItsBridgeIsThere(t *testing.T) {
 	c.network(hostA, `link add br-bus type bridge stp_state 0 mcast_snooping 0 forward_delay 0 group_fwd_mask 0x4000
 		link set bus0 master br-bus up
 		link set br-bus up`)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 }
 
-func TestE2EABridgeThatSpeaksSTPIsReportedAndTakesNoMove(t *testing.T) {
-	// 2 s is the least that the kernel takes, so that a start is late by 4 s.
+func TestE2ESTPBridgeRaisesAlarmAndBlocksMoves(t *testing.T) {
+	// Use the kernel's minimum forward delay of 2 s, which delays a guest's first frame by 4 s.
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error {
 			_, err := c.Bed.Host(host).Exec(within(t), "ip", "link", "set", BusBridge, "type", "bridge", "stp_state", "1", "forward_delay", "200")
@@ -86,7 +85,7 @@ func TestE2EABridgeThatSpeaksSTPIsReportedAndTakesNoMove(t *testing.T) {
 		}
 	})
 	c.warns(hostA, "each guest that is started or moved here is not heard on the station bus for 4s", false)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.warns(hostB, "bridge br-bus speaks STP with a forward delay of 2s", false)
 	for _, dry := range []bool{true, false} {
 		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: dry})
@@ -100,16 +99,16 @@ func TestE2EABridgeThatSpeaksSTPIsReportedAndTakesNoMove(t *testing.T) {
 	must(t, err)
 }
 
-func TestE2EAFirewallAndAPTPFilterBehindTheGuestsAreReported(t *testing.T) {
+func TestE2EFirewallAndPTPFilterRaiseAlarms(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.network(hostA, "link set br-bus type bridge group_fwd_mask 0")
 	c.warns(hostA, "bridge br-bus keeps PTP's peer delay messages", false)
 	must(t, c.Bed.Host(hostA).InNetwork(dropForwarded))
 	c.warns(hostA, "a firewall drops IP packets that cross bridge br-bus (chain FORWARD of nftables' table filter)", false)
 }
 
-// dropForwarded is what Docker does to a host.
+// dropForwarded installs a firewall rule that drops forwarded packets, as Docker does.
 func dropForwarded() error {
 	conn, err := nftables.New()
 	if err != nil {

@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// Stand-in guests.
+// These tests use the fake QEMU.
 
 package fake
 
@@ -15,17 +15,17 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// withoutSwtpm: the stand-in takes the socket of the TPM's emulator for its own.
+// withoutSwtpm starts a cluster whose swtpm does nothing, because the fake QEMU listens on the TPM's socket itself.
 func withoutSwtpm(t *testing.T) *fakeCluster {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "swtpm"), []byte("#!/bin/sh\n"), 0o755))
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	return newFakeCluster(t, func(o *ClusterOptions) { // patient times, for a busy machine
+	return newFakeCluster(t, func(o *ClusterOptions) { // long timeouts, for a busy machine
 		o.Timing = Timing{Lease: 12 * time.Second, LeaderLease: time.Second, Watchdog: 12 * time.Second, Reset: time.Second, Pet: time.Second, Election: 3 * time.Second}
 	})
 }
 
-// tpmFile is where a host keeps prot2's TPM. The tests write it, as its emulator would.
+// tpmFile returns the path of prot2's TPM state on a host. The tests write the file, as swtpm would.
 func (c *fakeCluster) tpmFile(host string) string {
 	return filepath.Join(c.Options().Dir, host, "state/guests/prot2/tpm/tpm2-00.permall")
 }
@@ -35,37 +35,37 @@ func (c *fakeCluster) tpmHolds(host string) string {
 	return string(b)
 }
 
-// withSealedKey runs prot2 on host-a, and waits until the log has its TPM.
+// withSealedKey runs prot2 on host-a, and waits until its TPM state is in the Raft log.
 func (c *fakeCluster) withSealedKey(more string) {
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.addGuest(api.GuestRequest{Definition: definitionOf(2) + "tpm: true\npreferred_host: host-a\n" + more, File: "prot2.yaml"})
-	c.heardFrom(hostA, 2)
+	c.awaitFrame(hostA, 2)
 	must(c.t, os.WriteFile(c.tpmFile(hostA), []byte("the disk's key"), 0o600))
 	time.Sleep(13 * time.Second)
 }
 
-// The guest's server comes back with a new system disk. OPERATING.md: "Nothing is to be done."
+// The guest's server returns with a new system disk. The manual promises that the operator has nothing to do.
 func TestE2EAGuestKeepsItsTPMWhenItsServerGetsANewDisk(t *testing.T) {
 	c := withoutSwtpm(t)
 	c.withSealedKey("when_isolated: run\n") // the default of main 1 and main 2 on two servers
 	must(t, c.Bed.PowerCut(hostA))
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	must(t, os.RemoveAll(filepath.Join(c.Options().Dir, hostA, "state")))
 	must(t, c.PowerOn(hostA))
-	c.heardFrom(hostA, 2)
+	c.awaitFrame(hostA, 2)
 	if got := c.tpmHolds(hostA); got != "the disk's key" {
-		t.Errorf("the guest was started with the TPM %q; the log has %q", got, "the disk's key")
-		must(t, os.WriteFile(c.tpmFile(hostA), []byte("a new, empty TPM"), 0o600)) // what the emulator makes then
+		t.Errorf("the guest was started with the TPM state %q; the Raft log has %q", got, "the disk's key")
+		must(t, os.WriteFile(c.tpmFile(hostA), []byte("a new, empty TPM"), 0o600)) // as swtpm would do
 	}
 	c.status(hostA, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 && s.Leader != "" })
 	time.Sleep(25 * time.Second)
 	c.startOnHostB()
 	if got := c.tpmHolds(hostB); got != "the disk's key" {
-		t.Errorf("now the log has %q: the key is nowhere any more", got)
+		t.Errorf("the Raft log now has the TPM state %q; the key is lost", got)
 	}
 }
 
-// What a guest writes in its last seconds, as an installer or an update does before it shuts down.
+// State that a guest writes in its last seconds must survive. Installers and updates write just before a shutdown.
 func TestE2EAStoppedGuestsLastFirmwareWritesAreKept(t *testing.T) {
 	c := withoutSwtpm(t)
 	c.withSealedKey("")
@@ -83,5 +83,5 @@ func (c *fakeCluster) startOnHostB() {
 	time.Sleep(12 * time.Second)
 	c.shell(hostA, strings.Join([]string{c.Options().Binary, "--site", c.SiteFile(), "drain", hostA, "--no-wait"}, " ")+" || true")
 	c.power("prot2", api.StartGuest)
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostB, 2)
 }

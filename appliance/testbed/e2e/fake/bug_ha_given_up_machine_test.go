@@ -11,18 +11,18 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// OPERATING.md: "A machine that is given up is told so if it is ever switched on, gets no lease, and runs nothing."
+// The manual promises that a replaced machine raises an alarm, gets no lease and runs nothing if it is switched on.
 func TestE2EAMachineThatWasGivenUpGetsNoLeaseAndNoGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	time.Sleep(2 * time.Second)
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	_, err := api.ReplaceHost.Call(within(t), c.Client(hostA), api.MemberRequest{Host: hostB})
 	must(t, err)
 	must(t, e2e.BothLANs(hostB, c.Bed.Heal))
 	time.Sleep(10 * time.Second)
-	if s := c.status(hostB, "to say that it was given up", warned("given up")); s.LeaseLeftS > 0 {
+	if s := c.status(hostB, "an alarm that it was replaced", warned("given up")); s.LeaseLeftS > 0 {
 		t.Errorf("the machine that was given up has a lease for %.1f s", s.LeaseLeftS)
 	}
 	c.power("prot1", api.StopGuest)

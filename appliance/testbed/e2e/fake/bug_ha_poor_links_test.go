@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// Both depend on chance: run them with -count 3.
+// Both tests depend on chance. Run them with -count 3.
 
 package fake
 
@@ -14,7 +14,7 @@ import (
 
 func TestE2ECablesThatComeAndGoEvery300msCostNoGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	for time.Since(from) < 20*time.Second {
@@ -28,7 +28,7 @@ func TestE2ECablesThatComeAndGoEvery300msCostNoGuest(t *testing.T) {
 
 func TestE2EBothLANsLoseThirtyOfAHundredFramesAndCostNoGuest(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	for _, host := range c.Options().Hosts {

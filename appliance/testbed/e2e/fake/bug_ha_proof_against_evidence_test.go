@@ -14,8 +14,8 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// host-b is only cut off. The leader hears its guest on the station bus, on time.
-func TestE2EConfirmOffIsRefusedWhileTheGuestIsHeard(t *testing.T) {
+// host-b is isolated but still running. The leader receives its guest's frames on the station bus, on time.
+func TestE2EConfirmOffIsRefusedWhileGuestSendsFrames(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostB)}
 		o.Guests[0].Streams = true
@@ -23,22 +23,22 @@ func TestE2EConfirmOffIsRefusedWhileTheGuestIsHeard(t *testing.T) {
 			return strings.Replace(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:", 1)
 		}
 	})
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	time.Sleep(3 * time.Second)
 	from := time.Now()
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
 	time.Sleep(12 * time.Second)
 	if _, err := api.ConfirmOff.Call(within(t), c.Client(hostA), api.HostRequest{Host: hostB}); err == nil {
-		t.Error("confirm-off was taken; want it refused, since the guest is heard")
+		t.Error("confirm-off was accepted; want it refused, because the guest still sends frames")
 	}
 	time.Sleep(4 * time.Second)
 	c.undisturbed(1, from)
 }
 
-// A guest that needs a lease is killed 5 s after the last one. A person's word is taken after 3 s.
+// An isolated host kills a guest 5 s after its last lease renewal, but confirm-off is accepted after only 3 s.
 func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	time.Sleep(4 * time.Second)
 	from := time.Now()
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
@@ -47,14 +47,14 @@ func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 			break
 		}
 	}
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	time.Sleep(3 * time.Second)
 	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
-		t.Errorf("%d copies ran at the same moment", n)
+		t.Errorf("%d instances ran at the same moment", n)
 	}
 }
 
-// host-b runs, votes and answers all the time. Its device begins to say "off", and the leader changes.
+// host-b keeps running, voting and responding. Its fence device starts to report "off", and the leader changes.
 func TestE2EAHostThatAnswersIsNotProvedOffByItsDevice(t *testing.T) {
 	var lies string
 	c := newFakeCluster(t, func(o *ClusterOptions) {
@@ -66,7 +66,7 @@ func TestE2EAHostThatAnswersIsNotProvedOffByItsDevice(t *testing.T) {
 			return strings.Replace(site, "  - name: host-b\n", "  - name: host-b\n    fence: {kind: exec, program: "+device+"}\n", 1)
 		}
 	})
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	time.Sleep(12 * time.Second) // every daemon has read "on"
 	from := time.Now()
 	must(t, os.WriteFile(lies, nil, 0o600))

@@ -13,13 +13,13 @@ import (
 
 func onlyPartners(o *ClusterOptions) { partners(o); o.Guests = o.Guests[:2] }
 
-// Nobody may take main 1 or main 2 over, so that a reset proves nothing that anybody needs. The daemons
-// are away as they are when the site file has a typing error.
+// Main 1 and main 2 can never fail over, so a watchdog reset of their hosts gains nothing.
+// The daemons stay down, as they would after a typing error in the configuration.
 func TestE2EDaemonsThatDoNotStartCostNoGuestThatRunsOn(t *testing.T) {
 	c := newFakeCluster(t, onlyPartners)
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostB, 2)
-	time.Sleep(3 * time.Second) // until the guests are marked
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostB, 2)
+	time.Sleep(3 * time.Second) // until the guests are marked to keep running in isolation
 	from := time.Now()
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
 	must(t, c.Bed.Host(hostB).KillDaemon(within(t)))
@@ -28,11 +28,11 @@ func TestE2EDaemonsThatDoNotStartCostNoGuestThatRunsOn(t *testing.T) {
 	c.undisturbed(2, from)
 }
 
-// host-a has main 1 and a lone guest, and is cut off. Its daemon is restarted in the grace.
+// host-a runs main 1 and a guest without a partner, and is isolated. Its daemon restarts just after the lease expires.
 func TestE2EARestartInTheGraceCostsOnlyTheGuestThatNeedsALease(t *testing.T) {
 	c := newFakeCluster(t, partners)
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostA, 3)
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostA, 3)
 	time.Sleep(3 * time.Second)
 	from := time.Now()
 	must(t, e2e.BothLANs(hostA, c.Bed.Stall))
@@ -43,11 +43,11 @@ func TestE2EARestartInTheGraceCostsOnlyTheGuestThatNeedsALease(t *testing.T) {
 	c.undisturbed(1, from)
 }
 
-// The substation was dark, and one server comes back. Its log says that main 1 is its own and that nobody
-// may start it without a proof.
+// After a total power failure only one server returns. Its cluster state assigns main 1 to it, and no other host may
+// start main 1 without proof that this server is off.
 func TestE2EAfterABlackoutOneServerStartsItsOwnProtection(t *testing.T) {
 	c := newFakeCluster(t, onlyPartners)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	time.Sleep(3 * time.Second)
 	for _, host := range c.Options().Hosts {
 		must(t, c.Bed.PowerCut(host))

@@ -12,8 +12,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// As TestE2ETwoMachinesWithOneHostsIdentityRunOneCopy, but of each machine's three ports one has the same
-// address in both: a virtual port to the BMC, for instance.
+// Like TestE2EClonedHostRunsNoSecondInstance, but one of the three ports has the same MAC address on both machines.
+// A virtual port to the BMC is a real example.
 func TestE2ETwoMachinesThatShareOnePortAddressRunOneCopy(t *testing.T) {
 	const spare = "spare"
 	c := newFakeCluster(t, partners, func(o *ClusterOptions) {
@@ -30,13 +30,13 @@ func TestE2ETwoMachinesThatShareOnePortAddressRunOneCopy(t *testing.T) {
 		must(t, c.StartDaemon(host))
 	}
 	must(t, c.Bootstrap())
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	if out, err := exec.Command("cp", "-aT", filepath.Join(c.Options().Dir, hostA, "state"), filepath.Join(c.Options().Dir, spare, "state")).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
 	}
-	// The image has host-a's addresses, too.
+	// The restored disk image also has host-a's IP addresses.
 	c.shell(spare, "ip addr flush dev lana; ip addr flush dev lanb; ip addr add "+Address(1, LANA)+"/24 dev lana; ip addr add "+Address(1, LANB)+"/24 dev lanb")
 	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--host-file", HostFile, "--host", hostA)
 	must(t, err)

@@ -10,7 +10,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// Who stopped a guest stands in a ring of 512 events, and nowhere else.
+// The name of the user who stopped a guest is recorded only in a ring buffer of 512 events.
 func TestE2EAnOperatorCannotWipeOutWhoStoppedAGuest(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()
@@ -29,6 +29,6 @@ func TestE2EAnOperatorCannotWipeOutWhoStoppedAGuest(t *testing.T) {
 		must(t, err)
 	}
 	if len(c.trail("olga OPERATOR: guest prot1"))+len(c.trail("prot1 ordered to stop")) == 0 {
-		t.Errorf("after %v of orders that change nothing, no log and no event says who stopped the guest", time.Since(from).Round(time.Second))
+		t.Errorf("after %v of no-op requests, no log or event names the user who stopped the guest", time.Since(from).Round(time.Second))
 	}
 }

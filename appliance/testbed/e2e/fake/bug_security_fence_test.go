@@ -13,8 +13,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// inFrontOf a BMC stands a device without its password. It passes everything on, until lies is set:
-// then it answers each request with these datagrams.
+// inFrontOf starts a proxy for a BMC that does not know the BMC's password. It forwards all datagrams until lies is
+// set. From then on it replies to each request with the forged answers.
 func inFrontOf(t *testing.T, own, bmc string, lies *atomic.Bool, answers [][]byte) {
 	between, err := net.ListenPacket("udp", own)
 	must(t, err)
@@ -53,7 +53,7 @@ func inFrontOf(t *testing.T, own, bmc string, lies *atomic.Bool, answers [][]byt
 	}()
 }
 
-// behindALiar is a site whose way to host-a's BMC leads through such a device.
+// behindALiar starts a site that reaches host-a's BMC through the proxy of inFrontOf.
 func behindALiar(t *testing.T, isolated string, answers [][]byte) (*fakeCluster, *atomic.Bool) {
 	var lies atomic.Bool
 	return fencedCluster(t, func(o *ClusterOptions) {
@@ -87,7 +87,7 @@ func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
 			time.Sleep(15 * time.Second)
 			if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
 				events, _ := api.ListEvents.Call(within(t), c.Client(hostB), api.EventsRequest{})
-				t.Errorf("%d copies ran at the same moment; host-a has power: %v; %+v", n, c.Bed.Host(hostA).On(), events[max(0, len(events)-2):])
+				t.Errorf("%d instances ran at the same moment; host-a has power: %v; %+v", n, c.Bed.Host(hostA).On(), events[max(0, len(events)-2):])
 			}
 		})
 	}
@@ -101,7 +101,7 @@ func TestE2EADamagedAnswerOfABMCEndsNoDaemon(t *testing.T) {
 	for _, host := range c.Options().Hosts {
 		if _, rest, died := strings.Cut(c.logOf(host), "\npanic: "); died {
 			first, _, _ := strings.Cut(rest, "\n")
-			t.Errorf("the daemon of %s has ended: %s", host, first)
+			t.Errorf("the daemon of %s panicked: %s", host, first)
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // The witness is switched off and removed from the site. Its certificate is used from a laptop.
-func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
+func TestE2ERemovedWitnessCertificateIsUseless(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()
 	c.plugInLaptop(LANA)
@@ -31,7 +31,7 @@ func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
 	leader := c.status(hostA, "a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
 	thief := c.as(WitnessHost, hostA)
 
-	// A file of its own choice, written by root, anywhere on a server.
+	// The attacker makes root write a file with arbitrary content to an arbitrary path on a server.
 	content := append([]byte("written with the witness's key\n"), bytes.Repeat([]byte{'\n'}, 481)...)
 	file := filepath.Join(t.TempDir(), "image")
 	must(t, os.WriteFile(file, content, 0o600))
@@ -44,17 +44,17 @@ func TestE2ETheCertificateOfARemovedWitnessOrdersNothing(t *testing.T) {
 		err = api.CreateDisks.Call(within(t), thief, api.ImageRequest{Local: true,
 			Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + target + ", kind: shared, image: x}]\n"}, func(api.ImageLine) {})
 		if err == nil {
-			t.Errorf("it wrote a file on host-a: %s; lines that name the file: %d", c.shell(hostA, "ls -l "+target+"; head -1 "+target), len(c.trail(target)))
+			t.Errorf("the attacker wrote a file on host-a: %s; log lines that name the file: %d", c.shell(hostA, "ls -l "+target+"; head -1 "+target), len(c.trail(target)))
 		}
 	}
 
-	// An order in the name of a person who does not exist.
+	// The attacker proposes a Raft command in the name of a user who does not exist.
 	command, err := replicated.Command{By: replicated.Requester{Name: "alice", Role: api.Engineer, AtMs: time.Now().UnixMilli()},
 		SetPower: &replicated.SetPower{Guest: "prot1", To: replicated.PowerOff}}.Encode()
 	must(t, err)
 	if a, err := api.PeerPropose.Call(within(t), c.as(WitnessHost, leader), api.ProposeRequest{Command: command}); err == nil && !a.NotAppended {
 		time.Sleep(3 * time.Second)
 		last, _ := c.Observer.Last(FakeRef(1))
-		t.Errorf("it stopped the guest (silent for %v), and the log does not say through which host: %q", time.Since(last.At).Round(time.Millisecond), c.trail("alice"))
+		t.Errorf("the attacker stopped the guest (no frame for %v), and no log names the host used: %q", time.Since(last.At).Round(time.Millisecond), c.trail("alice"))
 	}
 }

@@ -18,8 +18,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// Every verb with every kind of certificate, at a running daemon. The body has an unknown field, so
-// that nothing is carried out: 400 means that the caller was let in.
+// The test calls every endpoint of a running daemon with every kind of certificate. The body has an unknown field,
+// so nothing is executed, and status 400 means that the caller was authorized.
 func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()
@@ -50,27 +50,27 @@ func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: 10 * time.Second}
 		var in, wrong []string
 		for _, route := range api.Routes() {
-			verb := route.Name
+			endpoint := route.Name
 			let := false
-			if r, err := client.Post(fmt.Sprintf("https://%s:%d/v1/%s", Address(1, LANA), apiPort, verb), "", strings.NewReader(`{"no_such_field":1}`)); err == nil {
+			if r, err := client.Post(fmt.Sprintf("https://%s:%d/v1/%s", Address(1, LANA), apiPort, endpoint), "", strings.NewReader(`{"no_such_field":1}`)); err == nil {
 				var refusal api.Refusal
 				_ = json.NewDecoder(r.Body).Decode(&refusal)
 				r.Body.Close()
 				let = r.StatusCode != http.StatusForbidden
 				if let && r.StatusCode != http.StatusBadRequest {
-					t.Errorf("%s, %s: %s", owner, verb, r.Status)
+					t.Errorf("%s, %s: %s", owner, endpoint, r.Status)
 				}
 			}
 			if let {
-				in = append(in, verb)
+				in = append(in, endpoint)
 			}
 			if let != slices.Contains(route.Roles, want[owner]) {
-				wrong = append(wrong, verb)
+				wrong = append(wrong, endpoint)
 			}
 		}
-		t.Logf("%-10s %2d of %d verbs", owner, len(in), len(api.Routes()))
+		t.Logf("%-10s %2d of %d endpoints", owner, len(in), len(api.Routes()))
 		if len(wrong) > 0 {
-			t.Errorf("%s: %d verbs are not as they should be: %v", owner, len(wrong), wrong)
+			t.Errorf("%s: wrong authorization for %d endpoints: %v", owner, len(wrong), wrong)
 		}
 	}
 }

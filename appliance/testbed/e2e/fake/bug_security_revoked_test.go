@@ -10,7 +10,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// After a blackout one server is up before the others.
+// After a total power failure, one server boots before the others.
 func TestE2EARevokedCertificateStaysRevokedWhenAHostStartsAlone(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()
@@ -31,9 +31,9 @@ func TestE2EARevokedCertificateStaysRevokedWhenAHostStartsAlone(t *testing.T) {
 	}
 	t.Error("host-b answers a revoked certificate")
 	if err := api.RemoveImage.Call(within(t), eva, api.ImageRequest{Image: "x", Local: true, DryRun: true}, func(api.ImageLine) {}); err == nil {
-		t.Error("and takes `image` from it, by which an ENGINEER makes any file")
+		t.Error("host-b accepts an image request from the revoked certificate, which lets an ENGINEER create any file")
 	}
 	if a, err := api.Recover.Call(within(t), eva, api.InitRequest{Absent: []string{hostA, WitnessHost}}); err == nil {
-		t.Errorf("and takes its order: %s", a.Text)
+		t.Errorf("host-b accepts a recover request from the revoked certificate: %s", a.Text)
 	}
 }

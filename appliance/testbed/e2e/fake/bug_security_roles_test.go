@@ -10,7 +10,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// What an OPERATOR may change of a guest that an ENGINEER has defined.
+// An OPERATOR must not gain privileges by editing a guest that an ENGINEER has defined.
 func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		partners(o)
@@ -19,7 +19,7 @@ func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
 		}
 	})
 	c.settled()
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostB, 2)
 	c.plugInLaptop(LANA)
 	c.issue("olga", api.Operator)
 	olga := c.as("olga", hostA)
@@ -42,5 +42,5 @@ func TestE2EAnOperatorsEditGivesNoMoreThanTheRoleHas(t *testing.T) {
 			t.Logf("%s: %v", tt.what, err)
 		}
 	}
-	t.Logf("all that is kept of it: %q", c.trail("olga"))
+	t.Logf("audit trail: %q", c.trail("olga"))
 }

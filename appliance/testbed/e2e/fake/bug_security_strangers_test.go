@@ -18,8 +18,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// sitSilently keeps so many connections open at each address, and sends not one byte.
-func sitSilently(ctx context.Context, from string, addresses []string, each int) (made int64) {
+// holdIdleConnections keeps each connections open to every address without sending data, until ctx ends.
+func holdIdleConnections(ctx context.Context, from string, addresses []string, each int) (made int64) {
 	var count atomic.Int64
 	var all sync.WaitGroup
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
@@ -46,24 +46,24 @@ func sitSilently(ctx context.Context, from string, addresses []string, each int)
 	return count.Load()
 }
 
-// A device without a certificate, in ONE network, opens 40 connections to each host's log port and
-// says nothing. Every other network is whole. All guests must run on. With 24 they do.
+// A device without a certificate opens 40 idle connections to each host's Raft port, in one network only.
+// The other networks are healthy, so all guests must keep running. With 24 connections they do.
 func TestE2ESilentConnectionsOfAStrangerStopNoGuest(t *testing.T) {
 	for _, tt := range []struct {
-		name, lan, at string // the stranger is in lan, and dials the hosts' addresses in at
+		name, lan, at string // the attacker is in network lan and dials the hosts' addresses in network at
 		busAddresses  bool
 		each          int
 	}{
 		{"AFewInLANB", LANB, LANB, false, 24},
 		{"InLANB", LANB, LANB, false, 40},
 		{"OnTheStationBus", Bus, Bus, true, 40},
-		{"OnTheStationBusWithoutBusAddress", Bus, LANA, false, 40}, // the bridge has an address, the site file does not name it
+		{"OnTheStationBusWithoutBusAddress", Bus, LANA, false, 40}, // the bridge has an address that the configuration omits
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newFakeCluster(t, partners, func(o *ClusterOptions) { o.BusAddresses = tt.busAddresses })
 			c.settled()
-			c.heardFrom(hostB, 2)
-			c.heardFrom(hostA, 3)
+			c.awaitFrame(hostB, 2)
+			c.awaitFrame(hostA, 3)
 			c.plugInLaptop(tt.lan)
 			var addresses []string
 			for n := range c.Options().Hosts {
@@ -75,7 +75,7 @@ func TestE2ESilentConnectionsOfAStrangerStopNoGuest(t *testing.T) {
 			from := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 			defer cancel()
-			made := sitSilently(ctx, Address(200, tt.lan), addresses, tt.each)
+			made := holdIdleConnections(ctx, Address(200, tt.lan), addresses, tt.each)
 			t.Logf("%d connections in 15 s", made)
 			for number := range 3 { // the third one needs a lease
 				c.undisturbed(number+1, from)
@@ -100,7 +100,7 @@ func TestE2EUnfinishedHandshakesAtTheControlAPIAreBounded(t *testing.T) {
 		return files, kib
 	}
 	files, kib := look()
-	// The beginning of a ClientHello of 64 KiB: three whole records, and no end.
+	// Send three complete TLS records of a 64 KiB ClientHello, but never its end.
 	record := append([]byte{22, 3, 1, 0x40, 0}, make([]byte, 1<<14)...)
 	first := append([]byte(nil), record...)
 	copy(first[5:], []byte{1, 0, 0xff, 0xff})
@@ -115,11 +115,11 @@ func TestE2EUnfinishedHandshakesAtTheControlAPIAreBounded(t *testing.T) {
 	filesNow, kibNow := look()
 	t.Logf("open files %d -> %d, resident memory %d -> %d MiB", files, filesNow, kib>>10, kibNow>>10)
 	if filesNow-files > 1000 {
-		t.Errorf("%d strangers hold %d of the daemon's files and %d MiB of its memory; want a bound", strangers, filesNow-files, (kibNow-kib)>>10)
+		t.Errorf("%d unfinished handshakes hold %d of the daemon's files and %d MiB of its memory; want a limit", strangers, filesNow-files, (kibNow-kib)>>10)
 	}
 }
 
-// An appliance keeps 32 MiB of log, and who logged in or opened the rescue shell stands only there.
+// An appliance keeps 32 MiB of log. That log is the only record of logins and of use of the rescue shell.
 func TestE2EAStrangerDoesNotFillTheLog(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()
@@ -143,6 +143,6 @@ func TestE2EAStrangerDoesNotFillTheLog(t *testing.T) {
 	grown := after.Size() - before.Size()
 	t.Logf("%d connections in %v: %d lines, %d bytes; 32 MiB take %v", tries, took, strings.Count(c.logOf(hostA), "TLS handshake error"), grown, (took * time.Duration(32<<20) / time.Duration(max(grown, 1))).Round(time.Second))
 	if grown > 50<<10 {
-		t.Errorf("the log has grown by %d bytes; want such lines to be counted, as the relay does", grown)
+		t.Errorf("the log has grown by %d bytes; want repeated lines summarized, as the migration relay does", grown)
 	}
 }

@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// What a person learns by asking any one host for its status.
+// These tests check what an operator learns from the status of any single host.
 
 package fake
 
@@ -18,7 +18,7 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// allWarn fails for each host none of whose warnings has the word, after the patience is over.
+// allWarn fails the test for each host that has no alarm containing word by the end of the timeout.
 func (c *fakeCluster) allWarn(word string, patience time.Duration, hosts ...string) {
 	c.t.Helper()
 	end := time.Now().Add(patience)
@@ -31,7 +31,7 @@ func (c *fakeCluster) allWarn(word string, patience time.Duration, hosts ...stri
 				break
 			}
 			if time.Now().After(end) {
-				c.t.Errorf("%s says nothing of %q: warnings %q, notes %q", host, word, AlarmTexts(s), s.Notes)
+				c.t.Errorf("%s has no alarm about %q: alarms %q, notes %q", host, word, AlarmTexts(s), s.Notes)
 				break
 			}
 			time.Sleep(time.Second)
@@ -39,15 +39,15 @@ func (c *fakeCluster) allWarn(word string, patience time.Duration, hosts ...stri
 	}
 }
 
-// Main 2 runs and publishes nothing: the bay has one protection left.
+// Main 2 runs but publishes nothing, so the bay has only one protection left.
 func TestE2EAProtectionGuestThatNeverPublishesIsAnAlarm(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
 		for i := range o.Guests {
 			o.Guests[i].Group, o.Guests[i].Streams = "bay-1", true
 		}
-		o.Guests[1].Settings.GoosePeriod = time.Minute        // the stand-in sleeps so long before its first frame
-		o.BeforeStart = func(c *Cluster, host string) error { // the site expects one each 100 ms
+		o.Guests[1].Settings.GoosePeriod = time.Minute        // the fake QEMU sleeps this long before its first frame
+		o.BeforeStart = func(c *Cluster, host string) error { // the configuration expects a frame every 100 ms
 			if host != hostA {
 				return nil
 			}
@@ -58,17 +58,17 @@ func TestE2EAProtectionGuestThatNeverPublishesIsAnAlarm(t *testing.T) {
 	e2e.AwaitStream(t, c.Cluster, hostA, guest1, "on-time")
 	_, err := c.Wait(time.Minute, "main 2 to run", func(s api.Status) bool { return len(s.Guests) == 2 && s.Guests[1].LocalState == "running" })
 	must(t, err)
-	t.Logf("`streams` says: %+v", e2e.AwaitStream(t, c.Cluster, hostA, guest2, "lost"))
+	t.Logf("`streams` reports: %+v", e2e.AwaitStream(t, c.Cluster, hostA, guest2, "lost"))
 	c.allWarn(guest2, 20*time.Second, hostA, hostB, WitnessHost)
 	e2e.AwaitStream(t, c.Cluster, hostA, guest2, "lost")
 }
 
-// A server died in the night and came back. In the morning somebody looks.
-func TestE2EAFailoverStandsUntilSomebodyHasSeenIt(t *testing.T) {
+// A server failed at night and came back. An operator who checks the status in the morning must still see that.
+func TestE2EFailoverAlarmStaysUntilAcknowledged(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	must(t, c.Bed.PowerCut(hostA))
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	must(t, c.PowerOn(hostA))
 	_, err := c.Wait(time.Minute, "host-a back", func(s api.Status) bool { return s.Host == hostA && s.LeaseLeftS > 0 })
 	must(t, err)
@@ -78,7 +78,7 @@ func TestE2EAFailoverStandsUntilSomebodyHasSeenIt(t *testing.T) {
 
 func TestE2EEveryHostKnowsThatAGuestIsCutOffTheBus(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.network(hostA, "link del "+BusBridge)
 	c.allWarn(guest1, 15*time.Second, hostA, hostB, WitnessHost)
 }

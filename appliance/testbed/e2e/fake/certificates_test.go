@@ -12,8 +12,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// The clock of a site that jumps, and certificates that end, look the same to a daemon.
-func TestE2EDatesOfCertificatesStopNoGuest(t *testing.T) {
+// A daemon cannot distinguish an expired certificate from a clock that has jumped, so neither may stop a guest.
+func TestE2EInvalidCertificateDatesStopNoGuest(t *testing.T) {
 	now := time.Now()
 	for name, tt := range map[string]struct {
 		from    time.Time
@@ -24,7 +24,7 @@ func TestE2EDatesOfCertificatesStopNoGuest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFakeCluster(t, func(o *ClusterOptions) { o.CertificatesFrom = tt.from })
-			c.heardFrom(hostA, 1)
+			c.awaitFrame(hostA, 1)
 			from := time.Now()
 			time.Sleep(2 * ShippedTiming().Lease)
 			c.undisturbed(1, from)
@@ -36,10 +36,9 @@ func TestE2EDatesOfCertificatesStopNoGuest(t *testing.T) {
 	}
 }
 
-// A stolen certificate opens nothing any more, on any host, and ends the connections that
-// were made with it. The other hosts go on as before.
+// Every host rejects a revoked certificate and closes the connections that use it. The other hosts are unaffected.
 func TestE2EARevokedCertificateIsRefusedEverywhere(t *testing.T) {
-	const person = "eva"
+	const user = "eva"
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error {
 			if host != hostA {
@@ -49,15 +48,15 @@ func TestE2EARevokedCertificateIsRefusedEverywhere(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return a.Operator(person, api.Engineer)
+			return a.Operator(user, api.Engineer)
 		}
 	})
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
-	must(t, c.askAs(person, hostB))
-	c.revoke(person, api.RevokeRequest{})
+	must(t, c.askAs(user, hostB))
+	c.revoke(user, api.RevokeRequest{})
 	for _, host := range c.Options().Hosts {
-		c.refuses(host, person)
+		c.refuses(host, user)
 	}
 	c.revoke(hostB, api.RevokeRequest{Force: true})
 	_, err := c.Wait(time.Minute, "host-b is cut off", func(s api.Status) bool {
@@ -70,21 +69,21 @@ func TestE2EARevokedCertificateIsRefusedEverywhere(t *testing.T) {
 	c.undisturbed(1, from)
 }
 
-// askAs asks a host for its status over the LANs, with that person's certificate.
-func (c *fakeCluster) askAs(person, host string) error {
-	_, err := c.Bed.Host(hostA).Exec(c.t.Context(), c.Options().Binary, "status", "--site", c.SiteFile(), "--host", host, "--cert", filepath.Join(c.PKIDir(), person+".crt"))
+// askAs requests a host's status over the LANs, using the given user's certificate.
+func (c *fakeCluster) askAs(user, host string) error {
+	_, err := c.Bed.Host(hostA).Exec(c.t.Context(), c.Options().Binary, "status", "--site", c.SiteFile(), "--host", host, "--cert", filepath.Join(c.PKIDir(), user+".crt"))
 	return err
 }
 
-// refuses waits until the host has the revocation in its log.
-func (c *fakeCluster) refuses(host, person string) {
+// refuses waits until the host rejects the user's certificate, which shows that it has applied the revocation.
+func (c *fakeCluster) refuses(host, user string) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if err := c.askAs(person, host); err != nil && strings.Contains(err.Error(), "bad certificate") {
+		if err := c.askAs(user, host); err != nil && strings.Contains(err.Error(), "bad certificate") {
 			return
 		}
 	}
-	c.t.Errorf("host %s still answers %s, whose certificate is revoked", host, person)
+	c.t.Errorf("host %s still answers %s, whose certificate is revoked", host, user)
 }
 
 func (c *fakeCluster) revoke(owner string, r api.RevokeRequest) {

@@ -12,11 +12,11 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// A stopped guest is cloned: on its own server, and for another one, which the clone prefers. The
-// clones stay off until they are started; the images that they were made by are gone.
+// The test clones a stopped guest twice, once on its own server and once for another preferred server.
+// A clone stays off until it is started, and the temporary images are removed.
 func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	content := bytes.Repeat([]byte("what it wrote.. "), 128<<10) // 2 MiB
 	on := func(host, file string) string { return filepath.Join(c.Options().Dir, host, file) }
 	must(t, os.WriteFile(on(hostA, "prot2.img"), content, 0o600))
@@ -28,8 +28,8 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 	c.addGuest(api.GuestRequest{Definition: definition, File: "prot2.yaml"})
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA && g.LocalState == "running" })
 	bumpless := c.Options().Binary + " --site " + c.SiteFile() + " "
-	if said := c.shell(hostA, bumpless+"guest clone prot2 prot3 2>&1 || true"); !strings.Contains(said, "bumpless stop prot2") {
-		t.Errorf("of a guest that runs, guest clone says %s; want how to stop it", said)
+	if output := c.shell(hostA, bumpless+"guest clone prot2 prot3 2>&1 || true"); !strings.Contains(output, "bumpless stop prot2") {
+		t.Errorf("guest clone of a running guest prints %s; want a hint how to stop it", output)
 	}
 
 	c.shell(hostA, bumpless+"stop prot2 --now")
@@ -44,12 +44,12 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 	c.waitFor("runs", "prot4", func(g api.Guest) bool { return g.Owner == hostB })
 	for _, path := range []string{on(hostA, "prot3.img"), on(hostB, "prot4.img")} {
 		if disk, err := os.ReadFile(path); err != nil || !bytes.Equal(disk, content) {
-			t.Errorf("the clone's disk %s has %d bytes (%v), and not what the guest wrote", path, len(disk), err)
+			t.Errorf("the clone's disk %s (%d bytes, %v) differs from the original", path, len(disk), err)
 		}
 	}
 	c.power("prot3", api.StartGuest)
 	c.waitFor("runs", "prot3", func(g api.Guest) bool { return g.Owner == hostA })
 	if images := c.shell(hostA, bumpless+"image list"); strings.Contains(images, "clone") {
-		t.Errorf("image list = %s; want none of the clones'", images)
+		t.Errorf("image list = %s; want no temporary clone images", images)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// fakeCluster has the times that a site file has by default, and guests that
-// run on the fake QEMU: it is up in seconds, and no guest of it can move.
+// fakeCluster is a cluster with the product's default timing whose guests run on the fake QEMU.
+// It starts in seconds, but its guests cannot move.
 type fakeCluster struct {
 	*Cluster
 	t *testing.T
@@ -27,19 +27,18 @@ func newFakeCluster(t *testing.T, more ...func(*ClusterOptions)) *fakeCluster {
 	return &fakeCluster{c, t}
 }
 
-// heardFrom waits until the guest is heard from that host, from now on.
-func (c *fakeCluster) heardFrom(host string, number int) Sighting {
+// awaitFrame waits for a new GOOSE frame of guest number from the given host.
+func (c *fakeCluster) awaitFrame(host string, number int) Sighting {
 	c.t.Helper()
 	from := time.Now()
 	s, err := c.Observer.Wait(FakeRef(number), time.Minute, func(s Sighting) bool { return s.At.After(from) && s.Source == host })
 	if err != nil {
-		c.t.Fatalf("guest %d is not heard from %s: %v%s", number, host, err, c.Logs())
+		c.t.Fatalf("no frame of guest %d from %s: %v%s", number, host, err, c.Logs())
 	}
 	return s
 }
 
-// undisturbed checks that since that moment the guest was never started anew, never
-// ran twice and was never silent for long.
+// undisturbed checks that, since from, the guest has not restarted, run twice or had a long blackout.
 func (c *fakeCluster) undisturbed(number int, from time.Time) {
 	c.t.Helper()
 	now := time.Now()
@@ -53,30 +52,30 @@ func (c *fakeCluster) undisturbed(number int, from time.Time) {
 	}
 	gap, at := seen.LargestGapUntil(time.Now(), time.Now())
 	if n := seen.CopiesMax(); n != 1 || len(boots) != 1 || gap > e2e.Limit(time.Second) {
-		c.t.Errorf("guest %d: %d copies at one moment, %d boots, silent for %v from %v on; want one copy that runs on", number, n, len(boots), gap, at.Sub(from))
+		c.t.Errorf("guest %d: %d instances at once, %d boots, blackout of %v at %v; want one uninterrupted instance", number, n, len(boots), gap, at.Sub(from))
 	}
 }
 
-func TestE2EWithTheShippedTimesADeadHostsGuestIsBackWithinTheBound(t *testing.T) {
+func TestE2EDefaultTimingFailsOverWithinBound(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	st, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return s.FailoverDelayS > 0 })
 	must(t, err)
 	cut := time.Now()
 	must(t, c.Bed.PowerCut(hostA))
-	took := c.heardFrom(hostB, 1).At.Sub(cut)
-	t.Logf("back after %v; waiting period %.1f s", took, st.FailoverDelayS)
+	took := c.awaitFrame(hostB, 1).At.Sub(cut)
+	t.Logf("back after %v; failover delay %.1f s", took, st.FailoverDelayS)
 	if bound := time.Duration(st.FailoverDelayS*float64(time.Second)) + e2e.Limit(5*time.Second); took > bound {
 		t.Errorf("the guest was back after %v; the bound is %v", took, bound)
 	}
 	if n := c.Observer.Between(FakeRef(1), cut.Add(-5*time.Second), time.Now()).CopiesMax(); n != 1 {
-		t.Errorf("%d copies ran at the same moment", n)
+		t.Errorf("%d instances ran at the same moment", n)
 	}
 }
 
-func TestE2EWithTheShippedTimesARestartOfADaemonCostsNoGuest(t *testing.T) {
+func TestE2EDefaultTimingToleratesDaemonRestart(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	for _, host := range []string{hostA, hostB, WitnessHost} {
 		must(t, c.Bed.Host(host).KillDaemon(within(t)))

@@ -16,7 +16,7 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// cli runs a command line as a host's root user, with only the host file. The error has the output too.
+// cli runs a bumpless command as root on a host, passing only the host file. An error includes the output.
 func (c *fakeCluster) cli(host string, args ...string) (string, error) {
 	out, err := c.Bed.Host(host).Exec(within(c.t), append([]string{c.Options().Binary, "--host-file", HostFile}, args...)...)
 	return string(out), err
@@ -73,9 +73,9 @@ func hasAlarm(id api.AlarmID) func(api.Status) bool {
 	}
 }
 
-func TestE2EASiteIsKeptAsOneFile(t *testing.T) {
+func TestE2EConfigApplyShowAndRollback(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	c.expect("no change; revision 1", hostB, "config", "apply", c.SiteFile())
 	shown := c.expect("revision: 1\n", WitnessHost, "config", "show")
@@ -124,7 +124,7 @@ func TestE2EASiteIsKeptAsOneFile(t *testing.T) {
 
 func TestE2EConcurrentEditsDoNotOverwriteEachOther(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 
 	// While one user's editor is open, another user commits a change.
 	other := c.file("other.yaml", strings.Replace(c.SiteText(), "margin_ms: 30", "margin_ms: 40", 1))
@@ -154,9 +154,9 @@ func TestE2EConcurrentEditsDoNotOverwriteEachOther(t *testing.T) {
 	}
 }
 
-func TestE2EADaemonStartsAloneWithItsLastConfigurationAndABrokenHostFile(t *testing.T) {
+func TestE2EDaemonStartsAloneWithBrokenHostFile(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.changeSiteFile(func(text string) string { return strings.Replace(text, "margin_ms: 30", "margin_ms: 40", 1) })
 	c.awaitSaved(hostA, 2)
 	for _, host := range c.Options().Hosts {
@@ -176,14 +176,14 @@ func TestE2EADaemonStartsAloneWithItsLastConfigurationAndABrokenHostFile(t *test
 	c.expectRefusal("leader", hostA, "config", "rollback")
 
 	must(t, c.PowerOn(WitnessHost))
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	must(t, os.WriteFile(hostFile, good, 0o644))
 	c.status(hostA, "the alarm to end", func(s api.Status) bool { return !hasAlarm(api.AlarmConfigLocalFile)(s) })
 }
 
-func TestE2EASiteFileChangesAGuestThatWasAdded(t *testing.T) {
+func TestE2EConfigApplyChangesAnAddedGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests[0].Group = "bay-1" })
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.expect("prot2", hostA, "guest", "add", c.file("prot2.yaml", definitionOf(2)))
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
 	c.changeSiteFile(func(text string) string {
@@ -194,7 +194,7 @@ func TestE2EASiteFileChangesAGuestThatWasAdded(t *testing.T) {
 
 func TestE2EARollbackDoesNotStartAGuestOnOutdatedDisks(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	image := DiskDir + "/prot2.img"
 	c.shell(hostB, "truncate -s 2M "+image)
 	diskless := definitionOf(2) + "preferred_host: host-a\nautostart: false\n"
@@ -222,7 +222,7 @@ func TestE2EARollbackDoesNotStartAGuestOnOutdatedDisks(t *testing.T) {
 
 func TestE2EAQEMUBinaryThatAServerLacksIsRefused(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	next := strings.Replace(c.expect("binary: ", hostA, "config", "show"), "binary: ", "binary: /missing", 1)
 	c.expectRefusal("could not start guests: qemu.binary", WitnessHost, "config", "apply", c.file("next.yaml", next))
 }

@@ -15,13 +15,12 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// findings of `bumpless doctor` on a host, as "SEVERITY text". What is fine is left out,
-// and so is what is true of every test bed: clock and kernel are the machine's, guests are
-// emulated, and the site's authority is where the hosts are. mounts are commands whose mounts the doctor
-// alone sees: the daemon would lose its log by them.
+// findings runs `bumpless doctor` on a host and returns its problems as "SEVERITY text". It omits those that every
+// test bed has: the machine's clock and kernel, emulated guests, and the CA key being on the hosts.
+// mounts are mount commands that apply only to the doctor, because they would hide the Raft log from the daemon.
 func (c *fakeCluster) findings(host string, mounts ...string) (list []string) {
 	c.t.Helper()
-	// Its exit status is not 0 when it finds something.
+	// The doctor exits with a non-zero status when it finds a problem.
 	script := append(mounts, c.Options().Binary+" --json doctor --site "+c.SiteFile(), "true")
 	out, err := c.Bed.Host(host).Exec(within(c.t), "unshare", "--mount", "sh", "-c", strings.Join(script, "; "))
 	must(c.t, err)
@@ -39,7 +38,7 @@ func (c *fakeCluster) findings(host string, mounts ...string) (list []string) {
 	return list
 }
 
-func TestE2EDoctorFindsWhatIsWrongWithAHostAndNothingElse(t *testing.T) {
+func TestE2EDoctorReportsExactlyTheRealProblems(t *testing.T) {
 	e2e.OnDisk(t) // the doctor reports a state folder on a tmpfs
 	initrd := ""
 	c := newFakeCluster(t, func(o *ClusterOptions) {
@@ -61,7 +60,7 @@ func TestE2EDoctorFindsWhatIsWrongWithAHostAndNothingElse(t *testing.T) {
 		})
 		must(t, err)
 		if found := c.findings(host); len(found) > 0 {
-			t.Errorf("findings on %s, which is as it should be: %q", host, found)
+			t.Errorf("findings on the healthy host %s = %q; want none", host, found)
 		}
 	}
 

@@ -13,18 +13,18 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// Two people order a drill at the same moment, on two hosts: one of them takes place. Its conductor
-// dies when it has just switched another host off. Nobody is left who leads the site; the host is
-// switched on again all the same, and the drill has a record.
-func TestE2EADrillSurvivesItsConductor(t *testing.T) {
+// Two users request a drill at the same moment on two hosts, and only one drill runs. The host that runs it dies just
+// after switching another host off, which leaves the site without a leader. That other host must still be switched on
+// again, and the drill must get a record.
+func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
 	c := fencedCluster(t, func(o *ClusterOptions) {
-		o.EditSite = func(site string) string { // it has to run on a host that is left alone
+		o.EditSite = func(site string) string { // the guests must keep running on an isolated host
 			return strings.ReplaceAll(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:")
 		}
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
 		o.Guests[0].Group, o.Guests[1].Group = "main", "main"
 	})
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostB, 2)
 	from := time.Now()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -44,7 +44,7 @@ func TestE2EADrillSurvivesItsConductor(t *testing.T) {
 		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		}
 		must(t, c.Bed.PowerCut(WitnessHost))
-	} else { // the other one was quicker
+	} else { // the link drill won the race
 		must(t, <-ended)
 		begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
 		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -52,8 +52,8 @@ func TestE2EADrillSurvivesItsConductor(t *testing.T) {
 		must(t, c.Bed.PowerCut(WitnessHost))
 	}
 	lost := time.Now()
-	t.Logf("%5.1f s  the conductor has no power, and host-a is on: %v", time.Since(from).Seconds(), c.Bed.Host(hostA).On())
-	c.heardFrom(hostA, 1)
+	t.Logf("%5.1f s  the drill's runner has no power; host-a is on: %v", time.Since(from).Seconds(), c.Bed.Host(hostA).On())
+	c.awaitFrame(hostA, 1)
 	t.Logf("%5.1f s  host-a runs its guest, %v after the loss", time.Since(from).Seconds(), time.Since(lost).Round(time.Second))
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Second) {
 		list, err := api.ListRecords.Call(within(t), c.Client(hostB), api.RecordsRequest{})

@@ -12,18 +12,18 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Partners on the only two servers: what stops stays down until its host is back.
-func TestE2EADrillStopsAGuestWhosePartnerWorksAndFindsItAgain(t *testing.T) {
+// The partners run on the only two servers, so a stopped guest stays down until its own host is back.
+func TestE2EDrillStopsAndRestoresAPartneredGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
 		o.Guests[0].Group, o.Guests[1].Group = "main", "main"
 	})
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostB, 2)
 	from := time.Now()
 	for _, r := range []api.DrillRequest{{Kind: "failover", Target: "prot1"}, {Kind: "hang", Target: hostA}} {
 		stop := c.switchesOnAgain(hostA)
-		last := drilled(t, c.Client(WitnessHost), r)
+		last := runDrill(t, c.Client(WitnessHost), r)
 		stop()
 		if last.Outcome != "passed" {
 			t.Errorf("the drill %s ends with %+v", r.Kind, last)
@@ -32,7 +32,7 @@ func TestE2EADrillStopsAGuestWhosePartnerWorksAndFindsItAgain(t *testing.T) {
 	if n := c.Bed.WatchdogCuts(hostA); n != 1 {
 		t.Errorf("the watchdog has reset host-a %d times; want once", n)
 	}
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.undisturbed(2, from)
 	want := []plan.Cause{plan.CauseFirstStart, plan.CauseDrill, plan.CauseDrill}
 	if got := c.startCauses(hostA, "prot1"); !slices.Equal(got, want) {
@@ -40,12 +40,12 @@ func TestE2EADrillStopsAGuestWhosePartnerWorksAndFindsItAgain(t *testing.T) {
 	}
 }
 
-// A site may demand a second person for each drill that somebody orders.
-func TestE2EADrillWaitsForASecondPerson(t *testing.T) {
+// A site can require a second user to approve each manually requested drill.
+func TestE2EDrillWaitsForApprovalBySecondUser(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(site string) string { return site + "drill_approval_s: 60\n" }
 	})
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	r := api.DrillRequest{Kind: "link", Target: hostB}
 	var last api.DrillLine
 	must(t, r.Endpoint().Call(t.Context(), c.Client(hostA), r, func(l api.DrillLine) {
@@ -56,7 +56,7 @@ func TestE2EADrillWaitsForASecondPerson(t *testing.T) {
 		}
 		var refused *api.Refusal
 		if _, err := api.ApproveDrill.Call(within(t), c.Client(hostA), api.ApproveRequest{ID: l.Approve}); !errors.As(err, &refused) || refused.Code != "not-approved" {
-			t.Errorf("who ordered the drill approves it: %v; want that refused", err)
+			t.Errorf("approval by the user who requested the drill = %v; want it refused", err)
 		}
 		a, err := api.ApproveDrill.Call(within(t), c.Client(hostB), api.ApproveRequest{ID: l.Approve})
 		must(t, err)
@@ -70,7 +70,7 @@ func TestE2EADrillWaitsForASecondPerson(t *testing.T) {
 	signed, err := list[0].Record()
 	must(t, err)
 	if a := signed.ApprovedBy; signed.RequestedBy.Name != "root@"+hostA || a == nil || a.Name != "root@"+hostB {
-		t.Errorf("ordered by %+v, approved by %+v; want root of host-a and of host-b", signed.RequestedBy, a)
+		t.Errorf("requested by %+v, approved by %+v; want root of host-a and of host-b", signed.RequestedBy, a)
 	}
 }
 
@@ -85,7 +85,7 @@ func (c *fakeCluster) switchesOnAgain(host string) (stop func()) {
 				continue
 			}
 			if err := c.PowerOn(host); err != nil {
-				c.t.Log("the reset fails, and is tried again:", err)
+				c.t.Log("booting the host failed; retrying:", err)
 			}
 		}
 	}()

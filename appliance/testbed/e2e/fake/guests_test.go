@@ -21,8 +21,8 @@ func definitionOf(n int) string {
 		g.Name, g.MemoryMiB, g.BudgetMs, g.Settings.CommandLine(), n)
 }
 
-// order repeats one that a new site is not ready for yet.
-func (c *fakeCluster) order(what string, give func(context.Context, *rpc.Client) (api.Accepted, error)) api.Accepted {
+// request calls the API on host-a, and retries while a new site refuses the request with "update-required".
+func (c *fakeCluster) request(what string, give func(context.Context, *rpc.Client) (api.Accepted, error)) api.Accepted {
 	c.t.Helper()
 	for {
 		a, err := give(within(c.t), c.Client(hostA))
@@ -40,19 +40,19 @@ func (c *fakeCluster) order(what string, give func(context.Context, *rpc.Client)
 
 func (c *fakeCluster) addGuest(request api.GuestRequest) api.Accepted {
 	c.t.Helper()
-	return c.order("add", func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
+	return c.request("add", func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
 		return api.AddGuest.Call(ctx, to, request)
 	})
 }
 
 func (c *fakeCluster) power(guest string, to api.Endpoint[api.PowerRequest, api.Accepted]) {
 	c.t.Helper()
-	c.order(to.Name, func(ctx context.Context, client *rpc.Client) (api.Accepted, error) {
+	c.request(to.Name, func(ctx context.Context, client *rpc.Client) (api.Accepted, error) {
 		return to.Call(ctx, client, api.PowerRequest{Guest: guest, GraceMs: 60_000})
 	})
 }
 
-// waitFor a guest to be as ok says.
+// waitFor waits until ok accepts the guest's status, and returns that status.
 func (c *fakeCluster) waitFor(what, guest string, ok func(api.Guest) bool) api.Guest {
 	c.t.Helper()
 	var found api.Guest
@@ -69,46 +69,46 @@ func (c *fakeCluster) waitFor(what, guest string, ok func(api.Guest) bool) api.G
 	return found
 }
 
-// A guest that no site file has: added by one order, it runs; it is taken over when its host
-// loses its power; it is restarted, stopped, removed, and its name is used again.
-func TestE2EAGuestsLifeByOrders(t *testing.T) {
+// The test adds a guest through the API and lets it fail over after a power cut. It then restarts, stops and removes
+// the guest, and reuses its name.
+func TestE2EGuestLifecycleThroughTheAPI(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	add := api.GuestRequest{Definition: definitionOf(2), File: "prot2.yaml"}
 	if a := c.addGuest(add); len(a.Plan) != 2 {
 		t.Errorf("the answer to add = %+v; want a line for each server", a)
 	}
 	first := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
-	c.heardFrom(first.Owner, 2)
+	c.awaitFrame(first.Owner, 2)
 
 	c.power("prot2", api.RestartGuest) // the fake QEMU obeys the power button
-	again := c.waitFor("runs anew", "prot2", func(g api.Guest) bool { return g.Epoch > first.Epoch })
+	again := c.waitFor("has restarted", "prot2", func(g api.Guest) bool { return g.Epoch > first.Epoch })
 	if again.Owner != first.Owner {
 		t.Errorf("restarted on %s; want %s, where it was", again.Owner, first.Owner)
 	}
-	c.heardFrom(again.Owner, 2)
+	c.awaitFrame(again.Owner, 2)
 
 	must(t, c.Bed.PowerCut(hostB))
-	c.heardFrom(hostA, 2)
+	c.awaitFrame(hostA, 2)
 
 	c.power("prot2", api.StopGuest)
 	off := c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
-	c.order("remove", func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
+	c.request("remove", func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
 		return api.RemoveGuest.Call(ctx, to, api.GuestActionRequest{Guest: "prot2"})
 	})
 	c.addGuest(add)
 	if back := c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" }); back.Epoch <= off.Epoch {
 		t.Errorf("a new guest of that name begins at epoch %d; want one above %d", back.Epoch, off.Epoch)
 	}
-	c.heardFrom(hostA, 2)
+	c.awaitFrame(hostA, 2)
 
 	if _, err := api.AddGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("add a guest of the site file = %v; want it refused", err)
 	}
 }
 
-// A server that lacks a guest's kernel and one of its networks: a move there is refused at once, and
-// says what would help. When that is done, it is allowed.
+// A move to a server that lacks the guest's kernel and one of its networks is refused immediately, with advice on
+// how to fix that. After the fix the move is allowed.
 func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 	const kernel = DiskDir + "/vmlinuz"
 	complete := func(c *Cluster, host string) error {
@@ -128,18 +128,18 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 			return complete(c, host)
 		}
 	})
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	for _, asked := range []string{hostA, WitnessHost} {
 		_, err := api.Move.Call(within(t), c.Client(asked), api.MoveRequest{Guest: "prot1", To: hostB})
 		var refused *api.Refusal
 		if !errors.As(err, &refused) || refused.Code != "missing-prerequisite" {
-			t.Fatalf("a move to host-b, asked on %s: %v; want it refused, as lacks", asked, err)
+			t.Fatalf("a move to host-b, requested on %s = %v; want missing-prerequisite", asked, err)
 		}
 		t.Log(refused.Text)
 		for _, want := range []string{"host host-b cannot run guest prot1", kernel + ": no such file or directory (copy it there)", "bridge br-proc does not exist (make it there"} {
 			if !strings.Contains(refused.Text, want) {
-				t.Errorf("the refusal is %q; want it to say %q", refused.Text, want)
+				t.Errorf("the refusal is %q; want it to contain %q", refused.Text, want)
 			}
 		}
 	}

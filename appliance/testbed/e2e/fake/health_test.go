@@ -11,8 +11,8 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// The damage is played, the rest of the way is a real host's: reader, thresholds, daemon, API.
-func TestE2EAnyHostTellsOfAnothersFailingHardware(t *testing.T) {
+// Only the disk fault is simulated. The sensor reader, the thresholds, the daemon and the API are real.
+func TestE2EHostReportsAnotherHostsFailingDisk(t *testing.T) {
 	c := newFakeCluster(t)
 	await := func(want health.State) {
 		t.Helper()
@@ -29,7 +29,7 @@ func TestE2EAnyHostTellsOfAnothersFailingHardware(t *testing.T) {
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
-		t.Fatalf("%s says of %s: %+v, %v; want %s%s", hostB, hostA, list, err, want, c.Logs())
+		t.Fatalf("%s reports the health of %s as %+v, %v; want %s%s", hostB, hostA, list, err, want, c.Logs())
 	}
 	await(health.OK)
 	must(t, c.WarnOfDisk(hostA, DiskReadOnly))

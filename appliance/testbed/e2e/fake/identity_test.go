@@ -12,9 +12,9 @@ import (
 	"bumpless/appliance/api"
 )
 
-// A spare machine was restored from the image of host-a, and is switched on while host-a
-// runs its guest: the same certificate and the same log.
-func TestE2ETwoMachinesWithOneHostsIdentityRunOneCopy(t *testing.T) {
+// A spare machine is restored from host-a's disk image, so it has the same certificate and Raft log.
+// It is switched on while host-a runs its guest.
+func TestE2EClonedHostRunsNoSecondInstance(t *testing.T) {
 	const spare = "spare"
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Hosts = append(o.Hosts, spare)
@@ -28,7 +28,7 @@ func TestE2ETwoMachinesWithOneHostsIdentityRunOneCopy(t *testing.T) {
 		must(t, c.StartDaemon(host))
 	}
 	must(t, c.Bootstrap())
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	image := filepath.Join(c.Options().Dir, spare, "state")
@@ -42,16 +42,16 @@ func TestE2ETwoMachinesWithOneHostsIdentityRunOneCopy(t *testing.T) {
 	s, err := api.GetStatus.Call(within(t), c.Client(spare), api.Nothing{})
 	must(t, err)
 	if !warned("another machine")(s) || s.LeaseLeftS > 0 {
-		t.Errorf("the spare says %q and has a lease for %.1f s; want none, and its reason", AlarmTexts(s), s.LeaseLeftS)
+		t.Errorf("the spare has the alarms %q and a lease for %.1f s; want no lease, and an alarm with the reason", AlarmTexts(s), s.LeaseLeftS)
 	}
 }
 
-// After a power cut the daemon begins before the driver of the network ports does. A guest
-// that runs on in isolation needs proof that the former boot is dead: the same machine is.
-func TestE2EAMachineIsKnownAgainWhoseNetworkPortsComeLate(t *testing.T) {
+// After a power cut the daemon starts before the network driver has loaded. A guest with `when_isolated: run` may
+// start only with proof that the previous boot has ended. Recognizing the same machine by its ports is that proof.
+func TestE2EMachineIsRecognizedDespiteLatePorts(t *testing.T) {
 	c := newFakeCluster(t, partners)
-	c.heardFrom(hostA, 1)
-	time.Sleep(2 * time.Second) // until the guests are marked
+	c.awaitFrame(hostA, 1)
+	time.Sleep(2 * time.Second) // until the guests are marked to keep running in isolation
 	must(t, c.Bed.PowerCut(hostA))
 	must(t, c.Bed.Boot(hostA))
 	must(t, c.Observer.Watch(hostA, Port(hostA, Bus)))
@@ -59,5 +59,5 @@ func TestE2EAMachineIsKnownAgainWhoseNetworkPortsComeLate(t *testing.T) {
 	must(t, c.StartDaemon(hostA))
 	time.Sleep(2 * time.Second)
 	c.shell(hostA, "mv /run/late/* /sys/class/net/")
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 }

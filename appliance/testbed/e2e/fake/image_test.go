@@ -11,10 +11,10 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// An image that is added on one server is on both, and a guest's disk is made of it.
-func TestE2EAGuestsDiskIsMadeOfAnImage(t *testing.T) {
+// An image added on one server is available on both, and a guest's disk can be created from it.
+func TestE2EGuestDiskIsCreatedFromImage(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	image := bytes.Repeat([]byte("a bootable disk "), 128<<10) // 2 MiB
 	folder := filepath.Join(c.Options().Dir, hostA)            // DiskDir of host-a
 	must(t, os.WriteFile(filepath.Join(folder, "small.img"), image, 0o600))
@@ -39,7 +39,7 @@ func TestE2EAGuestsDiskIsMadeOfAnImage(t *testing.T) {
 	disk, err := os.ReadFile(filepath.Join(folder, "prot2.img"))
 	must(t, err)
 	if len(disk) != 4<<20 || !bytes.Equal(disk[:len(image)], image) {
-		t.Errorf("the guest's disk has %d bytes, and does not begin as the image; want 4 MiB that do", len(disk))
+		t.Errorf("the guest's disk has %d bytes; want 4 MiB that start with the image", len(disk))
 	}
 
 	run(hostB, "image", "remove", "small")

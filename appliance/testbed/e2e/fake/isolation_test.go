@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// stallAll takes both LANs from every host, as a restart of both switches does.
+// stallAll disconnects every host from both LANs, as a restart of both switches does.
 func (c *fakeCluster) stallAll() {
 	c.t.Helper()
 	for _, host := range c.Options().Hosts {
@@ -28,23 +28,23 @@ func (c *fakeCluster) healAll() {
 	}
 }
 
-// partners makes main 1 and main 2 of a redundancy group on the two servers, and a
-// guest without partners: nobody could take the first two over.
+// partners configures main 1 and main 2 as a redundancy group on the two servers, so neither can fail over.
+// It adds a third guest without a partner.
 func partners(o *ClusterOptions) {
 	main1, main2 := FakeGuest(1, hostA), FakeGuest(2, hostB)
 	main1.Group, main2.Group = "main", "main"
 	o.Guests = []GuestOptions{main1, main2, FakeGuest(3, hostA)}
 }
 
-func TestE2EWhenBothSwitchesRestartProtectionRunsOn(t *testing.T) {
+func TestE2EProtectionSurvivesRestartOfBothSwitches(t *testing.T) {
 	c := newFakeCluster(t, partners)
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostB, 2)
-	c.heardFrom(hostA, 3)
-	time.Sleep(2 * time.Second) // until the guests are marked
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostB, 2)
+	c.awaitFrame(hostA, 3)
+	time.Sleep(2 * time.Second) // until the guests are marked to keep running in isolation
 	from := time.Now()
 	outages := []time.Duration{1500 * time.Millisecond}
-	if e2e.SpeedChecks { // after this one the lease is renewed only just in time
+	if e2e.SpeedChecks { // after this outage the lease is renewed only just in time
 		outages = append(outages, 2500*time.Millisecond)
 	}
 	for _, outage := range outages {
@@ -59,7 +59,7 @@ func TestE2EWhenBothSwitchesRestartProtectionRunsOn(t *testing.T) {
 	c.stallAll()
 	time.Sleep(40 * time.Second)
 	c.healAll()
-	c.heardFrom(hostA, 3) // back on its own host
+	c.awaitFrame(hostA, 3) // back on its own host
 	c.undisturbed(1, from)
 	c.undisturbed(2, from)
 	for _, host := range []string{hostA, hostB} {
@@ -69,11 +69,11 @@ func TestE2EWhenBothSwitchesRestartProtectionRunsOn(t *testing.T) {
 	}
 }
 
-// The station bus is a third way for leases: also a guest that needs one runs on.
+// The station bus is a third path for lease renewals, so even a guest that needs a lease keeps running.
 func TestE2EWhenBothSwitchesAreDownTheStationBusCarriesLeases(t *testing.T) {
 	c := newFakeCluster(t, partners, func(o *ClusterOptions) { o.BusAddresses = true })
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostA, 3)
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostA, 3)
 	from, before := time.Now(), c.busBytes(hostA)
 	const outage = 20 * time.Second
 	c.stallAll()
@@ -85,7 +85,7 @@ func TestE2EWhenBothSwitchesAreDownTheStationBusCarriesLeases(t *testing.T) {
 	}
 }
 
-// busBytes that a host has sent over the station bus.
+// busBytes returns how many bytes a host has sent over the station bus.
 func (c *fakeCluster) busBytes(host string) (n int64) {
 	c.t.Helper()
 	_, err := fmt.Sscan(c.shell(host, "awk '$1 == \"bus0:\" {print $10}' /proc/net/dev"), &n)
@@ -93,20 +93,20 @@ func (c *fakeCluster) busBytes(host string) (n int64) {
 	return n
 }
 
-func TestE2EWithoutTheWitnessAndTheOtherServerProtectionRunsOn(t *testing.T) {
+func TestE2EProtectionSurvivesLossOfAllOtherHosts(t *testing.T) {
 	c := newFakeCluster(t, partners)
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostB, 2)
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	must(t, c.Bed.PowerCut(WitnessHost))
 	must(t, c.Bed.PowerCut(hostB))
 	time.Sleep(15 * time.Second)
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
-	must(t, c.StartDaemon(hostA)) // the new daemon reaches nobody
+	must(t, c.StartDaemon(hostA)) // the new daemon cannot reach any other host
 	time.Sleep(10 * time.Second)
 	c.undisturbed(1, from)
 	must(t, c.PowerOn(hostB))
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostB, 2)
 	c.undisturbed(1, from)
 }

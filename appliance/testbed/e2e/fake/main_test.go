@@ -25,5 +25,5 @@ var (
 	within       = e2e.Within
 	startCluster = e2e.StartCluster
 	votes        = e2e.Votes
-	drilled      = e2e.Drill
+	runDrill     = e2e.Drill
 )

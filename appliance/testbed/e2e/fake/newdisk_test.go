@@ -13,11 +13,11 @@ import (
 	"bumpless/appliance/api"
 )
 
-// A new guest does not begin with a disk that libvirt's QEMU still has, nor on a machine type that
-// no server has. When its disk is gone, status says why it does not start; then it does.
+// Adding a guest is refused if libvirt's QEMU still uses its disk, or if no server supports its machine type.
+// While the disk is missing, status shows why the guest does not start. The guest starts once the disk is back.
 func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	image := filepath.Join(c.Options().Dir, "prot2.img") // the test bed's hosts see the same folders
 	must(t, os.WriteFile(image, make([]byte, 1<<20), 0o600))
 	add := api.GuestRequest{File: "prot2.yaml",
@@ -42,8 +42,8 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 		s, err := api.GetStatus.Call(within(t), c.Client(hostA), api.Nothing{})
 		must(t, err)
 		i := len(s.Guests) - 1 // sorted by name
-		if why := s.Guests[i].StartError; strings.Contains(why, "no such file") {
-			t.Log(why)
+		if reason := s.Guests[i].StartError; strings.Contains(reason, "no such file") {
+			t.Log(reason)
 			break
 		}
 		if time.Now().After(end) {
@@ -54,8 +54,8 @@ func TestE2EANewGuestWaitsForItsDisk(t *testing.T) {
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" && g.StartError == "" })
 }
 
-// refusesGuest: an order is refused with a code, and the refusal says all of that.
-func (c *fakeCluster) refusesGuest(r api.GuestRequest, code string, says ...string) {
+// refusesGuest checks that adding the guest is refused with the given code and a text that contains all fragments.
+func (c *fakeCluster) refusesGuest(r api.GuestRequest, code string, fragments ...string) {
 	c.t.Helper()
 	_, err := api.AddGuest.Call(within(c.t), c.Client(hostA), r)
 	refused := (*api.Refusal)(nil)
@@ -63,9 +63,9 @@ func (c *fakeCluster) refusesGuest(r api.GuestRequest, code string, says ...stri
 		c.t.Fatalf("guest %s = %v; want it refused as %s", "add", err, code)
 	}
 	c.t.Log(refused.Text)
-	for _, want := range says {
+	for _, want := range fragments {
 		if !strings.Contains(refused.Text, want) {
-			c.t.Errorf("the refusal is %q; want it to say %q", refused.Text, want)
+			c.t.Errorf("the refusal is %q; want it to contain %q", refused.Text, want)
 		}
 	}
 }

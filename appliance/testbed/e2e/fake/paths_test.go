@@ -10,7 +10,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// pathCluster has a guest on each server, with the times that are shipped.
+// pathCluster is a cluster for network fault tests, with the default timing and a guest on each server.
 type pathCluster struct {
 	*fakeCluster
 	leader, server, third string // the leader, a server that does not lead, and the third host
@@ -21,8 +21,8 @@ func newPathCluster(t *testing.T, more ...func(*ClusterOptions)) *pathCluster {
 	c := &pathCluster{fakeCluster: newFakeCluster(t, append(more, func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
 	})...)}
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostB, 2)
 	st, err := c.Wait(time.Minute, "a leader", func(s api.Status) bool { return s.Leader != "" })
 	must(t, err)
 	c.leader, c.server = st.Leader, hostA
@@ -37,14 +37,14 @@ func newPathCluster(t *testing.T, more ...func(*ClusterOptions)) *pathCluster {
 	return c
 }
 
-// part cuts two hosts off each other on a LAN, both ways.
-func (c *pathCluster) part(a, b, lan string) {
+// partition drops all traffic between two hosts on one LAN, in both directions.
+func (c *pathCluster) partition(a, b, lan string) {
 	c.t.Helper()
 	must(c.t, c.Bed.Deafen(a, b, lan))
 	must(c.t, c.Bed.Deafen(b, a, lan))
 }
 
-// flap takes a host's cable out and in again on a LAN, for as long as it takes.
+// flap repeatedly stalls a host's link for the time out and restores it for the time in, until total has passed.
 func (c *pathCluster) flap(host, lan string, out, in, total time.Duration) {
 	c.t.Helper()
 	for end := time.Now().Add(total); time.Now().Before(end); {
@@ -66,21 +66,21 @@ func noGuestStops(t *testing.T, fault func(*pathCluster), options ...func(*Clust
 	fault(c)
 	c.undisturbed(1, from)
 	c.undisturbed(2, from)
-	c.tellPaths()
+	c.logPaths()
 }
 
-func TestE2ENoGuestIsStoppedByNoPathBetweenTheLeaderAndAServer(t *testing.T) {
+func TestE2ENoGuestIsStoppedByPartitionFromLeader(t *testing.T) {
 	noGuestStops(t, func(c *pathCluster) {
-		c.part(c.leader, c.server, LANA)
-		c.part(c.leader, c.server, LANB)
+		c.partition(c.leader, c.server, LANA)
+		c.partition(c.leader, c.server, LANB)
 		time.Sleep(faultDuration)
 	})
 }
 
 func TestE2ENoGuestIsStoppedByCrossedCuts(t *testing.T) {
 	noGuestStops(t, func(c *pathCluster) {
-		c.part(c.leader, c.server, LANA)
-		c.part(c.server, c.third, LANB)
+		c.partition(c.leader, c.server, LANA)
+		c.partition(c.server, c.third, LANB)
 		time.Sleep(faultDuration)
 	})
 }
@@ -130,12 +130,12 @@ func TestE2ENoGuestIsStoppedByABlockedControlAPI(t *testing.T) {
 // block lets no connection reach the host's control API.
 func (c *pathCluster) block(host string) {
 	c.t.Helper()
-	// Its answers find no way out: a rule of routing needs no firewall's modules.
+	// Blackhole the API's replies with a routing rule, which needs no firewall modules.
 	_, err := c.Bed.Host(host).Exec(within(c.t), "ip", "rule", "add", "ipproto", "tcp", "sport", "7002", "blackhole")
 	must(c.t, err)
 }
 
-func (c *pathCluster) tellPaths() {
+func (c *pathCluster) logPaths() {
 	for _, h := range c.Options().Hosts {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		s, err := api.GetStatus.Call(ctx, c.Client(h), api.Nothing{})

@@ -11,7 +11,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// The log keeps a partner on its dead host until that is proved to be off.
+// The cluster state keeps the partner assigned to its dead host until that host is proved to be off.
 func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
@@ -24,7 +24,7 @@ func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
 	pause := func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {
 		return api.PauseGuest.Call(ctx, to, api.PowerRequest{Guest: guest1, DryRun: true})
 	}
-	c.order("pause beside a partner that runs", pause)
+	c.request("pause beside a partner that runs", pause)
 	must(t, c.Bed.PowerCut(hostB))
 	c.status(hostA, "a leader that lives", func(s api.Status) bool { return s.Leader != "" && s.Leader != hostB })
 	if _, err := pause(within(t), c.Client(hostA)); err == nil || !strings.Contains(err.Error(), "its partner prot2") {

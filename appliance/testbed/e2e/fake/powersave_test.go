@@ -22,7 +22,7 @@ func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 		}
 	})
 	defer c.ShowOwnLoads(16)()
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	began := time.Now()
 	in := func(service string) func(api.Status) bool {
 		return func(s api.Status) bool {
@@ -34,7 +34,7 @@ func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 	sleeper := s.Hosts[slices.IndexFunc(s.Hosts, func(h api.HostStatus) bool { return h.Service == "asleep" })].Name
 	for end := time.Now().Add(time.Minute); c.Bed.Host(sleeper).On(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("host %s sleeps and has power%s", sleeper, c.Logs())
+			t.Fatalf("host %s is reported asleep but still has power%s", sleeper, c.Logs())
 		}
 	}
 	t.Logf("%5.1f s  host %s is off", time.Since(began).Seconds(), sleeper)

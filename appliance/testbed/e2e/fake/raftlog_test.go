@@ -25,7 +25,7 @@ func (c *fakeCluster) shell(host, script string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// status of one host, once it is as ok wants.
+// status waits until ok accepts the host's status, and returns that status.
 func (c *fakeCluster) status(host, what string, ok func(api.Status) bool) api.Status {
 	c.t.Helper()
 	s, err := c.Wait(time.Minute, host+": "+what, func(s api.Status) bool { return s.Host == host && ok(s) })
@@ -43,8 +43,8 @@ func (c *fakeCluster) restart(host string) {
 	must(c.t, c.StartDaemon(host))
 }
 
-// orders makes entries in the log.
-func (c *fakeCluster) orders(by string) {
+// commitEntries adds entries to the Raft log by draining and resuming the witness through the given host.
+func (c *fakeCluster) commitEntries(by string) {
 	c.t.Helper()
 	for _, do := range []func() (api.Accepted, error){
 		func() (api.Accepted, error) {
@@ -65,9 +65,9 @@ func (c *fakeCluster) orders(by string) {
 	}
 }
 
-func TestE2ETwoHostsThatForgotTheirLogsRunNoSecondCopy(t *testing.T) {
+func TestE2ELostRaftLogsCauseNoSecondInstance(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	for _, host := range []string{hostB, WitnessHost} {
 		must(t, c.Bed.Host(host).KillDaemon(within(t)))
@@ -81,24 +81,24 @@ func TestE2ETwoHostsThatForgotTheirLogsRunNoSecondCopy(t *testing.T) {
 	if _, err := api.Init.Call(within(t), c.Client(hostB), api.InitRequest{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a log") {
 		t.Errorf("init on host-b beside host-a's log = %v; want it refused", err)
 	}
-	time.Sleep(15 * time.Second) // longer than the waiting period
+	time.Sleep(15 * time.Second) // longer than the failover delay
 	_, err := api.Recover.Call(within(t), c.Client(hostA), api.InitRequest{})
 	must(t, err)
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
-		t.Errorf("%d copies ran at the same moment; want 1", n)
+		t.Errorf("%d instances ran at the same moment; want 1", n)
 	}
 }
 
-// takesWrites lets the daemon of a host write files, or not: each write then fails as on a
-// disk that is broken. A bed without root can make no real one read-only.
+// takesWrites allows or forbids file writes by a host's daemon, to simulate a broken disk.
+// It uses a file size limit, because a test bed without root cannot make a real disk read-only.
 func (c *fakeCluster) takesWrites(host string, yes bool) {
 	c.t.Helper()
 	c.shell(host, "prlimit --fsize="+map[bool]string{true: "unlimited", false: "0"}[yes]+": --pid $(pgrep -f 'run --host-fil[e]')")
 }
 
-func TestE2EADiskThatFailsUnderTheLogCostsNoGuest(t *testing.T) {
+func TestE2ERaftDiskFailureStopsNoGuest(t *testing.T) {
 	const state = DiskDir + "/state"
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error {
@@ -106,20 +106,20 @@ func TestE2EADiskThatFailsUnderTheLogCostsNoGuest(t *testing.T) {
 			return err
 		}
 	})
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	leader := c.status(hostA, "to know a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
 	from := time.Now()
 
 	c.shell(leader, "dd if=/dev/zero of="+state+"/fill bs=64k 2>/dev/null || true")
-	c.status(leader, "to say that the disk is full", warned("no space left"))
-	c.orders(hostB)
+	c.status(leader, "an alarm that the disk is full", warned("no space left"))
+	c.commitEntries(hostB)
 	c.undisturbed(1, from)
 	c.shell(leader, "rm "+state+"/fill")
-	c.status(leader, "to say no more", func(s api.Status) bool { return !warned("the disk under")(s) })
+	c.status(leader, "the disk alarm to clear", func(s api.Status) bool { return !warned("the disk under")(s) })
 
 	c.takesWrites(leader, false)
-	c.orders(hostB)
-	c.status(leader, "to say that the disk does not serve", warned("does not serve"))
+	c.commitEntries(hostB)
+	c.status(leader, "an alarm that the disk has failed", warned("does not serve"))
 	c.status(leader, "another leader", func(s api.Status) bool { return s.Leader != "" && s.Leader != leader })
 	time.Sleep(5 * time.Second)
 	c.undisturbed(1, from)
@@ -131,14 +131,14 @@ func TestE2EADiskThatFailsUnderTheLogCostsNoGuest(t *testing.T) {
 
 func TestE2ETheAddressesOfLanAChangeHostByHost(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	revision := 1
 	change := func(edit func(string) string) {
 		if out := c.changeSiteFile(edit); !strings.Contains(out, "restart the daemons") {
 			t.Errorf("config apply = %q; want a note on the restart", out)
 		}
-		if revision++; revision == 2 { // no daemon has been restarted, so LAN B is the only one in common
+		if revision++; revision == 2 { // no daemon has restarted, so the hosts share only LAN B
 			both := strings.ReplaceAll(edit(c.SiteText()), "lan_b: 10.77.2.", "lan_b: 10.99.2.")
 			c.expectRefusal("previous change of addresses", hostA, "config", "apply", c.file("both.yaml", both))
 		}
@@ -147,7 +147,7 @@ func TestE2ETheAddressesOfLanAChangeHostByHost(t *testing.T) {
 			c.awaitSaved(host, revision)
 			c.restart(host)
 			c.status(host, "to know a leader", func(s api.Status) bool { return s.Leader != "" })
-			c.orders(host)
+			c.commitEntries(host)
 		}
 	}
 	for i, host := range c.Options().Hosts {
@@ -163,7 +163,7 @@ func TestE2ETheAddressesOfLanAChangeHostByHost(t *testing.T) {
 
 func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	member := func(host string, change api.Endpoint[api.MemberRequest, api.Accepted]) error {
 		_, err := change.Call(within(t), c.Client(hostA), api.MemberRequest{Host: host})
@@ -193,7 +193,7 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	must(t, member(WitnessHost, api.RemoveHost))
 	c.status(hostA, "the witness to have no vote", func(s api.Status) bool { return votes(s) == 2 })
 	c.restart(WitnessHost)
-	c.status(WitnessHost, "to say that it was removed", warned("bumpless host add witness"))
+	c.status(WitnessHost, "an alarm that it was removed", warned("bumpless host add witness"))
 	must(t, member(WitnessHost, api.AddHost))
 	c.status(WitnessHost, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.undisturbed(1, from)
@@ -215,14 +215,14 @@ func TestE2ETwoServersAreAddedWithoutARestartOfTheOthers(t *testing.T) {
 		must(t, c.StartDaemon(host))
 	}
 	must(t, c.Bootstrap())
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	add := func(host string) error {
 		_, err := api.AddHost.Call(within(t), c.Client(hostB), api.MemberRequest{Host: host})
 		return err
 	}
 	if err := add(hostC); err == nil || !strings.Contains(err.Error(), "`bumpless config edit` first") {
-		t.Errorf("host add of a host that no file names = %v; want it refused", err)
+		t.Errorf("host add of a host that is not in the configuration = %v; want it refused", err)
 	}
 	c.changeSiteFile(func(string) string { return c.SiteText() })
 	for _, host := range []string{hostC, hostD} {

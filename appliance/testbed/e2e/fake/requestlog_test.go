@@ -13,7 +13,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// SECURITY.md: "each order is logged with the name and role".
+// SECURITY.md promises that each request with an effect is logged with the user's name and role.
 func TestE2ETheLogNamesTheUserOfEachRequestWithAnEffect(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()
@@ -24,8 +24,8 @@ func TestE2ETheLogNamesTheUserOfEachRequestWithAnEffect(t *testing.T) {
 	sum := sha256.Sum256(content)
 	image := api.Image{Name: "x", SHA256: hex.EncodeToString(sum[:]), Bytes: 512, Format: "raw"}
 	for _, tt := range []struct {
-		person string
-		do     func(*rpc.Client) error
+		user string
+		do   func(*rpc.Client) error
 	}{
 		{"types-at-a-guest", func(to *rpc.Client) error {
 			_, err := api.WriteConsole.Call(within(t), to, api.TypeRequest{Guest: "prot1", Text: []byte("{}\n")})
@@ -50,10 +50,10 @@ func TestE2ETheLogNamesTheUserOfEachRequestWithAnEffect(t *testing.T) {
 			return api.RemoveImage.Call(within(t), to, api.ImageRequest{Image: "x"}, func(api.ImageLine) {})
 		}},
 	} {
-		c.issue(tt.person, api.Engineer)
-		must(t, tt.do(c.as(tt.person, hostA)))
-		if len(c.trail(tt.person)) == 0 {
-			t.Errorf("%s: no log and no event names that person", tt.person)
+		c.issue(tt.user, api.Engineer)
+		must(t, tt.do(c.as(tt.user, hostA)))
+		if len(c.trail(tt.user)) == 0 {
+			t.Errorf("%s: no log and no event names that user", tt.user)
 		}
 	}
 }

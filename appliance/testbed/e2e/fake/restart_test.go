@@ -26,7 +26,7 @@ func (c *fakeCluster) startCauses(host, guest string) (causes []plan.Cause) {
 // With a crash back-off, the last of these restarts would take minutes.
 func TestE2ERequestedRestartsAreNotCrashes(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	want := c.startCauses(hostA, "prot1")
 	for range 8 {
 		before, err := api.GetStatus.Call(within(t), c.Client(hostA), api.Nothing{})

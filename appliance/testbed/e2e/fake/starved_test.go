@@ -12,25 +12,25 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// spareMemory is what a site that is short of memory has beyond what it cannot do without, in bytes.
+// spareMemory is how many bytes the site gets on top of its unreclaimable memory during the test.
 const spareMemory = 48 << 20
 
-// A host that is too busy to watch has no evidence: its guests, and those of the others, run on.
-func TestSpeedNoGuestIsTouchedWhileAllCPUsAreBusyAndMemoryIsTight(t *testing.T) {
+// An overloaded host must not mistake its own delays for failures. All guests keep running, on every host.
+func TestSpeedGuestsSurviveCPUAndMemoryPressure(t *testing.T) {
 	e2e.OnDisk(t)
 	memory, err := cgroup.EnterMemoryGroup()
 	must(t, err)
 	t.Cleanup(func() { must(t, memory.Leave()) })
 	c := newFakeCluster(t, func(o *ClusterOptions) {
-		// Copies count as the group's own memory, and have to be read again when it is tight.
+		// Copy the programs, so that their pages are charged to this cgroup and get evicted under pressure.
 		o.Binary, o.QEMU = copyProgram(t, o.Dir, o.Binary), copyProgram(t, o.Dir, o.QEMU)
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
 		for i := range o.Guests {
 			o.Guests[i].Group, o.Guests[i].Streams = "bay-1", true
 		}
 	})
-	c.heardFrom(hostA, 1)
-	c.heardFrom(hostB, 2)
+	c.awaitFrame(hostA, 1)
+	c.awaitFrame(hostB, 2)
 	from := time.Now()
 	relax, err := BusyCPUs()
 	must(t, err)
@@ -56,22 +56,21 @@ func copyProgram(t *testing.T, dir, program string) string {
 	return to
 }
 
-// bothRanOn checks that guest 1 on host-a and guest 2 on host-b were neither started anew nor
-// moved, and never ran twice.
+// bothRanOn checks that guest 1 on host-a and guest 2 on host-b have not restarted, moved or run twice.
 func (c *fakeCluster) bothRanOn(from time.Time) {
 	t := c.t
 	t.Helper()
 	for number, host := range map[int]string{1: hostA, 2: hostB} {
-		c.heardFrom(host, number)
+		c.awaitFrame(host, number)
 		seen := c.Observer.Between(FakeRef(number), from, time.Now())
 		boots := map[uint32]bool{}
 		for _, s := range seen {
 			boots[s.Report.BootID] = true
 		}
 		gap, _ := seen.LargestGap()
-		t.Logf("guest %d was silent for %v at most", number, gap)
+		t.Logf("longest blackout of guest %d: %v", number, gap)
 		if n := seen.CopiesMax(); n != 1 || len(boots) != 1 {
-			t.Errorf("guest %d: %d copies at one moment, %d boots; want one copy that runs on", number, n, len(boots))
+			t.Errorf("guest %d: %d instances at once, %d boots; want one uninterrupted instance", number, n, len(boots))
 		}
 	}
 	s, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return len(s.Guests) == 2 })

@@ -26,7 +26,7 @@ func (c *fakeCluster) changeTiming(t Timing) {
 
 func TestE2ETheTimingChangesWithoutDisturbingAGuest(t *testing.T) {
 	c := newFakeCluster(t)
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	long := ShippedTiming()
 	long.Lease, long.Watchdog, long.Pet, long.Election = 6*time.Second, 7*time.Second, 1500*time.Millisecond, time.Second
@@ -45,7 +45,7 @@ func TestE2ETheTimingChangesWithoutDisturbingAGuest(t *testing.T) {
 	}
 
 	must(t, c.Bed.PowerCut(hostA))
-	c.heardFrom(hostB, 1)
+	c.awaitFrame(hostB, 1)
 	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
 		t.Errorf("%d instances ran at the same moment; want 1", n)
 	}

@@ -14,7 +14,7 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Ports of a site file that names none.
+// The default TCP ports of Raft and of the control API.
 const logPort, apiPort = 7001, 7002
 
 // plugInLaptop gives the test itself an address in one of the bed's networks.
@@ -23,7 +23,7 @@ func (c *fakeCluster) plugInLaptop(lan string) {
 	must(c.t, IP("addr add", Address(200, lan)+"/24", "dev", lan))
 }
 
-// issue a person's certificate.
+// issue creates a user certificate with the given role.
 func (c *fakeCluster) issue(name, role string) {
 	c.t.Helper()
 	a, err := pki.Open(c.PKIDir())
@@ -39,16 +39,16 @@ func (c *fakeCluster) tlsOf(owner string) *tls.Config {
 	return config
 }
 
-// as asks a host from the laptop in LAN A, with the certificate of that person or host.
+// as returns a client that calls a host from the test's address in LAN A, with the certificate of a user or host.
 func (c *fakeCluster) as(owner, host string) *rpc.Client {
 	c.t.Helper()
 	return rpc.NewClient(host, []string{Address(c.Bed.Host(host).Number, LANA)}, apiPort, c.tlsOf(owner))
 }
 
-// settled waits until the site takes every order.
+// settled waits until the site is ready to accept every kind of request.
 func (c *fakeCluster) settled() {
 	c.t.Helper()
-	c.heardFrom(hostA, 1)
+	c.awaitFrame(hostA, 1)
 	c.status(hostA, "three votes", func(s api.Status) bool { return votes(s) == len(c.Options().Hosts) })
 	time.Sleep(2 * time.Second)
 }
@@ -58,7 +58,7 @@ func (c *fakeCluster) logOf(host string) string {
 	return string(b)
 }
 
-// trail is every line, of any daemon's log or of the site's events, that has that text.
+// trail returns all lines of the daemons' logs and of the site's events that contain text.
 func (c *fakeCluster) trail(text string) (lines []string) {
 	c.t.Helper()
 	for _, host := range c.Options().Hosts {

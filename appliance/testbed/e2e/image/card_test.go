@@ -18,68 +18,67 @@ import (
 )
 
 const (
-	cardMAC = "52:54:00:00:01:01" // that cardhost gives the guest's card
-	// bootWait is for an emulated server, or a guest in it, on busy cores.
+	cardMAC = "52:54:00:00:01:01" // address that cardhost assigns to the guest's card
+	// bootWait is how long an emulated server, or a guest in it, may take to boot on a busy machine.
 	bootWait = 8 * time.Minute
 )
 
-// An emulated server makes a virtual function of its network card (an igb) and gives it to a guest: the
-// server's kernel, its IOMMU, vfio-pci and QEMU's command line are the real ones. The card tags the guest's
-// frames.
-func TestE2EAGuestIsHeardByAVirtualFunctionOfItsHostsCard(t *testing.T) {
+// An emulated server passes a virtual function of its igb network card to a guest. The server's kernel, the IOMMU,
+// vfio-pci and QEMU's command line are the real ones. The card adds the VLAN tag to the guest's frames.
+func TestE2EGuestSendsThroughVirtualFunction(t *testing.T) {
 	b := newCardBed(t)
 	began, host := time.Now(), b.boot("host-a")
-	host.order("alone 7")
-	b.hears(host, cardCable)
-	t.Logf("heard %v after the start", time.Since(began).Round(time.Second))
+	host.send("alone 7")
+	b.awaitFrame(host, cardCable)
+	t.Logf("first frame %v after the start", time.Since(began).Round(time.Second))
 	if got := b.lan.Source().String(); got != cardMAC {
 		t.Errorf("the guest sends from %s; want the address that its host gave the virtual function", got)
 	}
 	if got := b.lan.VLAN(); got != 7 {
-		t.Errorf("the guest sends in VLAN %d; want that of the virtual function, 7", got)
+		t.Errorf("the guest sends in VLAN %d; want the virtual function's VLAN, 7", got)
 	}
 }
 
-// A guest that has a card and a port which stands in for it sends by the card; by the port when the card is
-// taken away, as before a move; and by the card again when that move is called off.
-func TestE2EAPortStandsInForAVirtualFunction(t *testing.T) {
+// A guest with a passed-through card and a standby port normally sends through the card. It uses the port while the
+// card is unplugged for a move, and the card again after the move is cancelled.
+func TestE2EStandbyPortReplacesVirtualFunction(t *testing.T) {
 	b := newCardBed(t)
 	host := b.boot("host-a")
-	host.order("start")
+	host.send("start")
 	b.usesItsCard(host)
 	b.lan.Gap()
-	host.order("take")
-	byPort := b.hears(host, portCable)
+	host.send("take")
+	byPort := b.awaitFrame(host, portCable)
 	t.Logf("the card was taken away: largest gap %v", b.gap())
-	host.says("DONE take")
-	host.order("give")
-	byCard := b.hears(host, cardCable)
-	t.Logf("it was given back after %v by the port: largest gap %v", byCard.Sub(byPort).Round(time.Millisecond), b.gap())
-	b.heardOneGuest()
+	host.expect("DONE take")
+	host.send("give")
+	byCard := b.awaitFrame(host, cardCable)
+	t.Logf("the card was returned after %v on the standby port: largest gap %v", byCard.Sub(byPort).Round(time.Millisecond), b.gap())
+	b.checkOneBoot()
 }
 
-// What a protection wants of its host, on the image's kernel: a realtime vCPU on a CPU of its own, huge
-// pages, and a port in a VLAN whose frames the kernel carries.
-func TestE2EARealtimeGuestIsHeardByVhostInItsVLAN(t *testing.T) {
+// The image's kernel provides what a protection guest needs: a real-time vCPU on a dedicated CPU, huge pages, and a
+// vhost port in a VLAN.
+func TestE2ERealtimeGuestSendsThroughVhostInItsVLAN(t *testing.T) {
 	b := newCardBed(t)
 	host := b.boot("host-a")
-	host.order("realtime")
-	host.says("protguest: READY")
-	b.hears(host, portCable)
+	host.send("realtime")
+	host.expect("protguest: READY")
+	b.awaitFrame(host, portCable)
 	if got := b.lan.VLAN(); got != 9 {
-		t.Errorf("the guest sends in VLAN %d; want that of its port, 9", got)
+		t.Errorf("the guest sends in VLAN %d; want its port's VLAN, 9", got)
 	}
 	time.Sleep(3 * time.Second) // 150 frames
-	host.order("threads")
-	host.says("DONE threads")
+	host.send("threads")
+	host.expect("DONE threads")
 	for _, want := range []string{`CPU 0/KVM: policy 1 on CPUs 1,`, `vhost-\d+: policy 0 on CPUs 0, woken \d\d+ times`} { // 1 is SCHED_FIFO
-		if !regexp.MustCompile(want).Match(host.lastWords()) {
-			t.Errorf("no thread of QEMU is %q: %s", want, host.lastWords())
+		if !regexp.MustCompile(want).Match(host.consoleTail()) {
+			t.Errorf("no thread of QEMU matches %q: %s", want, host.consoleTail())
 		}
 	}
 }
 
-// cardBed is a LAN with emulated servers whose cards make virtual functions.
+// cardBed is a LAN of emulated servers with SR-IOV network cards.
 type cardBed struct {
 	t           *testing.T
 	dir, initrd string
@@ -88,7 +87,7 @@ type cardBed struct {
 
 func newCardBed(t *testing.T) *cardBed {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "card") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "card") // keep it short: a socket path is limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,65 +103,65 @@ func newCardBed(t *testing.T) *cardBed {
 	return b
 }
 
-// Cables by which a server's guest can send: that of the card with the virtual functions, and that of the
-// bridge with the guest's port.
+// Suffixes of a server's two LAN port names. cardCable belongs to the SR-IOV card, and portCable to the bridge with
+// the guest's standby port.
 const (
 	cardCable = ""
 	portCable = "-port"
 )
 
-// hears the guest from that server by that cable, from now on, and says when.
-func (b *cardBed) hears(host *cardHost, cable string) time.Time {
+// awaitFrame waits for a new guest frame on the given cable of the server, and returns its arrival time.
+func (b *cardBed) awaitFrame(host *cardHost, cable string) time.Time {
 	b.t.Helper()
-	err := errors.New("it failed")
+	err := errors.New("the server failed")
 	for end := time.Now().Add(bootWait); time.Now().Before(end) && !host.failed(); {
 		if _, _, err = b.lan.Await(host.name+cable, time.Second); err == nil {
 			return time.Now()
 		}
 	}
-	b.t.Fatalf("%s: %v; its last words: %s", host.name, err, host.lastWords())
+	b.t.Fatalf("%s: %v; end of its console output: %s", host.name, err, host.consoleTail())
 	return time.Time{}
 }
 
-// usesItsCard waits until the guest has started, and has sent by the card alone for a while.
+// usesItsCard waits until the guest has started and has sent only through the card for 2 s.
 func (b *cardBed) usesItsCard(host *cardHost) {
 	b.t.Helper()
-	host.says("protguest: READY")
-	for since := b.hears(host, cardCable); time.Since(since) < 2*time.Second; {
+	host.expect("protguest: READY")
+	for since := b.awaitFrame(host, cardCable); time.Since(since) < 2*time.Second; {
 		if _, cable, err := b.lan.Await("", bootWait); err != nil || cable != host.name+cardCable {
-			since = b.hears(host, cardCable)
+			since = b.awaitFrame(host, cardCable)
 		}
 	}
 }
 
-// gap is the largest between two frames of the guest since it was asked last.
+// gap returns the longest time between two guest frames since the previous call.
 func (b *cardBed) gap() time.Duration { return b.lan.Gap().Round(time.Millisecond) }
 
-// heardOneGuest is what the bus says of one that was never started anew.
-func (b *cardBed) heardOneGuest() {
+// checkOneBoot checks that all frames on the bus had the same boot ID, so the guest never restarted.
+func (b *cardBed) checkOneBoot() {
 	b.t.Helper()
 	if boots := b.lan.Boots(); len(boots) != 1 {
-		b.t.Errorf("boot IDs %08x were heard; want one", boots)
+		b.t.Errorf("received boot IDs %08x; want one", boots)
 	}
 }
 
-// cardHost is a server that runs the program of that name.
+// cardHost is an emulated server whose init process is guests/cardhost.
 type cardHost struct {
 	t             *testing.T
-	name, console string // a file
-	read          int    // of the console
+	name, console string // console is the path of the serial log
+	read          int    // bytes of the serial log consumed so far
 	line          net.Conn
 }
 
-// boot a server on the image's kernel, with two cards on the LAN.
+// boot starts a server on the image's kernel, with two network cards on the LAN.
 func (b *cardBed) boot(name string) *cardHost {
 	t := b.t
 	t.Helper()
 	h := &cardHost{t: t, name: name, console: filepath.Join(b.dir, name+".log")}
 	socket := filepath.Join(b.dir, name+".line")
-	// KVM of a real-time kernel wants a TSC of constant rate, which this CPU does not claim to have.
+	// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
 	const options = "console=ttyS0 quiet mitigations=off panic=1 tsc=reliable no_timer_check setcpuid=constant_tsc"
-	// The second CPU is for all that is not the guest: without it a guest takes too long to let its card go.
+	// The second CPU runs everything except the guest. Without it the guest takes too long to release its card.
 	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max,+svm,+npt", "-smp", "2", "-m", "1024", "-nodefaults", "-display", "none", "-no-reboot",
 		"-device", "intel-iommu,intremap=on", "-device", "pcie-root-port,id=port0", "-netdev", b.lan.Port("bus", name),
 		"-device", "igb,bus=port0,netdev=bus",
@@ -177,36 +176,35 @@ func (b *cardBed) boot(name string) *cardHost {
 		_ = machine.Process.Kill()
 		_ = machine.Wait()
 	})
-	h.says("cardhost: READY")
+	h.expect("cardhost: READY")
 	var err error
 	if h.line, err = net.Dial("unix", socket); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { h.line.Close() })
-	// QEMU's serial port takes nothing more once the connection is full, and that is after 278 characters:
-	// then whatever prints in the server waits for ever.
+	// Drain the connection. It fills up after 278 characters, and then every print in the server blocks forever.
 	go func() { _, _ = io.Copy(io.Discard, h.line) }()
 	return h
 }
 
-// order something of it.
-func (h *cardHost) order(line string) {
+// send types a command at the server's serial port.
+func (h *cardHost) send(line string) {
 	h.t.Helper()
 	if _, err := fmt.Fprintln(h.line, line); err != nil {
 		h.t.Fatal(err)
 	}
 }
 
-// says waits until it has said that, after what was waited for last.
-func (h *cardHost) says(text string) {
+// expect waits until the server prints text, after the previously expected text.
+func (h *cardHost) expect(text string) {
 	h.t.Helper()
 	for end := time.Now().Add(bootWait); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		said, err := os.ReadFile(h.console)
+		output, err := os.ReadFile(h.console)
 		if err != nil && !os.IsNotExist(err) {
 			h.t.Fatal(err)
 		}
-		said = said[min(h.read, len(said)):]
-		if i := bytes.Index(said, []byte(text)); i >= 0 {
+		output = output[min(h.read, len(output)):]
+		if i := bytes.Index(output, []byte(text)); i >= 0 {
 			h.read += i + len(text)
 			return
 		}
@@ -214,19 +212,19 @@ func (h *cardHost) says(text string) {
 			break
 		}
 	}
-	h.t.Fatalf("%s did not say %q; its last words: %s", h.name, text, h.lastWords())
+	h.t.Fatalf("%s did not print %q; end of its console output: %s", h.name, text, h.consoleTail())
 }
 
-// failed tells whether an order was not carried out, which ends the server.
-func (h *cardHost) failed() bool { return bytes.Contains(h.lastWords(), []byte("cardhost: FAILED")) }
+// failed reports whether a command failed, which powers the server off.
+func (h *cardHost) failed() bool { return bytes.Contains(h.consoleTail(), []byte("cardhost: FAILED")) }
 
-func (h *cardHost) lastWords() []byte {
+func (h *cardHost) consoleTail() []byte {
 	b, _ := os.ReadFile(h.console)
 	return b[max(0, len(b)-4000):]
 }
 
-// cardHostFiles are a server's initramfs: QEMU of this machine, and the guest's kernel and initramfs. QEMU
-// hides a card from a guest without the driver of the port that stands in for it, virtio_net.
+// cardHostFiles returns a server's initramfs, with this machine's QEMU and the guest's kernel and initramfs.
+// The guest needs virtio_net, because QEMU hides the card from a guest that has no driver for the standby port.
 func cardHostFiles(t *testing.T, dir, modules string) []byte {
 	t.Helper()
 	guest, err := build.Initramfs(modules, []string{"igbvf", "virtio_pci", "virtio_net", "virtio_rng"}, initOf(t, dir, "protguest"))

@@ -13,14 +13,14 @@ import (
 	"bumpless/image/disk"
 )
 
-// preparedSize of the machine's disk, and of the data partition's file system there.
+// Sizes in bytes of a prepared machine's disk and of the file system on its data partition.
 const (
 	preparedSize = 2 << 30
 	dataSize     = 1 << 30
 )
 
-// prepared is a new machine with the next release, whose daemon can be broken, set up as
-// setUpAlone does, but on its disk: that saves an emulated start.
+// prepared starts a new machine with the "next" release, which supports fault injection. It has the same setup as
+// after setUpAlone, but the files are written directly to its disk, which saves an emulated boot.
 func prepared(t *testing.T) *Machine {
 	t.Helper()
 	dir := t.TempDir()

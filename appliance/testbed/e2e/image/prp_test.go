@@ -14,8 +14,8 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// prpNetwork in the emulated machine: two PRP interfaces on two switches. 20 s after the start the
-// switch of LAN A does not forward any more, and all ports keep their links.
+// prpNetwork sets up two PRP interfaces on two bridges inside the emulated machine. After 20 s the bridge of LAN A
+// stops forwarding, while all links stay up.
 const prpNetwork = `
 0 link add sw-a type bridge
 0 link add sw-b type bridge
@@ -41,8 +41,8 @@ const prpNetwork = `
 20 link set a2-sw nomaster
 `
 
-// The image's own kernel says which nodes each leg of a PRP pair hears.
-func TestE2EALegOfAPRPPairThatHearsNobodyIsSeen(t *testing.T) {
+// The image's kernel reports which nodes each leg of a PRP pair receives, so the sensor can detect a dead leg.
+func TestE2EDeadPRPLegIsDetected(t *testing.T) {
 	dir := t.TempDir()
 	console := bootPRPMachine(t, dir)
 	began := time.Now()
@@ -66,11 +66,10 @@ func TestE2EALegOfAPRPPairThatHearsNobodyIsSeen(t *testing.T) {
 		time.Sleep(time.Second)
 	}
 	b, _ := os.ReadFile(console)
-	t.Fatalf("nothing is said of leg a1; the machine's last words: %s", b[max(0, len(b)-4000):])
+	t.Fatalf("no finding about leg a1; end of the machine's console output: %s", b[max(0, len(b)-4000):])
 }
 
-// bootPRPMachine starts the image's kernel with a program that reads the machine's sensors, and gives
-// the file of its serial port.
+// bootPRPMachine boots the image's kernel with guests/sensorguest as init. It returns the path of the serial log.
 func bootPRPMachine(t *testing.T, dir string) (console string) {
 	t.Helper()
 	kernel, console := imageKernel(t), filepath.Join(dir, "console")
@@ -85,22 +84,22 @@ func bootPRPMachine(t *testing.T, dir string) (console string) {
 	}
 	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "512", "-nodefaults", "-display", "none", "-no-reboot",
 		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd, "-append", "console=ttyS0 quiet mitigations=off panic=1", "-serial", "file:"+console)
-	var said strings.Builder
-	machine.Stderr = &said
+	var output strings.Builder
+	machine.Stderr = &output
 	if err := machine.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		_ = machine.Process.Kill()
 		_ = machine.Wait()
-		if t.Failed() && said.Len() > 0 {
-			t.Log("QEMU:", said.String())
+		if t.Failed() && output.Len() > 0 {
+			t.Log("QEMU:", output.String())
 		}
 	})
 	return console
 }
 
-// imageKernel is the folder of the image's kernel and its modules.
+// imageKernel returns the folder with the image's kernel and its modules.
 func imageKernel(t *testing.T) string {
 	t.Helper()
 	found, err := filepath.Glob(repo.Root() + "/out/cache/debian/kernel/usr/lib/modules/*")
@@ -131,7 +130,7 @@ func fileAt(t *testing.T, path, source string) build.File {
 	return build.File{Path: path, Mode: 0o755, Data: b}
 }
 
-// withLibraries are programs of this machine, and what they are linked with.
+// withLibraries returns the named programs of this machine and their shared libraries, as initramfs files.
 func withLibraries(t *testing.T, names ...string) (files []build.File) {
 	t.Helper()
 	libraries := map[string]bool{}

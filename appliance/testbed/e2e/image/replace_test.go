@@ -11,7 +11,7 @@ import (
 	. "bumpless/appliance/testbed/emulator"
 )
 
-// lostSite has lost host-a.
+// lostSite is the configuration of a site whose host-a has failed permanently.
 const lostSite = `version: 1
 site: lost
 timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, pet_interval_ms: 2000, election_ms: 15000}
@@ -22,7 +22,7 @@ hosts:
   - {name: witness, lan_a: 10.77.1.3, lan_b: 10.77.2.3, console: {device: /dev/ttyS0, role: ENGINEER}, role: witness}
 `
 
-// startHost of lostSite, which was set up before.
+// startHost boots a host of lostSite from a disk that is already set up.
 func startHost(t *testing.T, pki, name string, number int, lans []*LAN) *Machine {
 	t.Helper()
 	dir := t.TempDir()
@@ -63,13 +63,13 @@ func run(t *testing.T, o Options) *Machine {
 	return m
 }
 
-func TestE2EANewMachineIsSetUpByThePartnerOfALostHost(t *testing.T) {
+func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	passed := stopwatch(t)
 	lans := newLANs(t)
 	pki := filepath.Join(t.TempDir(), "pki")
 	program(t, "pki", "init", pki, "lost")
 	partner, witness := startHost(t, pki, "host-b", 2, lans), startHost(t, pki, "witness", 3, lans)
-	// Its ports are plugged in otherwise than those of the others.
+	// The new machine's ports are cabled in a different sequence than those of the other hosts.
 	newcomer := run(t, Options{Name: "new", Dir: t.TempDir(), Image: imageFile(t, "bumpless.img"), Direct: imageFile(t, "bumpless.efi"), DiskSize: preparedSize, MemoryMiB: 512,
 		LANs: []*LAN{lans[StationBus], lans[LANB], lans[LANA]}, MAC: "52:54:00:77:09:00"})
 	const prompt = "host-b> "
@@ -82,8 +82,8 @@ func TestE2EANewMachineIsSetUpByThePartnerOfALostHost(t *testing.T) {
 	code := regexp.MustCompile(`[A-Z2-9]{4}(-[A-Z2-9]{4}){3}`).FindString(greeting)
 	passed("host-b and the witness run; a new machine shows the code " + code)
 	eventuallyAt(t, partner, prompt, "init --absent host-a", "the log of a site already")
-	eventuallyAt(t, partner, prompt, "status", "s left") // of its lease, whoever leads
-	passed("the site has begun without host-a")
+	eventuallyAt(t, partner, prompt, "status", "s left") // host-b has a lease, whichever host leads
+	passed("the cluster is bootstrapped without host-a")
 
 	for line, want := range map[string]string{
 		"replace witness " + code:            "answers",
@@ -91,16 +91,16 @@ func TestE2EANewMachineIsSetUpByThePartnerOfALostHost(t *testing.T) {
 		"replace host-a " + code[:14]:        "16 characters",
 		"replace host-a AAAA-BBBB-CCCC-DDDD": "another code",
 	} {
-		if said, err := partner.Command(prompt, line, patience); !strings.Contains(said, "not done") || !strings.Contains(said, want) {
-			t.Errorf("%s: %s, %v; want it refused: %s", line, said, err, want)
+		if output, err := partner.Command(prompt, line, patience); !strings.Contains(output, "not done") || !strings.Contains(output, want) {
+			t.Errorf("%s: %s, %v; want it refused: %s", line, output, err, want)
 		}
 	}
-	passed("wrong orders are refused")
+	passed("invalid replace commands are refused")
 	request, err := partner.Command(prompt, "replace host-a "+strings.ToLower(code), patience)
 	if err != nil || !strings.Contains(request, "BEGIN CERTIFICATE REQUEST") {
 		t.Fatalf("replace: %s, %v", request, err)
 	}
-	passed("the new machine has its place")
+	passed("the new machine is configured as host-a")
 	file := filepath.Join(pki, "host-a.request")
 	if err := os.WriteFile(file, []byte(request), 0o644); err != nil {
 		t.Fatal(err)
@@ -110,15 +110,15 @@ func TestE2EANewMachineIsSetUpByThePartnerOfALostHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if said, err := partner.Paste(prompt, "certificate", string(certificate), patience); !strings.Contains(said, "host-a of site lost starts") {
-		t.Fatalf("certificate: %s, %v", said, err)
+	if output, err := partner.Paste(prompt, "certificate", string(certificate), patience); !strings.Contains(output, "host-a of site lost starts") {
+		t.Fatalf("certificate: %s, %v", output, err)
 	}
 	awaitConsole(t, newcomer, "host-a> ")
 	passed("it has its certificate, and starts")
 	eventuallyAt(t, newcomer, "host-a> ", "status", "s left")
 	eventuallyAt(t, partner, prompt, "status", "host-a   server   in-service  yes")
 	passed("it has a lease, and votes")
-	if said, err := partner.Command(prompt, "events", patience); !strings.Contains(said, "the machine of host host-a is given up") {
-		t.Errorf("events: %s, %v; want the replacement", said, err)
+	if output, err := partner.Command(prompt, "events", patience); !strings.Contains(output, "the machine of host host-a is given up") {
+		t.Errorf("events: %s, %v; want the replacement", output, err)
 	}
 }

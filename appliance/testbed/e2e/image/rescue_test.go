@@ -8,7 +8,7 @@ import (
 	. "bumpless/appliance/testbed/emulator"
 )
 
-// pressPowerButton as a person does, briefly.
+// pressPowerButton simulates a short press of the machine's power button.
 func pressPowerButton(t *testing.T, m *Machine) {
 	t.Helper()
 	q, err := m.Monitor()
@@ -28,8 +28,8 @@ func TestE2ERootsShellNeedsThePowerButton(t *testing.T) {
 	m := start(t, Options{Dir: t.TempDir(), Direct: imageFile(t, "bumpless.efi")})
 	awaitConsole(t, m, Prompt)
 	passed("a new host is ready")
-	if said, err := m.Command(Prompt, "rescue", 4*time.Minute); !strings.Contains(said, "not done: nobody pressed the power button") {
-		t.Fatalf("rescue, and nobody is there: %s, %v", said, err)
+	if output, err := m.Command(Prompt, "rescue", 4*time.Minute); !strings.Contains(output, "not done: nobody pressed the power button") {
+		t.Fatalf("rescue without a button press = %s, %v; want it refused", output, err)
 	}
 	passed("without the button there is no shell")
 
@@ -40,21 +40,21 @@ func TestE2ERootsShellNeedsThePowerButton(t *testing.T) {
 		t.Fatal(err)
 	}
 	pressPowerButton(t, m)
-	if said, err := m.Expect(shell, 2*time.Minute); err != nil {
-		t.Fatal(said, err)
+	if output, err := m.Expect(shell, 2*time.Minute); err != nil {
+		t.Fatal(output, err)
 	}
-	passed("somebody pressed it, and root's shell is there")
+	passed("after a button press the root shell opens")
 	for line, want := range map[string]string{"id -u": "\n0\n", "cat /proc/1/comm": "bumpless", "ls /data": "log"} {
-		if said, err := m.Command(shell, line, patience); !strings.Contains(said, want) {
-			t.Errorf("%s = %q, %v; want %q", line, said, err, want)
+		if output, err := m.Command(shell, line, patience); !strings.Contains(output, want) {
+			t.Errorf("%s = %q, %v; want %q", line, output, err, want)
 		}
 	}
 	if err := m.Type("exit"); err != nil {
 		t.Fatal(err)
 	}
 	awaitConsole(t, m, Prompt)
-	if said, err := m.Command(Prompt, "log 50", patience); !strings.Contains(said, "rescue shell: the power button was pressed") {
-		t.Errorf("the log is silent about it: %s, %v", said, err)
+	if output, err := m.Command(Prompt, "log 50", patience); !strings.Contains(output, "rescue shell: the power button was pressed") {
+		t.Errorf("the log does not mention the rescue shell: %s, %v", output, err)
 	}
-	passed("`exit` gives the port back to the console, and the log knows")
+	passed("`exit` returns to the console, and the log records the session")
 }

@@ -12,8 +12,7 @@ import (
 	. "bumpless/appliance/testbed/emulator"
 )
 
-// alone is the site of one server. It reaches its leader, and has a lease, without
-// others.
+// alone is the configuration of a site with a single server, which elects itself and grants its own lease.
 const alone = `version: 1
 site: alone
 timing: {lease_ms: 20000, leader_lease_ms: 1000, watchdog_timeout_ms: 20000, reset_time_ms: 2000, pet_interval_ms: 1000, election_ms: 4000}
@@ -29,10 +28,10 @@ hosts:
     watchdog: {kind: device}
 `
 
-// alonePrompt of that server's console.
+// alonePrompt is the console prompt of the single server.
 const alonePrompt = "host-a> "
 
-// setUpAlone sets a new machine up at its serial port, and begins its site.
+// setUpAlone sets up a new machine through its serial port and bootstraps its cluster.
 func setUpAlone(t *testing.T, m *Machine) {
 	t.Helper()
 	for _, line := range []string{"name host-a", "lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24", "bus eth2 br-bus"} {
@@ -82,7 +81,7 @@ func program(t *testing.T, args ...string) {
 	}
 }
 
-func TestE2EAnApplianceFollowsAConfigurationThatIsPastedAtItsConsole(t *testing.T) {
+func TestE2EApplianceAppliesPastedConfiguration(t *testing.T) {
 	t.Parallel()
 	m := prepared(t)
 	eventually(t, m, "config history", "initial configuration")

@@ -9,7 +9,7 @@ import (
 	. "bumpless/appliance/testbed/emulator"
 )
 
-func TestE2EAMachinesDataOpensOnThisMachineOnly(t *testing.T) {
+func TestE2EDataPartitionUnlocksOnlyWithItsTPM(t *testing.T) {
 	t.Parallel()
 	next := version(t, "next/*.bundle")
 	passed := stopwatch(t)
@@ -23,7 +23,7 @@ func TestE2EAMachinesDataOpensOnThisMachineOnly(t *testing.T) {
 	key := recoveryKey(t, m)
 	m.Kill()
 	if out, err := exec.Command("grep", "-c", "site: alone", m.Path("disk.img")).CombinedOutput(); strings.TrimSpace(string(out)) != "0" {
-		t.Errorf("the site file is on the disk in clear: %s, %v", out, err)
+		t.Errorf("the configuration is on the disk unencrypted: %s, %v", out, err)
 	}
 
 	m = start(t, o)
@@ -57,26 +57,26 @@ func TestE2EAMachinesDataOpensOnThisMachineOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitConsole(t, m, alonePrompt)
-	passed("with another TPM it wants the recovery key, and goes on as before")
+	passed("with a different TPM the host asks for the recovery key, then boots normally")
 
 	if err := m.Type("factory-reset yes"); err != nil {
 		t.Fatal(err)
 	}
-	if said, err := m.Expect(Prompt, patience); err != nil || strings.Contains(said, "cannot be used") {
-		t.Fatalf("after a factory reset: %s, %v", said, err)
+	if output, err := m.Expect(Prompt, patience); err != nil || strings.Contains(output, "cannot be used") {
+		t.Fatalf("after a factory reset: %s, %v", output, err)
 	}
 	eventuallyAt(t, m, Prompt, "data", "encrypted; this machine's TPM opens it")
 	passed("a factory reset makes a new partition, with a key in the new TPM")
 }
 
-// recoveryKey that was shown when the host was set up.
+// recoveryKey returns the recovery key that the host printed during setup.
 func recoveryKey(t *testing.T, m *Machine) string {
 	t.Helper()
-	said, err := os.ReadFile(m.Path("serial.log"))
+	output, err := os.ReadFile(m.Path("serial.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, after, found := strings.Cut(string(said), "recovery key: ")
+	_, after, found := strings.Cut(string(output), "recovery key: ")
 	if !found {
 		t.Fatal("the host was set up and showed no recovery key")
 	}

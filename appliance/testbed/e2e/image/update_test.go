@@ -17,11 +17,11 @@ import (
 	"bumpless/image/disk"
 )
 
-// images that `make test-long ONLY=image` builds: the release, and later ones that tests can break.
+// images is the folder that `make test-long ONLY=image` fills with the release and with later test releases.
 var images = repo.Root() + "/out/image/"
 
-// patience with a machine that is emulated on a busy one: a start takes half a minute of a
-// CPU.
+// patience is the timeout for each step of an emulated machine. One boot takes 30 s of CPU time, and the machine
+// that runs the test may be busy.
 const patience = 30 * time.Minute
 
 func imageFile(t *testing.T, pattern string) string {
@@ -33,7 +33,7 @@ func imageFile(t *testing.T, pattern string) string {
 	return found[0]
 }
 
-// bundleDisk holds the updates, as an engineer's stick does.
+// bundleDisk creates a disk with update bundles, like an engineer's USB stick, and returns its path.
 func bundleDisk(t *testing.T, dir string) string {
 	t.Helper()
 	files, image := filepath.Join(dir, "files"), filepath.Join(dir, "bundles.img")
@@ -59,8 +59,7 @@ func bundleDisk(t *testing.T, dir string) string {
 	return image
 }
 
-// eventually types a command until it answers what is wanted. The machine may restart
-// meanwhile.
+// eventually repeats a console command until its output contains want. The machine may restart in between.
 func eventually(t *testing.T, m *Machine, line, want string) {
 	t.Helper()
 	eventuallyAt(t, m, alonePrompt, line, want)
@@ -81,7 +80,7 @@ func eventuallyAt(t *testing.T, m *Machine, prompt, line, want string) {
 	t.Fatalf("%s: %s, %v; want %q", line, got, err, want)
 }
 
-// awaitConsole of a machine that starts.
+// awaitConsole waits until a booting machine prints the prompt.
 func awaitConsole(t *testing.T, m *Machine, prompt string) {
 	t.Helper()
 	if _, err := m.Expect(prompt, patience); err != nil {
@@ -89,7 +88,7 @@ func awaitConsole(t *testing.T, m *Machine, prompt string) {
 	}
 }
 
-// install a bundle and wait until the host restarts.
+// install installs an update bundle and waits until the host begins to restart.
 func install(t *testing.T, m *Machine, file string) {
 	t.Helper()
 	if err := m.Type("install " + file); err != nil {
@@ -100,8 +99,8 @@ func install(t *testing.T, m *Machine, file string) {
 	}
 }
 
-// updated is the folder of a machine that was set up and updated, and is off. Tests begin
-// with a copy: each start is emulated, and takes up to a minute.
+// updated is the folder of a powered-off machine that has been set up and updated. Tests start from a copy of it,
+// because each emulated boot takes up to a minute.
 var updated = repo.Root() + "/out/boot-test"
 
 func TestE2EANewHostIsSetUpAndUpdated(t *testing.T) {
@@ -114,11 +113,11 @@ func TestE2EANewHostIsSetUpAndUpdated(t *testing.T) {
 	awaitConsole(t, m, Prompt)
 	passed("the new host asks to be set up")
 	setUpAlone(t, m)
-	passed("it was set up at its serial port, and its site has begun")
+	passed("the host was set up at its serial port, and its cluster is bootstrapped")
 
 	eventually(t, m, "install foreign", "not signed by a key that this host trusts")
 	eventually(t, m, "versions", "running "+first+", good "+first)
-	passed("a bundle with a strange signature is refused")
+	passed("a bundle with an untrusted signature is refused")
 
 	install(t, m, "next")
 	awaitConsole(t, m, alonePrompt)
@@ -135,13 +134,13 @@ func TestE2EABrokenDaemonEndsInAReset(t *testing.T) {
 			m := prepared(t)
 			eventually(t, m, "status", "leader host-a")
 			eventually(t, m, "versions", "the last run ended by power")
-			passed("the host has started, and does not know of another reason than that its power was off")
+			passed("the host has booted, and reports power loss as the end of its last run")
 			resetByWatchdog(t, m, fault)
 			passed("the watchdog has reset it")
 			awaitConsole(t, m, alonePrompt)
 			eventually(t, m, "versions", "the last run ended by watchdog")
 			eventually(t, m, "log 500", "fault="+fault)
-			passed("it knows why, and has its log")
+			passed("the host reports the watchdog as the cause, and has kept its log")
 		})
 	}
 }
@@ -162,7 +161,7 @@ func TestE2EADamagedDataPartitionIsRepaired(t *testing.T) {
 	passed("after `factory-reset` it asks to be set up")
 }
 
-func TestE2EADamagedVersionIsLeft(t *testing.T) {
+func TestE2EDamagedVersionIsRolledBack(t *testing.T) {
 	first, next := version(t, "bumpless-*.bundle"), version(t, "next/*.bundle")
 	t.Parallel()
 	dir := updatedCopy(t)
@@ -170,10 +169,10 @@ func TestE2EADamagedVersionIsLeft(t *testing.T) {
 	m := switchOn(t, dir)
 	passed := stopwatch(t)
 	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, given up %s", first, first, next))
-	passed("the version before it runs")
+	passed("the host has fallen back to the previous version")
 }
 
-func TestE2EAnUnhealthyVersionIsLeft(t *testing.T) {
+func TestE2EUnhealthyVersionIsRolledBack(t *testing.T) {
 	next, unwell := version(t, "next/*.bundle"), version(t, "unwell/*.bundle")
 	t.Parallel()
 	passed := stopwatch(t)
@@ -183,16 +182,16 @@ func TestE2EAnUnhealthyVersionIsLeft(t *testing.T) {
 	passed("a version whose daemon ends at once is installed")
 	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, given up %s, the last run ended by unhealthy", next, next, unwell))
 	eventually(t, m, "install unwell", "was tried on this host and given up")
-	passed("the version before it runs, and refuses it from now on")
+	passed("the host has fallen back to the previous version, and refuses the failed one")
 }
 
-// stopwatch logs what has passed, with the time since its start.
+// stopwatch returns a function that logs a completed step with the elapsed time.
 func stopwatch(t *testing.T) func(string) {
 	began := time.Now()
 	return func(what string) { t.Logf("%4.0f s  %s", time.Since(began).Seconds(), what) }
 }
 
-// updatedCopy of the machine that the first test leaves.
+// updatedCopy returns a folder with a copy of the machine that TestE2EANewHostIsSetUpAndUpdated leaves behind.
 func updatedCopy(t *testing.T) string {
 	t.Helper()
 	if _, err := os.Stat(updated); err != nil {
@@ -243,19 +242,19 @@ func resetByWatchdog(t *testing.T, m *Machine, fault string) {
 	}
 }
 
-// firstMAC of the machine; its ports count up.
+// firstMAC is the base MAC address of the machine's ports. See Options.MAC.
 const firstMAC = "52:54:00:77:01:00"
 
-// switchOn a machine whose files are in dir; without a disk it is a new one.
+// switchOn starts the machine whose files are in dir. If dir has no disk, the machine is new.
 func switchOn(t *testing.T, dir string) *Machine {
 	t.Helper()
 	return start(t, Options{Dir: dir, Drive: bundleDisk(t, dir)})
 }
 
-// newLANs are LAN A, LAN B and the station bus.
+// newLANs creates LAN A, LAN B and the station bus.
 func newLANs(t *testing.T) (lans []*LAN) {
 	t.Helper()
-	sockets, err := os.MkdirTemp("", "bl") // a socket's path is short
+	sockets, err := os.MkdirTemp("", "bl") // keep it short: a socket path is limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -271,10 +270,11 @@ func newLANs(t *testing.T) (lans []*LAN) {
 	return lans
 }
 
-// start a machine with what all of them have.
+// start boots a machine with the options that these tests share.
 func start(t *testing.T, o Options) *Machine {
 	t.Helper()
-	o.Name, o.Image, o.DiskSize, o.MemoryMiB, o.Steady, o.LANs, o.MAC = "host", imageFile(t, "bumpless.img"), 2<<30, 768, true, newLANs(t), firstMAC
+	o.Name, o.Image, o.DiskSize = "host", imageFile(t, "bumpless.img"), 2<<30
+	o.MemoryMiB, o.Steady, o.LANs, o.MAC = 768, true, newLANs(t), firstMAC
 	m, err := Start(o)
 	if err != nil {
 		t.Fatal(err)
@@ -283,13 +283,13 @@ func start(t *testing.T, o Options) *Machine {
 	return m
 }
 
-// version that a bundle has in its name.
+// version returns the version in the file name of the bundle that matches the pattern.
 func version(t *testing.T, pattern string) string {
 	name := filepath.Base(imageFile(t, pattern))
 	return strings.TrimSuffix(strings.TrimPrefix(name, "bumpless-"), ".bundle")
 }
 
-// damage bytes of a partition on the disk of a machine that is off.
+// damage overwrites size bytes of a partition with zeros. The machine must be off.
 func damage(t *testing.T, dir, partition string, from, size int64) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(dir, "disk.img"), os.O_RDWR, 0)

@@ -12,7 +12,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// busyGuests are protection guests that each keep two fifths of a CPU busy, and prefer host-a.
+// busyGuests returns n protection guests that each use 40 % of a CPU.
 func busyGuests(n int) (list []GuestOptions) {
 	for i := range n {
 		s := protection.Defaults()
@@ -22,11 +22,10 @@ func busyGuests(n int) (list []GuestOptions) {
 	return list
 }
 
-// balanced for so long, a site stays so: some times the time over which loads are smoothed.
+// balanced is how long a site must stay balanced. It is several times the smoothing period of the loads.
 const balanced = 40 * time.Second
 
-// Guests that keep their host busy are divided among the servers, by moves that nobody orders,
-// and then stay where they are.
+// Automatic moves spread busy guests over the servers, and the guests then stay where they are.
 func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 	for situation, c := range map[string]struct {
 		modes        string
@@ -42,21 +41,21 @@ func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 					return strings.Replace(site, "{restore: off}", "{restore: off, consolidate: off, sustained_load_s: 10, "+c.modes+"}", 1)
 				}})
 			defer site.ShowOwnLoads(c.cpus)()
-			if situation == "spread" { // a guest is not spread away from the host that it prefers
-				emptied(t, site, hostB)
+			if situation == "spread" { // spreading never moves a guest away from its preferred host
+				emptyHost(t, site, hostB)
 			}
-			divided(t, site, situation)
+			checkBalanced(t, site, situation)
 		})
 	}
 }
 
-// emptied takes a host out of service and back, so that all guests are on the other one.
-func emptied(t *testing.T, c *Cluster, host string) {
+// emptyHost drains and resumes a host, so that all guests end up on the other server.
+func emptyHost(t *testing.T, c *Cluster, host string) {
 	_, err := c.Wait(time.Minute, "all guests to run", func(s api.Status) bool {
 		return len(s.Guests) == 5 && !slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return len(g.MayRun) != 1 })
 	})
 	must(t, err)
-	time.Sleep(5 * time.Second) // they boot
+	time.Sleep(5 * time.Second) // let the guests boot
 	_, err = api.Drain.Call(within(t), c.Client(host), api.HostRequest{Host: host})
 	must(t, err)
 	_, err = c.Wait(2*time.Minute, "an empty host", func(s api.Status) bool {
@@ -67,30 +66,30 @@ func emptied(t *testing.T, c *Cluster, host string) {
 	must(t, err)
 }
 
-// divided follows the site until nothing was moved for a while, and checks what was.
-func divided(t *testing.T, c *Cluster, situation string) {
+// checkBalanced waits until no guest has moved for a while, then checks the moves that happened.
+func checkBalanced(t *testing.T, c *Cluster, situation string) {
 	began, still := time.Now(), time.Now()
-	said, begun := "", 0
+	lastAdvice, begun := "", 0
 	for time.Since(still) < balanced {
 		if time.Since(began) > 4*time.Minute {
-			t.Fatalf("the site does not come to rest%s", c.Logs())
+			t.Fatalf("the guests keep moving%s", c.Logs())
 		}
 		time.Sleep(time.Second)
 		a, err := api.Advise.Call(within(t), c.Client(hostB), api.Nothing{})
 		events, err2 := api.ListEvents.Call(within(t), c.Client(hostB), api.EventsRequest{})
 		if err != nil || err2 != nil || len(a.Text) < 3 {
 			still = time.Now()
-			continue // it has just begun
+			continue // the site has only just started
 		}
 		if strings.Contains(a.Text[0]+a.Text[1], "0 guests") && begun == 0 && time.Since(began) < time.Minute {
-			still = time.Now() // its load is not known yet
+			still = time.Now() // the loads are not known yet
 		}
 		moves := slices.DeleteFunc(events, func(e api.Event) bool { return e.Move == "" })
-		if len(moves) > begun || a.Text[2] != said || time.Since(still) > balanced-time.Second {
-			if len(moves) > begun || a.Text[2] != said {
+		if len(moves) > begun || a.Text[2] != lastAdvice || time.Since(still) > balanced-time.Second {
+			if len(moves) > begun || a.Text[2] != lastAdvice {
 				still = time.Now()
 			}
-			begun, said = max(begun, len(moves)), a.Text[2]
+			begun, lastAdvice = max(begun, len(moves)), a.Text[2]
 			t.Logf("%5.1f s\n%s", time.Since(began).Seconds(), strings.Join(a.Text, "\n"))
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// With real guests: the bridge looks good, and what leaves by its port is lost.
-func TestE2EAMoveSaysWhetherTheStationBusHearsTheGuest(t *testing.T) {
+// The destination's bridge seems healthy, but all frames that leave through its port are lost.
+func TestE2EMoveReportsFirstFrameOnStationBus(t *testing.T) {
 	c := newTestCluster(t)
 	lose := func(what string) {
 		_, err := c.Bed.Host(hostB).Exec(within(t), "tc", "qdisc", what, "dev", "bus0", "root", "blackhole")
@@ -19,7 +19,7 @@ func TestE2EAMoveSaysWhetherTheStationBusHearsTheGuest(t *testing.T) {
 	lose("replace")
 	last := c.move(hostB)
 	if last.Outcome != "moved" || last.FirstFrame == nil || last.FirstFrame.Received {
-		t.Errorf("a move to where nobody hears the guest = %+v, heard %+v; want moved, and not heard", last, last.FirstFrame)
+		t.Errorf("a move to a host that loses frames = %+v, first frame %+v; want moved, and no frame received", last, last.FirstFrame)
 	}
 	_, err := c.Wait(20*time.Second, "a warning", func(s api.Status) bool {
 		return s.Host == hostB && strings.Contains(strings.Join(testbed.AlarmTexts(s), "\n"), "guest prot1 runs, but is not heard on the station bus")
@@ -29,6 +29,6 @@ func TestE2EAMoveSaysWhetherTheStationBusHearsTheGuest(t *testing.T) {
 	c.verified(hostB)
 	last = c.move(hostA)
 	if last.Outcome != "moved" || last.FirstFrame == nil || !last.FirstFrame.Received || last.FirstFrame.AfterMs > int(testBudget.Milliseconds()) {
-		t.Errorf("the move back = %+v, heard %+v; want moved, and heard within the budget", last, last.FirstFrame)
+		t.Errorf("the move back = %+v, first frame %+v; want moved, and a frame within the budget", last, last.FirstFrame)
 	}
 }

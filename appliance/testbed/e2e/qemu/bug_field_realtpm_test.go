@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// A whole QEMU, a booted guest and swtpm.
+// These tests use real QEMU, a booted guest and swtpm.
 
 package qemu
 
@@ -20,8 +20,8 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// storageKey is a part of the key that a host's copy of the guest's TPM derives from its seed: what
-// the guest has sealed opens only where it is the same.
+// storageKey returns part of the storage key that the guest's TPM state on a host derives from its seed.
+// Data that the guest has sealed can be unsealed only with the same key.
 func (l *diskLab) storageKey(host string) string {
 	l.t.Helper()
 	dir, err := os.MkdirTemp("", "tpm")
@@ -49,17 +49,17 @@ func (l *diskLab) storageKey(host string) string {
 	if err != nil || n < 100 {
 		l.t.Fatalf("the TPM answers %x, %v", answer[:n], err)
 	}
-	key := hex.EncodeToString(answer[50:58]) // of the public point
+	key := hex.EncodeToString(answer[50:58]) // part of the public point
 	l.logf("%s: storage key %s", host, key)
 	return key
 }
 
-// The guest's server loses its power and comes back, with its system disk or with a new one. The guest
-// has its TPM there, and later on the other server. With the same disk this holds today.
+// The guest's server loses power and returns, with the same system disk or a new one. The guest must keep its TPM
+// state there, and later on the other server. The case with the same disk already passes.
 func TestE2EABootedGuestKeepsItsTPMWhenItsServerComesBack(t *testing.T) {
 	for _, disk := range []string{"SameDisk", "NewDisk"} {
 		t.Run(disk, func(t *testing.T) {
-			l := newDiskLab(t, nil, wholeQEMU)
+			l := newDiskLab(t, nil, realQEMU)
 			ref := l.addWriter(1, "tpm: true\nwhen_isolated: run")
 			keyOn := func(host string) string {
 				from := time.Now()
@@ -68,7 +68,7 @@ func TestE2EABootedGuestKeepsItsTPMWhenItsServerComesBack(t *testing.T) {
 				return l.storageKey(host)
 			}
 			key := keyOn(hostA)
-			time.Sleep(12 * time.Second) // it is in the log now
+			time.Sleep(12 * time.Second) // until the TPM state is in the Raft log
 			must(t, l.Bed.PowerCut(hostA))
 			if disk == "NewDisk" {
 				must(t, os.RemoveAll(filepath.Join(l.Options().Dir, hostA, "state")))
@@ -76,7 +76,7 @@ func TestE2EABootedGuestKeepsItsTPMWhenItsServerComesBack(t *testing.T) {
 			time.Sleep(8 * time.Second)
 			l.powerOn(hostA)
 			if keyOn(hostA) != key {
-				t.Error("the guest was started with another TPM: what it has sealed does not open")
+				t.Error("the guest was started with a different TPM, so it cannot unseal its data")
 			}
 			_, err := l.Wait(time.Minute, "three hosts to vote", func(s api.Status) bool { return e2e.Votes(s) == 3 && s.Leader != "" })
 			must(t, err)
@@ -87,7 +87,7 @@ func TestE2EABootedGuestKeepsItsTPMWhenItsServerComesBack(t *testing.T) {
 			l.do(hostA, "guest", "edit", "vm", l.file(strings.ReplaceAll(l.do(hostA, "guest", "export", "vm"), hostA, hostB)))
 			l.do(hostA, "start", "vm")
 			if keyOn(hostB) != key {
-				t.Error("the log has another TPM, too: the first one is nowhere any more")
+				t.Error("the Raft log also has a different TPM state, so the original state is lost")
 			}
 		})
 	}

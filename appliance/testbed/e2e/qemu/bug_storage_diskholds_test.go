@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// These pass: they are what holds.
+// These tests pass. They document the storage guarantees that already hold.
 
 package qemu
 
@@ -13,9 +13,9 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// The other server is away, writes go on, the guest's server dies too, and the one with the old copy is
-// back first. Then the power is cut while the copy is made anew.
-func TestE2EAnOldCopyIsNeverStartedAndStaysWhole(t *testing.T) {
+// The replica's server fails while writes continue. Then the guest's server fails too, and the one with the stale
+// replica returns first. Finally the power is cut while the replica is being rebuilt.
+func TestE2EStaleReplicaIsNotStartedAndStaysConsistent(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.replicated(64, 64)
 	l.wrote(hostA, "vm", 63<<20, 0x21)
@@ -24,7 +24,7 @@ func TestE2EAnOldCopyIsNeverStartedAndStaysWhole(t *testing.T) {
 	must(t, l.Bed.PowerCut(hostA))
 	l.powerOn(hostB)
 	if _, is := l.becomes(hostB, "vm", 20*time.Second, labRuns); is {
-		t.Fatal("the guest runs on the old copy")
+		t.Fatal("the guest runs on the stale replica")
 	}
 	l.do(hostB, "explain", "vm")
 	for _, lan := range []string{LANA, LANB} {
@@ -41,13 +41,13 @@ func TestE2EAnOldCopyIsNeverStartedAndStaysWhole(t *testing.T) {
 	l.do(hostB, "guest", "use-replica", "vm")
 	l.await(hostB, "vm", "runs", labRuns)
 	if !l.reads(hostB, "vm", 0, 0x11) || !l.reads(hostB, "vm", 63<<20, 0x21) {
-		t.Error("the old copy is not of one moment")
+		t.Error("the stale replica is not a consistent point-in-time image")
 	}
 	_, err := os.Stat(l.on(hostB, labDisk+".copy"))
-	l.logf("the half copy is left: %v", err == nil)
+	l.logf("the partial replica still exists: %v", err == nil)
 }
 
-// The power is cut during the first copy; later that of the whole site, and the other server is back first.
+// The power is cut during the initial sync. Later the entire site loses power, and the replica's server returns first.
 func TestE2EAHalfCopyIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
 	l := newDiskLab(t, nil)
 	for _, lan := range []string{LANA, LANB} {
@@ -59,24 +59,24 @@ func TestE2EAHalfCopyIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
 	must(t, l.Bed.PowerCut(hostA))
 	l.await(hostB, "vm", "is proved stopped", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	if _, err := l.try(hostB, "guest", "use-replica", "vm"); err == nil {
-		t.Fatal("half a copy is used")
+		t.Fatal("use-replica accepted a partial replica")
 	}
 	for _, lan := range []string{LANA, LANB} {
 		must(t, l.Bed.SetLink(hostB, lan, 1_000_000_000))
 	}
 	l.powerOn(hostA)
-	l.await(hostA, "vm", "has a copy in sync", labInSync)
+	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	for _, host := range []string{hostA, hostB} {
 		must(t, l.Bed.Host(host).KillDaemon(within(t)))
 		must(t, l.StartDaemon(host))
 		l.wrote(hostA, "vm", 1<<20, 0x21)
 		time.Sleep(3 * time.Second)
 	}
-	l.await(hostA, "vm", "has a copy in sync", labInSync)
+	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	l.wrote(hostA, "vm", 63<<20, 0x22)
 	l.blackout()
 	l.powerOn(hostB, WitnessHost)
-	l.await(hostB, "vm", "is taken over", labRuns)
+	l.await(hostB, "vm", "fails over", labRuns)
 	if !l.reads(hostB, "vm", 63<<20, 0x22) || !l.reads(hostB, "vm", 1<<20, 0x21) {
 		t.Error("a write is lost")
 	}

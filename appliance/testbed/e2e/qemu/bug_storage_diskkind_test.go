@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The image was copied to the other server, and is said to be shared: each server has a file of its own.
+// The disk is declared shared, but the image was only copied, so each server has its own file.
 func TestE2EAGuestIsNotTakenOverOnAnotherFileOfItsSharedDisksName(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.image(hostA, labDisk, 16, 16, 0x11)
@@ -21,12 +21,11 @@ func TestE2EAGuestIsNotTakenOverOnAnotherFileOfItsSharedDisksName(t *testing.T) 
 	l.wrote(hostA, "vm", 0, 0x22)
 	must(t, l.Bed.PowerCut(hostA))
 	if _, is := l.becomes(hostB, "vm", 25*time.Second, labRuns); is && !l.reads(hostB, "vm", 0, 0x22) {
-		t.Error("the guest runs on another disk, without a word")
+		t.Error("the guest runs on a different disk, and there was no warning")
 	}
 }
 
-// A disk is said to be local, and both servers reach it, as on NFS. A move that fails leaves the
-// guest as it was.
+// The disk is declared local, but both servers see the same file, as on NFS. A failed move must not damage it.
 func TestE2EAFailedMoveDoesNotDestroyALocalDiskThatBothServersReach(t *testing.T) {
 	l := newDiskLab(t, nil)
 	path := filepath.Join(l.Options().Dir, "nfs.img") // the test bed's hosts see the same folders
@@ -35,24 +34,24 @@ func TestE2EAFailedMoveDoesNotDestroyALocalDiskThatBothServersReach(t *testing.T
 		return
 	}
 	l.await(hostA, "vm", "runs", labRuns)
-	// The site's program says no when it is asked the second time, right before the stop.
+	// The before_stop program rejects the move just before the guest would be stopped.
 	must(t, os.WriteFile(l.HookPath(), []byte("#!/bin/sh\nexit 1\n"), 0o700))
 	if _, err := l.try(hostA, "move", "vm", hostB); err == nil {
-		t.Fatal("the move did not fail; what was tested?")
+		t.Fatal("the move succeeded, so the test proves nothing")
 	}
 	l.await(hostA, "vm", "runs", labRuns)
 	l.wrote(hostA, "vm", 1<<20, 0x22)
 	l.do(hostA, "restart", "vm", "--now")
 	time.Sleep(2 * time.Second)
 	l.await(hostA, "vm", "runs", labRuns)
-	l.logf("what the disk began with is there: %v", l.reads(hostA, "vm", 8<<20, 0x11))
+	l.logf("the disk still has its initial content: %v", l.reads(hostA, "vm", 8<<20, 0x11))
 	if !l.reads(hostA, "vm", 1<<20, 0x22) {
 		t.Error("the guest's disk was replaced while it ran: what it wrote is gone")
 	}
 }
 
-// The other server has files of its owner: one at the disk's path, and one with a usual name beside it.
-// No file is destroyed that the program has not made.
+// The replica's server has unrelated files at the disk's path and at the same path plus ".copy".
+// Bumpless must not destroy a file that it did not create.
 func TestE2EACopyDestroysNoFileThatItHasNotMade(t *testing.T) {
 	l := newDiskLab(t, nil)
 	theirs := []string{labDisk, labDisk + ".copy"}
@@ -66,7 +65,7 @@ func TestE2EACopyDestroysNoFileThatItHasNotMade(t *testing.T) {
 	l.becomes(hostA, "vm", 20*time.Second, labInSync)
 	for _, path := range theirs {
 		if got := l.holds(hostB, path, 0); got != 0x77 {
-			t.Errorf("%s of host-b is destroyed (its first byte: %#x), and nobody was told", path, got)
+			t.Errorf("%s on host-b was overwritten without warning (first byte: %#x)", path, got)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// What the other bug_storage_*_test.go share.
+// This file has the helpers for the other bug_storage_*_test.go files.
 
 package qemu
 
@@ -24,8 +24,8 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// diskLab is a site with real QEMU and no guest. Its guests have no system and use no CPU: the test
-// writes in their place, by the monitor, through the same block device as a guest's writes go.
+// diskLab is a site with real QEMU, initially without guests. Guests added to it have no operating system and use no
+// CPU. The test writes to their disks through QMP, using the same block device as a real guest would.
 type diskLab struct {
 	*Cluster
 	t     *testing.T
@@ -39,7 +39,7 @@ const (
 	labBlock = 64 << 10
 )
 
-// newDiskLab: labDir of the hosts in roomMiB is a file system of its own, of that size.
+// newDiskLab starts a diskLab. For each host in roomMiB, labDir is a separate file system of that size.
 func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptions)) *diskLab {
 	t.Helper()
 	began := time.Now()
@@ -62,7 +62,7 @@ func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptio
 		}
 	}
 	o := ClusterOptions{Hosts: []string{hostA, hostB, WitnessHost}, Timing: DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs}
-	o.QEMU = os.Getenv("DISKLAB_QEMU") // such as a stand-in with disks; qemu-img lies beside it
+	o.QEMU = os.Getenv("DISKLAB_QEMU") // for example the fake QEMU with disks; qemu-img must be in the same folder
 	o.EditSite = func(site string) string { return strings.TrimSuffix(site, "guests:\n") }
 	return &diskLab{startCluster(t, o, append([]func(*ClusterOptions){folders}, more...)...), t, began}
 }
@@ -72,7 +72,7 @@ func (l *diskLab) logf(format string, args ...any) {
 	l.t.Logf("[%5.1f s] %s", time.Since(l.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// on is a host's file, as the test sees it.
+// on translates a path on a host into the path at which the test process sees that file.
 func (l *diskLab) on(host, path string) string {
 	if rest, is := strings.CutPrefix(path, DiskDir); is {
 		return filepath.Join(l.Options().Dir, host, rest)
@@ -80,7 +80,7 @@ func (l *diskLab) on(host, path string) string {
 	return path
 }
 
-// image makes a sparse raw one whose first dataMiB are filled with a byte.
+// image creates a sparse raw image whose first dataMiB are filled with the byte fill.
 func (l *diskLab) image(host, path string, sizeMiB, dataMiB int, fill byte) {
 	l.t.Helper()
 	f, err := os.Create(l.on(host, path))
@@ -94,7 +94,7 @@ func (l *diskLab) image(host, path string, sizeMiB, dataMiB int, fill byte) {
 	must(l.t, f.Sync())
 }
 
-// holds is the byte at an offset of a host's raw image; -1 where there is none.
+// holds returns the byte at an offset of a host's raw image, or -1 if it cannot be read.
 func (l *diskLab) holds(host, path string, offset int64) int {
 	f, err := os.Open(l.on(host, path))
 	if err != nil {
@@ -116,7 +116,7 @@ func labLocal(sizeMiB int, replicate bool) string {
 	return fmt.Sprintf("{path: %s, kind: local, size_mib: %d, replicate: %v}", labDisk, sizeMiB, replicate)
 }
 
-// try types a command at a host.
+// try runs a bumpless command on a host, retrying while there is no leader.
 func (l *diskLab) try(host string, words ...string) (string, error) {
 	l.t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(300 * time.Millisecond) {
@@ -147,7 +147,7 @@ func (l *diskLab) file(text string) string {
 	return f.Name()
 }
 
-// becomes tells whether a host's status shows the guest so within the limit.
+// becomes reports whether the guest's status on a host satisfies so within the limit.
 func (l *diskLab) becomes(host, name string, limit time.Duration, so func(api.Guest) bool) (last api.Guest, is bool) {
 	for end := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -181,15 +181,15 @@ func labInSync(g api.Guest) bool { return g.Replica != nil && g.Replica.InSync }
 func labOld(g api.Guest) bool    { return !labInSync(g) }
 func labOff(g api.Guest) bool    { return !g.WantRunning && len(g.MayRun) == 0 }
 
-// replicated starts guest vm on host-a, and waits for its copy on host-b.
+// replicated starts the guest "vm" on host-a, and waits until its replica on host-b is in sync.
 func (l *diskLab) replicated(sizeMiB, dataMiB int) api.Guest {
 	l.t.Helper()
 	l.image(hostA, labDisk, sizeMiB, dataMiB, 0x11)
 	l.do(hostA, "guest", "add", l.file(labGuest("vm", labLocal(sizeMiB, true), "preferred_host: host-a")))
-	return l.await(hostA, "vm", "has a copy in sync", labInSync)
+	return l.await(hostA, "vm", "has a replica in sync", labInSync)
 }
 
-func (l *diskLab) copyDir(host, name string) string {
+func (l *diskLab) instanceDir(host, name string) string {
 	dirs, _ := filepath.Glob(fmt.Sprintf("/proc/%d/root%s/bumpless/g/%s.*", l.Bed.Host(host).PID(), RunDir, name))
 	if len(dirs) == 0 {
 		return "/none"
@@ -200,7 +200,7 @@ func (l *diskLab) copyDir(host, name string) string {
 func (l *diskLab) monitor(host, name, command string, arguments, result any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	q, err := qmp.Dial(ctx, filepath.Join(l.copyDir(host, name), "move.sock")) // free but during a move
+	q, err := qmp.Dial(ctx, filepath.Join(l.instanceDir(host, name), "move.sock")) // this monitor is unused except during a move
 	if err != nil {
 		return err
 	}
@@ -212,9 +212,9 @@ func labIO(command string) map[string]string {
 	return map[string]string{"command-line": `qemu-io -d /machine/peripheral/disk0/virtio-backend "` + command + `"`}
 }
 
-// io gives one command of qemu-io to the guest's first disk, and returns the line that answers it.
+// io runs one qemu-io command on the guest's first disk, and returns the result line.
 func (l *diskLab) io(host, name, command string, limit time.Duration) (answer string, took time.Duration) {
-	log := filepath.Join(l.copyDir(host, name), "qemu.log")
+	log := filepath.Join(l.instanceDir(host, name), "qemu.log")
 	before, _ := os.ReadFile(log)
 	began := time.Now()
 	if err := l.monitor(host, name, "human-monitor-command", labIO(command), nil); err != nil {
@@ -235,7 +235,7 @@ func (l *diskLab) io(host, name, command string, limit time.Duration) (answer st
 	return "no answer", time.Since(began)
 }
 
-// write a block as the guest does, and tell whether that was acknowledged within the limit.
+// write writes a block as the guest would, and reports whether the write was acknowledged within the limit.
 func (l *diskLab) write(host, name string, offset int64, fill byte, limit time.Duration) bool {
 	l.t.Helper()
 	answer, took := l.io(host, name, fmt.Sprintf("aio_write -f -P %d %d %d", fill, offset, labBlock), limit)
@@ -250,15 +250,15 @@ func (l *diskLab) wrote(host, name string, offset int64, fill byte) {
 	}
 }
 
-// reads tells whether the guest finds that block on its disk.
+// reads reports whether the block at offset on the guest's disk is filled with the byte fill.
 func (l *diskLab) reads(host, name string, offset int64, fill byte) bool {
 	l.t.Helper()
 	answer, _ := l.io(host, name, fmt.Sprintf("read -P %d %d %d", fill, offset, labBlock), 10*time.Second)
-	l.logf("%s looks for %#x at %d on %s: %s", name, fill, offset, host, answer)
+	l.logf("%s reads %#x at %d on %s: %s", name, fill, offset, host, answer)
 	return strings.HasPrefix(answer, "read "+strconv.Itoa(labBlock))
 }
 
-// fill a host's file system, and return what makes room again.
+// fill uses up all space in a host's labDir, and returns a function that frees the space.
 func (l *diskLab) fill(host string) (free func()) {
 	path := l.on(host, labDir+"/filler")
 	f, err := os.Create(path)

@@ -10,8 +10,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// A guest is moved to the server that has its copy in sync, and its own server dies meanwhile, as one
-// may that is emptied because it fails. The guest is taken over with all that it wrote.
+// The guest's server dies during a move to the server with the in-sync replica, as a failing server may while it is
+// evacuated. The guest must fail over with all its writes.
 func TestE2EAMoveDoesNotDestroyTheCopyThatIsInSync(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.replicated(64, 64)
@@ -30,7 +30,7 @@ func TestE2EAMoveDoesNotDestroyTheCopyThatIsInSync(t *testing.T) {
 	if _, is := l.becomes(hostB, "vm", 30*time.Second, labRuns); !is {
 		l.do(hostB, "explain", "vm")
 		_, err := l.try(hostB, "guest", "use-replica", "vm")
-		t.Fatalf("the guest is not taken over; use-replica is refused: %v", err != nil)
+		t.Fatalf("the guest did not fail over; use-replica is refused: %v", err != nil)
 	}
 	if !l.reads(hostB, "vm", last, 0x22) {
 		t.Error("an acknowledged write is lost")

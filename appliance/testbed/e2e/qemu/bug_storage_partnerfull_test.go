@@ -10,15 +10,15 @@ import (
 	"bumpless/appliance/api"
 )
 
-// The other server's file system is full for a moment. Either the log says that the copy is old, or
-// the copy has every acknowledged write. The guest is not restarted for it.
+// The file system of the replica's server is briefly full. The replica must either be marked stale or have every
+// acknowledged write. The guest must not be restarted.
 func TestE2EACopyThatCouldNotBeWrittenIsNotInSync(t *testing.T) {
 	l := newDiskLab(t, map[string]int{hostB: 80})
 	before := l.replicated(32, 4)
 	l.wrote(hostA, "vm", 1<<20, 0x21)
 
 	free := l.fill(hostB)
-	first := l.write(hostA, "vm", 10<<20, 0x22, 15*time.Second) // a block that the sparse copy does not have yet
+	first := l.write(hostA, "vm", 10<<20, 0x22, 15*time.Second) // a block that the sparse replica has not allocated yet
 	free()
 	time.Sleep(3 * time.Second)
 	var jobs []map[string]any
@@ -28,28 +28,28 @@ func TestE2EACopyThatCouldNotBeWrittenIsNotInSync(t *testing.T) {
 		t.Errorf("the guest was restarted (epoch %d, then %d) because another server's disk was full", before.Epoch, g.Epoch)
 	}
 	time.Sleep(7 * time.Second)
-	l.await(hostA, "vm", "has a copy in sync", labInSync)
+	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	l.wrote(hostA, "vm", 1<<20, 0x23)
 	l.do(hostA, "status")
 
 	must(t, l.Bed.PowerCut(hostA))
-	l.await(hostB, "vm", "is taken over", labRuns)
+	l.await(hostB, "vm", "fails over", labRuns)
 	if first && !l.reads(hostB, "vm", 10<<20, 0x22) {
 		t.Error("the write that met the full disk was acknowledged, and is lost")
 	}
 	if !l.reads(hostB, "vm", 1<<20, 0x23) {
-		t.Error("a write that was acknowledged 10 s later, with a copy that was said to be in sync, is lost")
+		t.Error("a write that was acknowledged 10 s later is lost, although the replica was reported in sync")
 	}
 }
 
-// The copy's file is removed on the other server, where it looks like what a former stay has left.
+// An operator deletes the replica's file, mistaking it for a leftover of an earlier move.
 func TestE2EACopyThatIsGoneIsNotInSync(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.replicated(16, 16)
 	must(t, os.Remove(l.on(hostB, labDisk)))
 	l.wrote(hostA, "vm", 0, 0x22)
 	if _, is := l.becomes(hostA, "vm", 10*time.Second, labOld); !is {
-		t.Error("the copy is said to be in sync, and there is none")
+		t.Error("the replica is reported in sync, but does not exist")
 	}
 	must(t, l.Bed.PowerCut(hostA))
 	l.await(hostB, "vm", "is taken from host-a", func(g api.Guest) bool { return g.Owner != hostA })

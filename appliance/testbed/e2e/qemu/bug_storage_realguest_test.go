@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// A whole QEMU, and a booted guest that writes to its disk and counts what was acknowledged.
+// These tests use real QEMU and a booted guest that writes to its disk and counts the acknowledged writes.
 
 package qemu
 
@@ -17,10 +17,10 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-func wholeQEMU(o *ClusterOptions) { o.QEMU = "" }
+func realQEMU(o *ClusterOptions) { o.QEMU = "" }
 
-// addWriter adds the protection guest as vm, on host-a. When it has booted it writes each blank block
-// of its disk's first usedMiB once, and then 50 blocks a second, each with a flush.
+// addWriter adds the protection guest as "vm" on host-a. After booting, the guest writes each blank block in the first
+// usedMiB of its disk once. It then writes and flushes 50 blocks per second.
 func (l *diskLab) addWriter(usedMiB int, more string) (ref string) {
 	s := protection.Defaults()
 	s.DiskMiB, s.Dirty, s.VerifyPassMs = usedMiB, nil, 20_000
@@ -29,7 +29,7 @@ func (l *diskLab) addWriter(usedMiB int, more string) (ref string) {
 	return s.GocbRef
 }
 
-// writersImage is blank where the guest writes, and has 0x11 in all the rest.
+// writersImage creates an image that is blank where the guest writes and filled with 0x11 elsewhere.
 func (l *diskLab) writersImage(path string, sizeMiB, usedMiB int) {
 	l.image(hostA, path, sizeMiB, sizeMiB, 0x11)
 	f, err := os.OpenFile(l.on(hostA, path), os.O_WRONLY, 0)
@@ -39,7 +39,7 @@ func (l *diskLab) writersImage(path string, sizeMiB, usedMiB int) {
 	must(l.t, err)
 }
 
-// writing waits until the guest tells of its disk.
+// writing waits until the guest reports writes to its disk.
 func (l *diskLab) writing(ref string) Sighting {
 	l.t.Helper()
 	from := time.Now()
@@ -49,7 +49,7 @@ func (l *diskLab) writing(ref string) Sighting {
 	return s
 }
 
-// keptItsWrites: at its next boot the guest finds all that was acknowledged before.
+// keptItsWrites checks that the guest's next boot finds all writes that were acknowledged before.
 func (l *diskLab) keptItsWrites(ref string, before Sighting) {
 	l.t.Helper()
 	back, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool {
@@ -62,17 +62,17 @@ func (l *diskLab) keptItsWrites(ref string, before Sighting) {
 	}
 }
 
-// The other server's file system is full while the guest writes blocks that the sparse copy does not
-// have yet. The guest goes on, and a copy that is said to be in sync later has every write.
+// The file system of the replica's server is full while the guest writes blocks that the sparse replica has not
+// allocated. The guest must keep running, and a replica that is later reported in sync must have every write.
 func TestE2EABootedGuestOutlivesAFullDiskOfTheOtherServer(t *testing.T) {
 	const sizeMiB = 32
-	l := newDiskLab(t, map[string]int{hostB: 80}, wholeQEMU)
+	l := newDiskLab(t, map[string]int{hostB: 80}, realQEMU)
 	l.image(hostA, labDisk, sizeMiB, 0, 0)
 	ref := l.addWriter(sizeMiB, "disks: ["+labLocal(sizeMiB, true)+"]")
-	before := l.await(hostA, "vm", "has a copy in sync", labInSync)
+	before := l.await(hostA, "vm", "has a replica in sync", labInSync)
 	free := l.fill(hostB)
 	if l.holds(hostB, labDisk, sizeMiB<<20-protection.BlockSize+8) != 0 { // the last block's sequence number
-		t.Fatal("the guest has written all of its disk already; what was tested?")
+		t.Fatal("the guest has already written its entire disk, so the test proves nothing")
 	}
 	l.writing(ref)
 	free()
@@ -82,7 +82,7 @@ func TestE2EABootedGuestOutlivesAFullDiskOfTheOtherServer(t *testing.T) {
 	l.logf("QEMU's jobs: %v %v", jobs, err)
 	l.do(hostA, "status")
 	l.do(hostA, "events")
-	if g := l.await(l.writing(ref).Source, "vm", "has a copy in sync", labInSync); g.Epoch != before.Epoch {
+	if g := l.await(l.writing(ref).Source, "vm", "has a replica in sync", labInSync); g.Epoch != before.Epoch {
 		t.Errorf("the guest was restarted (epoch %d, then %d) because another server's disk was full", before.Epoch, g.Epoch)
 	}
 	last := l.writing(ref)
@@ -93,20 +93,20 @@ func TestE2EABootedGuestOutlivesAFullDiskOfTheOtherServer(t *testing.T) {
 			blank++
 		}
 	}
-	if blank > 0 { // the next boot writes them anew, and counts them
-		t.Errorf("%d blocks of the copy that was in sync are blank; the guest has written them all", blank)
+	if blank > 0 { // the next boot would rewrite and count them
+		t.Errorf("%d blocks of the in-sync replica are blank, although the guest wrote them", blank)
 	}
 	l.keptItsWrites(ref, last)
 }
 
-// The guest is moved to the server that has its copy in sync, and its own server dies meanwhile.
+// The guest's server dies during a move to the server with the in-sync replica.
 func TestE2EABootedGuestIsTakenOverWhenItsServerDiesInAMoveToItsCopy(t *testing.T) {
 	const sizeMiB, usedMiB = 256, 4
-	l := newDiskLab(t, nil, wholeQEMU)
+	l := newDiskLab(t, nil, realQEMU)
 	l.writersImage(labDisk, sizeMiB, usedMiB)
 	ref := l.addWriter(usedMiB, "disks: ["+labLocal(sizeMiB, true)+"]")
 	l.writing(ref)
-	l.await(hostA, "vm", "has a copy in sync", labInSync)
+	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	l.logf("before the move host-b's image ends with %#x", l.holds(hostB, labDisk, sizeMiB<<20-1))
 	_, err := api.Move.Call(within(t), l.Client(hostA), api.MoveRequest{Guest: "vm", To: hostB})
 	must(t, err)
@@ -120,13 +120,13 @@ func TestE2EABootedGuestIsTakenOverWhenItsServerDiesInAMoveToItsCopy(t *testing.
 	if _, is := l.becomes(hostB, "vm", 30*time.Second, labRuns); !is {
 		l.do(hostB, "explain", "vm")
 		_, err := l.try(hostB, "guest", "use-replica", "vm")
-		t.Fatalf("the guest is not taken over; use-replica is refused: %v", err != nil)
+		t.Fatalf("the guest did not fail over; use-replica is refused: %v", err != nil)
 	}
 	l.keptItsWrites(ref, last)
 }
 
-// A disk is said to be local, and both servers reach it, as on NFS. However a move ends, the guest's
-// next boot finds its disk. After a move that is made this holds today.
+// The disk is declared local, but both servers see the same file, as on NFS. However a move ends, the guest's next
+// boot must find its data. The case of a successful move already passes.
 func TestE2EABootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 	const sizeMiB, usedMiB = 64, 4
 	for _, tt := range []struct {
@@ -137,7 +137,7 @@ func TestE2EABootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 		{"RefusedBeforeTheStop", func(l *diskLab) {
 			must(l.t, os.WriteFile(l.HookPath(), []byte("#!/bin/sh\nexit 1\n"), 0o700))
 			if _, err := l.try(hostA, "move", "vm", hostB); err == nil {
-				l.t.Fatal("the move did not fail; what was tested?")
+				l.t.Fatal("the move succeeded, so the test proves nothing")
 			}
 		}},
 		{"DestinationDiesWhileTheDiskIsSent", func(l *diskLab) {
@@ -154,7 +154,7 @@ func TestE2EABootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			l := newDiskLab(t, nil, wholeQEMU)
+			l := newDiskLab(t, nil, realQEMU)
 			path := filepath.Join(l.Options().Dir, "nfs.img") // the test bed's hosts see the same folders
 			l.writersImage(path, sizeMiB, usedMiB)
 			ref := l.addWriter(usedMiB, fmt.Sprintf("disks: [{path: %s, kind: local, size_mib: %d}]", path, sizeMiB))

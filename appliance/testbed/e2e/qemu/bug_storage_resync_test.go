@@ -9,14 +9,14 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// sent is what both servers have sent so far, in MiB.
+// sent returns how many MiB both servers have sent so far.
 func (l *diskLab) sent() float64 {
 	a, _ := l.Bed.LinkBytes(hostA)
 	b, _ := l.Bed.LinkBytes(hostB)
 	return float64(a+b) / (1 << 20)
 }
 
-// A copy that lacks one block is not made anew.
+// A replica that lacks one block must be updated incrementally, not rebuilt.
 func TestE2EACopyThatLacksLittleGetsLittle(t *testing.T) {
 	l := newDiskLab(t, nil)
 	const dataMiB = 128
@@ -25,7 +25,7 @@ func TestE2EACopyThatLacksLittleGetsLittle(t *testing.T) {
 		began, before := time.Now(), l.sent()
 		do()
 		_, aged := l.becomes(at, "vm", time.Second, labOld)
-		l.await(at, "vm", "has a copy in sync", labInSync)
+		l.await(at, "vm", "has a replica in sync", labInSync)
 		mib := l.sent() - before
 		l.logf("%s: old %v, in sync after %.1f s, %.0f MiB sent", what, aged, time.Since(began).Seconds(), mib)
 		if mib > dataMiB/4 {
@@ -47,7 +47,7 @@ func TestE2EACopyThatLacksLittleGetsLittle(t *testing.T) {
 	costs("links lost for 6 s", hostA, loss(6*time.Second))
 	costs("restart", hostA, func() { l.do(hostA, "restart", "vm", "--now") })
 	if l.Options().QEMU != "" {
-		return // a stand-in cannot move
+		return // the fake QEMU cannot move a guest
 	}
 	costs("move", hostB, func() { l.do(hostA, "move", "vm", hostB) })
 }

@@ -13,9 +13,9 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// emulatedCard is a QEMU that gives the guest an emulated card in the place of the host's: for QEMU,
-// and for the guest's system, it is unplugged before a move in the same way, and plugged in behind it. Its
-// frames are counted at an interface of its own, card*, in the host's network.
+// emulatedCard is a QEMU wrapper that gives the guest an emulated network card instead of a passed-through one.
+// QEMU and the guest unplug and replug it around a move in the same way. Its frames go through a separate host
+// interface, card*, where tests can count them.
 const emulatedCard = `#!/bin/bash
 [ /proc/$$/ns/net -ef /proc/$PPID/ns/net ] || exec nsenter --net=/proc/$PPID/ns/net "$0" "$@"
 words=() mac= folder=
@@ -34,7 +34,7 @@ fi
 exec qemu-system-x86_64 -netdev "tap,id=card,ifname=card$$,script=no,downscript=no" "${words[@]}"
 `
 
-// newCardCluster is a cluster whose guest has a card of its host, and uses it.
+// newCardCluster starts a cluster whose guest has a passed-through card, and waits until the guest uses it.
 func newCardCluster(t *testing.T) *testCluster {
 	t.Helper()
 	qemu := filepath.Join(t.TempDir(), "qemu-with-card")
@@ -54,8 +54,8 @@ func newCardCluster(t *testing.T) *testCluster {
 	return c
 }
 
-// ignoresUnplugging keeps the guest from hearing that a device is to be unplugged: its chipset's
-// general purpose events are disabled (ICH9, GPE0_EN at 0x628), as by a system without a driver for them.
+// ignoresUnplugging makes the guest miss unplug requests, like an operating system without a hotplug driver.
+// It disables the chipset's general purpose events (ICH9, GPE0_EN at 0x628).
 func (c *testCluster) ignoresUnplugging(host string) {
 	c.t.Helper()
 	sockets, err := filepath.Glob(fmt.Sprintf("/proc/%d/root%s/bumpless/g/%s.*/qmp.sock", c.Bed.Host(host).PID(), RunDir, guest1))
@@ -68,9 +68,8 @@ func (c *testCluster) ignoresUnplugging(host string) {
 	must(c.t, q.Execute(within(c.t), "human-monitor-command", map[string]string{"command-line": "o /w 0x628 0"}, nil))
 }
 
-// A guest whose system does not unplug a device when it is asked to runs on with its card, and
-// whoever ordered the move is told why.
-func TestE2EAGuestThatKeepsItsCardIsNotMovedAndRunsOn(t *testing.T) {
+// A guest that ignores the unplug request keeps running with its card. The move is refused with that reason.
+func TestE2EMoveIsRefusedIfGuestKeepsItsCard(t *testing.T) {
 	c := newCardCluster(t)
 	c.ignoresUnplugging(hostA)
 	from := time.Now()
@@ -79,8 +78,8 @@ func TestE2EAGuestThatKeepsItsCardIsNotMovedAndRunsOn(t *testing.T) {
 		t.Fatalf("the move ended %q (%s) after %v; want it refused for the card", last.Outcome, last.Reason, time.Since(from))
 	}
 	t.Logf("refused after %v: %s", time.Since(from).Round(time.Second), last.Reason)
-	if why := c.explained(); !strings.Contains(why, "network card") {
-		t.Errorf("explain says %q; want it to name the card", why)
+	if reason := c.explained(); !strings.Contains(reason, "network card") {
+		t.Errorf("explain prints %q; want it to name the card", reason)
 	}
 	c.usesTheCard(hostA)
 	c.verified(hostA)
@@ -89,22 +88,21 @@ func TestE2EAGuestThatKeepsItsCardIsNotMovedAndRunsOn(t *testing.T) {
 	}
 }
 
-// A guest that has a card of its host moves by the port that stands in for it, and has the other
-// host's card afterwards.
-func TestE2EAGuestWithACardOfItsHostMoves(t *testing.T) {
+// A guest with a passed-through card uses its standby port during a move, and the destination's card afterwards.
+func TestE2EGuestWithPassthroughCardMoves(t *testing.T) {
 	c := newCardCluster(t)
 	c.movesWithoutTheCard(hostA, hostB)
 	c.movesWithoutTheCard(hostB, hostA)
 }
 
-// movesWithoutTheCard moves the guest, and measures for how long it is without one.
+// movesWithoutTheCard moves the guest, and measures how long it has no card.
 func (c *testCluster) movesWithoutTheCard(host, to string) {
 	t, from := c.t, time.Now()
 	t.Helper()
 	unplugged := make(chan time.Time)
 	go func() {
 		last, at := c.sentByCard(host), time.Now()
-		for time.Since(at) < time.Second { // it publishes every 10 ms
+		for time.Since(at) < time.Second { // the guest publishes every 10 ms
 			if now := c.sentByCard(host); now > last {
 				last, at = now, time.Now()
 			}
@@ -127,7 +125,7 @@ func (c *testCluster) movesWithoutTheCard(host, to string) {
 	}
 }
 
-// usesTheCard waits until the guest sends by the card of that host.
+// usesTheCard waits until the guest sends through the given host's card.
 func (c *testCluster) usesTheCard(host string) {
 	c.t.Helper()
 	first := c.sentByCard(host)
@@ -147,7 +145,7 @@ func (c *testCluster) sentByCard(host string) (frames int) {
 	}
 	for line := range strings.Lines(string(out)) {
 		if name, counts, _ := strings.Cut(strings.TrimSpace(line), ":"); strings.HasPrefix(name, "card") {
-			n, _ := strconv.Atoi(strings.Fields(counts)[1]) // the kernel's digits
+			n, _ := strconv.Atoi(strings.Fields(counts)[1]) // the kernel prints valid numbers
 			frames += n
 		}
 	}

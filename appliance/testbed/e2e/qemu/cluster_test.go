@@ -83,8 +83,7 @@ func launchCluster(t *testing.T, budget time.Duration, timing Timing, more ...fu
 	return &testCluster{Cluster: c, t: t, settings: s}
 }
 
-// verified waits until the guest, heard from that host, has found its whole
-// memory intact.
+// verified waits until the guest runs on the given host and has verified all its memory there.
 func (c *testCluster) verified(host string) Sighting {
 	c.t.Helper()
 	from := time.Now()
@@ -98,19 +97,18 @@ func (c *testCluster) verified(host string) Sighting {
 	return last
 }
 
-// since returns what was heard of the guest from a moment on, and checks that
-// no two hosts were heard at the same moment.
+// since returns the guest's frames since the given time. It ends the test if two hosts sent them at the same moment.
 func (c *testCluster) since(from time.Time) Sightings {
 	c.t.Helper()
 	seen := c.Observer.Between(c.settings.GocbRef, from, time.Now())
 	if n := seen.CopiesMax(); n != 1 {
-		c.t.Fatalf("%d copies of the guest ran at the same moment", n)
+		c.t.Fatalf("%d instances of the guest ran at the same moment", n)
 	}
 	return seen
 }
 
-// typed runs a command on a host, which has to succeed.
-func (c *testCluster) typed(host string, words ...string) {
+// mustRun runs a bumpless command on a host, and ends the test if it fails.
+func (c *testCluster) mustRun(host string, words ...string) {
 	c.t.Helper()
 	out, err := c.bumpless(host, words...)
 	if err != nil {
@@ -119,13 +117,13 @@ func (c *testCluster) typed(host string, words ...string) {
 	c.t.Logf("$ bumpless %s\n%s", strings.Join(words, " "), out)
 }
 
-// followed orders a move by order, follows it to its end and returns the last line.
-func (c *testCluster) followed(host string, order func(ctx context.Context, k *rpc.Client) (api.Accepted, error)) api.Progress {
+// followMove calls start to request a move or a drain, waits for it to finish and returns the final progress report.
+func (c *testCluster) followMove(host string, start func(ctx context.Context, k *rpc.Client) (api.Accepted, error)) api.Progress {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	k := c.Client(host)
-	accepted, err := order(ctx, k)
+	accepted, err := start(ctx, k)
 	must(c.t, err)
 	r := api.ProgressRequest{Move: accepted.Move}
 	if r.Move == "" {
@@ -142,12 +140,12 @@ func (c *testCluster) followed(host string, order func(ctx context.Context, k *r
 
 func (c *testCluster) move(to string) api.Progress {
 	c.t.Helper()
-	return c.followed(to, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
+	return c.followMove(to, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: to})
 	})
 }
 
-// moved orders a move that has to succeed, and returns what its gateway measured.
+// moved requests a move that must succeed, and returns the gateway's measurements.
 func (c *testCluster) moved(to string) (r gatewayapi.Result) {
 	c.t.Helper()
 	last := c.move(to)
@@ -161,7 +159,7 @@ func (c *testCluster) moved(to string) (r gatewayapi.Result) {
 func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	c := newTestCluster(t, lightLoad)
 	from := time.Now()
-	last := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
+	last := c.followMove(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Reason: "test"})
 	})
 	if last.Phase != "maintenance" {
@@ -174,16 +172,16 @@ func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	if blackout > e2e.Limit(testBudget) {
 		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
 	}
-	// What the destination measured of it, for the next move's budget.
-	heard := c.loggedResumeLatency(hostB)
-	t.Logf("its destination heard it %v after it ran", heard)
-	if slack := e2e.Limit(20 * time.Millisecond); (e2e.SpeedChecks && heard < time.Millisecond) || heard > blackout+slack {
-		t.Errorf("its destination heard it %v after it ran; the blackout was %v, stop included", heard, blackout)
+	// The destination measures the resume latency, to plan the budget of the next move.
+	latency := c.loggedResumeLatency(hostB)
+	t.Logf("resume latency on the destination: %v", latency)
+	if slack := e2e.Limit(20 * time.Millisecond); (e2e.SpeedChecks && latency < time.Millisecond) || latency > blackout+slack {
+		t.Errorf("resume latency on the destination = %v; want it within the blackout of %v", latency, blackout)
 	}
 }
 
-// loggedResumeLatency is what a host's daemon logs of a guest that came: how long it was not heard
-// after it ran. It is waited for.
+// loggedResumeLatency waits until the host's daemon logs the resume latency of an arrived guest, and returns it.
+// That is the time from the guest's resume to its first frame.
 func (c *testCluster) loggedResumeLatency(host string) time.Duration {
 	c.t.Helper()
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
@@ -195,7 +193,7 @@ func (c *testCluster) loggedResumeLatency(host string) time.Duration {
 			return time.Duration(ms) * time.Millisecond
 		}
 	}
-	c.t.Fatalf("%s does not say how long the guest was not heard", host)
+	c.t.Fatalf("%s did not log the guest's resume latency", host)
 	return 0
 }
 
@@ -210,7 +208,7 @@ func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
 		return everyLink(hostB, c.Bed.Stall)
 	})
 	must(t, err)
-	last := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
+	last := c.followMove(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB})
 	})
 	must(t, <-stalled)
@@ -232,8 +230,8 @@ func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
 	c.verified(hostB)
 }
 
-// silentFor is how long a host has been silent, 0 when that is not known.
-func silentFor(s api.Status, host string) time.Duration {
+// unreachableFor returns how long a host has been unreachable, or 0 if that is unknown.
+func unreachableFor(s api.Status, host string) time.Duration {
 	for _, h := range s.Hosts {
 		if h.Name == host && h.LastContactS != nil {
 			return time.Duration(*h.LastContactS * float64(time.Second))
@@ -242,21 +240,21 @@ func silentFor(s api.Status, host string) time.Duration {
 	return 0
 }
 
-func TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore(t *testing.T) {
+func TestE2EFailoverWaitsForTheFailoverDelay(t *testing.T) {
 	c := newTestCluster(t, lightLoad)
 	st, err := c.Wait(time.Minute, "a status", func(s api.Status) bool { return s.FailoverDelayS > 0 })
 	must(t, err)
 	cut := time.Now()
 	must(t, c.Bed.PowerCut(hostA))
-	_, err = c.Wait(time.Minute, "a host that does not lead to say that host-a is silent", func(s api.Status) bool {
-		return s.Host != s.Leader && silentFor(s, hostA) > DefaultTiming().Lease
+	_, err = c.Wait(time.Minute, "a follower to report host-a as unreachable", func(s api.Status) bool {
+		return s.Host != s.Leader && unreachableFor(s, hostA) > DefaultTiming().Lease
 	})
 	must(t, err)
 	back, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool { return s.Source == hostB })
 	must(t, err)
 	// The last grant may be a third of a lease old when the power goes.
 	took, least := back.At.Sub(cut).Seconds(), st.FailoverDelayS-DefaultTiming().Lease.Seconds()/3
-	t.Logf("back after %.1f s; waiting period %.1f s", took, st.FailoverDelayS)
+	t.Logf("back after %.1f s; failover delay %.1f s", took, st.FailoverDelayS)
 	if took < least {
 		t.Errorf("the guest was back after %.1f s; it must not start before %.1f s", took, least)
 	}
@@ -265,11 +263,11 @@ func TestE2EAGuestOfADeadHostIsStartedAfterTheWaitingPeriodAndNotBefore(t *testi
 	for _, host := range []string{hostB, WitnessHost} { // one leads, the other does not
 		_, err = api.Drain.Call(within(t), c.Client(host), api.HostRequest{Host: WitnessHost, DryRun: true})
 		if err == nil || !strings.Contains(err.Error(), hostA+" not answering") {
-			t.Errorf("%s: drain %s --dry-run = %v; want it refused as the order would be", host, WitnessHost, err)
+			t.Errorf("%s: drain %s --dry-run = %v; want it refused like a real drain", host, WitnessHost, err)
 		}
 	}
 
-	// The host comes back: the guest stays where it is, once.
+	// When host-a returns, the guest stays on host-b and no second instance starts.
 	must(t, c.PowerOn(hostA))
 	_, err = c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool { return s.Host == hostA && s.LeaseLeftS > 0 })
 	must(t, err)
@@ -306,7 +304,7 @@ func TestE2ERestartingTheDaemonLeavesItsGuestsRunning(t *testing.T) {
 	c.verified(hostB)
 }
 
-func TestE2EAHostWhoseDaemonStaysDeadIsCutAndItsGuestStartedElsewhere(t *testing.T) {
+func TestE2EDeadDaemonCausesResetAndFailover(t *testing.T) {
 	c := newTestCluster(t)
 	from := time.Now()
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
@@ -338,7 +336,7 @@ func TestE2EAPartitionedHostKillsItsGuestBeforeAnotherStartsIt(t *testing.T) {
 	c.since(from)
 }
 
-func TestE2EOrdersThatCannotBeCarriedOutAreRefusedAndSayWhy(t *testing.T) {
+func TestE2EImpossibleRequestsAreRefusedWithReason(t *testing.T) {
 	c := newTestCluster(t)
 	ctx := within(t)
 	refused := func(what, want string, err error) {
@@ -350,13 +348,13 @@ func TestE2EOrdersThatCannotBeCarriedOutAreRefusedAndSayWhy(t *testing.T) {
 	k := c.Client(hostA)
 	would, err := api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB, DryRun: true})
 	if want := fmt.Sprintf("within %d ms, %d of them kept for its resume latency", testBudget.Milliseconds(), ResumeLatencyMs); err != nil || !strings.Contains(would.Text, want) {
-		t.Errorf("a dry run says %q, %v; want %q", would.Text, err, want)
+		t.Errorf("a dry run returns %q, %v; want %q", would.Text, err, want)
 	}
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostA})
 	refused("a move to where it is", "already on", err)
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: WitnessHost})
 	refused("a move to the witness", "witness", err)
-	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: "nobody", To: hostB})
+	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: "unknown", To: hostB})
 	refused("a move of a guest that is not there", "no guest", err)
 	_, err = api.Drain.Call(ctx, k, api.HostRequest{Host: hostB})
 	must(t, err)
@@ -364,11 +362,11 @@ func TestE2EOrdersThatCannotBeCarriedOutAreRefusedAndSayWhy(t *testing.T) {
 	refused("a move to a host in maintenance", "maintenance", err)
 	_, err = api.Drain.Call(ctx, c.Client(WitnessHost), api.HostRequest{Host: WitnessHost})
 	refused("a drain that leaves one host of three", "with host-b out of service too, 1 of 3 hosts would be left in service and 2 are needed", err)
-	left := c.followed(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
+	left := c.followMove(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Force: true})
 	})
 	if left.Outcome != "refused" || !strings.Contains(left.Reason, "guest prot1 stays (no host can take guest prot1") {
-		t.Errorf("a drain with nowhere to go ended with %+v; want it to say why the guest stays", left)
+		t.Errorf("a drain without a destination ended with %+v; want the reason why the guest stays", left)
 	}
 	for _, host := range []string{hostA, hostB} {
 		_, err = api.Resume.Call(ctx, k, api.HostRequest{Host: host})
@@ -391,9 +389,8 @@ func TestE2EOrdersThatCannotBeCarriedOutAreRefusedAndSayWhy(t *testing.T) {
 	c.verified(hostB)
 }
 
-// With a lease of 3 s and an election of 1.5 s this killed the guest in one run
-// of eight or so.
-func TestE2EALeaderThatIsCutOffForAMomentCostsNoGuest(t *testing.T) {
+// With a 3 s lease and a 1.5 s election, this scenario killed the guest in about one run of eight.
+func TestE2EBrieflyIsolatedLeaderStopsNoGuest(t *testing.T) {
 	c := newTestCluster(t)
 	before, _ := c.Observer.Last(c.settings.GocbRef)
 	from := time.Now()

@@ -11,7 +11,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// olderCPU is a QEMU whose host has no AVX where the file is there.
+// olderCPU is a QEMU wrapper that hides AVX from the guest on hosts where olderCPUFile exists.
 const olderCPU = `#!/bin/sh
 if [ -e ` + olderCPUFile + ` ]; then
   for flag in avx avx2 fma f16c vaes vpclmulqdq; do set -- "$@" -global max-x86_64-cpu.$flag=off; done
@@ -21,7 +21,7 @@ exec qemu-system-x86_64 "$@"
 
 const olderCPUFile = RunDir + "/older-cpu"
 
-func TestE2EAGuestIsNotMovedToACPUThatLacksWhatItWasStartedWith(t *testing.T) {
+func TestE2EMoveToCPUWithFewerFeaturesIsRefused(t *testing.T) {
 	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) {
 		o.QEMU = filepath.Join(o.Dir, "qemu")
 		must(t, os.WriteFile(o.QEMU, []byte(olderCPU), 0o755))
@@ -34,11 +34,11 @@ func TestE2EAGuestIsNotMovedToACPUThatLacksWhatItWasStartedWith(t *testing.T) {
 		}
 	})
 	before, _ := c.Observer.Last(c.settings.GocbRef)
-	says := func(what, text string) {
+	checkAdvice := func(what, text string) {
 		t.Helper()
 		for _, want := range []string{"avx", "set guests[].cpu to Westmere, which all servers have"} {
 			if !strings.Contains(text, want) {
-				t.Errorf("%s: %q; want it to say %q", what, text, want)
+				t.Errorf("%s: %q; want it to contain %q", what, text, want)
 			}
 		}
 	}
@@ -48,22 +48,22 @@ func TestE2EAGuestIsNotMovedToACPUThatLacksWhatItWasStartedWith(t *testing.T) {
 		if err == nil {
 			t.Fatalf("a move (dry run: %t) to a CPU without AVX is not refused", dry)
 		}
-		says("the refusal", err.Error())
+		checkAdvice("the refusal", err.Error())
 	}
 	drain, err := api.Drain.Call(within(t), k, api.HostRequest{Host: hostA, DryRun: true})
 	must(t, err)
-	says("a drain's dry run", strings.Join(drain.Plan, "\n"))
+	checkAdvice("a drain's dry run", strings.Join(drain.Plan, "\n"))
 	st, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool { return s.Host == hostA && len(s.Alarms) > 0 })
 	must(t, err)
-	says("status", strings.Join(AlarmTexts(st), "\n"))
+	checkAdvice("status", strings.Join(AlarmTexts(st), "\n"))
 	var text string
 	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(text, "avx"); time.Sleep(time.Second) {
 		list, err := api.Explain.Call(within(t), k, api.ExplainRequest{Guest: guest1})
 		must(t, err)
 		text = list[0].Text
 	}
-	says("explain", text)
+	checkAdvice("explain", text)
 	if after := c.verified(hostA); after.Report.BootID != before.Report.BootID {
-		t.Error("the guest was booted anew")
+		t.Error("the guest was restarted")
 	}
 }

@@ -8,8 +8,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// threadsScript says of every thread of a host that is the appliance's: process, thread,
-// and the CPUs that it may run on.
+// threadsScript prints the process name, thread name and allowed CPUs of each bumpless and QEMU thread on a host.
 const threadsScript = `for t in /proc/[0-9]*/task/[0-9]*; do
   read -r p 2>/dev/null <${t%/task/*}/comm || continue
   case $p in bumpless|qemu-system*) ;; *) continue ;; esac
@@ -17,14 +16,14 @@ const threadsScript = `for t in /proc/[0-9]*/task/[0-9]*; do
   echo "$p|$n|$(sed -n 's/^Cpus_allowed_list:\t//p' $t/status 2>/dev/null)"
 done`
 
-// A guest's CPU is its own, also while it is moved: who else runs there takes time from it.
+// Only vCPUs may run on the guests' CPUs, even during a move. Any other thread would take time from a guest.
 func TestE2EOnlyVCPUsRunOnTheGuestsCPUs(t *testing.T) {
 	if runtime.NumCPU() < 2 {
 		t.Fatal("this machine has one CPU; want two, of which one is the guests'")
 	}
 	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) { o.GuestCPUs = []int{0} })
 	threads := map[string][]byte{}
-	looked, err := c.BeforeStop(within(t), func() (err error) {
+	listed, err := c.BeforeStop(within(t), func() (err error) {
 		for _, host := range []string{hostA, hostB} {
 			if threads[host], err = c.Bed.Host(host).Exec(within(t), "sh", "-c", threadsScript); err != nil {
 				return err
@@ -36,14 +35,14 @@ func TestE2EOnlyVCPUsRunOnTheGuestsCPUs(t *testing.T) {
 	if last := c.move(hostB); last.Outcome != "moved" {
 		t.Errorf("the move ended %q (%s); want moved", last.Outcome, last.Reason)
 	}
-	must(t, <-looked)
+	must(t, <-listed)
 	c.verified(hostB)
 	for host, list := range threads {
 		vcpus, others := 0, 0
 		for _, line := range strings.Split(strings.TrimSpace(string(list)), "\n") {
 			f := strings.Split(line, "|")
 			if len(f) != 3 || f[2] == "" {
-				continue // it ended meanwhile
+				continue // the thread has exited
 			}
 			isVCPU := strings.HasPrefix(f[1], "CPU ")
 			if isVCPU {

@@ -14,7 +14,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// allDevices are those that vendors' guests commonly have, on the disks of bootDisk.
+// allDevices defines the devices that vendors' guests commonly have. It uses the disks that bootDisk creates.
 const allDevices = `ports: [{mac: "52:54:00:00:03:01"}, {mac: "52:54:00:00:03:02", model: e1000e}]
 disks:
   - {path: DIR/data.img, kind: shared}
@@ -26,7 +26,7 @@ tpm: true
 watchdog: reset
 `
 
-// The same system moves as a small guest and with all common devices, on one site: `make bench ONLY=devices`.
+// This benchmark moves the same guest with minimal hardware and with all common devices (`make bench ONLY=devices`).
 func TestE2ELongWhatDevicesCost(t *testing.T) {
 	c := newTestCluster(t)
 	dir := filepath.Join(c.Options().Dir, "disks") // the test bed's hosts see the same folders
@@ -41,14 +41,14 @@ func TestE2ELongWhatDevicesCost(t *testing.T) {
 	t.Logf("median [least, most]\nsmall:       %s\nall devices: %s", small, all)
 }
 
-// restartWith starts the guest anew on host-a, with that hardware.
+// restartWith restarts the guest on host-a with the given hardware definition.
 func (c *testCluster) restartWith(hardware string) {
 	c.t.Helper()
 	file := filepath.Join(c.Options().Dir, guest1+".yaml")
 	definition := fmt.Sprintf("name: %s\nmemory_mib: 256\nbudget_ms: %d\nmac: 52:54:00:00:01:01\n%s", guest1, testBudget.Milliseconds(), hardware)
 	must(c.t, os.WriteFile(file, []byte(definition), 0o600))
-	c.typed(hostA, "guest", "edit", guest1, file)
-	c.typed(hostA, "restart", guest1, "--now")
+	c.mustRun(hostA, "guest", "edit", guest1, file)
+	c.mustRun(hostA, "restart", guest1, "--now")
 	c.verified(hostA)
 }
 
@@ -71,7 +71,7 @@ func (c *testCluster) measureMoves() string {
 		estimate[0], spreadOf(estimate), spreadOf(stop), spreadOf(blackout), spreadOf(memory))
 }
 
-// residentMiB of the only QEMU of a host, with its guest's memory.
+// residentMiB returns the resident memory of the host's only QEMU, including guest memory.
 func (c *testCluster) residentMiB(host string) float64 {
 	c.t.Helper()
 	out, err := c.Bed.Host(host).Exec(within(c.t), "sh", "-c", `cat $(grep -ls '^Name:.qemu-system' /proc/[0-9]*/status) </dev/null`)

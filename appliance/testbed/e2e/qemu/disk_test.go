@@ -13,7 +13,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// newDiskCluster is a cluster whose guest has a local disk.
+// newDiskCluster starts a cluster whose guest has a local disk.
 func newDiskCluster(t *testing.T, more ...func(*ClusterOptions)) *testCluster {
 	t.Helper()
 	return launchCluster(t, testBudget, DefaultTiming(), append(more, func(o *ClusterOptions) {
@@ -23,8 +23,7 @@ func newDiskCluster(t *testing.T, more ...func(*ClusterOptions)) *testCluster {
 	})...)
 }
 
-// diskVerified waits until the guest, heard from that host, has read its whole
-// disk from now on.
+// diskVerified waits until the guest runs on the given host and has verified its entire disk there.
 func (c *testCluster) diskVerified(host string) Sighting {
 	c.t.Helper()
 	from := time.Now()
@@ -38,7 +37,7 @@ func (c *testCluster) diskVerified(host string) Sighting {
 	return last
 }
 
-func TestE2EAGuestTakesItsLocalDiskAlongAndIsNeverStartedWithoutIt(t *testing.T) {
+func TestE2ELocalDiskMovesAndIsRequiredToStart(t *testing.T) {
 	c := newDiskCluster(t)
 	c.diskVerified(hostA)
 	if last := c.move(hostB); last.Outcome != "moved" {
@@ -46,26 +45,26 @@ func TestE2EAGuestTakesItsLocalDiskAlongAndIsNeverStartedWithoutIt(t *testing.T)
 	}
 	before := c.diskVerified(hostB)
 
-	// Its host is lost: host-a's image is a former stay's, and stays unused.
+	// host-b fails. The image on host-a is left over from before the move, and must not be used.
 	cut := time.Now()
 	must(t, c.Bed.PowerCut(hostB))
 	_, err := c.Wait(time.Minute, "the proof that host-b has stopped", func(s api.Status) bool {
 		return len(s.Guests) == 1 && s.Guests[0].Owner == ""
 	})
 	must(t, err)
-	time.Sleep(3 * time.Second) // a leader places a guest within a tick of half a second
+	time.Sleep(3 * time.Second) // the leader would place the guest within half a second
 	if seen := c.Observer.Between(c.settings.GocbRef, cut.Add(time.Second), time.Now()); len(seen) > 1 {
 		t.Fatalf("the guest runs on %s without what it wrote on host-b", seen.Source())
 	}
-	if why := c.explained(); !strings.Contains(why, "local disk is on host "+hostB+" only") {
-		t.Errorf("explain says %q; want it to name the disk and its host", why)
+	if reason := c.explained(); !strings.Contains(reason, "local disk is on host "+hostB+" only") {
+		t.Errorf("explain prints %q; want it to name the disk and its host", reason)
 	}
 
 	// The host is back: the guest starts there, and every block is as it was.
 	must(t, c.PowerOn(hostB))
 	after := c.diskVerified(hostB)
 	if after.Report.BootID == before.Report.BootID {
-		t.Error("the guest was not booted again; what was tested?")
+		t.Error("the guest did not reboot, so the test proves nothing")
 	}
 	t.Logf("back after %v with its disk", after.At.Sub(cut))
 }
@@ -115,15 +114,15 @@ func TestE2EAGuestIsResizedAtItsNextStart(t *testing.T) {
 			t.Errorf("it moved with %d MiB of memory and a disk of %d MiB; want %d and %d", result.RAMBytes>>20, image.Size()>>20, memoryMiB, diskMiB)
 		}
 	}
-	c.typed(WitnessHost, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d", LocalDisk(guest1), 2*diskMiB))
+	c.mustRun(WitnessHost, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d", LocalDisk(guest1), 2*diskMiB))
 	movesWith(hostB, 160, diskMiB)
-	c.typed(hostB, "restart", guest1, "--now")
+	c.mustRun(hostB, "restart", guest1, "--now")
 	c.diskVerified(hostB)
 	movesWith(hostA, 192, 2*diskMiB)
 }
 
-// explained asks for the reasons of the guest's place, on the leader.
-func (c *testCluster) explained() (why string) {
+// explained returns the output of `explain` for the guest from host-a and the witness, one of which is the leader.
+func (c *testCluster) explained() (reason string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -131,8 +130,8 @@ func (c *testCluster) explained() (why string) {
 		list, err := api.Explain.Call(ctx, c.Client(host), api.ExplainRequest{Guest: guest1})
 		must(c.t, err)
 		for _, e := range list {
-			why += e.Text + string(e.Detail) + "\n"
+			reason += e.Text + string(e.Detail) + "\n"
 		}
 	}
-	return why
+	return reason
 }

@@ -12,21 +12,21 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-func (c *testCluster) authority() string { return filepath.Join(c.Options().Dir, "pki", "ca.crt") }
+func (c *testCluster) caFile() string { return filepath.Join(c.Options().Dir, "pki", "ca.crt") }
 
-// evidence is what a host's records are worth to somebody who has the authority's certificate.
+// evidence verifies a host's signed records against the CA certificate, as an auditor would.
 func (c *testCluster) evidence(host string) audit.Report {
 	c.t.Helper()
 	list, err := api.ListRecords.Call(within(c.t), c.Client(host), api.RecordsRequest{})
 	must(c.t, err)
-	authority, err := audit.Authority(c.authority())
+	authority, err := audit.Authority(c.caFile())
 	must(c.t, err)
 	r, err := audit.Verify(list, authority)
 	must(c.t, err)
 	return r
 }
 
-func TestE2EADrillMovesAGuestAndOneCutsAHostsPower(t *testing.T) {
+func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) { o.Fences = true })
 	_, err := c.Wait(time.Minute, "three votes", func(s api.Status) bool {
 		votes := 0
@@ -39,11 +39,11 @@ func TestE2EADrillMovesAGuestAndOneCutsAHostsPower(t *testing.T) {
 	})
 	must(t, err)
 	from := time.Now()
-	last := drilled(t, c.Client(hostB), api.DrillRequest{Kind: "move", Target: guest1, Reason: "test"})
+	last := runDrill(t, c.Client(hostB), api.DrillRequest{Kind: "move", Target: guest1, Reason: "test"})
 	if last.Outcome != "passed" {
 		t.Fatalf("the drill ends with %+v", last)
 	}
-	c.since(from) // one copy
+	c.since(from) // checks that only one instance ran
 	// The moves have records of their own, which the leader writes a little later.
 	var report audit.Report
 	for end := time.Now().Add(30 * time.Second); len(report.Records) < 3 && time.Now().Before(end); time.Sleep(time.Second) {
@@ -55,19 +55,19 @@ func TestE2EADrillMovesAGuestAndOneCutsAHostsPower(t *testing.T) {
 	for _, r := range report.Records {
 		t.Logf("%s  %s; signed by %v", r.ID, r.Summary(), r.SignedBy)
 		if broken := r.Broken(); len(broken) > 0 || r.Limits[0].By != WitnessHost {
-			t.Errorf("record %s: not kept %q, silence measured by %q; want all kept, by the witness", r.ID, broken, r.Limits[0].By)
+			t.Errorf("record %s: violated limits %q, blackout measured by %q; want none, and the witness", r.ID, broken, r.Limits[0].By)
 		}
 	}
 	c.auditorChecks(last.Record)
 	c.losesPower()
 }
 
-// losesPower: the guest's host, which comes back and gets its guest again.
+// losesPower runs a power drill on the guest's host, and checks that the guest returns to that host.
 func (c *testCluster) losesPower() {
 	c.t.Helper()
-	order := api.DrillRequest{Kind: "power", Target: hostA, Force: true, DryRun: true}
+	request := api.DrillRequest{Kind: "power", Target: hostA, Force: true, DryRun: true}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) { // until the fence device is known to be the host's
-		err := order.Endpoint().Call(within(c.t), c.Client(WitnessHost), order, func(api.DrillLine) {})
+		err := request.Endpoint().Call(within(c.t), c.Client(WitnessHost), request, func(api.DrillLine) {})
 		if err == nil {
 			break
 		}
@@ -76,16 +76,16 @@ func (c *testCluster) losesPower() {
 		}
 	}
 	from := time.Now()
-	order.DryRun = false
-	if last := drilled(c.t, c.Client(WitnessHost), order); last.Outcome != "passed" {
+	request.DryRun = false
+	if last := runDrill(c.t, c.Client(WitnessHost), request); last.Outcome != "passed" {
 		c.t.Fatalf("the drill ends with %+v", last)
 	}
 	if source := c.since(from).Source(); source != hostA {
-		c.t.Errorf("afterwards the guest is heard from %s; want %s", source, hostA)
+		c.t.Errorf("after the drill the guest runs on %s; want %s", source, hostA)
 	}
 }
 
-// auditorChecks has the program export the records and check them without a daemon.
+// auditorChecks exports the records with the CLI, and verifies them without a daemon.
 func (c *testCluster) auditorChecks(id string) {
 	c.t.Helper()
 	binary := c.Options().Binary
@@ -98,8 +98,8 @@ func (c *testCluster) auditorChecks(id string) {
 	site := "--site=" + c.SiteFile()
 	file, page := filepath.Join(c.Options().Dir, "records.jsonl"), filepath.Join(c.Options().Dir, "records.html")
 	must(c.t, os.WriteFile(file, []byte(run(hostA, site, "records", "export")), 0o600))
-	if out := run(hostB, "drill", "verify", "--ca", c.authority(), "--html", page, file); !strings.Contains(out, "3 of 3 records are sound") {
-		c.t.Errorf("drill verify says %q; want 3 sound records", out)
+	if out := run(hostB, "drill", "verify", "--ca", c.caFile(), "--html", page, file); !strings.Contains(out, "3 of 3 records are sound") {
+		c.t.Errorf("drill verify prints %q; want 3 valid records", out)
 	}
 	if b, err := os.ReadFile(page); err != nil || !strings.Contains(string(b), id) {
 		c.t.Errorf("the auditor's page has %d bytes, %v; want record %s in it", len(b), err, id)

@@ -9,13 +9,12 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// Nobody orders anything: a disk says that it is damaged, the host's guest runs elsewhere a
-// moment later, and returns when the disk is well.
-func TestE2EAFailingHostIsEmptiedAndItsGuestReturns(t *testing.T) {
+// When a disk reports damage, the host's guest moves away automatically. It returns when the disk is healthy again.
+func TestE2EFailingHostIsEvacuatedAndGuestReturns(t *testing.T) {
 	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) {
 		o.EditSite = func(site string) string { return strings.Replace(site, "{restore: off}", "{restore_after_s: 3}", 1) }
 	})
-	_, err := c.Wait(30*time.Second, "both servers are well", func(s api.Status) bool {
+	_, err := c.Wait(30*time.Second, "both servers to be healthy", func(s api.Status) bool {
 		ok := 0
 		for _, h := range s.Hosts {
 			if h.Role == "server" && h.Health == "ok" {
@@ -27,12 +26,12 @@ func TestE2EAFailingHostIsEmptiedAndItsGuestReturns(t *testing.T) {
 	must(t, err)
 	from := time.Now()
 	must(t, c.WarnOfDisk(hostA, DiskReadOnly))
-	c.heardAgain(hostB, from)
+	c.awaitFrame(hostB, from)
 	damaged := time.Since(from)
 	c.verified(hostB)
 	well := time.Now()
 	must(t, c.WarnOfDisk(hostA, 0))
-	c.heardAgain(hostA, well)
+	c.awaitFrame(hostA, well)
 	t.Logf("the guest runs elsewhere %v after the disk's warning, and is back %v after its end", damaged.Round(time.Millisecond), time.Since(well).Round(time.Millisecond))
 	c.verified(hostA)
 	gap, _ := c.since(from).LargestGap()
@@ -43,7 +42,7 @@ func TestE2EAFailingHostIsEmptiedAndItsGuestReturns(t *testing.T) {
 	must(t, err)
 	moves := 0
 	for _, e := range events {
-		if at := time.UnixMilli(e.AtMs).Sub(from); at > 0 && at < damaged { // what the time is made of
+		if at := time.UnixMilli(e.AtMs).Sub(from); at > 0 && at < damaged { // log where the time went
 			t.Logf("%4.1f s  %s", at.Seconds(), e.Text)
 		}
 		if strings.Contains(e.Text, "begins: evacuate: host host-a is failing: nvme0: ") || strings.Contains(e.Text, "begins: restore: host host-a has been well for") {
@@ -55,10 +54,10 @@ func TestE2EAFailingHostIsEmptiedAndItsGuestReturns(t *testing.T) {
 	}
 }
 
-// heardAgain waits until the guest is heard from that host, later than from.
-func (c *testCluster) heardAgain(host string, from time.Time) {
+// awaitFrame waits for a guest frame from the given host that is later than from.
+func (c *testCluster) awaitFrame(host string, from time.Time) {
 	c.t.Helper()
 	if _, err := c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool { return s.At.After(from) && s.Source == host }); err != nil {
-		c.t.Fatalf("the guest is not heard from %s: %v%s", host, err, c.Logs())
+		c.t.Fatalf("no guest frame from %s: %v%s", host, err, c.Logs())
 	}
 }

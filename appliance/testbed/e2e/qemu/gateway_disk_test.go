@@ -17,10 +17,10 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// diskMiB of a test's images; the guest uses all of it.
+// diskMiB is the size of the tests' disk images. The guest uses all of it.
 const diskMiB = 8
 
-// diskRig is a rig whose guest has one disk.
+// diskRig returns a rig whose guest has one disk.
 func diskRig(t *testing.T, src, dst vm.Disk) *rig {
 	t.Helper()
 	r := newRig(t, 500)
@@ -49,9 +49,8 @@ func (r *rig) bootDisk() {
 	must(r.t, err)
 }
 
-// diskProves waits until the guest has read its whole disk from now on, has
-// written to it too, and has found nothing wrong.
-func (r *rig) diskProves(host string) {
+// checkDisk waits until the guest has written to its disk and verified all of it, and checks that nothing is corrupt.
+func (r *rig) checkDisk(host string) {
 	r.t.Helper()
 	start, ok := r.observer.Last(r.settings.GocbRef)
 	if !ok {
@@ -68,21 +67,19 @@ func (r *rig) diskProves(host string) {
 	}
 }
 
-// imageProves looks at an image that nobody uses any more: every block must
-// prove itself.
-func imageProves(t *testing.T, path string) {
+// checkImage checks that every block of an image is valid. The image must no longer be in use.
+func checkImage(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	must(t, err)
 	defer f.Close()
 	blocks := protection.NewBlocks(f, make([]byte, 64<<10), diskMiB<<20/protection.BlockSize)
 	if written, corrupt, err := blocks.Begin(); written != 0 || corrupt != 0 || err != nil {
-		t.Errorf("%s: %d blocks are blank or damaged, %d damaged, %v; want all to prove themselves", path, written, corrupt, err)
+		t.Errorf("%s: %d blocks are blank or damaged, %d damaged, %v; want all valid", path, written, corrupt, err)
 	}
 }
 
-// lockedOut tells whether a third program that would write is kept from the
-// image; one that only reads may, at its own risk.
+// lockedOut reports whether QEMU's image lock prevents another program from opening the image for writing.
 func lockedOut(t *testing.T, path string) bool {
 	t.Helper()
 	out, err := exec.Command("qemu-io", "-f", "raw", "-c", "read 0 512", path).CombinedOutput()
@@ -92,7 +89,7 @@ func lockedOut(t *testing.T, path string) bool {
 	return err != nil
 }
 
-// monitor connects to a copy as its host's daemon would.
+// monitor connects to an instance's QMP socket, as its host's daemon would.
 func (r *rig) monitor(host string, epoch uint64) *qmp.Client {
 	r.t.Helper()
 	path := filepath.Join(filepath.Dir(r.runners[host].MoveSocket(rigGuest, epoch)), "qmp.sock")
@@ -100,12 +97,11 @@ func (r *rig) monitor(host string, epoch uint64) *qmp.Client {
 	defer cancel()
 	q, err := qmp.Dial(ctx, path)
 	must(r.t, err)
-	r.t.Cleanup(func() { _ = q.Close() }) // it may have gone with its QEMU
+	r.t.Cleanup(func() { _ = q.Close() }) // QEMU may already have exited
 	return q
 }
 
-// mayNotRun tries to let a copy run that must not, and wants the disk's lock to
-// prevent it.
+// mayNotRun tries to resume an instance that must not run, and checks that the disk lock prevents it.
 func (r *rig) mayNotRun(host string, epoch uint64) {
 	r.t.Helper()
 	q := r.monitor(host, epoch)
@@ -115,7 +111,7 @@ func (r *rig) mayNotRun(host string, epoch uint64) {
 	}
 }
 
-// diskActive tells whether the copy has its disk in use, as QEMU says.
+// diskActive reports whether the instance's disk node is active, according to QEMU.
 func (r *rig) diskActive(host string, epoch uint64) bool {
 	r.t.Helper()
 	q := r.monitor(host, epoch)
@@ -130,11 +126,11 @@ func (r *rig) diskActive(host string, epoch uint64) bool {
 			return n.Active
 		}
 	}
-	r.t.Fatalf("the copy on %s has no disk: %+v", host, nodes)
+	r.t.Fatalf("the instance on %s has no disk: %+v", host, nodes)
 	return false
 }
 
-func TestE2EASharedDiskIsLockedWhereTheGuestRunsAndHandedOverOnlyAtCommit(t *testing.T) {
+func TestE2ESharedDiskLockIsHandedOverAtCommit(t *testing.T) {
 	disk := vm.Disk{Path: filepath.Join(t.TempDir(), "shared.img"), Format: "raw"}
 	r := diskRig(t, disk, disk)
 	r.bootDisk()
@@ -160,7 +156,7 @@ func TestE2EASharedDiskIsLockedWhereTheGuestRunsAndHandedOverOnlyAtCommit(t *tes
 		t.Error("after the roll-back the source has no lock on its disk")
 	}
 	m.runsOnlyOn(m.from)
-	r.diskProves(m.from)
+	r.checkDisk(m.from)
 
 	from, epoch := r.at, r.epoch
 	for try := 1; r.at == from; try++ {
@@ -170,21 +166,21 @@ func TestE2EASharedDiskIsLockedWhereTheGuestRunsAndHandedOverOnlyAtCommit(t *tes
 			t.Fatalf("try %d: result = %+v; want moved", try, result)
 		}
 		if result.Outcome == gatewayapi.Moved {
-			r.mayNotRun(from, epoch) // the second door to two copies
+			r.mayNotRun(from, epoch) // the disk lock is a second safeguard against two instances
 		}
 		t.Logf("try %d: %+v", try, *result)
 		m.settle()
 	}
 	if !lockedOut(t, disk.Path) {
-		t.Error("after the move nobody has a lock on the disk")
+		t.Error("the disk is not locked after the move")
 	}
 	m.runsOnlyOn(m.to)
-	r.diskProves(m.to)
+	r.checkDisk(m.to)
 	m.kill(m.to, r.epoch)
 	if lockedOut(t, disk.Path) {
-		t.Error("the image is locked although no copy is left")
+		t.Error("the image is locked although no instance is left")
 	}
-	imageProves(t, disk.Path)
+	checkImage(t, disk.Path)
 }
 
 // noMirrorLeft checks that a move has left nothing in the source's QEMU.
@@ -208,7 +204,7 @@ func (r *rig) noMirrorLeft() {
 	}
 }
 
-// localRig is a rig whose guest has a local disk, an image for each host.
+// localRig returns a rig whose guest has a local disk, and the path of the image on each host.
 func localRig(t *testing.T) (r *rig, images map[string]string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -219,7 +215,7 @@ func localRig(t *testing.T) (r *rig, images map[string]string) {
 	return diskRig(t, disk(srcHost), disk(dstHost)), images
 }
 
-func TestE2EALocalDiskGoesAlongIsTakenBackAndGoesAgain(t *testing.T) {
+func TestE2ELocalDiskSurvivesRollbacksAndMoves(t *testing.T) {
 	r, images := localRig(t)
 	r.bootDisk()
 	m := r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) {
@@ -239,18 +235,17 @@ func TestE2EALocalDiskGoesAlongIsTakenBackAndGoesAgain(t *testing.T) {
 		t.Fatalf("result = %+v; want rolled back", result)
 	}
 	m.runsOnlyOn(srcHost)
-	r.diskProves(srcHost)
+	r.checkDisk(srcHost)
 	r.noMirrorLeft()
 
-	// `stop` and the end of the mirror wait for a link that has stalled: the
-	// budget holds all the same.
+	// The budget must hold even though `stop` and the end of the mirror job wait for a stalled link.
 	m = r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) { s.AskToStop = true })
 	if e := m.source.phase(gatewayapi.AskingStop); e == nil || e.Result != nil {
 		t.Fatalf("the source's gateway ended before the stop: %+v", e)
 	}
 	must(t, Run("tc", "qdisc replace dev lo root blackhole"))
-	t.Cleanup(func() { _ = Run("tc", "qdisc del dev lo root") }) // healed below, if all went well
-	m.source.say("go")
+	t.Cleanup(func() { _ = Run("tc", "qdisc del dev lo root") }) // in case the test ends early
+	m.source.send("go")
 	result := m.source.result()
 	must(t, Run("tc", "qdisc del dev lo root"))
 	if result == nil || result.Outcome != gatewayapi.RolledBack || result.StopMs > budgetMs {
@@ -258,19 +253,19 @@ func TestE2EALocalDiskGoesAlongIsTakenBackAndGoesAgain(t *testing.T) {
 	}
 	m.settle()
 	m.runsOnlyOn(srcHost)
-	r.diskProves(srcHost)
+	r.checkDisk(srcHost)
 	r.noMirrorLeft()
 
 	for _, to := range []string{dstHost, srcHost} {
 		m, result := r.moveAway("bumpless")
 		t.Logf("to %s: %+v; handover %v", to, *result, m.handover())
-		r.diskProves(to)
+		r.checkDisk(to)
 	}
 	m.kill(srcHost, r.epoch)
-	imageProves(t, images[srcHost])
+	checkImage(t, images[srcHost])
 }
 
-func TestE2EAMirrorThatBreaksCostsTheGuestNothing(t *testing.T) {
+func TestE2EBrokenMirrorDoesNotHarmTheGuest(t *testing.T) {
 	r, images := localRig(t)
 	r.bootDisk()
 	for name, harm := range map[string]func(m *move){
@@ -290,9 +285,9 @@ func TestE2EAMirrorThatBreaksCostsTheGuestNothing(t *testing.T) {
 			}
 			time.Sleep(500 * time.Millisecond)
 			harm(m)
-			struck := time.Now()
+			injected := time.Now()
 			result := m.source.result()
-			took := time.Since(struck)
+			took := time.Since(injected)
 			must(t, Run("tc", "qdisc del dev lo root"))
 			m.destination.stdin.Close() // as a daemon does when the move is over
 			m.settle()
@@ -302,14 +297,14 @@ func TestE2EAMirrorThatBreaksCostsTheGuestNothing(t *testing.T) {
 			if took > 10*time.Second {
 				t.Errorf("the move ended after %v", took)
 			}
-			m.runsOnlyOn(srcHost) // its disk is judged at the end: what is corrupt once stays counted
+			m.runsOnlyOn(srcHost) // the disk is checked at the end, because the corruption count persists
 			t.Logf("after %v: %+v", took, result)
 		})
 	}
 	r.t = t
 	r.moveAway("bumpless")
-	r.diskProves(dstHost)
+	r.checkDisk(dstHost)
 	_, err := r.runners[dstHost].Kill(r.within(10*time.Second), rigGuest, r.epoch)
 	must(t, err)
-	imageProves(t, images[dstHost])
+	checkImage(t, images[dstHost])
 }

@@ -7,22 +7,21 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// killBudgetMs leaves time to kill something in a phase: the gateways wait
-// there, and one that waits sees nothing else, so that it ends with the budget.
+// killBudgetMs is long enough to kill a process during a phase. A gateway that is paused in a phase notices nothing
+// else, so the move ends only when the budget expires.
 const killBudgetMs = 1500
 
-// fatality is a process that is killed in a phase of a move.
-type fatality struct {
-	victim  string           // what is killed
-	pausing string           // the gateway that waits in the phase
-	phase   gatewayapi.Phase // in which it is killed
+// killCase is a test case that kills one process during one phase of a move.
+type killCase struct {
+	victim  string           // the process to kill
+	pausing string           // the gateway that pauses in the phase
+	phase   gatewayapi.Phase // the phase in which to kill the process
 	outcome gatewayapi.Outcome
 	to      bool // RUNNING was reached: the guest is at the destination
 }
 
-// Whoever dies before RUNNING leaves a copy at the destination that never ran,
-// and the guest goes on at the source.
-var fatalities = []fatality{
+// If any process dies before RUNNING, the destination's instance never runs and the guest continues on the source.
+var killCases = []killCase{
 	{"source gateway", "source", gatewayapi.Streaming, "", false},
 	{"source gateway", "source", gatewayapi.Stopped, "", false},
 	{"source gateway", "source", gatewayapi.Draining, "", false},
@@ -41,10 +40,10 @@ var fatalities = []fatality{
 	{"source gateway", "source", gatewayapi.Running, gatewayapi.Moved, true},
 }
 
-func TestE2EWhateverDiesTheGuestRunsInExactlyOnePlace(t *testing.T) {
+func TestE2EGuestRunsOnceAfterAnyKill(t *testing.T) {
 	r := newRig(t, 500)
 	r.boot()
-	for _, f := range fatalities {
+	for _, f := range killCases {
 		t.Run(f.victim+" in "+string(f.phase), func(t *testing.T) {
 			r.t = t
 			m := r.begin(func(s *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) {
@@ -55,28 +54,27 @@ func TestE2EWhateverDiesTheGuestRunsInExactlyOnePlace(t *testing.T) {
 					d.PauseAt = f.phase
 				}
 			})
-			if !m.strike(f) {
-				source, destination := m.settle() // the next one begins with a guest that runs
+			if !m.killInPhase(f) {
+				source, destination := m.settle() // leave the guest running for the next case
 				t.Fatalf("the %s gateway ended before %s: source %+v, destination %+v", f.pausing, f.phase, source, destination)
 			}
-			struck := time.Now()
+			injected := time.Now()
 			source, _ := m.settle()
 			outcome := gatewayapi.Outcome("")
 			if source != nil {
 				outcome = source.Outcome
 			}
-			// After RUNNING it may or may not have had time for its last line.
+			// After RUNNING the killed gateway may or may not have reported its result.
 			if outcome != f.outcome && !f.to {
-				t.Errorf("the source says %+v; want outcome %q", source, f.outcome)
+				t.Errorf("the source reports %+v; want outcome %q", source, f.outcome)
 			}
 			where := m.from
 			if f.to {
 				where = m.to
 			}
 			m.runsOnlyOn(where)
-			// Once something has died the guest is not out for long: either the
-			// gateway sees it, or the daemon does.
-			seen := m.observer.Between(m.settings.GocbRef, struck, time.Now())
+			// The blackout after a kill is short, because either the other gateway or the daemon notices it.
+			seen := m.observer.Between(m.settings.GocbRef, injected, time.Now())
 			if gap, _ := seen.LargestGap(); gap > resumeWait {
 				t.Errorf("the guest was out for %v; want at most %v", gap, resumeWait)
 			}
@@ -84,9 +82,8 @@ func TestE2EWhateverDiesTheGuestRunsInExactlyOnePlace(t *testing.T) {
 	}
 }
 
-// strike waits for the phase and kills the victim in it; false: there was no such
-// phase.
-func (m *move) strike(f fatality) bool {
+// killInPhase waits for the phase and kills the victim. It returns false if the move ended before that phase.
+func (m *move) killInPhase(f killCase) bool {
 	m.t.Helper()
 	side := map[string]*side{"source": m.source, "destination": m.destination}[f.pausing]
 	e := side.until(string(f.phase), func(e gatewayapi.Event) bool {
@@ -95,13 +92,13 @@ func (m *move) strike(f fatality) bool {
 	if e == nil || e.Result != nil {
 		return false
 	}
-	time.Sleep(30 * time.Millisecond) // into the phase: `stop` has been answered, say
+	time.Sleep(30 * time.Millisecond) // get well into the phase, for example past the reply to `stop`
 	switch f.victim {
 	case "source gateway":
 		m.source.kill()
 	case "destination gateway":
 		m.destination.kill()
-	case "source's daemon": // its ends of the pipes go with it
+	case "source's daemon": // the daemon's death closes its ends of the pipes
 		m.source.stdout.Close()
 		m.source.stdin.Close()
 	case "destination QEMU":

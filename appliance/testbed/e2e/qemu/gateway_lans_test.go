@@ -8,9 +8,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// over moves the guest over these LANs, a connection in each, and returns how
-// that ended and the phases that it went through. during is called at the first
-// pass.
+// over moves the guest with one connection in each of the LANs. It returns the result and whether the guest was
+// stopped. If during is not nil, it is called when the first pass begins.
 func (r *serviceRig) over(lans []string, during func()) (result *gatewayapi.Result, stopped bool) {
 	r.t.Helper()
 	m := r.begin(func(s *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) {
@@ -19,7 +18,7 @@ func (r *serviceRig) over(lans []string, during func()) (result *gatewayapi.Resu
 			d.Listen = append(d.Listen, Address(r.bed.Host(other(r.at)).Number, lan)+":0")
 			s.LANs = append(s.LANs, bandwidth.LAN{CapacityMbitPerS: serviceLink, ReserveMbitPerS: serviceReserve})
 		}
-		s.Policy = "precopy" // the link is all that it waits for
+		s.Policy = "precopy" // this policy waits for nothing but the link
 	})
 	m.source.until("its end", func(e gatewayapi.Event) bool {
 		stopped = stopped || e.Phase == gatewayapi.Stopped
@@ -28,17 +27,17 @@ func (r *serviceRig) over(lans []string, during func()) (result *gatewayapi.Resu
 		}
 		return false
 	})
-	m.destination.say("abort") // as its daemon would, of a move that failed while it was connecting
+	m.destination.send("abort") // as the daemon does if a move fails while connecting
 	result, _ = m.settle()
 	if result == nil {
-		r.t.Fatal("the source's gateway ended without a word")
+		r.t.Fatal("the source's gateway exited without a result")
 	}
 	r.t.Logf("over %v: stopped: %v, %+v", lans, stopped, *result)
 	m.runsOnlyOn(r.at)
 	return result, stopped
 }
 
-// moves tries again what was rolled back: the machine is shared.
+// moves moves the guest over the LANs. It tries up to three times, because a busy machine can cause a rollback.
 func (r *serviceRig) moves(lans ...string) *gatewayapi.Result {
 	r.t.Helper()
 	for range 3 {
@@ -46,7 +45,7 @@ func (r *serviceRig) moves(lans ...string) *gatewayapi.Result {
 			return result
 		}
 	}
-	r.t.Fatalf("over %v: three moves did not come through", lans)
+	r.t.Fatalf("over %v: three moves failed", lans)
 	return nil
 }
 
@@ -60,8 +59,8 @@ func TestE2EAMoveOverTwoLANsTakesHalfTheTime(t *testing.T) {
 	}
 }
 
-// Of two LANs one falls silent, without a lost carrier, while memory is being
-// sent. The other one would soon have sent all but a few pages.
+// One of two LANs stops forwarding, without losing its carrier, while memory is being sent.
+// The other LAN would soon have delivered all but a few pages.
 func TestE2EALANThatDiesDoesNotStopTheGuest(t *testing.T) {
 	r := newServiceRig(t)
 	r.boot()
@@ -72,10 +71,10 @@ func TestE2EALANThatDiesDoesNotStopTheGuest(t *testing.T) {
 	if result.Outcome != gatewayapi.Failed || stopped || r.at != from || !result.LinkBroke {
 		t.Fatalf("stopped: %v, %+v; want it failed by the link, and the guest never stopped", stopped, *result)
 	}
-	if result.TotalS > 15 { // it is 20 s where nobody looks
-		t.Errorf("it ended after %.1f s; a dead LAN beside a live one is noticed within some 3", result.TotalS)
+	if result.TotalS > 15 { // without dead-link detection it takes 20 s
+		t.Errorf("the move ended after %.1f s; want the dead LAN detected in about 3 s", result.TotalS)
 	}
-	// What is ordered next goes over the LAN that is left.
+	// The next move uses the remaining LAN.
 	if r.moves(LANA, LANB); r.at == from {
 		t.Error("the guest is still where it was")
 	}

@@ -7,8 +7,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// What QEMU would lose, or die of, is refused while the guest runs.
-func TestE2EAGuestThatQEMUCannotMoveWholeIsRefusedAndNeverStops(t *testing.T) {
+// A move that would lose guest state or crash QEMU is refused while the guest is still running.
+func TestE2EUnmovableGuestIsRefusedWithoutStop(t *testing.T) {
 	for _, c := range []struct{ what, src, dst, want string }{
 		{"a second memory backend", secondBackend, secondBackend, "2 memory backends"},
 		{"other firmware", "", "-bios /usr/share/seabios/bios.bin", "memory pc.bios has 256 KiB at its source and 128 KiB here"},
@@ -21,7 +21,7 @@ func TestE2EAGuestThatQEMUCannotMoveWholeIsRefusedAndNeverStops(t *testing.T) {
 			r.boot()
 			m := r.begin(nil)
 			result := m.source.result()
-			m.destination.kill() // as its daemon does: the source may not have connected
+			m.destination.kill() // as the daemon does, because the source may not have connected
 			m.settle()
 			if result == nil || result.Outcome != gatewayapi.Refused || !strings.Contains(result.Reason, c.want) || result.StopMs != 0 {
 				t.Errorf("result = %+v; want it refused because of %q", result, c.want)

@@ -22,8 +22,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// rig is two "hosts" without daemons: two runners, two gateways and a bus each.
-// It tests what a move does; who may move is the daemons' business.
+// rig simulates two hosts without daemons. Each has a runner, a gateway and a station bus.
+// It tests the mechanics of a move, not the daemons' decision to allow one.
 type rig struct {
 	t        *testing.T
 	dir      string
@@ -32,9 +32,9 @@ type rig struct {
 	observer *Observer
 	settings protection.Settings
 	site     *pki.Authority
-	at       string // where the guest runs, as its copy number epoch
+	at       string // host of the running instance
 	epoch    uint64
-	last     uint64 // copy number that was given out
+	last     uint64 // last epoch assigned
 	bootID   uint32
 	// enter, if set, starts a gateway in its host's own network.
 	enter func(role string, start func() error) error
@@ -70,7 +70,7 @@ func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {
 		t.Cleanup(func() { _ = IP("link del", "br-"+host) })
 		spec := r.spec
 		spec.Ports = []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: "br-" + host}}
-		runDir, err := os.MkdirTemp("", host) // short: a socket's path has 108 bytes
+		runDir, err := os.MkdirTemp("", host) // keep it short: a socket path is limited to 108 bytes
 		must(t, err)
 		t.Cleanup(func() { os.RemoveAll(runDir) })
 		r.runners[host] = &qemu.Runner{Store: vm.Store{RunDir: runDir, Specs: map[string]vm.Spec{rigGuest: spec}}, Binary: "qemu-system-x86_64"}
@@ -87,8 +87,7 @@ func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {
 	return r
 }
 
-// equip the guest on both hosts with what its spec cannot say: QEMU is started with these
-// words, too.
+// equip adds QEMU arguments on both hosts, for hardware that vm.Spec cannot describe.
 func (r *rig) equip(words ...string) {
 	r.t.Helper()
 	for _, host := range []string{srcHost, dstHost} {
@@ -121,7 +120,7 @@ func (r *rig) within(d time.Duration) context.Context {
 	return ctx
 }
 
-// side is a gateway process, and its daemon's end of it.
+// side is a gateway process, seen from the daemon's side of its pipes.
 type side struct {
 	t      *testing.T
 	name   string
@@ -129,8 +128,8 @@ type side struct {
 	stdin  io.WriteCloser
 	stdout io.Closer
 	events chan gatewayapi.Event
-	ended  *gatewayapi.Result // what the last line said
-	done   chan struct{}      // the process has ended
+	ended  *gatewayapi.Result // final result that the process reported
+	done   chan struct{}      // closed when the process has exited
 }
 
 func (r *rig) start(role string, config any) *side {
@@ -163,7 +162,7 @@ func (r *rig) start(role string, config any) *side {
 				s.events <- e
 			}
 		}
-		_ = s.cmd.Wait() // its last line, if there is one, says how it ended
+		_ = s.cmd.Wait() // the outcome is in the last event, if any, not in the exit status
 		close(s.done)
 		close(s.events)
 	}()
@@ -197,19 +196,19 @@ func (s *side) phase(p gatewayapi.Phase) *gatewayapi.Event {
 	return s.until(string(p), func(e gatewayapi.Event) bool { return e.Phase == p || e.Result != nil })
 }
 
-// result waits for the end of the process; nil when it ended without a word.
+// result waits for the process to exit and returns its result, or nil if it reported none.
 func (s *side) result() *gatewayapi.Result {
 	s.t.Helper()
 	s.until("its end", func(gatewayapi.Event) bool { return false })
 	return s.ended
 }
 
-// say sends a command of the daemon.
-func (s *side) say(word string) { _, _ = fmt.Fprintf(s.stdin, "{\"command\":%q}\n", word) } // it may have ended
+// send sends the gateway a command, as the daemon does. It ignores errors, because the gateway may have exited.
+func (s *side) send(command string) { _, _ = fmt.Fprintf(s.stdin, "{\"command\":%q}\n", command) }
 
-// kill ends the process as the kernel would.
+// kill sends SIGKILL to the gateway and waits for it to exit.
 func (s *side) kill() {
-	_ = s.cmd.Process.Kill() // it may have ended
+	_ = s.cmd.Process.Kill() // the process may already have exited
 	<-s.done
 }
 
@@ -219,7 +218,7 @@ type move struct {
 	source, destination *side
 	from, to            string
 	runDir              string
-	incoming            uint64 // copy number at the destination
+	incoming            uint64 // epoch of the destination's instance
 	began               time.Time
 }
 
@@ -230,7 +229,7 @@ func other(host string) string {
 	return srcHost
 }
 
-// begin begins to move the guest to the other host.
+// begin starts moving the guest to the other host.
 func (r *rig) begin(change func(*gatewayapi.SourceConfig, *gatewayapi.DestinationConfig)) *move {
 	r.t.Helper()
 	m, s := r.prepare(change)
@@ -238,7 +237,7 @@ func (r *rig) begin(change func(*gatewayapi.SourceConfig, *gatewayapi.Destinatio
 	return m
 }
 
-// prepare does all but start the source's gateway.
+// prepare sets up a move, except for starting the source's gateway.
 func (r *rig) prepare(change func(*gatewayapi.SourceConfig, *gatewayapi.DestinationConfig)) (*move, gatewayapi.SourceConfig) {
 	r.t.Helper()
 	r.last++
@@ -270,10 +269,9 @@ const budgetMs = 300
 // a guest whose gateway died.
 const resumeWait = 2 * time.Second
 
-// settle does what the two daemons and the log do when both gateways have
-// ended (ha/agent, moves.go): the source's copy goes on unless it committed; if
-// it did, the destination's copy decides, and one that does not run is killed
-// before the source's may go on.
+// settle waits for both gateways to exit, then resolves the move as the daemons would (see package ha/agent).
+// If the source did not commit, its instance continues. Otherwise the destination's instance wins if it is running.
+// If it is not, it is killed before the source's instance continues.
 func (m *move) settle() (source, destination *gatewayapi.Result) {
 	m.t.Helper()
 	source, destination = m.source.result(), m.destination.result()
@@ -283,20 +281,20 @@ func (m *move) settle() (source, destination *gatewayapi.Result) {
 	if moved && !committed {
 		m.t.Fatal("the guest was moved without a commit marker")
 	}
-	if moved || (committed && m.look(m.to, m.incoming) == vm.Running) {
+	if moved || (committed && m.state(m.to, m.incoming) == vm.Running) {
 		_, err := m.runners[m.from].Kill(m.within(10*time.Second), rigGuest, m.rig.epoch)
 		must(m.t, err)
 		must(m.t, m.runners[m.to].MarkRan(rigGuest, m.incoming))
 		m.at, m.rig.epoch = m.to, m.incoming
 		return source, destination
 	}
-	if state := m.look(m.to, m.incoming); state == vm.Running {
-		m.t.Fatal("the destination's copy runs although the source did not commit")
+	if state := m.state(m.to, m.incoming); state == vm.Running {
+		m.t.Fatal("the destination's instance runs although the source did not commit")
 	}
 	if committed {
 		m.kill(m.to, m.incoming)
 	}
-	if m.look(m.from, m.rig.epoch) != vm.Running {
+	if m.state(m.from, m.rig.epoch) != vm.Running {
 		must(m.t, m.runners[m.from].Continue(m.within(resumeWait), rigGuest, m.rig.epoch))
 	}
 	m.kill(m.to, m.incoming)
@@ -309,12 +307,12 @@ func (m *move) kill(host string, epoch uint64) {
 	must(m.t, err)
 }
 
-// look is the state of a copy; "" when there is none.
-func (r *rig) look(host string, epoch uint64) vm.State {
+// state returns the state of an instance, or "" if it does not exist.
+func (r *rig) state(host string, epoch uint64) vm.State {
 	r.t.Helper()
-	copies, err := r.runners[host].Find()
+	instances, err := r.runners[host].Find()
 	must(r.t, err)
-	for _, c := range copies {
+	for _, c := range instances {
 		if c.Epoch == epoch {
 			return r.runners[host].Look(r.within(10*time.Second), c)
 		}
@@ -326,8 +324,8 @@ func (r *rig) tls(host string) link.Files {
 	return link.Files{Cert: r.dir + "/pki/" + host + ".crt", Key: r.dir + "/pki/" + host + ".key", CA: r.dir + "/pki/ca.crt"}
 }
 
-// runsOnlyOn checks, from outside, where the guest runs: exactly one copy, on
-// that host, intact, and the same since it was booted. It watches for a while.
+// runsOnlyOn observes the guest's frames for a while. It checks that exactly one instance runs, on the given host,
+// with intact memory and without a reboot.
 func (m *move) runsOnlyOn(host string) {
 	m.t.Helper()
 	from := time.Now()
@@ -335,29 +333,29 @@ func (m *move) runsOnlyOn(host string) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	// The second pass that ends has begun here and now.
+	// Wait for two passes, because only the second is certain to have started on this host.
 	_, err = m.observer.Wait(m.settings.GocbRef, time.Minute, func(s Sighting) bool { return s.Report.VerifyPasses >= start.Report.VerifyPasses+2 })
 	if err != nil {
 		m.t.Fatal("the guest does not finish verifying its memory:", err)
 	}
 	for _, s := range m.observer.Between(m.settings.GocbRef, start.At, time.Now())[1:] {
 		if s.Source != host {
-			m.t.Fatalf("the guest was heard on %s too", s.Source)
+			m.t.Fatalf("the guest also sent frames from %s", s.Source)
 		}
 		if s.Report.CorruptPages != 0 || s.Report.BootID != m.bootID {
 			m.t.Fatalf("%d corrupt pages, boot %08x; want none, boot %08x", s.Report.CorruptPages, s.Report.BootID, m.bootID)
 		}
 	}
 	if n := m.seen().CopiesMax(); n != 1 {
-		m.t.Fatalf("%d copies ran at the same moment", n)
+		m.t.Fatalf("%d instances ran at the same moment", n)
 	}
 }
 
-// seen since the move began.
+// seen returns the guest's frames since the move began.
 func (m *move) seen() Sightings { return m.observer.Between(m.settings.GocbRef, m.began, time.Now()) }
 
-// handover is what the stop costs a neighbour: from the last frame at the
-// source to the first one at the destination, less the period.
+// handover returns the time from the guest's last frame on the source to its first frame on the destination,
+// minus the GOOSE period.
 func (m *move) handover() time.Duration {
 	m.t.Helper()
 	seen := m.seen()
@@ -366,17 +364,16 @@ func (m *move) handover() time.Duration {
 			return seen[i].At.Sub(seen[i-1].At) - m.settings.GoosePeriod
 		}
 	}
-	m.t.Fatal("the guest was not seen to come over")
+	m.t.Fatal("the guest's frames never switched from the source to the destination")
 	return 0
 }
 
-// afterglow: the guest's code is translated anew for that long at the
-// destination (TCG), and what it takes counts as blackout.
+// afterglow is how long QEMU's TCG spends retranslating the guest's code on the destination.
+// Gaps in that period count as blackout.
 const afterglow = time.Second
 
-// blackout is the largest gap from the beginning of the move until a second
-// after the guest came over, less the period. Later gaps are the guest's own:
-// 280 ms were seen three seconds after a move on a busy machine.
+// blackout returns the largest gap from the start of the move until afterglow after the guest's arrival, minus the
+// GOOSE period. Later gaps are unrelated to the move; a busy machine once caused 280 ms three seconds later.
 func (m *move) blackout() time.Duration {
 	m.t.Helper()
 	seen := m.seen()

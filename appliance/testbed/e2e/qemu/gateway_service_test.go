@@ -16,14 +16,14 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// serviceLink is the LAN of the tests below, in Mbit/s; a FIFO of 20 ms stands
-// before it. Of it serviceReserve is kept; the service takes 5.
+// serviceLink is the rate of the LAN in these tests, in Mbit/s. The link has a 20 ms FIFO queue.
+// serviceReserve is the part reserved for the service's GOOSE and SV streams, which use 5 Mbit/s.
 const (
 	serviceLink    = 200
 	serviceReserve = 10
 )
 
-// serviceRig is a rig whose gateways are on hosts of a bed, and meet in LAN A.
+// serviceRig is a rig whose gateways run on test-bed hosts and connect over LAN A.
 type serviceRig struct {
 	*rig
 	bed *Bed
@@ -35,7 +35,7 @@ func newServiceRig(t *testing.T) *serviceRig {
 		protection.Region{Name: "cold", MiB: 48, PagesPerS: 300, WriteBytes: 64})}
 	r.bed = newBed(t, Options{Hosts: []string{srcHost, dstHost}, LinkBitsPerS: serviceLink * 1e6})
 	for _, name := range []string{srcHost, dstHost} {
-		// Fills FIFOs, as cubic does over so short a path; any host has it. BBR does not.
+		// Use Reno, which every kernel has. Like CUBIC on such a short path, it fills queues. BBR does not.
 		_, err := r.bed.Host(name).Exec(within(t), "sh", "-c", "echo reno > /proc/sys/net/ipv4/tcp_congestion_control")
 		must(t, err)
 	}
@@ -49,16 +49,16 @@ func newServiceRig(t *testing.T) *serviceRig {
 	return r
 }
 
-// served is what a service met while f ran.
+// served holds the loss and latency of the service's SV and GOOSE streams.
 type served struct{ samples, states Crossing }
 
-// serve plays a service from the guest's host to the other one while f runs.
+// serve sends a service's streams from the guest's host to the other host while f runs, and measures them.
 func (r *serviceRig) serve(what string, f func()) (s served) {
 	r.t.Helper()
 	service, err := NewService(r.bed.Host(r.at), r.bed.Host(other(r.at)), LANA)
 	must(r.t, err)
 	r.t.Cleanup(func() { service.Close() })
-	time.Sleep(time.Second) // the first frames find no MAC table, no warm cache
+	time.Sleep(time.Second) // let MAC tables and caches warm up
 	from := time.Now()
 	f()
 	to := time.Now()
@@ -69,8 +69,8 @@ func (r *serviceRig) serve(what string, f func()) (s served) {
 	return s
 }
 
-// moveOver moves the guest over LAN A and returns what the last pass said was
-// left to the service, in Mbit/s. capacity 0: the reserve is off.
+// moveOver moves the guest over LAN A. It returns the result and the bandwidth that the last pass left to the service,
+// in Mbit/s. A capacity of 0 disables the reserve.
 func (r *serviceRig) moveOver(policy string, capacity int) (result *gatewayapi.Result, keptMbit float64) {
 	r.t.Helper()
 	for try := 1; try <= 3; try++ {
@@ -97,11 +97,10 @@ func (r *serviceRig) moveOver(policy string, capacity int) (result *gatewayapi.R
 	return nil, 0
 }
 
-// Bounds on what a move may do to the service. The LAN's FIFO holds 20 ms; the
-// machine that runs all of this stalls for milliseconds by itself, which is why
-// the sender's own gaps and those of the time without a move are allowed for.
+// Limits on the delay that a move may add to the service. The LAN's queue holds 20 ms. The test machine itself stalls
+// for milliseconds, so the limits are relative to the sender's own gaps and to a measurement without a move.
 const (
-	onTheWay = 5 * time.Millisecond // of 99.9 % of the frames
+	onTheWay = 5 * time.Millisecond // extra transit time at the 99.9th percentile
 	moreGap  = 10 * time.Millisecond
 )
 
@@ -124,7 +123,7 @@ func (s served) leftAlone(t *testing.T, what string, quiet served) {
 	}
 }
 
-// harmed tells whether the service was: this test could fail.
+// harmed reports whether the service lost frames or was delayed. It shows that the test can detect interference.
 func (s served) harmed() bool { return s.samples.Lost > 0 || s.samples.Median > moreGap }
 
 func TestE2EAMoveLeavesTheServiceOnItsLinkAlone(t *testing.T) {
@@ -136,12 +135,11 @@ func TestE2EAMoveLeavesTheServiceOnItsLinkAlone(t *testing.T) {
 		r.serve(what, func() { r.moveOver(policy, serviceLink) }).leftAlone(t, what, quiet)
 	}
 	if s := r.serve("precopy, no reserve", func() { r.moveOver("precopy", 0) }); !s.harmed() {
-		t.Errorf("without a reserve the service is as well off: SV %v; the link is no test", s.samples)
+		t.Errorf("the service is unharmed even without a reserve (SV %v), so the test proves nothing", s.samples)
 	}
 }
 
-// A service that sends six times the reserve is measured, and keeps what it
-// has.
+// The gateway measures a service that sends six times its reserve, and leaves it that bandwidth.
 func TestE2EAServiceLargerThanItsReserveIsLeftAloneToo(t *testing.T) {
 	r := newServiceRig(t)
 	r.boot()
@@ -157,9 +155,8 @@ func TestE2EAServiceLargerThanItsReserveIsLeftAloneToo(t *testing.T) {
 	s.leftAlone(t, "bumpless", quiet)
 }
 
-// burden sends so much from the guest's host to the other one, in datagrams,
-// until stop is called. It never catches up on what it missed: that would be a
-// burst of its own.
+// burden sends UDP traffic at the given rate from the guest's host to the other host, until stop is called.
+// It does not catch up after a delay, because that would cause a burst.
 func (r *serviceRig) burden(mbitPerS int) (stop func()) {
 	r.t.Helper()
 	const size, period = 1250, 2 * time.Millisecond
@@ -180,14 +177,14 @@ func (r *serviceRig) burden(mbitPerS int) (stop func()) {
 			case <-ticker.C:
 			}
 			for range each {
-				_, _ = source.Write(b) // what is lost is lost: it is only in the way
+				_, _ = source.Write(b) // losses do not matter for background traffic
 			}
 		}
 	}()
 	return func() { close(done); <-ended; source.Close(); sink.Close() }
 }
 
-// The content of a disk is most of what such a move sends.
+// In this move most of the traffic is disk content.
 func TestE2EAMirroredDiskLeavesTheServiceAloneToo(t *testing.T) {
 	r := newServiceRig(t)
 	const imageMiB = 64
@@ -197,7 +194,7 @@ func TestE2EAMirroredDiskLeavesTheServiceAloneToo(t *testing.T) {
 		r.runners[host].Specs[rigGuest] = spec
 	}
 	path := r.runners[srcHost].Specs[rigGuest].Disks[0].Path
-	makeImage(t, path) // the guest's part is blank, the rest is what nothing shortens
+	makeImage(t, path) // blank for the guest; the rest is filled with incompressible data
 	rest := make([]byte, (imageMiB-diskMiB)<<20)
 	_, err := rand.NewChaCha8([32]byte{}).Read(rest)
 	must(t, err)
@@ -214,5 +211,5 @@ func TestE2EAMirroredDiskLeavesTheServiceAloneToo(t *testing.T) {
 		}
 	})
 	s.leftAlone(t, "bumpless", quiet)
-	r.diskProves(other(from))
+	r.checkDisk(other(from))
 }

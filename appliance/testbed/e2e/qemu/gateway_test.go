@@ -13,9 +13,8 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// tcgNoise is how much longer than QEMU's own pause a neighbour may see nothing:
-// the guest is cold after a move, and nothing but the translation of its code
-// takes that time. The policy of the product gets no such allowance.
+// tcgNoise is the factor by which a blackout may exceed the budget under emulation. After a move, TCG must translate
+// the guest's code again. The product's own policy does not get this allowance.
 const tcgNoise = 4
 
 func TestE2EABusyGuestMovesThereAndBackWithinItsBudget(t *testing.T) {
@@ -75,8 +74,8 @@ func TestE2EALinkThatStallsInTheStopPhaseCostsNoMoreThanTheBudget(t *testing.T) 
 		t.Fatal("the source's gateway ended early")
 	}
 	must(t, Run("tc", "qdisc replace dev lo root blackhole"))
-	t.Cleanup(func() { _ = Run("tc", "qdisc del dev lo root") }) // healed below, if all went well
-	m.source.say("go")
+	t.Cleanup(func() { _ = Run("tc", "qdisc del dev lo root") }) // in case the test ends early
+	m.source.send("go")
 	result := m.source.result()
 	must(t, Run("tc", "qdisc del dev lo root"))
 	if result == nil || result.Outcome != gatewayapi.RolledBack || result.StopMs > budgetMs {
@@ -87,17 +86,17 @@ func TestE2EALinkThatStallsInTheStopPhaseCostsNoMoreThanTheBudget(t *testing.T) 
 	if b := m.blackout(); b > budgetMs*time.Millisecond {
 		t.Errorf("blackout = %v; the budget is %d ms", b, budgetMs)
 	}
-	r.moveAway("bumpless") // the next move is none the worse for it
+	r.moveAway("bumpless") // the next move must still work
 }
 
-// The gateway's link is loopback here; its packets are made as long as those of
-// a LAN, so that the bucket holds several of them.
+// shapeLoopback limits the rate of the loopback interface, which the gateways use here. It also sets a LAN's MTU,
+// so that the token bucket holds several packets.
 func shapeLoopback(t *testing.T, bitsPerS string) {
 	t.Helper()
 	must(t, IP("link set lo mtu 1500"))
 	must(t, Run("tc", "qdisc replace dev lo root tbf rate", bitsPerS, "burst 64kb latency 20ms"))
 	t.Cleanup(func() {
-		_ = Run("tc", "qdisc del dev lo root") // the namespace may be on its way out
+		_ = Run("tc", "qdisc del dev lo root") // the namespace may already be shutting down
 		_ = IP("link set lo mtu 65536")
 	})
 }
@@ -113,9 +112,9 @@ func TestE2EAHotSetThatIsTooLargeIsRefusedAndTheGuestNeverStops(t *testing.T) {
 	if result == nil || result.Outcome != gatewayapi.Refused {
 		t.Fatalf("result = %+v; want refused", result)
 	}
-	// On a busy machine the destination may be what the move waits for.
+	// On a busy machine the bottleneck may be the destination instead of the link.
 	if !regexp.MustCompile(`needs (.*x the link|a destination that keeps up).*, or a budget of .*hot set`).MatchString(result.Reason) {
-		t.Errorf("reason = %q; want it to say what would help", result.Reason)
+		t.Errorf("reason = %q; want it to suggest a remedy", result.Reason)
 	}
 	if slices.Contains(phases, gatewayapi.Stopped) {
 		t.Errorf("phases %v; the guest must not be stopped", phases)
@@ -146,7 +145,7 @@ func TestE2EAWrongPeerAndAForeignGuestAreRefused(t *testing.T) {
 	}
 	e := m.destination.until("the refusal", func(e gatewayapi.Event) bool { return e.Result != nil })
 	if e == nil || e.Phase != gatewayapi.Connecting || e.Result.Outcome != gatewayapi.Refused || !strings.Contains(e.Result.Reason, "host-c") {
-		t.Fatalf("the destination said %+v; want a refused connection of host-c", e)
+		t.Fatalf("the destination reported %+v; want a refused connection of host-c", e)
 	}
 	m.source = r.start("source", config)
 	if s, _ := m.settle(); s == nil || (s.Outcome != gatewayapi.Moved && s.Outcome != gatewayapi.RolledBack) {

@@ -16,17 +16,17 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// sensorServer is an emulated server that prints how its hardware is.
+// sensorServer is an emulated server that prints reports of its hardware's health.
 type sensorServer struct {
 	t       *testing.T
-	console string // file of its serial port
+	console string // path of the serial log
 	monitor *qmp.Client
 }
 
-// bootSensorServer with an NVMe disk called nvme0.
+// bootSensorServer boots a sensorServer that has an NVMe disk named nvme0.
 func bootSensorServer(t *testing.T) *sensorServer {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "bl-") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "bl-") // keep it short: a socket path is limited to 108 bytes
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	in := func(name string) string { return filepath.Join(dir, name) }
@@ -65,14 +65,14 @@ func bootSensorServer(t *testing.T) *sensorServer {
 	return nil
 }
 
-// await a report in that state, and return how long it took.
+// await waits for a health report with the given state. It returns the report and the time it took.
 func (s *sensorServer) await(want health.State, limit time.Duration) (r health.Report, took time.Duration) {
 	s.t.Helper()
 	began := time.Now()
 	for time.Since(began) < limit {
 		b, _ := os.ReadFile(s.console)
 		lines := strings.Split(strings.ReplaceAll(string(b), "\r", ""), "\n")
-		for i := len(lines) - 2; i >= 0; i-- { // the last line may go on
+		for i := len(lines) - 2; i >= 0; i-- { // skip the last line, which may be incomplete
 			if r = (health.Report{}); strings.HasPrefix(lines[i], "{") && json.Unmarshal([]byte(lines[i]), &r) == nil {
 				break
 			}
@@ -82,7 +82,7 @@ func (s *sensorServer) await(want health.State, limit time.Duration) (r health.R
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	s.t.Fatalf("after %v the server says %+v; want %s", limit, r, want)
+	s.t.Fatalf("after %v the server reports %+v; want %s", limit, r, want)
 	return r, 0
 }
 
@@ -94,12 +94,11 @@ func (s *sensorServer) warn(bits int) {
 	must(s.t, s.monitor.Execute(ctx, "qom-set", map[string]any{"path": "/machine/peripheral/nvme0", "property": "smart_critical_warning", "value": bits}, nil))
 }
 
-// A real disk controller's answer to a real kernel's command, read by what reads it in a host's
-// daemon.
-func TestE2EADiskThatReportsDamageIsAFailingHost(t *testing.T) {
+// The daemon's sensor code reads QEMU's NVMe controller through a real kernel.
+func TestE2ENVMeDamageMakesHostFailing(t *testing.T) {
 	s := bootSensorServer(t)
 	_, took := s.await(health.OK, time.Minute)
-	t.Logf("the server is well %v after its start", took.Round(time.Millisecond))
+	t.Logf("the server is healthy %v after its start", took.Round(time.Millisecond))
 	const spareLow, unreliable = 1, 4
 	s.warn(spareLow | unreliable)
 	r, took := s.await(health.Failing, 20*time.Second)
@@ -110,5 +109,5 @@ func TestE2EADiskThatReportsDamageIsAFailingHost(t *testing.T) {
 	}
 	s.warn(0)
 	_, took = s.await(health.OK, 20*time.Second)
-	t.Logf("well again after %v", took.Round(time.Millisecond))
+	t.Logf("healthy again after %v", took.Round(time.Millisecond))
 }

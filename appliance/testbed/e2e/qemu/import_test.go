@@ -18,8 +18,8 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// bootDisk makes a qcow2 image that UEFI boots by itself: a partition with systemd-boot, Debian's
-// kernel and the protection guest. data.img is what the guest writes to: its first disk.
+// bootDisk is a script that creates two images. boot.qcow2 boots under UEFI and holds systemd-boot, Debian's kernel
+// and the protection guest. data.img is the guest's first disk, to which it writes.
 const bootDisk = `set -eu
 truncate -s 63M esp
 /usr/sbin/mkfs.vfat -F 32 esp
@@ -51,8 +51,8 @@ const domain = `<domain type='kvm'>
   </devices>
 </domain>`
 
-// A qcow2 image with libvirt's XML becomes a guest by the README's commands. It boots by UEFI, moves,
-// and is seen and heard from each host. Its disks are copied with it.
+// The README's commands turn a qcow2 image and libvirt's XML into a guest. The guest boots under UEFI and moves with
+// its disks. Its screen and its GOOSE stream are available on each server.
 func TestE2EAGuestImportedFromLibvirtBootsAndMovesWithItsLocalDisks(t *testing.T) {
 	c := newEmptyCluster(t)
 	c.addedFromLibvirt(filepath.Join(c.Options().Dir, hostA), DiskDir)
@@ -65,7 +65,7 @@ func TestE2EAGuestImportedFromLibvirtBootsAndMovesOnSharedDisks(t *testing.T) {
 	c.addedFromLibvirt(dir, dir, "--disks", "shared")
 }
 
-// addedFromLibvirt adds the guest of a folder, which host-a sees at a path, and moves it.
+// addedFromLibvirt creates a libvirt guest in folder, which host-a sees as path. It imports the guest and moves it.
 func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	t := c.t
 	t.Helper()
@@ -75,24 +75,24 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	must(t, os.WriteFile(filepath.Join(folder, "prot2.xml"), []byte(strings.NewReplacer("DIR", path, "BRIDGE", BusBridge).Replace(domain)), 0o600))
 
 	began := time.Now()
-	c.typed(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", fmt.Sprint(testBudget.Milliseconds())}, flags...)...)
+	c.mustRun(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", fmt.Sprint(testBudget.Milliseconds())}, flags...)...)
 	first, err := c.Observer.Wait(s.GocbRef, 3*time.Minute, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
 	must(t, err)
-	t.Logf("heard %.1f s after it was added", first.At.Sub(began).Seconds())
-	c.typed(hostA, "console", "prot2", "--no-follow")
+	t.Logf("first report %.1f s after the guest was added", first.At.Sub(began).Seconds())
+	c.mustRun(hostA, "console", "prot2", "--no-follow")
 	c.seesScreen("prot2")
 
 	c.supervises("prot2", s.GocbRef)
 
 	to := map[string]string{hostA: hostB, hostB: hostA}[first.Source]
 	from := time.Now()
-	c.typed(hostA, "move", "prot2", to)
+	c.mustRun(hostA, "move", "prot2", to)
 	after, err := c.Observer.Wait(s.GocbRef, time.Minute, func(x Sighting) bool {
 		return x.At.After(from) && x.Source == to && x.Report.DiskPasses >= first.Report.DiskPasses+2
 	})
 	must(t, err)
 	if after.Report.BootID != first.Report.BootID || after.Report.CorruptPages != 0 || after.Report.DiskCorrupt != 0 {
-		t.Errorf("after its move the guest reports %+v; want it not booted again, its memory and its disk whole", after.Report)
+		t.Errorf("after its move the guest reports %+v; want no reboot, and intact memory and disk", after.Report)
 	}
 	c.seesScreen("prot2")
 	c.measuresLatency()
@@ -106,7 +106,7 @@ func (c *testCluster) supervises(guest, gocbRef string) {
 	must(c.t, err)
 	path := filepath.Join(c.Options().Dir, guest+".yaml")
 	must(c.t, os.WriteFile(path, fmt.Appendf(nil, "%sstreams: [{goose: %s, max_time_ms: 1000}]\n", definition, gocbRef), 0o600))
-	c.typed(hostA, "guest", "edit", guest, path)
+	c.mustRun(hostA, "guest", "edit", guest, path)
 	e2e.AwaitStream(c.t, c.Cluster, hostA, guest, "on-time")
 	e2e.AwaitStream(c.t, c.Cluster, hostB, guest, "on-time")
 }
@@ -125,7 +125,7 @@ func (c *testCluster) recordsBlackout(guest string) {
 	})
 }
 
-// makeBootDisk in a folder, for a guest with those settings: see bootDisk.
+// makeBootDisk runs the script bootDisk in a folder, for a guest with the given settings.
 func (c *testCluster) makeBootDisk(folder string, s protection.Settings) {
 	c.t.Helper()
 	build := exec.Command("bash", "-c", bootDisk)
@@ -136,7 +136,7 @@ func (c *testCluster) makeBootDisk(folder string, s protection.Settings) {
 	}
 }
 
-// seesScreen as a VNC viewer on each server: one of them passes it on.
+// seesScreen connects to the guest's VNC screen through each server. One of the two must proxy the connection.
 func (c *testCluster) seesScreen(guest string) {
 	c.t.Helper()
 	script := c.Options().Binary + " --site " + c.SiteFile() + " screen " + guest + ` --listen 127.0.0.1:5901 &
@@ -153,8 +153,8 @@ wait`
 	}
 }
 
-// measuresLatency of one host by the daemon of another. A CPU that is late ends it with another status.
-// In a user namespace no thread becomes a realtime one: package latency's own test measures.
+// measuresLatency runs `bumpless latency` for host-b from host-a. It ignores the exit status, which reports slow CPUs.
+// A user namespace allows no real-time threads, so the measurement itself is tested in package latency.
 func (c *testCluster) measuresLatency() {
 	c.t.Helper()
 	out, err := c.Bed.Host(hostA).Exec(within(c.t), "sh", "-c", c.Options().Binary+" --site "+c.SiteFile()+" latency "+hostB+" --seconds 1; true")

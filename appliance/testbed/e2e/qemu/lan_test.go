@@ -9,9 +9,9 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// A LAN falls silent while memory is being sent, for good. The operator orders one
-// move; the host orders it once more, and it goes over the LAN that is left.
-func TestE2EAMoveWhoseLANDiesGoesOverTheOtherOneByItself(t *testing.T) {
+// One LAN fails permanently while memory is being sent. The operator requests only one move. The host retries it
+// automatically over the remaining LAN.
+func TestE2EMoveIsRetriedOverTheOtherLAN(t *testing.T) {
 	c := newTestCluster(t)
 	before, _ := c.Observer.Last(c.settings.GocbRef)
 	from := time.Now()

@@ -26,8 +26,8 @@ var (
 	within       = e2e.Within
 	startCluster = e2e.StartCluster
 	everyLink    = e2e.BothLANs
-	heard        = e2e.AwaitStream
-	drilled      = e2e.Drill
+	awaitStream  = e2e.AwaitStream
+	runDrill     = e2e.Drill
 	waitFor      = e2e.WaitFor
 	guestFile    = e2e.GuestFile
 	newBed       = e2e.NewBed

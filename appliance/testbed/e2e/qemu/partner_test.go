@@ -11,7 +11,7 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// publishAs orders the guest with that address, over the station bus.
+// publishAs sets the publishing mode of the guest with the given MAC address, using a control frame.
 func publishAs(t *testing.T, c *Cluster, mac string, mode protection.Mode) {
 	t.Helper()
 	bus, err := ether.Open(Bus)
@@ -19,7 +19,7 @@ func publishAs(t *testing.T, c *Cluster, mac string, mode protection.Mode) {
 	defer bus.Close()
 	to, err := ether.ParseAddr(mac)
 	must(t, err)
-	payload := make([]byte, 46) // the shortest frame's
+	payload := make([]byte, 46) // minimum Ethernet payload
 	copy(payload, mode)
 	must(t, bus.Send(ether.Frame{Dst: to, EtherType: protection.ResetEtherType, Payload: payload}))
 }
@@ -40,7 +40,7 @@ func beats(t *testing.T, c *Cluster, host, guest string) {
 	t.Fatalf("%s has %+v of %s; want a heartbeat that is on time, and how long its virtual CPU waits", host, last, guest)
 }
 
-// Main 1 and main 2 protect the same line. One moves only while the other one would trip.
+// Main 1 and main 2 protect the same line. Each may move only while the other is able to trip.
 func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 	var guests []GuestOptions
 	for i, host := range []string{hostA, hostB} {
@@ -52,27 +52,27 @@ func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 	c := startCluster(t, ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"), Hosts: []string{hostA, hostB, hostC},
 		Timing: DefaultTiming(), Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs, Guests: guests})
 	partner := "52:54:00:00:01:02"
-	order := func() (api.Accepted, error) {
+	tryMove := func() (api.Accepted, error) {
 		return api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostC})
 	}
-	heard(t, c, hostA, guest1, "on-time")
-	heard(t, c, hostA, guest2, "on-time")
+	awaitStream(t, c, hostA, guest1, "on-time")
+	awaitStream(t, c, hostA, guest2, "on-time")
 	beats(t, c, hostA, guest1)
 	for mode, state := range map[protection.Mode]string{protection.InTest: "test", protection.Silent: "lost"} {
 		publishAs(t, c, partner, mode)
-		t.Logf("%s: %+v", mode, heard(t, c, hostA, guest2, state))
-		if _, err := order(); err == nil || !strings.Contains(err.Error(), guest2) || !strings.Contains(err.Error(), "is "+state) {
+		t.Logf("%s: %+v", mode, awaitStream(t, c, hostA, guest2, state))
+		if _, err := tryMove(); err == nil || !strings.Contains(err.Error(), guest2) || !strings.Contains(err.Error(), "is "+state) {
 			t.Errorf("a move while the partner is %s = %v; want a refusal that names it", mode, err)
 		} else {
 			t.Log(err)
 		}
 		publishAs(t, c, partner, protection.Publishes)
-		heard(t, c, hostA, guest2, "on-time")
+		awaitStream(t, c, hostA, guest2, "on-time")
 	}
-	// It may also fall silent when the guest's memory has been sent.
+	// The partner can also stop publishing late in the move, after the guest's memory has been sent.
 	silenced, err := c.BeforeStop(within(t), func() error {
 		publishAs(t, c, partner, protection.Silent)
-		time.Sleep(time.Second) // until it is late
+		time.Sleep(time.Second) // until the partner's stream is overdue
 		return nil
 	})
 	must(t, err)
@@ -82,11 +82,11 @@ func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 	}
 	must(t, <-silenced)
 	publishAs(t, c, partner, protection.Publishes)
-	heard(t, c, hostA, guest2, "on-time")
+	awaitStream(t, c, hostA, guest2, "on-time")
 	if last := tc.move(hostC); last.Outcome != "moved" {
 		t.Errorf("the partner is back: %s (%s); want moved", last.Outcome, last.Reason)
 	}
-	heard(t, c, hostB, guest1, "on-time")
+	awaitStream(t, c, hostB, guest1, "on-time")
 	beats(t, c, hostC, guest1)
 	_, err = c.Wait(time.Minute, "the guest on "+hostC, func(s api.Status) bool { return s.Guests[0].Owner == hostC })
 	must(t, err)

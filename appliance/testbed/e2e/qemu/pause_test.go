@@ -9,13 +9,13 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// A paused guest stays silent when its daemon is restarted, and when its host is drained. Once it may
-// run on, it leaves that host with the memory that it had, and without the frames that it has missed.
+// A paused guest stays paused when its daemon restarts and when its host is drained. Once unpaused, it moves away
+// with its memory intact, and does not receive the frames that it missed.
 func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	c := newTestCluster(t)
 	before := c.verified(hostA)
-	c.typed(hostA, "pause", guest1, "--yes")
-	paused := time.Now().Add(100 * time.Millisecond) // its last frame is on its way
+	c.mustRun(hostA, "pause", guest1, "--yes")
+	paused := time.Now().Add(100 * time.Millisecond) // allow for a last frame in transit
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
 	must(t, c.StartDaemon(hostA))
 	s, err := c.Wait(time.Minute, "the new daemon to find the guest", func(s api.Status) bool {
@@ -27,16 +27,16 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	}
 	_, err = api.Drain.Call(within(t), c.Client(hostA), api.HostRequest{Host: hostA, Reason: "test"})
 	must(t, err)
-	time.Sleep(2 * time.Second) // a leader begins a move within a tick of half a second
+	time.Sleep(2 * time.Second) // the leader would start a move within half a second
 	last, _ := c.Observer.Last(c.settings.GocbRef)
 	if last.At.After(paused) {
-		t.Errorf("the guest was heard %v after it was paused", last.At.Sub(paused))
+		t.Errorf("the guest sent a frame %v after it was paused", last.At.Sub(paused))
 	}
 	must(t, IP("link set", MergingUnitPort, "down")) // no new samples
-	c.typed(WitnessHost, "unpause", guest1)
+	c.mustRun(WitnessHost, "unpause", guest1)
 	after := c.verified(hostB)
-	if old := after.Report.SVReceived - last.Report.SVReceived; old > uint64(c.settings.SvRatePerS)/2 { // some were in its memory already
-		t.Errorf("the guest got %d samples of the time of its pause", old)
+	if old := after.Report.SVReceived - last.Report.SVReceived; old > uint64(c.settings.SvRatePerS)/2 { // some were already in the guest's memory
+		t.Errorf("the guest received %d samples that were sent during its pause", old)
 	}
 	if after.Report.BootID != before.Report.BootID {
 		t.Error("the guest was booted again")

@@ -14,11 +14,11 @@ import (
 	"bumpless/image/build"
 )
 
-// otherMachine is a machine type that no record of the program's own has.
+// otherMachine is a machine type for which Bumpless ships no record of a tested move between QEMU releases.
 const otherMachine = "pc-q35-9.2"
 
-// The hosts have QEMUs of two point releases.
-func TestE2ERunningGuestsMoveBetweenPointReleasesOfQEMUOnceThatWasTested(t *testing.T) {
+// The two servers have different point releases of QEMU.
+func TestE2EMoveBetweenQEMUReleasesNeedsATest(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	other := guestFile(t, otherqemu.Name)

@@ -10,8 +10,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// Three idle servers are one too many: one is emptied and switched off by its BMC, and is back in
-// service when the others get busy. Nobody orders anything.
+// With three idle servers, one is automatically drained and switched off through its BMC.
+// It returns to service when the others get busy.
 func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 	const hostC = "host-c"
 	c := startCluster(t, ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
@@ -35,12 +35,12 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 	for end := time.Now().Add(time.Minute); c.Bed.Host(sleeper).On() && time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 	}
 	if c.Bed.Host(sleeper).On() {
-		t.Fatalf("host %s sleeps and has power%s", sleeper, c.Logs())
+		t.Fatalf("host %s is reported asleep but still has power%s", sleeper, c.Logs())
 	}
 	t.Logf("%5.1f s  host %s is empty and off", time.Since(began).Seconds(), sleeper)
 	time.Sleep(20 * time.Second)
 	if c.Bed.Host(sleeper).On() {
-		t.Errorf("host %s was switched on again, and nobody needs it", sleeper)
+		t.Errorf("host %s was switched on again although it is not needed", sleeper)
 	}
 	idle()
 	defer c.ShowOwnLoads(1)()
@@ -58,7 +58,7 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 	must(t, err)
 	for i := range 3 {
 		if n := c.Observer.Between(FakeRef(i+1), began, time.Now()).CopiesMax(); n != 1 {
-			t.Errorf("guest %d: %d copies at one moment; want one", i+1, n)
+			t.Errorf("guest %d: %d instances at one moment; want one", i+1, n)
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// daemon is the process of a host's daemon, by its number there: the one with that
-// command line whose parent is the host's first process.
+// daemon returns the PID of a host's daemon in that host's namespace. The daemon is the child of PID 1 that has the
+// argument "run".
 func (c *testCluster) daemon(host string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -40,13 +40,11 @@ func (c *testCluster) signalDaemon(host, pid, signal string) error {
 	return err
 }
 
-// A host that has lost the others may not stop its guest as soon as its lease does not
-// last for the whole budget. With a budget of 2.5 s that is 3 s of the 5 s that were
-// granted, so that the lease can be renewed before the host has to kill its guest. What
-// becomes of the move is a matter of milliseconds then: it goes on under the new lease, or
-// is refused, since the destination was out of reach for so long; or its gateway noticed
-// that first, and it is ordered once more by itself.
-func TestE2EWithoutAQuorumAGuestIsNotStoppedAndRunsOn(t *testing.T) {
+// An isolated host must not stop its guest for a move once its lease no longer covers the full budget. With a budget
+// of 2.5 s, that point is at 3 s left of the 5 s lease, so the lease can still be renewed before the guest is killed.
+// Three outcomes are valid, depending on milliseconds. The move continues under the new lease, or it is refused because
+// the destination was unreachable too long, or the gateway notices the broken link first and the move is retried.
+func TestE2EGuestIsNotStoppedForMoveWithoutQuorum(t *testing.T) {
 	c := newClusterWith(t, 2500*time.Millisecond, DefaultTiming())
 	before, _ := c.Observer.Last(c.settings.GocbRef)
 	from := time.Now()
@@ -59,7 +57,7 @@ func TestE2EWithoutAQuorumAGuestIsNotStoppedAndRunsOn(t *testing.T) {
 		_, err := c.Wait(10*time.Second, "host-a's lease to run short", func(s api.Status) bool {
 			return s.Host == hostA && s.LeaseLeftS < 2.8
 		})
-		time.AfterFunc(300*time.Millisecond, func() { _ = everyLink(hostA, c.Bed.Heal) }) // healed below, too
+		time.AfterFunc(300*time.Millisecond, func() { _ = everyLink(hostA, c.Bed.Heal) }) // healed again below, in case this is late
 		return err
 	})
 	must(t, err)
@@ -79,7 +77,7 @@ func TestE2EWithoutAQuorumAGuestIsNotStoppedAndRunsOn(t *testing.T) {
 		t.Error("the guest was killed and booted again")
 	}
 	gap, at := c.since(from).LargestGap()
-	t.Logf("%s (%s); largest gap %v, %v after the order", last.Outcome, last.Reason, gap, at.Sub(from))
+	t.Logf("%s (%s); largest gap %v, %v after the request", last.Outcome, last.Reason, gap, at.Sub(from))
 	if blackout := gap - c.settings.GoosePeriod; blackout > testBudget {
 		t.Errorf("blackout = %v although the guest was not to be stopped", blackout)
 	}
@@ -89,19 +87,18 @@ func TestE2EWithoutAQuorumAGuestIsNotStoppedAndRunsOn(t *testing.T) {
 	c.verified(other)
 }
 
-// patientTiming has a lease that outlives a third of itself, 1.8 s without a quorum
-// and an election of up to 4 s on a busy machine: here no guest is to be killed
-// by its host. With 5 s one was, once.
+// patientTiming returns a timing with a 9 s lease, so that no host kills its guest in these tests. The lease must cover
+// its own elapsed third, 1.8 s without a quorum, and an election of up to 4 s on a busy machine.
+// A 5 s lease once proved too short.
 func patientTiming() Timing {
 	t := DefaultTiming()
 	t.Lease = 9 * time.Second
 	return t
 }
 
-// The quorum is lost when the stop has been allowed: nothing from STOP to RUNNING
-// needs it. With the link between the gateways the move goes on to its end; with
-// all links of the source it is rolled back. The log hears of it afterwards.
-func TestE2EAQuorumThatIsLostBehindTheStopCostsNeitherTheBudgetNorASecondCopy(t *testing.T) {
+// The quorum is lost just after the stop was allowed. No step from STOP to RUNNING needs a quorum. If the gateways stay
+// connected, the move completes. If the source loses all links, it is rolled back. The result is committed later.
+func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 	c := newClusterWith(t, testBudget, patientTiming())
 	before, _ := c.Observer.Last(c.settings.GocbRef)
 	pid, err := c.daemon(hostB)
@@ -122,7 +119,7 @@ func TestE2EAQuorumThatIsLostBehindTheStopCostsNeitherTheBudgetNorASecondCopy(t 
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		healed := make(chan error, 1)
 		asked, err := c.BeforeStop(ctx, func() error {
-			// Longer than the stop, shorter than a lease and than the watchdog.
+			// The outage is longer than the stop, but shorter than the lease and the watchdog timeout.
 			time.AfterFunc(1800*time.Millisecond, func() { healed <- loss.heal() })
 			return loss.lose()
 		})
@@ -141,7 +138,7 @@ func TestE2EAQuorumThatIsLostBehindTheStopCostsNeitherTheBudgetNorASecondCopy(t 
 		if last.Outcome == "moved" {
 			where = hostB
 		}
-		_, err = c.Wait(time.Minute, "the log to know where the guest is", func(s api.Status) bool {
+		_, err = c.Wait(time.Minute, "the cluster state to show the guest's host", func(s api.Status) bool {
 			return len(s.Guests) == 1 && s.Guests[0].Owner == where && s.Guests[0].Move == ""
 		})
 		must(t, err)
@@ -162,8 +159,8 @@ func TestE2EAQuorumThatIsLostBehindTheStopCostsNeitherTheBudgetNorASecondCopy(t 
 	}
 }
 
-// committed waits for the marker of a move that is not among the known ones: its
-// source has given up the right to run, and COMMIT is being written.
+// committed waits for the commit marker of a move that is not in known. At that point the source has given up its
+// right to run the guest, and is sending COMMIT.
 func (c *testCluster) committed(ctx context.Context, source string, known map[string]bool) error {
 	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s", c.Bed.Host(source).PID(), RunDir, gatewayapi.CommittedMarker)
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Microsecond) {
@@ -181,10 +178,9 @@ func (c *testCluster) committed(ctx context.Context, source string, known map[st
 	return ctx.Err()
 }
 
-// The quorum is lost a few milliseconds behind COMMIT: RUNNING may have come or
-// not, and the log knows nothing of it. The guest runs in one place all the time,
-// and the record says where once the hosts are in touch again.
-func TestE2EAQuorumThatIsLostBehindCOMMITLeavesOneGuestAndARecordThatFollows(t *testing.T) {
+// The quorum is lost a few milliseconds after COMMIT. RUNNING may or may not have arrived, and the cluster state does
+// not have the result yet. The guest must never run twice, and the state must show its host once the hosts reconnect.
+func TestE2EQuorumLossAfterCommitLeavesOneInstance(t *testing.T) {
 	c := newClusterWith(t, testBudget, patientTiming())
 	before, _ := c.Observer.Last(c.settings.GocbRef)
 	known, where, open := map[string]bool{}, hostA, 0
@@ -197,23 +193,23 @@ func TestE2EAQuorumThatIsLostBehindCOMMITLeavesOneGuestAndARecordThatFollows(t *
 			}
 			return err
 		}
-		struck := make(chan error, 1)
+		injected := make(chan error, 1)
 		go func() {
 			err := c.committed(ctx, from, known)
-			struck <- errors.Join(err, all(c.Bed.Stall))
+			injected <- errors.Join(err, all(c.Bed.Stall))
 		}()
 		_, err := api.Move.Call(ctx, c.Client(to), api.MoveRequest{Guest: guest1, To: to})
 		must(t, err)
-		must(t, <-struck)
+		must(t, <-injected)
 		cut, err := api.GetStatus.Call(ctx, c.Client(lost[0]), api.Nothing{})
 		must(t, err)
 		if len(cut.Guests) == 1 && cut.Guests[0].Move != "" {
 			open++
 		}
-		time.Sleep(1800 * time.Millisecond) // shorter than a lease and than the watchdog
+		time.Sleep(1800 * time.Millisecond) // shorter than the lease and the watchdog timeout
 		must(t, all(c.Bed.Heal))
 		cancel()
-		st, err := c.Wait(time.Minute, "the log to know where the guest is", func(s api.Status) bool {
+		st, err := c.Wait(time.Minute, "the cluster state to show the guest's host", func(s api.Status) bool {
 			return len(s.Guests) == 1 && s.Guests[0].Move == "" && len(s.Guests[0].MayRun) == 1 && s.Guests[0].LocalState == "running" && s.Host == s.Guests[0].Owner
 		})
 		must(t, err)
@@ -222,14 +218,13 @@ func TestE2EAQuorumThatIsLostBehindCOMMITLeavesOneGuestAndARecordThatFollows(t *
 			t.Errorf("%v lost: the guest was killed and booted again", lost)
 		}
 		gap, _ := c.since(began).LargestGap()
-		t.Logf("%v lost behind COMMIT: the guest, which was on %s, runs on %s; largest gap %v", lost, from, where, gap)
-		// The gateways' own link went with the quorum: in doubt it may take until the
-		// hosts are in touch again.
+		t.Logf("%v lost after COMMIT: the guest, which was on %s, runs on %s; largest gap %v", lost, from, where, gap)
+		// The gateways' link failed together with the quorum. A move in doubt can stay unresolved until the hosts reconnect.
 		if limit := testBudget + 1800*time.Millisecond + 2*time.Second; gap > limit {
 			t.Errorf("%v lost: the guest was out for %v; want at most %v", lost, gap, limit)
 		}
 	}
 	if open == 0 {
-		t.Error("the log had been told of each move's end before the quorum was lost: nothing was tried")
+		t.Error("every move's result was committed before the quorum was lost, so the test proves nothing")
 	}
 }

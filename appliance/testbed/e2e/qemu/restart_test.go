@@ -20,9 +20,9 @@ func (c *testCluster) killQEMU(host string) {
 	}
 }
 
-// A host's own word is enough to start its guest anew there, and the leader must
-// take that word from a host that does not lead, too.
-func TestE2EAGuestThatDiesIsStartedAgainOnItsHostWhetherOrNotThatLeads(t *testing.T) {
+// A host's report that its guest has exited is enough to restart the guest there. The leader must also accept that
+// report from a follower.
+func TestE2ECrashedGuestRestartsOnLeaderOrFollower(t *testing.T) {
 	c := newTestCluster(t)
 	from, tried := time.Now(), false
 	for round := 0; !tried && round < 4; round++ {
@@ -42,14 +42,14 @@ func TestE2EAGuestThatDiesIsStartedAgainOnItsHostWhetherOrNotThatLeads(t *testin
 			return s.At.After(killed) && s.Report.BootID != before.Report.BootID
 		})
 		must(t, err)
-		t.Logf("%s, led by %s: heard again from %s after %v", host, st.Leader, again.Source, again.At.Sub(killed).Round(time.Millisecond))
+		t.Logf("%s, led by %s: first frame from %s after %v", host, st.Leader, again.Source, again.At.Sub(killed).Round(time.Millisecond))
 		if again.Source != host {
 			t.Errorf("the guest of %s was started on %s; want it where it was", host, again.Source)
 		}
 		c.verified(host)
 	}
 	if !tried {
-		t.Error("each host led when its guest died: the word of one that does not lead was not tried")
+		t.Error("each host was the leader when its guest died, so a follower's report was not tested")
 	}
 	c.since(from)
 }

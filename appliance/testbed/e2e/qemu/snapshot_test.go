@@ -10,8 +10,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// A snapshot is taken while the guest writes, goes along with the guest, and is the disk again.
-func TestE2EASnapshotOfAGuestsDiskOutlivesItsMoveAndIsRestored(t *testing.T) {
+// A snapshot taken while the guest writes survives a move, and can be restored afterwards.
+func TestE2ESnapshotSurvivesMoveAndIsRestored(t *testing.T) {
 	folder := t.TempDir() // the test bed's hosts see the same folders
 	image := filepath.Join(folder, "prot1.qcow2")
 	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", image, "8M").CombinedOutput(); err != nil {

@@ -23,7 +23,7 @@ func (c *testCluster) bumpless(host string, words ...string) (string, error) {
 	return string(out), err
 }
 
-func TestE2EARunningGuestIsTracedAndRunsOn(t *testing.T) {
+func TestE2ETracingDoesNotDisturbTheGuest(t *testing.T) {
 	c := newTestCluster(t)
 	from := time.Now()
 	before := c.verified(hostA).Report

@@ -15,14 +15,14 @@ import (
 	"bumpless/migrate/link/linktest"
 )
 
-// heard are the times at which a guest's lines came, from either host.
-type heard struct {
+// beatLog records the arrival times of a guest's status lines from both hosts.
+type beatLog struct {
 	mu    sync.Mutex
 	times []time.Time
 }
 
-// listen to the guest on a host until the test ends.
-func (l *heard) listen(t *testing.T, h *Host, guest string) {
+// listen records the guest's status lines on a host until the test ends.
+func (l *beatLog) listen(t *testing.T, h *Host, guest string) {
 	t.Helper()
 	c, err := h.Open(t.Context(), MoverPath+" watch /var/log/xen/console/guest-"+guest)
 	if err != nil {
@@ -40,8 +40,8 @@ func (l *heard) listen(t *testing.T, h *Host, guest string) {
 	}()
 }
 
-// gap is the longest time without a line since then, and when it began.
-func (l *heard) gap(since time.Time) (longest, at time.Duration) {
+// gap returns the longest time without a status line after since, and its start relative to since.
+func (l *beatLog) gap(since time.Time) (longest, at time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	last := since
@@ -66,7 +66,7 @@ type mover struct {
 	n     int
 }
 
-// killed in place of an outcome: the source's gateway was, when the destination was ready.
+// killed is a pseudo outcome for a move in which the test kills the source's gateway at READY.
 const killed gatewayapi.Outcome = "killed"
 
 func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.SourceConfig), want gatewayapi.Outcome) gatewayapi.Result {
@@ -95,13 +95,13 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 	}
 	defer source.Close()
 	began := time.Now()
-	tell := func(e gatewayapi.Event) {
+	logPhase := func(e gatewayapi.Event) {
 		if e.Pass == nil {
 			m.t.Logf("%6.2f s  %s", time.Since(began).Seconds(), e.Phase)
 		}
 	}
 	if want == killed {
-		if _, err := source.Await(tell, func(e gatewayapi.Event) bool { return e.Phase == gatewayapi.AtReady }); err != nil {
+		if _, err := source.Await(logPhase, func(e gatewayapi.Event) bool { return e.Phase == gatewayapi.AtReady }); err != nil {
 			m.t.Fatal(err)
 		}
 		if _, err := from.Run(m.t.Context(), `for p in /proc/[0-9]*; do busybox tr '\0' ' ' < $p/cmdline | busybox grep -q 'gateway[ ]source' && kill -9 ${p#/proc/}; done; true`); err != nil {
@@ -111,7 +111,7 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 		m.t.Logf("the source's gateway was killed; destination %s, %s, %v", there.Outcome, there.Reason, err)
 		return gatewayapi.Result{Outcome: killed, TotalS: time.Since(began).Seconds()}
 	}
-	r, err := source.Result(tell)
+	r, err := source.Result(logPhase)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestE2EXenAGuestIsRolledBackAndMoved(t *testing.T) {
 	startAfterPowerCut(t, hosts[1], hosts[0], last)
 }
 
-// startAfterPowerCut starts the guest on another host, where it finds all that it has written.
+// startAfterPowerCut cuts the power of one host, starts the guest on the other, and checks that no write is lost.
 func startAfterPowerCut(t *testing.T, from, to *Host, last Beat) {
 	t.Helper()
 	if newest, err := from.LastBeat(t.Context(), "g1"); err == nil {
@@ -147,12 +147,12 @@ func startAfterPowerCut(t *testing.T, from, to *Host, last Beat) {
 	}
 	after := awaitBeat(t, to, "g1", Beat{}, 4*time.Minute)
 	if after.Boot == last.Boot || after.Corrupt != 0 || after.Writes < last.Writes {
-		t.Errorf("after a power cut the guest says %+v, before it %+v; want it started anew, nothing corrupt, and no write lost", after, last)
+		t.Errorf("the guest reports %+v after a power cut, %+v before; want a restart, nothing corrupt, and no write lost", after, last)
 	}
 	t.Logf("the disk had taken %d writes before the power cut, and %d a while later", last.Writes, after.Writes)
 }
 
-// newMover for two hosts on a LAN.
+// newMover returns a mover for two hosts that share a LAN.
 func newMover(t *testing.T, a, b *Host) *mover {
 	t.Helper()
 	var err error
@@ -170,8 +170,8 @@ func newMover(t *testing.T, a, b *Host) *mover {
 	return m
 }
 
-// startGuest g1 on a host, and listen to it on both.
-func startGuest(t *testing.T, a, b *Host, config string) (*heard, Beat) {
+// startGuest starts the guest g1 on host a, and records its status lines on both hosts.
+func startGuest(t *testing.T, a, b *Host, config string) (*beatLog, Beat) {
 	t.Helper()
 	if err := a.Put(t.Context(), "/root/g1.cfg", []byte(config)); err != nil {
 		t.Fatal(err)
@@ -180,18 +180,18 @@ func startGuest(t *testing.T, a, b *Host, config string) (*heard, Beat) {
 		t.Fatal(err, out)
 	}
 	first := awaitBeat(t, a, "g1", Beat{}, 4*time.Minute)
-	heard := &heard{}
-	heard.listen(t, a, "g1")
-	heard.listen(t, b, "g1")
-	return heard, first
+	beats := &beatLog{}
+	beats.listen(t, a, "g1")
+	beats.listen(t, b, "g1")
+	return beats, first
 }
 
-// rollBackAndMove a guest with a disk that both hosts reach, and return what it said last.
+// rollBackAndMove moves a guest with a shared disk, then rolls two moves back. It returns the guest's last status line.
 func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 	t.Helper()
 	m := newMover(t, a, b)
 	config := GuestConfig("g1", 128, "bumpless.goose_period_us=100000 bumpless.dirty=hot:1:100:4096,warm:4:50:64")
-	heard, last := startGuest(t, a, b, config+`disk = ["vdev=xvda,format=raw,access=rw,backendtype=phy,target=`+SharedDevice+"\"]\n")
+	beats, last := startGuest(t, a, b, config+`disk = ["vdev=xvda,format=raw,access=rw,backendtype=phy,target=`+SharedDevice+"\"]\n")
 	for _, c := range []struct {
 		what     string
 		from, to *Host
@@ -212,17 +212,17 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 		}
 		after := awaitBeat(t, c.runs, "g1", last, 4*time.Minute)
 		if after.Boot != last.Boot || after.Corrupt != 0 || after.Writes <= last.Writes {
-			t.Errorf("%s: the guest says %+v, before it %+v; want the same boot, nothing corrupt, and more writes", c.what, after, last)
+			t.Errorf("%s: the guest reports %+v, before %+v; want the same boot, nothing corrupt, and more writes", c.what, after, last)
 		}
 		last = after
 		runsOnlyOn(t, c.runs, "g1", a, b)
-		gap, at := heard.gap(began)
-		t.Logf("%s: %s in %.1f s, not heard for %.0f ms at %.1f s; stopped for %.0f ms; its disk has taken %d writes", c.what, r.Outcome, r.TotalS, gatewayapi.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
+		gap, at := beats.gap(began)
+		t.Logf("%s: %s in %.1f s, blackout of %.0f ms at %.1f s; stopped for %.0f ms; %d disk writes", c.what, r.Outcome, r.TotalS, gatewayapi.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
 	}
 	return last
 }
 
-// runsOnlyOn a host, and the other one has no copy at all: both have settled.
+// runsOnlyOn waits until the guest runs on the host where, and no other host has a domain for it.
 func runsOnlyOn(t *testing.T, where *Host, guest string, hosts ...*Host) {
 	t.Helper()
 	var lists string
@@ -243,5 +243,5 @@ func runsOnlyOn(t *testing.T, where *Host, guest string, hosts ...*Host) {
 			return
 		}
 	}
-	t.Errorf("the guest is to run on %s alone; xl list says\n%s", where.Name, lists)
+	t.Errorf("want the guest to run only on %s; xl list prints\n%s", where.Name, lists)
 }

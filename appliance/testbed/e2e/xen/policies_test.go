@@ -12,12 +12,12 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// policyLoad has a region that is written all the time, one that is written in turn, and 100 MiB
-// that are quiet: what the published policies were made for.
+// policyLoad is the kind of workload that the published policies were designed for. It has one region that is written
+// constantly, one that is written in rotation, and 100 MiB of idle memory.
 const policyLoad = "bumpless.goose_period_us=50000 bumpless.dirty=hot:1:200:4096,warm:8:100:64"
 
-// Each published policy, and xl as it is, move the same guest over the same LAN. It prints a table:
-// bytes on the LAN, time of the whole move, and for how long the guest was not heard.
+// This benchmark moves the same guest over the same LAN with each published policy and with plain xl.
+// It prints a table of the bytes sent, the total time and the blackout.
 func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 	lan, err := NewLAN()
 	if err != nil {
@@ -27,10 +27,10 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 	hosts := bootHosts(t, Options{Name: "xen-a", Devices: lan.Plug()}, Options{Name: "xen-b", Devices: lan.Plug()})
 	from, to := hosts[0], hosts[1]
 	m := newMover(t, from, to)
-	heard, last := startGuest(t, from, to, GuestConfig("g1", 128, policyLoad))
-	rows := []string{"| | LAN, MB | whole move, s | not heard, ms | passes |", "|---|---|---|---|---|"}
+	beats, last := startGuest(t, from, to, GuestConfig("g1", 128, policyLoad))
+	rows := []string{"| | LAN, MB | total time, s | blackout, ms | passes |", "|---|---|---|---|---|"}
 	for _, policy := range strings.Split(cmp.Or(os.Getenv("POLICIES"), "xl,precopy,delayed,layered,ar,bumpless"), ",") {
-		began, bytes, passes := time.Now(), lan.Bytes.Load(), "-" // xl does not tell them
+		began, bytes, passes := time.Now(), lan.Bytes.Load(), "-" // xl does not report its passes
 		if policy == "xl" {
 			m.byXL(from, to, "g1")
 		} else {
@@ -43,9 +43,9 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 		took, bytes := time.Since(began), lan.Bytes.Load()-bytes
 		after := awaitBeat(t, to, "g1", last, 4*time.Minute)
 		if after.Boot != last.Boot || after.Corrupt != 0 {
-			t.Errorf("%s: the guest says %+v; want boot %s and no corrupt page", policy, after, last.Boot)
+			t.Errorf("%s: the guest reports %+v; want boot %s and no corrupt page", policy, after, last.Boot)
 		}
-		gap, _ := heard.gap(began)
+		gap, _ := beats.gap(began)
 		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | %.0f | %s |", policy, float64(bytes)/1e6, took.Seconds(), gatewayapi.Ms(gap), passes))
 		t.Log(rows[len(rows)-1])
 		runsOnlyOn(t, to, "g1", from, to)
@@ -54,7 +54,7 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 	t.Log("\n" + strings.Join(rows, "\n"))
 }
 
-// byXL moves a guest as `xl migrate` does without gateways: five passes, then it stops the guest.
+// byXL moves a guest with plain `xl migrate`, which stops the guest after five passes.
 func (m *mover) byXL(from, to *Host, guest string) {
 	m.t.Helper()
 	out, err := from.Run(m.t.Context(), fmt.Sprintf(`xl migrate -s "" %s "/init dial %s:9000 xl migrate-receive" 2>&1; echo status $?`, guest, m.lans[to]))

@@ -16,51 +16,50 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	emulator.BecomeOperator() // the witness is started so
+	emulator.BecomeOperator() // the witness runs through emulator.Site.Operator
 	os.Exit(m.Run())
 }
 
-// A site whose servers run Xen: it starts a guest, moves it there and back, pauses it, and starts it anew when
-// its host loses power.
+// A site with Xen servers starts a guest, moves it there and back, pauses it, and restarts it after a power cut.
 func TestE2EXenASiteRunsMovesAndRestoresAGuest(t *testing.T) {
 	root, err := filepath.Abs(repo.Root())
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Chdir(root) // Prepare compiles
+	t.Chdir(root) // Prepare compiles Go packages
 	began := time.Now()
-	say := func(what string) { t.Logf("%5.1f s  %s", time.Since(began).Seconds(), what) }
-	parts, err := xen.Prepare(t.Context(), "out/cache", "out/xen-site", say)
+	progress := func(what string) { t.Logf("%5.1f s  %s", time.Since(began).Seconds(), what) }
+	parts, err := xen.Prepare(t.Context(), "out/cache", "out/xen-site", progress)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
-	s, err := site.Start(ctx, parts, filepath.Join(root, "out/xen-site/run"), say)
+	s, err := site.Start(ctx, parts, filepath.Join(root, "out/xen-site/run"), progress)
 	defer s.Stop()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, s.Logs())
 	}
-	v := visit{t, ctx, s, say}
+	v := siteTest{t, ctx, s, progress}
 	first := v.verified(site.Servers[0], protection.Report{})
-	say("the guest runs on " + site.Servers[0])
+	progress("the guest runs on " + site.Servers[0])
 	there := v.move(site.Servers[1], first)
 	back := v.move(site.Servers[0], there)
 	v.pause(site.Servers[0], back)
 	v.cutPower(site.Servers[0], site.Servers[1], back)
 }
 
-// visit is a test of a site.
-type visit struct {
+// siteTest holds the state of a test on a Xen site.
+type siteTest struct {
 	t   *testing.T
 	ctx context.Context
 	*site.Site
-	say func(string)
+	progress func(string)
 }
 
-// verified waits until the guest is heard from a host, and has looked at all of its memory there since
-// its last report; zero: since its start.
-func (v visit) verified(host string, last protection.Report) protection.Report {
+// verified waits until the guest runs on the host and has verified all its memory there.
+// last is the guest's previous report, or the zero value after a boot.
+func (v siteTest) verified(host string, last protection.Report) protection.Report {
 	v.t.Helper()
 	want := uint64(1)
 	for began := time.Now(); time.Since(began) < 5*time.Minute; time.Sleep(200 * time.Millisecond) {
@@ -69,7 +68,7 @@ func (v visit) verified(host string, last protection.Report) protection.Report {
 			v.t.Fatalf("%v\n%s", err, v.Logs())
 		}
 		if want == 1 && r.BootID == last.BootID {
-			want = r.VerifyPasses + 2 // the pass that the move interrupted, and a whole one
+			want = r.VerifyPasses + 2 // the pass that the move interrupted, and a complete one
 		}
 		if r.CorruptPages > 0 {
 			v.t.Fatalf("the guest found %d corrupt pages on %s", r.CorruptPages, host)
@@ -82,8 +81,8 @@ func (v visit) verified(host string, last protection.Report) protection.Report {
 	return protection.Report{}
 }
 
-// move the guest, as a person does.
-func (v visit) move(to string, last protection.Report) protection.Report {
+// move moves the guest with the CLI, and checks that it did not reboot.
+func (v siteTest) move(to string, last protection.Report) protection.Report {
 	v.t.Helper()
 	v.Bus.Gap()
 	began := time.Now()
@@ -91,7 +90,7 @@ func (v visit) move(to string, last protection.Report) protection.Report {
 	if err != nil {
 		v.t.Fatalf("%v\n%s", err, v.Logs())
 	}
-	v.say(fmt.Sprintf("moved to %s in %.1f s, not heard for %v: %s", to, time.Since(began).Seconds(), v.Bus.Gap().Round(time.Millisecond), out))
+	v.progress(fmt.Sprintf("moved to %s in %.1f s, blackout %v: %s", to, time.Since(began).Seconds(), v.Bus.Gap().Round(time.Millisecond), out))
 	r := v.verified(to, last)
 	if r.BootID != last.BootID {
 		v.t.Fatalf("the guest has the boot ID %d after the move, %d before; want the same", r.BootID, last.BootID)
@@ -99,40 +98,40 @@ func (v visit) move(to string, last protection.Report) protection.Report {
 	return r
 }
 
-// pause the guest, and let it run on.
-func (v visit) pause(host string, last protection.Report) {
+// pause pauses and unpauses the guest.
+func (v siteTest) pause(host string, last protection.Report) {
 	v.t.Helper()
-	order := func(words string) {
+	run := func(words string) {
 		if _, err := v.Hosts[host].Run(v.ctx, site.Bumpless+words+" "+site.Guest); err != nil {
 			v.t.Fatalf("%v\n%s", err, v.Logs())
 		}
 	}
-	order("pause --yes")
-	time.Sleep(time.Second) // its last frames are on their way
+	run("pause --yes")
+	time.Sleep(time.Second) // allow for frames in transit
 	if _, _, err := v.Bus.Await(host, 3*time.Second); err == nil {
-		v.t.Error("the paused guest is heard")
+		v.t.Error("the paused guest still sends frames")
 	}
-	order("unpause")
+	run("unpause")
 	if r := v.verified(host, last); r.BootID != last.BootID {
-		v.t.Fatal("the guest was started anew after its pause")
+		v.t.Fatal("the guest was restarted after its pause")
 	}
-	v.say("the guest was paused, and runs on")
+	v.progress("the guest was paused, and runs on")
 }
 
-// cutPower of the guest's host.
-func (v visit) cutPower(from, to string, last protection.Report) {
+// cutPower cuts the power of the guest's host, and checks that the guest fails over to the other host.
+func (v siteTest) cutPower(from, to string, last protection.Report) {
 	v.t.Helper()
 	cut := time.Now()
 	v.Hosts[from].Kill()
-	v.say("the power of " + from + " is cut")
+	v.progress("the power of " + from + " is cut")
 	if _, _, err := v.Bus.Await(to, 6*time.Minute); err != nil {
 		v.t.Fatalf("%v\n%s", err, v.Logs())
 	}
-	v.say(fmt.Sprintf("the guest is heard from %s, %.1f s after the cut", to, time.Since(cut).Seconds()))
+	v.progress(fmt.Sprintf("first frame from %s, %.1f s after the cut", to, time.Since(cut).Seconds()))
 	if r := v.verified(to, protection.Report{}); r.BootID == last.BootID {
-		v.t.Errorf("the guest has the boot ID %d on both hosts; want it started anew", r.BootID)
+		v.t.Errorf("the guest has the boot ID %d on both hosts; want it restarted", r.BootID)
 	}
 	if boots := v.Bus.Boots(); len(boots) != 2 {
-		v.t.Errorf("guests were heard with the boot IDs %v in turn; want one after the other", boots)
+		v.t.Errorf("the sequence of boot IDs is %v; want exactly two, not interleaved", boots)
 	}
 }

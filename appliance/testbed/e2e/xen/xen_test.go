@@ -12,14 +12,14 @@ import (
 	. "bumpless/appliance/testbed/xen"
 )
 
-// bootHosts starts hosts at once, and switches them off when the test ends.
+// bootHosts boots the hosts concurrently, and switches them off when the test ends.
 func bootHosts(t *testing.T, options ...Options) []*Host {
 	t.Helper()
 	root, err := filepath.Abs(repo.Root())
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Chdir(root) // Prepare compiles
+	t.Chdir(root) // Prepare compiles Go packages
 	out := filepath.Join(root, "out/xen")
 	parts, err := Prepare(t.Context(), "out/cache", out, func(step string) { t.Log(step) })
 	if err != nil {
@@ -48,13 +48,13 @@ func bootHosts(t *testing.T, options ...Options) []*Host {
 	return hosts
 }
 
-// awaitBeat waits until the guest has looked at all of its memory since its beat last.
+// awaitBeat waits until the guest has verified all its memory since the status line last.
 func awaitBeat(t *testing.T, h *Host, guest string, last Beat, wait time.Duration) Beat {
 	t.Helper()
 	var b Beat
 	var err error
 	for end := time.Now().Add(wait); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		// Of each region a pass that had begun, and a whole one.
+		// For each of the two regions, wait for the current pass and one complete pass.
 		if b, err = h.LastBeat(t.Context(), guest); err == nil && b.Passes >= last.Passes+4 {
 			return b
 		}

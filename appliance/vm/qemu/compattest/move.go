@@ -130,7 +130,7 @@ func run(ctx context.Context, q *qmp.Client) error {
 	}
 }
 
-// lastWords of the guest on its serial line, for an error.
+// consoleTail of the guest on its serial line, for an error.
 func (t *trial) lastWords() string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

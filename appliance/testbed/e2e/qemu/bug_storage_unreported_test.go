@@ -11,32 +11,32 @@ import (
 	"time"
 )
 
-// A qcow2 image comes with a snapshot of its own, as libvirt makes them, and a backing file.
-func TestE2EATakeoverKeepsTheSnapshotsOfALocalImageOrItIsSaid(t *testing.T) {
+// The qcow2 image has a backing file and an internal snapshot, like those that libvirt creates.
+func TestE2EFailoverKeepsImageSnapshotsOrWarns(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.image(hostA, labDir+"/base.img", 16, 16, 0x11)
 	l.tool("qemu-img", "create", "-q", "-f", "qcow2", "-b", "base.img", "-F", "raw", l.on(hostA, labDisk), "16M")
 	l.tool("qemu-img", "snapshot", "-c", "commissioned", l.on(hostA, labDisk))
-	said, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", "{path: "+labDisk+", kind: local, format: qcow2, size_mib: 16, replicate: true}")))
+	output, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", "{path: "+labDisk+", kind: local, format: qcow2, size_mib: 16, replicate: true}")))
 	if err != nil {
 		return
 	}
-	l.await(hostA, "vm", "has a copy in sync", labInSync)
+	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	must(t, l.Bed.PowerCut(hostA))
-	l.await(hostB, "vm", "is taken over", labRuns)
+	l.await(hostB, "vm", "fails over", labRuns)
 	if !l.reads(hostB, "vm", 8<<20, 0x11) {
 		t.Error("what the backing file held is lost")
 	}
 	l.powerOn(hostA)
-	l.await(hostB, "vm", "has a copy in sync", labInSync)
+	l.await(hostB, "vm", "has a replica in sync", labInSync)
 	kept := l.tool("qemu-img", "snapshot", "-U", "-l", l.on(hostA, labDisk)) + l.tool("qemu-img", "snapshot", "-U", "-l", l.on(hostB, labDisk))
-	if !strings.Contains(kept, "commissioned") && !strings.Contains(said, "snapshot") {
-		t.Error("the image's snapshot is on neither server, and nobody was told")
+	if !strings.Contains(kept, "commissioned") && !strings.Contains(output, "snapshot") {
+		t.Error("the image's snapshot is on neither server, and there was no warning")
 	}
 }
 
-// The file system of the guest's own server is full. The other one has a copy in sync, and room.
-func TestE2EAWriteThatFailsOnTheGuestsServerIsTold(t *testing.T) {
+// The file system of the guest's server is full. The other server has an in-sync replica and free space.
+func TestE2EFailedWriteOnGuestsServerIsReported(t *testing.T) {
 	l := newDiskLab(t, map[string]int{hostA: 80})
 	l.replicated(32, 4)
 	defer l.fill(hostA)()
@@ -44,13 +44,13 @@ func TestE2EAWriteThatFailsOnTheGuestsServerIsTold(t *testing.T) {
 		return
 	}
 	time.Sleep(5 * time.Second)
-	if said := l.do(hostA, "status") + l.do(hostA, "events"); !strings.Contains(said, "full") && !strings.Contains(said, "space") {
-		t.Error("the guest's write has failed, and neither status nor events say so")
+	if output := l.do(hostA, "status") + l.do(hostA, "events"); !strings.Contains(output, "full") && !strings.Contains(output, "space") {
+		t.Error("the guest's write failed, but neither status nor events report it")
 	}
 }
 
 // No server has qemu-nbd, as on the appliance's image.
-func TestE2EAGuestWhoseDiskCannotBeCopiedIsTold(t *testing.T) {
+func TestE2EImpossibleReplicationIsReported(t *testing.T) {
 	tools := t.TempDir()
 	for _, name := range []string{"qemu-system-x86_64", "qemu-storage-daemon", "qemu-img", "ip", "tc", "sh", "true", "go"} {
 		path, err := exec.LookPath(name)
@@ -60,12 +60,12 @@ func TestE2EAGuestWhoseDiskCannotBeCopiedIsTold(t *testing.T) {
 	t.Setenv("PATH", tools)
 	l := newDiskLab(t, nil)
 	l.image(hostA, labDisk, 16, 16, 0x11)
-	said, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", labLocal(16, true))))
-	if _, is := l.becomes(hostA, "vm", 8*time.Second, labInSync); err == nil && !is && !strings.Contains(said, "qemu-nbd") {
+	output, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", labLocal(16, true))))
+	if _, is := l.becomes(hostA, "vm", 8*time.Second, labInSync); err == nil && !is && !strings.Contains(output, "qemu-nbd") {
 		for _, host := range []string{hostA, hostB} {
 			l.do(host, "status")
 		}
 		l.do(hostB, "guests")
-		t.Error("the guest is taken without a word, and never has a copy")
+		t.Error("the guest was accepted with no warning, but never gets a replica")
 	}
 }

@@ -37,7 +37,7 @@ func TestAGuestIsClonedWhenItIsOffAndItsDisksAreHere(t *testing.T) {
 		status int
 	}{
 		{"a guest that is off", scada(disk, off, "host-a"), "guest clone scada scada-test --dry-run", "host-a can run it", commands.Done},
-		{"what becomes of its disk", scada(disk, off, ""), "guest clone scada scada-test --dry-run", "its copy is " + folder + "/scada-test.img", commands.Done},
+		{"what becomes of its disk", scada(disk, off, ""), "guest clone scada scada-test --dry-run", "copied to " + folder + "/scada-test.img", commands.Done},
 		{"one that runs", scada(disk, on, "host-a"), "guest clone scada scada-test", "say `bumpless stop scada` first", commands.Refused},
 		{"disks that a move took along", scada(disk, off, "host-b"), "guest clone scada scada-test", "is on host host-b: say it there", commands.Refused},
 		{"a disk that is not here", scada("/none/scada.img", off, ""), "guest clone scada scada-test", "say it on the server that has it", commands.Refused},

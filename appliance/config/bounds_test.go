@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// full writes every field, each on a line of its own.
+// full is a valid site file that sets every field, each on its own line.
 const full = `version: 1
 site: north
 state_dir: /var/lib/bumpless
@@ -168,8 +168,7 @@ users:
     password: pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M
 `
 
-// indexOf finds the field's line in full: the first with its name behind the
-// lines of the fields above it.
+// indexOf returns the index of the field's line in full. It finds each component of the path in turn.
 func indexOf(t *testing.T, field string) int {
 	t.Helper()
 	lines := strings.Split(full, "\n")
@@ -184,7 +183,7 @@ func indexOf(t *testing.T, field string) int {
 	return at
 }
 
-// put writes the value of one field; its place is from 1.
+// put returns full with a new value for one field, and the 1-based position of that value.
 func put(t *testing.T, field, value string) (text string, line, column int) {
 	lines := strings.Split(full, "\n")
 	at := indexOf(t, field)
@@ -341,7 +340,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].budget_ms", "600001", "at most 600000"},
 	{"$.guests[0].redundancy_group", "Bay 1", "want 1 to 32 of a-z"},
 	{"$.guests[0].preferred_host", "witness", "is not a server of this site"},
-	{"$.guests[0].preferred_host", "nobody", "is not a server of this site"},
+	{"$.guests[0].preferred_host", "unknown", "is not a server of this site"},
 	{"$.guests[0].autostart", "maybe", "want true or false"},
 	{"$.guests[0].when_isolated", "walk", "want run or stop"},
 	{"$.guests[0].disks[0].path", "main1.img", "want an absolute path"},
@@ -392,7 +391,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].streams[0].rate_per_s", "1", "want 2 to 65535"},
 }
 
-func TestAValueOutOfBoundsIsNamedWithItsLineAndColumn(t *testing.T) {
+func TestOutOfRangeErrorHasPosition(t *testing.T) {
 	if _, err := Parse("full.yaml", []byte(full)); err != nil {
 		t.Fatal(err)
 	}
@@ -400,7 +399,7 @@ func TestAValueOutOfBoundsIsNamedWithItsLineAndColumn(t *testing.T) {
 		text, line, column := put(t, c.field, c.value)
 		_, err := Parse("full.yaml", []byte(text))
 		want := fmt.Sprintf("site file full.yaml:%d:%d: %s: ", line, column, c.field)
-		if c.want == "no value" { // there is no value; the place is right behind the colon
+		if c.want == "no value" { // an empty value is reported directly after the colon
 			want = fmt.Sprintf("site file full.yaml:%d:%d: %s: ", line, column-1, c.field)
 		}
 		if err == nil || !slices.ContainsFunc(strings.Split(err.Error(), "\n"), func(e string) bool {
@@ -411,10 +410,10 @@ func TestAValueOutOfBoundsIsNamedWithItsLineAndColumn(t *testing.T) {
 	}
 }
 
-// unbounded fields take a list, which has a test of its own.
+// unbounded lists the list-valued fields that have their own tests instead of an entry in bounds.
 var unbounded = []string{"$.hosts[0].guest_cpus", "$.guests[0].disks[0].ceph_monitors"}
 
-func TestNoFieldIsForgotten(t *testing.T) {
+func TestEveryFieldHasABoundsCase(t *testing.T) {
 	tested := map[string]bool{}
 	for _, c := range bounds {
 		tested[c.field] = true
@@ -443,7 +442,7 @@ func leaves(s reflect.Type, path string) (all []string) {
 	return all
 }
 
-func TestAWrongTypeIsNamedWithItsLineAndColumn(t *testing.T) {
+func TestWrongTypeErrorHasPosition(t *testing.T) {
 	wrong := map[string][]string{
 		"$.timing.lease_ms": {"3000.5", "1e3", `"3000"`, "0x1000", "010", "1_000",
 			"3 s", "true", "[1]", "{a: 1}", "99999999999999999999", "~"},
@@ -461,7 +460,7 @@ func TestAWrongTypeIsNamedWithItsLineAndColumn(t *testing.T) {
 	for field, values := range wrong {
 		for _, value := range values {
 			text, line, _ := put(t, field, value)
-			if field == "$.hosts[0].watchdog" { // its fields go
+			if field == "$.hosts[0].watchdog" { // remove the watchdog's nested fields
 				text = strings.Replace(strings.Replace(text, "      kind: device\n", "", 1),
 					"      path: /dev/watchdog\n", "", 1)
 			}
@@ -476,9 +475,11 @@ func TestAWrongTypeIsNamedWithItsLineAndColumn(t *testing.T) {
 
 func TestListsAreChecked(t *testing.T) {
 	for value, want := range map[string]string{
-		"[2, x]": "35:21: $.hosts[0].guest_cpus[1]: want a whole number", "[-1]": "35:18: $.hosts[0].guest_cpus[0]: " +
-			"-1, want 0 to 1023",
-		"[1024]": "35:18: $.hosts[0].guest_cpus[0]: 1024, want 0 to 1023", "[2, 3, 2]": "35:24: $.hosts[0].guest_cpus[2]: CPU 2 is in the list already",
+		"[2, x]":    "35:21: $.hosts[0].guest_cpus[1]: want a whole number",
+		"[-1]":      "35:18: $.hosts[0].guest_cpus[0]: -1, want 0 to 1023",
+		"[1024]":    "35:18: $.hosts[0].guest_cpus[0]: 1024, want 0 to 1023",
+		"[2, 3, 2]": "35:24: $.hosts[0].guest_cpus[2]: CPU 2 is in the list already",
+
 		"[" + strings.Repeat("1,", 1024) + "1]": "35:5: $.hosts[0].guest_cpus: a list of 1025 entries, at most 1024",
 		"[[2]]":                                 "35:18: $.hosts[0].guest_cpus[0]: want a whole number",
 	} {
@@ -503,14 +504,14 @@ func TestListsAreChecked(t *testing.T) {
 	}
 }
 
-func TestAMissingFieldThatIsRequiredIsNamedWithAPlace(t *testing.T) {
+func TestMissingFieldErrorHasPosition(t *testing.T) {
 	for _, field := range []string{"$.version", "$.site", "$.hosts[0].name", "$.hosts[0].role", "$.hosts[0].lan_a",
 		"$.hosts[0].memory_for_guests_mib",
 		"$.hosts[0].bus_bridge", "$.hosts[0].watchdog.kind", "$.guests[0].name", "$.guests[0].memory_mib", "$.guests[0].kernel", "$.guests[0].initrd",
 		"$.guests[0].budget_ms"} {
 		lines := strings.Split(full, "\n")
 		at := indexOf(t, field)
-		keep := "" // what begins a list's item must stay
+		keep := "" // keep the dash that starts a list item
 		if strings.HasPrefix(lines[at], "  - ") {
 			keep = "  -"
 		}
@@ -519,12 +520,12 @@ func TestAMissingFieldThatIsRequiredIsNamedWithAPlace(t *testing.T) {
 		var e *Error
 		if !errors.As(err, &e) || !strings.Contains(err.Error(), field+": ") || e.Line < 1 || e.Line > at+2 ||
 			e.Column < 1 {
-			t.Errorf("without %s: Parse() = %v; want it named, with a place", field, err)
+			t.Errorf("without %s: Parse() = %v; want an error with the field and its position", field, err)
 		}
 	}
 }
 
-func TestAFieldThatMayBeMissingHasItsDefault(t *testing.T) {
+func TestOmittedFieldsGetDefaults(t *testing.T) {
 	s, err := Parse("f", []byte("version: 1\nsite: s\nhosts: [{name: h, role: witness, lan_a: 10.0.0.1}]"))
 	if err != nil {
 		t.Fatal(err)
@@ -567,7 +568,7 @@ func TestAFieldThatMayBeMissingHasItsDefault(t *testing.T) {
 	}
 }
 
-func TestAZeroThatIsWrittenIsNoDefault(t *testing.T) {
+func TestExplicitZeroOverridesDefault(t *testing.T) {
 	text := full
 	for _, field := range []string{"leader_lease_ms: 1000",
 		"clock_drift_ppm: 500", "reset_time_ms: 2000", "reserve_mbit_per_s: 10"} {
@@ -577,11 +578,11 @@ func TestAZeroThatIsWrittenIsNoDefault(t *testing.T) {
 	s, err := Parse("f", []byte(text))
 	if err != nil || s.Timing.LeaderLeaseMs != 0 || s.Timing.ClockDriftPPM != 0 || s.Timing.ResetTimeMs != 0 ||
 		s.Links.LanA.ReserveMbitPerS != 0 {
-		t.Errorf("Parse() = %+v, %+v, %v; want the zeros that are written", s.Timing, s.Links, err)
+		t.Errorf("Parse() = %+v, %+v, %v; want the explicit zeros kept", s.Timing, s.Links, err)
 	}
 }
 
-func TestEveryProblemIsToldAtOnce(t *testing.T) {
+func TestAllErrorsAreReported(t *testing.T) {
 	text := strings.Replace(strings.Replace(full, "vcpus: 2", "vcpus: 0", 1), "accel: kvm", "accel: xen", 1)
 	_, err := Parse("f", []byte(text))
 	if err == nil || !strings.Contains(err.Error(), "vcpus") || !strings.Contains(err.Error(), "accel") {

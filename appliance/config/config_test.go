@@ -18,12 +18,12 @@ func TestTheExampleLoads(t *testing.T) {
 		t.Errorf("Host(host-b) = %+v, %v; want both addresses and the default port", h, ok)
 	}
 	if s.Guests[0].CPU != "host" || !s.Guests[0].Starts() {
-		t.Errorf("guest = %+v; want CPU host with kvm, and a start", s.Guests[0])
+		t.Errorf("guest = %+v; want CPU host with kvm, and autostart", s.Guests[0])
 	}
 }
 
-// Each case changes one thing in the example; the error must say where it is.
-func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
+// Each case introduces one mistake into the example. The error must give its position.
+func TestParseErrors(t *testing.T) {
 	for _, c := range []struct{ what, old, new, want string }{
 		{"unknown field", "site: north-substation", "site: n\nlocation: x", `4:1`},
 		{"misspelt field",
@@ -86,8 +86,8 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 	}
 }
 
-// What one mistake brings with it is not told: the operator would mend that.
-func TestOneMistakeIsOneProblem(t *testing.T) {
+// Follow-on errors of a mistake are not reported, because they would send the operator to the wrong field.
+func TestOneMistakeGivesOneError(t *testing.T) {
 	text := string(Example)
 	hosts, guests := strings.Index(text, "hosts:\n"), strings.Index(text, "guests:\n")
 	for _, c := range []struct{ what, text, want string }{
@@ -106,7 +106,7 @@ func TestOneMistakeIsOneProblem(t *testing.T) {
 	}
 }
 
-func TestWhatEditorsAddIsTaken(t *testing.T) {
+func TestEditorArtifactsAreAccepted(t *testing.T) {
 	text := string(Example)
 	for what, file := range map[string]string{
 		"a byte order mark":     "\xef\xbb\xbf" + text,
@@ -115,7 +115,7 @@ func TestWhatEditorsAddIsTaken(t *testing.T) {
 		"a directive":           "%YAML 1.2\n---\n" + text,
 		"marks around the file": "---\n" + text + "...\n",
 		"an empty document":     text + "---\n# nothing more\n",
-		"a comment's own signs": "# the\u00a0site – “north”\n" + strings.Replace(text,
+		"typographic characters in a comment": "# the\u00a0site – “north”\n" + strings.Replace(text,
 			"version: 1", "version: 1 # –\u00a0x", 1),
 		"a link-local address": strings.Replace(text, "lan_a: 10.1.0.2", "lan_a: 'fe80::1%lana'", 1),
 		"quotes within a text": strings.Replace(text, "site: north-substation", "site: Umspannwerk “Nord” – 1", 1),
@@ -126,7 +126,7 @@ func TestWhatEditorsAddIsTaken(t *testing.T) {
 	}
 }
 
-func TestLinesAreCountedAsAnEditorDoes(t *testing.T) {
+func TestCRLFKeepsLineNumbers(t *testing.T) {
 	text := strings.Replace(string(Example), "role: witness", "role: arbiter", 1)
 	_, want := Parse("site.yaml", []byte(text))
 	_, err := Parse("site.yaml", []byte(strings.ReplaceAll(text, "\n", "\r\n")))
@@ -135,7 +135,7 @@ func TestLinesAreCountedAsAnEditorDoes(t *testing.T) {
 	}
 }
 
-func TestUTF16IsNamed(t *testing.T) {
+func TestUTF16IsRejected(t *testing.T) {
 	for what, mark := range map[string]string{"with a mark": "\xff\xfe", "without": ""} {
 		text := mark
 		for _, b := range Example {
@@ -148,15 +148,15 @@ func TestUTF16IsNamed(t *testing.T) {
 	}
 }
 
-func TestAMissingHostFileNamesTheRemedy(t *testing.T) {
+func TestMissingHostFileGivesAdvice(t *testing.T) {
 	_, _, err := LoadLocal("none.yaml")
 	if err == nil || !strings.HasSuffix(err.Error(),
 		"no such file or directory: on a host, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE") {
-		t.Errorf("Load() = %v; want the advice", err)
+		t.Errorf("Load() = %v; want an error with advice", err)
 	}
 }
 
-func TestAnEvenNumberOfVotesIsRefused(t *testing.T) {
+func TestEvenHostCountIsRejected(t *testing.T) {
 	text := string(Example)
 	from := strings.Index(text, "  - name: witness")
 	to := strings.Index(text, "guests:\n")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// station is a site of one server with two networks.
+// station returns a site with one server and two networks.
 func station(t *testing.T) Site {
 	s, err := Parse("site.yaml", []byte(`version: 1
 site: s
@@ -30,7 +30,7 @@ disks:
   - {path: /srv/install.iso, kind: cd}
 `
 
-func TestAGuestsDefinitionIsReadAndWritten(t *testing.T) {
+func TestGuestDefinitionRoundTrip(t *testing.T) {
 	s := station(t)
 	g, err := s.ParseGuest("gateway.yaml", []byte(gateway), s.Guests)
 	if err != nil {
@@ -43,11 +43,11 @@ func TestAGuestsDefinitionIsReadAndWritten(t *testing.T) {
 	text := g.YAML()
 	again, err := s.ParseGuest("again.yaml", text, s.Guests)
 	if err != nil || !reflect.DeepEqual(again, g) {
-		t.Errorf("what Definition() wrote is read as %+v, %v; want %+v\n%s", again, err, g, text)
+		t.Errorf("ParseGuest(g.YAML()) = %+v, %v; want %+v\n%s", again, err, g, text)
 	}
 }
 
-func TestWhatIsWrongInADefinitionIsNamedWithItsPlace(t *testing.T) {
+func TestParseGuestErrors(t *testing.T) {
 	s := station(t)
 	for _, c := range []struct{ old, new, want string }{
 		{"memory_mib: 4096", "memory: 4096", `definition g.yaml:2:1: $: unknown field "memory"`},
@@ -73,7 +73,7 @@ func TestWhatIsWrongInADefinitionIsNamedWithItsPlace(t *testing.T) {
 	}
 }
 
-func TestWrongNetworksAreNamed(t *testing.T) {
+func TestInvalidNetworksAreRejected(t *testing.T) {
 	for networks, want := range map[string]string{
 		"{station: br-x}": "networks: the network station is defined by bus_bridge",
 		"{process: a/b}":  `networks: process: "a/b" is not the name of a network interface`,
@@ -102,8 +102,8 @@ func TestDevicesOfHostsAreChecked(t *testing.T) {
 	const port = "devices: [card]\nports: [{mac: 52:54:00:00:00:07, standby_for: card"
 	for ports, want := range map[string]string{port + "}]": "", port + ", model: e1000e}]": "want virtio",
 		port + "}]\nmachine: pc-i440fx-10.0": "want a q35",
-		"ports: [{mac: 52:54:00:00:00:07, model: e1000e, vhost: true}]": "vhost: a port of the model e1000e cannot " +
-			"have it",
+		"ports: [{mac: 52:54:00:00:00:07, model: e1000e, vhost: true}]": "vhost: port model e1000e does not support " +
+			"vhost",
 		port + "}, {mac: 52:54:00:00:00:08, standby_for: card}]": "another port is already the standby for card"} {
 		_, err := s.ParseGuest("g",
 			[]byte("name: x\nmemory_mib: 64\nbudget_ms: 100\nkernel: /k\ninitrd: /i\n"+ports+"\n"), nil)
@@ -114,7 +114,7 @@ func TestDevicesOfHostsAreChecked(t *testing.T) {
 	text := strings.Replace(string(Example), "bus_bridge: br-bus", "bus_bridge: br-bus\n    devices: {card: eth0}", 1)
 	if _, err := Parse("f", []byte(text)); err == nil ||
 		!strings.Contains(err.Error(), `card: "eth0" is not a PCI address`) {
-		t.Errorf("a device that is no address: Parse() = %v; want it named", err)
+		t.Errorf("a device with an invalid PCI address: Parse() = %v; want an error that names it", err)
 	}
 }
 

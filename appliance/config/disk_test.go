@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// withDisks is a site whose two guests have these disks.
+// withDisks returns a site file whose two guests have the given disks.
 func withDisks(first, second string) string {
 	return `version: 1
 site: north
@@ -41,7 +41,7 @@ func TestDisksAreRead(t *testing.T) {
 	}
 }
 
-func TestWrongDisksAreNamedWithTheirPlace(t *testing.T) {
+func TestInvalidDisksAreRejected(t *testing.T) {
 	for _, c := range []struct{ first, second, want string }{
 		{"[{kind: shared}]", "[]", `f:12:13: $.guests[0].disks[0].path: missing: want an absolute path`},
 		{"[{path: /a}]", "[]", `f:12:13: $.guests[0].disks[0].kind: missing: want shared, local or cd`},
@@ -81,9 +81,9 @@ func TestWrongDisksAreNamedWithTheirPlace(t *testing.T) {
 	}
 }
 
-func TestASharedDiskThatIsReplicatedIsToldOnce(t *testing.T) {
+func TestReplicatedSharedDiskError(t *testing.T) {
 	_, err := Parse("f", []byte(withDisks("[{path: /a, kind: shared, replicate: true}]", "[]")))
 	if err == nil || strings.Contains(err.Error(), "local disks are replicated") {
-		t.Errorf("Parse() = %v; want the disk's own refusal alone", err)
+		t.Errorf("Parse() = %v; want only the error about the shared disk", err)
 	}
 }

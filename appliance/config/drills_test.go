@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAWindowIsOpenOnItsDayAndPastMidnight(t *testing.T) {
+func TestWindowOpen(t *testing.T) {
 	sunday := time.Date(2026, 12, 20, 0, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
 		window string
@@ -18,7 +18,7 @@ func TestAWindowIsOpenOnItsDayAndPastMidnight(t *testing.T) {
 		{"daily 02:00-04:00", 27 * time.Hour, true},
 		{"sun 23:00-01:00", 23 * time.Hour, true},
 		{"sun 23:00-01:00", 24*time.Hour + 30*time.Minute, true},
-		{"sun 23:00-01:00", 30 * time.Minute, false}, // which Saturday's would be
+		{"sun 23:00-01:00", 30 * time.Minute, false}, // Sunday 00:30 belongs to Saturday's window
 	} {
 		w, err := ParseWindow(c.window)
 		if err != nil {

@@ -31,7 +31,8 @@ func edited(t *testing.T, oldNew ...string) Site {
 
 const testHash = "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M"
 
-// unusual sets fields to zero whose defaults are not, and has strings that look like other types.
+// unusual is a list of edits that sets fields with non-zero defaults to zero, and adds strings that resemble other
+// YAML types.
 var unusual = []string{
 	"leader_lease_ms: 1000", "leader_lease_ms: 0",
 	"role: OPERATOR}", "role: OPERATOR, logout_s: 0}",
@@ -55,7 +56,7 @@ func TestCanonicalFormKeepsEveryValue(t *testing.T) {
 	}
 }
 
-func TestWritingADefaultIsNoChange(t *testing.T) {
+func TestExplicitDefaultIsNotAChange(t *testing.T) {
 	plain, explicit := edited(t), edited(t,
 		"    vcpus: 2\n", "    vcpus: 2\n    autostart: true\n    os: linux\n", "  election_ms: 500", "  # none")
 	if changes := Diff(plain, explicit); len(changes) > 0 || !bytes.Equal(plain.YAML(), explicit.YAML()) {
@@ -70,7 +71,7 @@ func FuzzCanonicalForm(f *testing.F) {
 		if err != nil {
 			return
 		}
-		// The canonical form can exceed a bound, which is an error. It must never mean something else.
+		// Parsing the canonical form may fail on a size limit, but it must never yield a different site.
 		if again, err := Parse("canonical", site.YAML()); err == nil && len(Diff(site, again)) > 0 {
 			t.Errorf("Parse(YAML()) differs: %v", Diff(site, again))
 		}

@@ -14,7 +14,7 @@ hosts:
   - {name: w, role: witness, lan_a: 10.0.0.3}
 guests: []
 `
-	for _, tt := range []struct{ fence, say string }{
+	for _, tt := range []struct{ fence, want string }{
 		{"{kind: ipmi, address: 10.0.9.2, user: u, password_file: /p}", ""},
 		{"{kind: redfish, address: 'bmc-b.station:8443', user: u, password_file: /p, ca_file: /c, stay_off: true}", ""},
 		{"{kind: ipmi, address: 'fd00::2', user: u, password_file: /p}", ""},
@@ -33,10 +33,10 @@ guests: []
 	} {
 		_, err := Parse("site.yaml", []byte(strings.Replace(site, "FENCE", tt.fence, 1)))
 		switch {
-		case tt.say == "" && err != nil:
+		case tt.want == "" && err != nil:
 			t.Errorf("fence: %s: %v", tt.fence, err)
-		case tt.say != "" && (err == nil || !strings.Contains(err.Error(), tt.say)):
-			t.Errorf("fence: %s: error %v; want one with %q", tt.fence, err, tt.say)
+		case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
+			t.Errorf("fence: %s: error %v; want one with %q", tt.fence, err, tt.want)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// bomb has 9^8 elements when its aliases are written out.
+// bomb returns a YAML alias bomb that expands to 9^8 elements.
 func bomb() string {
 	var b strings.Builder
 	b.WriteString("version: 1\nsite: &a [x]\n")
@@ -23,9 +23,8 @@ func bomb() string {
 	return b.String()
 }
 
-// TestAFileThatIsMadeToHurtIsRefusedSoon: each case costs the parser nothing
-// that its size does not say.
-func TestAFileThatIsMadeToHurtIsRefusedSoon(t *testing.T) {
+// Parsing a malicious file must not take disproportionately more time than its size implies.
+func TestHostileFileIsRejectedQuickly(t *testing.T) {
 	fill := func(line string) string { return strings.Repeat(line, maxFile/len(line)) }
 	for what, c := range map[string]struct{ text, want string }{
 		"too large":               {strings.Repeat("#\n", maxFile/2+1), "more than 262144 bytes"},
@@ -73,13 +72,13 @@ func TestAFileThatIsMadeToHurtIsRefusedSoon(t *testing.T) {
 		if !errors.As(err, &e) {
 			t.Errorf("%s: Parse() = %T; want *Error", what, err)
 		}
-		if took := time.Since(begin); took > 10*time.Second { // 0.3 s alone
+		if took := time.Since(begin); took > 10*time.Second { // takes 0.3 s on an idle machine
 			t.Errorf("%s: took %v", what, took)
 		}
 	}
 }
 
-func TestLoadReadsNoMoreThanTheBound(t *testing.T) {
+func TestLoadEnforcesSizeLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "site.yaml")
 	if err := os.WriteFile(path, []byte(full), 0o644); err != nil {
 		t.Fatal(err)
@@ -91,14 +90,14 @@ func TestLoadReadsNoMoreThanTheBound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(path); err == nil || !strings.Contains(err.Error(), path+": more than 262144 bytes") {
-		t.Errorf("Load() = %v; want the bound", err)
+		t.Errorf("Load() = %v; want an error with the size limit", err)
 	}
 	if _, err := Load(filepath.Join(t.TempDir(), "none")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("Load() = %v; want os.ErrNotExist", err)
 	}
 }
 
-func TestALargestSiteFitsTheBound(t *testing.T) {
+func TestLargestSiteFitsSizeLimit(t *testing.T) {
 	var b strings.Builder
 	for i := range maxGuests {
 		fmt.Fprintf(&b,
@@ -111,9 +110,8 @@ func TestALargestSiteFitsTheBound(t *testing.T) {
 	}
 }
 
-// FuzzParse: any bytes are read or refused without a panic; a refusal is an
-// *Error within the file; what was read and is written out by the YAML library
-// is read as the same site.
+// FuzzParse checks that Parse never panics, that every error is an *Error with a position inside the file, and that
+// an accepted site survives a round trip through the YAML library.
 func FuzzParse(f *testing.F) {
 	f.Add(Example)
 	f.Add([]byte(full))
@@ -129,7 +127,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := Parse("fuzz", b)
 		if err != nil {
-			// YAML ends a line at either
+			// In YAML, both LF and CR end a line.
 			checkPlace(t, err, strings.Count(string(b), "\n")+strings.Count(string(b), "\r")+2)
 			return
 		}
@@ -137,7 +135,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// What was not written comes as null or "".
+		// The library writes omitted fields as null, which Parse rejects.
 		out = []byte(strings.NewReplacer("autostart: null\n",
 			"autostart: true\n", ": null\n", ": []\n").Replace(string(out)))
 		again, err := Parse("again", out)
@@ -156,12 +154,12 @@ func checkPlace(t *testing.T, err error, lines int) {
 		t.Fatalf("%T %v; want *Error", err, err)
 	}
 	if e.Line < 0 || e.Line > lines || (e.Line > 0 && e.Column < 1) || e.Problem == "" {
-		t.Fatalf("%+v is no place in a file of %d lines", e, lines)
+		t.Fatalf("%+v is not a valid position in a file of %d lines", e, lines)
 	}
 }
 
-// normal is equal for equal sites; no list equals an empty one, and a start
-// that is not written one that is.
+// normal returns a string that is equal for equivalent sites. It treats a nil list as empty and an omitted autostart
+// as true.
 func normal(s Site) string {
 	for i := range s.Guests {
 		starts := s.Guests[i].Starts()

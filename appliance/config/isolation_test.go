@@ -4,11 +4,12 @@ import (
 	"testing"
 )
 
-func TestAGuestRunsOnInIsolationWhereNoOtherServerCouldTakeIt(t *testing.T) {
+func TestDefaultIsolation(t *testing.T) {
 	server, witness := Host{Role: Server}, Host{Role: Witness}
 	two, three := []Host{server, server, witness}, []Host{server, server, server}
-	main1, main2, scada := Guest{Name: "main1", RedundancyGroup: "main"}, Guest{Name: "main2",
-		RedundancyGroup: "main"}, Guest{Name: "scada"}
+	main1 := Guest{Name: "main1", RedundancyGroup: "main"}
+	main2 := Guest{Name: "main2", RedundancyGroup: "main"}
+	scada := Guest{Name: "scada"}
 	for _, c := range []struct {
 		what   string
 		hosts  []Host
@@ -28,14 +29,14 @@ func TestAGuestRunsOnInIsolationWhereNoOtherServerCouldTakeIt(t *testing.T) {
 			t.Errorf("%s: when_isolated = %q; want %q", c.what, got, c.want)
 		}
 	}
-	main1.WhenIsolated = IsolatedStop // as it was added, alone
+	main1.WhenIsolated = IsolatedStop // its default when it was added before its partner
 	if got := (Site{Hosts: two}).StopNeedlessly(main2, []Guest{main1, scada}); len(got) != 1 || got[0] != "main1" {
 		t.Errorf("StopNeedlessly() of main 2 = %v; want main1", got)
 	}
 }
 
-// The defaults of a guest are set when those of the guests behind it are not.
-func TestThePartnersOfTheExampleRunOnInIsolation(t *testing.T) {
+// The first guest gets its defaults while the later guests do not have theirs yet.
+func TestExamplePartnersRunIsolated(t *testing.T) {
 	s, err := Load("example.yaml")
 	if err != nil {
 		t.Fatal(err)

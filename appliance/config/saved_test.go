@@ -33,7 +33,7 @@ func damage(t *testing.T, path string) {
 	}
 }
 
-func TestABrokenHostFileFallsBackToTheLastGoodOne(t *testing.T) {
+func TestBrokenHostFileUsesLastGood(t *testing.T) {
 	path, site := installed(t)
 	if l, problem, err := LoadLocal(path); problem != nil || err != nil || !reflect.DeepEqual(l, site.Local()) {
 		t.Fatalf("LoadLocal() = %+v, %v, %v; want %+v", l, problem, err, site.Local())
@@ -107,9 +107,9 @@ func FuzzHostFiles(f *testing.F) {
 	})
 }
 
-func TestSetupRefusesWhatTheDaemonCouldNotReadBack(t *testing.T) {
+func TestSetupRejectsUnreadableSite(t *testing.T) {
 	path, site := installed(t)
-	// as from a large SCL file
+	// A large SCL file can expand to more streams than the limit allows.
 	site.Guests[0].Streams = slices.Repeat([]Stream{{GOOSE: "ref", RatePerS: 4000}}, maxStreams+1)
 	if err := Setup(path, site, true); err == nil || !strings.Contains(err.Error(), "65 streams") {
 		t.Errorf("Setup() = %v; want an error that names the field", err)

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// alices password is "correct horse", hashed by another program.
+// alices is the hash of Alice's password "correct horse", computed by an independent program.
 const alices = "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M"
 
-func TestAPersonLogsInWithHerOwnPassword(t *testing.T) {
+func TestLogIn(t *testing.T) {
 	bobs, err := hashPassword("battery staple", minRounds)
 	if err != nil {
 		t.Fatal(err)
@@ -26,10 +26,10 @@ func TestAPersonLogsInWithHerOwnPassword(t *testing.T) {
 	}
 }
 
-func TestAPasswordThatATerminalCannotSendIsRefused(t *testing.T) {
+func TestInvalidPasswordsAreRejected(t *testing.T) {
 	for _, p := range []string{"short", strings.Repeat("x", 129), "schlüsselwort", "a\tb456789012"} {
 		if _, err := HashPassword(p); err == nil {
-			t.Errorf("HashPassword(%q) = nil; want a refusal", p)
+			t.Errorf("HashPassword(%q) = nil; want an error", p)
 		}
 	}
 }

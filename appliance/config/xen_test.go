@@ -17,7 +17,7 @@ guests:
   - {name: x, memory_mib: 100, mac: "52:54:00:00:00:02", budget_ms: 100, hypervisor: xen, kernel: /k, initrd: /i}
 `
 
-func TestASiteHasHostsOfBothHypervisors(t *testing.T) {
+func TestMixedHypervisorSite(t *testing.T) {
 	s, err := Parse("site.yaml", []byte(mixedSite))
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestASiteHasHostsOfBothHypervisors(t *testing.T) {
 	}
 }
 
-func TestADiskUnderXenIsABlockDeviceThatAllServersReach(t *testing.T) {
+func TestXenNeedsSharedBlockDevices(t *testing.T) {
 	for disk, want := range map[string]string{
 		"path: /dev/disk/by-id/a, kind: shared":              "",
 		"path: /dev/disk/by-id/a, kind: shared, format: raw": "",
@@ -73,25 +73,26 @@ func TestADiskUnderXenIsABlockDeviceThatAllServersReach(t *testing.T) {
 	}
 }
 
-func TestADefinitionUnderXenIsReadAsItIsWritten(t *testing.T) {
+func TestXenDefinitionRoundTrip(t *testing.T) {
 	s, err := Parse("site.yaml", []byte(mixedSite))
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := s.Guests[1].YAML()
 	if _, err := s.ParseGuest("x.yaml", text, nil); err != nil {
-		t.Errorf("the site does not take its own guest: %v\n%s", err, text)
+		t.Errorf("ParseGuest() rejects the site's own guest: %v\n%s", err, text)
 	}
 }
 
-// Each cause is told once, at a field that is there.
-func TestARefusalUnderXenNamesWhatWasWritten(t *testing.T) {
+// Each mistake is reported once, at a field that the user wrote.
+func TestXenErrorNamesTheField(t *testing.T) {
 	for written, want := range map[string]string{
-		"disks: [{path: /dev/sr0, kind: cd}]":                       `disks[0].kind: "cd"`,
-		"disks: [{path: /dev/vg/a, kind: local}]":                   `disks[0].kind: "local"`,
-		"disks: [{path: /dev/vg/a, kind: shared, replicate: true}]": "disks[0].replicate: a shared disk needs no replica",
-		"os: windows, disks: [{path: /dev/vg/a, kind: shared}]":     "os: a guest under Xen cannot have this yet",
-		"os: windows, ports: [{mac: '52:54:00:00:00:03'}]":          "os: a guest under Xen cannot have this yet",
+		"disks: [{path: /dev/sr0, kind: cd}]":     `disks[0].kind: "cd"`,
+		"disks: [{path: /dev/vg/a, kind: local}]": `disks[0].kind: "local"`,
+		"disks: [{path: /dev/vg/a, kind: shared, replicate: true}]": "disks[0].replicate: a shared disk needs no " +
+			"replica",
+		"os: windows, disks: [{path: /dev/vg/a, kind: shared}]": "os: a guest under Xen cannot have this yet",
+		"os: windows, ports: [{mac: '52:54:00:00:00:03'}]":      "os: a guest under Xen cannot have this yet",
 		"cpus: realtime": "cpus: a guest under Xen cannot have this yet",
 		"ports: [{mac: '52:54:00:00:00:03', standby_for: card}]": "ports[0].standby_for: a guest under Xen cannot " +
 			"have this yet",
@@ -105,7 +106,7 @@ func TestARefusalUnderXenNamesWhatWasWritten(t *testing.T) {
 	}
 }
 
-func TestGuestsThatOneServerAloneCanRunAreNamed(t *testing.T) {
+func TestOnOneServerAndStranded(t *testing.T) {
 	twoForQEMU := strings.Replace(mixedSite, "  - {name: w, role: witness, lan_a: 10.0.0.3}",
 		"  - {name: c, role: server, lan_a: 10.0.0.3, memory_for_guests_mib: 1000, bus_bridge: br, watchdog: {kind: "+
 			"device}}", 1)

@@ -10,35 +10,34 @@ import (
 	"bumpless/appliance/vm/compat"
 )
 
-// Capabilities of a host, for admission of a move: what differs is refused before
-// anything is sent.
+// Capabilities describes what a host can run. Admission compares the capabilities of two hosts, so that an
+// impossible move is rejected before any data is sent.
 type Capabilities struct {
-	// QEMUVersion of the binary, which the next guest is started with; "" on a host that runs Xen.
+	// QEMUVersion is the version of the QEMU binary that new instances start with. It is "" on a Xen host.
 	QEMUVersion string `json:"qemu_version"`
 	XenVersion  string `json:"xen_version,omitempty"`
-	// SwitchoverMs under Xen is what the stop of a move is expected to take beside the guest's
-	// pages, by how quick xl is on this host; see DevicesMs.
+	// SwitchoverMs is the expected blackout of a Xen move in ms, excluding the transfer of pages. It is derived
+	// from the speed of xl on this host; see DevicesMs.
 	SwitchoverMs int      `json:"switchover_ms,omitempty"`
 	Machines     []string `json:"machines"`
-	// GuestVersions is, by guest, the version of the QEMU that it runs under, which an update
-	// of the package leaves as it is; "" where QEMU did not answer. nil from a daemon
-	// of an earlier release.
+	// GuestVersions maps each guest to the version of its running QEMU process, which a package update does not
+	// change. The version is "" if QEMU did not answer. Daemons of earlier releases send nil.
 	GuestVersions map[string]string `json:"guest_versions"`
-	// Tested are the records of moves between QEMU's point releases that this host knows.
+	// Tested lists the tests of moves between QEMU point releases that this host knows of.
 	Tested []compat.Record `json:"tested,omitempty"`
 	CPUs   CPUs            `json:"cpus"`
-	// FreeMiB of the host's memory, as the kernel estimates it. PromisedMiB of that
-	// belong to copies that have not touched all of theirs.
+	// FreeMiB is the kernel's estimate of the host's available memory. PromisedMiB is the part of it that is
+	// reserved for instances that have not yet allocated all their memory.
 	FreeMiB     int `json:"free_mib"`
 	PromisedMiB int `json:"promised_mib,omitempty"`
-	// FreeHugeMiB are free huge pages, by their size.
+	// FreeHugeMiB is the free huge-page memory in MiB, by page size.
 	FreeHugeMiB map[hostmem.HugePages]int `json:"free_huge_mib,omitempty"`
 }
 
-// overheadMiB that QEMU needs beside the guest's RAM.
+// OverheadMiB is the memory that a QEMU process needs in addition to the guest's RAM.
 const OverheadMiB = 64
 
-// NeedMiB is what a host has to have for the guest while it runs there, beside huge pages.
+// NeedMiB returns the host memory that the running guest needs, excluding huge pages.
 func (s Spec) NeedMiB() int {
 	if s.HugePages != "" {
 		return OverheadMiB
@@ -46,17 +45,18 @@ func (s Spec) NeedMiB() int {
 	return s.MemoryMiB + OverheadMiB
 }
 
-// CheckOutgoing says why the guest cannot leave this host, or nil. What was promised does
-// not count: to leave makes room.
+// CheckOutgoing returns an error if this host has too little free memory to move the guest away. It ignores
+// PromisedMiB, because the move frees memory.
 func (a Capabilities) CheckOutgoing(s Spec) error {
-	if need := s.DeltaCacheMiB; a.XenVersion == "" && a.FreeMiB < need { // of Xen's free memory dom0 has nothing
-		return fmt.Errorf("the gateway that moves guest %s away needs %d MiB, %d MiB are free: stop or move a smaller guest first", s.Name, need, a.FreeMiB)
+	if need := s.DeltaCacheMiB; a.XenVersion == "" && a.FreeMiB < need { // Xen's free memory is not available to dom0
+		return fmt.Errorf(
+			"the migration process for guest %s needs %d MiB, %d MiB are free: stop or move a smaller guest first", s.Name, need, a.FreeMiB)
 	}
 	return nil
 }
 
-// CheckIncoming says why a guest that runs under QEMU sourceVersion cannot come here, or nil. tested
-// are the source's records of moves between point releases, beside those that are known here.
+// CheckIncoming returns an error if a guest that runs under QEMU sourceVersion cannot move to this host. tested
+// holds the source's records of tested point releases, which are used in addition to a.Tested.
 func (a Capabilities) CheckIncoming(s Spec, sourceVersion string, tested []compat.Record) error {
 	switch {
 	case a.XenVersion == "" && !slices.Contains(a.Machines, s.Machine):
@@ -69,24 +69,27 @@ func (a Capabilities) CheckIncoming(s Spec, sourceVersion string, tested []compa
 	return a.checkRoom(s)
 }
 
-// checkRoom says why the guest has no room here, or nil.
+// checkRoom returns an error if this host has too little free memory for the guest.
 func (a Capabilities) checkRoom(s Spec) error {
 	switch {
 	case a.XenVersion != "" && a.FreeMiB < s.MemoryMiB:
-		return fmt.Errorf("guest %s needs %d MiB, and Xen has %d MiB free here: stop or move another guest", s.Name, s.MemoryMiB, a.FreeMiB)
+		return fmt.Errorf("guest %s needs %d MiB, and Xen has %d MiB free here: stop or move another guest", s.Name,
+			s.MemoryMiB, a.FreeMiB)
 	case a.XenVersion != "":
 		return nil
 	case s.HugePages != "" && a.FreeHugeMiB[s.HugePages] < s.MemoryMiB:
-		return fmt.Errorf("guest %s needs %d MiB of huge pages of %s, %d MiB are free here: set more aside, or move another guest", s.Name, s.MemoryMiB, s.HugePages, a.FreeHugeMiB[s.HugePages])
+		return fmt.Errorf(
+			"guest %s needs %d MiB of huge pages of %s, %d MiB are free here: reserve more, or move another guest", s.Name, s.MemoryMiB, s.HugePages, a.FreeHugeMiB[s.HugePages])
 	case a.FreeMiB-a.PromisedMiB < s.NeedMiB()+s.DeltaCacheMiB:
-		return fmt.Errorf("guest %s needs %d MiB, its move's gateway included; %d MiB are free here, of which the guests that are here may still take %d MiB: stop or move another guest",
+		return fmt.Errorf("guest %s needs %d MiB, including the migration process; %d MiB are free here, "+
+			"of which %d MiB are reserved for other guests: stop or move another guest",
 			s.Name, s.NeedMiB()+s.DeltaCacheMiB, a.FreeMiB, a.PromisedMiB)
 	}
 	return nil
 }
 
-// LacksMachine says that this QEMU does not have a machine type, and the nearest that it has; nil
-// when it has it. Releases of QEMU drop those that are older than some six years.
+// LacksMachine returns an error if this host's QEMU does not support the machine type. The error suggests the
+// closest supported version. QEMU releases drop machine types after about six years.
 func (a Capabilities) LacksMachine(machine string) error {
 	if slices.Contains(a.Machines, machine) {
 		return nil
@@ -103,10 +106,11 @@ func (a Capabilities) LacksMachine(machine string) error {
 	if best == "" {
 		return fmt.Errorf("%s", text)
 	}
-	return fmt.Errorf("%s: say %s in the guest's file", text, best)
+	return fmt.Errorf("%s: set machine to %s in the guest's definition", text, best)
 }
 
-// machineVersion of pc-q35-10.1 is pc-q35 and 10001; 0 for a type without one.
+// machineVersion splits a machine type into its family and a comparable version, for example pc-q35-10.1 into
+// pc-q35 and 10001. The version is 0 for an unversioned type.
 func machineVersion(machine string) (family string, version int) {
 	at := strings.LastIndexByte(machine, '-')
 	major, minor, dotted := strings.Cut(machine[at+1:], ".")
@@ -118,8 +122,8 @@ func machineVersion(machine string) (family string, version int) {
 	return machine[:at], a*1000 + b
 }
 
-// Version of the QEMU that a guest of this host runs under. A daemon of an earlier
-// release says that of its binary only.
+// Version returns the version of the QEMU process that runs the guest on this host. For a daemon of an earlier
+// release, which does not report this, it returns the version of the host's QEMU binary.
 func (a Capabilities) Version(guest string) (string, error) {
 	if a.GuestVersions == nil {
 		return a.QEMUVersion, nil
@@ -127,23 +131,27 @@ func (a Capabilities) Version(guest string) (string, error) {
 	if v := a.GuestVersions[guest]; v != "" {
 		return v, nil
 	}
-	return "", fmt.Errorf("QEMU of guest %s does not say its version: is the guest there, and does its monitor answer? see `bumpless guests`", guest)
+	return "", fmt.Errorf("the QEMU process of guest %s did not report its version: "+
+		"the guest may not be running there, or QEMU is not responding; check `bumpless guests`", guest)
 }
 
-// checkVersion says why a running guest cannot come here from another version of QEMU, or nil: a
-// move to another point release is one that was tested.
+// checkVersion returns an error if a running guest cannot move to this host from QEMU version from. A move between
+// different versions is allowed only for point releases that have been tested together.
 func (a Capabilities) checkVersion(s Spec, from string, tested []compat.Record) error {
-	differ := fmt.Sprintf("guest %s runs under QEMU %s, here is %s", s.Name, from, a.QEMUVersion)
+	differ := fmt.Sprintf("guest %s runs under QEMU %s, this host has %s", s.Name, from, a.QEMUVersion)
 	if !compat.Comparable(from, a.QEMUVersion) || !compat.Versioned(s.Machine) {
-		return fmt.Errorf("%s: update the older host first, or start the guest anew where its host was updated under it", differ)
+		return fmt.Errorf("%s: update the older host first, or restart the guest if its host was updated while it ran",
+			differ)
 	}
 	p := compat.Pair{From: from, To: a.QEMUVersion, Machine: s.Machine, Accel: s.Accel}
 	test, tried := compat.Newest(slices.Concat(a.Tested, tested), p)
 	switch {
 	case !tried:
-		return fmt.Errorf("%s, and this move was never tested: `%s` on one of the two hosts tries it with the other one's QEMU, and allows it if all goes well", differ, compat.Command(s.Machine))
+		return fmt.Errorf("%s, and this move was never tested: run `%s` on either host with the other host's QEMU; "+
+			"the move is allowed once that test passes", differ, compat.Command(s.Machine))
 	case test.Failed != "":
-		return fmt.Errorf("%s, and this move has failed when it was tested (%s): install the same version on both hosts", differ, test.Failed)
+		return fmt.Errorf("%s, and this move failed when it was tested (%s): install the same version on both hosts",
+			differ, test.Failed)
 	}
 	return nil
 }

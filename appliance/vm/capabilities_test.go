@@ -8,21 +8,23 @@ import (
 	"bumpless/appliance/vm/compat"
 )
 
-func TestAGuestIsAdmittedOnlyWhereItFits(t *testing.T) {
+func TestCheckIncoming(t *testing.T) {
 	spec := Spec{Name: "main1", MemoryMiB: 1024, Machine: "pc-q35-10.0", DeltaCacheMiB: 256}
 	here := Capabilities{QEMUVersion: "10.0.2", Machines: []string{"pc-q35-10.0"}, FreeMiB: 1024 + 256 + OverheadMiB}
 	for _, c := range []struct {
 		what   string
 		change func(*Capabilities)
 		from   string
-		want   string // "": admitted
+		want   string // "" if the guest is admitted
 	}{
 		{"all is well", func(*Capabilities) {}, "10.0.2", ""},
 		{"a first start", func(*Capabilities) {}, "", ""},
 		{"another QEMU at the source", func(*Capabilities) {}, "10.1.3", "update the older host first"},
-		{"no such machine type", func(a *Capabilities) { a.Machines = []string{"none"} }, "10.0.2", "no machine type pc-q35-10.0"},
+		{"no such machine type", func(a *Capabilities) { a.Machines = []string{"none"} }, "10.0.2",
+			"no machine type pc-q35-10.0"},
 		{"too little memory", func(a *Capabilities) { a.FreeMiB-- }, "10.0.2", "stop or move another guest"},
-		{"enough is free, and promised", func(a *Capabilities) { a.FreeMiB += 500; a.PromisedMiB = 501 }, "10.0.2", "may still take 501 MiB"},
+		{"free memory is reserved", func(a *Capabilities) { a.FreeMiB += 500; a.PromisedMiB = 501 }, "10.0.2",
+			"501 MiB are reserved for other guests"},
 	} {
 		a := here
 		c.change(&a)
@@ -33,33 +35,38 @@ func TestAGuestIsAdmittedOnlyWhereItFits(t *testing.T) {
 	}
 }
 
-func TestAGuestLeavesOnlyAHostThatHasMemoryForItsGateway(t *testing.T) {
+func TestCheckOutgoingNeedsMemory(t *testing.T) {
 	spec := Spec{Name: "main1", MemoryMiB: 1024, DeltaCacheMiB: 256}
 	if err := (Capabilities{FreeMiB: 256, PromisedMiB: 100}).CheckOutgoing(spec); err != nil {
 		t.Errorf("CheckOutgoing() with 256 MiB free = %v; want nil", err)
 	}
-	if err := (Capabilities{FreeMiB: 255}).CheckOutgoing(spec); err == nil || !strings.Contains(err.Error(), "needs 256 MiB") {
-		t.Errorf("CheckOutgoing() with 255 MiB free = %v; want a refusal that says what is needed", err)
+	if err := (Capabilities{FreeMiB: 255}).CheckOutgoing(spec); err == nil ||
+		!strings.Contains(err.Error(), "needs 256 MiB") {
+		t.Errorf("CheckOutgoing() with 255 MiB free = %v; want an error with the memory needed", err)
 	}
 }
 
-func TestADaemonOfAnEarlierReleaseSaysTheVersionOfItsBinary(t *testing.T) {
+func TestVersionFallsBackToBinary(t *testing.T) {
 	if v, err := (Capabilities{QEMUVersion: "10.0.2"}).Version("main1"); v != "10.0.2" || err != nil {
 		t.Errorf("Version() = %q, %v; want 10.0.2", v, err)
 	}
 }
 
-// A record of the source's counts as one of the destination's.
-func TestARunningGuestComesFromAnotherPointReleaseWhereThatWasTested(t *testing.T) {
+// A compatibility record counts whether the source or the destination has it.
+func TestPointReleaseMoveNeedsATest(t *testing.T) {
 	spec := Spec{Name: "main1", Machine: "pc-q35-10.0", Accel: "kvm"}
 	here := Capabilities{QEMUVersion: "10.0.13", Machines: []string{"pc-q35-10.0", "q35"}, FreeMiB: OverheadMiB}
 	records := []compat.Record{{Pair: compat.Pair{From: "10.0.2", To: "10.0.13", Machine: "pc-q35-10.0", Accel: "kvm"}}}
 	knows := here
 	knows.Tested = records
-	if err := errors.Join(here.CheckIncoming(spec, "10.0.2", records), knows.CheckIncoming(spec, "10.0.2", nil)); err != nil {
+	if err := errors.Join(here.CheckIncoming(spec, "10.0.2", records),
+		knows.CheckIncoming(spec, "10.0.2", nil)); err != nil {
 		t.Errorf("CheckIncoming() of a tested pair = %v; want nil", err)
 	}
-	knows.Tested = append(knows.Tested, compat.Record{Pair: compat.Pair{From: "10.0.4", To: "10.0.13", Machine: "pc-q35-10.0", Accel: "kvm"}, Failed: "it does not answer"})
+	knows.Tested = append(knows.Tested, compat.Record{
+		Pair:   compat.Pair{From: "10.0.4", To: "10.0.13", Machine: "pc-q35-10.0", Accel: "kvm"},
+		Failed: "it does not answer",
+	})
 	emulated, unversioned := spec, spec
 	emulated.Accel, unversioned.Machine = "tcg", "q35"
 	for _, c := range []struct {
@@ -67,24 +74,31 @@ func TestARunningGuestComesFromAnotherPointReleaseWhereThatWasTested(t *testing.
 		from, want string
 	}{
 		{spec, "10.0.3", "never tested: `bumpless qemu test --machine pc-q35-10.0 PROGRAM`"},
-		{spec, "10.0.4", "has failed when it was tested (it does not answer)"},
+		{spec, "10.0.4", "move failed when it was tested (it does not answer)"},
 		{emulated, "10.0.2", "never tested"},
 		{unversioned, "10.0.2", "update the older host first"},
 		{spec, "10.1.2", "update the older host first"},
 	} {
 		if err := knows.CheckIncoming(c.spec, c.from, nil); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("CheckIncoming() of a %s with %s from %s = %v; want %q", c.spec.Machine, c.spec.Accel, c.from, err, c.want)
+			t.Errorf("CheckIncoming() of a %s with %s from %s = %v; want %q", c.spec.Machine, c.spec.Accel, c.from, err,
+				c.want)
 		}
 	}
 }
 
-func TestAMachineTypeThatQEMUDoesNotHaveIsAnsweredWithTheNearest(t *testing.T) {
-	a := Capabilities{QEMUVersion: "10.0.2", Machines: []string{"microvm", "q35", "pc-i440fx-9.2", "pc-i440fx-2.12", "pc-i440fx-2.6", "pc-q35-9.2", "pc-q35-10.0"}}
+func TestLacksMachineSuggestsNearest(t *testing.T) {
+	a := Capabilities{
+		QEMUVersion: "10.0.2",
+		Machines: []string{"microvm", "q35", "pc-i440fx-9.2", "pc-i440fx-2.12", "pc-i440fx-2.6", "pc-q35-9.2",
+			"pc-q35-10.0"},
+	}
 	for machine, want := range map[string]string{
-		"pc-q35-10.0":   "",
-		"pc-q35-11.0":   "QEMU 10.0.2 has no machine type pc-q35-11.0: say pc-q35-10.0 in the guest's file",
-		"pc-i440fx-2.1": "QEMU 10.0.2 has no machine type pc-i440fx-2.1: say pc-i440fx-2.6 in the guest's file",
-		"virt-9.2":      "QEMU 10.0.2 has no machine type virt-9.2",
+		"pc-q35-10.0": "",
+		"pc-q35-11.0": "QEMU 10.0.2 has no machine type pc-q35-11.0: " +
+			"set machine to pc-q35-10.0 in the guest's definition",
+		"pc-i440fx-2.1": "QEMU 10.0.2 has no machine type pc-i440fx-2.1: " +
+			"set machine to pc-i440fx-2.6 in the guest's definition",
+		"virt-9.2": "QEMU 10.0.2 has no machine type virt-9.2",
 	} {
 		got := ""
 		if err := a.LacksMachine(machine); err != nil {
@@ -96,12 +110,13 @@ func TestAMachineTypeThatQEMUDoesNotHaveIsAnsweredWithTheNearest(t *testing.T) {
 	}
 }
 
-func TestPortsAreNamedByTheirPlaceOnTheBus(t *testing.T) {
+func TestPortNameFollowsPCISlot(t *testing.T) {
 	for _, c := range []struct {
 		machine string
 		port    int
 		want    string
-	}{{"pc-q35-10.0", 0, "enp0s2"}, {"pc-q35-10.0", 2, "enp0s4"}, {"pc-i440fx-10.0", 0, "ens3"}, {"pc-i440fx-10.0", 1, "ens4"}} {
+	}{{"pc-q35-10.0", 0, "enp0s2"}, {"pc-q35-10.0", 2, "enp0s4"}, {"pc-i440fx-10.0", 0, "ens3"},
+		{"pc-i440fx-10.0", 1, "ens4"}} {
 		if got := PortName(c.machine, c.port); got != c.want {
 			t.Errorf("PortName(%s, %d) = %s; want %s", c.machine, c.port, got, c.want)
 		}

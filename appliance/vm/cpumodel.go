@@ -7,40 +7,41 @@ import (
 	"slices"
 )
 
-// CPUs says which processors guests have on a host.
+// CPUs describes the CPU models and flags that a host offers to guests.
 type CPUs struct {
-	// Started is, by guest, the CPU model that the copy here was started with. The site
-	// file may name another one by now.
+	// Started maps each guest to the CPU model that its instance on this host was started with. The configuration
+	// may have changed since.
 	Started map[string]string `json:"started"`
-	// Flags of the processors, by CPU model with its options, as QEMU's -cpu takes it.
+	// Flags maps a CPU model, with its options as passed to QEMU's -cpu, to the flags that a guest would see.
 	Flags map[string][]string `json:"flags"`
-	// Models are QEMU's named CPU models of which this host has every flag, with the
-	// number of flags. Those look the same on every such host.
+	// Models maps each named QEMU CPU model that this host fully supports to its number of flags. A guest sees the
+	// same CPU on every host that fully supports its model.
 	Models map[string]int `json:"models"`
-	// Problem is why QEMU did not say it; "" where it did.
+	// Problem is the reason why QEMU could not be queried, or "" if the query succeeded.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Lost are the flags that the guest's processors have at the source and would not have
-// here, where it would be started as its spec says. A guest that lost one is not told: it
-// goes on to use it, and crashes.
+// Lost returns the CPU flags that the guest has on the source but would lack on this host, where it would start
+// with s.CPU. A guest cannot detect a lost flag, so it would keep using the feature and crash.
 func (c CPUs) Lost(s Spec, source CPUs) ([]string, error) {
 	if problem := cmp.Or(source.Problem, c.Problem); problem != "" {
-		return nil, fmt.Errorf("whether guest %s would keep its CPU flags is not known: %s", s.Name, problem)
+		return nil, fmt.Errorf("cannot check whether guest %s would keep its CPU flags: %s", s.Name, problem)
 	}
 	started := source.Started[s.Name]
 	has, known := source.Flags[started]
 	if !known {
-		return nil, fmt.Errorf("QEMU there does not say which CPU flags guest %s was started with (cpu %q)", s.Name, started)
+		return nil, fmt.Errorf(
+			"QEMU on the source did not report the CPU flags that guest %s was started with (cpu %q)", s.Name, started)
 	}
 	gets, known := c.Flags[s.CPU]
 	if !known {
-		return nil, fmt.Errorf("QEMU here does not say which CPU flags guest %s would have (cpu %q): does the model exist?", s.Name, s.CPU)
+		return nil, fmt.Errorf("QEMU on the destination did not report the CPU flags that guest %s would have (cpu "+
+			"%q): check that the model exists", s.Name, s.CPU)
 	}
 	return Without(has, gets), nil
 }
 
-// Without are the flags of one list that the other one lacks.
+// Without returns the elements of flags that are not in other.
 func Without(flags, other []string) (missing []string) {
 	for _, f := range flags {
 		if !slices.Contains(other, f) {
@@ -50,13 +51,13 @@ func Without(flags, other []string) (missing []string) {
 	return missing
 }
 
-// CommonModel is the named CPU model with the most flags that all hosts have; "" for none.
+// CommonModel returns the named CPU model with the most flags that all hosts support, or "" if there is none.
 func CommonModel(hosts []CPUs) string {
 	best := ""
 	if len(hosts) == 0 {
 		return best
 	}
-	for _, name := range slices.Sorted(maps.Keys(hosts[0].Models)) { // "Name" comes before "Name-v1", which is the same
+	for _, name := range slices.Sorted(maps.Keys(hosts[0].Models)) { // sorting prefers "Name" to its alias "Name-v1"
 		everywhere := !slices.ContainsFunc(hosts, func(c CPUs) bool { return c.Models[name] == 0 })
 		if everywhere && hosts[0].Models[name] > hosts[0].Models[best] {
 			best = name

@@ -6,12 +6,15 @@ import (
 	"testing"
 )
 
-func TestAGuestLosesTheFlagsThatItWasStartedWithAndDoesNotFind(t *testing.T) {
-	source := CPUs{Started: map[string]string{"main1": "max"}, Flags: map[string][]string{"max": {"aes", "avx", "sse2"}}}
+func TestLostCPUFlags(t *testing.T) {
+	source := CPUs{
+		Started: map[string]string{"main1": "max"},
+		Flags:   map[string][]string{"max": {"aes", "avx", "sse2"}},
+	}
 	for _, c := range []struct {
 		what string
 		here CPUs
-		want string // flags that are lost, or the error
+		want string // the lost flags, or the error
 	}{
 		{"the same CPU", CPUs{Flags: source.Flags}, ""},
 		{"a CPU without AVX", CPUs{Flags: map[string][]string{"max": {"aes", "sse2", "sse3"}}}, "avx"},
@@ -27,14 +30,15 @@ func TestAGuestLosesTheFlagsThatItWasStartedWithAndDoesNotFind(t *testing.T) {
 			t.Errorf("%s: Lost() = %v, %v; want %q", c.what, lost, err, c.want)
 		}
 	}
-	// The site file has changed since the guest was started.
+	// The guest's CPU model has been changed in the configuration since the guest started.
 	here := CPUs{Flags: map[string][]string{"max": {"aes", "avx", "sse2"}, "Penryn": {"sse2"}}}
-	if lost, err := here.Lost(Spec{Name: "main1", CPU: "Penryn"}, source); err != nil || !slices.Equal(lost, []string{"aes", "avx"}) {
-		t.Errorf("Lost() with another model in the site file = %v, %v; want aes and avx", lost, err)
+	if lost, err := here.Lost(Spec{Name: "main1", CPU: "Penryn"}, source); err != nil ||
+		!slices.Equal(lost, []string{"aes", "avx"}) {
+		t.Errorf("Lost() after a change of the configured model = %v, %v; want aes and avx", lost, err)
 	}
 }
 
-func TestTheCommonModelIsTheOneWithTheMostFlagsThatAllHostsHave(t *testing.T) {
+func TestCommonModelHasMostFlags(t *testing.T) {
 	a := CPUs{Models: map[string]int{"Penryn": 50, "Skylake": 90, "Westmere": 58, "Westmere-v1": 58}}
 	b := CPUs{Models: map[string]int{"Penryn": 50, "Westmere": 58, "Westmere-v1": 58, "EPYC": 91}}
 	if m := CommonModel([]CPUs{a, b}); m != "Westmere" {

@@ -14,38 +14,37 @@ import (
 	"bumpless/appliance/host/rbd"
 )
 
-// Disk of a guest, on one image file or block device.
+// Disk is a guest's disk, backed by one image file, block device or Ceph image.
 type Disk struct {
 	Path   string
 	Format string // raw or qcow2
-	// Local: the image belongs to this host alone, and its content goes along
-	// when the guest moves. Otherwise every host reaches the same image by Path.
+	// Local is true if each host has its own image, whose content is transferred when the guest moves. Otherwise
+	// all hosts access the same image at Path.
 	Local   bool
-	SizeMiB int // of a local image, which is made at a move's destination
-	// Replicated: another host keeps a second copy of a local image.
+	SizeMiB int // size of a local image, which a move creates on the destination
+	// Replicated is true if another host keeps a replica of the local image.
 	Replicated bool
-	// ReadOnly: nobody writes to the image, so that both copies of a move, and
-	// other guests, may have it open at the same time.
+	// ReadOnly is true if the image is never written. Both instances of a move, and other guests, may then have it
+	// open at the same time.
 	ReadOnly bool
-	// Bus: VirtioDisk, or SATA or SCSI for a system without virtio drivers.
+	// Bus is VirtioDisk, or SATA or SCSI for an operating system without virtio drivers.
 	Bus string
-	CD  bool // a drive with this disc, of which ReadOnly is true
-	// Ceph has the image, and Path is only its name; nil for a file or a block device.
+	CD  bool // the image is a disc in a CD drive; ReadOnly is then true
+	// Ceph is the Ceph image, in which case Path is only its name. It is nil for a file or a block device.
 	Ceph *rbd.Image
 }
 
-// Buses of disks.
+// Values of Disk.Bus.
 const (
 	VirtioDisk = "virtio"
 	SATA       = "sata"
 	SCSI       = "scsi"
 )
 
-// Node is the name of the i-th disk's block node in QEMU. Both ends of a move
-// name it so.
+// Node returns the name of the QEMU block node for the i-th disk. Both ends of a move use the same name.
 func Node(i int) string { return fmt.Sprintf("d%d", i) }
 
-// LocalNodes are the nodes of the disks whose content must go along.
+// LocalNodes returns the block nodes of the local disks, whose content a move must transfer.
 func (s Spec) LocalNodes() (nodes []string) {
 	for i, d := range s.Disks {
 		if d.Local {
@@ -55,7 +54,7 @@ func (s Spec) LocalNodes() (nodes []string) {
 	return nodes
 }
 
-// WrittenDisks are the paths of the disks that the guest writes to.
+// WrittenDisks returns the paths of the guest's writable disks, except Ceph images.
 func (s Spec) WrittenDisks() (paths []string) {
 	for _, d := range s.Disks {
 		if !d.ReadOnly && d.Ceph == nil {
@@ -65,7 +64,7 @@ func (s Spec) WrittenDisks() (paths []string) {
 	return paths
 }
 
-// ReplicatedNodes are the nodes of the disks that another host has a second copy of.
+// ReplicatedNodes returns the block nodes of the disks that have a replica on another host.
 func (s Spec) ReplicatedNodes() (nodes []string) {
 	for i, d := range s.Disks {
 		if d.Replicated {
@@ -75,15 +74,16 @@ func (s Spec) ReplicatedNodes() (nodes []string) {
 	return nodes
 }
 
+// IsDevice reports whether path is a device rather than an image file.
 func IsDevice(path string) (bool, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return false, fmt.Errorf("look at disk: %w", err)
+		return false, fmt.Errorf("check disk: %w", err)
 	}
 	return info.Mode()&fs.ModeDevice != 0, nil
 }
 
-// MakeImage makes an empty one in the place of what was there, with qemu-img at tool.
+// MakeImage creates an empty image at d.Path, replacing any existing file. tool is the path of qemu-img.
 func MakeImage(d Disk, tool string) error {
 	if err := Fits(d); err != nil {
 		return err
@@ -103,7 +103,8 @@ func MakeImage(d Disk, tool string) error {
 
 func createImage(path string, d Disk, tool string) error {
 	if d.Format != "raw" {
-		out, err := exec.Command(tool, "create", "-q", "-f", d.Format, path, fmt.Sprintf("%dM", d.SizeMiB)).CombinedOutput()
+		out, err := exec.Command(tool, "create", "-q", "-f", d.Format, path,
+			fmt.Sprintf("%dM", d.SizeMiB)).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("qemu-img: %w: %.200s", err, out)
 		}
@@ -116,7 +117,7 @@ func createImage(path string, d Disk, tool string) error {
 	return errors.Join(f.Truncate(int64(d.SizeMiB)<<20), f.Close())
 }
 
-// ImageTool is the qemu-img beside the QEMU that is used.
+// ImageTool returns the path of the qemu-img that is installed next to the given QEMU binary.
 func ImageTool(qemu string) string {
 	if strings.ContainsRune(qemu, '/') {
 		return filepath.Join(filepath.Dir(qemu), "qemu-img")
@@ -124,29 +125,30 @@ func ImageTool(qemu string) string {
 	return "qemu-img"
 }
 
-// Fits tells whether the whole disk has room, not just what is written yet: a
-// guest must not meet a full file system later.
+// Fits returns an error unless the file system has room for the disk's full size. Images are sparse, and a guest
+// must not run into a full file system later.
 func Fits(d Disk) error {
 	var fsys unix.Statfs_t
 	if err := unix.Statfs(existing(d.Path), &fsys); err != nil {
-		return fmt.Errorf("ask for the free space of %s: %w", filepath.Dir(d.Path), err)
+		return fmt.Errorf("read the free space of %s: %w", filepath.Dir(d.Path), err)
 	}
 	free := int64(fsys.Bavail) * fsys.Bsize
 	var old unix.Stat_t
 	if unix.Stat(d.Path, &old) == nil {
-		free += old.Blocks * 512 // it goes
+		free += old.Blocks * 512 // the existing image's blocks will be freed or reused
 	}
 	if free>>20 < int64(d.SizeMiB) {
-		return fmt.Errorf("%d MiB are free in %s: make room, or move the guest elsewhere", free>>20, filepath.Dir(d.Path))
+		return fmt.Errorf("%d MiB are free in %s: free some space, or move the guest elsewhere", free>>20,
+			filepath.Dir(d.Path))
 	}
 	return nil
 }
 
-// QEMU locks single bytes of an image, from 100 on for what it does with it and from
-// 200 on for what it does not share (block/file-posix.c, RAW_LOCK_PERM_BASE).
+// QEMU locks single bytes of an image. Offsets from 100 mark the permissions that it holds, and offsets from 200
+// the permissions that it denies to others (block/file-posix.c, RAW_LOCK_PERM_BASE).
 const lockFrom, lockBytes = 100, 200
 
-// InUse tells whether a QEMU has the image open; an error when its file system has no locks.
+// InUse reports whether a QEMU process has the image open. It returns an error if the file system has no locks.
 func InUse(image *os.File) (bool, error) {
 	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: lockFrom, Len: lockBytes}
 	err := unix.FcntlFlock(image.Fd(), unix.F_OFD_GETLK, &lock)

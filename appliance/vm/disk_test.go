@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestLocalNodesAreThoseOfLocalDisks(t *testing.T) {
+func TestLocalNodes(t *testing.T) {
 	s := Spec{Disks: []Disk{{}, {Local: true}, {}, {Local: true}}}
 	if got, want := s.LocalNodes(), []string{"d1", "d3"}; !slices.Equal(got, want) {
 		t.Errorf("LocalNodes() = %v; want %v", got, want)

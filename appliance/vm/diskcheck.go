@@ -6,26 +6,27 @@ import (
 	"os"
 )
 
-// qcow2Magic begins each such image (QEMU, docs/interop/qcow2.txt).
+// qcow2Magic is the signature at the start of a qcow2 image (QEMU, docs/interop/qcow2.txt).
 const qcow2Magic = "QFI\xfb"
 
-// IsQcow2 tells whether an image is one, by how it begins.
+// IsQcow2 reports whether the image starts with the qcow2 signature.
 func IsQcow2(image io.ReaderAt) bool {
 	var magic [len(qcow2Magic)]byte
-	n, _ := image.ReadAt(magic[:], 0) // what is shorter is none
+	n, _ := image.ReadAt(magic[:], 0) // after a short read, the comparison below fails
 	return string(magic[:n]) == qcow2Magic
 }
 
-// NewDisks is what keeps a new guest from its disks, as texts for people. A disk that is not here
-// keeps it from nothing.
+// NewDisks lists the problems with the disks of a guest that is being added, as messages for operators. Disks that
+// do not exist on this host are not reported.
 type NewDisks struct {
-	InUse  []string // another program has them open, such as the QEMU that libvirt started
-	Format []string // the image is of another format than the guest's definition says
-	// WrittenMs: when the newest local one was written to last, in ms since 1970; 0: none is here.
+	InUse  []string // disks that another program has open, such as a QEMU started by libvirt
+	Format []string // disks whose actual format differs from the guest's definition
+	// WrittenMs is the latest modification time of the local disks, in Unix milliseconds, or 0 if none exists here.
 	WrittenMs int64
 }
 
-// LookAtNewDisks of a guest that does not run yet: the QEMU of one that does has them open.
+// LookAtNewDisks checks the disks of a guest that is not running yet. For a running guest, it would report the
+// guest's own QEMU as a user of the disks.
 func LookAtNewDisks(s Spec) (found NewDisks) {
 	for _, d := range s.Disks {
 		if d.Ceph != nil {
@@ -33,7 +34,7 @@ func LookAtNewDisks(s Spec) (found NewDisks) {
 		}
 		image, err := os.Open(d.Path)
 		if err != nil {
-			continue // Missing tells it
+			continue // Store.Missing reports this
 		}
 		if info, err := image.Stat(); err == nil && d.Local {
 			found.WrittenMs = max(found.WrittenMs, info.ModTime().UnixMilli())
@@ -43,7 +44,8 @@ func LookAtNewDisks(s Spec) (found NewDisks) {
 		}
 		if is := IsQcow2(image); is != (d.Format == "qcow2") {
 			actual := map[bool]string{true: "qcow2", false: "raw"}[is]
-			found.Format = append(found.Format, fmt.Sprintf("disk %s is %s, and said to be %s", d.Path, actual, d.Format))
+			found.Format = append(found.Format,
+				fmt.Sprintf("disk %s is %s, but is defined as %s", d.Path, actual, d.Format))
 		}
 		image.Close()
 	}

@@ -4,30 +4,31 @@ import (
 	"context"
 )
 
-// Hypervisor runs the copies of guests on this host: QEMU in vm/qemu, Xen in vm/xen.
+// Hypervisor runs guest instances on this host. Packages vm/qemu and vm/xen implement it.
 type Hypervisor interface {
-	// Find lists the copies that live. What cannot be looked at is an error: it may be a copy.
+	// Find returns the live instances. It fails if it cannot inspect a process or domain that might be an instance.
 	Find() ([]Instance, error)
-	// Look says in which state one of them is.
+	// Look returns the current state of an instance.
 	Look(context.Context, Instance) State
-	// Start creates a copy. After an error none is left that runs, or will.
+	// Start creates an instance. If it returns an error, the instance is not running and never will.
 	Start(ctx context.Context, guest string, epoch uint64, incoming bool) error
-	// Kill ends the copies up to an epoch, and returns when they are gone.
-	Kill(ctx context.Context, guest string, upTo uint64) (said string, err error)
-	// ShutDown asks the guest's system to; Pause halts its vCPUs; Continue lets a paused copy run on.
+	// Kill stops the guest's instances with epochs up to upTo and waits until they are gone. It returns the
+	// hypervisor's last output, for logging.
+	Kill(ctx context.Context, guest string, upTo uint64) (output string, err error)
+	// ShutDown asks the guest's operating system to shut down. Pause halts its vCPUs, and Continue resumes them.
 	ShutDown(ctx context.Context, guest string, epoch uint64) error
 	Pause(ctx context.Context, guest string, epoch uint64) error
 	Continue(ctx context.Context, guest string, epoch uint64) error
-	// PlugIn gives a copy that a move has brought, and that runs, this host's network cards.
+	// PlugIn hot-plugs this host's network cards into an instance that is running after a move.
 	PlugIn(ctx context.Context, guest string, epoch uint64) error
-	// Probe says what this host can take, Missing what it lacks for a guest.
+	// Probe returns this host's capabilities. Missing lists what this host lacks to run a guest.
 	Probe(context.Context) (Capabilities, error)
 	Missing(Spec) (list []string, hasDisks bool)
 
-	// Domain of a copy under Xen: its name, and those of its interfaces; "" under QEMU.
+	// Domain returns the Xen domain name and interface names of an instance. Under QEMU, both are empty.
 	Domain(guest string, epoch uint64) (name string, interfaces []string)
 
-	// The rest is Store's.
+	// The embedded Store implements the remaining methods.
 	Spec(guest string) (Spec, bool)
 	AllSpecs() map[string]Spec
 	SetSpecs(map[string]Spec)
@@ -41,36 +42,36 @@ type Hypervisor interface {
 	ReplicaSocket(guest string, epoch uint64, node string) string
 }
 
-// Instance is a live process of a guest, or a live domain.
+// Instance is a live QEMU process or Xen domain of a guest.
 type Instance struct {
 	Guest string
 	Epoch uint64
-	PID   int // 0: no process of this system runs it
+	PID   int // 0 for a Xen domain, which has no local process
 	Dir   string
-	// Incoming: it was created to receive a move and has not run yet.
+	// Incoming is true if the instance was created to receive a move and has not run yet.
 	Incoming bool
-	// RunsIsolated: it may run on without a lease, see MarkIsolation.
+	// RunsIsolated is true if the instance may keep running without a lease; see Store.MarkIsolation.
 	RunsIsolated bool
-	// Arrived: it came by a move.
+	// Arrived is true if the instance was created by a move.
 	Arrived bool
-	CPU     string // model that it was started with, and its options
-	// State, where looking for copies tells it; "" where each is asked.
+	CPU     string // CPU model and options that the instance was started with
+	// State is set if Find already knows the state. If it is "", call Look.
 	State State
 }
 
-// State of a copy's virtual machine, as QEMU tells it.
+// State is the run state of an instance.
 type State string
 
-// States that matter here; QEMU has more (qapi/run-state.json).
+// The states that Bumpless distinguishes. QEMU has more (qapi/run-state.json).
 const (
 	Running  State = "running"
 	Paused   State = "paused"
-	Incoming State = "incoming" // waits for a move, or received one and has not run
-	Unclear  State = "unclear"  // the process lives and its monitor does not answer
+	Incoming State = "incoming" // waiting for a move, or received one and has not run yet
+	Unclear  State = "unclear"  // the process exists, but its monitor does not answer
 )
 
-// GuestProcess is what a guest's load is read from.
+// GuestProcess identifies the process and network interface from which a guest's load is measured.
 type GuestProcess struct {
 	PID int
-	Tap string // interface; "" for none
+	Tap string // tap interface; "" if there is none
 }

@@ -13,8 +13,8 @@ import (
 	"bumpless/appliance/vm/firmware"
 )
 
-// Missing lists what this host lacks to run the guest. hasDisks tells whether the images of all
-// local disks are here: a guest begins where they are, and a move makes them elsewhere.
+// Missing lists what this host lacks to run the guest. hasDisks reports whether the images of all local disks exist
+// here. A guest first starts on the host that has its images, and a move creates them on other hosts.
 func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 	need := func(what, path, help string) {
 		if _, err := os.Stat(path); err != nil {
@@ -34,7 +34,7 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 		list = append(list, lacks)
 	}
 	if _, err := exec.LookPath("swtpm"); s.TPM && err != nil {
-		list = append(list, "its TPM needs swtpm: install that package")
+		list = append(list, "the guest's TPM needs swtpm: install that package")
 	}
 	if err := LacksVhost(s); err != nil {
 		list = append(list, err.Error())
@@ -42,7 +42,7 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 	hasDisks = true
 	for _, d := range s.Disks {
 		if d.Ceph != nil {
-			continue // Runner.Missing opens it
+			continue // qemu.Runner.Missing checks Ceph images
 		}
 		if !d.Local {
 			need("disk", d.Path, "mount its storage there")
@@ -63,22 +63,26 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 	}
 	for _, p := range s.Ports {
 		if p.Bridge == "" {
-			continue // it has been told by its network's name
+			continue // the missing network is reported elsewhere, by its name
 		}
 		if _, err := net.InterfaceByName(p.Bridge); err != nil {
-			list = append(list, fmt.Sprintf("bridge %s does not exist (make it there, or name another one in hosts[].networks)", p.Bridge))
+			list = append(list,
+				fmt.Sprintf("bridge %s does not exist (create it there, or name another bridge in hosts[].networks)",
+					p.Bridge))
 		}
 	}
 	return list, hasDisks
 }
 
-// missingHuge says what the host lacks of the guest's huge pages; "" for nothing.
+// missingHuge returns a message if the host has reserved too few huge pages for the guest, and otherwise "".
 func missingHuge(s Spec) string {
 	if s.HugePages == "" {
 		return ""
 	}
 	if _, all := s.HugePages.FreeMiB(); all < s.MemoryMiB {
-		return fmt.Sprintf("huge pages of %s: %d MiB are set aside, it needs %d: `echo %d > /sys/kernel/mm/hugepages/hugepages-%dkB/nr_hugepages`, and at each boot by the kernel's command line",
+		return fmt.Sprintf("huge pages of %s: %d MiB are reserved, the guest needs %d: "+
+			"run `echo %d > /sys/kernel/mm/hugepages/hugepages-%dkB/nr_hugepages`, "+
+			"and make it permanent on the kernel command line",
 			s.HugePages, all, s.MemoryMiB, s.MemoryMiB/s.HugePages.MiB(), s.HugePages.MiB()<<10)
 	}
 	return ""
@@ -91,7 +95,7 @@ func pathError(err error) error {
 	return err
 }
 
-// existing is the nearest folder above a path that is there.
+// existing returns the nearest ancestor directory of path that exists.
 func existing(path string) string {
 	dir := filepath.Dir(path)
 	for ; dir != "/" && dir != "."; dir = filepath.Dir(dir) {
@@ -102,18 +106,18 @@ func existing(path string) string {
 	return cmp.Or(dir, "/")
 }
 
-// vhostNet is the device by which QEMU gives a port's queues to the kernel. Tests name another one.
+// VhostNet is the device through which QEMU hands a port's queues to the kernel. Tests override it.
 var VhostNet = "/dev/vhost-net"
 
-// lacksVhost says why this host cannot give the guest's ports vhost-net; nil where it can, or where
-// none wants it. To open the device loads its module.
+// LacksVhost returns an error if a port of the guest needs vhost-net and this host cannot provide it. As a side
+// effect, opening the device loads its kernel module.
 func LacksVhost(s Spec) error {
 	if !slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Vhost }) {
 		return nil
 	}
 	device, err := os.OpenFile(VhostNet, os.O_RDWR, 0)
 	if err != nil {
-		return fmt.Errorf("vhost: %w (`modprobe vhost_net` there, or leave the port's vhost out)", err)
+		return fmt.Errorf("vhost: %w (run `modprobe vhost_net` there, or remove vhost from the port)", err)
 	}
 	return device.Close()
 }

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// PortName is what Linux calls a guest's i-th port, by the port's place on the PCI bus
-// (systemd.net-naming-scheme(7)). QEMU gives the places in the order of arguments(), from the first
-// one behind the chipset's: the random number generator's, then the ports'.
+// PortName returns the name that a Linux guest gives to its i-th port, which depends on the port's PCI slot
+// (systemd.net-naming-scheme(7)). QEMU assigns the slots after the chipset's in command-line sequence: first the
+// random number generator, then the ports.
 func PortName(machine string, i int) string {
 	first := 2
 	if IsOldPC(machine) {
@@ -16,7 +16,8 @@ func PortName(machine string, i int) string {
 	return NameAt(machine, 0, first+i)
 }
 
-// NameAt is what Linux calls a port at that place. An old PC has numbered slots, which name it.
+// NameAt returns the name that Linux gives to a port at the given PCI bus and slot. On an i440FX machine, the name
+// comes from the slot number alone.
 func NameAt(machine string, bus, slot int) string {
 	if IsOldPC(machine) && bus == 0 {
 		return fmt.Sprintf("ens%d", slot)
@@ -24,4 +25,5 @@ func NameAt(machine string, bus, slot int) string {
 	return fmt.Sprintf("enp%ds%d", bus, slot)
 }
 
+// IsOldPC reports whether the machine type is an i440FX rather than a q35.
 func IsOldPC(machine string) bool { return strings.HasPrefix(machine, "pc-i440fx") || machine == "pc" }

@@ -5,48 +5,47 @@ import (
 	"bumpless/appliance/vm/firmware"
 )
 
-// Spec is what a guest is made of.
+// Spec describes a guest's virtual hardware on one host.
 type Spec struct {
 	Name      string
 	MemoryMiB int
 	HugePages hostmem.HugePages
 	VCPUs     int
-	Machine   string // a versioned machine type: both ends of a move must have it
+	Machine   string // versioned machine type, which both ends of a move must support
 	CPU       string // QEMU's CPU model
 	Accel     string // kvm or tcg
 	Kernel    string // path
 	Initrd    string // path
 	Cmdline   string
-	// Firmware boots a guest without a kernel from its first disk that can be booted.
+	// Firmware boots a guest that has no Kernel from its first bootable disk.
 	Firmware firmware.Kind
 	TPM      bool
-	StateDir string // of this host's copies of its UEFI variables and its TPM
+	StateDir string // directory for the guest's UEFI variables and TPM state on this host
 	Ports    []Port
-	CPUs     []int // host CPUs of its vCPUs; none: all
-	// Processors says what a vCPU has of them.
+	CPUs     []int // host CPUs that the vCPUs may run on; empty means all
+	// Processors sets whether the vCPUs share those host CPUs.
 	Processors Processors
-	Disks      []Disk   // in the order in which they are booted
-	Devices    []string // PCI addresses of devices of this host, bound to vfio-pci
-	Display    bool     // a screen and a pointer, by VNC on a unix socket
-	Agent      bool     // a port for the guest agent
-	Watchdog   string   // what the guest's own watchdog does, WatchdogReset or WatchdogPowerOff; "" for none
-	Windows    bool     // its clock shows local time
-	// DeltaCacheMiB is what each gateway of a move may keep of the guest's memory,
-	// so that a page which is sent again goes as what has changed of it.
+	Disks      []Disk   // in boot sequence
+	Devices    []string // PCI addresses of passed-through host devices, bound to vfio-pci
+	Display    bool     // adds a screen and a pointer, served by VNC on a unix socket
+	Agent      bool     // adds a port for the guest agent
+	Watchdog   string   // action of the guest's watchdog, WatchdogReset or WatchdogPowerOff; "" for none
+	Windows    bool     // the guest runs Windows, so its clock is in local time
+	// DeltaCacheMiB is the size of each gateway's page cache during a move. If a cached page must be sent again,
+	// only its changes are sent.
 	DeltaCacheMiB int
-	// Heartbeat: the guest has a HeartbeatPort.
+	// Heartbeat is true if the guest has a heartbeat port (qemu.HeartbeatPort).
 	Heartbeat bool
 }
 
-// FirmwareFiles are the files of this host that hold what the guest's firmware and TPM remember,
-// below StateDir.
+// FirmwareFiles returns the files that hold the guest's UEFI variables and TPM state, relative to StateDir.
 func (s Spec) FirmwareFiles() []string { return firmware.Files(s.Firmware, s.TPM) }
 
-// Processors that a guest's vCPUs have.
+// Processors sets how a guest's vCPUs use the host's CPUs.
 type Processors string
 
-// Shared CPUs are balanced by the kernel. Dedicated ones are one for each vCPU. Realtime ones are so, too,
-// and nothing but the kernel's own interrupts a vCPU; the guest's memory stays in RAM.
+// With Shared, the kernel balances the vCPUs over the guest CPUs. With Dedicated, each vCPU has its own CPU. Realtime
+// is like Dedicated, but only the kernel can preempt a vCPU, and the guest's memory is locked in RAM.
 const (
 	Shared    Processors = "shared"
 	Dedicated Processors = "dedicated"
@@ -59,15 +58,15 @@ const (
 	WatchdogPowerOff = "poweroff"
 )
 
-// Port of a guest: a network card on a bridge of the host.
+// Port is a virtual network card of a guest, connected to a bridge on the host.
 type Port struct {
 	MAC    string
-	Bridge string // "" in a test: the guest has no such port
-	VLAN   int    // its only one, without a tag for the guest; 0: whatever the bridge passes
+	Bridge string // "" omits the port, as tests do
+	VLAN   int    // access VLAN, untagged in the guest; 0 passes whatever the bridge forwards
 	Model  string // VirtioNet, or E1000e for a system without virtio drivers
-	Vhost  bool   // the kernel carries the frames of a VirtioNet, and not QEMU
-	// StandbyFor is the PCI address of the device that this port takes the place of while the guest
-	// moves: QEMU's net_failover. "" for none.
+	Vhost  bool   // the kernel (vhost-net) forwards a VirtioNet's frames instead of QEMU
+	// StandbyFor is the PCI address of the network card that this port replaces during a move (virtio-net
+	// failover), or "" for none.
 	StandbyFor string
 }
 
@@ -77,7 +76,7 @@ const (
 	E1000e    = "e1000e"
 )
 
-// ports that the guest has on this host.
+// AllPorts returns the guest's ports that have a bridge on this host.
 func (s Spec) AllPorts() (list []Port) {
 	for _, p := range s.Ports {
 		if p.Bridge != "" {

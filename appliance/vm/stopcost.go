@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// What a move's stop takes beside the guest's pages is mostly QEMU's loading its devices. For
-// each PCI function it makes its maps of memory anew, and each function has such a map: twice
-// as many functions take four times as long (vmstate_downtime_load; MEASUREMENTS.md, "What
-// devices cost"). The rest is to stop and to run the guest.
+// These constants model the fixed part of a move's blackout, in microseconds. Most of it is QEMU loading device
+// state. QEMU rebuilds all memory maps for each PCI function, and each function has its own map, so the cost is
+// quadratic in the number of functions (measured with the trace event vmstate_downtime_load). The rest is pausing
+// and resuming the guest.
 const (
 	stopUs = 10_000
-	pciUs  = 700 // times the square of the number of PCI functions
+	pciUs  = 700 // multiplied by the square of the number of PCI functions
 	tpmUs  = 4_800
 )
 
-// DevicesMs is what a move's stop takes beside the guest's pages, in ms, on the machine on which
-// it was measured. What it takes here the moves tell (gatewayapi.Result.StopFactor).
+// DevicesMs estimates the blackout of a move in ms, excluding the transfer of pages. The estimate is for the machine
+// on which the model was measured. Actual moves provide a correction (gatewayapi.Result.StopFactor).
 func (s Spec) DevicesMs() int {
 	n := s.pciFunctions()
 	us := stopUs + pciUs*n*n
@@ -26,8 +26,8 @@ func (s Spec) DevicesMs() int {
 	return us / 1000
 }
 
-// DevicesMs is what a move's stop takes beside the guest's pages at this host, in ms, before the
-// last moves have told more.
+// DevicesMs estimates the blackout of a move to this host in ms, excluding the transfer of pages. The estimate is
+// not yet corrected by the measurements of earlier moves.
 func (a Capabilities) DevicesMs(s Spec) int {
 	if a.XenVersion != "" {
 		return a.SwitchoverMs
@@ -35,23 +35,24 @@ func (a Capabilities) DevicesMs(s Spec) int {
 	return s.DevicesMs()
 }
 
-// pciFunctions of the guest, those of the machine included.
+// pciFunctions returns the number of PCI functions of the guest, including the chipset's.
 func (s Spec) pciFunctions() int {
-	n := 3 + len(s.AllPorts()) + len(s.Devices) // host bridge, LPC bridge, random numbers
+	n := 3 + len(s.AllPorts()) + len(s.Devices) // host bridge, LPC bridge, random number generator
 	if !s.BareChipset() {
 		n += 2
 	}
 	scsi := false
 	for _, d := range s.Disks {
 		switch d.Bus {
-		case SATA: // on the machine's own controller
+		case SATA: // uses the machine's built-in controller
 		case SCSI:
 			scsi = true
 		default:
 			n++
 		}
 	}
-	for _, has := range []bool{scsi, s.Display, s.Display, s.Agent, s.Heartbeat, s.Watchdog != ""} { // a screen's pointer is on USB
+	// Display counts twice: the VGA card, and the USB controller for the pointer
+	for _, has := range []bool{scsi, s.Display, s.Display, s.Agent, s.Heartbeat, s.Watchdog != ""} {
 		if has {
 			n++
 		}
@@ -59,8 +60,9 @@ func (s Spec) pciFunctions() int {
 	return n
 }
 
-// bareChipset tells whether a q35 machine does without its SATA controller and its SMBus. Nothing
-// uses them in a guest without SATA disks, and each makes the stop of a move longer.
+// BareChipset reports whether the guest is a q35 machine whose SATA controller and SMBus can be disabled. A guest
+// without SATA disks uses neither, and each lengthens the blackout of a move.
 func (s Spec) BareChipset() bool {
-	return strings.Contains(s.Machine, "q35") && !slices.ContainsFunc(s.Disks, func(d Disk) bool { return d.Bus == SATA })
+	return strings.Contains(s.Machine, "q35") &&
+		!slices.ContainsFunc(s.Disks, func(d Disk) bool { return d.Bus == SATA })
 }

@@ -12,18 +12,18 @@ import (
 	"sync"
 )
 
-// Store has what any hypervisor's runner keeps of its guests: what they are made of, and a
-// directory for each copy, which does not outlive the host.
+// Store holds the state that all hypervisor drivers need: the spec of each guest, and a directory for each
+// instance. The directories do not survive a reboot.
 type Store struct {
 	RunDir string
-	// Specs of the copies that exist or may be made, by guest. Once the Store is in use
-	// they are read by Spec and AllSpecs, and changed by SetSpecs.
+	// Specs holds the spec of every guest that runs or may run here, keyed by name. Once the Store is in use, access
+	// it only through Spec, AllSpecs and SetSpecs.
 	Specs map[string]Spec
 
 	specs sync.RWMutex // guards Specs
 }
 
-// Spec of a guest.
+// Spec returns the spec of the named guest, and whether the guest is known.
 func (s *Store) Spec(guest string) (Spec, bool) {
 	s.specs.RLock()
 	defer s.specs.RUnlock()
@@ -31,28 +31,29 @@ func (s *Store) Spec(guest string) (Spec, bool) {
 	return spec, known
 }
 
-// AllSpecs by guest. The map is not to be written.
+// AllSpecs returns the specs of all guests, keyed by name. The caller must not modify the map.
 func (s *Store) AllSpecs() map[string]Spec {
 	s.specs.RLock()
 	defer s.specs.RUnlock()
 	return s.Specs
 }
 
-// SetSpecs replaces all. The map is not to be written afterwards.
+// SetSpecs replaces all specs. The caller must not modify the map afterwards.
 func (s *Store) SetSpecs(specs map[string]Spec) {
 	s.specs.Lock()
 	defer s.specs.Unlock()
 	s.Specs = specs
 }
 
+// Root returns the directory that contains the directories of all instances.
 func (s *Store) Root() string { return filepath.Join(s.RunDir, "g") }
 
-// Dir of a copy.
+// Dir returns the directory of an instance.
 func (s *Store) Dir(guest string, epoch uint64) string {
 	return filepath.Join(s.Root(), fmt.Sprintf("%s.%d", guest, epoch))
 }
 
-// ParseDir undoes the base name of Dir.
+// ParseDir parses the base name of an instance's directory into the guest and the epoch.
 func ParseDir(base string) (guest string, epoch uint64, ok bool) {
 	i := strings.LastIndexByte(base, '.')
 	if i < 1 {
@@ -62,13 +63,13 @@ func ParseDir(base string) (guest string, epoch uint64, ok bool) {
 	return base[:i], epoch, err == nil
 }
 
-// Marks of a copy are empty files in its directory.
+// Names of the empty marker files in an instance's directory.
 const (
 	IncomingFlag = "incoming"
 	isolatedFlag = "isolated"
 )
 
-// Instance as its marks describe it. Whether it lives its hypervisor says.
+// Instance returns an Instance filled in from its marker files. It does not check that the instance is alive.
 func (s *Store) Instance(guest string, epoch uint64) Instance {
 	c := Instance{Guest: guest, Epoch: epoch, Dir: s.Dir(guest, epoch)}
 	_, err := os.Lstat(filepath.Join(c.Dir, IncomingFlag))
@@ -78,22 +79,22 @@ func (s *Store) Instance(guest string, epoch uint64) Instance {
 	return c
 }
 
-// MarkIncoming notes that a move is to bring the copy.
+// MarkIncoming marks the instance as the destination of a move.
 func (s *Store) MarkIncoming(guest string, epoch uint64) error {
 	return os.WriteFile(filepath.Join(s.Dir(guest, epoch), IncomingFlag), nil, 0o600)
 }
 
-// MarkRan notes that the copy runs, or ran: from now on it is not incoming.
+// MarkRan records that the instance has run, by removing its incoming marker.
 func (s *Store) MarkRan(guest string, epoch uint64) error {
 	err := os.Remove(filepath.Join(s.Dir(guest, epoch), IncomingFlag))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("note that guest %s ran: %w", guest, err)
+		return fmt.Errorf("record that guest %s has run: %w", guest, err)
 	}
 	return nil
 }
 
-// MarkIsolation notes whether the copy may run on without a lease. The mark lies beside
-// the copy, so that a daemon which begins anew, and reaches nobody, knows it.
+// MarkIsolation records whether the instance may keep running without a lease. The marker is a file, so that a
+// restarted daemon knows the setting even if it cannot reach any other host.
 func (s *Store) MarkIsolation(guest string, epoch uint64, run bool) error {
 	path := filepath.Join(s.Dir(guest, epoch), isolatedFlag)
 	var err error
@@ -103,23 +104,23 @@ func (s *Store) MarkIsolation(guest string, epoch uint64, run bool) error {
 		err = nil
 	}
 	if err != nil {
-		return fmt.Errorf("note what guest %s does in isolation: %w", guest, err)
+		return fmt.Errorf("record the when_isolated setting of guest %s: %w", guest, err)
 	}
 	return nil
 }
 
-// DaemonSocket is the monitor of a copy that the daemon uses, one command at a time: it must be
-// free again within milliseconds.
+// DaemonSocket returns the path of the instance's QMP socket for the daemon. It serves one client at a time, so
+// callers must disconnect within milliseconds.
 func (s *Store) DaemonSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), DaemonSocket)
 }
 
-// ReplicaSocket is where a copy's QEMU finds the second copy of a disk.
+// ReplicaSocket returns the path of the socket through which the instance's QEMU reaches the replica of a disk.
 func (s *Store) ReplicaSocket(guest string, epoch uint64, node string) string {
 	return filepath.Join(s.Dir(guest, epoch), node+".sock")
 }
 
-// Files of a copy's directory.
+// Names of the sockets in an instance's directory.
 const (
 	DaemonSocket    = "qmp.sock"
 	MoveSocket      = "move.sock"
@@ -127,36 +128,35 @@ const (
 	HeartbeatSocket = "heartbeat.sock"
 )
 
-// AgentSocket is the port of a copy's guest agent, if it has one.
+// AgentSocket returns the path of the instance's guest agent socket, which exists only if the guest has an agent port.
 func (s *Store) AgentSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), AgentSocket)
 }
 
-// MoveSocket is the monitor of a copy that a gateway may use.
+// MoveSocket returns the path of the instance's QMP socket that is reserved for a migration gateway.
 func (s *Store) MoveSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), MoveSocket)
 }
 
-// HeartbeatSocket is where the daemon reads what a copy writes to its HeartbeatPort.
+// HeartbeatSocket returns the path of the socket from which the daemon reads the instance's heartbeats.
 func (s *Store) HeartbeatSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), HeartbeatSocket)
 }
 
-// PortTap is the interface of a copy's i-th port.
-func PortTap(copyDir string, i int) string {
+// PortTap returns the name of the tap for an instance's i-th port, given the base name of the instance's directory.
+func PortTap(instanceDir string, i int) string {
 	if i == 0 {
-		return TapName(copyDir)
+		return TapName(instanceDir)
 	}
-	return TapName(copyDir + "/" + strconv.Itoa(i))
+	return TapName(instanceDir + "/" + strconv.Itoa(i))
 }
 
-// Tap is the name of the interface of a copy's i-th port, which is there from Start on for as
-// long as its QEMU lives.
+// Tap returns the name of the tap for an instance's i-th port. The tap exists from Start until QEMU exits.
 func (s *Store) Tap(guest string, epoch uint64, i int) string {
 	return PortTap(filepath.Base(s.Dir(guest, epoch)), i)
 }
 
-// tapName is the name of a copy's tap: two copies of a guest never share one.
-func TapName(copyDir string) string {
-	return fmt.Sprintf("tap%08x", crc32.ChecksumIEEE([]byte(copyDir)))
+// TapName derives a tap name from the name of an instance's directory, so two instances never share a tap.
+func TapName(instanceDir string) string {
+	return fmt.Sprintf("tap%08x", crc32.ChecksumIEEE([]byte(instanceDir)))
 }

@@ -92,7 +92,7 @@ func TestADrainSaysWhatTheDestinationWouldRefuse(t *testing.T) {
 
 func TestGuestsThatOnlyTogetherDoNotFitAreNotBothPromised(t *testing.T) {
 	a := asked(twoHosts())
-	for _, c := range []struct{ guest, want string }{{"prot1", ""}, {"prot2", "1000 MiB are free here, of which the guests that are here may still take 664 MiB"}} {
+	for _, c := range []struct{ guest, want string }{{"prot1", ""}, {"prot2", "1000 MiB are free here, of which 664 MiB are reserved for other guests"}} {
 		_, err := a.move(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: c.guest, BudgetMs: 300}, Owner: "host-a"}, "host-b")
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v; want %q", c.guest, err, c.want)

@@ -1,8 +1,8 @@
-// Package compat knows between which point releases of QEMU, such as 10.0.2 and 10.0.13, a
-// running guest may move: where that was tried, from the one to the other, with the machine type
-// and the accelerator of the guest. Package trial tries it.
+// Package compat records between which QEMU point releases, such as 10.0.2 and 10.0.13, a running guest may move.
+// A move is allowed if it has been tested in that direction, with the guest's machine type and accelerator.
+// Package vm/qemu/compattest runs the test.
 //
-// Records come with the program (published.json, `make test-long ONLY=point-releases`), and are kept on each host
-// that tried a pair itself. Both hosts of a move tell theirs, so that one record on one of them is
-// enough.
+// Some records are built into the program (published.json, made by `make test-long ONLY=point-releases`). A host
+// also stores the records of its own tests. The two hosts of a move exchange their records, so a record on either
+// host is enough.
 package compat

@@ -19,10 +19,10 @@ import (
 //go:embed published.json
 var published []byte
 
-// Published are the records that come with the program.
+// Published returns the records that are built into the program.
 func Published() ([]Record, error) { return Parse(published) }
 
-// file is the format of both kinds.
+// file is the JSON format of both the built-in records and a host's own records.
 type file struct {
 	Version int      `json:"version"`
 	Records []Record `json:"records"`
@@ -30,38 +30,40 @@ type file struct {
 
 const (
 	formatVersion = 1
-	// maxRecords is far above the pairs that a site ever has.
+	// maxRecords limits the records in a file. It is far above the number of version pairs that a site ever uses.
 	maxRecords = 256
 	maxBytes   = 256 << 10
 )
 
-// Parse a file of records. What is no pair of point releases is refused.
+// Parse decodes a file of records. It returns an error if any record is not a valid test of two point releases.
 func Parse(b []byte) ([]Record, error) {
 	if len(b) > maxBytes {
-		return nil, fmt.Errorf("records of QEMU's point releases: %d bytes, at most %d are read", len(b), maxBytes)
+		return nil, fmt.Errorf("QEMU compatibility records: %d bytes, the limit is %d", len(b), maxBytes)
 	}
 	var f file
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&f); err != nil {
-		return nil, fmt.Errorf("records of QEMU's point releases: %w", err)
+		return nil, fmt.Errorf("QEMU compatibility records: %w", err)
 	}
 	if f.Version != formatVersion || len(f.Records) > maxRecords {
-		return nil, fmt.Errorf("records of QEMU's point releases: format %d with %d records; this program reads format %d with up to %d", f.Version, len(f.Records), formatVersion, maxRecords)
+		return nil, fmt.Errorf(
+			"QEMU compatibility records: format %d with %d records; this program reads format %d with up to %d", f.Version, len(f.Records), formatVersion, maxRecords)
 	}
 	for _, r := range f.Records {
 		if !r.valid() {
-			return nil, fmt.Errorf("records of QEMU's point releases: %.100q is no trial of two point releases with a versioned machine type", r.text())
+			return nil, fmt.Errorf(
+				"QEMU compatibility records: %.100q is not a test of two point releases with a versioned machine type", r.text())
 		}
 	}
 	return f.Records, nil
 }
 
-// FileIn a host's state directory, for what was tried there.
+// FileIn returns the path of a host's own records file in its state directory.
 func FileIn(stateDir string) string { return filepath.Join(stateDir, "qemu-point-releases.json") }
 
-// Known are the published records and those of the file, which need not exist. An error leaves
-// those that could be read.
+// Known returns the built-in records merged with the records in the file at path, which need not exist. On an
+// error it still returns the records that it could read.
 func Known(path string) ([]Record, error) {
 	list, err := Published()
 	if path == "" {
@@ -77,7 +79,7 @@ func read(path string) ([]Record, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("records of QEMU's point releases: %w", err)
+		return nil, fmt.Errorf("QEMU compatibility records: %w", err)
 	}
 	list, err := Parse(b)
 	if err != nil {
@@ -86,22 +88,22 @@ func read(path string) ([]Record, error) {
 	return list, nil
 }
 
-// Add records to a file, which replace older ones of the same pairs. A file that cannot be read is
-// replaced: the trial can be made again.
+// Add writes records to the file at path, replacing older records of the same pairs. An unreadable file is
+// overwritten, since its tests can be repeated.
 func Add(path string, fresh []Record) error {
 	if err := add(path, fresh); err != nil {
-		return fmt.Errorf("keep records of QEMU's point releases: %w", err)
+		return fmt.Errorf("save QEMU compatibility records: %w", err)
 	}
 	return nil
 }
 
 func add(path string, fresh []Record) error {
-	// The daemon learns records, and a person makes some: the folder is locked meanwhile.
+	// Both the daemon and `bumpless qemu test` write the file, so lock its directory.
 	lock, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
-	defer lock.Close() // the lock goes with the file
+	defer lock.Close() // closing releases the lock
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return err
 	}
@@ -114,10 +116,10 @@ func add(path string, fresh []Record) error {
 	return atomicfile.Write(path, append(b, '\n'), 0o600)
 }
 
-// Learn what another host knows, so that it need not be asked when two others move a guest.
-func Learn(path string, told []Record) error {
-	known, _ := Known(path) // what cannot be read is learnt anew
-	fresh := slices.DeleteFunc(slices.Clone(told), func(r Record) bool {
+// Learn stores new records that another host has sent, so that later moves do not depend on that host.
+func Learn(path string, received []Record) error {
+	known, _ := Known(path) // if the file is unreadable, the records are stored again
+	fresh := slices.DeleteFunc(slices.Clone(received), func(r Record) bool {
 		old, there := Newest(known, r.Pair)
 		return !r.valid() || there && !r.At.After(old.At)
 	})

@@ -7,32 +7,33 @@ import (
 	"time"
 )
 
-// Pair is what was tried: one direction, since the way back loads another QEMU's state.
+// Pair identifies a tested combination. It has a direction, because the reverse move loads another QEMU's state.
 type Pair struct {
-	From    string `json:"from"`    // version of the QEMU that the guest runs under
-	To      string `json:"to"`      // version that it goes to
-	Machine string `json:"machine"` // type, with its version
-	Accel   string `json:"accel"`   // kvm or tcg: each has a CPU's state of its own
+	From    string `json:"from"`    // QEMU version on the source
+	To      string `json:"to"`      // QEMU version on the destination
+	Machine string `json:"machine"` // versioned machine type
+	Accel   string `json:"accel"`   // kvm or tcg, whose CPU state differs
 }
 
-// Record of a trial.
+// Record is the result of testing moves for one Pair.
 type Record struct {
 	Pair
-	Moves   int       `json:"moves"` // that went well, one after the other
+	Moves   int       `json:"moves"` // number of consecutive successful moves
 	Failed  string    `json:"failed,omitempty"`
 	At      time.Time `json:"at"`
-	Release string    `json:"release"` // of Bumpless
+	Release string    `json:"release"` // Bumpless release that ran the test
 }
 
-// valid is a record of something that can be tried.
+// valid reports whether r describes a testable pair and has a result.
 func (r Record) valid() bool {
-	return Comparable(r.From, r.To) && Versioned(r.Machine) && (r.Accel == "kvm" || r.Accel == "tcg") && (r.Moves > 0 || r.Failed != "") && len(r.Failed) <= maxFailed
+	return Comparable(r.From, r.To) && Versioned(r.Machine) && (r.Accel == "kvm" || r.Accel == "tcg") &&
+		(r.Moves > 0 || r.Failed != "") && len(r.Failed) <= maxFailed
 }
 
-// maxFailed is the longest text of a failure, in bytes.
+// maxFailed is the maximum length of Record.Failed, in bytes.
 const maxFailed = 1000
 
-// Newest record of a pair: a pair that went well once, and then failed, has failed.
+// Newest returns the most recent record for p, and whether there is one. A later failure overrides an earlier success.
 func Newest(records []Record, p Pair) (newest Record, tried bool) {
 	for _, r := range records {
 		if r.Pair == p && (!tried || r.At.After(newest.At)) {
@@ -42,7 +43,7 @@ func Newest(records []Record, p Pair) (newest Record, tried bool) {
 	return newest, tried
 }
 
-// Tested tells whether moves of that pair went well.
+// Tested reports whether the most recent test of p succeeded.
 func Tested(records []Record, p Pair) bool {
 	r, tried := Newest(records, p)
 	return tried && r.Failed == ""
@@ -50,8 +51,8 @@ func Tested(records []Record, p Pair) bool {
 
 var version = regexp.MustCompile(`^(\d{1,4}\.\d{1,4})\.\d{1,4}$`)
 
-// Comparable tells whether two versions differ in their point release at most. Others are not
-// tried: a new minor version changes too much for a small guest to show it.
+// Comparable reports whether two QEMU versions differ at most in their point release. Other pairs are never tested,
+// because a minor version changes more than a small test guest can exercise.
 func Comparable(a, b string) bool {
 	m, n := version.FindStringSubmatch(a), version.FindStringSubmatch(b)
 	return m != nil && n != nil && m[1] == n[1]
@@ -59,16 +60,16 @@ func Comparable(a, b string) bool {
 
 var versioned = regexp.MustCompile(`^[a-z0-9-]{1,40}-\d{1,4}\.\d{1,4}$`)
 
-// Versioned tells whether a machine type names its version, as pc-q35-10.0 does. One that does
-// not, as q35, may be another machine under another QEMU.
+// Versioned reports whether a machine type includes a version, as pc-q35-10.0 does. An alias such as q35 can mean
+// different hardware in different QEMU versions.
 func Versioned(machine string) bool { return versioned.MatchString(machine) }
 
-// Command that tries a machine type with the QEMU whose program is named.
+// Command returns the command line that tests the machine type against another QEMU program.
 func Command(machine string) string {
 	return "bumpless qemu test --machine " + machine + " PROGRAM"
 }
 
-// merge lists to one with the newest record of each pair.
+// merge combines lists into one sorted list that has the newest record of each pair.
 func merge(lists ...[]Record) (list []Record) {
 	all := slices.Concat(lists...)
 	for _, r := range all {

@@ -12,18 +12,19 @@ func pair(from, to string) Pair {
 	return Pair{From: from, To: to, Machine: "pc-q35-10.0", Accel: "kvm"}
 }
 
-func TestARecordIsOfOneDirectionMachineTypeAndAccelerator(t *testing.T) {
+func TestRecordMatchesOnlyItsPair(t *testing.T) {
 	records := []Record{{Pair: pair("10.0.2", "10.0.13"), Moves: 3}}
 	other, emulated := pair("10.0.2", "10.0.13"), pair("10.0.2", "10.0.13")
 	other.Machine, emulated.Accel = "pc-i440fx-10.0", "tcg"
-	for p, want := range map[Pair]bool{pair("10.0.2", "10.0.13"): true, pair("10.0.13", "10.0.2"): false, other: false, emulated: false} {
+	for p, want := range map[Pair]bool{pair("10.0.2", "10.0.13"): true, pair("10.0.13", "10.0.2"): false, other: false,
+		emulated: false} {
 		if got := Tested(records, p); got != want {
 			t.Errorf("Tested(%+v) = %v; want %v", p, got, want)
 		}
 	}
 }
 
-func TestTheNewestTrialOfAPairCounts(t *testing.T) {
+func TestNewestRecordWins(t *testing.T) {
 	p, day := pair("10.0.2", "10.0.13"), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	well := Record{Pair: p, Moves: 3, At: day}
 	failed := Record{Pair: p, Failed: "it does not answer", At: day.Add(time.Hour)}
@@ -31,7 +32,8 @@ func TestTheNewestTrialOfAPairCounts(t *testing.T) {
 	for _, c := range []struct {
 		records []Record
 		want    bool
-	}{{[]Record{well}, true}, {[]Record{well, failed}, false}, {[]Record{failed, well}, false}, {[]Record{failed, again, well}, true}} {
+	}{{[]Record{well}, true}, {[]Record{well, failed}, false}, {[]Record{failed, well}, false},
+		{[]Record{failed, again, well}, true}} {
 		if got := Tested(c.records, p); got != c.want {
 			t.Errorf("Tested(%+v) = %v; want %v", c.records, got, c.want)
 		}
@@ -45,19 +47,26 @@ func TestOnlyPointReleasesAreCompared(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		want bool
-	}{{"10.0.2", "10.0.13", true}, {"10.0.2", "10.1.2", false}, {"10.0.2", "11.0.2", false}, {"10.0.2", "10.0", false}, {"", "", false}} {
+	}{{"10.0.2", "10.0.13", true}, {"10.0.2", "10.1.2", false}, {"10.0.2", "11.0.2", false}, {"10.0.2", "10.0", false},
+		{"", "", false}} {
 		if got := Comparable(c.a, c.b); got != c.want {
 			t.Errorf("Comparable(%s, %s) = %v; want %v", c.a, c.b, got, c.want)
 		}
 	}
-	for machine, want := range map[string]bool{"pc-q35-10.0": true, "pc-i440fx-9.2": true, "q35": false, "pc": false, "microvm": false} {
+	for machine, want := range map[string]bool{
+		"pc-q35-10.0":   true,
+		"pc-i440fx-9.2": true,
+		"q35":           false,
+		"pc":            false,
+		"microvm":       false,
+	} {
 		if got := Versioned(machine); got != want {
 			t.Errorf("Versioned(%s) = %v; want %v", machine, got, want)
 		}
 	}
 }
 
-func TestAHostKeepsTheNewestRecordOfEachPair(t *testing.T) {
+func TestAddReplacesOlderRecords(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "records.json")
 	there, back := pair("10.0.2", "10.0.13"), pair("10.0.13", "10.0.2")
 	for _, fresh := range [][]Record{{{Pair: there, Moves: 1}}, {{Pair: there, Moves: 3}, {Pair: back, Moves: 3}}} {
@@ -75,29 +84,31 @@ func TestAHostKeepsTheNewestRecordOfEachPair(t *testing.T) {
 	}
 }
 
-func TestAHostLearnsWhatOthersKnowAndItDoesNot(t *testing.T) {
+func TestLearnStoresOnlyNewRecords(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "records.json")
 	there, back := pair("10.0.2", "10.0.13"), pair("10.0.13", "10.0.2")
 	if err := Add(path, []Record{{Pair: there, Moves: 3}}); err != nil {
 		t.Fatal(err)
 	}
 	failed := Record{Pair: there, Failed: "it does not answer", At: time.Now()}
-	if err := Learn(path, []Record{{Pair: there, Moves: 1}, {Pair: back, Moves: 1}, {Pair: pair("10.0.2", "11.0.0"), Moves: 1}}); err != nil {
+	if err := Learn(path, []Record{{Pair: there, Moves: 1}, {Pair: back, Moves: 1},
+		{Pair: pair("10.0.2", "11.0.0"), Moves: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	list, err := read(path)
 	if err != nil || len(list) != 2 || !Tested(list, back) || list[1].Moves != 3 {
-		t.Errorf("the file has %+v, %v; want its own record, and the one that was told of the way back", list, err)
+		t.Errorf("the file has %+v, %v; want the host's own record, and the received record for the reverse direction",
+			list, err)
 	}
 	if err := Learn(path, []Record{failed}); err != nil {
 		t.Fatal(err)
 	}
 	if list, err := read(path); err != nil || Tested(list, there) {
-		t.Errorf("the file has %+v, %v; want the newer trial, which failed", list, err)
+		t.Errorf("the file has %+v, %v; want the newer record, which is a failure", list, err)
 	}
 }
 
-func TestADamagedFileCountsForNothingAndIsReplaced(t *testing.T) {
+func TestDamagedFileIsReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "records.json")
 	if err := os.WriteFile(path, []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
@@ -119,7 +130,7 @@ func TestThePublishedRecordsCanBeRead(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoTrialOfPointReleasesIsRefused(t *testing.T) {
+func TestInvalidRecordsAreRejected(t *testing.T) {
 	for _, text := range []string{
 		`{"version": 2}`, `{"version": 1, "more": 1}`,
 		`{"version": 1, "records": [{"from": "10.0.2", "to": "10.1.2", "machine": "pc-q35-10.0", "accel": "kvm", "moves": 1}]}`,
@@ -132,7 +143,7 @@ func TestWhatIsNoTrialOfPointReleasesIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzParse: any bytes are read or refused without a panic, and what is read are pairs of point releases.
+// FuzzParse checks that Parse never panics and returns only pairs of point releases.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"version": 1, "records": [{"from": "10.0.2", "to": "10.0.13", "machine": "pc-q35-10.0", "accel": "kvm", "moves": 3, "at": "2026-01-02T03:04:05Z", "release": "1"}]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -11,14 +11,14 @@ import (
 	"testing"
 )
 
-// `guest edit` changes firmware: uefi to uefi-secure. Without a platform key OVMF starts anything.
+// `guest edit` can change the firmware from uefi to uefi-secure. Without a platform key, OVMF boots unsigned code.
 func TestSecureBootThatIsSwitchedOnLaterHasKeys(t *testing.T) {
 	dir := t.TempDir()
 	if err := MakeVariables(UEFI, dir); err != nil {
 		t.Fatal(err)
 	}
 	if err := MakeVariables(UEFISecure, dir); err != nil {
-		return // a refusal is right, too
+		return // rejecting the change is also acceptable
 	}
 	b, err := os.ReadFile(filepath.Join(dir, variablesFile))
 	if err != nil || !bytes.Contains(b, []byte("P\x00K\x00\x00\x00")) {

@@ -1,3 +1,3 @@
-// Package firmware has what a guest under QEMU boots its disks with, and its TPM: their files on this
-// host, and how QEMU is told of them.
+// Package firmware manages the boot firmware and the emulated TPM of QEMU guests. It creates their files on this
+// host and builds their QEMU arguments.
 package firmware

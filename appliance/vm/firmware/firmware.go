@@ -11,34 +11,34 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// Kind of firmware that a guest boots its disks with.
+// Kind is the type of firmware that boots a guest from its disks.
 type Kind string
 
 // Kinds of firmware. A guest with a kernel has none.
 const (
 	BIOS       Kind = "bios"
 	UEFI       Kind = "uefi"
-	UEFISecure Kind = "uefi-secure" // starts what Microsoft or a key of the guest's owner has signed
+	UEFISecure Kind = "uefi-secure" // boots only code signed by Microsoft or with a key of the guest's owner
 )
 
-// flash are the two images of an UEFI: its code, and the variables that a new guest begins with.
+// flash names the two images of a UEFI firmware: its code, and the template for a new guest's variables.
 type flash struct{ code, variables string }
 
-// dirs of Debian and Ubuntu, and of Fedora and its relatives.
+// dirs are the OVMF directories of Debian and Ubuntu, and of Fedora and its derivatives.
 var dirs = []string{"/usr/share/OVMF", "/usr/share/edk2/ovmf"}
 
-// flashes by kind. Images of 4 MiB only: those of 2 MiB are no longer built, and both ends of
-// a move need the same size.
+// flashes lists the images for each kind of UEFI. Only 4 MiB images are used, because the 2 MiB images are no
+// longer built and both ends of a move need the same size.
 var flashes = map[Kind]flash{
 	UEFI:       {"OVMF_CODE_4M.fd", "OVMF_VARS_4M.fd"},
 	UEFISecure: {"OVMF_CODE_4M.secboot.fd", "OVMF_VARS_4M.ms.fd"},
 }
 
-// Find the two images of an UEFI on this host: its code, and the variables that a new guest begins with.
+// Find returns the paths of this host's UEFI code image and of the template for a new guest's variables.
 func Find(kind Kind) (code, variables string, err error) {
 	f, known := flashes[kind]
 	if !known {
-		return "", "", fmt.Errorf("there is no firmware %q", kind)
+		return "", "", fmt.Errorf("unknown firmware %q", kind)
 	}
 	for _, dir := range dirs {
 		code, variables = filepath.Join(dir, f.code), filepath.Join(dir, f.variables)
@@ -49,11 +49,11 @@ func Find(kind Kind) (code, variables string, err error) {
 	return "", "", fmt.Errorf("firmware %s (%s) is not on this host: install the package ovmf", kind, f.code)
 }
 
-// IsUEFI tells whether a guest with this firmware has UEFI variables.
+// IsUEFI reports whether k is a UEFI firmware, which has variables.
 func (k Kind) IsUEFI() bool { return k == UEFI || k == UEFISecure }
 
-// MakeVariables makes this host's file of a guest's UEFI variables in dir where there is none. A move
-// brings them along in the stream, and QEMU writes them when the guest runs.
+// MakeVariables creates the guest's UEFI variables file in dir if it does not exist. A move carries the variables
+// in the migration stream, and QEMU writes them to the file when the guest resumes.
 func MakeVariables(kind Kind, dir string) error {
 	if !kind.IsUEFI() {
 		return nil
@@ -64,7 +64,7 @@ func MakeVariables(kind Kind, dir string) error {
 	}
 	fresh, err := os.ReadFile(template)
 	if err != nil {
-		return fmt.Errorf("read the first UEFI variables: %w", err)
+		return fmt.Errorf("read the UEFI variables template: %w", err)
 	}
 	path := filepath.Join(dir, variablesFile)
 	info, err := os.Stat(path)
@@ -72,28 +72,30 @@ func MakeVariables(kind Kind, dir string) error {
 	case err == nil && info.Size() == int64(len(fresh)):
 		return nil
 	case err == nil:
-		return fmt.Errorf("UEFI variables %s have %d bytes, the firmware here wants %d: put back the package ovmf that they were made with, or delete the file (boot entries are then found anew)",
+		return fmt.Errorf("UEFI variables %s have %d bytes, but this host's firmware needs %d: "+
+			"reinstall the ovmf package that created them, "+
+			"or delete the file (the firmware then detects the boot entries again)",
 			path, info.Size(), len(fresh))
 	case !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("look at the UEFI variables: %w", err)
+		return fmt.Errorf("check the UEFI variables: %w", err)
 	}
 	return writeVariables(path, fresh)
 }
 
-// variablesFile of a guest, below its folder on this host.
+// variablesFile is the name of the UEFI variables file in a guest's state directory.
 const variablesFile = "uefi-variables.fd"
 
 func writeVariables(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return fmt.Errorf("make the UEFI variables: %w", err)
+		return fmt.Errorf("create the UEFI variables: %w", err)
 	}
 	if err := atomicfile.Write(path, content, 0o600); err != nil {
-		return fmt.Errorf("make the UEFI variables: %w", err)
+		return fmt.Errorf("create the UEFI variables: %w", err)
 	}
 	return nil
 }
 
-// Arguments describe the firmware to QEMU, with the guest's variables in dir.
+// Arguments returns the QEMU arguments for the firmware. dir contains the guest's UEFI variables.
 func Arguments(kind Kind, dir string) ([]string, error) {
 	if !kind.IsUEFI() {
 		return nil, nil
@@ -105,11 +107,11 @@ func Arguments(kind Kind, dir string) ([]string, error) {
 	a := []string{"-drive", "if=pflash,unit=0,format=raw,readonly=on,file=" + comma(code),
 		"-drive", "if=pflash,unit=1,format=raw,auto-read-only=off,file=" + comma(filepath.Join(dir, variablesFile))}
 	if kind == UEFISecure {
-		// The guest's system must not write to the variables past the firmware.
+		// SMM keeps the guest's operating system from writing the variables without going through the firmware.
 		a = append(a, "-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on")
 	}
 	return a, nil
 }
 
-// comma doubles the commas of a path, as QEMU's options want it.
+// comma escapes a path for a QEMU option by doubling its commas.
 func comma(path string) string { return strings.ReplaceAll(path, ",", ",,") }

@@ -9,42 +9,46 @@ import (
 	"path/filepath"
 )
 
-// tpmState is where swtpm keeps a guest's TPM, below the guest's folder on this host.
+// tpmState is the subdirectory of a guest's state directory in which swtpm stores the TPM's state.
 const tpmState = "tpm"
 
-// StartTPM starts the emulator of a copy's TPM 2.0, a process that ends with its QEMU, at a unix socket.
-// What the TPM keeps is below dir. An incoming copy's is empty: its content comes with the stream.
+// StartTPM starts swtpm, the TPM 2.0 emulator, for an instance. The emulator listens on socket, stores its state
+// below dir, and exits with the instance's QEMU. For an incoming instance the stored state is deleted first, because
+// the migration stream carries the current state.
 func StartTPM(dir, socket string, incoming bool) error {
 	state := filepath.Join(dir, tpmState)
 	if incoming {
 		if err := os.RemoveAll(state); err != nil {
-			return fmt.Errorf("empty the TPM of an earlier stay: %w", err)
+			return fmt.Errorf("delete the stale TPM state: %w", err)
 		}
 	}
 	if err := os.MkdirAll(state, 0o700); err != nil {
-		return fmt.Errorf("make the guest's TPM: %w", err)
+		return fmt.Errorf("create the guest's TPM directory: %w", err)
 	}
-	out, err := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+state, "--ctrl", "type=unixio,path="+socket,
+	out, err := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+state, "--ctrl",
+		"type=unixio,path="+socket,
 		"--daemon", "--terminate").CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("start the guest's TPM (swtpm; is its package installed?): %w: %.200s", err, bytes.TrimSpace(out))
+		return fmt.Errorf("start the guest's TPM (swtpm; is its package installed?): %w: %.200s", err,
+			bytes.TrimSpace(out))
 	}
 	return nil
 }
 
-// EndTPM ends an emulator that no QEMU has used: it ends with its first client.
+// EndTPM stops a TPM emulator that QEMU never connected to. The emulator exits when its first client disconnects.
 func EndTPM(socket string) {
 	if c, err := net.Dial("unix", socket); err == nil {
 		c.Close()
 	}
 }
 
-// TPMArguments describe the TPM at that socket to QEMU.
+// TPMArguments returns the QEMU arguments for the TPM emulator at socket.
 func TPMArguments(socket string) []string {
-	return []string{"-chardev", "socket,id=tpm,path=" + socket, "-tpmdev", "emulator,id=tpm0,chardev=tpm", "-device", "tpm-crb,tpmdev=tpm0"}
+	return []string{"-chardev", "socket,id=tpm,path=" + socket, "-tpmdev", "emulator,id=tpm0,chardev=tpm", "-device",
+		"tpm-crb,tpmdev=tpm0"}
 }
 
-// Files that hold what a guest's firmware and TPM remember, below its folder on this host.
+// Files returns the files that hold a guest's UEFI variables and TPM state, relative to its state directory.
 func Files(kind Kind, tpm bool) (names []string) {
 	if kind.IsUEFI() {
 		names = append(names, variablesFile)

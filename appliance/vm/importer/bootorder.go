@@ -8,9 +8,9 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// bootOrder sorts the disks as libvirt boots them: here a guest boots its disks in their order, and a
-// BIOS tries the first hard disk only. libvirt has an order of single disks, or one of their kinds
-// (formatdomain, "Guest firmware").
+// bootOrder sorts the disks into libvirt's boot sequence. Bumpless boots disks as they are listed, and a BIOS tries
+// only the first hard disk. libvirt sets the sequence either per disk or per device type (formatdomain, "Guest
+// firmware").
 func (i *importer) bootOrder(os *libvirtxml.DomainOS, disks []libvirtxml.DomainDisk) {
 	place := func(d libvirtxml.DomainDisk) uint {
 		if d.Boot != nil {
@@ -27,6 +27,8 @@ func (i *importer) bootOrder(os *libvirtxml.DomainOS, disks []libvirtxml.DomainD
 	earlier := func(a, b libvirtxml.DomainDisk) int { return cmp.Compare(place(a), place(b)) }
 	if !slices.IsSortedFunc(disks, earlier) {
 		slices.SortStableFunc(disks, earlier)
-		i.note("boot", "its disks are put into the order in which they are booted: names such as vda may change, so mount them by UUID or label")
+		i.note("boot",
+			"the disks were sorted into boot order: device names such as vda may change, "+
+				"so mount them by UUID or label")
 	}
 }

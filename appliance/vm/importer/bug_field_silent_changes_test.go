@@ -17,17 +17,18 @@ const plainDomain = `<domain type='kvm'><name>g</name><memory unit='MiB'>512</me
 <interface type='bridge'><mac address='52:54:00:00:00:01'/><source bridge='br0'/><model type='virtio'/>PORT</interface>
 </devices></domain>`
 
-// outcome of an import: the refusal, or the definition with its notes.
+// outcome imports a file and returns the error, or the definition with its notes, as text.
 func outcome(t *testing.T, file, text string) string {
 	list, err := Import(file, []byte(text), "", Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared})
 	return fmt.Sprint(list, err)
 }
 
 func domainWith(at, xml string) string {
-	return strings.NewReplacer("TOP", "", "OS", "", "SOURCE", "", "DISK", "", "PORT", "").Replace(strings.Replace(plainDomain, at, xml, 1))
+	return strings.NewReplacer("TOP", "", "OS", "", "SOURCE", "", "DISK", "", "PORT",
+		"").Replace(strings.Replace(plainDomain, at, xml, 1))
 }
 
-// Each of these changes what the guest does. It may be taken, noted or refused, but not overlooked.
+// Each of these elements changes the guest's behaviour. The import may apply, note or reject it, but not ignore it.
 func TestWhatChangesAGuestChangesItsImport(t *testing.T) {
 	plain := outcome(t, "g.xml", domainWith("TOP", ""))
 	for _, c := range []struct{ at, xml string }{
@@ -42,21 +43,23 @@ func TestWhatChangesAGuestChangesItsImport(t *testing.T) {
 		{"TOP", "<clock offset='timezone' timezone='Europe/Paris'/>"},
 	} {
 		if outcome(t, "g.xml", domainWith(c.at, c.xml)) == plain {
-			t.Errorf("%s: dropped without a word", c.xml)
+			t.Errorf("%s: silently dropped", c.xml)
 		}
 	}
 }
 
 func TestAClockInUTCStaysInUTC(t *testing.T) {
 	const hyperV = "<features><hyperv><relaxed state='on'/></hyperv></features>"
-	if outcome(t, "g.xml", domainWith("TOP", hyperV+"<clock offset='utc'/>")) == outcome(t, "g.xml", domainWith("TOP", hyperV+"<clock offset='localtime'/>")) {
+	if outcome(t, "g.xml", domainWith("TOP", hyperV+"<clock offset='utc'/>")) == outcome(t, "g.xml",
+		domainWith("TOP", hyperV+"<clock offset='localtime'/>")) {
 		t.Error("both clocks show local time")
 	}
 }
 
-// A firmware that could do Secure Boot and has no keys starts any system: libvirt's usual way to switch it off.
+// libvirt users commonly disable Secure Boot by using capable firmware without enrolled keys, which boots any system.
 func TestAFirmwareWithoutKeysIsNoSecureBoot(t *testing.T) {
-	got := outcome(t, "g.xml", domainWith("OS", "<firmware><feature enabled='no' name='enrolled-keys'/><feature enabled='yes' name='secure-boot'/></firmware>"))
+	got := outcome(t, "g.xml", domainWith("OS",
+		"<firmware><feature enabled='no' name='enrolled-keys'/><feature enabled='yes' name='secure-boot'/></firmware>"))
 	if strings.Contains(got, "uefi-secure") {
 		t.Error("firmware: uefi-secure, which does not start the guest's unsigned system")
 	}

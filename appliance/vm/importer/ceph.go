@@ -10,19 +10,19 @@ import (
 	"bumpless/appliance/host/rbd"
 )
 
-// Standards of libvirt and Ceph.
+// Defaults of libvirt and Ceph.
 const (
 	monitorPort = "6789"
 	cephConf    = "/etc/ceph/ceph.conf"
 )
 
-// onCeph tells whether a disk is an image of a Ceph cluster.
+// onCeph reports whether the disk is an image in a Ceph cluster.
 func onCeph(d libvirtxml.DomainDisk) bool {
 	return d.Source != nil && d.Source.Network != nil && d.Source.Network.Protocol == "rbd"
 }
 
-// cephDisk takes one (libvirt.org/formatdomain.html, "Hard drives, floppy disks, CDROMs"). libvirt
-// keeps the user's key as a secret of its own, which no file of a guest holds.
+// cephDisk converts a Ceph disk (libvirt.org/formatdomain.html, "Hard drives, floppy disks, CDROMs"). The Ceph
+// user's key cannot be imported, because libvirt stores it as a secret outside the domain XML.
 func (i *importer) cephDisk(element string, d libvirtxml.DomainDisk) (disk config.Disk, ok bool) {
 	s := d.Source.Network
 	disk = config.Disk{Path: rbd.Prefix + s.Name, Kind: config.DiskShared}
@@ -38,18 +38,23 @@ func (i *importer) cephDisk(element string, d libvirtxml.DomainDisk) (disk confi
 	case err != nil:
 		i.reject(element, "%v", err)
 	case d.Device != "" && d.Device != "disk":
-		i.reject(element, "device %q: only disks can lie in Ceph: `rbd export %s FILE`, and give the file", d.Device, image)
+		i.reject(element,
+			"device %q: only disks can be stored in Ceph: run `rbd export %s FILE` and use that file", d.Device, image)
 	case s.Snapshot != nil:
-		i.reject(element, "a snapshot cannot be written to: `rbd clone %s@%s POOL/NAME` makes an image of it", image, s.Snapshot.Name)
+		i.reject(element,
+			"a snapshot is read-only: create an image from it with `rbd clone %s@%s POOL/NAME`", image, s.Snapshot.Name)
 	case s.Config != nil && s.Config.File != cephConf:
-		i.reject(element, "Ceph's settings are read from %s: copy %s there on each server, and take <config> out", cephConf, s.Config.File)
+		i.reject(element, "Ceph's settings are read from %s: copy %s there on each server, and remove <config>",
+			cephConf, s.Config.File)
 	case d.Source.Encryption != nil || d.Encryption != nil:
-		i.reject(element, "encrypted images cannot be taken: encrypt the disk in the guest, or Ceph's own disks")
+		i.reject(element,
+			"encrypted images are not supported: encrypt the disk inside the guest, or encrypt Ceph's own disks")
 	default:
 		ok = true
 	}
 	if ok && auth != nil {
-		i.note(element, "libvirt's secret stays where it is: put the key into %s on each server (`ceph auth get client.%s -o FILE`)", image.Keyring(), auth.Username)
+		i.note(element,
+			"libvirt's secret is not imported: put the key into %s on each server (`ceph auth get client.%s -o FILE`)", image.Keyring(), auth.Username)
 	}
 	return disk, ok
 }

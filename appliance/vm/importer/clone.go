@@ -12,34 +12,35 @@ import (
 	"bumpless/appliance/host/rbd"
 )
 
-// Cloned is a new guest with the hardware of another one. Each of its disks names an image, which is
-// yet to be made of the other guest's disk.
+// Cloned is the definition of a new guest with the same hardware as an existing guest. Each of its disks names an
+// image that the caller must still create from the original's disk; see Copies.
 type Cloned struct {
 	Imported
 	Copies []Copy
 }
 
-// Copy of a disk.
+// Copy describes a disk that must be copied for a clone.
 type Copy struct {
-	Image    string // name of the image on the way
-	From, To string // paths
+	Image    string // name of the intermediate image
+	From, To string // paths of the original's disk and the clone's disk
 }
 
-// Clone makes the definition of a guest like was, with another name. What only one guest can have is
-// new or left out, which Notes say; a disk that cannot be copied is refused by its path.
+// Clone returns the definition of a guest like was, with a new name. Settings that must be unique to one guest are
+// regenerated or omitted, and the notes list them. The error names each disk that cannot be copied.
 func Clone(was config.Guest, name string) (Cloned, error) {
 	i := &importer{Imported: Imported{Guest: was}}
 	g := &i.Guest
-	g.Name, g.Autostart = name, nil // whoever adds it says whether it starts
-	i.leaveOutWhatIsOfOne()
+	g.Name, g.Autostart = name, nil // the caller decides whether the clone starts
+	i.dropUniqueSettings()
 	g.MAC = newMAC(was.MAC, name)
 	g.Ports = slices.Clone(was.Ports)
 	for n := range g.Ports {
 		g.Ports[n].MAC, g.Ports[n].StandbyFor = newMAC(was.Ports[n].MAC, name), ""
 	}
 	copies := i.copyDisks(was)
-	i.note("system", "it has the host name, SSH keys and fixed addresses of %s: change them before both run in one network", was.Name)
-	i.note("mac", "new ones: a network configuration that names the old ones must be adapted")
+	i.note("system",
+		"the clone has the host name, SSH keys and static addresses of %s: change them before both run in one network", was.Name)
+	i.note("mac", "the clone has new MAC addresses: update any network configuration that names the old addresses")
 	if strings.HasPrefix(was.Firmware, config.FirmwareUEFI) {
 		i.note("firmware", newVariables)
 	}
@@ -50,24 +51,26 @@ func Clone(was config.Guest, name string) (Cloned, error) {
 	return Cloned{made, copies}, err
 }
 
-// leaveOutWhatIsOfOne guest: its partners, what it publishes, and the host's devices.
-func (i *importer) leaveOutWhatIsOfOne() {
+// dropUniqueSettings removes the settings that only the original guest can have: its redundancy group, its
+// streams and its host devices.
+func (i *importer) dropUniqueSettings() {
 	g := &i.Guest
 	if g.RedundancyGroup != "" {
-		i.note("redundancy_group", "left out: the clone is nobody's partner")
-		g.RedundancyGroup, g.WhenIsolated = "", "" // which follows from the partners
+		i.note("redundancy_group", "left out: the clone has no partner")
+		g.RedundancyGroup, g.WhenIsolated = "", "" // the default of WhenIsolated depends on the partners
 	}
 	if len(g.Streams) > 0 || g.HeartbeatMs > 0 {
-		i.note("streams", "left out, and heartbeat_ms: the site file has them for its own guests")
+		i.note("streams", "left out, as is heartbeat_ms: both describe the original guest")
 		g.Streams, g.HeartbeatMs = nil, 0
 	}
 	if len(g.Devices) > 0 {
-		i.note("devices", "left out: %s can be one guest's only", strings.Join(g.Devices, ", "))
+		i.note("devices", "left out: only one guest can use %s", strings.Join(g.Devices, ", "))
 		g.Devices = nil
 	}
 }
 
-// copyDisks to new files beside the old ones. Discs in drives are read by any number of guests.
+// copyDisks gives each disk of the clone a new path next to the original, and returns the disks to copy. CDs are
+// not copied, because guests can share them.
 func (i *importer) copyDisks(was config.Guest) (copies []Copy) {
 	i.Guest.Disks = slices.Clone(was.Disks)
 	for n := range i.Guest.Disks {
@@ -77,21 +80,27 @@ func (i *importer) copyDisks(was config.Guest) (copies []Copy) {
 		case d.Kind == config.DiskCD:
 			continue
 		case rbd.Is(d.Path):
-			i.reject(element, "it lies in Ceph: copy it there (`rbd deep cp`), and add the clone by a definition with that disk (`bumpless guest export %s`)", was.Name)
+			i.reject(element,
+				"the disk is stored in Ceph: copy it there (`rbd deep cp`), "+
+					"and add the clone from a definition with that disk (`bumpless guest export %s`)", was.Name)
 			continue
 		case was.Hypervisor == config.XenHypervisor:
-			i.reject(element, "a disk under Xen is a device of the storage: copy it there, and add the clone by a definition with that disk (`bumpless guest export %s`)", was.Name)
+			i.reject(element,
+				"a disk under Xen is a block device on shared storage: copy it there, "+
+					"and add the clone from a definition with that disk (`bumpless guest export %s`)", was.Name)
 			continue
 		}
 		c := Copy{Image: cloneImage(i.Guest.Name, n), From: d.Path, To: clonePath(d.Path, was.Name, i.Guest.Name)}
-		i.note(element, "its copy is %s%s", c.To, map[bool]string{true: ", without its snapshots"}[d.Format == config.FormatQcow2])
+		i.note(element,
+			"copied to %s%s", c.To, map[bool]string{true: ", without its snapshots"}[d.Format == config.FormatQcow2])
 		d.Path, d.Image = c.To, c.Image
 		copies = append(copies, c)
 	}
 	return copies
 }
 
-// clonePath has the new guest's name in the place of the old one's, or before the file's own.
+// clonePath returns the path of the clone's disk. If the file name starts with the original guest's name, the new
+// name replaces it. Otherwise the new name is prepended.
 func clonePath(path, was, name string) string {
 	folder, file := filepath.Split(path)
 	if rest, is := strings.CutPrefix(file, was); is && (rest == "" || strings.ContainsAny(rest[:1], ".-_")) {
@@ -100,14 +109,14 @@ func clonePath(path, was, name string) string {
 	return folder + name + "-" + file
 }
 
-// cloneImage names the n-th disk's image, in 32 bytes at most.
+// cloneImage returns the image name for the clone's n-th disk, at most 32 bytes long.
 func cloneImage(guest string, n int) string {
 	const longest = 32 - len("-clone-0")
 	return fmt.Sprintf("%s-clone-%d", strings.TrimRight(guest[:min(len(guest), longest)], "-"), n)
 }
 
-// newMAC is one of those that are administered locally (IEEE 802, bit 1 of the first byte). It
-// follows from the old one and the guest's name, so that a clone that is made anew has the same.
+// newMAC returns a locally administered MAC address (IEEE 802, bit 1 of the first byte). The address is derived
+// from the old address and the guest's name, so repeating a clone gives the same result.
 func newMAC(was, guest string) string {
 	if was == "" {
 		return ""

@@ -1,6 +1,6 @@
-// Package importer makes definitions of guests (config.Guest) out of what people have:
-// libvirt's domain XML, SEAPATH's inventory, and other guests, of which it makes clones.
+// Package importer creates guest definitions (config.Guest) from libvirt domain XML, from SEAPATH inventories, and
+// from existing guests (cloning).
 //
-// Nothing is lost without a word. Each element is taken; or left out or replaced, which a Note
-// says; or refused by its name, with what would help.
+// Nothing is dropped silently. Each element is either imported, omitted or replaced with an explanatory Note, or
+// rejected with an error that names the element and suggests a fix.
 package importer

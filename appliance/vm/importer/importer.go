@@ -10,28 +10,27 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Options of an import.
+// Options controls an import.
 type Options struct {
 	Site config.Site
-	// BudgetMs of a guest whose file has none.
+	// BudgetMs is the downtime budget for a guest whose file does not set one.
 	BudgetMs int
-	// Networks of the site by the bridges and networks of the file, beside what the site file
-	// says of the servers' bridges.
+	// Networks maps bridge and network names in the file to networks of the site. It takes precedence over the
+	// bridges that the configuration lists for the servers.
 	Networks map[string]string
-	// PreferredHost of the guests; "" for none.
+	// PreferredHost is the preferred host of the imported guests, or "" for none.
 	PreferredHost string
-	// Disks is config.DiskShared or config.DiskLocal; "" where the images' file systems tell.
+	// Disks is config.DiskShared or config.DiskLocal, or "" to detect the kind from each image's file system.
 	Disks string
 }
 
-// Imported is a guest, and what became of those parts of the file that it could not take as
-// they were.
+// Imported is an imported guest, with notes on the parts of the file that were changed or omitted.
 type Imported struct {
 	Guest config.Guest
 	Notes []Note
 }
 
-// Note says what was done with an element of the file.
+// Note explains to the operator how an element of the file was handled.
 type Note struct {
 	Element string `json:"element"`
 	Text    string `json:"text"`
@@ -39,13 +38,15 @@ type Note struct {
 
 func (n Note) String() string { return n.Element + ": " + n.Text }
 
-// What a guest does not bring along.
+// Notes about state that is not imported or cloned with a guest.
 const (
-	newVariables = "the guest begins with new UEFI variables: if its system is not found, choose it once in the firmware's menu, or install its loader as EFI/BOOT/BOOTX64.EFI"
-	newTPM       = "a new TPM 2.0: what the old one has sealed asks for its recovery key, as BitLocker does"
+	newVariables = "the guest starts with new UEFI variables: if its operating system is not found, " +
+		"select it once in the firmware's menu, or install its loader as EFI/BOOT/BOOTX64.EFI"
+	newTPM = "the guest gets a new TPM 2.0: data sealed by the old TPM, such as a BitLocker volume, " +
+		"will need its recovery key"
 )
 
-// importer collects notes, and what is refused.
+// importer builds one guest definition and collects the notes and errors.
 type importer struct {
 	Options
 	Imported
@@ -68,11 +69,14 @@ func (i *importer) end() (Imported, error) {
 	return i.Imported, nil
 }
 
-// ownCPUs for the guest, config.CPUsDedicated or CPUsRealtime, where each server has enough for it.
+// ownCPUs sets the guest's CPUs to cpus (config.CPUsDedicated or CPUsRealtime) if every server has enough guest
+// CPUs. Otherwise it adds a note.
 func (i *importer) ownCPUs(element, cpus string) {
 	for _, h := range i.Site.Hosts {
 		if h.Role == config.Server && len(h.GuestCPUs) < i.Guest.VCPUs {
-			i.note(element, "left out: host %s has no %d CPUs for guests alone; name them in hosts[].guest_cpus, then say `cpus: %s`", h.Name, i.Guest.VCPUs, cpus)
+			i.note(element,
+				"left out: host %s does not reserve %d CPUs for guests; add them to hosts[].guest_cpus, "+
+					"then set `cpus: %s`", h.Name, i.Guest.VCPUs, cpus)
 			return
 		}
 	}
@@ -81,7 +85,7 @@ func (i *importer) ownCPUs(element, cpus string) {
 
 var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
 
-// name makes one that a guest can have.
+// name converts the given name to a valid guest name and sets it.
 func (i *importer) name(given string) {
 	fit := strings.Trim(notInNames.ReplaceAllString(strings.ToLower(given), "-"), "-")
 	fit = strings.TrimRight(fit[:min(len(fit), 32)], "-")
@@ -89,13 +93,13 @@ func (i *importer) name(given string) {
 		i.reject("name", "%.60q has no letter or digit: a guest needs a name", given)
 	}
 	if i.Guest.Name = fit; fit != given {
-		i.note("name", "%q in the place of %q: names have a-z, 0-9 and -", fit, given)
+		i.note("name", "%q replaces %q: names may contain only a-z, 0-9 and -", fit, given)
 	}
 }
 
-// network of the site that a bridge or network of the file stands for.
+// network returns the site's network for a bridge or network named in the file, or rejects the element.
 func (i *importer) network(element, given string) string {
-	if n, said := i.Networks[given]; said {
+	if n, mapped := i.Networks[given]; mapped {
 		return n
 	}
 	for _, h := range i.Site.Hosts {
@@ -108,16 +112,23 @@ func (i *importer) network(element, given string) string {
 			}
 		}
 	}
-	i.reject(element, "%q is no bridge and no network of the site: say --network %s=station for the station bus, or name its bridge in hosts[].networks of the site file", given, given)
+	i.reject(element,
+		"%q is not a bridge or network of the site: pass --network %s=station for the station bus, "+
+			"or add the bridge to hosts[].networks in the configuration", given, given)
 	return ""
 }
 
-// port on a network of the site.
+// port adds a network port to the guest.
 func (i *importer) port(mac, network, model string, vlan int) {
-	i.Guest.Ports = append(i.Guest.Ports, config.Port{Network: network, MAC: strings.ToLower(mac), VLAN: vlan, Model: model})
+	i.Guest.Ports = append(i.Guest.Ports, config.Port{
+		Network: network,
+		MAC:     strings.ToLower(mac),
+		VLAN:    vlan,
+		Model:   model,
+	})
 }
 
-// disk adds one, with the kind that its file system tells.
+// disk adds a disk to the guest. If the disk has no kind, the kind is detected from its file system.
 func (i *importer) disk(d config.Disk) {
 	if d.Kind == "" {
 		kind, size, err := imageKind(d.Path, d.Format, i.Disks)
@@ -127,24 +138,29 @@ func (i *importer) disk(d config.Disk) {
 		}
 		d.Kind, d.SizeMiB = kind, size
 		if kind == config.DiskLocal && i.Disks == "" {
-			i.note("disk "+d.Path, "it lies on this host alone: each server gets an image of its own, and the content goes along with a move")
+			i.note("disk "+d.Path,
+				"imported as a local disk: each server gets its own image, and a move transfers the content")
 		}
 	}
 	i.Guest.Disks = append(i.Guest.Disks, d)
 }
 
-// pciDevice of the host that the file was made on: the site has a name for it.
+// pciDevice adds the PCI device at the given address to the guest, and returns its name in the configuration.
 func (i *importer) pciDevice(element string, domain, bus, slot, function uint) (device string) {
 	address := fmt.Sprintf("%04x:%02x:%02x.%x", domain, bus, slot, function)
 	for _, h := range i.Site.Hosts {
 		for name, at := range h.Devices {
 			if at == address {
 				i.Guest.Devices = append(i.Guest.Devices, name)
-				i.note(element, "%s, the device %s of host %s: the guest cannot move while it runs, unless a port stands in for it", name, address, h.Name)
+				i.note(element,
+					"%s, the device %s of host %s: the guest cannot move while it runs, "+
+						"unless the device has a standby port", name, address, h.Name)
 				return name
 			}
 		}
 	}
-	i.reject(element, "%s is no device of the site: name it in hosts[].devices of the site file, on each server that has one like it", address)
+	i.reject(element,
+		"%s is not a device of the site: add it to hosts[].devices in the configuration, "+
+			"for each server that has such a device", address)
 	return ""
 }

@@ -12,9 +12,9 @@ import (
 	"bumpless/appliance/vm"
 )
 
-var update = flag.Bool("update", false, "write the answers of testdata anew")
+var update = flag.Bool("update", false, "rewrite the expected results in testdata")
 
-// site has the station bus br0, the network process, and a card for one guest.
+// site returns a site with the station bus bridge br0, the network "process" and one passthrough card.
 func site(t testing.TB) config.Site {
 	s, err := config.Parse("site.yaml", []byte(`version: 1
 site: s
@@ -26,8 +26,8 @@ hosts: [{name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 65536, b
 	return s
 }
 
-// answer is what becomes of a file: the definition, which the site must take, the notes, and
-// what is refused.
+// answer imports a file and returns the result as text: either the definition with its notes, or the errors. It also
+// validates the definition against the site.
 func answer(t testing.TB, file, text string) string {
 	o := Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared}
 	var list []Imported
@@ -47,7 +47,7 @@ func answer(t testing.TB, file, text string) string {
 		b := one.Guest.YAML()
 		_, err := o.Site.ParseGuest(file, b, nil)
 		if err != nil {
-			fmt.Fprintf(&out, "the site does not take it: %v\n", err)
+			fmt.Fprintf(&out, "the site rejects it: %v\n", err)
 		}
 		out.Write(b)
 		for _, n := range one.Notes {
@@ -57,9 +57,9 @@ func answer(t testing.TB, file, text string) string {
 	return out.String()
 }
 
-// testdata/*.txt are files as people have them, each with what becomes of it behind the line
-// =====. `go test ./appliance/vm/importer -update` writes that anew; read the difference.
-func TestFilesAsPeopleHaveThem(t *testing.T) {
+// Each file in testdata holds a realistic input, the line =====, and the expected result.
+// `go test ./appliance/vm/importer -update` rewrites the results; review the diff.
+func TestImportGoldenFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) < 40 {
 		t.Fatalf("%d files, %v; want 40 at least", len(files), err)
@@ -78,13 +78,13 @@ func TestFilesAsPeopleHaveThem(t *testing.T) {
 		} else if got != want {
 			t.Errorf("%s becomes\n%s\nwant\n%s", file, got, want)
 		}
-		if strings.Contains(got, "the site does not take it") {
+		if strings.Contains(got, "the site rejects it") {
 			t.Errorf("%s: %s", file, got)
 		}
 	}
 }
 
-func TestAnImageTellsItsSize(t *testing.T) {
+func TestImageSizeAndKind(t *testing.T) {
 	dir := t.TempDir()
 	raw, qcow2 := filepath.Join(dir, "raw"), filepath.Join(dir, "qcow2")
 	head := make([]byte, 104)
@@ -99,7 +99,8 @@ func TestAnImageTellsItsSize(t *testing.T) {
 	for _, c := range []struct {
 		path, format string
 		want         int
-	}{{raw, "raw", 3}, {qcow2, "qcow2", 1024}, {raw, "qcow2", 0}, {qcow2, "raw", 0}, {filepath.Join(dir, "none"), "raw", 0}} {
+	}{{raw, "raw", 3}, {qcow2, "qcow2", 1024}, {raw, "qcow2", 0}, {qcow2, "raw", 0},
+		{filepath.Join(dir, "none"), "raw", 0}} {
 		if got, err := vm.ImageMiB(c.path, c.format); got != c.want || (err == nil) != (c.want > 0) {
 			t.Errorf("ImageMiB(%s, %s) = %d, %v; want %d", filepath.Base(c.path), c.format, got, err, c.want)
 		}
@@ -107,16 +108,18 @@ func TestAnImageTellsItsSize(t *testing.T) {
 	if kind, size, err := imageKind(raw, "raw", ""); err != nil || kind != config.DiskLocal || size != 3 {
 		t.Errorf("imageKind() of a file of this machine = %q, %d, %v; want local, 3", kind, size, err)
 	}
-	if _, _, err := imageKind(qcow2, "raw", ""); err == nil || !strings.Contains(err.Error(), "it is qcow2, and is said to be raw") {
-		t.Errorf("imageKind() of a qcow2 said to be raw = %v; want a refusal", err)
+	if _, _, err := imageKind(qcow2, "raw", ""); err == nil ||
+		!strings.Contains(err.Error(), "is qcow2, but is declared as raw") {
+		t.Errorf("imageKind() of a qcow2 image declared as raw = %v; want an error", err)
 	}
-	if _, _, err := imageKind(filepath.Join(dir, "none"), "raw", ""); err == nil || !strings.Contains(err.Error(), "--disks shared") {
-		t.Errorf("imageKind() of a file that is not here = %v; want the advice", err)
+	if _, _, err := imageKind(filepath.Join(dir, "none"), "raw", ""); err == nil ||
+		!strings.Contains(err.Error(), "--disks shared") {
+		t.Errorf("imageKind() of a file that is not here = %v; want an error with advice", err)
 	}
 }
 
-// An image of a stranger could otherwise show its guest any file of the host.
-func TestAnImageThatReadsAnotherFileIsRefused(t *testing.T) {
+// Otherwise an untrusted image could expose any file of the host to its guest.
+func TestBackingFileIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stranger.qcow2")
 	for what, change := range map[string]func(head []byte){
 		"/etc/shadow":   func(b []byte) { b[15], b[19] = 104, 11; copy(b[104:], "/etc/shadow") },
@@ -130,8 +133,9 @@ func TestAnImageThatReadsAnotherFileIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, kind := range []string{"", config.DiskShared} {
-			if _, _, err := imageKind(path, config.FormatQcow2, kind); err == nil || !strings.Contains(err.Error(), what) {
-				t.Errorf("imageKind(%q) = %v; want a refusal that names %s", kind, err, what)
+			if _, _, err := imageKind(path, config.FormatQcow2, kind); err == nil ||
+				!strings.Contains(err.Error(), what) {
+				t.Errorf("imageKind(%q) = %v; want an error that names %s", kind, err, what)
 			}
 		}
 	}

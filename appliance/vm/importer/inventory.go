@@ -11,29 +11,49 @@ import (
 	"bumpless/appliance/config"
 )
 
-// variables of a virtual machine in SEAPATH's inventory, as its template guest.xml.j2 reads them.
-// One that is not listed is refused, unless it is Ansible's own (ansible_*).
-var variables = map[string]fate{
-	"vm_template": dropped("left out: the definition takes the template's place"), "vm_disk": taken, "memory": taken, "nb_cpu": taken, "cpuset": taken, "bridges": taken,
-	"vm_features": taken, "additional_disk": taken, "migration_downtime": taken, "preferred_host": taken, "legacy_bios": taken, "standalone_main_disk": taken,
-	"description": noEffect, "wait_for_connection": noEffect, "uuid": noEffect, "force": noEffect, "enable": noEffect, "disk_extract": taken, "live_migration": noEffect,
-	"migration_user": noEffect, "pinned_host": refused("a guest that may run on one server only is not taken: say preferred_host, and it starts there when there is a choice"),
-	"emulatorpin":       dropped("left out: QEMU's other threads run on the CPUs that guest_cpus leaves free"),
-	"rt_priority":       dropped("left out: a realtime guest has the lowest real-time priority, above all other work"),
-	"pci_passthrough":   taken,
-	"sriov":             refused("virtual functions tie a guest to its host, and this release starts no such guest: use a bridge on the process bus"),
+// variables sets how each VM variable of a SEAPATH inventory is handled. The meanings come from SEAPATH's template
+// guest.xml.j2. Unlisted variables are rejected, except Ansible's own (ansible_*).
+var variables = map[string]handling{
+	"vm_template":          dropped("left out: the definition replaces the template"),
+	"vm_disk":              taken,
+	"memory":               taken,
+	"nb_cpu":               taken,
+	"cpuset":               taken,
+	"bridges":              taken,
+	"vm_features":          taken,
+	"additional_disk":      taken,
+	"migration_downtime":   taken,
+	"preferred_host":       taken,
+	"legacy_bios":          taken,
+	"standalone_main_disk": taken,
+	"description":          noEffect,
+	"wait_for_connection":  noEffect,
+	"uuid":                 noEffect,
+	"force":                noEffect,
+	"enable":               noEffect,
+	"disk_extract":         taken,
+	"live_migration":       noEffect,
+	"migration_user":       noEffect,
+	"pinned_host": refused(
+		"pinning a guest to one server is not supported: set preferred_host, and the guest starts there when possible"),
+	"emulatorpin": dropped("left out: QEMU's other threads run on the CPUs that guest_cpus leaves free"),
+	"rt_priority": dropped(
+		"left out: a realtime guest has the lowest real-time priority, above all other work"),
+	"pci_passthrough": taken,
+	"sriov": refused("virtual functions tie a guest to its host, " +
+		"and this release starts no such guest: use a bridge on the process bus"),
 	"ovs":               refused("ports of Open vSwitch are not supported: use a Linux bridge"),
 	"dpdk":              refused("DPDK is not supported: use a Linux bridge"),
 	"direct_interfaces": refused("macvtap is not supported: put the interface into a bridge"),
 }
 
-// IsInventory tells whether a YAML file is an Ansible inventory with virtual machines.
+// IsInventory reports whether a YAML file is an Ansible inventory with virtual machines.
 func IsInventory(name string, text []byte) bool {
 	tree, err := config.ReadTree(name, text)
 	return err == nil && machinesOf(tree) != nil
 }
 
-// machinesOf an inventory: the hosts of the group VMs, wherever that is.
+// machinesOf returns the hosts of the inventory's group VMs, which may be nested under "all" or "children".
 func machinesOf(tree map[string]any) map[string]any {
 	if group, is := tree["VMs"].(map[string]any); is {
 		hosts, _ := group["hosts"].(map[string]any)
@@ -49,8 +69,8 @@ func machinesOf(tree map[string]any) map[string]any {
 	return nil
 }
 
-// FromInventory reads the virtual machines of SEAPATH's inventory; with only, that one alone. The
-// files of their disks are looked for in folder, if their paths are relative.
+// FromInventory imports the virtual machines of a SEAPATH inventory. If only is not empty, it imports just that
+// machine. Relative disk paths are resolved against folder.
 func FromInventory(name string, text []byte, only, folder string, o Options) ([]Imported, error) {
 	tree, err := config.ReadTree(name, text)
 	if err != nil {
@@ -73,7 +93,8 @@ func FromInventory(name string, text []byte, only, folder string, o Options) ([]
 		list = append(list, one)
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("%s has no virtual machine %q, but %s", name, only, strings.Join(slices.Sorted(maps.Keys(machines)), ", "))
+		return nil, fmt.Errorf("%s has no virtual machine %q, only %s", name, only,
+			strings.Join(slices.Sorted(maps.Keys(machines)), ", "))
 	}
 	return list, nil
 }
@@ -82,20 +103,20 @@ func fromVariables(machine string, of map[string]any, folder string, o Options) 
 	i := &importer{Options: o}
 	i.name(machine)
 	for _, variable := range slices.Sorted(maps.Keys(of)) {
-		switch fate, known := variables[variable]; {
+		switch how, known := variables[variable]; {
 		case strings.HasPrefix(variable, "ansible_"):
 		case !known:
-			i.reject(variable, "this release does not know what to do with it: take it out if the guest can do without")
-		case fate.refused:
-			i.reject(variable, "%s", fate.why)
-		case fate != taken && fate != noEffect:
-			i.note(variable, "%s", fate.why)
+			i.reject(variable, "not supported by this release: remove it if the guest does not need it")
+		case how.refused:
+			i.reject(variable, "%s", how.reason)
+		case how != taken && how != noEffect:
+			i.note(variable, "%s", how.reason)
 		}
 	}
 	g := &i.Guest
 	g.BudgetMs = cmp.Or(i.number("migration_downtime", of["migration_downtime"]), o.BudgetMs)
 	g.PreferredHost = value[string](i, "preferred_host", of["preferred_host"], "a name")
-	g.Watchdog = "poweroff" // of the template
+	g.Watchdog = "poweroff" // as in SEAPATH's template
 	i.inventorySize(of)
 	i.features(of)
 	i.inventoryDisks(of, folder)
@@ -107,13 +128,14 @@ func fromVariables(machine string, of map[string]any, folder string, o Options) 
 func (i *importer) inventorySize(of map[string]any) {
 	i.Guest.MemoryMiB = cmp.Or(i.number("memory", of["memory"]), 2048)
 	if i.Guest.MemoryMiB < 64 { // the template of ABB's SSC600 SW counts in GiB
-		i.note("memory", "%d GiB", i.Guest.MemoryMiB)
+		i.note("memory", "read as %d GiB", i.Guest.MemoryMiB)
 		i.Guest.MemoryMiB *= 1024
 	}
 	i.Guest.VCPUs = cmp.Or(i.number("nb_cpu", of["nb_cpu"]), 1)
 	if set := value[[]any](i, "cpuset", of["cpuset"], aList); len(set) > 0 {
 		i.Guest.VCPUs = len(set)
-		i.note("cpuset", "%d vCPUs; they run on guest_cpus of the site file: name %v there", len(set), set)
+		i.note("cpuset",
+			"%d vCPUs; they run on the server's guest_cpus: add %v to that field in the configuration", len(set), set)
 	}
 }
 
@@ -175,7 +197,7 @@ func (i *importer) passthrough(of map[string]any) {
 		at := value[map[string]any](i, "pci_passthrough", one, "domain, bus, slot and function")
 		part := func(name string) uint { return uint(i.number("pci_passthrough "+name, at[name])) }
 		domain, bus, slot, function := part("domain"), part("bus"), part("slot"), part("function")
-		if len(i.refused) == before { // another device is worse than none
+		if len(i.refused) == before { // after a parse error, the address could match the wrong device
 			i.pciDevice("pci_passthrough", domain, bus, slot, function)
 		}
 	}
@@ -190,7 +212,8 @@ func (i *importer) bridges(of map[string]any) {
 		element := "bridge " + name
 		vlan := 0
 		if given := bridge["vlan"]; given != nil {
-			vlan = i.number(element+" vlan_tag", value[map[string]any](i, element+" vlan", given, "vlan_tag")["vlan_tag"])
+			vlan = i.number(element+" vlan_tag",
+				value[map[string]any](i, element+" vlan", given, "vlan_tag")["vlan_tag"])
 		}
 		if network := i.network(element, name); network != "" {
 			i.port(mac, network, config.ModelVirtio, vlan)

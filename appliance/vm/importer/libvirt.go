@@ -14,56 +14,114 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// fate of an element of libvirt's XML that has no code of its own here.
-type fate struct {
-	why     string
+// handling is how an element of the imported file is handled: imported, ignored, dropped with a note, or rejected.
+type handling struct {
+	reason  string
 	refused bool
 }
 
-func dropped(why string) fate { return fate{why: why} }
-func refused(why string) fate { return fate{why, true} }
+func dropped(reason string) handling { return handling{reason: reason} }
+func refused(reason string) handling { return handling{reason, true} }
 
 var (
-	taken    = fate{}
+	taken    = handling{}
 	noEffect = dropped("left out: it has no meaning here")
 )
 
-// elements of a domain, by libvirtxml's names. One that is not listed is refused.
-var elements = map[string]fate{
-	"XMLName": taken, "Type": taken, "Name": taken, "Memory": taken, "VCPU": taken, "OS": taken, "CPU": taken, "Clock": taken, "Devices": taken, "Features": taken,
-	"ID": taken, "UUID": noEffect, "HWUUID": noEffect, "GenID": noEffect, "Title": noEffect, "Description": noEffect, "Metadata": taken,
-	"CurrentMemory": taken, "Resource": noEffect, "SecLabel": noEffect, "Perf": noEffect, "PM": noEffect,
-	"OnPoweroff": taken, "OnReboot": taken, "OnCrash": taken, "OnLockFailure": noEffect,
-	"IOThreads": dropped("left out: QEMU's main thread serves the disks"), "IOThreadIDs": noEffect, "DefaultIOThread": noEffect,
-	"CPUTune": taken, "BlockIOTune": dropped("left out: the guest's disks are not throttled"),
-	"MemoryTune": noEffect, "NUMATune": noEffect, "SysInfo": dropped("left out: the guest sees QEMU's own serial numbers; a licence that is bound to them has to be renewed"),
-	"MemoryBacking": dropped("left out: all memory is taken at the start; huge pages by /sys/kernel/mm/transparent_hugepage/shmem_enabled"),
-	"MaximumMemory": refused("memory cannot be added to a running guest: give it all that it needs, and take <maxMemory> out"),
-	"VCPUs":         refused("CPUs cannot be added to a running guest: take <vcpus> out"),
-	"IOMMUFD":       noEffect, "ThrottleGroups": noEffect,
-	"QEMUCommandline": refused("QEMU's own arguments are not passed on: take <qemu:commandline> out, and say what the guest needs by the fields of a definition"),
-	"LaunchSecurity":  refused("encrypted memory cannot be moved: take <launchSecurity> out"),
+// elements sets how each field of libvirtxml.Domain is handled. Unlisted elements are rejected.
+var elements = map[string]handling{
+	"XMLName":       taken,
+	"Type":          taken,
+	"Name":          taken,
+	"Memory":        taken,
+	"VCPU":          taken,
+	"OS":            taken,
+	"CPU":           taken,
+	"Clock":         taken,
+	"Devices":       taken,
+	"Features":      taken,
+	"ID":            taken,
+	"Metadata":      taken,
+	"CurrentMemory": taken,
+	"OnPoweroff":    taken,
+	"OnReboot":      taken,
+	"OnCrash":       taken,
+	"CPUTune":       taken,
+
+	"UUID":            noEffect,
+	"HWUUID":          noEffect,
+	"GenID":           noEffect,
+	"Title":           noEffect,
+	"Description":     noEffect,
+	"Resource":        noEffect,
+	"SecLabel":        noEffect,
+	"Perf":            noEffect,
+	"PM":              noEffect,
+	"OnLockFailure":   noEffect,
+	"IOThreadIDs":     noEffect,
+	"DefaultIOThread": noEffect,
+	"MemoryTune":      noEffect,
+	"NUMATune":        noEffect,
+	"IOMMUFD":         noEffect,
+	"ThrottleGroups":  noEffect,
+
+	"IOThreads":   dropped("left out: QEMU's main thread serves the disks"),
+	"BlockIOTune": dropped("left out: the guest's disks are not throttled"),
+	"SysInfo": dropped("left out: the guest sees QEMU's own serial numbers; " +
+		"a licence that is bound to the old numbers must be renewed"),
+	"MemoryBacking": dropped("left out: all memory is allocated at startup; " +
+		"enable huge pages in /sys/kernel/mm/transparent_hugepage/shmem_enabled"),
+
+	"MaximumMemory": refused(
+		"memory cannot be added to a running guest: give the guest all the memory it needs, and remove <maxMemory>"),
+	"VCPUs": refused("CPUs cannot be added to a running guest: remove <vcpus>"),
+	"QEMUCommandline": refused("custom QEMU arguments are not supported: remove <qemu:commandline>, " +
+		"and use the fields of a guest definition instead"),
+	"LaunchSecurity": refused("encrypted memory cannot be moved: remove <launchSecurity>"),
 }
 
-// devices, likewise.
-var devices = map[string]fate{
-	"Emulator": taken, "Disks": taken, "Interfaces": taken, "Channels": taken, "Watchdogs": taken, "Graphics": taken, "Videos": taken,
-	"Controllers": taken, "Serials": taken, "Consoles": taken, "Inputs": taken, "MemBalloon": taken, "RNGs": taken, "Hubs": taken,
-	"Sounds": dropped("left out: there is no sound"), "Audios": taken, "RedirDevs": dropped("left out: no USB device is redirected"), "RedirFilters": taken,
-	"Panics": dropped("left out: a guest that panics should reboot by itself"), "PStore": noEffect, "NVRAM": noEffect,
-	"Parallels":   refused("there is no parallel port: take it out"),
-	"Filesystems": refused("folders of the host tie a guest to it: copy the files into the guest, or share them by NFS"),
-	"Hostdevs":    taken,
-	"TPMs":        taken,
-	"Shmems":      refused("memory that guests share ties them to one host: take <shmem> out"),
-	"Memorydevs":  refused("memory modules are not supported: give all memory in <memory>"),
-	"Smartcards":  refused("there are no smart cards: take them out"),
-	"VSock":       refused("there is no vsock: use a network port"),
-	"Leases":      noEffect, "IOMMUs": dropped("left out: there is nothing to protect without a device of the host"), "Crypto": noEffect,
+// devices sets how each field of libvirtxml.DomainDeviceList is handled. Unlisted devices are rejected.
+var devices = map[string]handling{
+	"Emulator":     taken,
+	"Disks":        taken,
+	"Interfaces":   taken,
+	"Channels":     taken,
+	"Watchdogs":    taken,
+	"Graphics":     taken,
+	"Videos":       taken,
+	"Controllers":  taken,
+	"Serials":      taken,
+	"Consoles":     taken,
+	"Inputs":       taken,
+	"MemBalloon":   taken,
+	"RNGs":         taken,
+	"Hubs":         taken,
+	"Audios":       taken,
+	"RedirFilters": taken,
+	"Hostdevs":     taken,
+	"TPMs":         taken,
+
+	"PStore": noEffect,
+	"NVRAM":  noEffect,
+	"Leases": noEffect,
+	"Crypto": noEffect,
+
+	"Sounds":    dropped("left out: sound is not supported"),
+	"RedirDevs": dropped("left out: USB redirection is not supported"),
+	"Panics":    dropped("left out: the panic device is not supported; set the guest to reboot after a kernel panic"),
+	"IOMMUs":    dropped("left out: a virtual IOMMU has no use without a host device"),
+
+	"Parallels": refused("parallel ports are not supported: remove the port"),
+	"Filesystems": refused(
+		"shared host folders tie a guest to its host: copy the files into the guest, or share them by NFS"),
+	"Shmems":     refused("shared memory ties guests to one host: remove <shmem>"),
+	"Memorydevs": refused("memory modules are not supported: put all memory in <memory>"),
+	"Smartcards": refused("smart cards are not supported: remove them"),
+	"VSock":      refused("vsock is not supported: use a network port"),
 }
 
-// sort out the fields of a struct that have a value.
-func (i *importer) sort(v reflect.Value, fates map[string]fate) {
+// checkElements adds a note or an error for each non-zero field of the struct v, as the table prescribes.
+func (i *importer) checkElements(v reflect.Value, table map[string]handling) {
 	for n := range v.NumField() {
 		f := v.Type().Field(n)
 		if v.Field(n).IsZero() {
@@ -73,18 +131,18 @@ func (i *importer) sort(v reflect.Value, fates map[string]fate) {
 		if element == "" || element == "-" {
 			element = f.Name
 		}
-		switch fate, known := fates[f.Name]; {
+		switch how, known := table[f.Name]; {
 		case !known:
-			i.reject(element, "this release does not know what to do with it: take it out if the guest can do without")
-		case fate.refused:
-			i.reject(element, "%s", fate.why)
-		case fate != taken && fate != noEffect:
-			i.note(element, "%s", fate.why)
+			i.reject(element, "not supported by this release: remove it if the guest does not need it")
+		case how.refused:
+			i.reject(element, "%s", how.reason)
+		case how != taken && how != noEffect:
+			i.note(element, "%s", how.reason)
 		}
 	}
 }
 
-// FromLibvirt reads the XML of one domain, as `virsh dumpxml` writes it.
+// FromLibvirt imports the XML of one libvirt domain, as printed by `virsh dumpxml`.
 func FromLibvirt(text []byte, o Options) (Imported, error) {
 	var d libvirtxml.Domain
 	if err := d.Unmarshal(string(text)); err != nil {
@@ -96,13 +154,13 @@ func FromLibvirt(text []byte, o Options) (Imported, error) {
 	i := &importer{Options: o}
 	i.name(d.Name)
 	i.Guest.BudgetMs = o.BudgetMs
-	i.sort(reflect.ValueOf(d), elements)
+	i.checkElements(reflect.ValueOf(d), elements)
 	i.system(text, d)
 	i.machine(d)
 	i.size(d)
 	i.processor(d.CPU)
 	if d.Devices != nil {
-		i.sort(reflect.ValueOf(*d.Devices), devices)
+		i.checkElements(reflect.ValueOf(*d.Devices), devices)
 		i.bootOrder(d.OS, d.Devices.Disks)
 		i.devices(*d.Devices)
 	}
@@ -111,14 +169,15 @@ func FromLibvirt(text []byte, o Options) (Imported, error) {
 
 var parsed = regexp.MustCompile(`strconv\.\w+: parsing "([^"]*)": .*`)
 
-// notANumber names the element or attribute whose value could not be read, which the decoder does not.
+// notANumber rewords a number parsing error to name the element or attribute, which the XML decoder omits.
 func notANumber(text string, err error) string {
 	m := parsed.FindStringSubmatch(err.Error())
 	if m == nil {
 		return err.Error()
 	}
 	value := regexp.QuoteMeta(m[1])
-	where := regexp.MustCompile(`<(\w+)[^<>]*>\s*` + value + `\s*<|\s(\w+)\s*=\s*["']` + value + `["']`).FindStringSubmatch(text)
+	where := regexp.MustCompile(`<(\w+)[^<>]*>\s*` + value + `\s*<|\s(\w+)\s*=\s*["']` + value +
+		`["']`).FindStringSubmatch(text)
 	if where == nil {
 		return fmt.Sprintf("%.60q: want a whole number", m[1])
 	}
@@ -127,7 +186,8 @@ func notANumber(text string, err error) string {
 
 var windowsID = regexp.MustCompile(`https?://microsoft\.com/win`)
 
-// system: Windows by libosinfo's word, by its clock, or by the features that only it uses.
+// system detects a Windows guest by its libosinfo metadata, its local-time clock or its Hyper-V features. It also
+// rejects domains that are not for KVM or QEMU.
 func (i *importer) system(text []byte, d libvirtxml.Domain) {
 	hyperv := d.Features != nil && d.Features.HyperV != nil
 	local := d.Clock != nil && d.Clock.Offset == "localtime"
@@ -135,33 +195,33 @@ func (i *importer) system(text []byte, d libvirtxml.Domain) {
 		i.Guest.OS = config.Windows
 	}
 	if d.Type != "" && d.Type != "kvm" && d.Type != "qemu" {
-		i.reject("domain", "type %q: only guests of KVM and QEMU can be taken", d.Type)
+		i.reject("domain", "type %q: only KVM and QEMU guests can be imported", d.Type)
 	}
 }
 
 var versioned = regexp.MustCompile(`^pc-(q35|i440fx)-[0-9]+\.[0-9]+$`)
 
-// machine and firmware.
+// machine imports the machine type and the kernel or firmware.
 func (i *importer) machine(d libvirtxml.Domain) {
 	if d.OS == nil || d.OS.Type == nil {
-		i.reject("os", "it names no machine")
+		i.reject("os", "the machine type is missing")
 		return
 	}
 	os, t := d.OS, d.OS.Type
 	if t.Type != "hvm" || t.Arch != "" && t.Arch != "x86_64" {
-		i.reject("os", "type %q on %q: only whole machines of x86_64 can be taken", t.Type, t.Arch)
+		i.reject("os", "type %q on %q: only fully virtualized x86_64 machines can be imported", t.Type, t.Arch)
 	}
 	switch {
 	case versioned.MatchString(t.Machine):
 		i.Guest.Machine = t.Machine
 	case strings.Contains(t.Machine, "q35"):
 		if t.Machine != "q35" {
-			i.note("machine", "pc-q35-10.0 in the place of %s, which only its distribution has", t.Machine)
+			i.note("machine", "pc-q35-10.0 replaces %s, which is specific to one distribution", t.Machine)
 		}
 	case t.Machine == "" || strings.HasPrefix(t.Machine, "pc"):
 		i.Guest.Machine = "pc-i440fx-10.0"
 		if strings.Contains(t.Machine, "-") {
-			i.note("machine", "pc-i440fx-10.0 in the place of %s, which only its distribution has", t.Machine)
+			i.note("machine", "pc-i440fx-10.0 replaces %s, which is specific to one distribution", t.Machine)
 		}
 	default:
 		i.reject("machine", "%q: want pc or q35", t.Machine)
@@ -174,10 +234,14 @@ func (i *importer) machine(d libvirtxml.Domain) {
 }
 
 func (i *importer) firmware(os *libvirtxml.DomainOS) {
-	uefi := os.Firmware == "efi" || os.Loader != nil && (os.Loader.Type == "pflash" || strings.Contains(strings.ToLower(os.Loader.Path), "ovmf"))
+	uefi := os.Firmware == "efi" || os.Loader != nil &&
+		(os.Loader.Type == "pflash" || strings.Contains(strings.ToLower(os.Loader.Path), "ovmf"))
 	secure := os.Loader != nil && os.Loader.Secure == "yes"
 	if os.FirmwareInfo != nil {
-		secure = secure || slices.ContainsFunc(os.FirmwareInfo.Features, func(f libvirtxml.DomainOSFirmwareFeature) bool { return f.Name == "secure-boot" && f.Enabled == "yes" })
+		secure = secure ||
+			slices.ContainsFunc(os.FirmwareInfo.Features, func(f libvirtxml.DomainOSFirmwareFeature) bool {
+				return f.Name == "secure-boot" && f.Enabled == "yes"
+			})
 	}
 	i.Guest.Firmware = config.FirmwareBIOS
 	if uefi {
@@ -191,8 +255,9 @@ func (i *importer) firmware(os *libvirtxml.DomainOS) {
 	}
 }
 
-// units of memory, in KiB; libvirt's own is KiB.
-var units = map[string]float64{"": 1, "KiB": 1, "k": 1, "b": 1. / 1024, "bytes": 1. / 1024, "KB": 1000. / 1024, "M": 1024, "MiB": 1024, "MB": 1e6 / 1024,
+// units maps libvirt's memory units to their size in KiB, which is libvirt's default unit.
+var units = map[string]float64{"": 1, "KiB": 1, "k": 1, "b": 1. / 1024, "bytes": 1. / 1024, "KB": 1000. / 1024,
+	"M": 1024, "MiB": 1024, "MB": 1e6 / 1024,
 	"G": 1 << 20, "GiB": 1 << 20, "GB": 1e9 / 1024, "T": 1 << 30, "TiB": 1 << 30}
 
 func (i *importer) size(d libvirtxml.Domain) {
@@ -221,18 +286,25 @@ func (i *importer) processor(c *libvirtxml.DomainCPU) {
 	switch {
 	case c == nil || c.Mode == "host-passthrough" || c.Mode == "maximum":
 	case c.Mode == "host-model":
-		i.note("cpu", "the host's own CPU: servers whose CPUs differ need a named model (`bumpless doctor`)")
+		i.note("cpu",
+			"the guest uses the host's CPU model: if the servers' CPUs differ, set a named model (`bumpless doctor`)")
 	case c.Model != nil && c.Model.Value != "":
 		i.Guest.CPU = c.Model.Value
 		for _, f := range c.Features {
-			sign := map[string]string{"force": ",+", "require": ",+", "": ",+", "disable": ",-", "forbid": ",-"}[f.Policy]
+			sign := map[string]string{
+				"force":   ",+",
+				"require": ",+",
+				"":        ",+",
+				"disable": ",-",
+				"forbid":  ",-",
+			}[f.Policy]
 			if sign != "" {
 				i.Guest.CPU += sign + f.Name
 			}
 		}
 	}
 	if c != nil && c.Numa != nil && len(c.Numa.Cell) > 1 {
-		i.reject("numa", "several memory cells: take them out, the guest gets one")
+		i.reject("numa", "multiple NUMA cells are not supported: remove them, and the guest gets a single cell")
 	}
 }
 
@@ -248,7 +320,7 @@ func (i *importer) devices(l libvirtxml.DomainDeviceList) {
 		case c.Target != nil && c.Target.VirtIO != nil && strings.HasPrefix(c.Target.VirtIO.Name, "com.redhat.spice"):
 			i.note("channel", "left out: the screen is shown by VNC, without a clipboard")
 		default:
-			i.reject("channel", "only the guest agent's is supported: take it out")
+			i.reject("channel", "only the guest agent's channel is supported: remove this channel")
 		}
 	}
 	i.tpms(l.TPMs)
@@ -260,16 +332,16 @@ func (i *importer) devices(l libvirtxml.DomainDeviceList) {
 	}
 	i.Guest.Display = len(l.Graphics) > 0 || len(l.Videos) > 0 && l.Videos[0].Model.Type != "none"
 	if i.Guest.Display && len(l.Videos) > 0 && !slices.Contains([]string{"vga", "none", ""}, l.Videos[0].Model.Type) {
-		i.note("video", "a VGA card in the place of %s", l.Videos[0].Model.Type)
+		i.note("video", "a VGA card replaces %s", l.Videos[0].Model.Type)
 	}
 	if len(l.Serials) > 1 {
-		i.note("serial", "one line of %d: the others are left out", len(l.Serials))
+		i.note("serial", "only one of %d serial ports is imported", len(l.Serials))
 	}
 }
 
 func (i *importer) libvirtDevice(h libvirtxml.DomainHostdev) {
 	if h.SubsysPCI == nil || h.SubsysPCI.Source == nil || h.SubsysPCI.Source.Address == nil {
-		i.reject("hostdev", "only PCI devices can be given to a guest: for USB, give it the whole controller")
+		i.reject("hostdev", "only PCI devices can be passed through: for USB, pass through the whole controller")
 		return
 	}
 	i.libvirtPCI("hostdev", h.SubsysPCI.Source.Address)
@@ -288,7 +360,7 @@ func (i *importer) libvirtPCI(element string, a *libvirtxml.DomainAddressPCI) (d
 func (i *importer) tpms(list []libvirtxml.DomainTPM) {
 	for _, t := range list {
 		if b := t.Backend; b == nil || b.Emulator == nil {
-			i.reject("tpm", "the host's own TPM ties the guest to it: take <tpm> out, or use type emulator")
+			i.reject("tpm", "the host's own TPM ties the guest to that host: remove <tpm>, or use type emulator")
 			continue
 		}
 		i.Guest.TPM = true
@@ -298,11 +370,11 @@ func (i *importer) tpms(list []libvirtxml.DomainTPM) {
 
 func (i *importer) libvirtWatchdog(w libvirtxml.DomainWatchdog) {
 	switch w.Model {
-	case "itco": // part of the machine; QEMU's default is off
+	case "itco": // part of the machine type, and disabled by default in QEMU
 		return
 	case "i6300esb":
 	default:
-		i.note("watchdog", "an i6300esb in the place of %s", w.Model)
+		i.note("watchdog", "an i6300esb replaces %s", w.Model)
 	}
 	switch w.Action {
 	case "", "reset":
@@ -311,16 +383,18 @@ func (i *importer) libvirtWatchdog(w libvirtxml.DomainWatchdog) {
 		i.Guest.Watchdog = "poweroff"
 	default:
 		i.Guest.Watchdog = "reset"
-		i.note("watchdog", "reset in the place of %s: nobody would let the guest run on", w.Action)
+		i.note("watchdog", "reset replaces the action %s, which would leave the guest out of service", w.Action)
 	}
 }
 
-// libvirtPorts: some are cards of the host. Another port may stand in for one (<teaming>).
+// libvirtPorts imports the network interfaces. Some are passed-through host cards, which may have a standby port
+// (<teaming>).
 func (i *importer) libvirtPorts(list []libvirtxml.DomainInterface) {
-	cards := map[string]string{} // by the alias of what stands in
+	cards := map[string]string{} // device names, keyed by the alias of their standby port
 	var ports []libvirtxml.DomainInterface
 	for _, p := range list {
-		if p.Source == nil || p.Source.Hostdev == nil || p.Source.Hostdev.PCI == nil || p.Source.Hostdev.PCI.Address == nil {
+		if p.Source == nil || p.Source.Hostdev == nil || p.Source.Hostdev.PCI == nil ||
+			p.Source.Hostdev.PCI.Address == nil {
 			ports = append(ports, p)
 			continue
 		}
@@ -344,14 +418,15 @@ func (i *importer) libvirtPort(p libvirtxml.DomainInterface) {
 	}
 	element := "interface " + mac
 	if mac == "" {
-		i.reject("interface", "it has no <mac>: libvirt writes one when it starts the guest (`virsh dumpxml`)")
+		i.reject("interface", "<mac> is missing: libvirt adds it when it starts the guest (`virsh dumpxml`)")
 		return
 	}
 	vlan := 0
 	switch {
 	case p.VLan == nil || len(p.VLan.Tags) == 0:
 	case len(p.VLan.Tags) > 1 || p.VLan.Trunk == "yes":
-		i.reject(element, "several VLANs: take <vlan> out, and tags pass as they are where the bridge does not filter VLANs")
+		i.reject(element,
+			"VLAN trunks are not supported: remove <vlan>, and tags pass unchanged if the bridge does not filter VLANs")
 		return
 	default:
 		vlan = int(p.VLan.Tags[0].ID)
@@ -363,37 +438,42 @@ func (i *importer) libvirtPort(p libvirtxml.DomainInterface) {
 	case s != nil && s.Network != nil:
 		source = s.Network.Network
 	default:
-		i.reject(element, "only ports on a bridge or a network of libvirt can be taken: put it on a bridge of the host")
+		i.reject(element,
+			"only ports on a bridge or a libvirt network can be imported: connect the port to a bridge of the host")
 		return
 	}
 	model := config.ModelVirtio
 	if given := p.Model; given == nil || !strings.HasPrefix(given.Type, "virtio") {
 		if model = config.ModelE1000e; given != nil && given.Type != config.ModelE1000e {
-			i.note(element, "an e1000e in the place of %s", given.Type)
+			i.note(element, "an e1000e replaces %s", given.Type)
 		}
 	}
 	if network := i.network(element, source); network != "" {
 		i.port(mac, network, model, vlan)
-		i.Guest.Ports[len(i.Guest.Ports)-1].Vhost = model == config.ModelVirtio && p.Driver != nil && p.Driver.Name == "vhost"
+		i.Guest.Ports[len(i.Guest.Ports)-1].Vhost = model == config.ModelVirtio && p.Driver != nil &&
+			p.Driver.Name == "vhost"
 		i.portName(element, p.Address)
 	}
 }
 
-// portName notes what the guest's system calls its newest port: the guest's network configuration may
-// name it.
+// portName adds a note with the name that the guest's operating system will give to the port that was just added,
+// because the guest's network configuration may refer to the old name.
 func (i *importer) portName(element string, was *libvirtxml.DomainAddress) {
-	machine := i.Guest.Machine // "" is a q35
+	machine := i.Guest.Machine // "" means the default, a q35
 	name, former := vm.PortName(machine, len(i.Guest.Ports)-1), ""
 	if was != nil && was.PCI != nil && was.PCI.Bus != nil && was.PCI.Slot != nil {
 		former = vm.NameAt(machine, int(*was.PCI.Bus), int(*was.PCI.Slot))
 	}
 	switch {
 	case i.Guest.OS == config.Windows:
-		i.note(element, "Windows takes it for a new network card: enter an address that is not given by DHCP anew")
+		i.note(element, "Windows will see a new network card: enter any static address again")
 	case former == "":
-		i.note(element, "Linux calls it %s here: adapt the guest's network configuration, or let that match the MAC address", name)
+		i.note(element,
+			"Linux will name this port %s: update the guest's network configuration, or make it match by MAC address", name)
 	case former != name:
-		i.note(element, "Linux calls it %s here, and called it %s: adapt the guest's network configuration, or let that match the MAC address", name, former)
+		i.note(element,
+			"Linux will name this port %s instead of %s: update the guest's network configuration, "+
+				"or make it match by MAC address", name, former)
 	}
 }
 
@@ -416,7 +496,9 @@ func (i *importer) libvirtDisk(n int, d libvirtxml.DomainDisk) {
 		}
 		path = disk.Path
 	default:
-		i.reject(element, "only files, block devices and images of Ceph can be taken: give the path by which each server reaches it")
+		i.reject(element,
+			"only files, block devices and Ceph images can be imported: "+
+				"specify the path at which each server finds the disk")
 		return
 	}
 	disk.Path, disk.Format, disk.Bus = path, config.FormatRaw, i.bus(element, d)
@@ -429,13 +511,13 @@ func (i *importer) libvirtDisk(n int, d libvirtxml.DomainDisk) {
 	case d.Device == "cdrom":
 		disk.Kind = config.DiskCD
 	case d.Device == "floppy":
-		i.note(element, "left out: there is no floppy drive")
+		i.note(element, "left out: floppy drives are not supported")
 		return
 	case d.Device != "" && d.Device != "disk":
-		i.reject(element, "device %q: only disks and CDs can be taken", d.Device)
+		i.reject(element, "device %q: only disks and CDs can be imported", d.Device)
 		return
 	case path == "":
-		i.reject(element, "it has no image")
+		i.reject(element, "the disk has no image")
 		return
 	}
 	if disk.Format != config.FormatRaw && disk.Format != config.FormatQcow2 {
@@ -457,12 +539,12 @@ func (i *importer) bus(element string, d libvirtxml.DomainDisk) string {
 		return config.BusSATA
 	}
 	if d.Device != "floppy" {
-		i.note(element, "on SATA in the place of %q", bus)
+		i.note(element, "SATA replaces the bus %q", bus)
 	}
 	return config.BusSATA
 }
 
-// IsLibvirt tells whether a file is XML, by its first element.
+// IsLibvirt reports whether text is XML, that is, whether it parses up to a first element.
 func IsLibvirt(text []byte) bool {
 	d := xml.NewDecoder(strings.NewReader(string(text)))
 	for {

@@ -7,19 +7,20 @@ import (
 	"strings"
 )
 
-// Text is a definition as the site file and `guest add` take it.
+// Text is an imported guest definition in YAML, as accepted by `guest add`, with the notes from the import.
 type Text struct {
 	YAML  string
 	Notes []Note
 }
 
-// IsForeign tells whether the file is another program's, which Import reads or refuses.
+// IsForeign reports whether the file is in another program's format (libvirt, xl or SEAPATH). Pass such a file to
+// Import.
 func IsForeign(name string, text []byte) bool {
 	return IsLibvirt(text) || isXL(text) || IsInventory(name, text)
 }
 
-// Import makes definitions out of another program's file: of each guest in it, or of the one that
-// only names.
+// Import converts another program's file to guest definitions. If only is not empty, it selects one guest of an
+// inventory by name.
 func Import(name string, text []byte, only string, o Options) ([]Text, error) {
 	list, err := guests(name, text, only, o)
 	if err != nil {
@@ -48,11 +49,11 @@ func guests(name string, text []byte, only string, o Options) ([]Imported, error
 	return FromInventory(name, text, only, folder, o)
 }
 
-// AddField to a definition in YAML, behind all others so that each keeps its line. One that is there
-// already is an error.
+// AddField appends a field to a YAML definition, so that existing fields keep their line numbers. It returns an
+// error if the field is already present.
 func AddField(text, field, value string) (string, error) {
 	if regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(field) + `[ \t]*:`).MatchString(text) {
-		return "", fmt.Errorf("it has %s already: change it there", field)
+		return "", fmt.Errorf("the file already sets %s: change it there", field)
 	}
 	return strings.TrimRight(text, "\n") + "\n" + field + ": " + value + "\n", nil
 }

@@ -8,8 +8,8 @@ import (
 
 const aList = "a list"
 
-// value of a variable that is of one type only; T's zero where there is none. Another type is
-// refused: a value that is left out would change the guest without a word.
+// value returns the inventory variable v as a T, or the zero value if v is nil. It rejects any other type, because
+// ignoring the value would silently change the guest.
 func value[T any](i *importer, element string, v any, want string) (of T) {
 	of, is := v.(T)
 	if !is && v != nil {
@@ -18,19 +18,19 @@ func value[T any](i *importer, element string, v any, want string) (of T) {
 	return of
 }
 
-// number of a variable; 0 for none.
+// number parses an inventory variable as a non-negative integer. It returns 0 if the variable is not set.
 func (i *importer) number(element string, v any) int {
 	if v == nil {
 		return 0
 	}
-	n, err := strconv.ParseUint(fmt.Sprint(v), 0, 31) // 0x10, too
+	n, err := strconv.ParseUint(fmt.Sprint(v), 0, 31) // base 0 also accepts hexadecimal, such as 0x10
 	if err != nil {
 		i.reject(element, "%.80s: want a whole number", fmt.Sprint(v))
 	}
 	return int(n)
 }
 
-// yes tells whether a variable is true, in one of Ansible's words for it.
+// yes parses an inventory variable as a boolean, accepting Ansible's spellings such as "yes" and "on".
 func (i *importer) yes(element string, v any) bool {
 	switch strings.ToLower(fmt.Sprint(v)) {
 	case "true", "yes", "on", "1":

@@ -5,11 +5,13 @@ import (
 	"regexp"
 )
 
-// errXen: such a guest has other disks and boots otherwise here, so that little of its file would be left.
-var errXen = errors.New(`a guest of Xen is not taken from another program's file: write a definition of it, as "Hosts that run Xen" in OPERATING.md shows`)
+// errXen rejects the import of a Xen guest. Bumpless uses different disks and boots Xen guests differently, so little
+// of the file would survive.
+var errXen = errors.New("a Xen guest cannot be imported from another program's file: " +
+	"write a guest definition with `hypervisor: xen`, as docs/howto/xen.md shows")
 
 var xlName = regexp.MustCompile(`(?m)^name[ \t]*=`)
 
-// isXL tells whether the file is a domain's configuration for xl (xl.cfg(5)): each has a name. No
-// definition has such a line.
+// isXL reports whether text is an xl domain configuration (xl.cfg(5)). Every such file has a "name =" line, which a
+// guest definition never has.
 func isXL(text []byte) bool { return xlName.Match(text) }

@@ -19,21 +19,21 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// cpuWait is for a QEMU without a machine to start and to answer, on a busy host.
-const cpuWait = 20 * time.Second
+// cpuQueryTimeout is the timeout for a machine-less QEMU to start and answer the CPU queries. It allows for a busy
+// host.
+const cpuQueryTimeout = 20 * time.Second
 
-// cpuSource is everything that the CPU flags of a model depend on while the host is up.
+// cpuSource is the cache key for CPU flags. Until the host reboots, a model's flags depend only on these fields.
 type cpuSource struct {
 	program
 	version string
 }
 
-// learnCPUs asks QEMU for the flags of the CPU models that are not known yet: of those in
-// the site file, and of those that copies were started with. They are the same as long as
-// the host is up and QEMU is of that version.
-func (r *Runner) learnCPUs(ctx context.Context, version string, copies map[string]vm.Instance) (answer vm.CPUs) {
-	r.askingCPUs.Lock()
-	defer r.askingCPUs.Unlock()
+// learnCPUs returns the flags of the CPU models that guests are configured with or were started with. It queries
+// QEMU only for models that are not cached. The cache stays valid until the QEMU program or version changes.
+func (r *Runner) learnCPUs(ctx context.Context, version string, instances map[string]vm.Instance) (answer vm.CPUs) {
+	r.cpusMu.Lock()
+	defer r.cpusMu.Unlock()
 	if source := (cpuSource{r.currentProgram(), version}); r.cpusOf != source {
 		r.cpus, r.cpusOf = vm.CPUs{}, source
 	}
@@ -42,7 +42,7 @@ func (r *Runner) learnCPUs(ctx context.Context, version string, copies map[strin
 	for _, s := range r.AllSpecs() {
 		wanted[s.CPU] = true
 	}
-	for guest, c := range copies {
+	for guest, c := range instances {
 		answer.Started[guest] = c.CPU
 		wanted[c.CPU] = true
 	}
@@ -53,25 +53,25 @@ func (r *Runner) learnCPUs(ctx context.Context, version string, copies map[strin
 		}
 	}
 	if len(unknown) > 0 {
-		asked, err := r.askCPUs(ctx, accel, unknown)
-		if err != nil && ctx.Err() == nil { // nobody's move is refused because one QEMU did not start well
-			asked, err = r.askCPUs(ctx, accel, unknown)
+		asked, err := r.queryCPUs(ctx, accel, unknown)
+		if err != nil && ctx.Err() == nil { // retry, so that one bad QEMU start does not block a move
+			asked, err = r.queryCPUs(ctx, accel, unknown)
 		}
 		if err != nil {
-			answer.Problem = fmt.Sprintf("ask QEMU (%s) for its CPU models: %s", r.binary(), err)
+			answer.Problem = fmt.Sprintf("query QEMU (%s) for its CPU models: %s", r.binary(), err)
 			return answer
 		}
 		maps.Copy(asked.Flags, r.cpus.Flags)
-		r.cpus = asked // a new map: the old one may still be read
+		r.cpus = asked // replace the maps, because callers may still be reading the old maps
 	}
 	answer.Flags, answer.Models = r.cpus.Flags, r.cpus.Models
 	return answer
 }
 
-// askCPUs starts a QEMU without a machine, which answers and is killed.
-func (r *Runner) askCPUs(ctx context.Context, accel string, models []string) (c vm.CPUs, err error) {
-	// Who asked may give up: the answer serves the next one.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cpuWait)
+// queryCPUs starts a temporary QEMU without a machine, queries its CPU models, and kills it.
+func (r *Runner) queryCPUs(ctx context.Context, accel string, models []string) (c vm.CPUs, err error) {
+	// Finish even if the caller gives up, because the result is cached for the next caller.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cpuQueryTimeout)
 	defer cancel()
 	if err := os.MkdirAll(r.RunDir, 0o700); err != nil {
 		return c, err
@@ -81,14 +81,16 @@ func (r *Runner) askCPUs(ctx context.Context, accel string, models []string) (c 
 		return c, err
 	}
 	defer os.RemoveAll(dir)
-	// The process dies with the thread that started it, and so with the daemon.
+	// Pdeathsig kills QEMU when the starting thread exits. Lock the thread so that this happens only with the daemon.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	var said bytes.Buffer
-	// wait=on: QEMU garbles about one in 150 connections that come while it sets its monitor up.
-	cmd := exec.CommandContext(ctx, r.binary(), "-M", "none", "-accel", accel, "-nodefaults", "-no-user-config", "-display", "none",
-		"-chardev", "socket,id=cpu,path="+filepath.Join(dir, vm.DaemonSocket)+",server=on,wait=on", "-mon", "chardev=cpu,mode=control")
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &said, &said, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	var output bytes.Buffer
+	// Use wait=on, because QEMU garbles about one in 150 connections that arrive while it sets up its monitor.
+	cmd := exec.CommandContext(ctx, r.binary(), "-M", "none", "-accel", accel, "-nodefaults", "-no-user-config",
+		"-display", "none",
+		"-chardev", "socket,id=cpu,path="+filepath.Join(dir,
+			vm.DaemonSocket)+",server=on,wait=on", "-mon", "chardev=cpu,mode=control")
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &output, &output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return c, err
 	}
@@ -100,7 +102,7 @@ func (r *Runner) askCPUs(ctx context.Context, accel string, models []string) (c 
 		if !errors.Is(err, errGone) {
 			<-gone
 		}
-		return c, fmt.Errorf("%w: %.300s", err, bytes.TrimSpace(said.Bytes()))
+		return c, fmt.Errorf("%w: %.300s", err, bytes.TrimSpace(output.Bytes()))
 	}
 	defer func() { cancel(); <-gone }()
 	defer q.Close()
@@ -109,16 +111,16 @@ func (r *Runner) askCPUs(ctx context.Context, accel string, models []string) (c 
 
 func readCPUs(ctx context.Context, q *qmp.Client, models []string) (vm.CPUs, error) {
 	c := vm.CPUs{Flags: map[string][]string{}, Models: map[string]int{}}
-	host, err := expand(ctx, q, "max") // all that the accelerator can do on this host
+	host, err := expand(ctx, q, "max") // every flag that the accelerator supports on this host
 	if err != nil {
 		return c, err
 	}
-	// Of what a model has, QEMU leaves out without an error what the host lacks.
+	// QEMU silently drops the flags of a model that the host does not support, so drop them here too.
 	lacks := func(flag string) bool { return !slices.Contains(host, flag) }
 	for _, model := range models {
 		flags, err := expand(ctx, q, model)
 		if refused := new(qmp.Error); errors.As(err, &refused) {
-			continue // whoever needs the model finds that it is not known here
+			continue // unknown model; callers notice that it is missing from Flags
 		}
 		if err != nil {
 			return c, err
@@ -146,9 +148,8 @@ func readCPUs(ctx context.Context, q *qmp.Client, models []string) (vm.CPUs, err
 	return c, nil
 }
 
-// expand a CPU model into the names of the flags that it has, sorted. Those that end in
-// -no are left out: they say that the CPU does not have some weakness (its-no, mds-no), come
-// with updates of microcode and kernel, and no program crashes for want of one.
+// expand returns the sorted flags of a CPU model. It omits flags that end in -no (its-no, mds-no). Those only declare
+// that the CPU lacks a vulnerability, they change with microcode and kernel updates, and losing one crashes nothing.
 func expand(ctx context.Context, q *qmp.Client, model string) (flags []string, err error) {
 	name, options := parseModel(model)
 	var answer struct {
@@ -170,8 +171,8 @@ func expand(ctx context.Context, q *qmp.Client, model string) (flags []string, e
 	return flags, nil
 }
 
-// parseModel takes -cpu's argument apart: NAME, and after commas +FLAG, -FLAG, FLAG, FLAG=on
-// or FLAG=off. Options that are no flags are left out.
+// parseModel splits the argument of -cpu into the model name and its flags. The syntax is NAME followed by
+// comma-separated +FLAG, -FLAG, FLAG, FLAG=on or FLAG=off. Other options are ignored.
 func parseModel(model string) (name string, options map[string]bool) {
 	name, rest, _ := strings.Cut(model, ",")
 	options = map[string]bool{}
@@ -189,11 +190,12 @@ func parseModel(model string) (name string, options map[string]bool) {
 	return name, options
 }
 
-// hyperV makes KVM answer as Hyper-V does, as far as each KVM of today can, so that Windows neither
-// polls its timers nor takes a vCPU that had to wait for a hang (QEMU, docs/system/i386/hyperv.rst).
-const hyperV = ",hv-relaxed=on,hv-vapic=on,hv-spinlocks=0x1fff,hv-vpindex=on,hv-runtime=on,hv-synic=on,hv-time=on,hv-stimer=on,hv-frequencies=on"
+// hyperV enables the Hyper-V enlightenments that every current KVM supports. With them, Windows does not poll its
+// timers and does not mistake a descheduled vCPU for a hang (QEMU, docs/system/i386/hyperv.rst).
+const hyperV = ",hv-relaxed=on,hv-vapic=on,hv-spinlocks=0x1fff,hv-vpindex=on,hv-runtime=on,hv-synic=on,hv-time=on" +
+	",hv-stimer=on,hv-frequencies=on"
 
-// cpuArgument is the guest's CPU model, and what its system needs beside that.
+// cpuArgument returns the argument of -cpu: the guest's CPU model, plus the Hyper-V flags for Windows under KVM.
 func cpuArgument(s vm.Spec) string {
 	if s.Windows && s.Accel == "kvm" {
 		return s.CPU + hyperV
@@ -201,5 +203,5 @@ func cpuArgument(s vm.Spec) string {
 	return s.CPU
 }
 
-// cpuModel undoes cpuArgument.
+// cpuModel returns the configured CPU model from a result of cpuArgument.
 func cpuModel(argument string) string { return strings.TrimSuffix(argument, hyperV) }

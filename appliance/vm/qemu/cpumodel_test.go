@@ -16,7 +16,7 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-func TestACPUModelIsTakenApartAsQEMUDoes(t *testing.T) {
+func TestParseModel(t *testing.T) {
 	for model, want := range map[string]map[string]bool{
 		"host":                                  {},
 		"max,-avx,+x2apic":                      {"avx": false, "x2apic": true},
@@ -30,9 +30,13 @@ func TestACPUModelIsTakenApartAsQEMUDoes(t *testing.T) {
 	}
 }
 
-// A host whose max has no AVX: Skylake has it all the same, until QEMU leaves it out.
-func TestAModelsFlagsAreThoseThatTheHostHas(t *testing.T) {
-	models := map[string]string{"max": `"sse2": true, "mds-no": true, "aes": true, "avx": false, "level": 13`, "Skylake": `"sse2": true, "mds-no": true, "avx": true, "aes": true`, "Penryn": `"sse2": true, "aes": false`}
+// The host lacks AVX. QEMU's definition of Skylake still lists it, so readCPUs must drop it.
+func TestModelFlagsAreLimitedByHost(t *testing.T) {
+	models := map[string]string{
+		"max":     `"sse2": true, "mds-no": true, "aes": true, "avx": false, "level": 13`,
+		"Skylake": `"sse2": true, "mds-no": true, "avx": true, "aes": true`,
+		"Penryn":  `"sse2": true, "aes": false`,
+	}
 	path := filepath.Join(t.TempDir(), "q")
 	qmptest.Serve(t, path, func(c qmptest.Command) (string, error) {
 		if c.Execute == "query-cpu-definitions" {
@@ -61,10 +65,9 @@ func TestAModelsFlagsAreThoseThatTheHostHas(t *testing.T) {
 	}
 }
 
-// The QEMU of this machine, which the tests of `make check` install. It ends at once when it
-// is started for the first time.
-func TestQEMUSaysWhichFlagsAGuestHas(t *testing.T) {
-	dir, err := os.MkdirTemp("", "cpu") // short: a socket's path has 108 bytes
+// This test uses the real QEMU that `make check` needs. A wrapper makes its first start fail, to exercise the retry.
+func TestRealQEMUReportsCPUFlags(t *testing.T) {
+	dir, err := os.MkdirTemp("", "cpu") // keep it short: socket paths are limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +77,10 @@ func TestQEMUSaysWhichFlagsAGuestHas(t *testing.T) {
 	if err := os.WriteFile(binary, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r := &Runner{Store: vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Name: "main1", Accel: "tcg", CPU: "max"}}}, Binary: binary}
+	r := &Runner{
+		Store:  vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Name: "main1", Accel: "tcg", CPU: "max"}}},
+		Binary: binary,
+	}
 	c := r.learnCPUs(t.Context(), "10", map[string]vm.Instance{"main1": {Guest: "main1", CPU: "max,-avx"}})
 	if c.Problem != "" {
 		t.Fatal(c.Problem)
@@ -84,23 +90,34 @@ func TestQEMUSaysWhichFlagsAGuestHas(t *testing.T) {
 		t.Errorf("Lost() = %v, %v; want none", lost, err)
 	}
 	if lost := vm.Without(c.Flags["max"], c.Flags["max,-avx"]); !slices.Contains(lost, "avx") {
-		t.Errorf("max has %v more than max,-avx; want avx among them", lost)
+		t.Errorf("flags of max that max,-avx lacks = %v; want avx among them", lost)
 	}
 	if c.Models["Westmere"] < 40 {
 		t.Errorf("models = %v; want Westmere with 40 flags or more", c.Models)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
-		t.Errorf("%v, %v are left of the QEMU that was asked; want nothing", left, err)
+		t.Errorf("files left by the temporary QEMU = %v, %v; want none", left, err)
 	}
 }
 
-func TestWindowsFindsHyperVAndLocalTime(t *testing.T) {
-	s := vm.Spec{Name: "w", MemoryMiB: 64, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "Haswell-noTSX", Accel: "kvm", Kernel: "/k", Initrd: "/i", Windows: true}
+func TestWindowsGetsHyperVAndLocalTime(t *testing.T) {
+	s := vm.Spec{
+		Name:      "w",
+		MemoryMiB: 64,
+		VCPUs:     1,
+		Machine:   "pc-q35-10.0",
+		CPU:       "Haswell-noTSX",
+		Accel:     "kvm",
+		Kernel:    "/k",
+		Initrd:    "/i",
+		Windows:   true,
+	}
 	words, err := arguments(s, "/d", false)
-	if line := strings.Join(words, " "); err != nil || !strings.Contains(line, "-cpu Haswell-noTSX,hv-relaxed=on,") || !strings.Contains(line, "-rtc base=localtime") {
+	if line := strings.Join(words, " "); err != nil || !strings.Contains(line, "-cpu Haswell-noTSX,hv-relaxed=on,") ||
+		!strings.Contains(line, "-rtc base=localtime") {
 		t.Errorf("arguments() of a Windows guest = %s, %v; want Hyper-V's flags and local time", line, err)
 	}
 	if model := cpuModel(cpuArgument(s)); model != s.CPU {
-		t.Errorf("cpuModel() = %s; want %s, by which servers are compared", model, s.CPU)
+		t.Errorf("cpuModel() = %s; want the configured model %s", model, s.CPU)
 	}
 }

@@ -18,10 +18,9 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// A host's guest_cpus are for its guests' vCPUs alone. All else runs on the others: the
-// daemon, the gateways of moves, and the rest of QEMU, which does a guest's I/O, takes
-// its memory and migrates it. So a move takes no CPU time from a guest, not even from one
-// that keeps its CPU busy.
+// A host's guest_cpus are reserved for vCPU threads. Everything else runs on the other CPUs: the daemon, the
+// gateways of moves, and the QEMU threads that do I/O, allocate memory and migrate. A move therefore takes no CPU
+// time from a guest, even if the guest keeps its CPU busy.
 
 // initialAffinity returns the CPUs that this process had before the first call of KeepOff.
 var initialAffinity = sync.OnceValues(func() (set unix.CPUSet, err error) {
@@ -29,8 +28,8 @@ var initialAffinity = sync.OnceValues(func() (set unix.CPUSet, err error) {
 	return set, err
 })
 
-// KeepOff moves this process, and the processes that it starts later, off the given CPUs. It gives back CPUs that
-// an earlier call has taken. If no CPU would be left, the process may use all.
+// KeepOff moves this process, and the processes that it starts later, off the given CPUs. CPUs that an earlier call
+// excluded become usable again. If no CPU would be left, the process may use all CPUs.
 func KeepOff(cpus []int) error {
 	all, err := initialAffinity()
 	if err != nil {
@@ -43,13 +42,14 @@ func KeepOff(cpus []int) error {
 	if others.Count() == 0 {
 		others = all
 	}
-	if err := eachThread("/proc/self/task", func(thread int) error { return unix.SchedSetaffinity(thread, &others) }); err != nil {
-		return fmt.Errorf("keep off the guests' CPUs %v: %w", cpus, err)
+	if err := eachThread("/proc/self/task",
+		func(thread int) error { return unix.SchedSetaffinity(thread, &others) }); err != nil {
+		return fmt.Errorf("move this process off the guests' CPUs %v: %w", cpus, err)
 	}
 	return nil
 }
 
-// eachThread does it to every thread, and to those that they make meanwhile.
+// eachThread calls do for every thread in a /proc/PID/task directory, including threads created meanwhile.
 func eachThread(tasks string, do func(thread int) error) error {
 	done := map[string]bool{}
 	for more := true; more; {
@@ -67,7 +67,7 @@ func eachThread(tasks string, do func(thread int) error) error {
 			if err == nil {
 				err = do(thread)
 			}
-			if err != nil && !errors.Is(err, unix.ESRCH) { // it ended
+			if err != nil && !errors.Is(err, unix.ESRCH) { // ESRCH means that the thread has exited
 				return err
 			}
 		}
@@ -75,16 +75,16 @@ func eachThread(tasks string, do func(thread int) error) error {
 	return nil
 }
 
-// isolatedCPUs are those that the kernel does not balance (isolcpus=): two threads that may run
-// on a set of them stay on one, and share it, while the others idle.
+// isolatedCPUs lists the CPUs that the kernel excludes from load balancing (isolcpus=). Two threads that are allowed
+// on several such CPUs stay together on one while the others idle.
 const isolatedCPUs = "/sys/devices/system/cpu/isolated"
 
-// fifoPriority of a realtime guest's vCPUs: above all that is not realtime, and below the kernel's
-// own threads.
+// fifoPriority is the SCHED_FIFO priority of a realtime guest's vCPUs. It is above all normal threads and below the
+// kernel's realtime threads.
 const fifoPriority = 1
 
-// pin a copy's vCPUs to the guests' CPUs: each to one where the guest has its own, or where they are
-// isolated, and to all of them otherwise, for the kernel to balance.
+// pin sets the CPU affinity of an instance's vCPUs. If the guest has dedicated CPUs or the guest CPUs are isolated,
+// each vCPU is pinned to one CPU. Otherwise each vCPU may use all free guest CPUs, and the kernel balances them.
 func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 	if len(s.CPUs) == 0 {
 		return nil
@@ -99,7 +99,7 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 	}
 	isolated := parseCPUs(string(text))
 	own := s.Processors == vm.Dedicated || s.Processors == vm.Realtime
-	r.pinning.Lock() // until the threads show what they have
+	r.pinning.Lock() // hold until the new affinities are visible to the next pin
 	defer r.pinning.Unlock()
 	used, err := r.pinned()
 	if err != nil {
@@ -120,7 +120,8 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 	for _, thread := range threads {
 		cpu := leastUsed(s.CPUs, used)
 		if own && used[cpu] > 0 {
-			return fmt.Errorf("it wants %d CPUs of its own (cpus: %s), and other guests have them: %d of guest_cpus are taken", len(threads), s.Processors, len(used))
+			return fmt.Errorf(
+				"the guest needs %d CPUs of its own (cpus: %s), but other guests already use %d of guest_cpus", len(threads), s.Processors, len(used))
 		}
 		used[cpu]++
 		if own {
@@ -134,8 +135,9 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		if s.Processors != vm.Realtime {
 			continue
 		}
-		if err := unix.SchedSetAttr(thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: fifoPriority}, 0); err != nil {
-			return fmt.Errorf("make its vCPUs realtime threads: %w", err)
+		if err := unix.SchedSetAttr(thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: fifoPriority},
+			0); err != nil {
+			return fmt.Errorf("set realtime scheduling for the guest's vCPUs: %w", err)
 		}
 	}
 	return nil
@@ -165,19 +167,19 @@ func pinThread(thread int, cpus []int) error {
 		set.Set(c)
 	}
 	if err := unix.SchedSetaffinity(thread, &set); err != nil {
-		return fmt.Errorf("pin it to CPUs %v (guest_cpus): %w", cpus, err)
+		return fmt.Errorf("pin the guest to CPUs %v (guest_cpus): %w", cpus, err)
 	}
 	return nil
 }
 
-// leastUsed of the CPUs, the first of several.
+// leastUsed returns the CPU with the fewest pinned threads. On a tie it returns the first.
 func leastUsed(cpus []int, used map[int]int) int {
 	return slices.MinFunc(cpus, func(a, b int) int { return used[a] - used[b] })
 }
 
-// keepOthersOff a CPU that becomes a guest's own: copies that share several CPUs have the others.
+// keepOthersOff frees a CPU for dedicated use, by removing it from every instance thread that may use several CPUs.
 func (r *Runner) keepOthersOff(cpu int) error {
-	return r.eachCopysThread(func(thread int, set unix.CPUSet) error {
+	return r.eachInstanceThread(func(thread int, set unix.CPUSet) error {
 		if set.Count() < 2 || !set.IsSet(cpu) {
 			return nil
 		}
@@ -186,10 +188,10 @@ func (r *Runner) keepOthersOff(cpu int) error {
 	})
 }
 
-// pinned counts, by CPU, the threads of this host's copies that may run on that one only.
+// pinned returns, for each CPU, the number of instance threads that are pinned to that CPU alone.
 func (r *Runner) pinned() (map[int]int, error) {
 	used := map[int]int{}
-	err := r.eachCopysThread(func(_ int, set unix.CPUSet) error {
+	err := r.eachInstanceThread(func(_ int, set unix.CPUSet) error {
 		for cpu := range maxCPUs {
 			if set.Count() == 1 && set.IsSet(cpu) {
 				used[cpu]++
@@ -200,13 +202,13 @@ func (r *Runner) pinned() (map[int]int, error) {
 	return used, err
 }
 
-// eachCopysThread on this host, with the CPUs that it may run on.
-func (r *Runner) eachCopysThread(do func(thread int, set unix.CPUSet) error) error {
-	copies, err := r.Find()
+// eachInstanceThread calls do for every thread of every instance on this host, with the thread's CPU affinity.
+func (r *Runner) eachInstanceThread(do func(thread int, set unix.CPUSet) error) error {
+	instances, err := r.Find()
 	if err != nil {
 		return err
 	}
-	for _, c := range copies {
+	for _, c := range instances {
 		err := eachThread(fmt.Sprintf("/proc/%d/task", c.PID), func(thread int) error {
 			var set unix.CPUSet
 			if err := unix.SchedGetaffinity(thread, &set); err != nil {
@@ -214,24 +216,24 @@ func (r *Runner) eachCopysThread(do func(thread int, set unix.CPUSet) error) err
 			}
 			return do(thread, set)
 		})
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // it ended
-			return fmt.Errorf("see which CPUs guest %s has: %w", c.Guest, err)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // ErrNotExist means that the process has exited
+			return fmt.Errorf("access the CPU affinity of guest %s: %w", c.Guest, err)
 		}
 	}
 	return nil
 }
 
-// maxCPUs of a unix.CPUSet.
+// maxCPUs is the number of CPUs that a unix.CPUSet can hold.
 const maxCPUs = 1024
 
-// parseCPUs reads the kernel's form of a set, such as 2-5,8.
+// parseCPUs parses a CPU list in the kernel's format, such as 2-5,8.
 func parseCPUs(text string) map[int]bool {
 	set := map[int]bool{}
 	for _, part := range strings.Split(strings.TrimSpace(text), ",") {
 		first, last, ranged := strings.Cut(part, "-")
 		from, err := strconv.Atoi(first)
 		if err != nil {
-			continue // none, or words such as nohz
+			continue // an empty list, or a flag such as nohz
 		}
 		to := from
 		if ranged {

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-func TestIsolatedCPUsAreGivenOutOneByOne(t *testing.T) {
+func TestIsolatedCPUsAreSpreadEvenly(t *testing.T) {
 	used := map[int]int{2: 1}
 	var got []int
 	for range 5 {

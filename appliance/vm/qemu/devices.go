@@ -11,24 +11,24 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-// consoleArguments are those of the serial line: a ring that keeps the last 64 KiB, since a
-// guest that talks for years must not fill the host, and a socket to type at.
+// consoleArguments returns the QEMU arguments for the serial console. Output goes to a 64 KiB ring buffer, so that
+// years of output cannot fill the host. A socket accepts input.
 func consoleArguments(dir string) []string {
 	return []string{"-chardev", "ringbuf,id=console,size=65536", "-chardev", socket("line", dir, lineSocket),
 		"-chardev", "hub,id=serial,chardevs.0=console,chardevs.1=line", "-serial", "chardev:serial"}
 }
 
-// socket is a character device at which QEMU listens.
+// socket returns the -chardev argument for a unix socket on which QEMU listens.
 func socket(id, dir, name string) string {
 	return "socket,id=" + id + ",path=" + filepath.Join(dir, name) + ",server=on,wait=off"
 }
 
-// deviceArguments are those of what a guest has only if its definition says so: each device
-// makes the stop of a move 1 to 3 ms longer. They come after all others, so that a guest
-// without them has its ports and disks where they were on the bus.
+// deviceArguments returns the QEMU arguments for optional devices. They are optional because each adds 1 to 3 ms to
+// the blackout of a move. They come after the ports and disks, so that they do not change those PCI addresses.
 func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 	if s.Display {
-		a = append(a, "-device", "VGA", "-vnc", "unix:"+filepath.Join(dir, screenSocket), "-device", "qemu-xhci,id=usb", "-device", "usb-tablet,bus=usb.0")
+		a = append(a, "-device", "VGA", "-vnc", "unix:"+filepath.Join(dir, screenSocket), "-device", "qemu-xhci,id=usb",
+			"-device", "usb-tablet,bus=usb.0")
 	}
 	if s.Agent {
 		a = append(a, "-device", "virtio-serial-pci,id=agents", "-chardev", socket("agent", dir, vm.AgentSocket),
@@ -47,9 +47,9 @@ func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 	return a
 }
 
-// hostDevices are the arguments of the devices of this host. QEMU unplugs a card that a port stands in for
-// before a move, from a slot that a device can be unplugged from. The copy that a move brings has the empty
-// slot: see package cards.
+// hostDevices returns the QEMU arguments for passed-through host devices. A network card with a standby port gets a
+// hot-pluggable slot, because QEMU unplugs the card before a move. An incoming instance starts with that slot empty;
+// see package nicfailover.
 func hostDevices(s vm.Spec, incoming bool) (a []string) {
 	for i, address := range s.Devices {
 		port := standbyPort(s, address)
@@ -59,31 +59,36 @@ func hostDevices(s vm.Spec, incoming bool) (a []string) {
 		}
 		a = append(a, "-device", fmt.Sprintf("pcie-root-port,id=%s%d,chassis=%d", qemu.Unplugged, i, i+1))
 		if !incoming {
-			a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s,bus=%s%d,failover_pair_id=standin%d", i, address, qemu.Unplugged, i, port))
+			a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s,bus=%s%d,failover_pair_id=standin%d", i,
+				address, qemu.Unplugged, i, port))
 		}
 	}
 	return a
 }
 
-// lateCards are those that a copy gets once a move has brought it: as hostDevices tells QEMU of them, for
-// its command device_add.
+// lateCards returns the network cards to hot-plug into an instance after a move. Their device_add arguments match
+// the command-line arguments from hostDevices.
 func lateCards(s vm.Spec) (list []nicfailover.Card) {
 	for i, address := range s.Devices {
 		if port := standbyPort(s, address); port >= 0 {
 			p := s.AllPorts()[port]
 			list = append(list, nicfailover.Card{Address: address, MAC: p.MAC, VLAN: p.VLAN, Device: map[string]string{
-				"driver": "vfio-pci", "id": fmt.Sprintf("host%d", i), "host": address,
-				"bus": fmt.Sprintf("%s%d", qemu.Unplugged, i), "failover_pair_id": fmt.Sprintf("standin%d", port)}})
+				"driver":           "vfio-pci",
+				"id":               fmt.Sprintf("host%d", i),
+				"host":             address,
+				"bus":              fmt.Sprintf("%s%d", qemu.Unplugged, i),
+				"failover_pair_id": fmt.Sprintf("standin%d", port),
+			}})
 		}
 	}
 	return list
 }
 
-// Screen of a copy, by VNC. The error is fs.ErrNotExist for one that has none.
+// Screen returns a VNC connection to an instance's display. The error wraps fs.ErrNotExist if it has no display.
 func (r *Runner) Screen(guest string, epoch uint64) (net.Conn, error) {
 	conn, err := net.Dial("unix", filepath.Join(r.Dir(guest, epoch), screenSocket))
 	if err != nil {
-		return nil, fmt.Errorf("see the screen of guest %s: %w", guest, err)
+		return nil, fmt.Errorf("connect to the screen of guest %s: %w", guest, err)
 	}
 	return conn, nil
 }
@@ -92,8 +97,8 @@ func (r *Runner) Screen(guest string, epoch uint64) (net.Conn, error) {
 // of its cycles: /dev/virtio-ports/org.bumpless.heartbeat where udev runs.
 const HeartbeatPort = "org.bumpless.heartbeat"
 
-// heartbeatArguments give the guest its port, on a bus of its own. It makes the stop of a
-// move some 2 ms longer.
+// heartbeatArguments returns the QEMU arguments for the guest's HeartbeatPort, on a separate virtio-serial bus. The
+// device adds about 2 ms to the blackout of a move.
 func heartbeatArguments(s vm.Spec, dir string) []string {
 	if !s.Heartbeat {
 		return nil

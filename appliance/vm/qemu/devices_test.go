@@ -14,7 +14,7 @@ import (
 	"bumpless/appliance/vm/firmware"
 )
 
-// image makes an empty raw image.
+// image creates an empty 8 MiB raw image and returns its path.
 func image(t *testing.T, path string) string {
 	t.Helper()
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
@@ -26,19 +26,21 @@ func image(t *testing.T, path string) string {
 	return path
 }
 
-// Real QEMU takes each kind of firmware, disk and device, on both families of machines.
-func TestQEMUTakesEveryDevice(t *testing.T) {
-	dir, err := os.MkdirTemp("", "g") // short: a socket's path has 108 bytes
+// A real QEMU must accept every kind of firmware, disk and device, on both q35 and i440FX machines.
+func TestQEMUAcceptsEveryDevice(t *testing.T) {
+	dir, err := os.MkdirTemp("", "g") // keep it short: socket paths are limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
 	disks := []vm.Disk{}
-	for i, d := range []vm.Disk{{Bus: vm.VirtioDisk}, {Bus: vm.SATA}, {Bus: vm.SATA, CD: true, ReadOnly: true}, {Bus: vm.SCSI}, {Bus: vm.SCSI, CD: true, ReadOnly: true}} {
+	for i, d := range []vm.Disk{{Bus: vm.VirtioDisk}, {Bus: vm.SATA}, {Bus: vm.SATA, CD: true, ReadOnly: true},
+		{Bus: vm.SCSI}, {Bus: vm.SCSI, CD: true, ReadOnly: true}} {
 		d.Path, d.Format = image(t, filepath.Join(dir, vm.Node(i))), "raw"
 		disks = append(disks, d)
 	}
-	all := vm.Spec{Name: "all", MemoryMiB: 64, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg", Firmware: firmware.UEFI, StateDir: filepath.Join(dir, "all"), TPM: true,
+	all := vm.Spec{Name: "all", MemoryMiB: 64, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
+		Firmware: firmware.UEFI, StateDir: filepath.Join(dir, "all"), TPM: true,
 		Disks: disks, Display: true, Agent: true, Heartbeat: true, Watchdog: vm.WatchdogReset, Windows: true}
 	secure, old := all, all
 	secure.Name, secure.Firmware, secure.StateDir = "secure", firmware.UEFISecure, filepath.Join(dir, "secure")
@@ -75,31 +77,37 @@ func TestQEMUTakesEveryDevice(t *testing.T) {
 	}
 }
 
-// A card that a port stands in for is in the command line of a guest that starts here. One that a move
-// brings has the same slot, and gets the card once it runs.
-func TestACardThatAPortStandsInForComesAfterTheMove(t *testing.T) {
+// A card with a standby port is on the command line of a newly started guest. An incoming instance has the same
+// slot, but gets the card only after it resumes.
+func TestCardIsPluggedInAfterMove(t *testing.T) {
 	const card, other = "0000:07:10.0", "0000:08:00.0"
-	s := vm.Spec{Machine: "pc-q35-10.0", Devices: []string{other, card}, Ports: []vm.Port{{MAC: "m0", Bridge: "br"}, {MAC: "m1", VLAN: 7, Bridge: "br", StandbyFor: card}}}
+	s := vm.Spec{
+		Machine: "pc-q35-10.0",
+		Devices: []string{other, card},
+		Ports:   []vm.Port{{MAC: "m0", Bridge: "br"}, {MAC: "m1", VLAN: 7, Bridge: "br", StandbyFor: card}},
+	}
 	slot := []string{"-device", "pcie-root-port,id=unplugged1,chassis=2"}
 	first := append([]string{"-device", "vfio-pci,id=host0,host=" + other}, slot...)
-	started := append(first[:4:4], "-device", "vfio-pci,id=host1,host="+card+",bus=unplugged1,failover_pair_id=standin1")
+	started := append(first[:4:4], "-device",
+		"vfio-pci,id=host1,host="+card+",bus=unplugged1,failover_pair_id=standin1")
 	if got := hostDevices(s, false); !slices.Equal(got, started) {
 		t.Errorf("hostDevices() = %q; want %q", got, started)
 	}
 	if got := hostDevices(s, true); !slices.Equal(got, first) {
-		t.Errorf("hostDevices() of an incoming copy = %q; want %q", got, first)
+		t.Errorf("hostDevices() of an incoming instance = %q; want %q", got, first)
 	}
 	late := lateCards(s)
 	if len(late) != 1 || late[0].Address != card || late[0].MAC != "m1" || late[0].VLAN != 7 {
 		t.Fatalf("lateCards() = %+v; want the card, with the address and the VLAN of its port", late)
 	}
 	d := late[0].Device
-	if got := fmt.Sprintf("%s,id=%s,host=%s,bus=%s,failover_pair_id=%s", d["driver"], d["id"], d["host"], d["bus"], d["failover_pair_id"]); got != started[5] {
+	if got := fmt.Sprintf("%s,id=%s,host=%s,bus=%s,failover_pair_id=%s", d["driver"], d["id"], d["host"], d["bus"],
+		d["failover_pair_id"]); got != started[5] {
 		t.Errorf("lateCards() = %s; want %s, as at a start", got, started[5])
 	}
 }
 
-// Each port has a tap of its own, and the first one the name that it always had.
+// The first port's tap must keep the name that earlier releases gave it.
 func TestEachPortHasItsOwnTap(t *testing.T) {
 	r := &Runner{Store: vm.Store{RunDir: "/run/x"}}
 	if a, b := r.Tap("g", 1, 0), r.Tap("g", 1, 1); a == b || a != vm.TapName("g.1") || len(b) > 15 {

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// disksArguments describe all disks to QEMU.
+// disksArguments returns the QEMU arguments for all disks of the guest.
 func disksArguments(s vm.Spec) (a []string, err error) {
 	sata, controller := 0, false
 	for i, d := range s.Disks {
@@ -37,8 +37,8 @@ func disksArguments(s vm.Spec) (a []string, err error) {
 	return a, nil
 }
 
-// sataPort is the i-th place for a disk on the machine's own controller: AHCI with six ports, or
-// on a pc the older IDE with two channels of two.
+// sataPort returns the bus address of the i-th disk on the machine's built-in controller. A q35 has AHCI with six
+// ports, and an i440FX has IDE with two channels of two units.
 func sataPort(machine string, i int) string {
 	if vm.IsOldPC(machine) {
 		return fmt.Sprintf("ide.%d,unit=%d", i/2, i%2)
@@ -46,16 +46,15 @@ func sataPort(machine string, i int) string {
 	return fmt.Sprintf("ide.%d", i)
 }
 
-// diskArguments describe the i-th disk's image to QEMU.
+// diskArguments returns the -blockdev arguments for the i-th disk. The reasons for the disk options are:
 //
-//   - locking on: the lock is what keeps a second copy from a shared image. A
-//     file system that has none is an error, not a warning.
-//   - cache.direct: the other host must read what this one wrote, and a guest's
-//     writes must not take the host's memory.
-//   - werror, rerror = report: the guest is told of an I/O error, as by a real
-//     disk. QEMU's other way, to pause the guest, is none here: protection that
-//     is paused is silently off, and whoever pauses a guest that is being moved
-//     lets QEMU's switchover begin (`stop` is the release).
+//   - locking=on: the lock keeps a second instance from opening a shared image. A file system without locks is
+//     an error, not a warning.
+//   - cache.direct: the other host must read what this host wrote, and guest writes must not fill the host's
+//     page cache.
+//   - werror, rerror = report: the guest sees I/O errors, as on a real disk. QEMU's alternative, pausing the guest,
+//     would silently turn off the protection. During a move it would also start QEMU's switchover, for which
+//     `stop` is the trigger.
 func diskArguments(i int, d vm.Disk) ([]string, error) {
 	file, err := protocolNode(d)
 	if err != nil {
@@ -63,7 +62,13 @@ func diskArguments(i int, d vm.Disk) ([]string, error) {
 	}
 	cache := map[string]bool{"direct": true, "no-flush": false}
 	file["cache"], file["discard"] = cache, "unmap"
-	format := map[string]any{"driver": d.Format, "node-name": vm.Node(i), "cache": cache, "discard": "unmap", "file": file}
+	format := map[string]any{
+		"driver":    d.Format,
+		"node-name": vm.Node(i),
+		"cache":     cache,
+		"discard":   "unmap",
+		"file":      file,
+	}
 	if d.ReadOnly {
 		file["read-only"], format["read-only"] = true, true
 	}
@@ -74,10 +79,10 @@ func diskArguments(i int, d vm.Disk) ([]string, error) {
 	return []string{"-blockdev", string(node)}, nil
 }
 
-// protocolNode is how QEMU reaches the image.
+// protocolNode returns the options of the QEMU block node that accesses the file, block device or Ceph image.
 func protocolNode(d vm.Disk) (map[string]any, error) {
 	if d.Ceph != nil {
-		return d.Ceph.File(), nil // its lock follows whoever writes, see package rbd
+		return d.Ceph.File(), nil // the Ceph lock passes to the client that writes; see package rbd
 	}
 	driver := "file"
 	if device, err := vm.IsDevice(d.Path); err != nil {
@@ -88,19 +93,18 @@ func protocolNode(d vm.Disk) (map[string]any, error) {
 	return map[string]any{"driver": driver, "filename": d.Path, "locking": "on"}, nil
 }
 
-// makeImages makes the local images of an incoming copy: empty, sparse, and of
-// the size that the site file says. What was there is a former stay's leaving:
-// the guest runs elsewhere, and what is true of its disk is there.
+// makeImages creates empty, sparse local images of the configured size for an incoming instance. It replaces any
+// existing images. Those are stale, because the guest runs on another host with the current data.
 func (r *Runner) makeImages(s vm.Spec) error {
 	for _, d := range s.Disks {
 		if !d.Local {
 			continue
 		}
 		if device, err := vm.IsDevice(d.Path); err == nil && device {
-			continue // it cannot be made; the move compares the sizes
+			continue // a block device cannot be created; the move checks its size
 		}
 		if err := vm.MakeImage(d, vm.ImageTool(r.binary())); err != nil {
-			return fmt.Errorf("make disk %s of %d MiB: %w", d.Path, d.SizeMiB, err)
+			return fmt.Errorf("create disk %s of %d MiB: %w", d.Path, d.SizeMiB, err)
 		}
 	}
 	return nil

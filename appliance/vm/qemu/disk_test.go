@@ -13,23 +13,33 @@ import (
 	"bumpless/appliance/vm"
 )
 
-func TestADiskIsLockedAndTellsItsErrorsToTheGuest(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a,b.img") // a comma must not become something else
+func TestDiskIsLockedAndReportsErrors(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a,b.img") // QEMU must not read the comma as an option separator
 	write(t, path, "")
-	words, err := arguments(vm.Spec{Name: "g", Machine: "q35", Kernel: "/k", Disks: []vm.Disk{{Path: path, Format: "raw"}}}, "/run/g", false)
+	words, err := arguments(vm.Spec{
+		Name:    "g",
+		Machine: "q35",
+		Kernel:  "/k",
+		Disks:   []vm.Disk{{Path: path, Format: "raw"}},
+	}, "/run/g", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"-blockdev", `{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"raw","file":{"cache":{"direct":true,"no-flush":false},` +
-		`"discard":"unmap","driver":"file","filename":"` + path + `","locking":"on"},"node-name":"d0"}`,
+	want := []string{"-blockdev",
+		`{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"raw","file":{"cache":{"direct":true,"no-flush":false},` +
+			`"discard":"unmap","driver":"file","filename":"` + path + `","locking":"on"},"node-name":"d0"}`,
 		"-device", "virtio-blk-pci,id=disk0,drive=d0,werror=report,rerror=report"}
 	if got := words[len(words)-4:]; !slices.Equal(got, want) {
 		t.Errorf("arguments() end with %q; want %q", got, want)
 	}
 }
 
-func TestADiskInCephIsReachedByQEMUItself(t *testing.T) {
-	words, err := diskArguments(0, vm.Disk{Path: "rbd:vms/scada", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "scada"}})
+func TestCephDiskUsesRBDDriver(t *testing.T) {
+	words, err := diskArguments(0, vm.Disk{
+		Path:   "rbd:vms/scada",
+		Format: "raw",
+		Ceph:   &rbd.Image{Pool: "vms", Name: "scada"},
+	})
 	const want = `{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"raw","file":{"cache":{"direct":true,"no-flush":false},` +
 		`"discard":"unmap","driver":"rbd","image":"scada","pool":"vms"},"node-name":"d0"}`
 	if err != nil || words[1] != want {
@@ -37,11 +47,15 @@ func TestADiskInCephIsReachedByQEMUItself(t *testing.T) {
 	}
 }
 
-func TestAHostThatCannotOpenADiskInCephSaysSo(t *testing.T) {
-	r := &Runner{Binary: filepath.Join(t.TempDir(), "qemu-system-x86_64")} // no qemu-img is beside it
-	list, hasDisks := r.Missing(vm.Spec{Disks: []vm.Disk{{Path: "rbd:vms/scada", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "scada"}}}})
+func TestMissingListsUnusableCephDisk(t *testing.T) {
+	r := &Runner{Binary: filepath.Join(t.TempDir(), "qemu-system-x86_64")} // this directory has no qemu-img
+	list, hasDisks := r.Missing(vm.Spec{Disks: []vm.Disk{{
+		Path:   "rbd:vms/scada",
+		Format: "raw",
+		Ceph:   &rbd.Image{Pool: "vms", Name: "scada"},
+	}}})
 	if len(list) != 1 || !strings.HasPrefix(list[0], "disk rbd:vms/scada: qemu-img is missing") || !hasDisks {
-		t.Errorf("Missing() = %q, %v; want the disk named, and no local one", list, hasDisks)
+		t.Errorf("Missing() = %q, %v; want the Ceph disk listed, and hasDisks true", list, hasDisks)
 	}
 }
 
@@ -57,18 +71,19 @@ func TestAReadOnlyDiskIsReadOnlyInBothNodes(t *testing.T) {
 	}
 }
 
-func TestADiskThatIsMissingIsNamed(t *testing.T) {
-	if _, err := arguments(vm.Spec{Disks: []vm.Disk{{Path: "/nowhere/d.img", Format: "raw"}}}, "/run/g", false); err == nil || !strings.Contains(err.Error(), "/nowhere/d.img") {
+func TestMissingDiskErrorHasPath(t *testing.T) {
+	if _, err := arguments(vm.Spec{Disks: []vm.Disk{{Path: "/nowhere/d.img", Format: "raw"}}}, "/run/g",
+		false); err == nil || !strings.Contains(err.Error(), "/nowhere/d.img") {
 		t.Errorf("arguments() = %v; want the path named", err)
 	}
 }
 
-func TestALocalImageIsMadeAnewAndSparse(t *testing.T) {
+func TestLocalImageIsRecreatedSparse(t *testing.T) {
 	dir := t.TempDir()
 	for _, format := range []string{"raw", "qcow2"} {
 		d := vm.Disk{Path: filepath.Join(dir, format), Format: format, Local: true, SizeMiB: 64}
-		write(t, d.Path, "what an earlier stay left")
-		write(t, d.Path+".new", "what a host that lost its power left")
+		write(t, d.Path, "stale data left by an earlier instance")
+		write(t, d.Path+".new", "partial image left by a power cut")
 		shared := vm.Disk{Path: filepath.Join(dir, "shared"), Format: "raw"}
 		write(t, shared.Path, "precious")
 		r := &Runner{Binary: "qemu-system-x86_64"}
@@ -77,7 +92,7 @@ func TestALocalImageIsMadeAnewAndSparse(t *testing.T) {
 		}
 		b, err := os.ReadFile(d.Path)
 		if err != nil || strings.Contains(string(b), "left") {
-			t.Errorf("%s: what was there is still there (%v)", format, err)
+			t.Errorf("%s: the image still has its old content (%v)", format, err)
 		}
 		if format == "raw" && len(b) != 64<<20 {
 			t.Errorf("%s: %d bytes; want 64 MiB", format, len(b))
@@ -89,12 +104,12 @@ func TestALocalImageIsMadeAnewAndSparse(t *testing.T) {
 			t.Errorf("%s: %d bytes are allocated; want a sparse image", format, free)
 		}
 		if b, _ := os.ReadFile(shared.Path); string(b) != "precious" {
-			t.Errorf("the shared image holds %.20q; it is nobody's to make", b)
+			t.Errorf("the shared image holds %.20q; want it untouched", b)
 		}
 	}
 }
 
-func TestALocalImageThatDoesNotFitIsRefusedAndTheOldOneStays(t *testing.T) {
+func TestOversizedImageKeepsOldFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "d.img")
 	write(t, path, "old")
 	r := &Runner{}
@@ -114,7 +129,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// allocated bytes of a file.
+// allocated returns the disk space that a file occupies, in bytes.
 func allocated(t *testing.T, path string) int64 {
 	t.Helper()
 	var s unix.Stat_t

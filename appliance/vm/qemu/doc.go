@@ -1,23 +1,22 @@
 // Package qemu runs QEMU guests as processes that outlive the daemon.
 //
-// Every copy of a guest has a directory, RunDir/g/GUEST.EPOCH:
+// Every instance of a guest has a directory, RunDir/g/GUEST.EPOCH:
 //
-//	qmp.sock    the daemon's monitor
-//	move.sock   the monitor set aside for a migration gateway
-//	qemu.log    what QEMU said
-//	incoming    exists while the copy has never run
-//	isolated    exists while the copy may run on without a lease
-//	heartbeat.sock  what the guest writes to its HeartbeatPort
-//	nbd.sock    its local disks, while a move mirrors them
-//	line.sock   its serial line
-//	vnc.sock    its screen, if it has one
-//	agent.sock  the port of its guest agent, if it has one
-//	tpm.sock    its TPM, if it has one
+//	qmp.sock        QMP monitor for the daemon
+//	move.sock       QMP monitor reserved for a migration gateway
+//	qemu.log        QEMU's output
+//	incoming        exists until an incoming instance first runs
+//	isolated        exists while the instance may keep running without a lease
+//	heartbeat.sock  output of the guest's HeartbeatPort
+//	nbd.sock        the local disks, while a move mirrors them
+//	line.sock       serial console
+//	vnc.sock        display, if the guest has one
+//	agent.sock      guest agent port, if the guest has one
+//	tpm.sock        TPM emulator, if the guest has one
 //
-// A copy is found again by looking at processes, never by what the daemon
-// remembers: QEMU's command line names the directory. The directory does not
-// outlive the host, and neither does the process.
+// The daemon finds instances by scanning processes, never from its own memory. QEMU's command line contains the
+// instance's directory. Neither the directory nor the process survives a reboot of the host.
 //
-// A copy's tap is made by the daemon and belongs to the QEMU process alone: it
-// vanishes with it, however it ends.
+// The daemon creates an instance's tap and hands it to the QEMU process, which then holds the only descriptor. The
+// tap therefore disappears whenever the process exits.
 package qemu

@@ -17,35 +17,33 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Find lists every live copy of this host, by looking at every process's
-// command line.
+// Find returns the live instances on this host. It scans the command line of every process.
 func (r *Runner) Find() ([]vm.Instance, error) {
 	entries, err := os.ReadDir(cmp.Or(r.proc, "/proc"))
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
-	var copies []vm.Instance
+	var instances []vm.Instance
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
 			continue
 		}
-		c, ok, err := r.copyOf(pid)
+		c, ok, err := r.instanceOf(pid)
 		if err != nil {
 			return nil, fmt.Errorf("look for guests: %w", err)
 		}
 		if ok {
-			copies = append(copies, c)
+			instances = append(instances, c)
 		}
 	}
-	return copies, nil
+	return instances, nil
 }
 
-// copyOf tells whether the process is a copy of ours. A process that ended
-// (also one that was not waited for) has no command line. One that cannot be looked at,
-// for want of descriptors say, may be a copy: who took it for none would let the guest be
-// started a second time.
-func (r *Runner) copyOf(pid int) (vm.Instance, bool, error) {
+// instanceOf returns the instance that process pid runs, and whether it is one of this Runner's instances. An exited
+// process, including a zombie, has no command line and is not an instance. If the process cannot be inspected, for
+// example for lack of file descriptors, instanceOf returns an error. Ignoring it could let a guest start twice.
+func (r *Runner) instanceOf(pid int) (vm.Instance, bool, error) {
 	line, err := os.ReadFile(filepath.Join(cmp.Or(r.proc, "/proc"), strconv.Itoa(pid), "cmdline"))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
 		return vm.Instance{}, false, nil
@@ -65,7 +63,8 @@ func (r *Runner) copyOf(pid int) (vm.Instance, bool, error) {
 		c := r.Instance(guest, epoch)
 		c.PID = pid
 		c.Arrived = slices.ContainsFunc(words, func(w []byte) bool { return string(w) == "-incoming" })
-		if i := slices.IndexFunc(words, func(w []byte) bool { return string(w) == "-cpu" }); i >= 0 && i+1 < len(words) {
+		if i := slices.IndexFunc(words, func(w []byte) bool { return string(w) == "-cpu" }); i >= 0 &&
+			i+1 < len(words) {
 			c.CPU = cpuModel(string(words[i+1]))
 		}
 		return c, ok, nil

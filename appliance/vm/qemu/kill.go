@@ -12,15 +12,15 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Kill ends every copy of the guest with an epoch up to upTo, and returns when
-// they are gone. What QEMU said last is returned for the log.
-func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (said string, err error) {
-	copies, err := r.Find()
+// Kill stops every instance of the guest with an epoch up to upTo, and waits until they are gone. It returns QEMU's
+// last output, for logging.
+func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (output string, err error) {
+	instances, err := r.Find()
 	if err != nil {
 		return "", err
 	}
 	ended, stays := false, false
-	for _, c := range copies {
+	for _, c := range instances {
 		if c.Guest != guest {
 			continue
 		}
@@ -29,22 +29,23 @@ func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (said stri
 			continue
 		}
 		if err := r.end(ctx, c); err != nil {
-			return said, fmt.Errorf("kill guest %s, process %d: %w", guest, c.PID, err)
+			return output, fmt.Errorf("kill guest %s, process %d: %w", guest, c.PID, err)
 		}
 		ended = true
 	}
 	if ended && !stays {
-		spec, _ := r.Spec(guest) // without cards: no guest of this site any more
+		spec, _ := r.Spec(guest) // a removed guest has an empty spec, so no cards are released
 		if err = releaseCards(spec); err != nil {
-			err = fmt.Errorf("guest %s is gone, but not its address from its network card: %w", guest, err)
+			err = fmt.Errorf("guest %s has stopped, but its MAC address could not be removed from its network card: %w",
+				guest, err)
 		}
 	}
-	said, left := r.sweep(guest, upTo)
-	return said, errors.Join(err, left)
+	output, left := r.sweep(guest, upTo)
+	return output, errors.Join(err, left)
 }
 
-// end kills one process and waits. The descriptor is opened before the second
-// look, so that what was looked at and what is killed are the same process.
+// end kills the instance's process and waits for it to exit. It opens a pidfd and then checks the process again, so
+// that it cannot kill an unrelated process that has reused the PID.
 func (r *Runner) end(ctx context.Context, c vm.Instance) error {
 	fd, err := unix.PidfdOpen(c.PID, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -54,13 +55,13 @@ func (r *Runner) end(ctx context.Context, c vm.Instance) error {
 		return err
 	}
 	defer unix.Close(fd)
-	again, ok, err := r.copyOf(c.PID)
+	again, ok, err := r.instanceOf(c.PID)
 	if err != nil || !ok || again.Epoch != c.Epoch || again.Guest != c.Guest {
 		return err
 	}
 	if s, _ := r.Spec(c.Guest); usesCeph(s) && unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0) == nil {
-		soon, cancel := context.WithTimeout(ctx, closeWait)
-		closed := gone(soon, fd)
+		soon, cancel := context.WithTimeout(ctx, cephCloseTimeout)
+		closed := awaitExit(soon, fd)
 		cancel()
 		if closed {
 			return nil
@@ -69,18 +70,18 @@ func (r *Runner) end(ctx context.Context, c vm.Instance) error {
 	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 		return err
 	}
-	if !gone(ctx, fd) {
-		return fmt.Errorf("it does not die: %w", ctx.Err())
+	if !awaitExit(ctx, fd) {
+		return fmt.Errorf("the process did not exit: %w", ctx.Err())
 	}
 	return nil
 }
 
-// closeWait is how long a QEMU may take to close its images of Ceph. Ceph keeps the lock of a
-// QEMU that was killed for 30 s, in which a guest that has moved could not write to its disk.
-const closeWait = 500 * time.Millisecond
+// cephCloseTimeout is how long QEMU gets to close its Ceph images before SIGKILL. Ceph keeps a killed client's lock for
+// 30 s, during which a guest that has moved could not write to its disk.
+const cephCloseTimeout = 500 * time.Millisecond
 
-// gone waits for the end of a process.
-func gone(ctx context.Context, pidfd int) bool {
+// awaitExit waits for the process to exit, and reports whether it did so before ctx ended.
+func awaitExit(ctx context.Context, pidfd int) bool {
 	poll := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
 	for ctx.Err() == nil {
 		if n, err := unix.Poll(poll, int((50 * time.Millisecond).Milliseconds())); err == nil && n > 0 {
@@ -90,14 +91,14 @@ func gone(ctx context.Context, pidfd int) bool {
 	return false
 }
 
-// sweep removes the directories of dead copies.
+// sweep removes the directories and cgroups of the guest's dead instances, and returns the last QEMU output.
 func (r *Runner) sweep(guest string, upTo uint64) (last string, err error) {
 	entries, err := os.ReadDir(r.Root())
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("remove what is left of guest %s: %w", guest, err)
+		return "", fmt.Errorf("remove the run directory of guest %s: %w", guest, err)
 	}
 	for _, e := range entries {
 		name, epoch, ok := vm.ParseDir(e.Name())
@@ -105,10 +106,10 @@ func (r *Runner) sweep(guest string, upTo uint64) (last string, err error) {
 			continue
 		}
 		dir := r.Dir(name, epoch)
-		last = said(dir)
+		last = logTail(dir)
 		r.Groups.Remove(e.Name())
 		if err := os.RemoveAll(dir); err != nil {
-			return last, fmt.Errorf("remove what is left of guest %s: %w", guest, err)
+			return last, fmt.Errorf("remove the run directory of guest %s: %w", guest, err)
 		}
 	}
 	return last, nil

@@ -14,14 +14,15 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// stand is a process that looks like a copy of main1 and does nothing.
-func (r *Runner) stand(t *testing.T, epoch uint64) (ended <-chan struct{}) {
+// fakeInstance starts an idle process whose command line makes Find treat it as an instance of main1.
+func (r *Runner) fakeInstance(t *testing.T, epoch uint64) (ended <-chan struct{}) {
 	t.Helper()
 	dir := r.Dir("main1", epoch)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("sh", "-c", "read forever", "sh", "socket,id=qmp,path="+filepath.Join(dir, vm.DaemonSocket)+",server=on")
+	cmd := exec.Command("sh", "-c",
+		"read forever", "sh", "socket,id=qmp,path="+filepath.Join(dir, vm.DaemonSocket)+",server=on")
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +33,7 @@ func (r *Runner) stand(t *testing.T, epoch uint64) (ended <-chan struct{}) {
 	awaitCommandLine(t, cmd.Process.Pid)
 	done := make(chan struct{})
 	go func() {
-		_ = cmd.Wait() // killed: the status says only that
+		_ = cmd.Wait() // the exit status only reflects the kill
 		close(done)
 	}()
 	t.Cleanup(func() {
@@ -42,8 +43,7 @@ func (r *Runner) stand(t *testing.T, epoch uint64) (ended <-chan struct{}) {
 	return done
 }
 
-// awaitCommandLine of a process by which Find knows it: for a moment after the program was started the
-// kernel shows none.
+// awaitCommandLine waits until /proc shows the command line of a process, which is briefly empty after exec.
 func awaitCommandLine(t *testing.T, pid int) {
 	t.Helper()
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
@@ -54,22 +54,26 @@ func awaitCommandLine(t *testing.T, pid int) {
 	t.Fatalf("process %d has no command line", pid)
 }
 
-// Ceph would keep the image from the guest's next host for half a minute.
-func TestAGuestWithADiskInCephMayCloseItBeforeItIsKilled(t *testing.T) {
-	r := &Runner{Store: vm.Store{RunDir: t.TempDir(), Specs: map[string]vm.Spec{"main1": {Disks: []vm.Disk{{Ceph: &rbd.Image{}}}}}}}
+// After SIGKILL, Ceph would keep the image locked against the guest's next host for 30 s.
+func TestKillLetsCephDisksClose(t *testing.T) {
+	r := &Runner{Store: vm.Store{
+		RunDir: t.TempDir(),
+		Specs:  map[string]vm.Spec{"main1": {Disks: []vm.Disk{{Ceph: &rbd.Image{}}}}},
+	}}
 	for epoch, c := range []struct {
 		on, left string
 		atLeast  time.Duration
 	}{
 		{`trap 'echo closed >$0; exit' TERM`, "closed\n", 0},
-		{`trap 'echo asked >$0' TERM`, "asked\n", closeWait},
+		{`trap 'echo asked >$0' TERM`, "asked\n", cephCloseTimeout},
 	} {
 		note := filepath.Join(t.TempDir(), "note")
 		dir := r.Dir("main1", uint64(epoch))
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command("sh", "-c", c.on+"; echo ready; while :; do sleep 0.02; done", note, "socket,id=qmp,path="+filepath.Join(dir, vm.DaemonSocket)+",server=on")
+		cmd := exec.Command("sh", "-c", c.on+"; echo ready; while :; do sleep 0.02; done", note,
+			"socket,id=qmp,path="+filepath.Join(dir, vm.DaemonSocket)+",server=on")
 		out, err := cmd.StdoutPipe()
 		if err != nil {
 			t.Fatal(err)
@@ -77,7 +81,7 @@ func TestAGuestWithADiskInCephMayCloseItBeforeItIsKilled(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := out.Read(make([]byte, 6)); err != nil { // the trap is set
+		if _, err := out.Read(make([]byte, 6)); err != nil { // wait until the shell has set its trap
 			t.Fatal(err)
 		}
 		began := time.Now()
@@ -85,30 +89,32 @@ func TestAGuestWithADiskInCephMayCloseItBeforeItIsKilled(t *testing.T) {
 			t.Errorf("Kill() = %v", err)
 		}
 		took := time.Since(began)
-		_ = cmd.Wait() // killed
+		_ = cmd.Wait() // the exit status does not matter
 		if b, _ := os.ReadFile(note); string(b) != c.left || took < c.atLeast {
-			t.Errorf("Kill() of %q returned after %v, the copy said %q; want %q, and %v at least", c.on, took, b, c.left, c.atLeast)
+			t.Errorf("Kill() of %q returned after %v, and the process wrote %q; want %q, and at least %v", c.on, took,
+				b, c.left, c.atLeast)
 		}
 	}
 }
 
-// A copy that could not be looked at, for want of descriptors, was none, and its guest was
-// started a second time.
-func TestAProcessThatCannotBeLookedAtIsNoMissingCopy(t *testing.T) {
+// Regression test: an instance that could not be inspected for lack of file descriptors was treated as absent, and
+// its guest was started a second time.
+func TestUnreadableProcessIsAnError(t *testing.T) {
 	r := &Runner{Store: vm.Store{RunDir: t.TempDir()}, proc: t.TempDir()}
-	for _, pid := range []string{"7", "8"} { // 7 has ended
+	for _, pid := range []string{"7", "8"} { // directories without cmdline simulate exited processes
 		if err := os.Mkdir(filepath.Join(r.proc, pid), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if copies, err := r.Find(); err != nil || len(copies) != 0 {
-		t.Errorf("Find() = %v, %v; want none, of processes that have ended", copies, err)
+	if instances, err := r.Find(); err != nil || len(instances) != 0 {
+		t.Errorf("Find() = %v, %v; want no instances, because the processes have exited", instances, err)
 	}
-	if err := os.Mkdir(filepath.Join(r.proc, "8", "cmdline"), 0o700); err != nil { // reading it fails
+	// a directory makes reading cmdline fail
+	if err := os.Mkdir(filepath.Join(r.proc, "8", "cmdline"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if copies, err := r.Find(); err == nil {
-		t.Errorf("Find() = %v; want an error", copies)
+	if instances, err := r.Find(); err == nil {
+		t.Errorf("Find() = %v; want an error", instances)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -117,16 +123,16 @@ func TestAProcessThatCannotBeLookedAtIsNoMissingCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := self.end(ctx, vm.Instance{Guest: "main1", Epoch: 1, PID: os.Getpid()}); err == nil {
-		t.Error("end() of what cannot be looked at = nil; want an error")
+		t.Error("end() of a process that cannot be inspected = nil; want an error")
 	}
 }
 
-func TestKillEndsCopiesUpToAnEpochAndNoOther(t *testing.T) {
+func TestKillSparesHigherEpochs(t *testing.T) {
 	r := &Runner{Store: vm.Store{RunDir: t.TempDir()}}
-	first, second := r.stand(t, 1), r.stand(t, 2)
-	copies, err := r.Find()
-	if err != nil || len(copies) != 2 {
-		t.Fatalf("Find() = %v, %v; want two copies", copies, err)
+	first, second := r.fakeInstance(t, 1), r.fakeInstance(t, 2)
+	instances, err := r.Find()
+	if err != nil || len(instances) != 2 {
+		t.Fatalf("Find() = %v, %v; want two instances", instances, err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -136,39 +142,39 @@ func TestKillEndsCopiesUpToAnEpochAndNoOther(t *testing.T) {
 	select {
 	case <-first:
 	case <-ctx.Done():
-		t.Fatal("Kill() returned and the copy lives")
+		t.Fatal("Kill() returned while the instance is still alive")
 	}
 	select {
 	case <-second:
-		t.Fatal("a copy with a higher epoch was killed")
+		t.Fatal("an instance with a higher epoch was killed")
 	default:
 	}
-	copies, err = r.Find()
-	if err != nil || len(copies) != 1 || copies[0].Epoch != 2 {
-		t.Errorf("Find() = %v, %v; want the copy of epoch 2", copies, err)
+	instances, err = r.Find()
+	if err != nil || len(instances) != 1 || instances[0].Epoch != 2 {
+		t.Errorf("Find() = %v, %v; want the instance of epoch 2", instances, err)
 	}
 	if _, err := os.Stat(r.Dir("main1", 1)); !os.IsNotExist(err) {
-		t.Errorf("the dead copy's directory is still there: %v", err)
+		t.Errorf("the dead instance's directory is still there: %v", err)
 	}
 }
 
-func TestACopyIsIncomingUntilItRan(t *testing.T) {
+func TestInstanceIsIncomingUntilItRuns(t *testing.T) {
 	r := &Runner{Store: vm.Store{RunDir: t.TempDir()}}
-	r.stand(t, 5)
+	r.fakeInstance(t, 5)
 	if err := os.WriteFile(filepath.Join(r.Dir("main1", 5), vm.IncomingFlag), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	incoming := func() bool {
-		copies, err := r.Find()
-		if err != nil || len(copies) != 1 {
-			t.Fatalf("Find() = %v, %v; want one copy", copies, err)
+		instances, err := r.Find()
+		if err != nil || len(instances) != 1 {
+			t.Fatalf("Find() = %v, %v; want one instance", instances, err)
 		}
-		return copies[0].Incoming
+		return instances[0].Incoming
 	}
 	if !incoming() {
 		t.Error("Incoming = false; want true before it ran")
 	}
-	for range 2 { // the second time nothing is left to be done
+	for range 2 { // MarkRan must be idempotent
 		if err := r.MarkRan("main1", 5); err != nil {
 			t.Fatal(err)
 		}

@@ -10,13 +10,12 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// monitorWait bounds one look: a monitor is silent while QEMU completes a
-// migration.
-const monitorWait = time.Second
+// monitorTimeout is the timeout for one query of QEMU's monitor, which does not answer while a migration completes.
+const monitorTimeout = time.Second
 
-// Look asks the copy's monitor for its state.
+// Look queries the instance's monitor for its run state. It returns vm.Unclear if the monitor does not answer.
 func (r *Runner) Look(ctx context.Context, c vm.Instance) vm.State {
-	ctx, cancel := context.WithTimeout(ctx, monitorWait)
+	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	status, err := r.status(ctx, c)
 	switch {
@@ -46,7 +45,7 @@ func (r *Runner) status(ctx context.Context, c vm.Instance) (string, error) {
 	return answer.Status, err
 }
 
-// command gives a copy's monitor one that has no arguments.
+// command executes a QMP command without arguments on an instance's monitor.
 func (r *Runner) command(ctx context.Context, guest string, epoch uint64, name string) error {
 	q, err := qmp.Dial(ctx, r.DaemonSocket(guest, epoch))
 	if err != nil {
@@ -56,7 +55,7 @@ func (r *Runner) command(ctx context.Context, guest string, epoch uint64, name s
 	return q.Execute(ctx, name, nil, nil)
 }
 
-// Pause halts a copy's vCPUs. It keeps its memory and the locks of its disks.
+// Pause halts an instance's vCPUs. The instance keeps its memory and its disk locks.
 func (r *Runner) Pause(ctx context.Context, guest string, epoch uint64) error {
 	if err := r.command(ctx, guest, epoch, "stop"); err != nil {
 		return fmt.Errorf("pause guest %s: %w", guest, err)
@@ -64,8 +63,8 @@ func (r *Runner) Pause(ctx context.Context, guest string, epoch uint64) error {
 	return nil
 }
 
-// Continue lets a paused copy run on. A migration that was left unfinished is
-// cancelled first; QEMU refuses `cont` until that is done.
+// Continue resumes a paused instance. It first cancels any unfinished migration, and retries because QEMU rejects
+// `cont` until the cancellation is complete.
 func (r *Runner) Continue(ctx context.Context, guest string, epoch uint64) error {
 	q, err := qmp.Dial(ctx, filepath.Join(r.Dir(guest, epoch), vm.DaemonSocket))
 	if err != nil {

@@ -8,18 +8,23 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// startConfined starts a copy's process in its control group and its namespaces, and in a session of
-// its own, so that it outlives the daemon. A guest runs without what the host does not grant.
-func (r *Runner) startConfined(s vm.Spec, copyDir string, command func() *exec.Cmd) (cmd *exec.Cmd, err error) {
+// startConfined starts an instance's process in its own cgroup, namespaces and session. The separate session lets it
+// outlive the daemon. If the host does not allow the cgroup or the namespaces, the process starts without them.
+func (r *Runner) startConfined(s vm.Spec, instanceDir string, command func() *exec.Cmd) (cmd *exec.Cmd, err error) {
 	groups := []*os.File{nil}
-	if group, _ := r.Groups.Open(copyDir); group != nil { // `bumpless doctor` says why there is none
+	if group, _ := r.Groups.Open(instanceDir); group != nil { // `bumpless doctor` reports why a cgroup is unavailable
 		defer group.Close()
 		groups = []*os.File{group, nil}
 	}
 	start := func(namespaces uintptr) error {
 		for _, group := range groups {
 			cmd = command()
-			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: namespaces, UseCgroupFD: group != nil, CgroupFD: int(group.Fd())}
+			cmd.SysProcAttr = &syscall.SysProcAttr{
+				Setsid:      true,
+				Cloneflags:  namespaces,
+				UseCgroupFD: group != nil,
+				CgroupFD:    int(group.Fd()),
+			}
 			if err = cmd.Start(); err == nil {
 				break
 			}

@@ -12,14 +12,13 @@ import (
 	"bumpless/appliance/vm/qemu/nicfailover"
 )
 
-// virtioNet does not offer VIRTIO_NET_F_GUEST_ANNOUNCE. With it QEMU frees the
-// device's announcement timer when it loads a guest that must not announce itself yet
-// (migration parameter announce-rounds 0), and the next reset of the device, by a
-// reboot, a watchdog or a driver, uses that timer: SIGSEGV. The gateway has the guest
-// announced on all ports after COMMIT by `announce-self`, which needs no feature of the device.
+// virtioNet is the virtio network device, with VIRTIO_NET_F_GUEST_ANNOUNCE disabled to avoid a QEMU crash. With that
+// feature, QEMU frees the device's announcement timer when it loads a guest with announce-rounds 0. The next device
+// reset, by a reboot, a watchdog or a driver, uses the freed timer and causes SIGSEGV. The gateway announces the
+// guest on all ports after COMMIT with `announce-self`, which does not need the feature.
 const virtioNet = "virtio-net-pci,guest_announce=off"
 
-// firstTap is the descriptor of the first port's tap in QEMU (os/exec, Cmd.ExtraFiles).
+// firstTap is the file descriptor number of the first port's tap in the QEMU process (os/exec, Cmd.ExtraFiles).
 const firstTap = 3
 
 func portArguments(i int, p vm.Port) []string {
@@ -31,14 +30,14 @@ func portArguments(i int, p vm.Port) []string {
 	if p.Vhost {
 		tap += ",vhost=on"
 	}
-	// No boot from the network: a ROM of another size at the destination ends a move.
+	// Disable the network boot ROM, because a move fails if the destination's ROM has a different size.
 	return []string{"-netdev", tap, "-device", fmt.Sprintf("%s,netdev=n%d,romfile=,mac=%s", device, i, p.MAC)}
 }
 
-// plugInAll gives a copy its taps, in the order of its ports.
-func (r *Runner) plugInAll(s vm.Spec, copyDir string) (taps []*os.File, err error) {
+// plugInAll creates one tap for each port of an instance, and returns the taps indexed like the ports.
+func (r *Runner) plugInAll(s vm.Spec, instanceDir string) (taps []*os.File, err error) {
 	for i, p := range s.AllPorts() {
-		tap, err := r.plugIn(s.Name, p, vm.PortTap(copyDir, i))
+		tap, err := r.plugIn(s.Name, p, vm.PortTap(instanceDir, i))
 		if err != nil {
 			closeAll(taps)
 			return nil, err
@@ -48,8 +47,8 @@ func (r *Runner) plugInAll(s vm.Spec, copyDir string) (taps []*os.File, err erro
 	return taps, nil
 }
 
-// assignCards gives the cards that ports stand in for the ports' MACs, by which a guest's system knows
-// which two belong together, and their VLANs.
+// assignCards gives each passed-through card the MAC address and VLAN of its standby port. The guest's operating
+// system pairs a card and a port by their MAC address.
 func assignCards(s vm.Spec) error {
 	for _, p := range s.AllPorts() {
 		if p.StandbyFor == "" {
@@ -62,7 +61,7 @@ func assignCards(s vm.Spec) error {
 	return nil
 }
 
-// releaseCards of a guest that has no copy here any more. The next one that gets them assigns them anew.
+// releaseCards undoes assignCards after the guest's last instance on this host has stopped.
 func releaseCards(s vm.Spec) error {
 	var problems error
 	for _, p := range s.Ports {
@@ -73,8 +72,8 @@ func releaseCards(s vm.Spec) error {
 	return problems
 }
 
-// PlugIn gives a copy that a move has brought this host's network cards, if it waits for any. QEMU does
-// nothing else meanwhile, and a virtual function is reset with 100 ms of waiting.
+// PlugIn hot-plugs any pending network cards into an instance after a move. QEMU is blocked meanwhile, and resetting
+// a virtual function takes 100 ms.
 func (r *Runner) PlugIn(ctx context.Context, guest string, epoch uint64) error {
 	return nicfailover.PlugIn(ctx, r.Dir(guest, epoch), r.DaemonSocket(guest, epoch))
 }
@@ -90,9 +89,9 @@ func standbyPort(s vm.Spec, address string) int {
 	return slices.IndexFunc(s.AllPorts(), func(p vm.Port) bool { return p.StandbyFor == address })
 }
 
-// withVhostOfHost leaves vhost out where the host has none: a slower port is better than a guest
-// that is not taken over.
-func (r *Runner) withVhostOfHost(s vm.Spec) vm.Spec {
+// withAvailableVhost returns s with vhost disabled if this host lacks vhost-net. A slower port is better than a
+// failover that fails.
+func (r *Runner) withAvailableVhost(s vm.Spec) vm.Spec {
 	if err := vm.LacksVhost(s); err != nil {
 		r.warn(s.Name, "the guest is started without vhost-net", err)
 		s.Ports = slices.Clone(s.Ports)

@@ -15,10 +15,10 @@ import (
 
 var versionLine = regexp.MustCompile(`QEMU emulator version (\d+\.\d+\.\d+)`)
 
-// oldest major version that does not corrupt busy guests under TCG.
+// oldestMajor is the oldest major QEMU version that does not corrupt busy guests when they move under TCG.
 const oldestMajor = 10
 
-// Program asks the QEMU binary for its version and its machine types.
+// Program returns the version and the machine types of the QEMU binary. It fails if QEMU is too old.
 func (r *Runner) Program(ctx context.Context) (vm.Capabilities, error) {
 	out, err := exec.CommandContext(ctx, r.binary(), "--version").Output()
 	if err != nil {
@@ -30,7 +30,8 @@ func (r *Runner) Program(ctx context.Context) (vm.Capabilities, error) {
 	}
 	a := vm.Capabilities{QEMUVersion: string(m[1])}
 	if major, _ := strconv.Atoi(strings.SplitN(a.QEMUVersion, ".", 2)[0]); major < oldestMajor {
-		return a, fmt.Errorf("QEMU %s is too old: it corrupts busy guests when they move; install QEMU %d", a.QEMUVersion, oldestMajor)
+		return a, fmt.Errorf("QEMU %s is too old: it corrupts busy guests when they move; install QEMU %d",
+			a.QEMUVersion, oldestMajor)
 	}
 	if out, err = exec.CommandContext(ctx, r.binary(), "-M", "help").Output(); err != nil {
 		return a, fmt.Errorf("ask QEMU (%s) for its machine types: %w", r.binary(), err)
@@ -43,7 +44,7 @@ func (r *Runner) Program(ctx context.Context) (vm.Capabilities, error) {
 	return a, nil
 }
 
-// Probe asks the QEMU binary, the kernel and the guests that are here.
+// Probe returns this host's capabilities, collected from the QEMU binary, the kernel and the running instances.
 func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 	a, err := r.Program(ctx)
 	if err != nil {
@@ -56,31 +57,29 @@ func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 		return a, err
 	}
 	a.FreeHugeMiB = hostmem.FreeHugeMiB()
-	a.Tested, _ = compat.Known(r.Tested) // `bumpless doctor` names a file that cannot be read
-	copies, err := r.newest()
+	a.Tested, _ = compat.Known(r.Tested) // `bumpless doctor` reports an unreadable file
+	instances, err := r.newest()
 	if err != nil {
 		return a, err
 	}
-	a.GuestVersions, a.CPUs = r.runningVersions(ctx, copies), r.learnCPUs(ctx, a.QEMUVersion, copies)
+	a.GuestVersions, a.CPUs = r.runningVersions(ctx, instances), r.learnCPUs(ctx, a.QEMUVersion, instances)
 	return a, nil
 }
 
-// A guest's memory is the host's only once it has been taken (start.go, memory): what
-// is free now may have been promised, to one that is just starting or arriving, or to
-// one of a machine whose memory is taken as it is touched. It is counted at admission.
-
-// promisedMiB to the copies on this host, and not taken by them yet.
+// promisedMiB returns the memory that this host's instances need but have not allocated yet. The kernel still counts
+// that memory as free, so admission subtracts it. This affects instances that are starting or arriving, and machine
+// types whose memory is allocated on first use (see memory).
 func (r *Runner) promisedMiB() (int, error) {
-	copies, err := r.Find()
+	instances, err := r.Find()
 	if err != nil {
 		return 0, err
 	}
 	promised := 0
-	for _, c := range copies {
+	for _, c := range instances {
 		spec, known := r.Spec(c.Guest)
 		taken, err := hostmem.TakenMiB(c.PID)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		if known {
 			promised += max(0, spec.NeedMiB()-taken)

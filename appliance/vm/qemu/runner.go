@@ -19,37 +19,37 @@ const (
 	logFile      = "qemu.log"
 )
 
-// Runner keeps the copies of one host.
+// Runner manages the QEMU instances of one host. It implements vm.Hypervisor.
 type Runner struct {
 	vm.Store
-	Binary string // QEMU, unless SetProgram has replaced it
-	// DataDirs have the firmware of a Binary that does not lie where it was made for.
+	Binary string // QEMU program, until SetProgram replaces it
+	// DataDirs are additional firmware directories, for a Binary that runs outside its install location.
 	DataDirs []string
-	// Tested is the file of this host's own records of moves between QEMU's point releases; "" for none.
+	// Tested is the path of this host's QEMU compatibility records (package compat), or "" for none.
 	Tested string
-	// Groups are the control groups of the copies, if this host has any.
+	// Groups provides the cgroups of the instances, if this host has cgroups.
 	Groups cgroup.Groups
-	// Unplugged is told of a guest that is started although its interface cannot join
-	// the bridge; whoever sets it joins the interface later. nil: it is not started.
+	// Unplugged is called if a guest's tap cannot join its bridge. The guest then starts anyway, and the caller must
+	// join the tap later. If Unplugged is nil, the start fails instead.
 	Unplugged func(guest string, err error)
-	// HostNamespaces leaves QEMU in those of the host, for migrations by its own TCP connections.
+	// HostNamespaces keeps QEMU in the host's namespaces, so that it can migrate over its own TCP connections.
 	HostNamespaces bool
-	// Log is told what a guest was started without; nil for none.
+	// Log receives a warning when a guest starts without an optional feature. It may be nil.
 	Log *slog.Logger
 
 	program atomic.Pointer[program] // nil before SetProgram
 
-	proc string // "": /proc
+	proc string // procfs mount point; "" means /proc
 
 	mu       sync.Mutex
-	versions map[string]running // by guest
+	versions map[string]cachedVersion // by guest
 	lines    map[string]*SerialLine
 
-	pinning sync.Mutex // of vCPUs to isolated CPUs
+	pinning sync.Mutex // serializes the pinning of vCPUs
 
-	askingCPUs sync.Mutex // guards the rest, also while QEMU is asked
-	cpus       vm.CPUs    // what is known of them, without Started
-	cpusOf     cpuSource  // the QEMU that reported them
+	cpusMu sync.Mutex // guards the fields below, and is held while QEMU is queried
+	cpus   vm.CPUs    // cached CPU flags and models; Started is not set
+	cpusOf cpuSource  // the QEMU that the cached values came from
 }
 
 func (r *Runner) warn(guest, text string, cause error) {
@@ -58,11 +58,11 @@ func (r *Runner) warn(guest, text string, cause error) {
 	}
 }
 
-// Domain is for Xen: a copy under QEMU has none.
+// Domain returns empty values, because only Xen instances have a domain.
 func (r *Runner) Domain(string, uint64) (name string, interfaces []string) { return "", nil }
 
-// Missing lists what this host lacks to run the guest, as the Store does, and opens its images of
-// Ceph: within 4 s, also where Ceph does not answer.
+// Missing extends vm.Store.Missing by checking that the guest's Ceph images can be opened. It returns within 4 s
+// even if Ceph does not answer.
 func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	list, hasDisks = r.Store.Missing(s)
 	lacks := make([]error, len(s.Disks))

@@ -14,32 +14,32 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// SerialLine is a copy's serial line, for any number of people at a time. What the guest says
-// stands in a ring in QEMU, from which each byte is read once: SerialLine keeps it.
+// SerialLine shares an instance's serial console among any number of clients. QEMU's ring buffer delivers each byte
+// of output only once, so SerialLine keeps the recent output.
 type SerialLine struct {
 	runner *Runner
 	guest  string
 	epoch  uint64
 
 	mu   sync.Mutex
-	text []byte // the last of it
-	end  int64  // bytes that were ever read
+	text []byte // the most recent output
+	end  int64  // total number of bytes read
 	read time.Time
 
 	typing sync.Mutex
-	in     net.Conn // nil: nobody types
+	in     net.Conn // input connection; nil while no client is typing
 	idle   *time.Timer
 }
 
 const (
-	lineKept  = 64 << 10
-	linePause = 50 * time.Millisecond // between two looks
-	// typingPause without a key closes the connection: QEMU has one, and whoever holds it
-	// must read what the guest says.
-	typingPause = 5 * time.Second
+	lineKept     = 64 << 10
+	readInterval = 50 * time.Millisecond // minimum interval between reads of QEMU's ring buffer
+	// inputIdleTimeout is the idle time after which the input connection is closed. QEMU accepts only one connection,
+	// and its holder must keep draining the guest's output.
+	inputIdleTimeout = 5 * time.Second
 )
 
-// Serial line of a copy.
+// Serial returns the serial console of an instance.
 func (r *Runner) Serial(guest string, epoch uint64) *SerialLine {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,12 +53,12 @@ func (r *Runner) Serial(guest string, epoch uint64) *SerialLine {
 	return r.lines[guest]
 }
 
-// Since returns what the guest has said behind position from, and the position behind that. At
-// 0 it begins with the oldest that is kept.
+// Since returns the guest's output after byte offset from, and the offset to pass to the next call. With offset 0,
+// it returns all retained output.
 func (l *SerialLine) Since(ctx context.Context, from int64) (text []byte, next int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.read) >= linePause {
+	if time.Since(l.read) >= readInterval {
 		more, err := l.runner.console(ctx, l.guest, l.epoch)
 		if err != nil {
 			return nil, from, err
@@ -70,7 +70,7 @@ func (l *SerialLine) Since(ctx context.Context, from int64) (text []byte, next i
 	return append([]byte(nil), l.text[int64(len(l.text))-missing:]...), l.end, nil
 }
 
-// Type at the line.
+// Type sends text to the guest as serial input.
 func (l *SerialLine) Type(text []byte) error {
 	l.typing.Lock()
 	defer l.typing.Unlock()
@@ -79,10 +79,10 @@ func (l *SerialLine) Type(text []byte) error {
 		if err != nil {
 			return fmt.Errorf("type at the console of guest %s: %w", l.guest, err)
 		}
-		go func() { _, _ = io.Copy(io.Discard, conn) }() // it comes by the ring, too
-		l.in, l.idle = conn, time.AfterFunc(typingPause, l.stopTyping)
+		go func() { _, _ = io.Copy(io.Discard, conn) }() // the same output also reaches the ring buffer
+		l.in, l.idle = conn, time.AfterFunc(inputIdleTimeout, l.stopTyping)
 	}
-	l.idle.Reset(typingPause)
+	l.idle.Reset(inputIdleTimeout)
 	if _, err := l.in.Write(text); err != nil {
 		l.in.Close()
 		l.in = nil
@@ -100,7 +100,7 @@ func (l *SerialLine) stopTyping() {
 	}
 }
 
-// console reads the ring empty. It holds 64 KiB.
+// console drains QEMU's 64 KiB serial ring buffer and returns its content.
 func (r *Runner) console(ctx context.Context, guest string, epoch uint64) ([]byte, error) {
 	q, err := qmp.Dial(ctx, filepath.Join(r.Dir(guest, epoch), vm.DaemonSocket))
 	if err != nil {
@@ -108,13 +108,14 @@ func (r *Runner) console(ctx context.Context, guest string, epoch uint64) ([]byt
 	}
 	defer q.Close()
 	var text string
-	if err = q.Execute(ctx, "ringbuf-read", map[string]any{"device": "console", "size": 65536, "format": "base64"}, &text); err != nil {
+	if err = q.Execute(ctx, "ringbuf-read", map[string]any{"device": "console", "size": 65536, "format": "base64"},
+		&text); err != nil {
 		return nil, fmt.Errorf("read console of guest %s: %w", guest, err)
 	}
 	return base64.StdEncoding.DecodeString(text)
 }
 
-// Console returns what the guest's serial line said last, at most 64 KiB.
+// Console returns the guest's most recent serial output, at most 64 KiB.
 func (r *Runner) Console(ctx context.Context, guest string, epoch uint64) (string, error) {
 	text, _, err := r.Serial(guest, epoch).Since(ctx, 0)
 	return string(text), err

@@ -19,23 +19,23 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// Start creates a copy and returns when its monitor answers; an error means
-// that no process is left. An incoming copy waits, stopped, for a move.
+// Start creates an instance and returns when its monitor answers. If it returns an error, no process remains. An
+// incoming instance stays paused and waits for a move.
 func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming bool) error {
 	spec, ok := r.Spec(guest)
 	if !ok {
-		return errors.New("neither this host's site file nor the site's log has it")
+		return errors.New("the guest is not in this host's configuration")
 	}
 	dir := r.Dir(guest, epoch)
-	cmd, err := r.launch(r.withVhostOfHost(spec), dir, incoming)
+	cmd, err := r.launch(r.withAvailableVhost(spec), dir, incoming)
 	if err != nil {
 		firmware.EndTPM(filepath.Join(dir, tpmSocket))
-		_ = os.RemoveAll(dir) // nothing else was started
+		_ = os.RemoveAll(dir) // no QEMU process was started
 		return err
 	}
 	gone := make(chan error, 1)
 	go func() { gone <- cmd.Wait() }()
-	if err = answers(ctx, dir, gone); err == nil {
+	if err = awaitMonitor(ctx, dir, gone); err == nil {
 		err = r.pin(ctx, dir, spec)
 	}
 	if err != nil {
@@ -43,15 +43,15 @@ func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming
 		if !errors.Is(err, errGone) {
 			<-gone
 		}
-		return startError(err, said(dir))
+		return startError(err, logTail(dir))
 	}
 	return nil
 }
 
 var errGone = errors.New("QEMU ended")
 
-// answers waits until QEMU's monitor does.
-func answers(ctx context.Context, dir string, gone <-chan error) error {
+// awaitMonitor waits until the monitor of a newly started QEMU answers.
+func awaitMonitor(ctx context.Context, dir string, gone <-chan error) error {
 	q, err := dialStarted(ctx, dir, gone)
 	if err != nil {
 		return err
@@ -59,11 +59,10 @@ func answers(ctx context.Context, dir string, gone <-chan error) error {
 	return q.Close()
 }
 
-// dialStarted connects to the monitor of a QEMU that was just started, as soon as it answers. QEMU 10
-// now and then never answers a client that connects during its start, so each attempt has a limit. That
-// doubles, for hosts that are only slow.
+// dialStarted connects to the monitor of a newly started QEMU. QEMU 10 occasionally never answers a client that
+// connects during startup, so each attempt has a timeout. The timeout doubles when it expires, to allow for slow hosts.
 func dialStarted(ctx context.Context, dir string, gone <-chan error) (*qmp.Client, error) {
-	for limit := monitorWait; ; {
+	for limit := monitorTimeout; ; {
 		attempt, cancel := context.WithTimeout(ctx, limit)
 		q, err := qmp.Dial(attempt, filepath.Join(dir, vm.DaemonSocket))
 		if attempt.Err() != nil {
@@ -77,14 +76,14 @@ func dialStarted(ctx context.Context, dir string, gone <-chan error) (*qmp.Clien
 		case err := <-gone:
 			return nil, fmt.Errorf("%w: %w", errGone, err)
 		case <-ctx.Done():
-			return nil, fmt.Errorf("its monitor does not answer: %w", err)
+			return nil, fmt.Errorf("QEMU's monitor does not answer: %w", err)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
 
-// said is the end of QEMU's log, for an error.
-func said(dir string) string {
+// logTail returns the last 500 bytes of QEMU's log, formatted for appending to an error.
+func logTail(dir string) string {
 	b, err := os.ReadFile(filepath.Join(dir, logFile))
 	text := strings.TrimSpace(string(b))
 	if err != nil || text == "" {
@@ -95,13 +94,14 @@ func said(dir string) string {
 
 // startError adds QEMU's output to err. It wraps vm.ErrDiskInUse if QEMU could not lock an image.
 func startError(err error, output string) error {
-	if strings.Contains(output, `Failed to get "write" lock`) || strings.Contains(output, `Failed to get shared "write" lock`) {
+	if strings.Contains(output, `Failed to get "write" lock`) ||
+		strings.Contains(output, `Failed to get shared "write" lock`) {
 		return fmt.Errorf("%w: %w%s", vm.ErrDiskInUse, err, output)
 	}
 	return fmt.Errorf("%w%s", err, output)
 }
 
-// launch prepares what the copy needs, and starts its process.
+// launch prepares the instance's files and devices, and starts its QEMU process.
 func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error) {
 	if err := os.MkdirAll(r.Root(), 0o700); err != nil {
 		return nil, err
@@ -168,28 +168,27 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	return cmd, unlimitLocked(cmd.Process.Pid, s)
 }
 
-// unlimitLocked memory of a QEMU that locks all of it: it asks for more when it is not root any more.
-// Where this process may not give it, QEMU says what it could not lock.
+// unlimitLocked removes the locked-memory limit of a QEMU that locks all guest memory. QEMU locks more memory after
+// it drops root. EPERM is ignored, because QEMU itself then reports what it could not lock.
 func unlimitLocked(pid int, s vm.Spec) error {
 	if s.Processors != vm.Realtime && len(s.Devices) == 0 {
 		return nil
 	}
 	all := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
 	if err := unix.Prlimit(pid, unix.RLIMIT_MEMLOCK, &all, nil); err != nil && !errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("let it lock its memory: %w", err)
+		return fmt.Errorf("raise QEMU's locked-memory limit: %w", err)
 	}
 	return nil
 }
 
-// memory of the guest: a file that QEMU shares, so that an incoming guest's pages
-// can be written past QEMU (package gateway, "Guest RAM at the destination"). It
-// bears the name that the machine gives its RAM by itself, and which the stream
-// bears: so a guest moves from and to a QEMU whose memory is not shared. Of a
-// machine whose name for it is not known, it is not.
+// memory returns the QEMU arguments for the guest's RAM. The RAM is a shared memfd, so that the gateway can write an
+// incoming guest's pages directly (package gateway, "Guest RAM at the destination"). The backend has the machine's
+// default RAM name, which also appears in the migration stream. A guest can therefore move to and from a QEMU whose
+// memory is not shared. For machine types whose RAM name is unknown, the memory is not shared.
 //
-// All of it is taken at the start, so that neither the guest nor a move waits for a
-// page later: of 160 MiB in 16 ms, of 1 GiB in 90 ms. That of an incoming guest its
-// gateway lets QEMU take, which empties it before.
+// All memory is allocated at startup, so that neither the guest nor a move waits for a page later. That takes 16 ms
+// for 160 MiB and 90 ms for 1 GiB. For an incoming guest, the gateway first clears the memory and then triggers the
+// allocation.
 func memory(s vm.Spec, incoming bool) []string {
 	a := []string{"-m", strconv.Itoa(s.MemoryMiB)}
 	if !strings.HasPrefix(s.Machine, "pc") && !strings.HasPrefix(s.Machine, "q35") {
@@ -207,8 +206,9 @@ func memory(s vm.Spec, incoming bool) []string {
 
 func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 	a := []string{
-		// Threads bear names, so that `top -H` tells a guest's vCPUs from the rest.
-		"-name", "guest=" + s.Name + ",debug-threads=on", "-nodefaults", "-no-user-config", "-display", "none", "-msg", "timestamp=on",
+		// debug-threads names the threads, so that `top -H` shows which of them are vCPUs.
+		"-name", "guest=" + s.Name +
+			",debug-threads=on", "-nodefaults", "-no-user-config", "-display", "none", "-msg", "timestamp=on",
 		"-M", s.Machine, "-accel", s.Accel, "-cpu", cpuArgument(s), "-smp", strconv.Itoa(s.VCPUs),
 		"-chardev", socket("qmp", dir, vm.DaemonSocket), "-mon", "chardev=qmp,mode=control",
 		"-chardev", socket("move", dir, vm.MoveSocket), "-mon", "chardev=move,mode=control",
@@ -233,7 +233,7 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 	for i, p := range s.AllPorts() {
 		a = append(a, portArguments(i, p)...)
 	}
-	disks, err := disksArguments(s) // behind the ports: what a guest without disks has stays where it is on the bus
+	disks, err := disksArguments(s) // disks come after the ports, so that they do not shift the ports' PCI slots
 	if err != nil {
 		return nil, err
 	}

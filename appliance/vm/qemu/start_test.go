@@ -14,22 +14,25 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-func TestArgumentsOfACopy(t *testing.T) {
+func TestInstanceArguments(t *testing.T) {
 	spec := vm.Spec{Name: "main1", MemoryMiB: 512, VCPUs: 2, Machine: "pc-q35-10.0", CPU: "host", Accel: "kvm",
-		Kernel: "/k", Initrd: "/i", Cmdline: "console=ttyS0", Ports: []vm.Port{{MAC: "52:54:00:00:01:01", Bridge: "br-bus"}}}
+		Kernel: "/k", Initrd: "/i", Cmdline: "console=ttyS0", Ports: []vm.Port{{MAC: "52:54:00:00:01:01",
+			Bridge: "br-bus"}}}
 	words, err := arguments(spec, "/run/x/g/main1.3", false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	line := strings.Join(words, " ")
-	for _, want := range []string{"-M pc-q35-10.0", "-m 512", "-smp 2", "-accel kvm", "path=/run/x/g/main1.3/move.sock", "mac=52:54:00:00:01:01",
+	for _, want := range []string{"-M pc-q35-10.0",
+		"-m 512", "-smp 2", "-accel kvm", "path=/run/x/g/main1.3/move.sock", "mac=52:54:00:00:01:01",
 		"-sandbox on,", "-kernel /k -initrd /i -append console=ttyS0"} {
 		if !strings.Contains(line, want) {
 			t.Errorf("arguments() = %s; want %q in it", line, want)
 		}
 	}
-	// The name is that which the machine gives its RAM by itself.
-	if want := "-m 512 -object memory-backend-memfd,id=pc.ram,size=512M,share=on,prealloc=on -machine memory-backend=pc.ram"; !strings.Contains(line, want) {
+	// The memory backend must have the machine's default RAM name, pc.ram.
+	if want := "-m 512 -object memory-backend-memfd,id=pc.ram,size=512M,share=on,prealloc=on -machine " +
+		"memory-backend=pc.ram"; !strings.Contains(line, want) {
 		t.Errorf("arguments() = %s; want %q in it", line, want)
 	}
 	spec.Machine = "virt-10.0"
@@ -38,18 +41,18 @@ func TestArgumentsOfACopy(t *testing.T) {
 	}
 	spec.Machine = "pc-q35-10.0"
 	if strings.Contains(line, "-incoming") {
-		t.Error("a copy that is started has no -incoming")
+		t.Error("arguments() of a normal start contain -incoming")
 	}
 	incoming, err := arguments(spec, "/d", true)
 	if strings.Contains(strings.Join(incoming, " "), "prealloc") {
-		t.Error("an incoming copy's memory is taken before its gateway has emptied it")
+		t.Error("an incoming instance preallocates its memory before the gateway has cleared it")
 	}
 	if err != nil || !slices.Contains(incoming, "-incoming") || !slices.Contains(incoming, "-S") {
-		t.Errorf("arguments() of an incoming copy = %v, %v; want -S -incoming", incoming, err)
+		t.Errorf("arguments() of an incoming instance = %v, %v; want -S -incoming", incoming, err)
 	}
 }
 
-func TestACopysDirectoryNamesItsGuestAndEpoch(t *testing.T) {
+func TestInstanceDirRoundTrip(t *testing.T) {
 	r := &Runner{Store: vm.Store{RunDir: "/run/x"}}
 	for name, want := range map[string]uint64{"main1.3": 3, "a-b.18446744073709551615": 1<<64 - 1} {
 		guest, epoch, ok := vm.ParseDir(name)
@@ -64,8 +67,8 @@ func TestACopysDirectoryNamesItsGuestAndEpoch(t *testing.T) {
 	}
 }
 
-func TestAQEMUThatEndsAtOnceLeavesNothingAndSaysWhy(t *testing.T) {
-	dir, err := os.MkdirTemp("", "g") // short: a socket's path has 108 bytes
+func TestFailedStartReportsOutput(t *testing.T) {
+	dir, err := os.MkdirTemp("", "g") // keep it short: socket paths are limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,42 +81,43 @@ func TestAQEMUThatEndsAtOnceLeavesNothingAndSaysWhy(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	if err := r.Start(ctx, "main1", 1, false); err == nil || !strings.Contains(err.Error(), "no such disk") {
-		t.Errorf("Start() = %v; want what QEMU said", err)
+		t.Errorf("Start() = %v; want an error with QEMU's output", err)
 	}
-	if copies, err := r.Find(); err != nil || len(copies) != 0 {
-		t.Errorf("Find() = %v, %v; want no copy", copies, err)
+	if instances, err := r.Find(); err != nil || len(instances) != 0 {
+		t.Errorf("Find() = %v, %v; want no instance", instances, err)
 	}
 	if err := r.Start(ctx, "main1", 1, false); err == nil || !strings.Contains(err.Error(), "epoch") {
 		t.Errorf("a second Start() with the same epoch = %v; want it refused", err)
 	}
-	if err := r.Start(ctx, "nobody", 1, false); err == nil || !strings.Contains(err.Error(), "the site's log") {
+	if err := r.Start(ctx, "unknown", 1, false); err == nil ||
+		!strings.Contains(err.Error(), "not in this host's configuration") {
 		t.Errorf("Start() of an unknown guest = %v; want it refused", err)
 	}
 }
 
-func TestAStartOutlivesAHandshakeThatQEMUDrops(t *testing.T) {
-	dir, err := os.MkdirTemp("", "g") // short: a socket's path has 108 bytes
+func TestStartRetriesDroppedHandshake(t *testing.T) {
+	dir, err := os.MkdirTemp("", "g") // keep it short: socket paths are limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, vm.DaemonSocket)
-	deaf, err := net.Listen("unix", path)
+	mute, err := net.Listen("unix", path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	answered := make(chan error)
-	go func() { answered <- answers(ctx, dir, nil) }()
-	first, err := deaf.Accept()
+	go func() { answered <- awaitMonitor(ctx, dir, nil) }()
+	first, err := mute.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer first.Close()
-	deaf.Close()
+	mute.Close()
 	qmptest.Serve(t, path, func(qmptest.Command) (string, error) { return "", nil })
 	if err := <-answered; err != nil {
-		t.Errorf("answers() = %v; want a second connection to be answered", err)
+		t.Errorf("awaitMonitor() = %v; want the second connection to succeed", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// plugIn gives a copy a port's tap, on the bridge. Without one the guest starts all the same
-// where the Runner is told so: it then runs already when the bridge comes.
+// plugIn creates the tap for a port and adds it to the port's bridge. If the bridge is unavailable and r.Unplugged is
+// set, plugIn still succeeds, so that the guest is already running when the bridge appears.
 func (r *Runner) plugIn(guest string, p vm.Port, name string) (*os.File, error) {
 	tap, err := openTap(name)
 	if err != nil {
@@ -27,12 +27,12 @@ func (r *Runner) plugIn(guest string, p vm.Port, name string) (*os.File, error) 
 	return tap, nil
 }
 
-// openTap makes a tap. It exists for as long as somebody holds the file
+// openTap creates a tap interface, which exists as long as any process has the returned file open
 // (linux/Documentation/networking/tuntap.rst).
 func openTap(name string) (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, fmt.Errorf("make tap %s: /dev/net/tun: %w (is the module tun loaded?)", name, err)
+		return nil, fmt.Errorf("create tap %s: /dev/net/tun: %w (is the module tun loaded?)", name, err)
 	}
 	tap := os.NewFile(uintptr(fd), name)
 	request, err := unix.NewIfreq(name)
@@ -42,7 +42,7 @@ func openTap(name string) (*os.File, error) {
 	}
 	if err != nil {
 		tap.Close()
-		return nil, fmt.Errorf("make tap %s: TUNSETIFF: %w", name, err)
+		return nil, fmt.Errorf("create tap %s: TUNSETIFF: %w", name, err)
 	}
 	return tap, nil
 }

@@ -34,18 +34,18 @@ func uid(s vm.Spec) int {
 	return firstUID + int(crc32.ChecksumIEEE([]byte(s.Name))%uidCount)
 }
 
-// openFolder of a copy, for its QEMU.
+// openFolder lets the guest's QEMU user enter the instance's directory, and returns an O_PATH descriptor for it.
 func openFolder(s vm.Spec, dir string) (*os.File, error) {
 	if user := uid(s); user != 0 && canChangeUser() {
 		if err := errors.Join(os.Chown(dir, -1, user), os.Chmod(dir, 0o710)); err != nil {
-			return nil, fmt.Errorf("let QEMU enter its folder: %w", err)
+			return nil, fmt.Errorf("give QEMU access to the instance's directory: %w", err)
 		}
 	}
 	return os.OpenFile(dir, unix.O_PATH|unix.O_DIRECTORY, 0)
 }
 
-// userArguments. QEMU's sandbox would forbid the change itself. Afterwards there are no rights to
-// gain: the process is not root, and may start no program.
+// userArguments returns the QEMU arguments for the seccomp sandbox and for dropping root. Dropping root needs
+// elevateprivileges=allow. That is safe, because afterwards the process is unprivileged and cannot start programs.
 func userArguments(s vm.Spec, canChange bool) []string {
 	const sandbox = "on,obsolete=deny,spawn=deny,resourcecontrol=deny,elevateprivileges="
 	user := uid(s)
@@ -55,8 +55,8 @@ func userArguments(s vm.Spec, canChange bool) []string {
 	return []string{"-sandbox", sandbox + "allow", "-run-with", fmt.Sprintf("user=%d:%d", user, user)}
 }
 
-// canChangeUser tells whether this process is root and has those users: in a user namespace it
-// may have one only.
+// canChangeUser reports whether this process is root and the guests' UID range is mapped. A user namespace may map
+// only a single UID.
 func canChangeUser() bool {
 	if os.Geteuid() != 0 {
 		return false
@@ -65,12 +65,13 @@ func canChangeUser() bool {
 	return err == nil && hasUsers(string(b))
 }
 
-// hasUsers of a /proc/self/uid_map: first number inside, first outside, how many
-// (user_namespaces(7)).
+// hasUsers reports whether the content of /proc/self/uid_map covers the guests' UID range. Each line has the first
+// inside ID, the first outside ID and a count (user_namespaces(7)).
 func hasUsers(ids string) bool {
 	for line := range strings.Lines(ids) {
 		var inside, outside, count int
-		if _, err := fmt.Sscan(line, &inside, &outside, &count); err == nil && inside <= firstUID && inside+count >= firstUID+uidCount {
+		if _, err := fmt.Sscan(line, &inside, &outside, &count); err == nil && inside <= firstUID &&
+			inside+count >= firstUID+uidCount {
 			return true
 		}
 	}

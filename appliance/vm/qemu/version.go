@@ -10,21 +10,21 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// running is the version of a process. It never changes, so that a monitor which is
-// busy later on need not be asked again.
-type running struct {
+// cachedVersion caches the QEMU version of one process. The version never changes, so a busy monitor need not be
+// queried again.
+type cachedVersion struct {
 	epoch   uint64
 	pid     int
 	version string
 }
 
-func (k running) is(c vm.Instance) bool { return k.pid == c.PID && k.epoch == c.Epoch }
+func (k cachedVersion) is(c vm.Instance) bool { return k.pid == c.PID && k.epoch == c.Epoch }
 
-// newest copy of every guest here.
+// newest returns each guest's instance with the highest epoch on this host.
 func (r *Runner) newest() (map[string]vm.Instance, error) {
-	copies, err := r.Find()
+	instances, err := r.Find()
 	newest := map[string]vm.Instance{}
-	for _, c := range copies {
+	for _, c := range instances {
 		if c.Epoch >= newest[c.Guest].Epoch {
 			newest[c.Guest] = c
 		}
@@ -32,7 +32,7 @@ func (r *Runner) newest() (map[string]vm.Instance, error) {
 	return newest, err
 }
 
-// runningVersions asks the QEMU of each copy.
+// runningVersions returns the QEMU version of each instance, keyed by guest. The version is "" if it is unknown.
 func (r *Runner) runningVersions(ctx context.Context, newest map[string]vm.Instance) map[string]string {
 	var wait sync.WaitGroup
 	for _, c := range newest {
@@ -52,7 +52,7 @@ func (r *Runner) runningVersions(ctx context.Context, newest map[string]vm.Insta
 	return versions
 }
 
-// learnVersion of a copy, unless it is known or the copy does not answer.
+// learnVersion queries and caches the QEMU version of an instance, unless it is already cached.
 func (r *Runner) learnVersion(ctx context.Context, c vm.Instance) {
 	r.mu.Lock()
 	known := r.versions[c.Guest].is(c)
@@ -62,19 +62,19 @@ func (r *Runner) learnVersion(ctx context.Context, c vm.Instance) {
 	}
 	v, err := r.version(ctx, c)
 	if err != nil {
-		return // asked again the next time
+		return // the next call tries again
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.versions == nil {
-		r.versions = map[string]running{}
+		r.versions = map[string]cachedVersion{}
 	}
-	r.versions[c.Guest] = running{c.Epoch, c.PID, v}
+	r.versions[c.Guest] = cachedVersion{c.Epoch, c.PID, v}
 }
 
-// version as the copy's own process says: the file may be another one by now.
+// version queries the instance's process for its QEMU version. The binary on disk may have been updated since.
 func (r *Runner) version(ctx context.Context, c vm.Instance) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, monitorWait)
+	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	q, err := qmp.Dial(ctx, filepath.Join(c.Dir, vm.DaemonSocket))
 	if err != nil {

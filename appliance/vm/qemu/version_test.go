@@ -11,25 +11,26 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-// monitorSays is the monitor of main1's copy, whose process is of that version.
-func (r *Runner) monitorSays(t *testing.T, epoch uint64, version string) (stop func()) {
-	return qmptest.Serve(t, filepath.Join(r.Dir("main1", epoch), vm.DaemonSocket), func(c qmptest.Command) (string, error) {
-		if c.Execute == "query-version" {
-			return version, nil
-		}
-		return "", nil
-	})
+// serveVersion starts a fake QMP monitor for an instance of main1 that reports the given version.
+func (r *Runner) serveVersion(t *testing.T, epoch uint64, version string) (stop func()) {
+	return qmptest.Serve(t, filepath.Join(r.Dir("main1", epoch), vm.DaemonSocket),
+		func(c qmptest.Command) (string, error) {
+			if c.Execute == "query-version" {
+				return version, nil
+			}
+			return "", nil
+		})
 }
 
-func TestTheVersionOfARunningGuestIsThatOfItsProcess(t *testing.T) {
-	source := fakeQEMU(t, "10.0.3")     // updated while the guest ran
-	dir, err := os.MkdirTemp("", "ver") // short: a socket's path has 108 bytes
+func TestVersionComesFromTheProcess(t *testing.T) {
+	source := fakeQEMU(t, "10.0.3")     // the binary was updated while the guest ran
+	dir, err := os.MkdirTemp("", "ver") // keep it short: socket paths are limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	source.RunDir = dir
-	source.stand(t, 4)
+	source.fakeInstance(t, 4)
 	probe := func() vm.Capabilities {
 		t.Helper()
 		a, err := source.Probe(context.Background())
@@ -38,10 +39,11 @@ func TestTheVersionOfARunningGuestIsThatOfItsProcess(t *testing.T) {
 		}
 		return a
 	}
-	if v, err := probe().Version("main1"); err == nil || !strings.Contains(err.Error(), "QEMU of guest main1 does not say its version") {
+	if v, err := probe().Version("main1"); err == nil ||
+		!strings.Contains(err.Error(), "QEMU process of guest main1 did not report its version") {
 		t.Errorf("Version() of a guest whose monitor does not answer = %q, %v; want an error", v, err)
 	}
-	end := source.monitorSays(t, 4, `{"qemu": {"major": 10, "minor": 0, "micro": 2}, "package": ""}`)
+	end := source.serveVersion(t, 4, `{"qemu": {"major": 10, "minor": 0, "micro": 2}, "package": ""}`)
 	a := probe()
 	version, err := a.Version("main1")
 	if err != nil || version != "10.0.2" || a.QEMUVersion != "10.0.3" {
@@ -49,7 +51,7 @@ func TestTheVersionOfARunningGuestIsThatOfItsProcess(t *testing.T) {
 	}
 	end()
 	if v, err := probe().Version("main1"); v != "10.0.2" {
-		t.Errorf("Version() while the monitor is busy = %q, %v; want what it said before", v, err)
+		t.Errorf("Version() while the monitor is busy = %q, %v; want the cached version", v, err)
 	}
 	spec := vm.Spec{Name: "main1", Machine: "pc-q35-10.0"}
 	there := vm.Capabilities{QEMUVersion: "10.0.2", Machines: []string{"pc-q35-10.0"}, FreeMiB: vm.OverheadMiB}
@@ -57,8 +59,9 @@ func TestTheVersionOfARunningGuestIsThatOfItsProcess(t *testing.T) {
 		t.Errorf("CheckIncoming() by a host that was not updated = %v; want nil", err)
 	}
 	there.QEMUVersion = "10.0.3"
-	if err := there.CheckIncoming(spec, version, nil); err == nil || !strings.Contains(err.Error(), "guest main1 runs under QEMU 10.0.2, here is 10.0.3") {
-		t.Errorf("CheckIncoming() by a host that was updated = %v; want a refusal", err)
+	if err := there.CheckIncoming(spec, version, nil); err == nil ||
+		!strings.Contains(err.Error(), "guest main1 runs under QEMU 10.0.2, this host has 10.0.3") {
+		t.Errorf("CheckIncoming() by a host that was updated = %v; want an error", err)
 	}
 	if v, err := a.Version("main2"); err == nil {
 		t.Errorf("Version() of a guest that is not there = %q; want an error", v)

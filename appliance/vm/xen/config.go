@@ -8,10 +8,10 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// port of a domain: an interface of the host, on a bridge.
+// port is a network port of a domain: its MAC address, its bridge and its interface name in dom0.
 type port struct{ mac, bridge, name string }
 
-// ports that the guest has on this host.
+// ports returns the guest's ports that have a bridge on this host.
 func (r *Runner) ports(s vm.Spec, epoch uint64) (list []port) {
 	for _, p := range s.Ports {
 		if p.Bridge != "" {
@@ -21,15 +21,15 @@ func (r *Runner) ports(s vm.Spec, epoch uint64) (list []port) {
 	return list
 }
 
-// cpuWeight of a domain (xl.cfg(5)). Dom0 has 256: where it shares a CPU with guests, the daemon's
-// leases and the watchdog come first.
+// cpuWeight is the scheduler weight of a guest domain (xl.cfg(5)). It is below dom0's 256, so that lease renewal and
+// the watchdog take precedence when dom0 shares a CPU with guests.
 const cpuWeight = 64
 
-// fields of a guest's definition that xl calls otherwise.
+// fields maps xl.cfg keys to the corresponding fields of a guest definition, for error messages.
 var fields = map[string]string{"ramdisk": "initrd", "extra": "cmdline"}
 
-// configuration file of a domain (xl.cfg(5)). It is of type PVH: that needs no QEMU, and can be moved
-// with Debian's Xen, which is built without shadow paging.
+// configuration returns the xl.cfg(5) file of a domain. The domain type is PVH, which needs no QEMU and can migrate
+// with Debian's Xen, although that is built without shadow paging.
 func configuration(s vm.Spec, domain string, ports []port) (string, error) {
 	if s.Kernel == "" {
 		return "", fmt.Errorf("a guest under Xen needs a kernel: set guests[].kernel and initrd")
@@ -65,7 +65,7 @@ func configuration(s vm.Spec, domain string, ports []port) (string, error) {
 	if len(s.CPUs) > 0 {
 		text("cpus", strings.Trim(strings.ReplaceAll(fmt.Sprint(s.CPUs), " ", ","), "[]"))
 	}
-	// Whatever ends the domain: nobody but the daemon starts the guest again.
+	// Destroy the domain however it ends, because only the daemon may restart a guest.
 	for _, event := range []string{"on_poweroff", "on_reboot", "on_crash", "on_watchdog", "on_soft_reset"} {
 		text(event, "destroy")
 	}
@@ -84,12 +84,13 @@ func configuration(s vm.Spec, domain string, ports []port) (string, error) {
 	return b.String(), bad
 }
 
-// quote a text for xl: it knows no escapes that all versions read alike.
+// quote quotes text for xl.cfg. It uses no escape sequences, because xl versions interpret them differently.
 func quote(text string) (string, error) {
 	for _, mark := range []string{`"`, "'"} {
 		if !strings.ContainsAny(text, mark+"\\\n\r") {
 			return mark + text + mark, nil
 		}
 	}
-	return `""`, fmt.Errorf("%.80q holds both kinds of quotation marks, a backslash or a line break, which xl does not take", text)
+	return `""`, fmt.Errorf(
+		"%.80q contains both kinds of quotation marks, a backslash or a line break, which xl does not accept", text)
 }

@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-func TestATextThatXlDoesNotTakeIsNamedAsItsField(t *testing.T) {
+func TestQuoteErrorNamesTheField(t *testing.T) {
 	_, err := configuration(vm.Spec{Name: "g", Kernel: "/k", Cmdline: `a\b`}, "x", nil)
 	if err == nil || !strings.HasPrefix(err.Error(), "cmdline: ") {
 		t.Errorf("configuration() = %v; want the field cmdline", err)

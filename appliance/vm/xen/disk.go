@@ -13,50 +13,51 @@ import (
 	"bumpless/migrate/xen"
 )
 
-// Dom0's kernel gives guests their disks (module xen-blkback), with no program in between: so they are
-// block devices. In a move both hosts have the device open, and only a guest that runs sends writes to
-// it.
+// The dom0 kernel serves guest disks directly (module xen-blkback), so the disks must be block devices. During a
+// move both hosts have the device open, but only the running instance writes to it.
 //
-// That kernel also carries out what a domain had sent before it ended. Until then the copy counts as
-// there: started on another host, the guest would find its disk changed by a former self.
+// The kernel also completes writes that a domain queued before it ended. The instance counts as alive until those
+// writes finish. Otherwise they could change the disk under a new instance on another host.
 
-// writesPoll is how often the disks of a guest that has ended are asked for its writes.
+// writesPoll is the interval for checking whether a stopped guest's disks still have writes in flight.
 const writesPoll = 10 * time.Millisecond
 
-// disk of a guest as xl-disk-configuration(5) has it. target is last: it takes the rest of the text.
+// disk returns the i-th disk in the syntax of xl-disk-configuration(5). target must come last, because it consumes
+// the rest of the string.
 func disk(i int, d vm.Disk) string {
 	return fmt.Sprintf("vdev=xvd%c,format=raw,access=rw,backendtype=phy,target=%s", 'a'+i, d.Path)
 }
 
-// missingForDisks is what this host lacks to give the guest its disks, beside the devices themselves.
+// missingForDisks lists what this host lacks to serve the guest's disks. Store.Missing reports absent devices.
 func missingForDisks(s vm.Spec) (list []string) {
 	for _, d := range s.Disks {
 		if about, err := os.Stat(d.Path); err == nil && about.Mode().Type() != fs.ModeDevice {
-			list = append(list, fmt.Sprintf("disk %s is no block device here, as a disk under Xen must be", d.Path))
+			list = append(list, fmt.Sprintf("disk %s is not a block device on this host, which Xen requires", d.Path))
 		}
 	}
-	if len(s.Disks) > 0 && !givesDisks() {
-		list = append(list, "dom0's kernel finds no module xen-blkback, which gives guests their disks: see `bumpless doctor`")
+	if len(s.Disks) > 0 && !hasBlkback() {
+		list = append(list,
+			"the dom0 kernel lacks the module xen-blkback, which serves guest disks: see `bumpless doctor`")
 	}
 	return list
 }
 
-// givesDisks tells whether dom0's kernel has that module. It is loaded when the first guest wants it.
-func givesDisks() bool {
+// hasBlkback reports whether the dom0 kernel has xen-blkback, either loaded or available to load on demand.
+func hasBlkback() bool {
 	_, err := os.Stat("/sys/bus/xen-backend/drivers/vbd")
 	return err == nil || exec.Command("modprobe", "--dry-run", "--quiet", "xen-blkback").Run() == nil
 }
 
-// writing tells whether what a guest has written is still on its way to its disks.
+// writing reports whether the guest's disks have writes in flight.
 func (r *Runner) writing(name string) (bool, error) {
-	spec, _ := r.Spec(name) // a guest that is not known has none
+	spec, _ := r.Spec(name) // an unknown guest has no disks
 	if r.isWriting != nil {
 		return r.isWriting(spec.WrittenDisks())
 	}
 	return xen.Writing(spec.WrittenDisks())
 }
 
-// awaitWrites of a guest that has no domain here.
+// awaitWrites waits until a destroyed guest's disks have no writes in flight.
 func (r *Runner) awaitWrites(ctx context.Context, name string) error {
 	if spec, _ := r.Spec(name); len(spec.Disks) == 0 {
 		return nil
@@ -66,11 +67,11 @@ func (r *Runner) awaitWrites(ctx context.Context, name string) error {
 		return err
 	}
 	for _, d := range list {
-		if other, _, ours := d.copyOf(); ours && other == name && d.state() != "" {
-			return nil // a newer copy, which goes on writing
+		if other, _, ours := d.instanceOf(); ours && other == name && d.state() != "" {
+			return nil // a newer instance is running and keeps writing
 		}
 	}
-	return timeout.Poll(ctx, writesPoll, "its last writes were on their way to its disks", func() (bool, error) {
+	return timeout.Poll(ctx, writesPoll, "the guest's last writes were still in flight", func() (bool, error) {
 		writing, err := r.writing(name)
 		return !writing, err
 	})

@@ -1,17 +1,16 @@
-// Package xen runs guests as domains of Xen, by its program xl. They outlive the daemon.
+// Package xen runs guests as Xen domains, using the xl program. The domains outlive the daemon.
 //
-// A copy of a guest is the domain bumpless.GUEST.EPOCH. It is found by that name, and never by
-// what the daemon remembers. What xl says of its own success is not relied on: after each order the
-// list of domains is read.
+// An instance of a guest is the domain bumpless.GUEST.EPOCH. The daemon finds instances by that name, never from its
+// own memory. It does not trust xl's exit status either, and reads the list of domains after each xl command.
 //
 //	Start   xl create -p   the domain exists, paused, with all of its memory
-//	        xl unpause     only now it runs, unless Kill came in between
-//	Kill    xl destroy     until the list no longer has it
+//	        xl unpause     the domain runs, unless Kill was called in between
+//	Kill    xl destroy     repeated until the domain is no longer listed
 //
-// A daemon that ends takes its xl along. So it leaves a domain that runs, or a paused one that has
-// never run, which the next daemon removes.
+// When the daemon exits, its xl processes are killed. That leaves either a running domain, or a paused domain that
+// has never run, which the next daemon removes.
 //
-// No xl stays to watch over a domain: one that was left alone would start the guest again by
-// itself when it restarts, whoever may run it by then. A guest that restarts or switches itself off
-// has ended, as the daemon sees it, and the log decides where it starts anew.
+// No xl process stays behind to monitor a domain. Such a process would restart the guest after a reboot, even if
+// another host owned the guest by then. To the daemon, a guest that reboots or powers off has ended, and the cluster
+// decides where it starts again.
 package xen

@@ -10,20 +10,20 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// unstarted is a file in a copy's directory until it runs for the first time.
+// unstarted is a marker file that exists in an instance's directory until the instance first runs.
 const unstarted = "unstarted"
 
-// Find lists every copy of this host that lives.
+// Find returns the live instances on this host. It also destroys domains that have ended or were abandoned.
 func (r *Runner) Find() ([]vm.Instance, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), listWait)
+	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
 	defer cancel()
 	list, err := r.domains(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
-	var copies []vm.Instance
+	var instances []vm.Instance
 	for _, d := range list {
-		name, epoch, ours := d.copyOf()
+		name, epoch, ours := d.instanceOf()
 		if !ours {
 			continue
 		}
@@ -33,10 +33,11 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 			r.clear(ctx, d, c)
 			continue
 		}
-		starting := r.isStarting(d.name) // asked first: a start ends when its mark is gone
+		// check this before neverRan, because a start removes its marker before it ends
+		starting := r.isStarting(d.name)
 		if c.State == vm.Paused && r.neverRan(c) {
 			if !starting {
-				_ = r.destroy(ctx, d) // a former daemon left it, and nothing will let it run
+				_ = r.destroy(ctx, d) // an earlier daemon left this domain, and it will never be unpaused
 				continue
 			}
 			c.State = vm.Unclear
@@ -44,29 +45,29 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 		if c.State == vm.Running && !starting {
 			r.noteRan(c)
 		}
-		copies = append(copies, c)
+		instances = append(instances, c)
 	}
-	others, err := r.withoutDomain(copies)
+	others, err := r.withoutDomain(instances)
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
-	return append(copies, others...), nil
+	return append(instances, others...), nil
 }
 
-// Look says the state that Find has seen.
+// Look returns the state that Find recorded in c.
 func (r *Runner) Look(_ context.Context, c vm.Instance) vm.State { return c.State }
 
-// clear what a guest has left that has ended: no xl watches over it, and it keeps its memory.
+// clear destroys the domain of a guest that has ended. No xl process monitors it, so it would keep its memory.
 func (r *Runner) clear(ctx context.Context, d domain, c vm.Instance) {
 	if !strings.HasSuffix(d.name, arriving) {
-		r.noteRan(c) // else it would be waited for
+		r.noteRan(c) // otherwise the instance would still count as incoming
 	}
 	if d.flags[flagDying] != 'd' {
-		_ = r.destroy(ctx, d) // looked at again otherwise
+		_ = r.destroy(ctx, d) // on failure, the next Find tries again
 	}
 }
 
-// noteRan removes the marks of a copy that has not run. What fails is done by the next look.
+// noteRan removes the markers of an instance that had not run yet. On failure, the next Find tries again.
 func (r *Runner) noteRan(c vm.Instance) {
 	if c.Incoming {
 		_ = r.MarkRan(c.Guest, c.Epoch)

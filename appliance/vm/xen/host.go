@@ -11,26 +11,27 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Info is what Xen says of this host.
+// Info describes this host as Xen reports it.
 type Info struct {
 	Version string // such as 4.17.7
-	// FreeMiB of TotalMiB can be given to guests now. Dom0MiB belong to this system.
+	// FreeMiB is the memory available for new guests, TotalMiB the host's memory, and Dom0MiB the memory of dom0.
 	FreeMiB, TotalMiB, Dom0MiB int
-	// PVH: the CPU can run guests of this type, by its virtualization and nested page tables.
+	// PVH is true if the CPU can run PVH guests, which need hardware virtualization and nested page tables.
 	PVH bool
-	// Disks: dom0's kernel can give them to guests.
+	// Disks is true if the dom0 kernel can serve disks to guests.
 	Disks bool
 }
 
-// privileged is the file through which dom0 speaks to Xen.
+// privileged is the device through which dom0 sends hypercalls to Xen.
 const privileged = "/proc/xen/privcmd"
 
-// Host asks Xen. An error says what this host lacks.
+// Host queries Xen for information about this host. The error explains what the host lacks.
 func (r *Runner) Host(ctx context.Context) (Info, error) {
 	text, err := r.xl(ctx, "info")
 	if err != nil {
 		if _, none := os.Stat(privileged); none != nil {
-			err = fmt.Errorf("this system is no dom0 of Xen (%w): boot the server with Xen, and load the module xen-privcmd", none)
+			err = fmt.Errorf(
+				"this system is not a Xen dom0 (%w): boot the server with Xen, and load the module xen-privcmd", none)
 		}
 		return Info{}, fmt.Errorf("ask Xen: %w", err)
 	}
@@ -38,7 +39,7 @@ func (r *Runner) Host(ctx context.Context) (Info, error) {
 	if err != nil {
 		return info, err
 	}
-	info.Disks = givesDisks()
+	info.Disks = hasBlkback()
 	list, err := r.domains(ctx)
 	for _, d := range list {
 		if d.id == 0 {
@@ -48,7 +49,7 @@ func (r *Runner) Host(ctx context.Context) (Info, error) {
 	return info, err
 }
 
-// parseInfo reads what `xl info` prints: NAME : VALUE a line.
+// parseInfo parses the output of `xl info`, which has one "NAME : VALUE" per line.
 func parseInfo(text string) (i Info, err error) {
 	values := map[string]string{}
 	for line := range strings.Lines(text) {
@@ -57,7 +58,7 @@ func parseInfo(text string) (i Info, err error) {
 		}
 	}
 	if values["xen_major"] == "" {
-		return i, fmt.Errorf("xl info names no xen_major: %.200q", text)
+		return i, fmt.Errorf("the output of xl info has no xen_major: %.200q", text)
 	}
 	i.Version = values["xen_major"] + "." + values["xen_minor"] + values["xen_extra"]
 	for name, to := range map[string]*int{"free_memory": &i.FreeMiB, "total_memory": &i.TotalMiB} {
@@ -70,16 +71,20 @@ func parseInfo(text string) (i Info, err error) {
 	return i, nil
 }
 
-// Probe says what this host can take.
+// Probe returns this host's capabilities: the Xen version, the expected switchover time and the free memory.
 func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 	info, err := r.Host(ctx)
 	if err != nil {
 		return vm.Capabilities{}, err
 	}
-	return vm.Capabilities{XenVersion: info.Version, SwitchoverMs: int(r.speed.switchover().Milliseconds()), FreeMiB: info.FreeMiB}, nil
+	return vm.Capabilities{
+		XenVersion:   info.Version,
+		SwitchoverMs: int(r.speed.switchover().Milliseconds()),
+		FreeMiB:      info.FreeMiB,
+	}, nil
 }
 
-// Missing lists what this host lacks to run the guest, see vm.Store.
+// Missing extends vm.Store.Missing with the requirements of Xen.
 func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	list, hasDisks = r.Store.Missing(s)
 	if _, err := configuration(s, "", nil); err != nil {
@@ -88,8 +93,8 @@ func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	return append(list, missingForDisks(s)...), hasDisks
 }
 
-// IsDom0 tells whether this system is the one that controls Xen. Whoever looked there for QEMU's
-// guests only would take a host full of domains for an empty one.
+// IsDom0 reports whether this system is Xen's control domain. A caller that checked only for QEMU processes there
+// would mistake a host with running domains for an empty host.
 func IsDom0() bool {
 	rights, err := os.ReadFile("/proc/xen/capabilities")
 	return err == nil && strings.Contains(string(rights), "control_d")

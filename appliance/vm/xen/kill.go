@@ -12,11 +12,11 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Kill ends every copy of the guest with an epoch up to upTo, one that is being started too, and
-// returns when they are gone, and all that they have written is on the disks.
-func (r *Runner) Kill(ctx context.Context, name string, upTo uint64) (said string, err error) {
+// Kill destroys every instance of the guest with an epoch up to upTo, including instances that are still starting.
+// It waits until they are gone and all their writes have reached the disks.
+func (r *Runner) Kill(ctx context.Context, name string, upTo uint64) (output string, err error) {
 	condemned := func(domainName string) bool {
-		n, epoch, ours := domain{name: domainName}.copyOf()
+		n, epoch, ours := domain{name: domainName}.instanceOf()
 		return ours && n == name && epoch <= upTo
 	}
 	if err := r.endStarts(ctx, condemned); err != nil {
@@ -38,7 +38,7 @@ func (r *Runner) Kill(ctx context.Context, name string, upTo uint64) (said strin
 	return "", err
 }
 
-// endStarts of condemned domains, and wait until they have cleaned up.
+// endStarts cancels the starts of the domains that condemned selects, and waits until they have cleaned up.
 func (r *Runner) endStarts(ctx context.Context, condemned func(domain string) bool) error {
 	r.mu.Lock()
 	var ending []*start
@@ -53,13 +53,13 @@ func (r *Runner) endStarts(ctx context.Context, condemned func(domain string) bo
 		select {
 		case <-s.done:
 		case <-ctx.Done():
-			return fmt.Errorf("its start does not end: %w", ctx.Err())
+			return fmt.Errorf("wait for the cancelled start: %w", ctx.Err())
 		}
 	}
 	return nil
 }
 
-// destroyAll condemned domains until the list has none of them.
+// destroyAll destroys the domains that condemned selects, and retries until xl lists none of them.
 func (r *Runner) destroyAll(ctx context.Context, condemned func(domain string) bool) error {
 	var last error
 	for {
@@ -69,23 +69,23 @@ func (r *Runner) destroyAll(ctx context.Context, condemned func(domain string) b
 		}
 		left := 0
 		for _, d := range list {
-			if condemned(d.name) && d.flags[flagDying] != 'd' { // one that is dying does not run again
+			if condemned(d.name) && d.flags[flagDying] != 'd' { // a dying domain never runs again
 				left++
 				last = r.destroy(ctx, d)
 			}
 		}
 		if left == 0 {
-			return err // a domain without a name may be one of them
+			return err // errNameless if a nameless domain exists, which might be the guest
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("its domain does not end: %w", errors.Join(ctx.Err(), last))
+			return fmt.Errorf("the domain could not be destroyed: %w", errors.Join(ctx.Err(), last))
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
 
-// destroy a domain by its number: its name may change in a move.
+// destroy destroys a domain by its ID, because its name can change during a move.
 func (r *Runner) destroy(ctx context.Context, d domain) error {
 	_, err := r.xl(ctx, "destroy", strconv.Itoa(d.id))
 	return err

@@ -14,7 +14,7 @@ import (
 	"bumpless/migrate/xen"
 )
 
-// setDomain makes the only domain of the host.
+// setDomain replaces all domains of the fake xl by one with the given name and flags.
 func setDomain(t *testing.T, dir, name, flags string) {
 	t.Helper()
 	old, _ := filepath.Glob(filepath.Join(dir, "domains/*"))
@@ -35,16 +35,16 @@ func domainsLeft(dir string) []string {
 	return left
 }
 
-// No xl watches over it, and its memory is wanted for other guests.
-func TestADomainThatHasShutDownIsRemoved(t *testing.T) {
+// No xl process monitors the domain, so the daemon must destroy it to free its memory.
+func TestShutDownDomainIsDestroyed(t *testing.T) {
 	for _, flags := range []string{"---s--", "---sr-", "---sc-"} {
 		r, dir := testRunner(t)
 		if err := r.Start(t.Context(), "g", 3, false); err != nil {
 			t.Fatal(err)
 		}
 		setDomain(t, dir, "bumpless.g.3", flags)
-		if copies := find(t, r); len(copies) != 0 {
-			t.Errorf("Find() with a domain %s = %+v; want none", flags, copies)
+		if instances := find(t, r); len(instances) != 0 {
+			t.Errorf("Find() with a domain %s = %+v; want none", flags, instances)
 		}
 		if left := domainsLeft(dir); len(left) != 0 {
 			t.Errorf("a domain %s is left: %v", flags, left)
@@ -52,48 +52,48 @@ func TestADomainThatHasShutDownIsRemoved(t *testing.T) {
 	}
 }
 
-// Else the agent would wait for it for good, and nobody start the guest anew.
-func TestACopyThatAMoveBroughtAndThatCrashedIsGone(t *testing.T) {
+// If the crashed instance still counted as incoming, the agent would wait forever and never restart the guest.
+func TestCrashedIncomingDomainIsGone(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 4, true); err != nil {
 		t.Fatal(err)
 	}
 	setDomain(t, dir, "bumpless.g.4", "---sc-")
-	if copies := find(t, r); len(copies) != 0 {
-		t.Errorf("Find() = %+v; want none", copies)
+	if instances := find(t, r); len(instances) != 0 {
+		t.Errorf("Find() = %+v; want none", instances)
 	}
 }
 
-// A daemon that ends between the start of a guest and its note of it leaves the mark.
-func TestADomainThatRanIsNotTakenForOneThatNeverDid(t *testing.T) {
+// A daemon that exits just after it unpauses a domain leaves the "unstarted" marker behind.
+func TestStaleMarkerKeepsTheDomain(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 3, false); err != nil {
 		t.Fatal(err)
 	}
 	touch(t, r.Dir("g", 3), unstarted)
-	if copies := find(t, r); len(copies) != 1 || copies[0].State != vm.Running {
-		t.Fatalf("Find() = %+v; want the copy, running", copies)
+	if instances := find(t, r); len(instances) != 1 || instances[0].State != vm.Running {
+		t.Fatalf("Find() = %+v; want the instance, running", instances)
 	}
-	setDomain(t, dir, "bumpless.g.3", "---ss-") // by a move
-	if copies := find(t, r); len(copies) != 1 || copies[0].State != vm.Paused {
-		t.Errorf("Find() while a move has suspended it = %+v; want the copy, paused", copies)
+	setDomain(t, dir, "bumpless.g.3", "---ss-") // suspended by a move
+	if instances := find(t, r); len(instances) != 1 || instances[0].State != vm.Paused {
+		t.Errorf("Find() while a move has suspended it = %+v; want the instance, paused", instances)
 	}
 	if len(domainsLeft(dir)) == 0 {
 		t.Error("the domain was destroyed")
 	}
 }
 
-// xl's scripts inherit its output, and live on when it is killed.
-func TestKillDoesNotWaitForAScriptOfXl(t *testing.T) {
+// xl's hotplug scripts inherit its output pipes and keep running after xl is killed.
+func TestKillDoesNotWaitForXLScripts(t *testing.T) {
 	r, dir := testRunner(t)
 	touch(t, dir, "slow")
 	started := make(chan error, 1)
 	go func() { started <- r.Start(t.Context(), "g", 3, false) }()
-	for orders := ""; !strings.Contains(orders, "create"); time.Sleep(10 * time.Millisecond) {
-		b, _ := os.ReadFile(filepath.Join(dir, "orders")) // none yet
-		orders = string(b)
+	for commands := ""; !strings.Contains(commands, "create"); time.Sleep(10 * time.Millisecond) {
+		b, _ := os.ReadFile(filepath.Join(dir, "commands")) // the file may not exist yet
+		commands = string(b)
 	}
-	time.Sleep(100 * time.Millisecond) // its script begins
+	time.Sleep(100 * time.Millisecond) // let the fake xl start its child process
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if _, err := r.Kill(ctx, "g", 3); err != nil {
@@ -101,7 +101,7 @@ func TestKillDoesNotWaitForAScriptOfXl(t *testing.T) {
 	}
 }
 
-func TestKillEndsItsGuestBesideADomainWithoutAName(t *testing.T) {
+func TestKillWorksWithNamelessDomain(t *testing.T) {
 	r, dir := testRunner(t)
 	setDomain(t, dir, "(null)", "-b----")
 	for file, text := range map[string]string{"bumpless.g.3.id": "8\n", "bumpless.g.3.flags": "-b----"} {
@@ -113,12 +113,12 @@ func TestKillEndsItsGuestBesideADomainWithoutAName(t *testing.T) {
 		t.Errorf("Kill() = %v; want %v", err, errNameless)
 	}
 	if left := domainsLeft(dir); len(left) != 1 || filepath.Base(left[0]) != "(null).id" {
-		t.Errorf("left are %v; want the domain without a name", left)
+		t.Errorf("remaining domains = %v; want only the nameless domain", left)
 	}
 }
 
-// xl prints (null) for a domain of which xenstore has no name.
-func TestADomainThatRunsWithoutANameMayBeAGuest(t *testing.T) {
+// xl prints (null) for a domain that has no name in xenstore.
+func TestNamelessDomainIsAnError(t *testing.T) {
 	line := func(flags string) string {
 		return header + "(null)                                      20   128     1     " + flags + "    2083.7\n"
 	}
@@ -127,16 +127,17 @@ func TestADomainThatRunsWithoutANameMayBeAGuest(t *testing.T) {
 			t.Errorf("parseList() with a nameless domain %s = %+v; want an error", flags, list)
 		}
 	}
-	for _, flags := range []string{"--p---", "--p--d", "---s--"} { // is being made, or ends
+	for _, flags := range []string{"--p---", "--p--d", "---s--"} { // domains that are being created or destroyed
 		if _, err := parseList(line(flags)); err != nil {
 			t.Errorf("parseList() with a nameless domain %s: %v", flags, err)
 		}
 	}
 }
 
-func TestAnEndlessAnswerOfXlIsAnError(t *testing.T) {
+func TestXLOutputIsLimited(t *testing.T) {
 	r, dir := testRunner(t)
-	if err := os.WriteFile(filepath.Join(dir, "xl"), []byte("#!/bin/bash\nexec head -c 100000000 /dev/zero\n"), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "xl"), []byte("#!/bin/bash\nexec head -c 100000000 /dev/zero\n"),
+		0o755); err != nil {
 		t.Fatal(err)
 	}
 	text, err := r.xl(t.Context(), "list")
@@ -145,15 +146,16 @@ func TestAnEndlessAnswerOfXlIsAnError(t *testing.T) {
 	}
 }
 
-// The source's xl renames its copy and resumes it behind its answer.
-func TestAGuestThatAMoveHasSuspendedRunsWhenContinueReturns(t *testing.T) {
+// The source's xl renames and resumes the domain only after it has replied.
+func TestContinueWaitsForResume(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 3, false); err != nil {
 		t.Fatal(err)
 	}
 	setDomain(t, dir, "bumpless.g.3--migratedaway", "---ss-")
 	move := filepath.Join(r.RunDir, "moves", "g-2")
-	if err := errors.Join(os.MkdirAll(move, 0o700), os.WriteFile(filepath.Join(move, "domain"), []byte("bumpless.g.3"), 0o600)); err != nil {
+	if err := errors.Join(os.MkdirAll(move, 0o700),
+		os.WriteFile(filepath.Join(move, "domain"), []byte("bumpless.g.3"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := net.Listen("unix", filepath.Join(move, "xl.sock"))
@@ -169,7 +171,7 @@ func TestAGuestThatAMoveHasSuspendedRunsWhenContinueReturns(t *testing.T) {
 			return
 		}
 		defer c.Close()
-		_, _ = c.Write([]byte("ok\n")) // the test sees what Continue says
+		_, _ = c.Write([]byte("ok\n")) // a failed write shows up as an error from Continue
 		time.Sleep(200 * time.Millisecond)
 		setDomain(t, dir, "bumpless.g.3", "-b----")
 	}()

@@ -16,28 +16,28 @@ type domain struct {
 	name      string
 	id        int
 	memoryMiB int
-	// flags are six letters or dashes: running, blocked, paused, shut down, why it is shut down (r
-	// to restart, s suspended, c crashed, w by a watchdog), dying. A domain that waits for a CPU has
-	// none (xl_list.c, list_domains).
+	// flags has six characters, each a letter or a dash: running, blocked, paused, shut down, the shutdown reason
+	// (r reboot, s suspend, c crash, w watchdog), and dying. A domain that is waiting for a CPU has only dashes
+	// (xl_list.c, list_domains).
 	flags string
 }
 
 const (
 	flagPaused = 2
 	flagDown   = 3
-	flagWhy    = 4
+	flagReason = 4
 	flagDying  = 5
 )
 
-// listLine ends with the domain's id, its memory in MiB, its vCPUs, its flags and its CPU time.
-// A name may hold spaces.
+// listLine matches a line of `xl list`: the name, which may contain spaces, then the domain's ID, memory in MiB,
+// vCPUs, flags and CPU time.
 var listLine = regexp.MustCompile(`^(.*\S)\s+(\d{1,9})\s+(\d{1,9})\s+\d{1,9}\s+([-r][-b][-p][-s][-a-zA-Z?][-d])\s+\d+\.\d+\s*$`)
 
-// parseList reads what `xl list` prints: a header, and a line for each domain. With errNameless the
-// list is whole.
+// parseList parses the output of `xl list`, a header followed by one line for each domain. If the error is
+// errNameless, the returned list is still complete.
 func parseList(text string) (list []domain, nameless error) {
 	if len(text) > xen.MaxOutput {
-		return nil, fmt.Errorf("xl list: %d bytes, at most %d are read", len(text), xen.MaxOutput)
+		return nil, fmt.Errorf("xl list: %d bytes of output, the limit is %d", len(text), xen.MaxOutput)
 	}
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if !strings.HasPrefix(lines[0], "Name ") {
@@ -46,32 +46,33 @@ func parseList(text string) (list []domain, nameless error) {
 	for i, line := range lines[1:] {
 		m := listLine.FindStringSubmatch(line)
 		if m == nil {
-			return nil, fmt.Errorf("xl list: line %d is no domain: %.120q", i+2, line)
+			return nil, fmt.Errorf("xl list: cannot parse line %d: %.120q", i+2, line)
 		}
 		d := domain{name: m[1], flags: m[4]}
-		d.id, _ = strconv.Atoi(m[2]) // digits, and few
+		d.id, _ = strconv.Atoi(m[2]) // the pattern guarantees at most nine digits
 		d.memoryMiB, _ = strconv.Atoi(m[3])
 		if d.isNameless() {
-			nameless = fmt.Errorf("xl list: domain %d %w: `xl rename %d NAME` gives it one, `xl destroy %d` ends it", d.id, errNameless, d.id, d.id)
+			nameless = fmt.Errorf(
+				"xl list: domain %d %w: name it with `xl rename %d NAME`, or stop it with `xl destroy %d`", d.id, errNameless, d.id, d.id)
 		}
 		list = append(list, d)
 	}
 	return list, nameless
 }
 
-// errNameless: nobody can tell which guest it is, nor end it.
+// errNameless marks a running domain without a name. The daemon can neither identify nor safely kill it.
 var errNameless = errors.New("runs without a name, and may be a guest")
 
-// isNameless tells whether xenstore has lost the name of a domain that runs. One that is being made
-// or ended is paused, and has none for a moment.
+// isNameless reports whether xenstore has lost the name of a running domain. It excludes paused domains, which
+// briefly have no name while they are created or destroyed.
 func (d domain) isNameless() bool {
 	return d.name == "(null)" && d.id != 0 && d.state() != "" && d.flags[flagPaused] != 'p'
 }
 
-// prefix of the domains that are copies of guests: a host may have others.
+// prefix starts the name of every domain that Bumpless manages. A host may also have other domains.
 const prefix = "bumpless."
 
-// What xl adds to a domain's name while it moves (xl_migrate.c).
+// Suffixes that xl appends to a domain's name during a migration (xl_migrate.c).
 const (
 	arriving = "--incoming"
 	leaving  = "--migratedaway"
@@ -81,8 +82,8 @@ func domainName(guest string, epoch uint64) string {
 	return fmt.Sprintf("%s%s.%d", prefix, guest, epoch)
 }
 
-// copyOf says of which copy the domain is.
-func (d domain) copyOf() (name string, epoch uint64, ours bool) {
+// instanceOf returns the guest and epoch from the domain's name, and whether Bumpless manages the domain.
+func (d domain) instanceOf() (name string, epoch uint64, ours bool) {
 	base, ours := strings.CutPrefix(d.name, prefix)
 	if !ours {
 		return "", 0, false
@@ -90,14 +91,14 @@ func (d domain) copyOf() (name string, epoch uint64, ours bool) {
 	return vm.ParseDir(strings.TrimSuffix(strings.TrimSuffix(base, arriving), leaving))
 }
 
-// isSuspended tells whether a move's xl has suspended the domain.
+// isSuspended reports whether xl has suspended the domain for a move.
 func (d domain) isSuspended() bool { return d.state() == vm.Paused && d.flags[flagDown] == 's' }
 
-// state of the domain's guest; "" when it has ended. A suspended domain is in a move: xl can still
-// continue it.
+// state returns the state of the domain, or "" if it has ended. A domain that is suspended for a move counts as
+// paused, because xl can still resume it.
 func (d domain) state() vm.State {
 	switch {
-	case d.flags[flagDying] == 'd', d.flags[flagDown] == 's' && d.flags[flagWhy] != 's':
+	case d.flags[flagDying] == 'd', d.flags[flagDown] == 's' && d.flags[flagReason] != 's':
 		return ""
 	case strings.HasSuffix(d.name, arriving):
 		return vm.Incoming

@@ -11,7 +11,7 @@ import (
 
 const header = "Name                                        ID   Mem VCPUs\tState\tTime(s)\n"
 
-// As Xen 4.17 printed it.
+// listed is output of `xl list` from Xen 4.17.
 const listed = header +
 	"Domain-0                                     0   600     1     r-----     101.1\n" +
 	"bumpless.prot1.7                             1   128     1     ------      34.4\n" +
@@ -32,20 +32,22 @@ func TestDomainsAreReadWithTheirStates(t *testing.T) {
 	}
 	got := map[string]vm.State{}
 	for _, d := range list {
-		if name, epoch, ours := d.copyOf(); ours {
+		if name, epoch, ours := d.instanceOf(); ours {
 			got[domainName(name, epoch)] = d.state()
 		}
 	}
-	want := map[string]vm.State{"bumpless.prot1.7": vm.Running, "bumpless.prot2.9": vm.Paused, "bumpless.prot3.2": vm.Paused,
+	want := map[string]vm.State{"bumpless.prot1.7": vm.Running, "bumpless.prot2.9": vm.Paused,
+		"bumpless.prot3.2": vm.Paused,
 		"bumpless.prot4.3": vm.Incoming, "bumpless.prot5.1": "", "bumpless.prot6.1": ""}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("states = %v; want %v", got, want)
 	}
 }
 
-// A line that is not understood may be a guest that runs: nobody may take it for none.
-func TestAListThatIsNotUnderstoodIsAnError(t *testing.T) {
-	for _, text := range []string{"", "Name\n", "libxl: error\n" + listed, listed + "more\n", header + "g 1 128 1 running 3.4\n", header + strings.Repeat("x", xen.MaxOutput)} {
+// An unparsable line may be a running guest, so it must not be ignored.
+func TestUnparsableListIsAnError(t *testing.T) {
+	for _, text := range []string{"", "Name\n", "libxl: error\n" + listed, listed + "more\n",
+		header + "g 1 128 1 running 3.4\n", header + strings.Repeat("x", xen.MaxOutput)} {
 		if list, err := parseList(text); err == nil {
 			t.Errorf("parseList(%.60q) = %v; want an error", text, list)
 		}
@@ -61,8 +63,8 @@ func FuzzParseList(f *testing.F) {
 			return
 		}
 		for _, d := range list {
-			if _, epoch, ours := d.copyOf(); !ours && epoch != 0 {
-				t.Errorf("%q is no copy, and has epoch %d", d.name, epoch)
+			if _, epoch, ours := d.instanceOf(); !ours && epoch != 0 {
+				t.Errorf("%q is not an instance, but has epoch %d", d.name, epoch)
 			}
 			switch s := d.state(); s { // no panic
 			case "", vm.Incoming, vm.Paused, vm.Running:
@@ -73,9 +75,11 @@ func FuzzParseList(f *testing.F) {
 	})
 }
 
-func TestXenSaysWhatItHas(t *testing.T) {
-	const info = "host                   : xen-a\nnr_cpus                : 1\nvirt_caps              : pv hvm hap shadow vmtrace\n" +
-		"total_memory           : 1279\nfree_memory            : 553\nxen_major              : 4\nxen_minor              : 17\nxen_extra              : .7\n"
+func TestParseInfo(t *testing.T) {
+	const info = "host                   : xen-a\nnr_cpus                : 1\nvirt_caps              : " +
+		"pv hvm hap shadow vmtrace\n" +
+		"total_memory           : 1279\nfree_memory            : 553\nxen_major              : " +
+		"4\nxen_minor              : 17\nxen_extra              : .7\n"
 	got, err := parseInfo(info)
 	if want := (Info{Version: "4.17.7", FreeMiB: 553, TotalMiB: 1279, PVH: true}); err != nil || got != want {
 		t.Errorf("parseInfo() = %+v, %v; want %+v", got, err, want)

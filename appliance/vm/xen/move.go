@@ -12,20 +12,20 @@ import (
 	"bumpless/migrate/xen"
 )
 
-// Domain of a copy: its name, and those of its interfaces.
+// Domain returns the domain name of an instance and the names of its interfaces in dom0.
 func (r *Runner) Domain(name string, epoch uint64) (domain string, interfaces []string) {
-	spec, _ := r.Spec(name) // a guest that is not known has none
+	spec, _ := r.Spec(name) // an unknown guest has no ports
 	for _, p := range r.ports(spec, epoch) {
 		interfaces = append(interfaces, p.name)
 	}
 	return domainName(name, epoch), interfaces
 }
 
-// PlugIn has nothing to do: no guest under Xen has a card of its host yet.
+// PlugIn does nothing, because Xen guests cannot have passed-through network cards yet.
 func (r *Runner) PlugIn(context.Context, string, uint64) error { return nil }
 
-// await a copy that a move brings: its gateway's xl makes the domain. Until then the copy is its
-// directory.
+// await prepares an incoming instance by creating its directory. The gateway's xl creates the domain later, and
+// until then only the directory represents the instance.
 func (r *Runner) await(name string, epoch uint64) error {
 	dir := r.Dir(name, epoch)
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
@@ -37,26 +37,26 @@ func (r *Runner) await(name string, epoch uint64) error {
 	return r.MarkIncoming(name, epoch)
 }
 
-// withoutDomain are copies that have none yet, or any more, beside those that were found: one that a
-// move is to bring, and one whose last writes are still on their way to its disks.
-func (r *Runner) withoutDomain(found []vm.Instance) (copies []vm.Instance, err error) {
+// withoutDomain returns the instances that are missing from found because they have no domain. These are incoming
+// instances whose domain does not exist yet, and destroyed instances whose disk writes are still in flight.
+func (r *Runner) withoutDomain(found []vm.Instance) (instances []vm.Instance, err error) {
 	dirs, err := os.ReadDir(filepath.Dir(r.Dir("", 0)))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	for _, d := range dirs {
 		name, epoch, ours := vm.ParseDir(d.Name())
-		if !ours || hasCopy(found, name, epoch) {
+		if !ours || hasInstance(found, name, epoch) {
 			continue
 		}
 		c := r.Instance(name, epoch)
 		if c.Incoming {
 			c.State = vm.Incoming
-			copies = append(copies, c)
+			instances = append(instances, c)
 			continue
 		}
 		if slices.ContainsFunc(found, func(o vm.Instance) bool { return o.Guest == name }) {
-			continue // that one writes
+			continue // any writes in flight belong to the guest's live instance
 		}
 		writing, err := r.writing(name)
 		if err != nil {
@@ -64,13 +64,13 @@ func (r *Runner) withoutDomain(found []vm.Instance) (copies []vm.Instance, err e
 		}
 		if writing {
 			c.State = vm.Unclear
-			copies = append(copies, c)
+			instances = append(instances, c)
 		}
 	}
-	return copies, nil
+	return instances, nil
 }
 
-func hasCopy(list []vm.Instance, name string, epoch uint64) bool {
+func hasInstance(list []vm.Instance, name string, epoch uint64) bool {
 	for _, c := range list {
 		if c.Guest == name && c.Epoch == epoch {
 			return true
@@ -79,7 +79,8 @@ func hasCopy(list []vm.Instance, name string, epoch uint64) bool {
 	return false
 }
 
-// resume a domain that a move has suspended, if there is such a move. Only its xl can do that.
+// resume resumes a domain that a move has suspended, and reports whether such a move exists. Only the move's own xl
+// process can resume the domain.
 func (r *Runner) resume(ctx context.Context, domain string) (bool, error) {
 	for _, dir := range r.movesOf(func(d string) bool { return d == domain }) {
 		if err := xen.Tell(ctx, dir, xen.Resume); !xen.IsOver(err) {
@@ -89,25 +90,25 @@ func (r *Runner) resume(ctx context.Context, domain string) (bool, error) {
 	return false, nil
 }
 
-// endMoves of domains that were destroyed: their xl would wait for a word for good.
+// endMoves releases the xl processes of moves whose domains were destroyed. They would otherwise wait forever.
 func (r *Runner) endMoves(ctx context.Context, condemned func(domain string) bool) {
 	for _, dir := range r.movesOf(condemned) {
-		_ = xen.Tell(ctx, dir, xen.Runs) // most are over
+		_ = xen.Tell(ctx, dir, xen.Runs) // most of these moves have already ended
 	}
 }
 
-// isAbandoned tells whether a domain is suspended for good: the xl of its move was the only one
-// that could resume it, and has ended.
+// isAbandoned reports whether a suspended domain can never resume, because the xl process of its move has exited.
 func (r *Runner) isAbandoned(ctx context.Context, d domain) bool {
 	moves := r.movesOf(func(name string) bool { return name == d.name || name+leaving == d.name })
-	if len(moves) == 0 || slices.ContainsFunc(moves, xen.XLLives) { // none: somebody else moves it
+	// with no known move, another program is migrating the domain
+	if len(moves) == 0 || slices.ContainsFunc(moves, xen.XLLives) {
 		return false
 	}
-	list, err := r.domains(ctx) // xl may have resumed it since the last look, and have ended then
+	list, err := r.domains(ctx) // list again, because xl may have resumed the domain just before it exited
 	return err == nil && slices.ContainsFunc(list, func(now domain) bool { return now.id == d.id && now.isSuspended() })
 }
 
-// movesOf domains: their run directories. Most of these moves are over.
+// movesOf returns the run directories of the moves of the selected domains, including moves that have ended.
 func (r *Runner) movesOf(ours func(domain string) bool) (dirs []string) {
 	files, _ := filepath.Glob(filepath.Join(r.RunDir, "moves", "*", xen.DomainFile)) // the pattern is well formed
 	for _, path := range files {

@@ -15,14 +15,14 @@ import (
 	"bumpless/migrate/xen"
 )
 
-// Program of Xen that this package runs.
+// Program is the name of Xen's management tool, which this package runs.
 const Program = "xl"
 
-// Runner keeps the copies of one Xen host.
+// Runner manages the instances of one Xen host. It implements vm.Hypervisor.
 type Runner struct {
 	vm.Store
-	Binary string // Program, or where it is
-	// isWriting tells of block devices whether writes are on their way to them; nil: xen.Writing.
+	Binary string // name or path of xl
+	// isWriting reports whether block devices have writes in flight. If it is nil, xen.Writing is used.
 	isWriting func(devices []string) (bool, error)
 
 	mu       sync.Mutex
@@ -30,33 +30,34 @@ type Runner struct {
 	speed    speed
 }
 
-// start of a domain that is being made.
+// start tracks a domain that is being created, so that Kill can cancel the start and wait for it.
 type start struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
-// listWait bounds a look at the domains. It takes some 10 ms on a server.
-const listWait = 20 * time.Second
+// listTimeout is the timeout for listing the domains, which takes about 10 ms on a server.
+const listTimeout = 20 * time.Second
 
-// xl runs one of its commands, and ends it when this process ends.
+// xl runs an xl command and returns its output. The command is killed if this process exits.
 func (r *Runner) xl(ctx context.Context, args ...string) (string, error) {
 	c := exec.CommandContext(ctx, r.Binary, args...)
-	var out, said xen.Output
-	c.Stdout, c.Stderr, c.WaitDelay = &out, &said, xen.OutputWait
+	var out, stderr xen.Output
+	c.Stdout, c.Stderr, c.WaitDelay = &out, &stderr, xen.OutputWait
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	runtime.LockOSThread() // the signal comes when this thread ends
+	runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 	defer runtime.UnlockOSThread()
 	if err := c.Run(); err != nil {
-		text := strings.TrimSpace(said.String())
-		return out.String(), fmt.Errorf("xl %s: %w: %s", args[0], errors.Join(ctx.Err(), err), text[max(0, len(text)-500):])
+		text := strings.TrimSpace(stderr.String())
+		return out.String(), fmt.Errorf("xl %s: %w: %s", args[0], errors.Join(ctx.Err(), err),
+			text[max(0, len(text)-500):])
 	}
 	return out.String(), nil
 }
 
 func (r *Runner) domains(ctx context.Context) ([]domain, error) {
 	list, err := r.list(ctx)
-	if errors.Is(err, errNameless) { // it may have ended while xl looked at it
+	if errors.Is(err, errNameless) { // the domain may have ended while xl was listing it, so retry
 		list, err = r.list(ctx)
 	}
 	return list, err

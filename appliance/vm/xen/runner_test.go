@@ -11,11 +11,11 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// fakeXL keeps a file for each domain, with its flags. Beside it lies what it does wrong:
-// fails, lies (it reports success and does nothing), slow.
+// fakeXL is a script that simulates xl, with a pair of files for each domain. Marker files next to the script inject
+// faults: "fails", "lies" (report success and do nothing) and "slow".
 const fakeXL = `#!/bin/bash
 cd "$(dirname "$0")/domains"
-echo "$*" >>../orders
+echo "$*" >>../commands
 name() { grep -l "^$1\$" *.id 2>/dev/null | sed 's/\.id$//'; }
 case $1 in
 list)
@@ -44,8 +44,18 @@ func testRunner(t *testing.T) (r *Runner, dir string) {
 	if err := os.WriteFile(filepath.Join(dir, "xl"), []byte(fakeXL), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	specs := map[string]vm.Spec{"g": {Name: "g", MemoryMiB: 128, VCPUs: 1, Kernel: "/vmlinuz", Initrd: "/initrd", Cmdline: `a="b c"`}}
-	return &Runner{Store: vm.Store{RunDir: filepath.Join(dir, "run"), Specs: specs}, Binary: filepath.Join(dir, "xl")}, dir
+	specs := map[string]vm.Spec{"g": {
+		Name:      "g",
+		MemoryMiB: 128,
+		VCPUs:     1,
+		Kernel:    "/vmlinuz",
+		Initrd:    "/initrd",
+		Cmdline:   `a="b c"`,
+	}}
+	return &Runner{
+		Store:  vm.Store{RunDir: filepath.Join(dir, "run"), Specs: specs},
+		Binary: filepath.Join(dir, "xl"),
+	}, dir
 }
 
 func touch(t *testing.T, path ...string) {
@@ -57,47 +67,48 @@ func touch(t *testing.T, path ...string) {
 
 func find(t *testing.T, r *Runner) []vm.Instance {
 	t.Helper()
-	copies, err := r.Find()
+	instances, err := r.Find()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return copies
+	return instances
 }
 
-func TestACopyStartsIsFoundAndKilled(t *testing.T) {
+func TestStartFindAndKill(t *testing.T) {
 	r, _ := testRunner(t)
 	if err := r.Start(t.Context(), "g", 3, false); err != nil {
 		t.Fatal(err)
 	}
-	copies := find(t, r)
-	if len(copies) != 1 || copies[0].Guest != "g" || copies[0].Epoch != 3 || r.Look(t.Context(), copies[0]) != vm.Running {
-		t.Errorf("Find() = %+v; want g of epoch 3, running", copies)
+	instances := find(t, r)
+	if len(instances) != 1 || instances[0].Guest != "g" || instances[0].Epoch != 3 ||
+		r.Look(t.Context(), instances[0]) != vm.Running {
+		t.Errorf("Find() = %+v; want g of epoch 3, running", instances)
 	}
 	if _, err := r.Kill(t.Context(), "g", 2); err != nil || len(find(t, r)) != 1 {
-		t.Errorf("Kill up to epoch 2: %v, %d copies are left; want 1", err, len(find(t, r)))
+		t.Errorf("Kill up to epoch 2: %v, %d instances are left; want 1", err, len(find(t, r)))
 	}
 	if _, err := r.Kill(t.Context(), "g", 3); err != nil || len(find(t, r)) != 0 {
-		t.Errorf("Kill up to epoch 3: %v, %d copies are left; want none", err, len(find(t, r)))
+		t.Errorf("Kill up to epoch 3: %v, %d instances are left; want none", err, len(find(t, r)))
 	}
 	if _, err := os.Stat(r.Dir("g", 3)); err == nil {
-		t.Error("the copy's directory is left")
+		t.Error("the instance's directory is left")
 	}
 }
 
-func TestAStartThatFailsLeavesNoDomain(t *testing.T) {
+func TestFailedStartLeavesNoDomain(t *testing.T) {
 	for what, want := range map[string]string{"fails": "no memory", "lies": "there is no domain"} {
 		r, dir := testRunner(t)
 		touch(t, dir, what)
 		if err := r.Start(t.Context(), "g", 3, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Start() when xl %s = %v; want %q", what, err, want)
 		}
-		if copies := find(t, r); len(copies) != 0 {
-			t.Errorf("when xl %s, there are copies: %+v", what, copies)
+		if instances := find(t, r); len(instances) != 0 {
+			t.Errorf("when xl %s, there are instances: %+v", what, instances)
 		}
 	}
 }
 
-func TestKillEndsAStartThatIsOnItsWay(t *testing.T) {
+func TestKillCancelsPendingStart(t *testing.T) {
 	r, dir := testRunner(t)
 	touch(t, dir, "slow")
 	started := make(chan error)
@@ -113,13 +124,13 @@ func TestKillEndsAStartThatIsOnItsWay(t *testing.T) {
 	if err := <-started; err == nil {
 		t.Error("Start() = nil after Kill")
 	}
-	if copies := find(t, r); len(copies) != 0 {
-		t.Errorf("Find() = %+v after Kill; want none", copies)
+	if instances := find(t, r); len(instances) != 0 {
+		t.Errorf("Find() = %+v after Kill; want none", instances)
 	}
 }
 
-// What a daemon that was killed in the middle of a start has left must not count as a guest.
-func TestADomainThatNeverRanIsRemovedByTheNextDaemon(t *testing.T) {
+// A paused domain left by a daemon that was killed during a start must not count as an instance.
+func TestUnstartedDomainIsDestroyed(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 3, false); err != nil {
 		t.Fatal(err)
@@ -128,16 +139,24 @@ func TestADomainThatNeverRanIsRemovedByTheNextDaemon(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "domains/bumpless.g.3.flags"), []byte("--p---"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if copies := find(t, r); len(copies) != 0 {
-		t.Errorf("Find() = %+v; want none", copies)
+	if instances := find(t, r); len(instances) != 0 {
+		t.Errorf("Find() = %+v; want none", instances)
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "domains/*.id")); len(left) != 0 {
-		t.Errorf("left are %v", left)
+		t.Errorf("remaining domains = %v; want none", left)
 	}
 }
 
-func TestTheConfigurationHasWhatTheGuestIsMadeOf(t *testing.T) {
-	s := vm.Spec{Name: "g", MemoryMiB: 256, VCPUs: 2, Kernel: "/vmlinuz", Initrd: "/initrd", Cmdline: `a="b c"`, CPUs: []int{2, 3}}
+func TestDomainConfiguration(t *testing.T) {
+	s := vm.Spec{
+		Name:      "g",
+		MemoryMiB: 256,
+		VCPUs:     2,
+		Kernel:    "/vmlinuz",
+		Initrd:    "/initrd",
+		Cmdline:   `a="b c"`,
+		CPUs:      []int{2, 3},
+	}
 	got, err := configuration(s, "bumpless.g.3", []port{{"52:54:00:00:00:01", "br-bus", "tap1"}})
 	want := `name = "bumpless.g.3"
 type = "pvh"
@@ -165,21 +184,22 @@ vif = ["mac=52:54:00:00:00:01,bridge=br-bus,vifname=tap1"]
 	}
 	s.Cmdline = `both " and '`
 	if _, err := configuration(s, "x", nil); err == nil {
-		t.Error("a command line that xl cannot take is no error")
+		t.Error("configuration() accepts a command line that xl cannot quote; want an error")
 	}
 }
 
-// The domain of a copy that a move brings is made by the gateway's xl.
-func TestACopyThatAMoveBringsIsThereBeforeItsDomain(t *testing.T) {
+// The gateway's xl, not Start, creates the domain of an incoming instance.
+func TestIncomingIsFoundWithoutDomain(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 4, true); err != nil {
 		t.Fatal(err)
 	}
 	see := func(want vm.State, incoming bool) {
 		t.Helper()
-		copies := find(t, r)
-		if len(copies) != 1 || copies[0].Epoch != 4 || copies[0].State != want || r.Instance("g", 4).Incoming != incoming {
-			t.Errorf("Find() = %+v; want the copy of epoch 4, %s", copies, want)
+		instances := find(t, r)
+		if len(instances) != 1 || instances[0].Epoch != 4 || instances[0].State != want ||
+			r.Instance("g", 4).Incoming != incoming {
+			t.Errorf("Find() = %+v; want the instance of epoch 4, %s", instances, want)
 		}
 	}
 	see(vm.Incoming, true)
@@ -204,13 +224,13 @@ func TestACopyThatAMoveBringsIsThereBeforeItsDomain(t *testing.T) {
 	if _, err := r.Kill(t.Context(), "g", 4); err != nil {
 		t.Fatal(err)
 	}
-	if copies := find(t, r); len(copies) != 0 {
-		t.Errorf("after Kill() Find() = %+v; want none", copies)
+	if instances := find(t, r); len(instances) != 0 {
+		t.Errorf("after Kill() Find() = %+v; want none", instances)
 	}
 }
 
-// Started on another host, the guest would find its disk changed by its former self.
-func TestACopyIsThereUntilItsLastWritesAreOnItsDisks(t *testing.T) {
+// Otherwise the old instance's pending writes could change the disk under a new instance on another host.
+func TestInstanceLivesUntilWritesEnd(t *testing.T) {
 	r, dir := testRunner(t)
 	g := r.Specs["g"]
 	g.Disks = []vm.Disk{{Path: "/dev/sdb"}}
@@ -219,7 +239,7 @@ func TestACopyIsThereUntilItsLastWritesAreOnItsDisks(t *testing.T) {
 	writing := true
 	r.isWriting = func(devices []string) (bool, error) {
 		if len(devices) != 1 || devices[0] != "/dev/sdb" {
-			t.Errorf("writes are looked for on %q; want /dev/sdb", devices)
+			t.Errorf("isWriting() was called with %q; want /dev/sdb", devices)
 		}
 		giveUp()
 		return writing, nil
@@ -227,21 +247,21 @@ func TestACopyIsThereUntilItsLastWritesAreOnItsDisks(t *testing.T) {
 	if err := r.Start(t.Context(), "g", 3, false); err != nil {
 		t.Fatal(err)
 	}
-	if copies := find(t, r); len(copies) != 1 || copies[0].State != vm.Running {
-		t.Errorf("Find() = %+v; want the copy once, running", copies)
+	if instances := find(t, r); len(instances) != 1 || instances[0].State != vm.Running {
+		t.Errorf("Find() = %+v; want the instance once, running", instances)
 	}
 	if _, err := r.Kill(ctx, "g", 3); err == nil || !strings.Contains(err.Error(), "last writes") {
-		t.Errorf("Kill() while its last writes are on their way = %v; want an error that says so", err)
+		t.Errorf("Kill() with writes in flight = %v; want an error that mentions them", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "domains/*.id")); len(left) != 0 {
 		t.Errorf("Kill() left the domain: %v", left)
 	}
-	if copies := find(t, r); len(copies) != 1 || copies[0].State != vm.Unclear {
-		t.Errorf("Find() while its last writes are on their way = %+v; want the copy, unclear", copies)
+	if instances := find(t, r); len(instances) != 1 || instances[0].State != vm.Unclear {
+		t.Errorf("Find() with writes in flight = %+v; want the instance in state unclear", instances)
 	}
 	writing = false
-	if copies := find(t, r); len(copies) != 0 {
-		t.Errorf("Find() after its last write = %+v; want none", copies)
+	if instances := find(t, r); len(instances) != 0 {
+		t.Errorf("Find() after its last write = %+v; want none", instances)
 	}
 	if _, err := r.Kill(t.Context(), "g", 3); err != nil {
 		t.Error(err)

@@ -6,28 +6,27 @@ import (
 	"time"
 )
 
-// speed of xl on this host: how long it took to list the domains lately.
+// speed records how long recent calls of `xl list` took, as a measure of xl's speed on this host.
 type speed struct {
 	mu   sync.Mutex
 	last []time.Duration // newest last
 }
 
-// remembered lists: the quickest of them had the CPU for itself.
-const remembered = 16
+// maxSamples is the number of `xl list` durations to keep. The shortest is assumed to be free of CPU contention.
+const maxSamples = 16
 
 func (s *speed) listed(took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = append(s.last, took)
-	s.last = s.last[max(0, len(s.last)-remembered):]
+	s.last = s.last[max(0, len(s.last)-maxSamples):]
 }
 
-// switchoverLists is how many times as long as a list it takes xl to load a guest, to give it away
-// and to run it: 3.5 to 4.6 were measured on emulated hosts (MEASUREMENTS.md, "Under Xen"). What it
-// takes elsewhere the first moves tell.
+// switchoverLists is the time that xl needs to load, hand over and resume a guest, as a multiple of the duration of
+// `xl list`. Emulated hosts measured 3.5 to 4.6. On other hosts, the first moves correct the estimate.
 const switchoverLists = 4
 
-// switchover is what xl is expected to take of a move's stop; 0: it was never asked anything.
+// switchover returns xl's expected share of a move's blackout, or 0 if `xl list` has not been timed yet.
 func (s *speed) switchover() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

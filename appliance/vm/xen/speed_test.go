@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-func TestASlowHostIsExpectedToStopAGuestForLonger(t *testing.T) {
+func TestSwitchoverScalesWithXLSpeed(t *testing.T) {
 	var s speed
 	if got := s.switchover(); got != 0 {
-		t.Errorf("of an xl that was never asked: %v; want 0", got)
+		t.Errorf("switchover() without samples = %v; want 0", got)
 	}
-	for _, took := range []time.Duration{10, 60, 900} { // the later ones had to wait for a CPU
+	for _, took := range []time.Duration{10, 60, 900} { // the slow samples simulate CPU contention
 		s.listed(took * time.Millisecond)
 	}
 	if got, want := s.switchover(), switchoverLists*10*time.Millisecond; got != want {
 		t.Errorf("after a list in 10 ms: %v; want %v", got, want)
 	}
-	for range remembered {
+	for range maxSamples {
 		s.listed(50 * time.Millisecond)
 	}
 	if got, want := s.switchover(), switchoverLists*50*time.Millisecond; got != want {

@@ -11,18 +11,18 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// configFile of xl, in a copy's directory.
+// configFile is the name of the domain's xl configuration in the instance's directory.
 const configFile = "xl.cfg"
 
-// cleanWait bounds the removal of a domain whose start has failed.
-const cleanWait = 30 * time.Second
+// cleanupTimeout is the timeout for destroying a domain after a failed start.
+const cleanupTimeout = 30 * time.Second
 
-// Start creates a copy and returns when it runs; an error means that no domain is left, or one
-// that never ran and never will.
+// Start creates an instance and returns when it is running. If it returns an error, any remaining domain has never
+// run and never will. For an incoming instance, Start creates only the directory.
 func (r *Runner) Start(ctx context.Context, name string, epoch uint64, incoming bool) error {
 	spec, ok := r.Spec(name)
 	if !ok {
-		return errors.New("neither this host's site file nor the site's log has it")
+		return errors.New("the guest is not in this host's configuration")
 	}
 	if incoming {
 		if err := r.await(name, epoch); err != nil {
@@ -48,7 +48,8 @@ func (r *Runner) start(ctx context.Context, dir, domain, config string) error {
 		return fmt.Errorf("this epoch was used already: %w", err)
 	}
 	file := filepath.Join(dir, configFile)
-	if err := errors.Join(os.WriteFile(filepath.Join(dir, unstarted), nil, 0o600), os.WriteFile(file, []byte(config), 0o600)); err != nil {
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, unstarted), nil, 0o600),
+		os.WriteFile(file, []byte(config), 0o600)); err != nil {
 		return err
 	}
 	ctx, s := r.begin(ctx, domain)
@@ -60,12 +61,12 @@ func (r *Runner) start(ctx context.Context, dir, domain, config string) error {
 	if err == nil {
 		return nil
 	}
-	clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanWait)
+	clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	return errors.Join(err, r.destroyAll(clean, func(d string) bool { return d == domain }), os.RemoveAll(dir))
 }
 
-// run lets a new domain run, unless Kill has ended its start, and sees that it does.
+// run unpauses a new domain, unless Kill has cancelled the start, and verifies that the domain is running.
 func (r *Runner) run(ctx context.Context, domain, dir string) error {
 	if err := r.expect(ctx, domain, vm.Paused); err != nil {
 		return err
@@ -79,7 +80,7 @@ func (r *Runner) run(ctx context.Context, domain, dir string) error {
 	return os.Remove(filepath.Join(dir, unstarted))
 }
 
-// expect a domain in a state.
+// expect returns an error unless the named domain exists and is in the state want.
 func (r *Runner) expect(ctx context.Context, name string, want vm.State) error {
 	list, err := r.domains(ctx)
 	if err != nil {
@@ -90,7 +91,7 @@ func (r *Runner) expect(ctx context.Context, name string, want vm.State) error {
 			return nil
 		}
 		if d.name == name {
-			return fmt.Errorf("xl reports success, but its domain is not %s: xl list says %s", want, d.flags)
+			return fmt.Errorf("xl reports success, but the domain is not %s: xl list shows %s", want, d.flags)
 		}
 	}
 	return fmt.Errorf("xl reports success, but there is no domain %s", name)
@@ -124,7 +125,7 @@ func (r *Runner) Pause(ctx context.Context, name string, epoch uint64) error {
 	return nil
 }
 
-// Continue lets a copy run on that is paused, or that a move has suspended.
+// Continue resumes an instance that is paused, or that a move has suspended.
 func (r *Runner) Continue(ctx context.Context, name string, epoch uint64) error {
 	domain := domainName(name, epoch)
 	moving, err := r.resume(ctx, domain)
@@ -140,10 +141,10 @@ func (r *Runner) Continue(ctx context.Context, name string, epoch uint64) error 
 	return nil
 }
 
-// runningPoll is how often a domain is looked at that xl is resuming.
+// runningPoll is the interval for polling a domain that xl is resuming.
 const runningPoll = 20 * time.Millisecond
 
-// awaitRunning a domain: a move's xl names and resumes it behind its answer.
+// awaitRunning waits until the domain is running. A move's xl renames and resumes the domain after it has replied.
 func (r *Runner) awaitRunning(ctx context.Context, domain string) error {
 	for {
 		err := r.expect(ctx, domain, vm.Running)

@@ -137,7 +137,7 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 			t.Fatalf("a move to host-b, requested on %s = %v; want missing-prerequisite", asked, err)
 		}
 		t.Log(refused.Text)
-		for _, want := range []string{"host host-b cannot run guest prot1", kernel + ": no such file or directory (copy it there)", "bridge br-proc does not exist (make it there"} {
+		for _, want := range []string{"host host-b cannot run guest prot1", kernel + ": no such file or directory (copy it there)", "bridge br-proc does not exist (create it there"} {
 			if !strings.Contains(refused.Text, want) {
 				t.Errorf("the refusal is %q; want it to contain %q", refused.Text, want)
 			}

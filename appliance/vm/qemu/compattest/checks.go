@@ -17,11 +17,11 @@ import (
 const (
 	pageBytes   = 4096
 	pages       = 32 << 20 / pageBytes
-	restPages   = 256                  // after so many, the writer
-	restBetween = 2 * time.Millisecond // lets others run, and QEMU's migration catch up
+	restPages   = 256                  // the memory writer sleeps after this many pages
+	restBetween = 2 * time.Millisecond // the sleep lets other goroutines run and QEMU's migration catch up
 )
 
-// page of memory whose words tell which page it is, and how often it was written.
+// page is a memory page filled with a pattern that encodes its number and the round in which it was written.
 type page [pageBytes / 8]uint64
 
 func (p *page) fill(number, round uint64) {
@@ -30,7 +30,7 @@ func (p *page) fill(number, round uint64) {
 	}
 }
 
-// word at a place: neighbours, pages and rounds differ in many bits.
+// word returns the pattern for word i of a page. Adjacent words, pages and rounds differ in many bits.
 func word(number, round uint64, i int) uint64 {
 	return (number<<32 ^ round<<9 ^ uint64(i)) * 0x9e3779b97f4a7c15
 }
@@ -44,18 +44,18 @@ func (p *page) check(what string, number, round uint64) error {
 	return nil
 }
 
-// alignedPages of memory, for direct I/O too.
+// alignedPages allocates n page-aligned pages, which are suitable for direct I/O.
 func alignedPages(n int) ([]page, error) {
 	b, err := unix.Mmap(-1, 0, n*pageBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
-		return nil, fmt.Errorf("take memory: %w", err)
+		return nil, fmt.Errorf("allocate memory: %w", err)
 	}
 	return unsafe.Slice((*page)(unsafe.Pointer(&b[0])), n), nil
 }
 
 func (p *page) bytes() []byte { return unsafe.Slice((*byte)(unsafe.Pointer(p)), pageBytes) }
 
-// checkMemory writes every page anew in each round, after a look whether it is as it was left.
+// checkMemory starts a goroutine that repeatedly verifies every page and rewrites it with a new pattern.
 func checkMemory(s *state) error {
 	memory, err := alignedPages(pages)
 	if err != nil {
@@ -76,13 +76,13 @@ func checkMemory(s *state) error {
 					time.Sleep(restBetween)
 				}
 			}
-			s.found(func(h *health) { h.Memory++ }, wrong)
+			s.record(func(h *health) { h.Memory++ }, wrong)
 		}
 	}()
 	return nil
 }
 
-// checkDisks that have a driver: the virtio one, and those that Linux calls sd.
+// checkDisks starts a write-and-verify loop for each disk that has a driver: the virtio disk and the /dev/sd disks.
 func checkDisks(s *state) error {
 	disks, err := wait("two disks", func() ([]string, bool) {
 		virtio, _ := filepath.Glob("/dev/vd?")
@@ -101,11 +101,11 @@ func checkDisks(s *state) error {
 		if err != nil {
 			return err
 		}
-		s.found(func(h *health) { h.Disks[path] = 0 }, nil)
+		s.record(func(h *health) { h.Disks[path] = 0 }, nil)
 		go func() {
 			for round := uint64(1); ; round++ {
 				err := checkDisk(f, &buffer[0], round)
-				s.found(func(h *health) { h.Disks[path]++ }, err)
+				s.record(func(h *health) { h.Disks[path]++ }, err)
 				time.Sleep(restBetween)
 			}
 		}()
@@ -113,10 +113,10 @@ func checkDisks(s *state) error {
 	return nil
 }
 
-// blocks of a disk that are written in turn.
+// blocks is the number of blocks on a test disk. They are written round-robin.
 const blocks = diskBytes / pageBytes
 
-// checkDisk writes a block, and reads the one that was written longest ago.
+// checkDisk writes one block, then reads back and verifies the block that was written longest ago.
 func checkDisk(f *os.File, p *page, round uint64) error {
 	p.fill(round%blocks, round)
 	if _, err := f.WriteAt(p.bytes(), int64(round%blocks)*pageBytes); err != nil {
@@ -129,7 +129,7 @@ func checkDisk(f *os.File, p *page, round uint64) error {
 	return p.check("block of "+f.Name(), uint64(oldest%blocks), uint64(oldest))
 }
 
-// checkNetwork sends frames that the host sends back. One that is lost is no fault.
+// checkNetwork starts a goroutine that sends frames for the host to echo. A lost frame is not a failure.
 func checkNetwork(s *state) error {
 	port, err := wait("virtio network port", func() (string, bool) {
 		links, _ := filepath.Glob("/sys/class/net/*/device/driver")
@@ -152,8 +152,8 @@ func checkNetwork(s *state) error {
 	}
 	go func() {
 		for n := uint64(1); ; n++ {
-			if returns(conn, n) {
-				s.found(func(h *health) { h.Network++ }, nil)
+			if echoed(conn, n) {
+				s.record(func(h *health) { h.Network++ }, nil)
 			}
 			time.Sleep(restBetween)
 		}
@@ -161,10 +161,14 @@ func checkNetwork(s *state) error {
 	return nil
 }
 
-// returns tells whether a frame with this number comes back. Earlier ones may come late.
-func returns(conn *ether.Conn, n uint64) bool {
+// echoed sends a frame with sequence number n and reports whether its echo arrives. It skips late earlier echoes.
+func echoed(conn *ether.Conn, n uint64) bool {
 	payload := binary.BigEndian.AppendUint64(make([]byte, 0, 64), n)
-	if conn.Send(ether.Frame{Dst: ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, EtherType: echoType, Payload: payload[:64]}) != nil {
+	if conn.Send(ether.Frame{
+		Dst:       ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
+		EtherType: echoType,
+		Payload:   payload[:64],
+	}) != nil {
 		return false
 	}
 	for end := time.Now().Add(pause); ; {

@@ -1,10 +1,10 @@
-// Package compattest finds out whether a running guest may move between two QEMUs that are on this
-// host: it moves one to and fro.
+// Package compattest tests whether a running guest can move between two QEMU versions, by moving a test guest back
+// and forth between them on this host.
 //
-// The guest is a Linux with this host's kernel, whose only program is Bumpless itself (Guest). It
-// has each kind of device that Bumpless gives its guests and that needs nothing but QEMU, and
-// writes and checks its memory, its disks and its network port all the time. QEMU's own migration
-// moves it; after each move all of that must go on, with every byte as it was.
+// The test guest runs this host's Linux kernel, with Bumpless itself as its only program (see Guest). It has every
+// kind of device that Bumpless offers and that needs only QEMU. It continuously writes and verifies its memory, its
+// disks and its network port. QEMU's built-in migration moves the guest. After each move, all checks must continue
+// and find every byte unchanged.
 //
-// Not tried are UEFI variables, a TPM and devices of the host.
+// UEFI variables, the TPM and passed-through host devices are not tested.
 package compattest

@@ -14,26 +14,27 @@ import (
 	"bumpless/image/build"
 )
 
-// Kernel that the test guest boots, with its drivers.
+// Kernel locates the Linux kernel that the test guest boots, and its modules.
 type Kernel struct {
-	Image   string // path
-	Modules string // folder
+	Image   string // path of the kernel image
+	Modules string // directory of the kernel modules
 }
 
-// HostKernel is the one that runs here, where Linux distributions keep it.
+// HostKernel returns the running kernel, at the paths that Linux distributions use.
 func HostKernel() (Kernel, error) {
 	var name unix.Utsname
 	if err := unix.Uname(&name); err != nil {
-		return Kernel{}, fmt.Errorf("ask for the kernel's release: %w", err)
+		return Kernel{}, fmt.Errorf("read the kernel's release: %w", err)
 	}
 	release := unix.ByteSliceToString(name.Release[:])
 	return Kernel{Image: "/boot/vmlinuz-" + release, Modules: "/lib/modules/" + release}, nil
 }
 
-// guestDrivers are of the devices that the guest uses. It has more devices, whose state moves along.
+// guestDrivers are the kernel modules for the devices that the test guest uses. Its other devices have no driver,
+// but their state is still migrated.
 var guestDrivers = []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio_console", "virtio_scsi", "sd_mod"}
 
-// makeInitramfs of the test guest at path, with this program and what it is linked with.
+// makeInitramfs writes the test guest's initramfs to path. It contains this program and its shared libraries.
 func makeInitramfs(k Kernel, path string) error {
 	files, err := programFiles()
 	if err != nil {
@@ -49,8 +50,7 @@ func makeInitramfs(k Kernel, path string) error {
 	return nil
 }
 
-// programFiles are this program as init, and its libraries, if it has any: those that it has
-// mapped itself.
+// programFiles returns this program as the file init, and the shared libraries that this process has mapped.
 func programFiles() ([]build.File, error) {
 	program, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
@@ -82,7 +82,7 @@ func programFiles() ([]build.File, error) {
 	return files, nil
 }
 
-// interpreter of an ELF program: its loader; "" for a static one.
+// interpreter returns the dynamic loader of an ELF program, or "" if the program is static.
 func interpreter(path string) (string, error) {
 	f, err := elf.Open(path)
 	if err != nil {
@@ -97,7 +97,7 @@ func interpreter(path string) (string, error) {
 	return strings.TrimRight(string(b), "\x00"), err
 }
 
-// libraries that a process has mapped, by its /proc/PID/maps.
+// libraries returns the paths of the shared libraries in the content of a /proc/PID/maps file.
 func libraries(maps string) (paths []string) {
 	for line := range strings.Lines(maps) {
 		fields := strings.Fields(line) // address, access, offset, device, inode, path
@@ -114,30 +114,43 @@ const (
 	diskBytes = 1 << 20
 )
 
-// nowhere is no bridge: the guest's port leads to its tap, and no further.
+// nowhere is an invalid bridge name. It leaves the test guest's tap unconnected to any network.
 const nowhere = "/"
 
-// spec of the test guest.
+// spec returns the virtual hardware of the test guest.
 func spec(o Options, initrd string) vm.Spec {
 	disk := func(bus string) vm.Disk {
 		return vm.Disk{Path: filepath.Join(o.Dir, bus+".img"), Format: "raw", Bus: bus}
 	}
 	return vm.Spec{
-		Name: name, MemoryMiB: memoryMiB, VCPUs: 2, Machine: o.Machine, CPU: "max", Accel: o.Accel,
-		Kernel: o.Kernel.Image, Initrd: initrd, Cmdline: "console=ttyS0 quiet panic=-1 -- " + GuestVerb,
-		Ports: []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: nowhere}, {MAC: "52:54:00:00:00:02", Bridge: nowhere, Model: vm.E1000e}},
-		Disks: []vm.Disk{disk(vm.VirtioDisk), disk(vm.SCSI), disk(vm.SATA)},
-		Agent: true, Heartbeat: true, Display: true, Watchdog: vm.WatchdogReset,
+		Name:      name,
+		MemoryMiB: memoryMiB,
+		VCPUs:     2,
+		Machine:   o.Machine,
+		CPU:       "max",
+		Accel:     o.Accel,
+		Kernel:    o.Kernel.Image,
+		Initrd:    initrd,
+		Cmdline:   "console=ttyS0 quiet panic=-1 -- " + GuestVerb,
+		Ports: []vm.Port{
+			{MAC: "52:54:00:00:00:01", Bridge: nowhere},
+			{MAC: "52:54:00:00:00:02", Bridge: nowhere, Model: vm.E1000e},
+		},
+		Disks:     []vm.Disk{disk(vm.VirtioDisk), disk(vm.SCSI), disk(vm.SATA)},
+		Agent:     true,
+		Heartbeat: true,
+		Display:   true,
+		Watchdog:  vm.WatchdogReset,
 	}
 }
 
-// makeDisks that are empty.
+// makeDisks creates a zero-filled image for each disk.
 func makeDisks(disks []vm.Disk) (err error) {
 	for _, d := range disks {
 		err = errors.Join(err, os.WriteFile(d.Path, make([]byte, diskBytes), 0o600))
 	}
 	if err != nil {
-		return fmt.Errorf("make the test guest's disks: %w", err)
+		return fmt.Errorf("create the test guest's disks: %w", err)
 	}
 	return nil
 }

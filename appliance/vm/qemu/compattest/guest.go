@@ -15,17 +15,17 @@ import (
 	"bumpless/image/drivers"
 )
 
-// GuestVerb makes the program the test guest's only one.
+// GuestVerb is the subcommand that runs this program as the test guest's init process.
 const GuestVerb = "qemu-test-guest"
 
-// state of the guest, which its checks write.
+// state holds the results of the test guest's checks.
 type state struct {
 	sync.Mutex
 	health
 }
 
-// found counts a check that went well, or keeps what was wrong.
-func (s *state) found(count func(*health), wrong error) {
+// record stores the result of a check. It calls count after a success, and otherwise keeps the first error.
+func (s *state) record(count func(*health), wrong error) {
 	s.Lock()
 	defer s.Unlock()
 	if wrong == nil {
@@ -35,14 +35,14 @@ func (s *state) found(count func(*health), wrong error) {
 	}
 }
 
-// Guest is the test guest's process 1. It does not return.
+// Guest runs as the init process of the test guest. It does not return.
 func Guest() {
 	fmt.Println("test guest:", serve())
 	time.Sleep(time.Second) // let the serial port drain
 	_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 }
 
-// serve the host until something fails.
+// serve starts the checks and answers the host's status queries. It returns only if the setup fails.
 func serve() error {
 	for _, m := range [][2]string{{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}} {
 		if err := unix.Mount(m[0], m[1], m[0], 0, ""); err != nil && err != unix.EBUSY {
@@ -68,23 +68,23 @@ func serve() error {
 	}
 	for {
 		answerAll(port, s)
-		time.Sleep(pause) // nobody is connected
+		time.Sleep(pause) // the host is not connected
 	}
 }
 
-// wait until the kernel has found a device, which its driver does after it was loaded.
+// wait polls find for up to 20 s, because a driver detects its devices some time after it is loaded.
 func wait[T any](what string, find func() (T, bool)) (found T, err error) {
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(pause) {
 		if found, ok := find(); ok {
 			return found, nil
 		}
 	}
-	return found, fmt.Errorf("there is no %s", what)
+	return found, fmt.Errorf("timed out waiting for %s", what)
 }
 
-// agentPort is that of the guest agent: the host may write to it, and reads.
+// agentPort opens the guest agent's virtio-serial port, over which the host queries the test guest.
 func agentPort() (*os.File, error) {
-	path, err := wait("port for the host", func() (string, bool) {
+	path, err := wait("the guest agent port", func() (string, bool) {
 		names, _ := filepath.Glob("/sys/class/virtio-ports/*/name")
 		for _, path := range names {
 			if name, _ := os.ReadFile(path); strings.TrimSpace(string(name)) == "org.qemu.guest_agent.0" {
@@ -99,7 +99,7 @@ func agentPort() (*os.File, error) {
 	return os.OpenFile(path, os.O_RDWR, 0)
 }
 
-// answerAll questions until the host closes its end.
+// answerAll answers the host's status queries until the host closes the port.
 func answerAll(port *os.File, s *state) {
 	lines := bufio.NewScanner(port)
 	for lines.Scan() {

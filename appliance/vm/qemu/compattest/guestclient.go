@@ -13,17 +13,16 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// health of the test guest, as it tells it: how often it has found all of its memory, each of its
-// disks and its network port in order.
+// health is the test guest's status. It counts the successful checks of its memory, each disk and its network port.
 type health struct {
 	Memory  uint64            `json:"memory"`
 	Disks   map[string]uint64 `json:"disks"`
 	Network uint64            `json:"network"`
-	Wrong   string            `json:"wrong,omitempty"` // what was not, first
+	Wrong   string            `json:"wrong,omitempty"` // the first failed check
 }
 
-// beyond tells whether each part was found in order again, twice: the first time may have begun
-// before.
+// beyond reports whether every check has succeeded at least twice since before. One success is not enough, because
+// that check may have started earlier.
 func (h health) beyond(before health) bool {
 	for disk, n := range before.Disks {
 		if h.Disks[disk] < n+2 {
@@ -33,20 +32,20 @@ func (h health) beyond(before health) bool {
 	return h.Memory >= before.Memory+2 && h.Network >= before.Network+2
 }
 
-// answer to a question at the guest's port, both a line: the question comes back, so that one
-// which is late is not taken for another's.
+// answer is the test guest's one-line reply to a status query. It repeats the query, so that a late reply is not
+// mistaken for the reply to a newer query.
 type answer struct {
 	Question string `json:"question"`
 	Health   health `json:"health"`
 }
 
 const (
-	bootWait  = 3 * time.Minute // under emulation on a busy host
-	checkWait = time.Minute
-	pause     = 50 * time.Millisecond
+	bootTimeout  = 3 * time.Minute // long enough for emulation on a busy host
+	checkTimeout = time.Minute
+	pause        = 50 * time.Millisecond
 )
 
-// proveHealthy waits until the guest has found everything in order since this call.
+// proveHealthy waits until all checks in the test guest have succeeded since this call began.
 func proveHealthy(ctx context.Context, socket string, wait time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -55,11 +54,11 @@ func proveHealthy(ctx context.Context, socket string, wait time.Duration) error 
 	for asked := 0; ctx.Err() == nil; asked++ {
 		var h health
 		if h, err = ask(ctx, socket, fmt.Sprint(asked)); err != nil {
-			sleep(ctx, pause) // it boots, or its port is not connected yet
+			sleep(ctx, pause) // the guest is still booting, or its port is not connected yet
 			continue
 		}
 		if h.Wrong != "" {
-			return errors.New("the guest found " + h.Wrong)
+			return errors.New("the guest's self-check failed: " + h.Wrong)
 		}
 		if last = &h; first == nil {
 			first = last
@@ -72,7 +71,7 @@ func proveHealthy(ctx context.Context, socket string, wait time.Duration) error 
 	if last == nil {
 		return fmt.Errorf("the guest does not answer within %v: %w", wait, err)
 	}
-	return fmt.Errorf("the guest does not go on within %v: at first %+v, then %+v", wait, *first, *last)
+	return fmt.Errorf("the guest's self-checks made no progress within %v: at first %+v, then %+v", wait, *first, *last)
 }
 
 func sleep(ctx context.Context, d time.Duration) {
@@ -82,7 +81,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// ask the guest, by the port of its agent.
+// ask queries the test guest's status through its agent port.
 func ask(ctx context.Context, socket, question string) (health, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
@@ -105,10 +104,10 @@ func ask(ctx context.Context, socket, question string) (health, error) {
 	return health{}, errors.Join(errors.New("no answer"), lines.Err())
 }
 
-// echoType is the EtherType of the guest's frames, one for experiments (IEEE 802, local experimental 1).
+// echoType is the EtherType of the test guest's frames (IEEE 802, local experimental 1).
 const echoType = 0x88b5
 
-// echo sends back what the guest sends by its port, until the returned function is called.
+// echo sends every test frame on the tap back to the guest, until the returned function is called.
 func echo(tap string) (end func(), err error) {
 	if err := ether.Up(tap); err != nil {
 		return nil, err
@@ -123,7 +122,8 @@ func echo(tap string) (end func(), err error) {
 			if err != nil {
 				return
 			}
-			_ = conn.Send(ether.Frame{Dst: f.Src, EtherType: echoType, Payload: f.Payload}) // a lost one is sent again
+			// the guest retries after a lost frame
+			_ = conn.Send(ether.Frame{Dst: f.Src, EtherType: echoType, Payload: f.Payload})
 		}
 	}()
 	return func() { conn.Close() }, nil

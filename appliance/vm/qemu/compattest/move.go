@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	moveWait = time.Minute
-	// downtimeMs is long, so that a busy host can finish: this is no test of speed.
+	moveTimeout = time.Minute
+	// downtimeMs is generous so that the migration completes on a busy host. This is not a speed test.
 	downtimeMs = 5000
 )
 
-// move the guest to the other side, and wait until it has found everything as it was.
+// move migrates the test guest to the other QEMU and waits until its self-checks pass there.
 func (t *trial) move(ctx context.Context) error {
 	from, to := t.sides[t.at].runner, t.sides[1-t.at].runner
-	ctx, cancel := context.WithTimeout(ctx, moveWait+checkWait)
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout+checkTimeout)
 	defer cancel()
 	if err := to.Start(ctx, name, t.epoch+1, true); err != nil {
 		return err
 	}
 	if err := migrate(ctx, from.MoveSocket(name, t.epoch), to.MoveSocket(name, t.epoch+1)); err != nil {
-		said, _ := to.Kill(context.WithoutCancel(ctx), name, t.epoch+1) // the destination's QEMU knows why
-		return fmt.Errorf("%w%s", err, said)
+		output, _ := to.Kill(context.WithoutCancel(ctx), name, t.epoch+1) // the destination's log has the cause
+		return fmt.Errorf("%w%s", err, output)
 	}
 	if _, err := from.Kill(ctx, name, t.epoch); err != nil {
 		return err
@@ -37,16 +37,16 @@ func (t *trial) move(ctx context.Context) error {
 	if err := t.connect(); err != nil {
 		return err
 	}
-	if err := proveHealthy(ctx, to.AgentSocket(name, t.epoch), checkWait); err != nil {
-		return fmt.Errorf("after it was loaded: %w%s", err, t.lastWords())
+	if err := proveHealthy(ctx, to.AgentSocket(name, t.epoch), checkTimeout); err != nil {
+		return fmt.Errorf("after the move: %w%s", err, t.serialTail())
 	}
 	return nil
 }
 
-// migrate a guest from the QEMU behind one monitor to that behind another one, by QEMU's own
-// migration, and let it run there.
+// migrate moves a guest with QEMU's built-in migration and resumes it. source and destination are the paths of the
+// two QMP sockets.
 func migrate(ctx context.Context, source, destination string) error {
-	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	from, err := qmp.Dial(ctx, source)
 	if err != nil {
@@ -63,18 +63,19 @@ func migrate(ctx context.Context, source, destination string) error {
 		return fmt.Errorf("connect the two QEMUs: %w", err)
 	}
 	for i, q := range []*qmp.Client{to, from} {
-		// By the return path the source learns whether the guest could be loaded.
+		// The return path lets the source detect whether the destination loaded the guest.
 		back := map[string]any{"capability": "return-path", "state": true}
 		err := q.Execute(ctx, "migrate-set-capabilities", map[string]any{"capabilities": []any{back}}, nil)
 		if err == nil {
 			err = q.SendFD(ctx, "migration", ends[i])
 		}
-		unix.Close(ends[i]) // QEMU has its own
+		unix.Close(ends[i]) // QEMU has its own duplicate of the descriptor
 		if err != nil {
 			return err
 		}
 	}
-	if err := from.Execute(ctx, "migrate-set-parameters", map[string]any{"max-bandwidth": int64(10e9), "downtime-limit": downtimeMs}, nil); err != nil {
+	if err := from.Execute(ctx, "migrate-set-parameters",
+		map[string]any{"max-bandwidth": int64(10e9), "downtime-limit": downtimeMs}, nil); err != nil {
 		return err
 	}
 	uri := map[string]string{"uri": "fd:migration"}
@@ -90,7 +91,7 @@ func migrate(ctx context.Context, source, destination string) error {
 	return run(ctx, to)
 }
 
-// completed waits until the source's QEMU says so.
+// completed waits until the source QEMU reports that the migration has completed.
 func completed(ctx context.Context, q *qmp.Client) error {
 	for {
 		var m struct {
@@ -107,12 +108,12 @@ func completed(ctx context.Context, q *qmp.Client) error {
 			return fmt.Errorf("QEMU's migration has %s: %s", m.Status, m.Error)
 		}
 		if sleep(ctx, pause); ctx.Err() != nil {
-			return fmt.Errorf("QEMU's migration is %q still after %v", m.Status, moveWait)
+			return fmt.Errorf("QEMU's migration is still %q after %v", m.Status, moveTimeout)
 		}
 	}
 }
 
-// run the guest that was loaded.
+// run resumes the migrated guest and waits until it is running.
 func run(ctx context.Context, q *qmp.Client) error {
 	if err := q.Execute(ctx, "cont", nil, nil); err != nil {
 		return err
@@ -125,13 +126,13 @@ func run(ctx context.Context, q *qmp.Client) error {
 			return err
 		}
 		if sleep(ctx, pause); ctx.Err() != nil {
-			return errors.New("the guest was loaded and does not run: it is " + s.Status)
+			return errors.New("the guest was loaded but is not running; its state is " + s.Status)
 		}
 	}
 }
 
-// consoleTail of the guest on its serial line, for an error.
-func (t *trial) lastWords() string {
+// serialTail returns the end of the guest's serial output, formatted for appending to an error.
+func (t *trial) serialTail() string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	q, err := qmp.Dial(ctx, t.sides[t.at].runner.DaemonSocket(name, t.epoch))
@@ -140,9 +141,10 @@ func (t *trial) lastWords() string {
 	}
 	defer q.Close()
 	text := ""
-	if err := q.Execute(ctx, "ringbuf-read", map[string]any{"device": "console", "size": 65536}, &text); err != nil || strings.TrimSpace(text) == "" {
+	if err := q.Execute(ctx, "ringbuf-read", map[string]any{"device": "console", "size": 65536}, &text); err != nil ||
+		strings.TrimSpace(text) == "" {
 		return ""
 	}
 	text = strings.TrimSpace(text)
-	return "; its serial line ends: " + text[max(0, len(text)-300):]
+	return "; last serial output: " + text[max(0, len(text)-300):]
 }

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// unpack QEMU's program out of a Debian package into dir. Any other path is the program itself.
+// unpack extracts a Debian package into dir and returns the path of its QEMU program. If path is not a .deb file,
+// unpack returns it unchanged.
 func unpack(ctx context.Context, path, dir string) (program string, err error) {
 	if !strings.HasSuffix(path, ".deb") {
 		return path, nil
@@ -18,12 +19,12 @@ func unpack(ctx context.Context, path, dir string) (program string, err error) {
 	}
 	found, err := filepath.Glob(filepath.Join(dir, "usr/bin/qemu-system-x86_64"))
 	if err != nil || len(found) != 1 {
-		return "", fmt.Errorf("%s has no qemu-system-x86_64: name the package qemu-system-x86", path)
+		return "", fmt.Errorf("%s has no qemu-system-x86_64: pass the package qemu-system-x86", path)
 	}
 	return found[0], nil
 }
 
-// dataDirs of a QEMU, where it looks for its firmware; none if it does not tell them.
+// dataDirs returns the directories in which a QEMU program searches for firmware, or nil if the query fails.
 func dataDirs(ctx context.Context, program string) []string {
 	out, err := exec.CommandContext(ctx, program, "-L", "help").Output()
 	if err != nil {

@@ -17,55 +17,56 @@ import (
 	"bumpless/appliance/vm/qemu"
 )
 
-// Moves in each direction that are enough for a record.
+// Moves is the number of successful moves in each direction that a compatibility record requires.
 const Moves = 3
 
-// Options of a trial.
+// Options configures a compatibility test.
 type Options struct {
-	// Installed is the program of this host's QEMU, Other that of the other one, or Debian's package
-	// (.deb) that has it.
+	// Installed is the path of this host's QEMU program. Other is the path of the second QEMU program, or of a
+	// Debian package (.deb) that contains it.
 	Installed, Other string
-	Machine          string // type, with its version
+	Machine          string // versioned machine type
 	Accel            string // kvm or tcg
 	Kernel           Kernel
-	// Dir is made for the trial, and removed: on a disk, since QEMU opens images past the cache.
+	// Dir is a working directory that Run creates and removes. It must be on a disk, because QEMU uses direct I/O.
 	Dir string
-	// Moves in each direction.
+	// Moves is the number of moves in each direction.
 	Moves int
-	// Release of this program, for the records.
+	// Release is the Bumpless release to store in the records.
 	Release string
-	// Progress is told each step.
+	// Progress is called with a description of each step.
 	Progress func(string)
 }
 
-// trial that goes on.
+// trial is the state of a running compatibility test.
 type trial struct {
 	Options
 	sides [2]side
-	// The guest runs at this side with this epoch; 0: there is none.
+	// at is the index of the side that runs the guest, and epoch the instance's epoch. Epoch 0 means no instance.
 	at    int
 	epoch uint64
-	end   func() // of the echo at its port
+	end   func() // stops the echo on the guest's tap
 }
 
-// side is one of the QEMUs.
+// side is one of the two QEMU versions under test.
 type side struct {
 	runner  *qemu.Runner
 	version string
 }
 
-// direction of moves, with what came of them.
+// direction holds the results of the moves from one side to the other.
 type direction struct {
 	compat.Record
 	from int
-	err  error // of the move that failed, or of the guest's start
+	err  error // why a move or the guest's start failed
 }
 
-// Run moves a guest to and fro, and returns a record of each direction that was tried. The error has
-// what failed.
+// Run moves a test guest back and forth between two QEMU versions. It returns a record for each direction that was
+// tested, and an error that joins all failures.
 func Run(ctx context.Context, o Options) (records []compat.Record, err error) {
 	if os.Geteuid() != 0 {
-		return nil, errors.New("try moves between two QEMUs: run it as root, it makes network ports")
+		return nil, errors.New(
+			"test moves between two QEMU versions: run it as root, because it creates network interfaces")
 	}
 	t := &trial{Options: o, end: func() {}}
 	unlock, err := lockDir(o.Dir)
@@ -74,33 +75,33 @@ func Run(ctx context.Context, o Options) (records []compat.Record, err error) {
 	}
 	defer unlock()
 	if err := t.prepare(ctx); err != nil {
-		return nil, fmt.Errorf("try moves between two QEMUs: %w", err)
+		return nil, fmt.Errorf("test moves between two QEMU versions: %w", err)
 	}
 	defer t.clear()
-	t.clear() // what a trial left whose process was killed
+	t.clear() // remove instances left by an earlier test that was killed
 	if err := makeDisks(t.sides[0].runner.Specs[name].Disks); err != nil {
 		return nil, err
 	}
 	return t.run(ctx)
 }
 
-// lockDir makes the trial's folder, which only one has at a time.
+// lockDir creates and locks the working directory, so that only one test runs at a time. unlock removes it.
 func lockDir(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o711); err != nil {
-		return nil, fmt.Errorf("make the trial's folder: %w", err)
+		return nil, fmt.Errorf("create the test directory: %w", err)
 	}
 	f, err := os.Open(dir)
 	if err != nil {
-		return nil, fmt.Errorf("open the trial's folder: %w", err)
+		return nil, fmt.Errorf("open the test directory: %w", err)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("lock %s: %w: does another trial run on this host?", dir, err)
+		return nil, fmt.Errorf("lock %s: %w: is another test running on this host?", dir, err)
 	}
 	return func() { _ = os.RemoveAll(dir); f.Close() }, nil
 }
 
-// prepare both sides, and refuse what cannot be compared.
+// prepare sets up both QEMU versions and the guest's initramfs. It rejects versions that cannot be tested together.
 func (t *trial) prepare(ctx context.Context) error {
 	s := spec(t.Options, filepath.Join(t.Dir, "initrd"))
 	other, err := unpack(ctx, t.Other, filepath.Join(t.Dir, "other"))
@@ -108,7 +109,11 @@ func (t *trial) prepare(ctx context.Context) error {
 		return err
 	}
 	for i, program := range []string{t.Installed, other} {
-		r := &qemu.Runner{Store: vm.Store{RunDir: t.Dir, Specs: map[string]vm.Spec{name: s}}, Binary: program, Unplugged: func(string, error) {}}
+		r := &qemu.Runner{
+			Store:     vm.Store{RunDir: t.Dir, Specs: map[string]vm.Spec{name: s}},
+			Binary:    program,
+			Unplugged: func(string, error) {},
+		}
 		if i == 1 {
 			r.DataDirs = dataDirs(ctx, t.Installed)
 		}
@@ -127,27 +132,34 @@ func (t *trial) prepare(ctx context.Context) error {
 	a, b := t.sides[0].version, t.sides[1].version
 	switch {
 	case !compat.Versioned(t.Machine):
-		return fmt.Errorf("machine type %s has no version, and may be another machine under another QEMU: name one such as pc-q35-10.0", t.Machine)
+		return fmt.Errorf(
+			"machine type %s has no version, so it can differ between QEMU versions: use a type such as pc-q35-10.0", t.Machine)
 	case a == b:
-		return fmt.Errorf("both are QEMU %s: guests move between them as it is", a)
+		return fmt.Errorf("both are QEMU %s: guests can move between them without a test", a)
 	case !compat.Comparable(a, b):
-		return fmt.Errorf("QEMU %s and %s are no point releases of one version: a running guest does not move between them", a, b)
+		return fmt.Errorf(
+			"QEMU %s and %s are not point releases of one version: a running guest cannot move between them", a, b)
 	}
 	t.Progress("pack the test guest")
 	return makeInitramfs(t.Kernel, s.Initrd)
 }
 
-// run the moves of both directions in turn, as long as they go well.
+// run alternates moves in the two directions until each direction is complete or has failed.
 func (t *trial) run(ctx context.Context) (records []compat.Record, err error) {
 	var directions [2]*direction
 	for from := range directions {
-		pair := compat.Pair{From: t.sides[from].version, To: t.sides[1-from].version, Machine: t.Machine, Accel: t.Accel}
+		pair := compat.Pair{
+			From:    t.sides[from].version,
+			To:      t.sides[1-from].version,
+			Machine: t.Machine,
+			Accel:   t.Accel,
+		}
 		directions[from] = &direction{Record: compat.Record{Pair: pair, Release: t.Release}, from: from}
 	}
 	for d := t.next(directions); d != nil; d = t.next(directions) {
 		t.try(ctx, d)
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("the trial was ended: %w", context.Cause(ctx))
+			return nil, fmt.Errorf("the test was interrupted: %w", context.Cause(ctx))
 		}
 		if d.err != nil {
 			t.Progress("FAILED: " + d.err.Error())
@@ -163,7 +175,8 @@ func (t *trial) run(ctx context.Context) (records []compat.Record, err error) {
 	return records, err
 }
 
-// next direction to try, that from where the guest runs first; nil when nothing is left.
+// next returns the next direction to test, or nil if none is left. It prefers the direction from the guest's
+// current side.
 func (t *trial) next(directions [2]*direction) *direction {
 	for _, i := range []int{t.at, 1 - t.at} {
 		if d := directions[i]; d.err == nil && d.Moves < t.Moves {
@@ -173,8 +186,8 @@ func (t *trial) next(directions [2]*direction) *direction {
 	return nil
 }
 
-// try one move, of a new guest if there is none at the source. That one does not start says nothing
-// of the pair.
+// try performs one move, and first starts a guest on the source if none runs there. A failed start is not recorded
+// as a failure of the version pair.
 func (t *trial) try(ctx context.Context, d *direction) {
 	if t.epoch == 0 || t.at != d.from {
 		t.clear()
@@ -187,17 +200,17 @@ func (t *trial) try(ctx context.Context, d *direction) {
 	t.Progress(fmt.Sprintf("move %d of %d from QEMU %s to %s", d.Moves+1, t.Moves, d.From, d.To))
 	if err := t.move(ctx); err != nil {
 		d.err = fmt.Errorf("move %d of a %s from QEMU %s to %s: %w", d.Moves+1, t.Machine, d.From, d.To, err)
-		text := strings.Join(strings.Fields(err.Error()), " ") // a line
+		text := strings.Join(strings.Fields(err.Error()), " ") // collapse to one line
 		d.Failed = strings.ToValidUTF8(text[:min(len(text), maxText)], "")
 		return
 	}
 	d.Moves++
 }
 
-// maxText of a failure in a record, in bytes.
+// maxText is the maximum length of the failure text that a test stores in a record, in bytes.
 const maxText = 300
 
-// start a guest at a side, and wait until it has booted.
+// start starts the test guest on the given side and waits until it has booted.
 func (t *trial) start(ctx context.Context, at int) error {
 	r := t.sides[at].runner
 	if err := r.Start(ctx, name, 1, false); err != nil {
@@ -207,13 +220,13 @@ func (t *trial) start(ctx context.Context, at int) error {
 	if err := t.connect(); err != nil {
 		return err
 	}
-	if err := proveHealthy(ctx, r.AgentSocket(name, 1), bootWait); err != nil {
-		return fmt.Errorf("%w%s", err, t.lastWords())
+	if err := proveHealthy(ctx, r.AgentSocket(name, 1), bootTimeout); err != nil {
+		return fmt.Errorf("%w%s", err, t.serialTail())
 	}
 	return nil
 }
 
-// connect the network port of the copy that runs to an echo.
+// connect starts the echo on the tap of the running instance.
 func (t *trial) connect() (err error) {
 	t.end()
 	t.end = func() {}
@@ -224,16 +237,16 @@ func (t *trial) connect() (err error) {
 	return err
 }
 
-// clearWait is for both copies to be gone.
-const clearWait = 10 * time.Second
+// clearTimeout is the timeout for killing both instances of the test guest.
+const clearTimeout = 10 * time.Second
 
-// clear ends all copies, also when the trial was interrupted.
+// clear kills all instances of the test guest, even if the test was cancelled.
 func (t *trial) clear() {
 	t.end()
 	t.end, t.epoch = func() {}, 0
-	ctx, cancel := context.WithTimeout(context.Background(), clearWait)
+	ctx, cancel := context.WithTimeout(context.Background(), clearTimeout)
 	defer cancel()
-	if _, err := t.sides[0].runner.Kill(ctx, name, ^uint64(0)); err != nil { // it finds those of both
-		t.Progress("a test guest is left: " + err.Error())
+	if _, err := t.sides[0].runner.Kill(ctx, name, ^uint64(0)); err != nil { // this finds the instances of both sides
+		t.Progress("could not stop a test guest: " + err.Error())
 	}
 }

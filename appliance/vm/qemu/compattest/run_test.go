@@ -14,22 +14,22 @@ import (
 	"time"
 )
 
-func TestAPageTellsWhichOneItIsAndWhatChanged(t *testing.T) {
+func TestPageCheckDetectsChanges(t *testing.T) {
 	var p page
 	p.fill(7, 3)
 	if err := p.check("page", 7, 3); err != nil {
 		t.Errorf("check() of a page as it was written = %v; want nil", err)
 	}
 	if p.check("page", 8, 3) == nil || p.check("page", 7, 2) == nil {
-		t.Error("another page, or an older one, passes for this one")
+		t.Error("check() accepts the wrong page number or an older round; want an error")
 	}
 	p[5] ^= 1 << 40
 	if err := p.check("page", 7, 3); err == nil || !strings.Contains(err.Error(), "at byte 40") {
-		t.Errorf("check() of a page with a changed bit = %v; want the place", err)
+		t.Errorf("check() of a page with a changed bit = %v; want an error with the offset", err)
 	}
 }
 
-func TestADisksBlocksAreReadWhenAllOthersWereWritten(t *testing.T) {
+func TestDiskCheckDetectsCorruption(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "disk"))
 	if err != nil {
 		t.Fatal(err)
@@ -53,11 +53,11 @@ func TestADisksBlocksAreReadWhenAllOthersWereWritten(t *testing.T) {
 		}
 	}
 	if err == nil {
-		t.Error("a byte that the disk lost was not found in a whole pass")
+		t.Error("a full pass did not detect the corrupted byte on the disk")
 	}
 }
 
-// fakeGuest answers each question with the next of the healths, and then with the last one.
+// fakeGuest answers successive status queries with the given healths, and then repeats the last.
 func fakeGuest(t *testing.T, healths ...health) (socket string) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "s")
@@ -81,7 +81,7 @@ func fakeGuest(t *testing.T, healths ...health) (socket string) {
 	return socket
 }
 
-func TestAGuestIsHealthyWhenEachPartWasFoundInOrderAgain(t *testing.T) {
+func TestHealthyNeedsAllChecks(t *testing.T) {
 	at := func(memory, disk, network uint64) health {
 		return health{Memory: memory, Disks: map[string]uint64{"/dev/vda": disk}, Network: network}
 	}
@@ -92,9 +92,9 @@ func TestAGuestIsHealthyWhenEachPartWasFoundInOrderAgain(t *testing.T) {
 		healths []health
 		want    string
 	}{
-		{"all go on", []health{at(1, 1, 1), at(2, 9, 9), at(3, 9, 9)}, ""},
-		{"the network stands still", []health{at(1, 1, 1), at(9, 9, 2)}, "does not go on"},
-		{"a disk stands still", []health{at(1, 1, 1), at(9, 1, 9)}, "does not go on"},
+		{"all checks progress", []health{at(1, 1, 1), at(2, 9, 9), at(3, 9, 9)}, ""},
+		{"the network check stalls", []health{at(1, 1, 1), at(9, 9, 2)}, "made no progress"},
+		{"a disk check stalls", []health{at(1, 1, 1), at(9, 1, 9)}, "made no progress"},
 		{"a page has changed", []health{at(1, 1, 1), wrong}, "memory page 7 changed"},
 	} {
 		err := proveHealthy(context.Background(), fakeGuest(t, c.healths...), 500*time.Millisecond)
@@ -102,12 +102,13 @@ func TestAGuestIsHealthyWhenEachPartWasFoundInOrderAgain(t *testing.T) {
 			t.Errorf("%s: proveHealthy() = %v; want %q", c.what, err, c.want)
 		}
 	}
-	if err := proveHealthy(context.Background(), filepath.Join(t.TempDir(), "none"), 100*time.Millisecond); err == nil || !strings.Contains(err.Error(), "does not answer") {
-		t.Errorf("proveHealthy() of no guest = %v; want that it does not answer", err)
+	if err := proveHealthy(context.Background(), filepath.Join(t.TempDir(), "none"),
+		100*time.Millisecond); err == nil || !strings.Contains(err.Error(), "does not answer") {
+		t.Errorf("proveHealthy() without a guest = %v; want a timeout error", err)
 	}
 }
 
-func TestADirectionThatFailedIsNotTriedAgainAndTheOtherOneIs(t *testing.T) {
+func TestFailedDirectionIsSkipped(t *testing.T) {
 	there, back := &direction{from: 0}, &direction{from: 1}
 	run := &trial{Options: Options{Moves: 2}}
 	var order []int
@@ -121,11 +122,11 @@ func TestADirectionThatFailedIsNotTriedAgainAndTheOtherOneIs(t *testing.T) {
 		run.at = 1 - d.from
 	}
 	if want := []int{0, 1, 0}; !slices.Equal(order, want) {
-		t.Errorf("the moves began at %v; want %v", order, want)
+		t.Errorf("source sides of the moves = %v; want %v", order, want)
 	}
 }
 
-func TestLibrariesAreThoseThatAProcessHasMapped(t *testing.T) {
+func TestLibrariesParsesMaps(t *testing.T) {
 	const maps = `00400000-00452000 r-xp 00000000 08:02 173521      /usr/bin/bumpless
 7f0000000000-7f0000001000 r--p 00000000 08:02 135522  /usr/lib/x86_64-linux-gnu/libc.so.6
 7f0000001000-7f0000002000 rw-p 00000000 00:00 0
@@ -136,7 +137,7 @@ func TestLibrariesAreThoseThatAProcessHasMapped(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoPackageIsTheProgramItself(t *testing.T) {
+func TestUnpackPassesProgramsThrough(t *testing.T) {
 	if p, err := unpack(context.Background(), "/opt/qemu", t.TempDir()); p != "/opt/qemu" || err != nil {
 		t.Errorf("unpack() = %q, %v; want the path as it was", p, err)
 	}

@@ -1,12 +1,11 @@
-// Package nicfailover gives a guest that a move has brought the network cards of its new host, for which
-// ports of the guest have stood in meanwhile (QEMU's docs/system/virtio-net-failover.rst).
+// Package nicfailover hot-plugs the destination's network cards into a guest after a move. During the move, the
+// guest's standby ports replace the cards (QEMU's docs/system/virtio-net-failover.rst).
 //
-// QEMU would do it by itself while it loads the guest, as soon as it knows that the guest's driver
-// joins port and card (virtio_load, virtio_net_set_features). That is in the stop of a move, which has no
-// time for it: a virtual function is reset when it is opened, with 100 ms of waiting (PCI Express base
-// specification, 6.6.2 "Function Level Reset"), and all of the guest's RAM is mapped for it. So QEMU is not
-// told of the cards until the guest runs. What they are lies in the copy's folder, for a daemon that begins
-// anew.
+// QEMU would plug the cards in while it loads the guest, as soon as it sees that the guest's driver supports
+// failover (virtio_load, virtio_net_set_features). That happens during the blackout, and is too slow for it. Opening a
+// virtual function resets it, with a wait of 100 ms (PCI Express base specification, 6.6.2 "Function Level Reset"),
+// and maps all of the guest's RAM. The cards are therefore hidden from QEMU until the guest runs. The list of
+// pending cards is stored in the instance's directory, so that it survives a restart of the daemon.
 package nicfailover
 
 import (
@@ -22,17 +21,17 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// Card that a copy is to have.
+// Card is a host network card to plug into an instance.
 type Card struct {
-	Address string            `json:"address"` // on the PCI bus
-	MAC     string            `json:"mac"`     // of the port that stands in for it
-	VLAN    int               `json:"vlan"`    // of that port
-	Device  map[string]string `json:"device"`  // what QEMU's command device_add is told, with an "id"
+	Address string            `json:"address"` // PCI address
+	MAC     string            `json:"mac"`     // MAC address of the card's standby port
+	VLAN    int               `json:"vlan"`    // VLAN of the standby port
+	Device  map[string]string `json:"device"`  // arguments of QEMU's device_add, including "id"
 }
 
 const file = "cards.json"
 
-// Keep in the copy's folder what PlugIn will plug in.
+// Keep stores the list of cards in the instance's directory, for a later PlugIn.
 func Keep(folder string, list []Card) error {
 	if len(list) == 0 {
 		return nil
@@ -44,8 +43,8 @@ func Keep(folder string, list []Card) error {
 	return err
 }
 
-// PlugIn the cards that are kept in the folder of a copy that runs, by the monitor at that path. Once all
-// of them are, nothing is kept any more. QEMU refuses while the guest is moved.
+// PlugIn hot-plugs the cards stored in a running instance's directory, through the QMP socket at monitor. It deletes
+// the list once all cards are plugged in. QEMU rejects the operation while the guest is being moved.
 func PlugIn(ctx context.Context, folder, monitor string) error {
 	path := filepath.Join(folder, file)
 	b, err := os.ReadFile(path)
@@ -57,7 +56,7 @@ func PlugIn(ctx context.Context, folder, monitor string) error {
 		err = json.Unmarshal(b, &list)
 	}
 	if err != nil {
-		return fmt.Errorf("read which cards the guest gets: %w", err)
+		return fmt.Errorf("read the guest's pending network cards: %w", err)
 	}
 	q, err := qmp.Dial(ctx, monitor)
 	if err != nil {
@@ -66,13 +65,13 @@ func PlugIn(ctx context.Context, folder, monitor string) error {
 	defer q.Close()
 	for _, c := range list {
 		if err := plugIn(ctx, q, c); err != nil {
-			return fmt.Errorf("give the guest the network card %s: %w", c.Address, err)
+			return fmt.Errorf("plug the network card %s into the guest: %w", c.Address, err)
 		}
 	}
 	return os.Remove(path)
 }
 
-// plugIn a card, unless the guest has it since an earlier attempt.
+// plugIn hot-plugs one card, unless an earlier attempt has already added it.
 func plugIn(ctx context.Context, q *qmp.Client, c Card) error {
 	var devices []struct {
 		Name string `json:"name"`

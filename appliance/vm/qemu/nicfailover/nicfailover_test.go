@@ -18,9 +18,9 @@ func two() []Card {
 		{Address: "0000:07:10.2", Device: map[string]string{"driver": "vfio-pci", "id": "host1"}}}
 }
 
-// Cards that are plugged in stay so when a later one fails; at the next attempt the rest follows.
+// If plugging in a later card fails, the earlier cards stay, and the next attempt adds only the rest.
 func TestEachCardIsPluggedInOnce(t *testing.T) {
-	dir, err := os.MkdirTemp("", "c") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "c") // keep it short: socket paths are limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestEachCardIsPluggedInOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := PlugIn(ctx, dir, monitor); err == nil {
-		t.Error("PlugIn() = nil; want what QEMU says")
+		t.Error("PlugIn() = nil; want QEMU's error")
 	}
 	for range 2 {
 		if err := PlugIn(ctx, dir, monitor); err != nil {
@@ -62,7 +62,7 @@ func TestEachCardIsPluggedInOnce(t *testing.T) {
 	}
 }
 
-func TestACopyWithoutCardsNeedsNoMonitor(t *testing.T) {
+func TestNoCardsNeedsNoMonitor(t *testing.T) {
 	dir := t.TempDir()
 	if err := Keep(dir, nil); err != nil {
 		t.Fatal(err)

@@ -1,8 +1,8 @@
-// Package qga is a client of QEMU's guest agent (docs/interop/qemu-ga.rst): a program in the
-// guest that answers at a virtio-serial port.
+// Package qga is a client for the QEMU guest agent (docs/interop/qemu-ga.rst), a program in the guest that answers
+// commands on a virtio-serial port.
 //
-// Nobody tells whether a guest has the program: a port without one takes everything and answers
-// nothing. So each call has a limit in time.
+// The host cannot detect whether the agent is installed. Without an agent, the port accepts all input and never
+// answers. Every call therefore needs a deadline.
 package qga
 
 import (
@@ -17,22 +17,22 @@ import (
 	"time"
 )
 
-// Bounds of an answer: the guest is not trusted.
+// Size limits for the agent's replies, in bytes. The guest is not trusted.
 const (
 	maxAnswer = 64 << 10
-	maxSkip   = 1 << 20 // of what an earlier connection had asked
+	maxSkip   = 1 << 20 // stale replies to an earlier connection that Sync may discard
 )
 
-// delimiter begins the answer to guest-sync-delimited, and makes the agent forget half a command.
+// delimiter precedes the reply to guest-sync-delimited. Sending it makes the agent discard a partial command.
 const delimiter = 0xff
 
-// Client is one connection. QEMU has one client at a time: others wait.
+// Client is a connection to a guest agent. QEMU serves one client at a time, and other clients wait.
 type Client struct {
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-// Error is the agent's answer that it will not do something.
+// Error is an error reply from the guest agent.
 type Error struct {
 	Class string `json:"class"`
 	Desc  string `json:"desc"`
@@ -40,7 +40,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Desc }
 
-// Dial connects to the port's socket and finds the agent, within ctx.
+// Dial connects to the agent port's unix socket and synchronizes with the agent, within the deadline of ctx.
 func Dial(ctx context.Context, socket string) (*Client, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", socket)
@@ -59,10 +59,10 @@ func connected(conn net.Conn) *Client {
 	return &Client{conn: conn, in: bufio.NewReaderSize(conn, maxAnswer)}
 }
 
-// Close ends the connection, and nothing in the guest.
+// Close closes the connection. It has no effect inside the guest.
 func (c *Client) Close() error { return c.conn.Close() }
 
-// Sync skips all answers to what was asked before, also over other connections.
+// Sync discards the replies to all earlier commands, including commands sent over other connections.
 func (c *Client) Sync(ctx context.Context) error {
 	id := rand.Int64N(1 << 53)
 	if err := c.send(ctx, "guest-sync-delimited", map[string]int64{"id": id}); err != nil {
@@ -71,17 +71,17 @@ func (c *Client) Sync(ctx context.Context) error {
 	for skipped := 0; ; {
 		b, err := c.in.ReadSlice(delimiter)
 		if skipped += len(b); skipped > maxSkip {
-			return errors.New("the guest agent talks without an end")
+			return errors.New("the guest agent sent too much unexpected data")
 		}
 		if errors.Is(err, bufio.ErrBufferFull) {
 			continue
 		}
 		if err != nil {
-			return c.silent(ctx, err)
+			return c.timeoutError(ctx, err)
 		}
 		line, err := c.in.ReadSlice('\n')
 		if err != nil {
-			return c.silent(ctx, err)
+			return c.timeoutError(ctx, err)
 		}
 		var answered int64
 		if parse(line, &answered) == nil && answered == id {
@@ -90,15 +90,15 @@ func (c *Client) Sync(ctx context.Context) error {
 	}
 }
 
-// Call a command; a non-nil result gets its return value. After an error that is no *Error, Sync
-// has to come before the next call.
+// Call executes a command and decodes its return value into result, unless result is nil. After any error other
+// than *Error, call Sync before the next Call.
 func (c *Client) Call(ctx context.Context, command string, arguments, result any) error {
 	if err := c.send(ctx, command, arguments); err != nil {
 		return err
 	}
 	line, err := c.in.ReadSlice('\n')
 	if err != nil {
-		return fmt.Errorf("%s: %w", command, c.silent(ctx, err))
+		return fmt.Errorf("%s: %w", command, c.timeoutError(ctx, err))
 	}
 	if err := parse(line, result); err != nil {
 		return fmt.Errorf("%s: %w", command, err)
@@ -106,7 +106,7 @@ func (c *Client) Call(ctx context.Context, command string, arguments, result any
 	return nil
 }
 
-// Send a command whose answer the next Sync skips.
+// Send sends a command without waiting for the reply. The next Sync discards the reply.
 func (c *Client) Send(ctx context.Context, command string) error { return c.send(ctx, command, nil) }
 
 func (c *Client) send(ctx context.Context, command string, arguments any) error {
@@ -118,7 +118,7 @@ func (c *Client) send(ctx context.Context, command string, arguments any) error 
 	if err != nil {
 		return err
 	}
-	deadline, _ := ctx.Deadline() // none: the zero time, which is no deadline either
+	deadline, _ := ctx.Deadline() // without a deadline this is the zero time, which disables the timeout
 	if err := c.conn.SetDeadline(deadline); err != nil {
 		return err
 	}
@@ -131,8 +131,8 @@ func (c *Client) send(ctx context.Context, command string, arguments any) error 
 	return nil
 }
 
-// silent is an error in the operator's terms.
-func (c *Client) silent(ctx context.Context, err error) error {
+// timeoutError replaces a timeout error with a message that an operator understands.
+func (c *Client) timeoutError(ctx context.Context, err error) error {
 	var timeout net.Error
 	if ctx.Err() != nil || errors.As(err, &timeout) && timeout.Timeout() {
 		return errors.New("no guest agent answers in time")
@@ -140,14 +140,14 @@ func (c *Client) silent(ctx context.Context, err error) error {
 	return err
 }
 
-// parse one answer.
+// parse decodes one reply into result, or returns the agent's error.
 func parse(line []byte, result any) error {
 	var answer struct {
 		Return json.RawMessage `json:"return"`
 		Error  *Error          `json:"error"`
 	}
 	if err := json.Unmarshal(bytes.TrimSpace(line), &answer); err != nil {
-		return fmt.Errorf("an answer that is not understood: %w", err)
+		return fmt.Errorf("invalid reply from the guest agent: %w", err)
 	}
 	if answer.Error != nil {
 		return answer.Error
@@ -156,13 +156,13 @@ func parse(line []byte, result any) error {
 		return nil
 	}
 	if err := json.Unmarshal(answer.Return, result); err != nil {
-		return fmt.Errorf("an answer that is not understood: %w", err)
+		return fmt.Errorf("invalid reply from the guest agent: %w", err)
 	}
 	return nil
 }
 
-// Offset of the guest's clock from this host's, positive when the guest is ahead, and how wrong
-// the figure may be: half of the time that the question took.
+// Offset returns the offset of the guest's clock from this host's clock, which is positive if the guest is ahead.
+// The uncertainty is half of the query's round-trip time.
 func (c *Client) Offset(ctx context.Context) (offset, uncertain time.Duration, err error) {
 	var ns int64
 	asked := time.Now()
@@ -173,7 +173,7 @@ func (c *Client) Offset(ctx context.Context) (offset, uncertain time.Duration, e
 	return time.Duration(ns - asked.Add(half).UnixNano()), half, nil
 }
 
-// SetClock of the guest to this host's.
+// SetClock sets the guest's clock to this host's time.
 func (c *Client) SetClock(ctx context.Context) error {
 	return c.Call(ctx, "guest-set-time", map[string]int64{"time": time.Now().UnixNano()}, nil)
 }

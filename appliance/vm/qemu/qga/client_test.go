@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// port answers with what is written down, whatever it is asked.
+// port starts a fake agent port that replies to each request with the result of answers, and returns its path.
 func port(t testing.TB, answers func(asked string) string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "a")
@@ -43,7 +43,7 @@ func port(t testing.TB, answers func(asked string) string) string {
 	return path
 }
 
-// synced answers a sync as the agent does, and everything else with other.
+// synced returns a handler that answers guest-sync-delimited like a real agent, and all other commands with other.
 func synced(other string) func(string) string {
 	return func(asked string) string {
 		if _, rest, is := strings.Cut(asked, `"id":`); is {
@@ -60,7 +60,7 @@ func within(t testing.TB, limit time.Duration) context.Context {
 	return ctx
 }
 
-func TestAnAgentIsFoundBehindWhatWasAskedBefore(t *testing.T) {
+func TestDialSkipsStaleReplies(t *testing.T) {
 	c, err := Dial(within(t, time.Second), port(t, synced(`{"return": "thawed"}`+"\n")))
 	if err != nil {
 		t.Fatal(err)
@@ -72,27 +72,30 @@ func TestAnAgentIsFoundBehindWhatWasAskedBefore(t *testing.T) {
 	}
 }
 
-func TestAGuestWithoutAnAgentIsToldInTime(t *testing.T) {
+func TestDialTimesOutWithoutAgent(t *testing.T) {
 	began := time.Now()
 	_, err := Dial(within(t, 50*time.Millisecond), port(t, func(string) string { return "" }))
-	if err == nil || !strings.Contains(err.Error(), "no guest agent answers in time") || time.Since(began) > 5*time.Second {
-		t.Errorf("Dial() = %v after %v; want it to say so at its limit", err, time.Since(began))
+	if err == nil || !strings.Contains(err.Error(), "no guest agent answers in time") ||
+		time.Since(began) > 5*time.Second {
+		t.Errorf("Dial() = %v after %v; want a timeout error at the deadline", err, time.Since(began))
 	}
 }
 
-func TestWhatAnAgentRefusesIsAnErrorOfItsOwn(t *testing.T) {
-	c, err := Dial(within(t, time.Second), port(t, synced(`{"error":{"class":"CommandNotFound","desc":"it is disabled"}}`+"\n")))
+func TestAgentErrorHasErrorType(t *testing.T) {
+	c, err := Dial(within(t, time.Second),
+		port(t, synced(`{"error":{"class":"CommandNotFound","desc":"it is disabled"}}`+"\n")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	var refused *Error
-	if err := c.Call(within(t, time.Second), "guest-fsfreeze-freeze", nil, nil); !errors.As(err, &refused) || refused.Class != "CommandNotFound" {
+	if err := c.Call(within(t, time.Second), "guest-fsfreeze-freeze", nil, nil); !errors.As(err, &refused) ||
+		refused.Class != "CommandNotFound" {
 		t.Errorf("Call() = %v; want the agent's refusal", err)
 	}
 }
 
-// A guest is no friend: whatever it answers ends in time and takes no memory.
+// The guest is untrusted. No reply may make the client exceed its deadline or use unbounded memory.
 func FuzzAnswer(f *testing.F) {
 	f.Add([]byte("\xff{\"return\": 1}\n"))
 	f.Add([]byte("{\"return\": {}}\n\xff\xff\n"))
@@ -115,7 +118,7 @@ func FuzzAnswer(f *testing.F) {
 		c := connected(ours)
 		ctx := within(t, 20*time.Millisecond)
 		if c.Sync(ctx) == nil && !strings.Contains(string(answer), "return") {
-			t.Errorf("%q passes for an agent", answer)
+			t.Errorf("Sync() accepts the invalid reply %q", answer)
 		}
 	})
 }

@@ -16,9 +16,10 @@ import (
 	"bumpless/appliance/vm/importer"
 )
 
-// use makes the disks of a new guest out of their images, on the host that the guest begins on:
-// the preferred one, or the asked one.
-func (s *Service) use(ctx context.Context, _ api.Caller, r api.ImageRequest, tell func(api.ImageLine)) error {
+// createDisks handles api.CreateDisks. It creates a new guest's disks from their images on the host where the guest
+// will first start. That is the guest's preferred host, or otherwise this host.
+func (s *Service) createDisks(ctx context.Context, _ api.Caller, r api.ImageRequest,
+	progress func(api.ImageLine)) error {
 	g, err := s.Config.Current().ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
 		return refuse("malformed", "%v", err)
@@ -28,46 +29,47 @@ func (s *Service) use(ctx context.Context, _ api.Caller, r api.ImageRequest, tel
 		host = s.Self
 	}
 	if host == "" {
-		return refuse("missing-prerequisite", "host %s runs no guests: say preferred_host, or ask a server", s.Self)
+		return refuse("missing-prerequisite",
+			"host %s runs no guests: set preferred_host, or send the request to a server", s.Self)
 	}
 	if host != s.Self && !r.Local {
 		r.Local = true
-		return api.CreateDisks.Call(ctx, s.Peer(host), r, tell)
+		return api.CreateDisks.Call(ctx, s.Peer(host), r, progress)
 	}
 	for _, d := range g.Disks {
 		if d.Image == "" {
 			continue
 		}
-		if err := s.makeDisk(ctx, d, r.DryRun, tell); err != nil {
+		if err := s.makeDisk(ctx, d, r.DryRun, progress); err != nil {
 			return err
 		}
 	}
-	tell(api.ImageLine{Phase: "done", Final: true})
+	progress(api.ImageLine{Phase: "done", Final: true})
 	return nil
 }
 
-// makeDisk copies an image whole: the guest's disk needs no other file, so that moves take all of
-// it along.
-func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, tell func(api.ImageLine)) error {
+// makeDisk creates a disk as a full copy of its image. The disk has no backing file, so a move transfers all its data.
+func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, progress func(api.ImageLine)) error {
 	i, err := s.Get(d.Image)
 	if err != nil {
 		return err
 	}
 	if format, err := importer.ImageFormat(s.Path(i)); err != nil || format != i.Format {
-		return refuse("malformed", "image %s is %s, and said to be %s: %v", i.Name, format, i.Format, err)
+		return refuse("malformed", "image %s is %s, but is declared as %s: %v", i.Name, format, i.Format, err)
 	}
 	if exists(d.Path) {
-		return refuse("already-exists", "disk %s is there already on host %s: remove it, or leave `image` out to go on with it", d.Path, s.Self)
+		return refuse("already-exists",
+			"disk %s already exists on host %s: remove it, or leave `image` out to use the existing disk", d.Path, s.Self)
 	}
 	if err := vm.Fits(vm.Disk{Path: d.Path, SizeMiB: max(d.SizeMiB, int(i.Bytes>>20))}); err != nil {
 		return refuse("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)
 	}
 	line := api.ImageLine{Host: s.Self, Phase: "make", Total: i.Bytes}
-	if tell(line); dryRun {
+	if progress(line); dryRun {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(d.Path), 0o700); err != nil {
-		return fmt.Errorf("make disk %s: %w", d.Path, err)
+		return fmt.Errorf("create disk %s: %w", d.Path, err)
 	}
 	fresh := d.Path + ".new"
 	steps := [][]string{{"convert", "-f", i.Format, "-O", d.Format, s.Path(i), fresh}}
@@ -81,7 +83,7 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, tell
 		case <-ticker.C:
 			if info, err := os.Stat(fresh); err == nil {
 				line.Bytes = min(info.Size(), i.Bytes)
-				tell(line)
+				progress(line)
 			}
 			continue
 		case err = <-ended:
@@ -93,7 +95,7 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, tell
 		err = os.Rename(fresh, d.Path)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("make disk %s of image %s: %w", d.Path, i.Name, err), os.RemoveAll(fresh))
+		return errors.Join(fmt.Errorf("create disk %s from image %s: %w", d.Path, i.Name, err), os.RemoveAll(fresh))
 	}
 	return nil
 }

@@ -1,10 +1,10 @@
-// Package diskimage keeps disk images on the servers, of which guests' disks are made.
+// Package diskimage stores disk images on the servers and creates guests' disks from them.
 //
 //	STATE_DIR/images/NAME.json     name, hash, size and format
-//	STATE_DIR/images/SHA256.image  the file
-//	STATE_DIR/images/SHA256.part   what has come of it so far
+//	STATE_DIR/images/SHA256.image  the complete image
+//	STATE_DIR/images/SHA256.part   the received part of an unfinished upload
 //
-// A file comes as a stream: the receiver first says how much of it is there (8 bytes, big-endian),
-// the sender sends the rest, and the receiver answers a line, which is empty when the hash is
-// right. So a copy that was interrupted goes on where it stopped.
+// Uploads are resumable. The receiver first sends the number of bytes that it already has (8 bytes, big-endian).
+// The sender then sends the rest. The receiver replies with one line, a JSON string that is empty if the hash
+// matches and otherwise holds the error.
 package diskimage

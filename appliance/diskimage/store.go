@@ -22,15 +22,15 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Store has the images of one host.
+// Store holds the disk images of one host.
 type Store struct {
 	Dir string
 
-	mu     sync.Mutex
-	coming map[string]bool // by hash: one sender at a time
+	mu        sync.Mutex
+	receiving map[string]bool // uploads in progress, by hash; each image has one sender at a time
 }
 
-// keptFree stays free beside an image: the site's log is on the same disk.
+// keptFree is the space in bytes that images must leave free, because the Raft log is on the same disk.
 const keptFree = 1 << 30
 
 var (
@@ -41,9 +41,11 @@ var (
 func check(i api.Image) error {
 	switch {
 	case !goodName.MatchString(i.Name):
-		return refuse("malformed", "%.80q is no name of an image: want 1 to 32 of a-z, 0-9 and -, not at an end", i.Name)
+		return refuse("malformed",
+			"%.80q is not a valid image name: want 1 to 32 of a-z, 0-9 and -, with no - at the start or end", i.Name)
 	case !goodHash.MatchString(i.SHA256) || i.Bytes <= 0:
-		return refuse("malformed", "image %s has %d bytes and the hash %.80q: want a SHA-256 in hex", i.Name, i.Bytes, i.SHA256)
+		return refuse("malformed",
+			"image %s has %d bytes and the hash %.80q: want a SHA-256 in hex", i.Name, i.Bytes, i.SHA256)
 	case i.Format != "raw" && i.Format != "qcow2":
 		return refuse("malformed", "image %s has the format %.20q: want raw or qcow2", i.Name, i.Format)
 	}
@@ -54,14 +56,14 @@ func refuse(code, format string, args ...any) error {
 	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// Path of an image's file.
+// Path returns the path of an image's file.
 func (s *Store) Path(i api.Image) string { return filepath.Join(s.Dir, i.SHA256+".image") }
 
 func (s *Store) part(i api.Image) string { return filepath.Join(s.Dir, i.SHA256+".part") }
 
-func (s *Store) about(name string) string { return filepath.Join(s.Dir, name+".json") }
+func (s *Store) metadataPath(name string) string { return filepath.Join(s.Dir, name+".json") }
 
-// List the images that are whole.
+// List returns the images that have been uploaded completely.
 func (s *Store) List() ([]api.Image, error) {
 	files, err := filepath.Glob(filepath.Join(s.Dir, "*.json"))
 	if err != nil {
@@ -87,7 +89,7 @@ func (s *Store) List() ([]api.Image, error) {
 	return list, nil
 }
 
-// Get an image by its name.
+// Get returns the named image, or a refusal with the code not-found.
 func (s *Store) Get(name string) (api.Image, error) {
 	list, err := s.List()
 	for _, i := range list {
@@ -101,47 +103,49 @@ func (s *Store) Get(name string) (api.Image, error) {
 	return api.Image{}, err
 }
 
-// Take an image in. What is refused is refused here; the function that is returned reads the file.
+// Take accepts the upload of an image. All checks that can refuse the upload happen in Take itself. The returned
+// function then receives the data.
 func (s *Store) Take(i api.Image) (func(io.ReadWriteCloser), error) {
 	if err := check(i); err != nil {
 		return nil, err
 	}
 	if had, err := s.Get(i.Name); err == nil && had.SHA256 != i.SHA256 {
-		return nil, refuse("already-exists", "another image is named %s: remove it (`bumpless image remove %s`), or give this one another --name", i.Name, i.Name)
+		return nil, refuse("already-exists",
+			"another image is named %s: remove it (`bumpless image remove %s`), or give this one another --name", i.Name, i.Name)
 	}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("keep image %s: %w", i.Name, err)
+		return nil, fmt.Errorf("store image %s: %w", i.Name, err)
 	}
-	if err := s.room(i); err != nil {
+	if err := s.checkSpace(i); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.coming[i.SHA256] {
-		return nil, refuse("busy", "image %s is being copied here already", i.Name)
+	if s.receiving[i.SHA256] {
+		return nil, refuse("busy", "image %s is already being copied to this host", i.Name)
 	}
-	if s.coming == nil {
-		s.coming = map[string]bool{}
+	if s.receiving == nil {
+		s.receiving = map[string]bool{}
 	}
-	s.coming[i.SHA256] = true
+	s.receiving[i.SHA256] = true
 	return func(from io.ReadWriteCloser) {
 		err := s.read(i, from)
 		s.mu.Lock()
-		delete(s.coming, i.SHA256)
+		delete(s.receiving, i.SHA256)
 		s.mu.Unlock()
 		text := ""
 		if err != nil {
 			text = err.Error()
 		}
-		_ = json.NewEncoder(from).Encode(text) // a sender that is gone sends it again
+		_ = json.NewEncoder(from).Encode(text) // a sender that misses the reply repeats the upload
 	}, nil
 }
 
-// room for what has not come yet.
-func (s *Store) room(i api.Image) error {
+// checkSpace returns an error if the disk has too little space for the part of the image that has not arrived yet.
+func (s *Store) checkSpace(i api.Image) error {
 	var f unix.Statfs_t
 	if err := unix.Statfs(s.Dir, &f); err != nil {
-		return fmt.Errorf("ask for the free space of %s: %w", s.Dir, err)
+		return fmt.Errorf("read the free space of %s: %w", s.Dir, err)
 	}
 	need := i.Bytes
 	for _, path := range []string{s.Path(i), s.part(i)} {
@@ -150,7 +154,8 @@ func (s *Store) room(i api.Image) error {
 		}
 	}
 	if free := int64(f.Bavail) * f.Bsize; need > 0 && free-need < keptFree {
-		return refuse("limit-exceeded", "image %s needs %d MiB more, and %d MiB are free in %s, of which %d MiB stay free for the site's log", i.Name, need>>20, free>>20, s.Dir, keptFree>>20)
+		return refuse("limit-exceeded",
+			"image %s needs %d MiB more, and %d MiB are free in %s, of which %d MiB are reserved for the Raft log", i.Name, need>>20, free>>20, s.Dir, keptFree>>20)
 	}
 	return nil
 }
@@ -160,7 +165,7 @@ func (s *Store) read(i api.Image, from io.ReadWriter) error {
 		if err := binary.Write(from, binary.BigEndian, i.Bytes); err != nil {
 			return err
 		}
-		return s.name(i)
+		return s.writeMetadata(i)
 	}
 	f, err := os.OpenFile(s.part(i), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -179,30 +184,31 @@ func (s *Store) read(i api.Image, from io.ReadWriter) error {
 		return err
 	}
 	if got := hex.EncodeToString(hash.Sum(nil)); got != i.SHA256 {
-		return errors.Join(fmt.Errorf("what came of image %s has the hash %s, want %s: copy it again", i.Name, got, i.SHA256), os.Remove(s.part(i)))
+		return errors.Join(fmt.Errorf("the received data of image %s has the hash %s, want %s: copy it again", i.Name,
+			got, i.SHA256), os.Remove(s.part(i)))
 	}
 	if err := os.Rename(s.part(i), s.Path(i)); err != nil {
 		return err
 	}
-	return s.name(i)
+	return s.writeMetadata(i)
 }
 
-func (s *Store) name(i api.Image) error {
+func (s *Store) writeMetadata(i api.Image) error {
 	i.Hosts = nil
 	b, err := json.Marshal(i)
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(s.about(i.Name), b, 0o600)
+	return atomicfile.Write(s.metadataPath(i.Name), b, 0o600)
 }
 
-// Remove an image's name, and its file when no other name has it.
+// Remove deletes the named image. It keeps the file if another name refers to the same content.
 func (s *Store) Remove(name string) error {
 	i, err := s.Get(name)
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(s.about(name)); err != nil {
+	if err := os.Remove(s.metadataPath(name)); err != nil {
 		return err
 	}
 	list, err := s.List()
@@ -214,39 +220,42 @@ func (s *Store) Remove(name string) error {
 	return errors.Join(err, os.Remove(s.Path(i)))
 }
 
-// Hash reads a file and returns its SHA-256 in hex; tell is told how much was read.
-func Hash(path string, tell func(bytes int64)) (string, error) {
+// Hash returns the SHA-256 of a file in hex. It calls progress with the number of bytes read so far. It refuses a
+// file that a virtual machine has open.
+func Hash(path string, progress func(bytes int64)) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
 	if used, err := vm.InUse(f); err == nil && used {
-		return "", refuse("busy", "%s is in use by a virtual machine: shut that down first, a guest of this site by `bumpless stop`", path)
+		return "", refuse("busy",
+			"%s is in use by a virtual machine: shut the machine down first (for a guest of this site, "+
+				"run `bumpless stop`)", path)
 	}
 	hash := sha256.New()
-	if _, err := io.Copy(hash, &counted{Reader: f, tell: tell}); err != nil {
+	if _, err := io.Copy(hash, &counted{Reader: f, progress: progress}); err != nil {
 		return "", err
 	}
 	return hex.EncodeToString(hash.Sum(nil)), nil
 }
 
-// counted tells how much was read so far.
+// counted is an io.Reader that reports the total number of bytes read after each Read.
 type counted struct {
 	io.Reader
-	bytes int64
-	tell  func(int64)
+	bytes    int64
+	progress func(int64)
 }
 
 func (c *counted) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	c.bytes += int64(n)
-	c.tell(c.bytes)
+	c.progress(c.bytes)
 	return n, err
 }
 
-// Send a file to who takes it in, from where the last copy stopped.
-func Send(to io.ReadWriter, i api.Image, path string, tell func(bytes int64)) error {
+// Send uploads the file at path to a receiver (see Store.Take), resuming where an earlier upload stopped.
+func Send(to io.ReadWriter, i api.Image, path string, progress func(bytes int64)) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -257,12 +266,12 @@ func Send(to io.ReadWriter, i api.Image, path string, tell func(bytes int64)) er
 		return fmt.Errorf("send image %s: %w", i.Name, err)
 	}
 	if have < 0 || have > i.Bytes {
-		return fmt.Errorf("send image %s: %d of %d bytes are said to be there", i.Name, have, i.Bytes)
+		return fmt.Errorf("send image %s: the receiver claims to have %d of %d bytes", i.Name, have, i.Bytes)
 	}
 	if _, err := f.Seek(have, io.SeekStart); err != nil {
 		return err
 	}
-	if _, err := io.CopyN(to, &counted{f, have, tell}, i.Bytes-have); err != nil {
+	if _, err := io.CopyN(to, &counted{f, have, progress}, i.Bytes-have); err != nil {
 		return fmt.Errorf("send image %s: %w", i.Name, err)
 	}
 	line, err := bufio.NewReader(io.LimitReader(to, 4<<10)).ReadBytes('\n')
@@ -271,7 +280,7 @@ func Send(to io.ReadWriter, i api.Image, path string, tell func(bytes int64)) er
 	}
 	var text string
 	if err := json.Unmarshal(line, &text); err != nil {
-		return fmt.Errorf("send image %s: the answer: %w", i.Name, err)
+		return fmt.Errorf("send image %s: invalid reply: %w", i.Name, err)
 	}
 	if text != "" {
 		return errors.New(text)
@@ -279,7 +288,7 @@ func Send(to io.ReadWriter, i api.Image, path string, tell func(bytes int64)) er
 	return nil
 }
 
-// exists tells whether there is such a file.
+// exists reports whether path exists. It also returns true if that cannot be determined.
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return !errors.Is(err, fs.ErrNotExist)

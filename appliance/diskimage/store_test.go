@@ -19,7 +19,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// file makes an image's file and describes it.
+// file creates an image file and returns its path and description.
 func file(t *testing.T, name string, content []byte) (string, api.Image) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
@@ -29,7 +29,7 @@ func file(t *testing.T, name string, content []byte) (string, api.Image) {
 	return path, api.Image{Name: name, SHA256: hash, Bytes: int64(len(content)), Format: "raw"}
 }
 
-// send a file to a store; the link ends after limit bytes, 0: it does not.
+// send uploads a file to a store. If limit is not 0, the connection breaks after that many bytes.
 func send(t *testing.T, s *Store, path string, i api.Image, limit int64) (sent int64, err error) {
 	t.Helper()
 	read, err := s.Take(i)
@@ -49,7 +49,7 @@ func send(t *testing.T, s *Store, path string, i api.Image, limit int64) (sent i
 	return sent, err
 }
 
-// broken after so many bytes.
+// broken is a connection whose writes fail after a given number of bytes.
 type broken struct {
 	net.Conn
 	left int64
@@ -62,11 +62,11 @@ func (b *broken) Write(p []byte) (int, error) {
 	return b.Conn.Write(p)
 }
 
-func TestAnInterruptedCopyGoesOn(t *testing.T) {
+func TestInterruptedUploadResumes(t *testing.T) {
 	path, i := file(t, "debian", bytes.Repeat([]byte("0123456789abcdef"), 64<<10))
 	s := &Store{Dir: t.TempDir()}
 	if _, err := send(t, s, path, i, 512<<10); err == nil {
-		t.Fatal("a copy whose link breaks has succeeded")
+		t.Fatal("an upload over a broken connection succeeded; want an error")
 	}
 	if list, err := s.List(); err != nil || len(list) != 0 {
 		t.Errorf("List() with half an image = %v, %v; want none", list, err)
@@ -74,9 +74,9 @@ func TestAnInterruptedCopyGoesOn(t *testing.T) {
 	have, err := os.Stat(s.part(i))
 	must(t, err)
 	if have.Size() == 0 {
-		t.Fatal("nothing was kept of the first half")
+		t.Fatal("the store did not keep the partial upload")
 	}
-	if _, err := send(t, s, path, i, i.Bytes-have.Size()+1); err != nil { // no more than what is missing
+	if _, err := send(t, s, path, i, i.Bytes-have.Size()+1); err != nil { // the limit allows only the missing bytes
 		t.Fatal(err)
 	}
 	got, err := s.Get("debian")
@@ -86,7 +86,7 @@ func TestAnInterruptedCopyGoesOn(t *testing.T) {
 	}
 }
 
-func TestWhatComesDamagedIsNotKept(t *testing.T) {
+func TestCorruptUploadIsDiscarded(t *testing.T) {
 	path, i := file(t, "debian", []byte("an image"))
 	i.SHA256 = strings.Repeat("0", 64)
 	s := &Store{Dir: t.TempDir()}
@@ -98,7 +98,7 @@ func TestWhatComesDamagedIsNotKept(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeTakenIsRefusedBefore(t *testing.T) {
+func TestTakeRejectsInvalidUploads(t *testing.T) {
 	path, i := file(t, "debian", []byte("an image"))
 	s := &Store{Dir: t.TempDir()}
 	if _, err := send(t, s, path, i, 0); err != nil {
@@ -109,11 +109,13 @@ func TestWhatCannotBeTakenIsRefusedBefore(t *testing.T) {
 		change func(*api.Image)
 		want   string
 	}{
-		{"a name with a path", func(i *api.Image) { i.Name = "../x" }, "is no name"},
+		{"a name with a path", func(i *api.Image) { i.Name = "../x" }, "not a valid image name"},
 		{"no hash", func(i *api.Image) { i.SHA256 = "x" }, "SHA-256"},
 		{"another format", func(i *api.Image) { i.Format = "vmdk" }, "raw or qcow2"},
-		{"more than there is room for", func(i *api.Image) { i.Name, i.SHA256, i.Bytes = "big", strings.Repeat("1", 64), 1<<60 }, "MiB are free"},
-		{"another image of that name", func(i *api.Image) { i.SHA256 = strings.Repeat("1", 64) }, "another image is named"},
+		{"more than there is room for",
+			func(i *api.Image) { i.Name, i.SHA256, i.Bytes = "big", strings.Repeat("1", 64), 1<<60 }, "MiB are free"},
+		{"another image of that name", func(i *api.Image) { i.SHA256 = strings.Repeat("1", 64) },
+			"another image is named"},
 	} {
 		i := i
 		c.change(&i)
@@ -123,6 +125,6 @@ func TestWhatCannotBeTakenIsRefusedBefore(t *testing.T) {
 	}
 	must(t, s.Remove("debian"))
 	if left, _ := filepath.Glob(filepath.Join(s.Dir, "*")); len(left) != 0 {
-		t.Errorf("after Remove() there are %v", left)
+		t.Errorf("files after Remove() = %v; want none", left)
 	}
 }

@@ -8,15 +8,15 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// expected is a stream that a guest of the site publishes.
+// expected describes a configured stream that should appear on the station bus.
 type expected struct {
 	deadline.Expected
-	address *ether.Addr // nil: any
-	confRev *uint32     // nil: that of the first frame
+	address *ether.Addr // destination address; nil accepts any
+	confRev *uint32     // nil accepts the confRev of the first frame
 }
 
-// expect returns the streams that a guest publishes, or those of its partner outside the site. An entry
-// that ExpandSCD has not replaced is an error beside the streams that are known.
+// expect returns the streams that a guest publishes or, if ofPartner is set, the streams of its partner outside the
+// site. If an entry still refers to an SCL file (see ExpandSCD), it returns the other streams and an error.
 func expect(g config.Guest, ofPartner bool) (list []expected, err error) {
 	for i, s := range g.Streams {
 		if s.OfPartner != ofPartner {
@@ -43,7 +43,7 @@ func expect(g config.Guest, ofPartner bool) (list []expected, err error) {
 func addressOf(text string) *ether.Addr {
 	a, err := ether.ParseAddr(text)
 	if err != nil {
-		return nil // none is written: the site file's checks take no wrong one
+		return nil // no address is configured; validation has rejected malformed addresses
 	}
 	return &a
 }

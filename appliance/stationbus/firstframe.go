@@ -12,27 +12,29 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// FrameListener measures the time from a copy's resume to its first frame on the station bus.
-// It listens behind the bridge. A copy that waits sends nothing.
+// FrameListener measures the time from an incoming instance's resume to its first frame on the station bus. It
+// listens at the bridge's uplink. An instance sends nothing while it waits for the move.
 type FrameListener struct {
 	guest     *bridge.Listener
-	former    *bridge.Listener     // the copy at the source: its first frames wait in the socket
-	tell      func(api.FirstFrame) // once, after COMMIT
-	committed chan time.Time       // one
+	former    *bridge.Listener     // frames from the source instance, which queue up in this socket
+	report    func(api.FirstFrame) // called once, after COMMIT
+	committed chan time.Time       // receives the time of COMMIT, at most once
 	closed    chan struct{}
 }
 
 const (
-	FirstFrameWait = 5 * time.Second        // from COMMIT
-	streamWindow   = 500 * time.Millisecond // in which the guest shows how often it sends
-	streamFrames   = 8                      // in it, at least: who sends seldom says nothing by being silent
-	enoughFrames   = 64                     // the guest needs the CPU more
+	FirstFrameWait = 5 * time.Second        // how long to wait for the first frame after COMMIT
+	streamWindow   = 500 * time.Millisecond // how long to sample frames to learn the guest's sending period
+	streamFrames   = 8                      // with fewer frames, the period is too uncertain to measure a latency
+	enoughFrames   = 64                     // stop after this many frames, to leave the CPU to the guest
 )
 
-// ListenFor a copy that is coming, by its MAC address, behind the bridge to the station
-// bus. tell says once whether it is heard; measured how many ms longer than its own
-// period it was silent, where it sends often enough to tell. spawn runs the listener in a goroutine.
-func ListenFor(spawn func(func(context.Context)), bus, mac string, tell func(api.FirstFrame), measured func(ms int)) (*FrameListener, error) {
+// ListenFor starts a FrameListener for an incoming instance with the given MAC address, on the bridge bus. After
+// COMMIT, it calls report once with whether a frame arrived. If the guest sends often enough, it also calls measured
+// with the first frame's delay beyond the guest's sending period, in ms. spawn runs the listener in a goroutine.
+func ListenFor(
+	spawn func(func(context.Context)), bus, mac string, report func(api.FirstFrame), measured func(ms int),
+) (*FrameListener, error) {
 	address, err := ether.ParseAddr(mac)
 	if err != nil {
 		return nil, err
@@ -45,7 +47,13 @@ func ListenFor(spawn func(func(context.Context)), bus, mac string, tell func(api
 	if err != nil {
 		return nil, errors.Join(err, guest.Close())
 	}
-	l := &FrameListener{guest: guest, former: former, tell: tell, committed: make(chan time.Time, 1), closed: make(chan struct{})}
+	l := &FrameListener{
+		guest:     guest,
+		former:    former,
+		report:    report,
+		committed: make(chan time.Time, 1),
+		closed:    make(chan struct{}),
+	}
 	spawn(func(ctx context.Context) {
 		defer context.AfterFunc(ctx, func() { guest.Close() })()
 		defer guest.Close()
@@ -57,19 +65,19 @@ func ListenFor(spawn func(func(context.Context)), bus, mac string, tell func(api
 	return l, nil
 }
 
-// Saw one of the destination's gateway's events.
+// Saw passes an event of the destination's gateway to the listener. Only COMMIT has an effect. l may be nil.
 func (l *FrameListener) Saw(event gatewayapi.Event) {
 	if l == nil || event.Phase != gatewayapi.Committed {
 		return
 	}
 	select {
 	case l.committed <- time.Now():
-	default: // said twice
+	default: // duplicate COMMIT event
 	}
 }
 
-// Close ends, once, a listener that waits for COMMIT: the gateway has ended. One that has heard of
-// it ends by itself.
+// Close stops a listener that is still waiting for COMMIT. Call it once, when the gateway has exited. A listener that
+// has seen COMMIT finishes by itself.
 func (l *FrameListener) Close() {
 	if l != nil {
 		close(l.closed)
@@ -82,7 +90,7 @@ func (l *FrameListener) listen(ctx context.Context) (ms int, ok bool) {
 	case since = <-l.committed:
 	case <-l.closed:
 		select {
-		case since = <-l.committed: // both, at once
+		case since = <-l.committed: // COMMIT and Close arrived together, and COMMIT wins
 		default:
 			return 0, false
 		}
@@ -93,22 +101,25 @@ func (l *FrameListener) listen(ctx context.Context) (ms int, ok bool) {
 	for until := since.Add(FirstFrameWait); ctx.Err() == nil && frames.n < enoughFrames; {
 		sent, err := l.guest.Receive(until)
 		if err != nil {
-			break // the time is over, or the bridge lost its uplink
+			break // the deadline has passed, or the bridge lost its uplink
 		}
 		if frames.n == 0 {
 			until = sent.Add(streamWindow)
-			l.tell(api.FirstFrame{Received: true, AfterMs: int(max(0, sent.Sub(since)).Milliseconds())})
+			l.report(api.FirstFrame{Received: true, AfterMs: int(max(0, sent.Sub(since)).Milliseconds())})
 		}
 		frames.add(sent)
 	}
 	if frames.n == 0 && ctx.Err() == nil {
 		_, err := l.former.Receive(time.Now().Add(10 * time.Millisecond))
-		l.tell(api.FirstFrame{AfterMs: int(time.Since(since).Milliseconds()), IdleBefore: errors.Is(err, os.ErrDeadlineExceeded)})
+		l.report(api.FirstFrame{
+			AfterMs:    int(time.Since(since).Milliseconds()),
+			IdleBefore: errors.Is(err, os.ErrDeadlineExceeded),
+		})
 	}
 	return frames.resumeLatency(since)
 }
 
-// frameTimes of a guest that has begun to send.
+// frameTimes records the number of a guest's frames and the times of the first and the last.
 type frameTimes struct {
 	first, last time.Time
 	n           int
@@ -122,9 +133,8 @@ func (t *frameTimes) add(at time.Time) {
 	t.n++
 }
 
-// resumeLatency is the silence from since to the first frame, less the period of what was sent
-// behind it: a guest that runs may be silent for that long. One that sends seldom does
-// not tell.
+// resumeLatency returns the time from since to the first frame, minus the guest's sending period, because even a
+// running guest pauses for one period. ok is false if there are too few frames to determine the period.
 func (t *frameTimes) resumeLatency(since time.Time) (ms int, ok bool) {
 	if t.n < streamFrames {
 		return 0, false

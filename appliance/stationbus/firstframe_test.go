@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAGuestIsHeardWhenItsFirstFrameIsMoreThanAPeriodLate(t *testing.T) {
+func TestResumeLatencyExcludesPeriod(t *testing.T) {
 	since := time.Now()
 	every := func(first, period time.Duration, n int) (f frameTimes) {
 		for i := range n {
@@ -22,9 +22,9 @@ func TestAGuestIsHeardWhenItsFirstFrameIsMoreThanAPeriodLate(t *testing.T) {
 	}{
 		{"GOOSE every 10 ms", every(70*ms, 10*ms, 40), 60, true},
 		{"Sampled Values", every(5*ms, 250*time.Microsecond, 2000), 4, true},
-		{"it was running before it was said to", every(-3*ms, 10*ms, 40), 0, true},
+		{"first frame before COMMIT was reported", every(-3*ms, 10*ms, 40), 0, true},
 		{"within its period", every(8*ms, 10*ms, 40), 0, true},
-		{"it sends seldom: it may have had nothing to say", every(400*ms, 100*ms, 5), 0, false},
+		{"too few frames to measure", every(400*ms, 100*ms, 5), 0, false},
 		{"silence", frameTimes{}, 0, false},
 	} {
 		if got, ok := c.frames.resumeLatency(since); got != c.want || ok != c.ok {

@@ -9,12 +9,12 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// followed is one stream with what its protocol needs to be followed.
+// followed is a supervised stream, with the state of its GOOSE or Sampled Values subscriber.
 type followed struct {
 	deadline.Stream
 	expected expected
 	goose    goose.Subscriber
-	known    bool // goose.ConfRev is
+	known    bool // goose.ConfRev has been set
 	loss     sv.Loss
 }
 
@@ -28,11 +28,11 @@ func follow(e expected, now time.Duration) *followed {
 	return f
 }
 
-// hearGOOSE takes in a frame of the stream's control block.
-func (f *followed) hearGOOSE(at time.Duration, g goose.Frame) {
-	f.goose.Tick(at) // an expired stream is not alive
+// receiveGOOSE processes a GOOSE frame of the stream's control block.
+func (f *followed) receiveGOOSE(at time.Duration, g goose.Frame) {
+	f.goose.Tick(at) // expire the stream first, so that Last reports whether it is alive
 	if _, alive := f.goose.Last(); !f.known || f.expected.confRev == nil && !alive {
-		f.goose.ConfRev, f.known = g.PDU.ConfRev, true // what the publisher has is right: no file says otherwise
+		f.goose.ConfRev, f.known = g.PDU.ConfRev, true // no confRev is configured, so accept the publisher's
 	}
 	frame := deadline.Frame{Lives: time.Duration(g.PDU.TimeAllowedToLiveMs) * time.Millisecond}
 	for _, n := range f.goose.Receive(at, g) {
@@ -44,14 +44,15 @@ func (f *followed) hearGOOSE(at time.Duration, g goose.Frame) {
 		case goose.Restarted:
 			frame.Restarted = true
 		case goose.NeedsCommission:
-			frame.Flaw, frame.Why = deadline.Invalid, "the publisher says that it needs commissioning"
+			frame.Flaw, frame.Why = deadline.Invalid, "the publisher reports that it needs commissioning"
 		case goose.OutOfOrder:
 			return
 		case goose.WrongConfRev:
-			frame.Flaw, frame.Why = deadline.Invalid, fmt.Sprintf("its confRev is %d, subscribers expect %d", g.PDU.ConfRev, f.goose.ConfRev)
+			frame.Flaw, frame.Why = deadline.Invalid, fmt.Sprintf("its confRev is %d, subscribers expect %d",
+				g.PDU.ConfRev, f.goose.ConfRev)
 		case goose.SimulatedIgnored:
 			if _, alive := f.goose.Last(); alive {
-				return // subscribers go by the real one
+				return // subscribers ignore simulated frames while the real publisher is alive
 			}
 			frame.Flaw, frame.Why = deadline.Simulated, "a test set publishes it"
 		}
@@ -62,8 +63,8 @@ func (f *followed) hearGOOSE(at time.Duration, g goose.Frame) {
 	f.Receive(at, frame)
 }
 
-// hearSV takes in the samples of one frame.
-func (f *followed) hearSV(at time.Duration, simulated bool, a sv.ASDU) {
+// receiveSV processes one ASDU of a Sampled Values frame.
+func (f *followed) receiveSV(at time.Duration, simulated bool, a sv.ASDU) {
 	before := f.loss.Lost
 	f.loss.Receive(a.SmpCnt)
 	frame := deadline.Frame{Missed: int(max(0, int64(f.loss.Lost)-int64(before)))}
@@ -73,13 +74,13 @@ func (f *followed) hearSV(at time.Duration, simulated bool, a sv.ASDU) {
 	f.Receive(at, frame)
 }
 
-// quality finds the worst Quality in a data set: the bit strings of 13 bits (IEC 61850-7-3,
-// table 2). Nothing else in a GOOSE data set has that length.
-func quality(data []goose.Data) (flaw deadline.State, why string) {
+// quality returns the worst Quality value in a data set. It recognizes Quality values as bit strings of 13 bits
+// (IEC 61850-7-3, table 2), a length that nothing else in a GOOSE data set has.
+func quality(data []goose.Data) (flaw deadline.State, reason string) {
 	for _, d := range data {
 		if d.Kind == goose.Structure || d.Kind == goose.Array {
 			if inner, because := quality(d.Elements); inner != "" {
-				flaw, why = inner, because
+				flaw, reason = inner, because
 			}
 		}
 		if d.Kind != goose.BitString || len(d.Bytes) != 2 || d.Padding != 3 {
@@ -87,12 +88,13 @@ func quality(data []goose.Data) (flaw deadline.State, why string) {
 		}
 		switch {
 		case d.Bytes[1]&0x10 != 0: // bit 11
-			return deadline.InTest, "the quality of its data says test"
+			return deadline.InTest, "its data has the quality flag test"
 		case d.Bytes[0]>>6 != 0: // bits 0 and 1: validity
-			flaw, why = deadline.Invalid, "the quality of its data says "+[...]string{"good", "invalid", "reserved", "questionable"}[d.Bytes[0]>>6]
+			validity := [...]string{"good", "invalid", "reserved", "questionable"}[d.Bytes[0]>>6]
+			flaw, reason = deadline.Invalid, "the quality of its data is "+validity
 		case d.Bytes[1]&0x08 != 0: // bit 12
-			flaw, why = deadline.Invalid, "the quality of its data says that an operator has blocked it"
+			flaw, reason = deadline.Invalid, "its data is marked as blocked by an operator"
 		}
 	}
-	return flaw, why
+	return flaw, reason
 }

@@ -38,13 +38,13 @@ func TestTheWorstQualityOfADataSetCounts(t *testing.T) {
 		"questionable, structured": {[]goose.Data{inside(bits(0xc0, 0)), good}, deadline.Invalid},
 		"blocked by an operator":   {[]goose.Data{bits(0, 0x08)}, deadline.Invalid},
 	} {
-		if got, why := quality(c.data); got != c.want || (why == "") != (got == "") {
-			t.Errorf("%s: quality() = %q, %q; want %q", what, got, why, c.want)
+		if got, reason := quality(c.data); got != c.want || (reason == "") != (got == "") {
+			t.Errorf("%s: quality() = %q, %q; want %q", what, got, reason, c.want)
 		}
 	}
 }
 
-// device makes a stream's frames.
+// device simulates the publisher of a GOOSE stream.
 type device struct {
 	f  *followed
 	at time.Duration
@@ -56,17 +56,17 @@ func newDevice(confRev *uint32) *device {
 	return &device{f: follow(e, 0), PDU: goose.PDU{GocbRef: ref, TimeAllowedToLiveMs: 3000, StNum: 5, ConfRev: 3}}
 }
 
-// send n frames, one each second.
+// send publishes n frames at intervals of one second, and returns the stream's state.
 func (p *device) send(n int) deadline.State {
 	for range n {
 		p.at += time.Second
 		p.SqNum++
-		p.f.hearGOOSE(p.at, goose.Frame{PDU: p.PDU})
+		p.f.receiveGOOSE(p.at, goose.Frame{PDU: p.PDU})
 	}
 	return p.f.Judge(p.at).State
 }
 
-func TestATestSetBesideTheRealPublisherChangesNothing(t *testing.T) {
+func TestRealPublisherOverridesTestSet(t *testing.T) {
 	p := newDevice(nil)
 	if got := p.send(3); got != deadline.OnTime {
 		t.Fatalf("real frames: %s", got)
@@ -84,7 +84,7 @@ func TestATestSetBesideTheRealPublisherChangesNothing(t *testing.T) {
 	}
 }
 
-func TestAnotherConfRevCountsWhereAFileSaysWhich(t *testing.T) {
+func TestConfiguredConfRevIsEnforced(t *testing.T) {
 	three := uint32(3)
 	for _, c := range []struct {
 		file *uint32
@@ -117,7 +117,7 @@ func TestMissingSamplesAreCounted(t *testing.T) {
 	f := follow(expected{Expected: deadline.Expected{Kind: deadline.SV, Ref: "MU01", RatePerS: 4000}}, 0)
 	for i := range 4000 {
 		if i < 100 || i >= 110 {
-			f.hearSV(time.Duration(i)*250*time.Microsecond, false, sv.ASDU{SvID: "MU01", SmpCnt: uint16(i)})
+			f.receiveSV(time.Duration(i)*250*time.Microsecond, false, sv.ASDU{SvID: "MU01", SmpCnt: uint16(i)})
 		}
 	}
 	if r := f.Judge(time.Second); r.State != deadline.Late || r.Missed != 10 {
@@ -125,7 +125,7 @@ func TestMissingSamplesAreCounted(t *testing.T) {
 	}
 }
 
-func TestStreamsComeOutOfAnSCLFile(t *testing.T) {
+func TestExpandSCD(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "station.scd")
 	err := os.WriteFile(file, []byte(`<SCL><Communication><SubNetwork name="n"><ConnectedAP iedName="MAIN2" apName="P">
 		<GSE ldInst="LD0" cbName="gcbTrip"><Address><P type="MAC-Address">01-0C-CD-01-00-02</P></Address><MaxTime>1000</MaxTime></GSE>
@@ -137,7 +137,10 @@ func TestStreamsComeOutOfAnSCLFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, err := ExpandSCD(config.Guest{Name: "main2", Streams: []config.Stream{{SCD: "station.scd", IED: "MAIN2", RatePerS: 4800}}}, filepath.Dir(file))
+	g, err := ExpandSCD(config.Guest{
+		Name:    "main2",
+		Streams: []config.Stream{{SCD: "station.scd", IED: "MAIN2", RatePerS: 4800}},
+	}, filepath.Dir(file))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,18 +149,21 @@ func TestStreamsComeOutOfAnSCLFile(t *testing.T) {
 		t.Fatalf("expect() = %+v, %v", list, err)
 	}
 	trip, samples := list[0], list[1]
-	if trip.Ref != ref || trip.MaxTime != time.Second || *trip.confRev != 7 || trip.address.String() != "01:0c:cd:01:00:02" || samples.Ref != "MU01" || samples.RatePerS != 4800 {
+	if trip.Ref != ref || trip.MaxTime != time.Second || *trip.confRev != 7 ||
+		trip.address.String() != "01:0c:cd:01:00:02" || samples.Ref != "MU01" || samples.RatePerS != 4800 {
 		t.Errorf("expect() = %+v, %+v", trip, samples)
 	}
 	site := config.Site{Guests: []config.Guest{{Name: "main2", Streams: []config.Stream{{SCD: file, IED: "MAIN3"}}}}}
-	if _, err := ExpandSCD(site.Guests[0], ""); err == nil || !strings.Contains(err.Error(), `no IED "MAIN3"; it has MAIN2`) {
+	if _, err := ExpandSCD(site.Guests[0], ""); err == nil ||
+		!strings.Contains(err.Error(), `no IED "MAIN3"; it has MAIN2`) {
 		t.Errorf("ExpandSCD() of an unknown IED = %v; want the IEDs of the file", err)
 	}
 	m := NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler))
-	if why := m.Unable("g", []string{"main2"}); !strings.Contains(why, "main2") || !strings.Contains(why, "not imported") {
-		t.Errorf("Unable() of a partner with unknown streams = %q; want an objection", why)
+	if reason := m.Unable("g", []string{"main2"}); !strings.Contains(reason, "main2") ||
+		!strings.Contains(reason, "not imported") {
+		t.Errorf("Unable() of a partner with unknown streams = %q; want an objection", reason)
 	}
-	if why := m.Unable("g", []string{"main1"}); why != "" {
-		t.Errorf("a partner without streams: %q; want no objection", why)
+	if reason := m.Unable("g", []string{"main1"}); reason != "" {
+		t.Errorf("a partner without streams: %q; want no objection", reason)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// Guest is a guest's streams as this host hears them; never nil.
+// Guest returns the state of a guest's streams as received on this host. The result is never nil.
 func (m *Monitor) Guest(name string) []deadline.Result { return m.published(name) }
 
-// PartnerOutside is the streams of a guest's partner outside of the site.
+// PartnerOutside returns the state of the streams of a guest's partner outside the site, such as a hardware relay.
 func (m *Monitor) PartnerOutside(guest string) []deadline.Result {
 	return m.published(publisher(guest, true))
 }
@@ -23,9 +23,9 @@ func (m *Monitor) published(publisher string) []deadline.Result {
 	m.lock()
 	defer m.mu.Unlock()
 	list := []deadline.Result{}
-	blind := m.blind()
+	blind := m.unknownReason()
 	for _, f := range m.guests[publisher] {
-		r := f.Judge(m.looked)
+		r := f.Judge(m.processed)
 		if blind != "" {
 			r.State, r.Why = deadline.Unknown, blind
 		}
@@ -37,73 +37,73 @@ func (m *Monitor) published(publisher string) []deadline.Result {
 	return list
 }
 
-// blind says why nothing is known just now, "" when the listener is up to date.
-func (m *Monitor) blind() string {
-	if m.deaf != nil {
-		return "this host does not hear the station bus: " + m.deaf.Error()
+// unknownReason returns the reason why the streams' state is currently unknown, or "" if the listener is up to date.
+func (m *Monitor) unknownReason() string {
+	if m.listenErr != nil {
+		return "this host cannot receive from the station bus: " + m.listenErr.Error()
 	}
-	if behind := m.now() - m.looked; behind > blindAfter {
+	if behind := m.now() - m.processed; behind > maxLag {
 		return fmt.Sprintf("this host is too busy to listen: it is %d ms behind", behind.Milliseconds())
 	}
 	return ""
 }
 
-// Unable says why one of a guest's partners, or the one outside of the site, is not proved able
-// to trip, "" when all are. A partner without streams is not judged here.
+// Unable returns the reason why one of a guest's partners, including a partner outside the site, is not proved able
+// to trip. It returns "" if all are. Partners without streams are not checked here.
 func (m *Monitor) Unable(guest string, partners []string) string {
 	for _, p := range append(slices.Clip(partners), publisher(guest, true)) {
-		if why := deadline.Able(p, m.published(p)); why != "" {
-			return why
+		if reason := deadline.Able(p, m.published(p)); reason != "" {
+			return reason
 		}
 	}
 	return ""
 }
 
-// burst says why the guest should not be stopped now for so long.
+// burst returns the reason why pausing the guest for stop would interrupt the retransmission of a GOOSE event, or "".
 func (m *Monitor) burst(guest string, stop time.Duration) string {
 	m.lock()
 	defer m.mu.Unlock()
 	for _, f := range m.guests[guest] {
-		if why := f.Burst(m.now(), stop); why != "" {
-			return why
+		if reason := f.Burst(m.now(), stop); reason != "" {
+			return reason
 		}
 	}
 	return ""
 }
 
 const (
-	// gateWait is how long a stop waits for a partner that is late for a moment, and for the
-	// end of an event's burst. The guest runs on, and so do the passes of its move.
-	gateWait  = 5 * time.Second
-	gateEvery = 10 * time.Millisecond
+	// gateTimeout is how long a move waits for a briefly late partner, or for the retransmissions of an event to end.
+	// Meanwhile the guest keeps running and the move keeps copying memory.
+	gateTimeout  = 5 * time.Second
+	gateInterval = 10 * time.Millisecond
 )
 
-// MayStop returns nil once the guest may be stopped for so long: its partners are proved able
-// to trip, unless the move is forced, and it repeats no protection event. The error says
-// what is in the way.
+// MayStop waits until the guest may be paused for the duration stop. Its partners must be proved able to trip, unless
+// force is set, and it must not be retransmitting a protection event. After 5 s, MayStop returns the obstacle as an
+// error.
 func (m *Monitor) MayStop(ctx context.Context, guest string, partners []string, force bool, stop time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, gateWait)
+	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
 	defer cancel()
 	for {
-		why := ""
+		reason := ""
 		if !force {
-			why = m.Unable(guest, partners)
+			reason = m.Unable(guest, partners)
 		}
-		if why == "" {
-			why = m.burst(guest, stop)
+		if reason == "" {
+			reason = m.burst(guest, stop)
 		}
-		if why == "" {
+		if reason == "" {
 			return nil
 		}
 		select {
-		case <-time.After(gateEvery):
+		case <-time.After(gateInterval):
 		case <-ctx.Done():
-			return errors.New(why)
+			return errors.New(reason)
 		}
 	}
 }
 
-// Partners of a guest that should run: the others of its redundancy group.
+// Partners returns the other guests of a guest's redundancy group whose desired state is running, sorted by name.
 func Partners(s replicated.State, guest string) (names []string) {
 	group := s.Guests[guest].Group
 	for _, g := range s.Guests {
@@ -115,25 +115,26 @@ func Partners(s replicated.State, guest string) (names []string) {
 	return names
 }
 
-// momentWait is how long an order waits for a partner that is late for a moment.
-const momentWait = time.Second
+// partnerTimeout is how long an API request waits for a partner that is briefly late.
+const partnerTimeout = time.Second
 
-// UnableOf says, for each of the guests with a partner that is not proved able to trip, why.
+// UnableOf returns the result of Unable for each guest whose partner is not proved able to trip, or nil if there is
+// none. It waits up to 1 s for late partners.
 func (m *Monitor) UnableOf(ctx context.Context, s replicated.State, guests []string) map[string]string {
-	ctx, cancel := context.WithTimeout(ctx, momentWait)
+	ctx, cancel := context.WithTimeout(ctx, partnerTimeout)
 	defer cancel()
 	for {
 		unable := map[string]string{}
 		for _, g := range guests {
-			if why := m.Unable(g, Partners(s, g)); why != "" {
-				unable[g] = why
+			if reason := m.Unable(g, Partners(s, g)); reason != "" {
+				unable[g] = reason
 			}
 		}
 		if len(unable) == 0 {
 			return nil
 		}
 		select {
-		case <-time.After(gateEvery):
+		case <-time.After(gateInterval):
 		case <-ctx.Done():
 			return unable
 		}

@@ -14,7 +14,7 @@ import (
 	"bumpless/iec61850/goose"
 )
 
-// listening is a monitor of main1 and main2 that hears what the test sends.
+// listening is a Monitor for main1 and main2 into which the test injects frames.
 type listening struct {
 	*Monitor
 	t  *testing.T
@@ -24,21 +24,30 @@ type listening struct {
 func newListening(t *testing.T) *listening {
 	var guests []config.Guest
 	for _, name := range []string{"MAIN1", "MAIN2"} {
-		guests = append(guests, config.Guest{Name: strings.ToLower(name), Streams: []config.Stream{{GOOSE: name + "LD0/LLN0$GO$gcbTrip", MaxTimeMs: 60_000}}})
+		guests = append(guests, config.Guest{
+			Name:    strings.ToLower(name),
+			Streams: []config.Stream{{GOOSE: name + "LD0/LLN0$GO$gcbTrip", MaxTimeMs: 60_000}},
+		})
 	}
 	m := NewMonitor(config.NewLive(config.Site{Guests: guests}), "host-a", slog.New(slog.DiscardHandler))
 	m.begin()
 	return &listening{m, t, 0}
 }
 
-func (l *listening) hears(guest string, stNum uint32, livesMs uint32) {
+func (l *listening) inject(guest string, stNum uint32, livesMs uint32) {
 	l.t.Helper()
 	l.sq++
-	payload, err := goose.Marshal(goose.Frame{PDU: goose.PDU{GocbRef: strings.ToUpper(guest) + "LD0/LLN0$GO$gcbTrip", TimeAllowedToLiveMs: livesMs, StNum: stNum, SqNum: l.sq, ConfRev: 1}})
+	payload, err := goose.Marshal(goose.Frame{PDU: goose.PDU{
+		GocbRef:             strings.ToUpper(guest) + "LD0/LLN0$GO$gcbTrip",
+		TimeAllowedToLiveMs: livesMs,
+		StNum:               stNum,
+		SqNum:               l.sq,
+		ConfRev:             1,
+	}})
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.hear(ether.Frame{EtherType: goose.EtherType, Payload: payload, Received: time.Now()})
+	l.receive(ether.Frame{EtherType: goose.EtherType, Payload: payload, Received: time.Now()})
 }
 
 func (l *listening) mayStop(wait time.Duration, force bool) error {
@@ -47,59 +56,74 @@ func (l *listening) mayStop(wait time.Duration, force bool) error {
 	return l.MayStop(ctx, "main1", []string{"main2"}, force, 300*time.Millisecond)
 }
 
-func TestAStopWaitsForThePartnerAndForTheEndOfABurst(t *testing.T) {
+func TestStopWaitsForPartnerAndBurst(t *testing.T) {
 	l := newListening(t)
-	l.hears("main1", 1, 3000)
+	l.inject("main1", 1, 3000)
 	if err := l.mayStop(50*time.Millisecond, false); err == nil || !strings.Contains(err.Error(), "main2") {
-		t.Errorf("a partner that was not heard: %v; want a refusal that names it", err)
+		t.Errorf("MayStop() without frames from the partner = %v; want an error that names the partner", err)
 	}
 	if err := l.mayStop(50*time.Millisecond, true); err != nil {
 		t.Errorf("with force: %v", err)
 	}
-	l.hears("main2", 1, 60_000)
+	l.inject("main2", 1, 60_000)
 	if err := l.mayStop(50*time.Millisecond, false); err != nil {
-		t.Errorf("the partner is heard: %v", err)
+		t.Errorf("MayStop() with frames from the partner = %v; want nil", err)
 	}
-	l.hears("main1", 2, 100) // an event: its subscribers wait for 100 ms only
+	l.inject("main1", 2, 100) // a new event, whose timeAllowedToLive is only 100 ms
 	if err := l.mayStop(50*time.Millisecond, true); err == nil || !strings.Contains(err.Error(), "repeats an event") {
 		t.Errorf("right after an event: %v; want a refusal, even with force", err)
 	}
-	time.AfterFunc(50*time.Millisecond, func() { l.hears("main1", 2, 3000) })
+	time.AfterFunc(50*time.Millisecond, func() { l.inject("main1", 2, 3000) })
 	if err := l.mayStop(200*time.Millisecond, false); err != nil {
-		t.Errorf("the burst ends while the stop waits: %v", err)
+		t.Errorf("MayStop() when the burst ends during the wait = %v; want nil", err)
 	}
 }
 
-func TestAPartnerOutsideOfTheSiteIsLookedAt(t *testing.T) {
+func TestExternalPartnerIsChecked(t *testing.T) {
 	relay := config.Stream{GOOSE: "MAIN2LD0/LLN0$GO$gcbTrip", OfPartner: true}
-	m := NewMonitor(config.NewLive(config.Site{Guests: []config.Guest{{Name: "main1", Streams: []config.Stream{relay}}}}), "host-a", slog.New(slog.DiscardHandler))
+	m := NewMonitor(config.NewLive(config.Site{Guests: []config.Guest{{Name: "main1",
+		Streams: []config.Stream{relay}}}}), "host-a", slog.New(slog.DiscardHandler))
 	m.begin()
 	l := &listening{m, t, 0}
-	if why := l.Unable("main1", nil); !strings.Contains(why, "its partner outside the site (of main1) is not proved able to trip") {
-		t.Errorf("a relay that was not heard: %q; want an objection", why)
+	if reason := l.Unable("main1", nil); !strings.Contains(reason,
+		"its partner outside the site (of main1) is not proved able to trip") {
+		t.Errorf("Unable() without frames from the relay = %q; want a reason", reason)
 	}
-	l.hears("main2", 1, 3000)
-	if why := l.Unable("main1", nil); why != "" || len(l.Guest("main1")) != 0 || len(l.PartnerOutside("main1")) != 1 {
-		t.Errorf("a relay that is heard: %q, %v, %v", why, l.Guest("main1"), l.PartnerOutside("main1"))
+	l.inject("main2", 1, 3000)
+	if reason := l.Unable("main1", nil); reason != "" || len(l.Guest("main1")) != 0 ||
+		len(l.PartnerOutside("main1")) != 1 {
+		t.Errorf("with frames from the relay: %q, %v, %v", reason, l.Guest("main1"), l.PartnerOutside("main1"))
 	}
 }
 
-func TestNothingIsProvedByAMonitorThatIsBehind(t *testing.T) {
+func TestLaggingMonitorReportsUnknown(t *testing.T) {
 	l := newListening(t)
-	l.hears("main2", 1, 60_000)
-	if why := l.Unable("g", []string{"main2"}); why != "" {
-		t.Fatalf("heard just now: %s", why)
+	l.inject("main2", 1, 60_000)
+	if reason := l.Unable("g", []string{"main2"}); reason != "" {
+		t.Fatalf("Unable() right after a frame = %q; want none", reason)
 	}
-	time.Sleep(blindAfter + 50*time.Millisecond) // nobody has looked since
-	if why := l.Unable("g", []string{"main2"}); !strings.Contains(why, "is unknown: this host is too busy to listen") {
-		t.Errorf("not looked for 300 ms: %q; want unknown", why)
+	time.Sleep(maxLag + 50*time.Millisecond) // simulate a listener that gets no CPU time
+	if reason := l.Unable("g", []string{"main2"}); !strings.Contains(reason,
+		"is unknown: this host is too busy to listen") {
+		t.Errorf("Unable() after 300 ms without polling = %q; want unknown", reason)
 	}
 }
 
-func TestPartnersAreThoseOfTheGroupThatShouldRun(t *testing.T) {
+func TestPartnersExcludeStoppedGuests(t *testing.T) {
 	s := replicated.State{Guests: map[string]replicated.Guest{}}
-	for name, group := range map[string]string{"main1": "bay-1", "main2": "bay-1", "main3": "bay-1", "off": "bay-1", "other": "bay-2", "scada": "", "hmi": ""} {
-		s.Guests[name] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: name, Group: group}, WantRunning: name != "off"}
+	for name, group := range map[string]string{
+		"main1": "bay-1",
+		"main2": "bay-1",
+		"main3": "bay-1",
+		"off":   "bay-1",
+		"other": "bay-2",
+		"scada": "",
+		"hmi":   "",
+	} {
+		s.Guests[name] = replicated.Guest{
+			GuestSpec:   replicated.GuestSpec{Name: name, Group: group},
+			WantRunning: name != "off",
+		}
 	}
 	if got := Partners(s, "main1"); !slices.Equal(got, []string{"main2", "main3"}) {
 		t.Errorf("Partners(main1) = %q", got)

@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// lookEvery is how long the listener waits for a frame before it says that there was none.
-	lookEvery = 20 * time.Millisecond
-	// wakingSlack is how late a waiting process is woken on a machine that is not busy.
+	// receiveTimeout is the receive timeout, after which the listener records that no frame arrived.
+	receiveTimeout = 20 * time.Millisecond
+	// wakingSlack is the normal wake-up delay of a process on a machine that is not busy.
 	wakingSlack = 5 * time.Millisecond
-	// blindAfter so long without a look nothing is said about any stream.
-	blindAfter = 250 * time.Millisecond
-	// reopenAfter the bridge's uplink is looked for again.
+	// maxLag is how far the listener may fall behind before the state of all streams counts as unknown.
+	maxLag = 250 * time.Millisecond
+	// reopenAfter is the interval for checking whether the bridge's uplink has changed.
 	reopenAfter = 5 * time.Second
 	retryAfter  = time.Second
 )
@@ -40,15 +40,15 @@ type Monitor struct {
 	start  time.Time
 
 	mu       sync.Mutex
-	snapshot *config.Snapshot // from which the following fields were built
+	snapshot *config.Snapshot // the configuration from which the fields below were built
 	filter   streamFilter
 	guests   map[string][]*followed
-	broken   map[string]error       // by guest: its SCL file cannot be read
+	broken   map[string]error       // guests whose streams are unknown because their SCL file was not imported
 	goose    map[string][]*followed // by gocbRef
 	sv       map[string][]*followed // by svID, which may repeat with another address
 
-	looked time.Duration // every frame that came before has been taken in
-	deaf   error         // nothing is heard
+	processed time.Duration // all frames that arrived before this time have been processed
+	listenErr error         // why the Monitor is not receiving; nil while it is
 }
 
 // streamFilter selects the frames that the kernel passes to a Monitor.
@@ -61,12 +61,12 @@ func (f streamFilter) equal(g streamFilter) bool {
 	return slices.Equal(f.types, g.types) && slices.Equal(f.to, g.to)
 }
 
-var errNotListening = errors.New("it has not begun to listen")
+var errNotListening = errors.New("the listener has not started")
 
 // NewMonitor returns the Monitor of the named host. Until Run listens, no guest with streams is proved able
 // to trip.
 func NewMonitor(cfg *config.Live, host string, log *slog.Logger) *Monitor {
-	return &Monitor{config: cfg, host: host, log: log, start: time.Now(), deaf: errNotListening}
+	return &Monitor{config: cfg, host: host, log: log, start: time.Now(), listenErr: errNotListening}
 }
 
 // lock locks m.mu and applies the current configuration. A stream therefore counts from the moment at which
@@ -81,7 +81,7 @@ func (m *Monitor) lock() {
 // configure builds the stream tables from s. Streams that are unchanged keep their state.
 func (m *Monitor) configure(s *config.Snapshot) {
 	if len(m.goose)+len(m.sv) == 0 {
-		m.looked = m.now()
+		m.processed = m.now()
 	}
 	previous, anywhere := m.guests, false
 	m.snapshot, m.filter, m.broken = s, streamFilter{}, map[string]error{}
@@ -91,17 +91,19 @@ func (m *Monitor) configure(s *config.Snapshot) {
 			name := publisher(g.Name, ofPartner)
 			list, err := expect(g, ofPartner)
 			if err != nil {
-				m.log.Warn("streams of a guest are not known", "guest", g.Name, "error", err)
+				m.log.Warn("the streams of a guest are unknown", "guest", g.Name, "error", err)
 				m.broken[name] = err
 			}
 			for _, e := range list {
-				f := follow(e, m.looked)
-				if i := slices.IndexFunc(previous[name], func(f *followed) bool { return reflect.DeepEqual(f.expected, e) }); i >= 0 {
+				f := follow(e, m.processed)
+				if i := slices.IndexFunc(previous[name],
+					func(f *followed) bool { return reflect.DeepEqual(f.expected, e) }); i >= 0 {
 					f = previous[name][i]
 					previous[name] = slices.Delete(previous[name], i, i+1)
 				}
 				m.add(name, f)
-				if anywhere = anywhere || e.address == nil; e.address != nil && !slices.Contains(m.filter.to, *e.address) {
+				if anywhere = anywhere || e.address == nil; e.address != nil &&
+					!slices.Contains(m.filter.to, *e.address) {
 					m.filter.to = append(m.filter.to, *e.address)
 				}
 			}
@@ -133,7 +135,8 @@ func (m *Monitor) currentFilter() streamFilter {
 	return m.filter
 }
 
-// publisher is a guest, or its partner outside of the site, which no guest is called like.
+// publisher returns the key for a guest's streams or, if ofPartner is set, for the streams of its partner outside the
+// site. The partner's key is never a valid guest name.
 func publisher(guest string, ofPartner bool) string {
 	if ofPartner {
 		return "outside the site (of " + guest + ")"
@@ -146,9 +149,9 @@ func (m *Monitor) now() time.Duration { return time.Since(m.start) }
 // Run listens until ctx ends. It opens no socket while the site has no streams.
 func (m *Monitor) Run(ctx context.Context) error {
 	return config.Follow(ctx, m.config, m.bridge, func(ctx context.Context, bridge string) error {
-		defer m.setDeaf(errNotListening)
+		defer m.setListenErr(errNotListening)
 		for bridge != "" && ctx.Err() == nil {
-			m.setDeaf(m.listen(ctx, bridge))
+			m.setListenErr(m.listen(ctx, bridge))
 			clock.Pause(ctx, retryAfter)
 		}
 		return nil
@@ -164,10 +167,10 @@ func (m *Monitor) bridge(s *config.Snapshot) string {
 	return self.BusBridge
 }
 
-func (m *Monitor) setDeaf(err error) {
+func (m *Monitor) setListenErr(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.deaf = err
+	m.listenErr = err
 }
 
 // listen receives at the uplink of the named bridge until the uplink changes or an error occurs.
@@ -198,30 +201,30 @@ func (m *Monitor) listen(ctx context.Context, name string) error {
 				return err
 			}
 			if now != uplink {
-				return fmt.Errorf("bridge %s has another port to the station bus than before: %s", name, now)
+				return fmt.Errorf("the port of bridge %s to the station bus has changed to %s", name, now)
 			}
 			checked = from
 		}
-		frame, err := conn.Receive(from.Add(lookEvery))
+		frame, err := conn.Receive(from.Add(receiveTimeout))
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			m.nothing(from)
+			m.recordIdle(from)
 		case err != nil:
 			return err
 		default:
-			m.hear(frame)
+			m.receive(frame)
 		}
 	}
 	return ctx.Err()
 }
 
-// begin to hear: for as long as nobody listened nothing can be said.
+// begin marks the start of listening. The time without a listener does not count against any stream.
 func (m *Monitor) begin() {
 	m.lock()
 	defer m.mu.Unlock()
 	now := m.now()
-	m.starve(now - m.looked)
-	m.deaf, m.looked = nil, now
+	m.starve(now - m.processed)
+	m.listenErr, m.processed = nil, now
 }
 
 func (m *Monitor) starve(d time.Duration) {
@@ -232,33 +235,33 @@ func (m *Monitor) starve(d time.Duration) {
 	}
 }
 
-// nothing came since from, when no frame waited. A listener that was woken late was kept from
-// running, and so may the kernel have been that receives frames.
-func (m *Monitor) nothing(from time.Time) {
+// recordIdle records that no frame was queued at from, and that none has arrived since. If the listener woke up late,
+// the kernel's receive path may have been starved too, so that delay does not count against any stream.
+func (m *Monitor) recordIdle(from time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.looked = max(m.looked, from.Sub(m.start))
-	if late := time.Since(from) - lookEvery; late > wakingSlack {
+	m.processed = max(m.processed, from.Sub(m.start))
+	if late := time.Since(from) - receiveTimeout; late > wakingSlack {
 		m.starve(late)
 	}
 }
 
-// hear a frame. The kernel's time stamp says when it came, on a clock that may be set
-// meanwhile: only its age is used, and only as far as it can be true.
-func (m *Monitor) hear(f ether.Frame) {
+// receive processes a received frame. The kernel's timestamp uses the wall clock, which can be stepped. Only the
+// frame's age is therefore used, clamped to the period between the last processed time and now.
+func (m *Monitor) receive(f ether.Frame) {
 	m.lock()
 	defer m.mu.Unlock()
 	now := m.now()
-	at := max(m.looked, now-max(0, time.Since(f.Received)))
-	m.looked = at
+	at := max(m.processed, now-max(0, time.Since(f.Received)))
+	m.processed = at
 	switch f.EtherType {
 	case goose.EtherType:
 		g, err := goose.Unmarshal(f.Payload)
 		if err != nil {
-			return // it says nothing of any stream
+			return // a malformed frame cannot be attributed to a stream
 		}
 		for _, s := range m.goose[g.PDU.GocbRef] {
-			s.hearGOOSE(at, g)
+			s.receiveGOOSE(at, g)
 		}
 	case sv.EtherType:
 		g, err := sv.Unmarshal(f.Payload)
@@ -268,7 +271,7 @@ func (m *Monitor) hear(f ether.Frame) {
 		for _, a := range g.ASDUs {
 			for _, s := range m.sv[a.SvID] {
 				if s.expected.address == nil || *s.expected.address == f.Dst {
-					s.hearSV(at, g.Simulated, a)
+					s.receiveSV(at, g.Simulated, a)
 				}
 			}
 		}

@@ -18,19 +18,19 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// Presence measures how the station bus hears the site's guests, all the time: a host that
-// dies does not say so beforehand. It listens behind this host's bridge, where the frames of
-// its own guests leave and those of the others' come in.
+// Presence measures the gaps in each guest's traffic on the station bus. It runs continuously, because a host can fail
+// without warning. It listens at the uplink of this host's bridge, where it sees both the outgoing frames of local
+// guests and the incoming frames of remote guests.
 type Presence struct {
 	host   string
 	config *config.Live
 	log    *slog.Logger
 
-	mu       sync.Mutex
-	snapshot *config.Snapshot // from which guests was built
-	guests   map[ether.Addr]*heardGuest
-	heard    time.Duration // by the clock of loop.Now: what came before has been taken in
-	// offset of that clock from the wall clock, by which the kernel stamps frames.
+	mu        sync.Mutex
+	snapshot  *config.Snapshot // the configuration from which guests was built
+	guests    map[ether.Addr]*guestHistory
+	processed time.Duration // all frames before this time (clock.Now) have been processed
+	// offset is clock.Now minus the wall clock, which the kernel uses to timestamp frames.
 	offset time.Duration
 }
 
@@ -46,11 +46,11 @@ func (p *Presence) lock() {
 	if s == p.snapshot {
 		return
 	}
-	previous := map[string]*heardGuest{}
+	previous := map[string]*guestHistory{}
 	for _, g := range p.guests {
 		previous[g.name] = g
 	}
-	p.snapshot, p.guests = s, map[ether.Addr]*heardGuest{}
+	p.snapshot, p.guests = s, map[ether.Addr]*guestHistory{}
 	for _, g := range s.Instances() {
 		ports := g.AllPorts()
 		i := slices.IndexFunc(ports, func(p config.Port) bool { return p.Network == config.StationNetwork })
@@ -59,7 +59,7 @@ func (p *Presence) lock() {
 		}
 		if a, err := ether.ParseAddr(ports[i].MAC); err == nil { // the configuration was validated
 			if p.guests[a] = previous[g.Name]; p.guests[a] == nil {
-				p.guests[a] = &heardGuest{name: g.Name}
+				p.guests[a] = &guestHistory{name: g.Name}
 			}
 		}
 	}
@@ -72,8 +72,8 @@ func (p *Presence) stations() ([]ether.Addr, *config.Snapshot) {
 	return slices.Collect(maps.Keys(p.guests)), p.snapshot
 }
 
-// FollowPauses leaves ordered pauses out of the guests' silences: they are no cost of the move or
-// the drain that follows them. It is called with each new state.
+// FollowPauses excludes pauses that an operator requested from the guests' blackouts, so that they are not attributed
+// to a following move or drain. Call it with each new cluster state.
 func (p *Presence) FollowPauses(s replicated.State) {
 	p.lock()
 	defer p.mu.Unlock()
@@ -85,12 +85,13 @@ func (p *Presence) FollowPauses(s replicated.State) {
 }
 
 const (
-	presenceLook  = time.Second            // between two looks at whether the bridge has another uplink
-	presenceRetry = 2 * time.Second        // after a bridge without one
-	presenceWait  = 100 * time.Millisecond // for a frame; bounds the delay of a new filter and of the shutdown
+	uplinkCheckInterval = time.Second     // interval for checking whether the bridge's uplink has changed
+	presenceRetry       = 2 * time.Second // delay before retrying a bridge that has no uplink
+	// receive timeout, which bounds the delay of a filter change and of shutdown
+	presenceTimeout = 100 * time.Millisecond
 )
 
-// Run listens until ctx ends. A witness without a port on the station bus hears nothing.
+// Run listens until ctx ends. On a host without a station bus bridge, such as a witness, it measures nothing.
 func (p *Presence) Run(ctx context.Context) error {
 	busBridge := func(s *config.Snapshot) string {
 		self, _ := s.Host(p.host)
@@ -119,12 +120,12 @@ func (p *Presence) listen(ctx context.Context, name string) error {
 	}
 	defer conn.Close()
 	p.begin()
-	for looked := time.Now(); ctx.Err() == nil; {
-		if time.Since(looked) > presenceLook {
+	for checkedAt := time.Now(); ctx.Err() == nil; {
+		if time.Since(checkedAt) > uplinkCheckInterval {
 			if now, err := bridge.Uplink(name); err != nil || now != uplink {
-				return errors.Join(errors.New("bridge "+name+" has another port to the station bus"), err)
+				return errors.Join(errors.New("the port of bridge "+name+" to the station bus has changed"), err)
 			}
-			looked = time.Now()
+			checkedAt = time.Now()
 			p.setClock()
 		}
 		if p.config.Current() != filtered {
@@ -133,19 +134,19 @@ func (p *Presence) listen(ctx context.Context, name string) error {
 				return err
 			}
 		}
-		f, err := conn.Receive(time.Now().Add(presenceWait))
+		f, err := conn.Receive(time.Now().Add(presenceTimeout))
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 		case err != nil:
 			return err
 		case bridge.IsOfGuest(f.EtherType):
-			p.hear(f)
+			p.receive(f)
 		}
 	}
 	return nil
 }
 
-// begin anew: nobody listened, so that a gap until now says nothing.
+// begin restarts the measurement. A gap during which no listener ran must not count as a blackout.
 func (p *Presence) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -159,10 +160,10 @@ func (p *Presence) forget() {
 	}
 }
 
-// clockStep is more than a clock is slewed in a second.
+// clockStep is the threshold for detecting a step of the wall clock. It exceeds what slewing can change in a second.
 const clockStep = 20 * time.Millisecond
 
-// setClock follows the wall clock. Over a step of it no gap can be told.
+// setClock updates the offset to the wall clock. If the clock was stepped, gaps that span the step are discarded.
 func (p *Presence) setClock() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -173,8 +174,8 @@ func (p *Presence) setClock() {
 	p.offset = offset
 }
 
-// clockOffset is the least disturbed of some readings: this process may be kept from running
-// between two clocks.
+// clockOffset returns clock.Now minus the wall clock. It uses the fastest of five readings, because the process can be
+// preempted between reading the two clocks.
 func clockOffset() (offset time.Duration) {
 	least := time.Duration(1<<63 - 1)
 	for range 5 {
@@ -187,13 +188,13 @@ func clockOffset() (offset time.Duration) {
 	return offset
 }
 
-// hear a frame, at the time at which the kernel did.
-func (p *Presence) hear(f ether.Frame) {
+// receive records a frame at the time at which the kernel received it.
+func (p *Presence) receive(f ether.Frame) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.heard = max(p.heard, min(clock.Now(), time.Duration(f.Received.UnixNano())+p.offset))
+	p.processed = max(p.processed, min(clock.Now(), time.Duration(f.Received.UnixNano())+p.offset))
 	if g := p.guests[f.Src]; g != nil {
-		g.hear(p.heard, f.Leaving)
+		g.receive(p.processed, f.Leaving)
 		g.count(f)
 		if g.paused {
 			g.last = 0
@@ -201,13 +202,14 @@ func (p *Presence) hear(f ether.Frame) {
 	}
 }
 
-// Since so long ago, how each of the guests was heard here; nil on a host that hears nothing.
+// Since returns this host's measurements of the guests over the last period ago. It returns nil if this host has never
+// received a frame.
 func (p *Presence) Since(ago time.Duration, guests []string) (list []audit.Measurement) {
 	p.lock()
 	defer p.mu.Unlock()
 	now := clock.Now()
 	for _, g := range p.guests {
-		if slices.Contains(guests, g.name) && p.heard > 0 {
+		if slices.Contains(guests, g.name) && p.processed > 0 {
 			m := g.since(now-ago, now)
 			m.Host, m.Guest = p.host, g.name
 			list = append(list, m)
@@ -216,42 +218,42 @@ func (p *Presence) Since(ago time.Duration, guests []string) (list []audit.Measu
 	return list
 }
 
-// presenceKept is for how many seconds a guest's silences are remembered: longer than any move
-// or takeover that is recorded.
+// presenceKept is the length of a guest's history in seconds. It is longer than any move or failover that is recorded.
 const presenceKept = 900
 
-// sameTime: two copies send at the same time when frames of the one lie between frames of the
-// other that are no further apart. A copy that hands over to another one never sends again.
+// sameTime is the window for detecting two instances that send concurrently. That is the case if a frame of one
+// instance falls between two frames of the other that are less than sameTime apart. After a move, the source instance
+// never sends again.
 const sameTime = time.Second
 
-// heardGuest is what was heard of one guest. Times are those of loop.Now.
-type heardGuest struct {
+// guestHistory is the history of one guest's frames. All times are on the clock of clock.Now.
+type guestHistory struct {
 	name    string
-	paused  bool                   // by order
-	last    time.Duration          // of the newest frame, 0 before the first one
-	sides   map[bool]time.Duration // newest frame that left this host (true), or came in
-	seconds [presenceKept]heardSecond
-	numbers numbers
+	paused  bool                   // an operator has paused the guest
+	last    time.Duration          // time of the newest frame; 0 before the first
+	sides   map[bool]time.Duration // time of the newest outgoing (true) and incoming (false) frame
+	seconds [presenceKept]secondStats
+	numbers lossTracker
 }
 
-// heardSecond is what was heard in one second: seconds[n%presenceKept].
-type heardSecond struct {
+// secondStats summarizes a guest's frames in second n. It is stored at seconds[n%presenceKept].
+type secondStats struct {
 	n      int64
 	frames int
-	sum    time.Duration // of the gaps that ended in it
-	gap    time.Duration // the longest of them
-	end    time.Duration // when that ended
-	own    bool          // this host's copy sent
-	twice  bool          // and so did another one
+	sum    time.Duration // total length of the gaps that ended in this second
+	gap    time.Duration // the longest of those gaps
+	end    time.Duration // when the longest gap ended
+	own    bool          // the instance on this host sent a frame
+	twice  bool          // two instances sent concurrently
 
-	lostStates, lostSamples int // by the numbers of its GOOSE and Sampled Values
+	lostStates, lostSamples int // lost GOOSE frames and samples, according to their sequence numbers
 }
 
-func (g *heardGuest) hear(at time.Duration, leaving bool) {
+func (g *guestHistory) receive(at time.Duration, leaving bool) {
 	n := int64(at / time.Second)
 	s := &g.seconds[n%presenceKept]
 	if s.n != n {
-		*s = heardSecond{n: n}
+		*s = secondStats{n: n}
 	}
 	s.frames++
 	s.own = s.own || leaving
@@ -272,20 +274,20 @@ func (g *heardGuest) hear(at time.Duration, leaving bool) {
 	g.last, g.sides[leaving] = at, at
 }
 
-// count what is missing before a frame that hear has taken in.
-func (g *heardGuest) count(f ether.Frame) {
+// count adds the frames and samples that were lost before f to the current second. Call it after receive.
+func (g *guestHistory) count(f ether.Frame) {
 	states, samples := g.numbers.lost(f)
 	s := &g.seconds[int64(g.last/time.Second)%presenceKept]
 	s.lostStates, s.lostSamples = s.lostStates+states, s.lostSamples+samples
 }
 
-// fewFrames say nothing about how long a guest is usually silent.
-const fewFrames = 8
+// minFrames is the minimum number of frames for estimating a guest's usual interval between frames.
+const minFrames = 8
 
-func (g *heardGuest) since(from, now time.Duration) audit.Measurement {
+func (g *guestHistory) since(from, now time.Duration) audit.Measurement {
 	var m audit.Measurement
 	var gap, longest, sum time.Duration
-	frames := 0 // of all that is remembered: some guests send every few seconds
+	frames := 0 // counted over the whole history, because some guests send only every few seconds
 	for _, s := range g.seconds {
 		if s.frames == 0 || s.n <= int64(now/time.Second)-presenceKept {
 			continue
@@ -307,10 +309,10 @@ func (g *heardGuest) since(from, now time.Duration) audit.Measurement {
 		}
 	}
 	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-	if frames >= fewFrames {
+	if frames >= minFrames {
 		usual := (sum - longest) / time.Duration(frames-2) // the first frame ends no gap
 		m.IntervalMs = ms(usual)
-		if g.last > 0 { // a silence that lasts counts too
+		if g.last > 0 { // an ongoing gap also counts
 			gap = max(gap, now-g.last)
 		}
 		silence := ms(max(0, gap-usual))

@@ -17,19 +17,23 @@ import (
 // publishingGuest returns guest number n, with its own source address, destination address and control block.
 func publishingGuest(n int) config.Guest {
 	return config.Guest{
-		Name:    fmt.Sprint("main", n),
-		Ports:   []config.Port{{Network: config.StationNetwork, MAC: fmt.Sprint("02:00:00:00:00:0", n)}},
-		Streams: []config.Stream{{GOOSE: fmt.Sprint("gcb", n), Address: fmt.Sprint("01:0c:cd:01:00:0", n), MaxTimeMs: 60_000}},
+		Name:  fmt.Sprint("main", n),
+		Ports: []config.Port{{Network: config.StationNetwork, MAC: fmt.Sprint("02:00:00:00:00:0", n)}},
+		Streams: []config.Stream{{
+			GOOSE:     fmt.Sprint("gcb", n),
+			Address:   fmt.Sprint("01:0c:cd:01:00:0", n),
+			MaxTimeMs: 60_000,
+		}},
 	}
 }
 
-func TestAnAddedStreamCountsAtOnceAndOthersKeepTheirState(t *testing.T) {
+func TestReconfigureKeepsStreamState(t *testing.T) {
 	l := newListening(t)
-	l.hears("main2", 1, 60_000)
+	l.inject("main2", 1, 60_000)
 	next := *l.config.Current()
 	next.Guests = []config.Guest{next.Guests[1], publishingGuest(3)}
 	l.config.Set(&next)
-	if why := l.Unable("g", []string{"main3"}); why == "" {
+	if reason := l.Unable("g", []string{"main3"}); reason == "" {
 		t.Error("Unable() of a partner whose new stream was never received = \"\"; want a reason")
 	}
 	if got := l.Guest("main2"); len(got) != 1 || got[0].Frames != 1 {
@@ -73,11 +77,23 @@ func TestKernelFiltersFollowTheConfiguration(t *testing.T) {
 		cfg.Set(&config.Snapshot{Site: site})
 		for sq := uint32(0); m.Guest(g.Name)[0].State != deadline.OnTime || measuredFrames(g.Name) == 0; sq++ {
 			if sq == 2000 {
-				t.Fatalf("%s: stream %+v, %d frames measured; want it on time and measured", g.Name, m.Guest(g.Name), measuredFrames(g.Name))
+				t.Fatalf("%s: stream %+v, %d frames measured; want it on time and measured", g.Name, m.Guest(g.Name),
+					measuredFrames(g.Name))
 			}
-			payload, err := goose.Marshal(goose.Frame{PDU: goose.PDU{GocbRef: g.Streams[0].GOOSE, TimeAllowedToLiveMs: 60_000, StNum: 1, SqNum: sq, ConfRev: 1}})
+			payload, err := goose.Marshal(goose.Frame{PDU: goose.PDU{
+				GocbRef:             g.Streams[0].GOOSE,
+				TimeAllowedToLiveMs: 60_000,
+				StNum:               1,
+				SqNum:               sq,
+				ConfRev:             1,
+			}})
 			if err == nil {
-				err = bus.Send(ether.Frame{Src: ether.Addr{2, 0, 0, 0, 0, n}, Dst: ether.Addr{1, 0x0c, 0xcd, 1, 0, n}, EtherType: goose.EtherType, Payload: payload})
+				err = bus.Send(ether.Frame{
+					Src:       ether.Addr{2, 0, 0, 0, 0, n},
+					Dst:       ether.Addr{1, 0x0c, 0xcd, 1, 0, n},
+					EtherType: goose.EtherType,
+					Payload:   payload,
+				})
 			}
 			if err != nil {
 				t.Fatal(err)

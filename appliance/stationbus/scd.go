@@ -59,15 +59,16 @@ func published(ref config.Stream) (streams []config.Stream, err error) {
 		if b.Kind == scl.SV {
 			s.SV, s.RatePerS = b.ID, cmp.Or(b.RatePerS(ref.RatePerS/samplesPerPeriod), ref.RatePerS)
 		} else {
-			s.GOOSE, s.ConfRev, s.MaxTimeMs = b.Ref, int(b.ConfRev), cmp.Or(int(b.MaxTime.Milliseconds()), ref.MaxTimeMs)
+			s.GOOSE, s.ConfRev, s.MaxTimeMs = b.Ref, int(b.ConfRev), cmp.Or(int(b.MaxTime.Milliseconds()),
+				ref.MaxTimeMs)
 		}
 		streams = append(streams, s)
 	}
 	return streams, nil
 }
 
-// inUse removes the control blocks that an engineering tool has created and that are not used: those
-// without a data set, and those without an address if others of the IED have one.
+// inUse removes the unused control blocks that engineering tools create. A block is unused if it has no data set, or
+// if it has no address while other blocks of the IED do.
 func inUse(blocks []scl.Stream) []scl.Stream {
 	addressed := slices.ContainsFunc(blocks, func(b scl.Stream) bool { return b.Address != nil })
 	return slices.DeleteFunc(blocks, func(b scl.Stream) bool { return b.DatSet == "" || addressed && b.Address == nil })

@@ -6,19 +6,18 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-// numbers of a guest's frames tell which of them were lost on their way here: GOOSE counts
-// its frames since the last event (sqNum), and Sampled Values the samples of each second
-// (smpCnt).
-type numbers struct {
+// lossTracker detects a guest's lost frames from their sequence numbers. GOOSE counts the frames since the last event
+// (sqNum), and Sampled Values count the samples within each second (smpCnt).
+type lossTracker struct {
 	goose   map[string]goose.PDU // newest frame, by control block
 	samples map[string]*sampled  // by svID
 }
 
-// maxNumbered bounds the streams of one guest that are followed: their names are the guest's.
+// maxNumbered limits the streams that are tracked for one guest, because the guest controls their names.
 const maxNumbered = 32
 
-// lost are the frames or samples that are missing before this frame.
-func (n *numbers) lost(f ether.Frame) (states, samples int) {
+// lost returns the number of GOOSE frames and of samples that are missing before f.
+func (n *lossTracker) lost(f ether.Frame) (states, samples int) {
 	switch f.EtherType {
 	case goose.EtherType:
 		if g, err := goose.Unmarshal(f.Payload); err == nil {
@@ -34,10 +33,11 @@ func (n *numbers) lost(f ether.Frame) (states, samples int) {
 	return states, samples
 }
 
-// mostLost in a row: a publisher that counts on from elsewhere has lost nothing.
+// mostLost is the largest jump in sequence numbers that counts as loss. A larger jump means that the publisher has
+// renumbered its frames.
 const mostLost = 100_000
 
-func (n *numbers) lostStates(p goose.PDU) int {
+func (n *lossTracker) lostStates(p goose.PDU) int {
 	last, known := n.goose[p.GocbRef]
 	if !known && len(n.goose) >= maxNumbered {
 		return 0
@@ -47,16 +47,16 @@ func (n *numbers) lostStates(p goose.PDU) int {
 	}
 	missed, old := goose.Between(last, p)
 	if known && old && !p.T.After(last.T) {
-		return 0 // it came late, or twice
+		return 0 // a late or duplicate frame
 	}
 	n.goose[p.GocbRef] = goose.PDU{StNum: p.StNum, SqNum: p.SqNum, T: p.T}
 	if !known || old || missed > mostLost {
-		return 0 // the first one, or a publisher that was started anew
+		return 0 // the first frame, or the publisher has restarted
 	}
 	return int(missed)
 }
 
-func (n *numbers) lostSamples(a sv.ASDU) int {
+func (n *lossTracker) lostSamples(a sv.ASDU) int {
 	s := n.samples[a.SvID]
 	if s == nil {
 		if len(n.samples) >= maxNumbered {
@@ -71,8 +71,8 @@ func (n *numbers) lostSamples(a sv.ASDU) int {
 	return s.next(int(a.SmpCnt))
 }
 
-// sampled is a stream of samples, whose count begins anew each second. How many there are in a
-// second is seen: top is the highest count so far.
+// sampled tracks the smpCnt of a Sampled Values stream, which wraps every second. The sample rate is learned from top,
+// the highest count so far.
 type sampled struct{ last, top int }
 
 func (s *sampled) next(n int) (lost int) {
@@ -80,7 +80,7 @@ func (s *sampled) next(n int) (lost int) {
 	case n > s.last:
 		lost = n - s.last - 1
 	case s.last-n <= s.top/16:
-		return 0 // it came late, or twice
+		return 0 // a late or duplicate sample
 	default:
 		lost = s.top - s.last + n
 	}

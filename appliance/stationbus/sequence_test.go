@@ -7,7 +7,7 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-func TestLostFramesShowInTheirNumbers(t *testing.T) {
+func TestLostGOOSEFramesAreCounted(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		play [][3]uint32 // stNum, sqNum, seconds of the event
@@ -16,10 +16,10 @@ func TestLostFramesShowInTheirNumbers(t *testing.T) {
 		{"none", [][3]uint32{{1, 5, 9}, {1, 6, 9}, {2, 0, 10}, {2, 1, 10}}, 0},
 		{"two repetitions", [][3]uint32{{1, 5, 9}, {1, 8, 9}}, 2},
 		{"the first frame of an event", [][3]uint32{{1, 5, 9}, {2, 1, 10}}, 1},
-		{"started anew", [][3]uint32{{7, 500, 9}, {1, 0, 30}, {1, 1, 30}}, 0},
+		{"publisher restarted", [][3]uint32{{7, 500, 9}, {1, 0, 30}, {1, 1, 30}}, 0},
 		{"one came late", [][3]uint32{{1, 5, 9}, {1, 7, 9}, {1, 6, 9}, {1, 8, 9}}, 1},
 	} {
-		var n numbers
+		var n lossTracker
 		lost := 0
 		for _, p := range c.play {
 			lost += n.lostStates(goose.PDU{GocbRef: "g", StNum: p[0], SqNum: p[1], T: goose.Timestamp{Seconds: p[2]}})
@@ -30,8 +30,8 @@ func TestLostFramesShowInTheirNumbers(t *testing.T) {
 	}
 }
 
-func TestLostSamplesShowInTheirCount(t *testing.T) {
-	var n numbers
+func TestLostSamplesAreCounted(t *testing.T) {
+	var n lossTracker
 	lost := 0
 	for i := range 12_000 {
 		if i < 5_000 || i >= 5_123 {

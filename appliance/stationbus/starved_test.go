@@ -17,7 +17,7 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// Tests that listen make their bridge in a network of their own.
+// TestMain runs the tests in their own network namespace, where they can create bridges.
 func TestMain(m *testing.M) {
 	testbed.Enter()
 	os.Exit(m.Run())
@@ -25,11 +25,11 @@ func TestMain(m *testing.M) {
 
 const (
 	period  = 20 * time.Millisecond
-	tooLate = 30 * time.Millisecond // period and half of it
+	tooLate = 30 * time.Millisecond // 1.5 times the period
 
 )
 
-// neighbour publishes on the station bus, and knows how regularly it really did.
+// neighbour publishes GOOSE on the station bus and records when it actually sent each frame.
 type neighbour struct {
 	mu   sync.Mutex
 	sent []time.Time
@@ -37,11 +37,21 @@ type neighbour struct {
 
 func (n *neighbour) publish(ctx context.Context, conn *ether.Conn) {
 	for sq := uint32(0); ctx.Err() == nil; sq++ {
-		payload, err := goose.Marshal(goose.Frame{PDU: goose.PDU{GocbRef: ref, TimeAllowedToLiveMs: 60, StNum: 1, SqNum: sq, ConfRev: 1}})
+		payload, err := goose.Marshal(goose.Frame{PDU: goose.PDU{
+			GocbRef:             ref,
+			TimeAllowedToLiveMs: 60,
+			StNum:               1,
+			SqNum:               sq,
+			ConfRev:             1,
+		}})
 		if err != nil {
 			panic(err)
 		}
-		if conn.Send(ether.Frame{Dst: ether.Addr{1, 0x0c, 0xcd, 1, 0, 2}, EtherType: goose.EtherType, Payload: payload}) == nil {
+		if conn.Send(ether.Frame{
+			Dst:       ether.Addr{1, 0x0c, 0xcd, 1, 0, 2},
+			EtherType: goose.EtherType,
+			Payload:   payload,
+		}) == nil {
 			n.mu.Lock()
 			n.sent = append(n.sent, time.Now())
 			n.mu.Unlock()
@@ -50,7 +60,7 @@ func (n *neighbour) publish(ctx context.Context, conn *ether.Conn) {
 	}
 }
 
-// wasLate tells whether the publisher itself missed its deadline in the last 2 s.
+// wasLate reports whether the publisher itself missed its deadline in the last 2 s.
 func (n *neighbour) wasLate() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -73,8 +83,8 @@ func ip(t *testing.T, commands string) {
 	}
 }
 
-// A host with all cores busy may not know whether a partner is on time. It must not say that
-// a partner is late which was not. `make test-long ONLY=speed` does it for a minute.
+// A host with all cores busy may report a partner's state as unknown, but it must never report a punctual partner as
+// late. `make test-long ONLY=speed` runs this test for a minute.
 func TestSpeedStarvedIsNotDead(t *testing.T) {
 	ip(t, `link add br0 type bridge stp_state 0 forward_delay 0
 		link set br0 up
@@ -86,7 +96,10 @@ func TestSpeedStarvedIsNotDead(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	site := config.Site{Guests: []config.Guest{{Name: "main2", Streams: []config.Stream{{GOOSE: ref, MaxTimeMs: int(period.Milliseconds())}}}}}
+	site := config.Site{Guests: []config.Guest{{
+		Name:    "main2",
+		Streams: []config.Stream{{GOOSE: ref, MaxTimeMs: int(period.Milliseconds())}},
+	}}}
 	site.Hosts = []config.Host{{Name: "host-a", BusBridge: "br0"}}
 	m, n := NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler)), &neighbour{}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -73,7 +73,7 @@ func TestPointReleaseMoveNeedsATest(t *testing.T) {
 		spec       Spec
 		from, want string
 	}{
-		{spec, "10.0.3", "never tested: `bumpless qemu test --machine pc-q35-10.0 PROGRAM`"},
+		{spec, "10.0.3", "never tested: run `bumpless qemu test --machine pc-q35-10.0 PROGRAM`"},
 		{spec, "10.0.4", "move failed when it was tested (it does not answer)"},
 		{emulated, "10.0.2", "never tested"},
 		{unversioned, "10.0.2", "update the older host first"},

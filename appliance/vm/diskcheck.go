@@ -25,9 +25,9 @@ type NewDisks struct {
 	WrittenMs int64
 }
 
-// LookAtNewDisks checks the disks of a guest that is not running yet. For a running guest, it would report the
+// CheckNewDisks checks the disks of a guest that is not running yet. For a running guest, it would report the
 // guest's own QEMU as a user of the disks.
-func LookAtNewDisks(s Spec) (found NewDisks) {
+func CheckNewDisks(s Spec) (found NewDisks) {
 	for _, d := range s.Disks {
 		if d.Ceph != nil {
 			continue

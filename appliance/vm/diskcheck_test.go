@@ -23,7 +23,7 @@ func mebibyte(t *testing.T, name, begins string) string {
 func TestLockedDiskIsReportedInUse(t *testing.T) {
 	path := mebibyte(t, "scada.raw", "")
 	spec := Spec{Disks: []Disk{{Path: path, Format: "raw"}}}
-	if found := LookAtNewDisks(spec); len(found.InUse)+len(found.Format) > 0 {
+	if found := CheckNewDisks(spec); len(found.InUse)+len(found.Format) > 0 {
 		t.Errorf("an unused disk: %+v; want no problems", found)
 	}
 	f, err := os.Open(path)
@@ -36,11 +36,11 @@ func TestLockedDiskIsReportedInUse(t *testing.T) {
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock); err != nil {
 		t.Fatal(err)
 	}
-	if found := LookAtNewDisks(spec); len(found.InUse) != 1 || !strings.Contains(found.InUse[0], path) {
+	if found := CheckNewDisks(spec); len(found.InUse) != 1 || !strings.Contains(found.InUse[0], path) {
 		t.Errorf("a disk locked by QEMU: %+v; want it reported as in use", found)
 	}
 	spec.Disks[0].ReadOnly = true
-	if found := LookAtNewDisks(spec); len(found.InUse) > 0 {
+	if found := CheckNewDisks(spec); len(found.InUse) > 0 {
 		t.Errorf("a CD that another guest also reads: %+v; want no problems", found)
 	}
 }
@@ -65,7 +65,7 @@ func TestRealQEMULockIsDetected(t *testing.T) {
 	if err != nil {
 		t.Fatalf("read QEMU's greeting: got %q: %v", greeting, err)
 	}
-	if found := LookAtNewDisks(Spec{Disks: []Disk{{Path: path, Format: "raw"}}}); len(found.InUse) != 1 {
+	if found := CheckNewDisks(Spec{Disks: []Disk{{Path: path, Format: "raw"}}}); len(found.InUse) != 1 {
 		t.Errorf("the disk of a running QEMU: %+v; want it reported as in use", found)
 	}
 	in.Close()
@@ -82,7 +82,7 @@ func TestWrongImageFormatIsReported(t *testing.T) {
 		{raw, "qcow2", "is raw, but is defined as qcow2"},
 		{filepath.Join(t.TempDir(), "none"), "raw", ""},
 	} {
-		got := strings.Join(LookAtNewDisks(Spec{Disks: []Disk{{Path: c.path, Format: c.format}}}).Format, "; ")
+		got := strings.Join(CheckNewDisks(Spec{Disks: []Disk{{Path: c.path, Format: c.format}}}).Format, "; ")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s defined as %s: %q; want %q", filepath.Base(c.path), c.format, got, c.want)
 		}

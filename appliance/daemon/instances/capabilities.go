@@ -142,7 +142,7 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 	}
 	check.SharedDevices = sharedBlockDevices(spec)
 	if r.New {
-		disks := vm.LookAtNewDisks(spec)
+		disks := vm.CheckNewDisks(spec)
 		check.DisksInUse, check.DisksWrongFormat, check.DisksModifiedMs = disks.InUse, disks.Format, disks.WrittenMs
 	}
 	return check, nil

@@ -45,7 +45,7 @@ func (b *Bridges) Keep(ctx context.Context) error {
 func (b *Bridges) Listen(ctx context.Context) error {
 	service.ForEach(ctx, bridgesInterval, func() []string { return []string{b.bus()} }, func(ctx context.Context, name string) {
 		defer b.reportUnheard(nil)
-		h := bridge.Hearing{Bridge: name, Guests: func() []bridge.Guest { return b.guests(name) }, Report: b.reportUnheard, Log: b.log}
+		h := bridge.ReachabilityMonitor{Bridge: name, Guests: func() []bridge.Guest { return b.guests(name) }, Report: b.reportUnheard, Log: b.log}
 		h.Run(ctx)
 	})
 	return nil

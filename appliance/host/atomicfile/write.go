@@ -1,5 +1,5 @@
-// Package atomicfile replaces files so that a power cut leaves the old content or the new
-// one, never an empty or a half file.
+// Package atomicfile replaces files atomically. After a power cut, a file has either its old or its new content,
+// and is never empty or partly written.
 package atomicfile
 
 import (
@@ -8,10 +8,9 @@ import (
 	"path/filepath"
 )
 
-// Write replaces the file at path, or makes it. The content goes to path.new first, which is
-// forced to the disk: a rename alone may be there before the data is. That name is always the
-// same, so that what a power cut leaves of it is overwritten by the next Write. One caller at a
-// time may write a path.
+// Write atomically creates or replaces the file at path. It writes to path.new and syncs that file before the
+// rename, because the rename could otherwise reach the disk before the data. The temporary name is fixed, so the
+// next Write overwrites anything that a power cut left behind. Do not call Write concurrently for the same path.
 func Write(path string, data []byte, mode os.FileMode) error {
 	fresh := path + ".new"
 	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, mode)
@@ -28,7 +27,7 @@ func Write(path string, data []byte, mode os.FileMode) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// syncDir forces the new name to the disk.
+// syncDir flushes a directory to disk, which makes a rename in it durable.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestWriteReplacesAFileAndWhatAPowerCutLeft(t *testing.T) {
+func TestWriteReplacesStaleTempFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "variables.fd")
 	for name, text := range map[string]string{path: "old", path + ".new": "half of a longer one"} {
@@ -23,17 +23,17 @@ func TestWriteReplacesAFileAndWhatAPowerCutLeft(t *testing.T) {
 	}
 }
 
-func TestAWriteThatFailsLeavesTheOldFile(t *testing.T) {
+func TestFailedWriteKeepsOldFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "folder")
 	if err := os.MkdirAll(filepath.Join(path, "kept"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := Write(path, []byte("new"), 0o600); err == nil {
-		t.Error("a folder was replaced by a file")
+		t.Error("Write() replaced a directory with a file; want an error")
 	}
 	for name, there := range map[string]bool{path + "/kept": true, path + ".new": false} {
 		if _, err := os.Stat(name); (err == nil) != there {
-			t.Errorf("%s: %v; want it there: %v", name, err, there)
+			t.Errorf("Stat(%s) = %v; want exists = %v", name, err, there)
 		}
 	}
 }

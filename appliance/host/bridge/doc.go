@@ -1,14 +1,13 @@
-// Package bridge looks at the Linux bridge that joins guests to the station bus,
-// and keeps guests joined to it.
+// Package bridge inspects the Linux bridge that connects guests to the station bus, and keeps guests attached to it.
 //
-//	inspect.go       the bridge and its ports, from the kernel (rtnetlink)
-//	firewall.go      whether a firewall drops what the bridge passes (nftables)
-//	problems.go      pure: what is wrong with a bridge, and what to do
-//	rejoin.go        watches the bridge, and joins guests that left it
-//	reachability.go  whether guests are heard behind the bridge
+//	inspect.go       reads the bridge and its ports from the kernel (rtnetlink)
+//	firewall.go      checks whether a firewall drops bridged frames (nftables)
+//	problems.go      derives problems and remedies from a State, without I/O
+//	rejoin.go        watches the bridge, and reattaches guests that were detached
+//	reachability.go  checks that guests' frames reach the bridge's uplink
 //
-// The bridge belongs to the site. This package joins guests to it and changes nothing
-// else: to switch STP off where the site relies on it makes a loop, which stops the
-// whole station bus. Nor can a guest's port skip the forward delay: the kernel refuses
-// to set the state of a port while it runs STP itself (EBUSY, br_set_port_state).
+// The site's operator owns the bridge. This package attaches guests to it and changes nothing else. Disabling STP
+// on a site that relies on it would create a loop and take down the whole station bus. A guest's port cannot skip
+// the forward delay either, because the kernel refuses to set a port's state while it runs STP (EBUSY,
+// br_set_port_state).
 package bridge

@@ -14,16 +14,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bridged frames meet two firewalls: nftables' family "bridge", which sees all of
-// them, and, where br_netfilter is active, the host's rules for forwarded IP packets.
-// Docker sets the policy of the latter to drop.
+// Two firewalls can filter bridged frames. The nftables family "bridge" sees all of them. If br_netfilter is active,
+// the host's rules for forwarded IP packets also apply, and Docker sets their policy to drop.
 
-// inspectFirewall reads the rules of nftables, which iptables writes as well
-// (iptables-nft). Those of iptables-legacy have a format of their own and are not read.
+// inspectFirewall checks whether nftables rules drop frames on the bridge. This covers iptables-nft. It does not
+// cover iptables-legacy, whose rules have a different format.
 func inspectFirewall(name string, settings driver.Bridge) (f Firewall) {
-	ip, ip6 := handsOver(settings)
+	ip, ip6 := netfilterActive(settings)
 	if ip && legacyFilter() {
-		f.NotChecked = "iptables-legacy has rules, which are not read: see `iptables-legacy -S FORWARD`"
+		f.NotChecked = "iptables-legacy has rules, which Bumpless cannot read: see `iptables-legacy -S FORWARD`"
 	}
 	conn, err := nftables.New()
 	if err != nil {
@@ -32,7 +31,7 @@ func inspectFirewall(name string, settings driver.Bridge) (f Firewall) {
 	}
 	chains, err := conn.ListChains()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) {
-		return f // the kernel has no nftables, or none is loaded
+		return f // nftables is not built into the kernel or not loaded
 	}
 	if err != nil {
 		f.NotChecked = fmt.Sprintf("ask nftables for its rules: %v", err)
@@ -63,9 +62,9 @@ func inspectFirewall(name string, settings driver.Bridge) (f Firewall) {
 	return f
 }
 
-// handsOver tells whether br_netfilter gives bridged IPv4 and IPv6 packets to the
-// host's firewall: for all bridges, or for this one.
-func handsOver(settings driver.Bridge) (ip, ip6 bool) {
+// netfilterActive reports whether br_netfilter passes bridged IPv4 and IPv6 packets to the host's firewall, either by a
+// global setting or by a setting of this bridge.
+func netfilterActive(settings driver.Bridge) (ip, ip6 bool) {
 	on := func(name string, own *driver.BridgeEnable) bool {
 		b, err := os.ReadFile("/proc/sys/net/bridge/" + name)
 		if err != nil {
@@ -73,27 +72,27 @@ func handsOver(settings driver.Bridge) (ip, ip6 bool) {
 		}
 		return strings.TrimSpace(string(b)) != "0" || value(own) == driver.BridgeEnableEnabled
 	}
-	return on("bridge-nf-call-iptables", settings.NfCallIptables), on("bridge-nf-call-ip6tables", settings.NfCallIp6tables)
+	return on("bridge-nf-call-iptables", settings.NfCallIptables), on("bridge-nf-call-ip6tables",
+		settings.NfCallIp6tables)
 }
 
-// legacyFilter tells whether iptables-legacy has a table of filters.
+// legacyFilter reports whether iptables-legacy has a filter table.
 func legacyFilter() bool {
 	b, err := os.ReadFile("/proc/net/ip_tables_names")
 	return err == nil && bytes.Contains(b, []byte("filter"))
 }
 
-// ruleset is one table, as a frame meets it that crosses the bridge.
+// ruleset evaluates one nftables table for a frame that crosses the bridge.
 type ruleset struct {
 	bridge string
 	rules  func(chain string) ([]*nftables.Rule, error)
 }
 
-// maxJumps from chain to chain; the kernel allows as many (NFT_JUMP_STACK_SIZE).
+// maxJumps is the maximum depth of jumps between chains, the same as the kernel's (NFT_JUMP_STACK_SIZE).
 const maxJumps = 16
 
-// drops tells whether the base chain drops a frame of which no more is known than
-// that it crosses the bridge. A rule that asks for more, such as an address, does not
-// count: it concerns some frames only.
+// drops reports whether the base chain drops an arbitrary frame that crosses the bridge. It ignores rules with
+// further conditions, such as an address, because they affect only some frames.
 func (r ruleset) drops(base *nftables.Chain) (bool, error) {
 	switch verdict, err := r.follow(base.Name, maxJumps); {
 	case err != nil:
@@ -105,7 +104,7 @@ func (r ruleset) drops(base *nftables.Chain) (bool, error) {
 	}
 }
 
-// follow a chain to its verdict: accept, drop, or return at its end.
+// follow evaluates a chain and returns its verdict: accept, drop, or return if it reaches the end.
 func (r ruleset) follow(chain string, jumps int) (expr.VerdictKind, error) {
 	if jumps == 0 {
 		return 0, fmt.Errorf("more than %d jumps", maxJumps)
@@ -128,8 +127,7 @@ func (r ruleset) follow(chain string, jumps int) (expr.VerdictKind, error) {
 	return expr.VerdictReturn, nil
 }
 
-// verdict of one rule; VerdictContinue when it does not concern every frame that
-// crosses the bridge.
+// verdict returns the verdict of one rule, or VerdictContinue if the rule does not match every bridged frame.
 func (r ruleset) verdict(rule *nftables.Rule) expr.Verdict {
 	next := expr.Verdict{Kind: expr.VerdictContinue}
 	loaded := map[uint32]bool{} // registers that hold the name of the bridge
@@ -162,13 +160,14 @@ func (r ruleset) verdict(rule *nftables.Rule) expr.Verdict {
 	return next
 }
 
-// namesBridge: to a bridged frame both interfaces are the bridge itself
-// (linux/net/bridge/br_netfilter_hooks.c, br_nf_forward_ip).
+// namesBridge lists the meta keys whose value is the bridge's name. For a bridged frame, both the input and the
+// output interface are the bridge itself (linux/net/bridge/br_netfilter_hooks.c, br_nf_forward_ip).
 var namesBridge = map[expr.MetaKey]bool{
 	expr.MetaKeyIIFNAME: true, expr.MetaKeyOIFNAME: true, expr.MetaKeyBRIIIFNAME: true, expr.MetaKeyBRIOIFNAME: true,
 }
 
-// sameName: a rule's name ends with a zero byte, or is the beginning of a name ("br-*").
+// sameName reports whether a rule's interface name matches name. A NUL-terminated name must match exactly, and any
+// other is a prefix ("br-*").
 func sameName(data []byte, name string) bool {
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return string(data[:i]) == name
@@ -176,8 +175,8 @@ func sameName(data []byte, name string) bool {
 	return strings.HasPrefix(name, string(data))
 }
 
-// isBridged recognises `-m physdev --physdev-is-bridged` and nothing more (struct
-// xt_physdev_info: names and masks of 64 bytes, invert, bitmask).
+// isBridged reports whether m is exactly `-m physdev --physdev-is-bridged`. In struct xt_physdev_info, 64 bytes of
+// names and masks are followed by the fields invert and bitmask.
 func isBridged(m *expr.Match) bool {
 	const bridged = 4 // XT_PHYSDEV_OP_BRIDGED
 	info, ok := m.Info.(*xt.Unknown)

@@ -12,11 +12,12 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// What Inspect says of a firewall is what frames meet.
-func TestAFirewallIsJudgedAsFramesMeetIt(t *testing.T) {
+// Inspect's findings about a firewall must match what happens to real frames.
+func TestFirewallCheckMatchesFrames(t *testing.T) {
 	name := func(n string) []byte { return append([]byte(n), make([]byte, 16-len(n))...) }
 	on := func(key expr.MetaKey, ifc []byte) []expr.Any {
-		return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: ifc}, &expr.Counter{}}
+		return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: ifc},
+			&expr.Counter{}}
 	}
 	then := func(kind expr.VerdictKind, chain string, conditions ...expr.Any) []expr.Any {
 		return append(conditions, &expr.Verdict{Kind: kind, Chain: chain})
@@ -27,19 +28,24 @@ func TestAFirewallIsJudgedAsFramesMeetIt(t *testing.T) {
 		what         string
 		family       nftables.TableFamily
 		policy       nftables.ChainPolicy
-		rules, below [][]expr.Any // of the base chain, and of the chain "below"
-		ip, goose    bool         // pass
+		rules, below [][]expr.Any // rules of the base chain and of the chain named "below"
+		ip, goose    bool         // whether IP and GOOSE frames should pass
 	}{
 		{"nothing forbidden", nftables.TableFamilyIPv4, nftables.ChainPolicyAccept, nil, nil, true, true},
 		{"Docker's policy", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop, nil, nil, false, true},
-		{"Docker's rules", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop, [][]expr.Any{then(expr.VerdictJump, "below")},
-			[][]expr.Any{then(expr.VerdictAccept, "", on(expr.MetaKeyIIFNAME, name("docker0"))...), then(expr.VerdictReturn, "")}, false, true},
-		{"the bridge is let through", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop, [][]expr.Any{then(expr.VerdictJump, "below")},
+		{"Docker's rules", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop,
+			[][]expr.Any{then(expr.VerdictJump, "below")},
+			[][]expr.Any{then(expr.VerdictAccept, "", on(expr.MetaKeyIIFNAME, name("docker0"))...),
+				then(expr.VerdictReturn, "")}, false, true},
+		{"the bridge is let through", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop,
+			[][]expr.Any{then(expr.VerdictJump, "below")},
 			[][]expr.Any{then(expr.VerdictAccept, "", on(expr.MetaKeyIIFNAME, name("br0"))...)}, true, true},
-		{"all of br* are let through", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop, [][]expr.Any{then(expr.VerdictAccept, "", on(expr.MetaKeyOIFNAME, []byte("br"))...)}, nil, true, true},
+		{"all of br* are let through", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop,
+			[][]expr.Any{then(expr.VerdictAccept, "", on(expr.MetaKeyOIFNAME, []byte("br"))...)}, nil, true, true},
 		{"bridged frames are let through", nftables.TableFamilyIPv4, nftables.ChainPolicyDrop,
 			[][]expr.Any{then(expr.VerdictAccept, "", &expr.Match{Name: "physdev", Info: &physdev})}, nil, true, true},
-		{"firewalld's last rule", nftables.TableFamilyINet, nftables.ChainPolicyAccept, [][]expr.Any{{&expr.Reject{Type: 2, Code: 3}}}, nil, false, true},
+		{"firewalld's last rule", nftables.TableFamilyINet, nftables.ChainPolicyAccept,
+			[][]expr.Any{{&expr.Reject{Type: 2, Code: 3}}}, nil, false, true},
 		{"a bridge firewall", nftables.TableFamilyBridge, nftables.ChainPolicyDrop, nil, nil, false, false},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -67,7 +73,8 @@ func addFirewall(t *testing.T, family nftables.TableFamily, policy nftables.Chai
 	}
 	table := conn.AddTable(&nftables.Table{Name: "test", Family: family})
 	second := conn.AddChain(&nftables.Chain{Name: "below", Table: table})
-	base := conn.AddChain(&nftables.Chain{Name: "FORWARD", Table: table, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward,
+	base := conn.AddChain(&nftables.Chain{Name: "FORWARD", Table: table, Type: nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookForward,
 		Priority: nftables.ChainPriorityFilter, Policy: &policy})
 	for _, r := range below {
 		conn.AddRule(&nftables.Rule{Table: table, Chain: second, Exprs: r})
@@ -86,7 +93,7 @@ func addFirewall(t *testing.T, family nftables.TableFamily, policy nftables.Chai
 	})
 }
 
-// passes tells what crosses the bridge from guest0 to bus0.
+// passes sends an IP and a GOOSE frame from guest0, and reports which of them arrive at bus0.
 func passes(t *testing.T) (ip, goose bool) {
 	t.Helper()
 	from, err := ether.Open("guest0")
@@ -112,12 +119,12 @@ func passes(t *testing.T) (ip, goose bool) {
 		if err != nil {
 			return ip, goose
 		}
-		udp := f.EtherType == 0x0800 && f.Payload[9] == 17 // and no ICMP answer to it
+		udp := f.EtherType == 0x0800 && f.Payload[9] == 17 // match only UDP, not an ICMP reply
 		ip, goose = ip || udp, goose || f.EtherType == 0x88b8
 	}
 }
 
-// udpPacket from 10.0.0.1 to 10.0.0.2, without data.
+// udpPacket returns an empty UDP packet from 10.0.0.1 to 10.0.0.2.
 func udpPacket() []byte {
 	p := make([]byte, 46)
 	p[0], p[3], p[8], p[9] = 0x45, 28, 64, 17 // version and header length, total length, TTL, UDP

@@ -9,22 +9,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SetFunctionMAC gives the virtual function of that number of a network card its address, as
-// `ip link set PORT vf NUMBER mac MAC` does. Whoever has the function sees it from the function's next
-// reset on.
+// SetFunctionMAC sets the MAC address of a network card's virtual function, like `ip link set PORT vf NUMBER mac
+// MAC`. The function's user sees the address after the function's next reset.
 func SetFunctionMAC(port string, number int, mac string) error {
 	address, err := net.ParseMAC(mac)
 	if err == nil {
 		err = setFunction(port, functionMAC(uint32(number), address))
 	}
 	if err != nil {
-		return fmt.Errorf("give virtual function %d of port %s the address %s: %w", number, port, mac, err)
+		return fmt.Errorf("set the MAC address of virtual function %d of port %s to %s: %w", number, port, mac, err)
 	}
 	return nil
 }
 
-// SetFunctionVLAN puts a virtual function into a VLAN, as `ip link set PORT vf NUMBER vlan VLAN` does:
-// the card tags what the function sends, and takes the tag from what it receives. 0: into none.
+// SetFunctionVLAN puts a virtual function into a VLAN, like `ip link set PORT vf NUMBER vlan VLAN`. The card then
+// tags outgoing frames and untags incoming frames. VLAN 0 means no VLAN.
 func SetFunctionVLAN(port string, number, vlan int) error {
 	if err := setFunction(port, functionVLAN(uint32(number), uint32(vlan))); err != nil {
 		return fmt.Errorf("put virtual function %d of port %s into VLAN %d: %w", number, port, vlan, err)
@@ -32,13 +31,13 @@ func SetFunctionVLAN(port string, number, vlan int) error {
 	return nil
 }
 
-// attribute of a virtual function (linux/if_link.h, IFLA_VF_INFO).
+// attribute is a netlink attribute of a virtual function (linux/if_link.h, IFLA_VF_INFO).
 type attribute struct {
 	kind  uint16
 	value []byte
 }
 
-// functionMAC is a struct ifla_vf_mac.
+// functionMAC encodes a struct ifla_vf_mac.
 func functionMAC(number uint32, mac net.HardwareAddr) attribute {
 	const vfMAC, macBytes = 1, 32
 	value := append(binary.NativeEndian.AppendUint32(nil, number), make([]byte, macBytes)...)
@@ -46,7 +45,7 @@ func functionMAC(number uint32, mac net.HardwareAddr) attribute {
 	return attribute{vfMAC, value}
 }
 
-// functionVLAN is a struct ifla_vf_vlan, without a priority.
+// functionVLAN encodes a struct ifla_vf_vlan with priority 0.
 func functionVLAN(number, vlan uint32) attribute {
 	const vfVLAN = 2
 	value := binary.NativeEndian.AppendUint32(nil, number)
@@ -54,7 +53,7 @@ func functionVLAN(number, vlan uint32) attribute {
 	return attribute{vfVLAN, binary.NativeEndian.AppendUint32(value, 0)}
 }
 
-// setFunction sends the card's driver the attribute.
+// setFunction sends a virtual function attribute to the card's driver.
 func setFunction(port string, a attribute) error {
 	const vfInfo = 1
 	attributes := netlink.NewAttributeEncoder()

@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Inspect asks the kernel for the bridge's state. A bridge that does not exist is a
-// state; an error means that the kernel did not answer.
+// Inspect reads the bridge's state from the kernel. A missing bridge is not an error, and is reported in the State.
 func Inspect(name string) (State, error) {
 	links, err := interfaces()
 	if err != nil {
@@ -25,7 +24,7 @@ func Inspect(name string) (State, error) {
 
 type link = rtnetlink.LinkMessage
 
-// interfaces of this host's network namespace.
+// interfaces returns the network interfaces in this process's network namespace.
 func interfaces() ([]link, error) {
 	conn, err := rtnetlink.Dial(nil)
 	if err != nil {
@@ -71,7 +70,7 @@ func stateOf(name string, links []link) (State, driver.Bridge) {
 	return s, settings
 }
 
-// value of an attribute; 0 when the kernel does not know it.
+// value dereferences an optional netlink attribute. It returns the zero value if the kernel omitted the attribute.
 func value[T any](p *T) (v T) {
 	if p != nil {
 		v = *p

@@ -10,8 +10,8 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// Join makes an interface a port of the bridge, and brings it up even if that fails: a
-// guest loses frames then, and meets no errors.
+// Join adds an interface to the bridge. It brings the interface up even if that fails, so that the guest only loses
+// frames and sees no device errors.
 func Join(bridge, port string) error {
 	if err := errors.Join(join(bridge, port), ether.Up(port)); err != nil {
 		return fmt.Errorf("join %s to bridge %s: %w", port, bridge, err)

@@ -12,8 +12,8 @@ import (
 // tapQueue is the length of a new tap's queue, in frames (DEFAULT_TX_QUEUE_LEN).
 const tapQueue = 1000
 
-// DropQueued drops the frames that wait in a tap for its guest. The kernel does so when the queue is
-// made shorter (tun_queue_resize).
+// DropQueued discards the frames that are queued in a tap for its guest. It briefly sets the queue length to 0,
+// which makes the kernel drop them (tun_queue_resize).
 func DropQueued(tap string) error {
 	for _, frames := range []uint32{0, tapQueue} {
 		attributes := netlink.NewAttributeEncoder()
@@ -25,7 +25,7 @@ func DropQueued(tap string) error {
 	return nil
 }
 
-// setLink changes an interface: a struct ifinfomsg with the attributes (rtnetlink(7), RTM_SETLINK).
+// setLink changes an interface by sending RTM_SETLINK with a struct ifinfomsg and the attributes (rtnetlink(7)).
 func setLink(port string, attributes *netlink.AttributeEncoder) error {
 	const headBytes = 16
 	link, err := net.InterfaceByName(port)
@@ -43,6 +43,9 @@ func setLink(port string, attributes *netlink.AttributeEncoder) error {
 		return err
 	}
 	defer conn.Close()
-	_, err = conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.RTM_SETLINK, Flags: netlink.Request | netlink.Acknowledge}, Data: append(head, b...)})
+	_, err = conn.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.RTM_SETLINK, Flags: netlink.Request | netlink.Acknowledge},
+		Data:   append(head, b...),
+	})
 	return err
 }

@@ -11,12 +11,12 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-// Listener hears a guest where the station bus does: at the bridge's uplink. At the guest's own
-// interface a guest is heard that the bridge keeps from the bus.
+// Listener receives a guest's frames at the bridge's uplink, and so sees what the station bus sees. Listening at the
+// guest's tap would also count frames that the bridge drops.
 type Listener struct{ conn *ether.Conn }
 
-// Listen to the guest with that address: to the copy on this host (ether.Out), or to one on another
-// host (ether.In).
+// Listen returns a Listener for frames from the guest's MAC address. The direction selects the instance on this host
+// (ether.Out) or an instance on another host (ether.In).
 func Listen(bridge string, guest ether.Addr, to ether.Direction) (*Listener, error) {
 	uplink, err := uplinkOf(bridge)
 	if err == nil {
@@ -25,11 +25,11 @@ func Listen(bridge string, guest ether.Addr, to ether.Direction) (*Listener, err
 			return &Listener{conn}, nil
 		}
 	}
-	return nil, fmt.Errorf("listen behind bridge %s: %w", bridge, err)
+	return nil, fmt.Errorf("listen at the uplink of bridge %s: %w", bridge, err)
 }
 
-// uplinkOf is a port that passes frames, or would. Of several the first: what a guest
-// multicasts leaves by each of them.
+// uplinkOf returns the bridge's first forwarding uplink, or its first uplink if none forwards. One is enough, because
+// a guest's multicast frames leave through every uplink.
 func uplinkOf(bridge string) (string, error) {
 	links, err := interfaces()
 	if err != nil {
@@ -38,23 +38,23 @@ func uplinkOf(bridge string) (string, error) {
 	s, _ := stateOf(bridge, links)
 	ports := s.Uplinks()
 	if len(ports) == 0 {
-		return "", errors.New("it has no port to the station bus")
+		return "", errors.New("the bridge has no port to the station bus")
 	}
 	return ports[max(0, slices.IndexFunc(ports, Port.passes))].Name, nil
 }
 
-// Uplink is the port by which the bridge reaches the station bus.
+// Uplink returns the name of the port that connects the bridge to the station bus.
 func Uplink(bridge string) (string, error) { return uplinkOf(bridge) }
 
-// IsOfGuest tells whether guests send frames of that EtherType themselves.
+// IsOfGuest reports whether frames of this EtherType come from a guest itself, rather than from QEMU.
 func IsOfGuest(etherType uint16) bool { return slices.Contains(guestTypes, etherType) }
 
-// guestTypes is what guests of a substation send: GOOSE, Sampled Values, IPv4, ARP, IPv6.
-// QEMU announces a guest that has moved with another one, RARP.
+// guestTypes lists the EtherTypes that substation guests send: GOOSE, Sampled Values, IPv4, ARP and IPv6. It omits
+// RARP, which QEMU sends to announce a guest after a move.
 var guestTypes = []uint16{goose.EtherType, sv.EtherType, 0x0800, 0x0806, 0x86dd}
 
-// Receive returns when the guest's next frame passed the uplink, or an error past the
-// deadline.
+// Receive waits for the guest's next frame and returns the time at which it passed the uplink. It returns an error
+// after the deadline.
 func (l *Listener) Receive(deadline time.Time) (time.Time, error) {
 	for {
 		f, err := l.conn.Receive(deadline)
@@ -64,5 +64,5 @@ func (l *Listener) Receive(deadline time.Time) (time.Time, error) {
 	}
 }
 
-// Close ends a Receive that waits.
+// Close closes the Listener and unblocks any pending Receive.
 func (l *Listener) Close() error { return l.conn.Close() }

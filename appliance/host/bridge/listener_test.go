@@ -10,13 +10,18 @@ import (
 	"bumpless/iec61850/goose"
 )
 
-func TestACopyIsHeardOnItsSideOfTheUplink(t *testing.T) {
+func TestListenerFiltersByDirection(t *testing.T) {
 	newBridge(t)
 	guest := ether.Addr{0x52, 0x54, 0, 0, 1, 1}
-	frame := ether.Frame{Dst: ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0, 1}, Src: guest, EtherType: goose.EtherType, Payload: make([]byte, 46)}
+	frame := ether.Frame{
+		Dst:       ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0, 1},
+		Src:       guest,
+		EtherType: goose.EtherType,
+		Payload:   make([]byte, 46),
+	}
 	for _, c := range []struct {
 		where, from string
-		heard       ether.Direction
+		want        ether.Direction
 	}{{"on this host", "br0", ether.Out}, {"on another host", "bus0", ether.In}} {
 		station, err := ether.Open(c.from)
 		if err != nil {
@@ -33,8 +38,8 @@ func TestACopyIsHeardOnItsSideOfTheUplink(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err = l.Receive(time.Now().Add(100 * time.Millisecond))
-			if heard := err == nil; heard != (to == c.heard) || !heard && !errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("a copy %s is heard in direction %v: %v, %v; want %v", c.where, to, heard, err, to == c.heard)
+			if got := err == nil; got != (to == c.want) || !got && !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("instance %s, direction %v: received = %v, %v; want %v", c.where, to, got, err, to == c.want)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// Tests make their bridges in a network of their own.
+// TestMain runs the tests in their own network namespace, where they can create bridges.
 func TestMain(m *testing.M) {
 	testbed.Enter()
 	os.Exit(m.Run())
@@ -29,7 +29,7 @@ func ip(t *testing.T, commands string) {
 	}
 }
 
-// newBridge br0 has an uplink, up0, whose other end is bus0, and a guest's tap, tap0.
+// newBridge creates the bridge br0 with the uplink up0, whose veth peer is bus0, and the guest tap tap0.
 func newBridge(t *testing.T) {
 	t.Helper()
 	t.Cleanup(func() {
@@ -47,12 +47,13 @@ func newBridge(t *testing.T) {
 	forwards(t, "up0")
 }
 
-// forwards waits until the port does: the kernel looks at new cables once a second.
+// forwards waits until the port is forwarding. The kernel processes carrier changes only once a second.
 func forwards(t *testing.T, port string) {
 	t.Helper()
 	for end := time.Now().Add(5 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		s := inspect(t, "br0")
-		if slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Name == port && p.State == driver.BridgePortStateForwarding }) {
+		if slices.ContainsFunc(s.Ports,
+			func(p Port) bool { return p.Name == port && p.State == driver.BridgePortStateForwarding }) {
 			return
 		}
 		if time.Now().After(end) {

@@ -8,34 +8,34 @@ import (
 	"time"
 )
 
-// Severity of a problem, the mildest first.
+// Severity ranks the problems of a bridge. Higher values are worse.
 type Severity int
 
-// Severities.
+// Values of Severity.
 const (
-	// Notice concerns some sites only.
+	// Notice marks a finding that matters only on some sites.
 	Notice Severity = iota
-	// Warning: some of the guests' frames are lost.
+	// Warning means that some of the guests' frames are lost.
 	Warning
-	// Delays: a guest that comes to this host is not heard for some seconds. Those that
-	// are here are.
+	// Delays means that a guest that starts on or moves to this host is cut off from the station bus for some
+	// seconds. Guests that already run here are not affected.
 	Delays
-	// Silences: no guest of this host is heard.
+	// Silences means that all guests on this host are cut off from the station bus.
 	Silences
 )
 
-// Problem of a bridge.
+// Problem is a fault or misconfiguration of a bridge, described for an operator.
 type Problem struct {
 	Severity Severity `json:"severity"`
-	Summary  string   `json:"summary"` // is wrong
-	Impact   string   `json:"impact"`  // that matters
-	Remedy   string   `json:"remedy"`  // to mend it
+	Summary  string   `json:"summary"` // what is wrong
+	Impact   string   `json:"impact"`  // why it matters
+	Remedy   string   `json:"remedy"`  // how to fix it
 }
 
 func (p Problem) String() string { return p.Summary + ": " + p.Impact + "; " + p.Remedy }
 
-// Refusal says why a guest must not move from a host whose bridge has the problems here
-// to one with those there; nil when it will be heard there as it is here, or better.
+// Refusal returns an error if a move would make a guest's connection to the station bus worse. here and there are the
+// problems of the source's and the destination's bridge. A guest that is already cut off may always move.
 func Refusal(here, there []Problem) error {
 	worst := func(list []Problem) (worst Problem) {
 		for _, p := range list {
@@ -51,12 +51,11 @@ func Refusal(here, there []Problem) error {
 	return nil
 }
 
-// peerDelay is the bit of 01:80:c2:00:00:0e in the group forward mask. PTP measures
-// the delay of each link with frames to that address (IEEE 1588, annex F), as
-// IEC 61850-9-3 demands.
+// peerDelay is the bit for 01:80:c2:00:00:0e in the group forward mask. PTP sends its peer delay messages to that
+// address (IEEE 1588, annex F), and IEC 61850-9-3 requires them.
 const peerDelay = 1 << 0xe
 
-// Problems of the bridge, the worst first; none when guests are heard at once.
+// Problems returns the bridge's problems, worst first. It is empty if guests can reach the station bus at once.
 func (s State) Problems() []Problem {
 	if p, broken := s.unusable(); broken {
 		return []Problem{p}
@@ -66,9 +65,14 @@ func (s State) Problems() []Problem {
 		list = append(list, p)
 	}
 	if s.STP && s.ForwardDelay > 0 {
-		list = append(list, Problem{Delays, fmt.Sprintf("bridge %s speaks STP with a forward delay of %v", s.Name, s.ForwardDelay),
-			fmt.Sprintf("each guest that is started or moved here is not heard on the station bus for %v", (2 * s.ForwardDelay).Round(time.Second)),
-			"switch STP off where no second path to the station bus exists: `ip link set " + s.Name + " type bridge stp_state 0`, and the same in the host's network configuration"})
+		list = append(list, Problem{
+			Severity: Delays,
+			Summary:  fmt.Sprintf("bridge %s runs STP with a forward delay of %v", s.Name, s.ForwardDelay),
+			Impact: fmt.Sprintf("each guest that is started or moved here is cut off from the station bus for %v",
+				(2 * s.ForwardDelay).Round(time.Second)),
+			Remedy: "if there is no second path to the station bus, switch STP off: `ip link set " + s.Name +
+				" type bridge stp_state 0`, and do the same in the host's network configuration",
+		})
 	}
 	list = append(list, s.losses()...)
 	slices.SortStableFunc(list, func(a, b Problem) int { return int(b.Severity - a.Severity) })
@@ -76,25 +80,44 @@ func (s State) Problems() []Problem {
 }
 
 func (s State) unusable() (Problem, bool) {
-	const why = "no guest of this host is heard on the station bus"
+	const impact = "no guest of this host can reach the station bus"
 	switch {
 	case !s.Exists:
-		return Problem{Silences, "bridge " + s.Name + " does not exist", why, "create it, or correct hosts[].bus_bridge in the site file"}, true
+		return Problem{
+			Severity: Silences,
+			Summary:  "bridge " + s.Name + " does not exist",
+			Impact:   impact,
+			Remedy:   "create it, or correct hosts[].bus_bridge in the configuration",
+		}, true
 	case !s.IsBridge:
-		return Problem{Silences, "interface " + s.Name + " is not a Linux bridge", why, "name a Linux bridge in hosts[].bus_bridge of the site file"}, true
+		return Problem{
+			Severity: Silences,
+			Summary:  "interface " + s.Name + " is not a Linux bridge",
+			Impact:   impact,
+			Remedy:   "name a Linux bridge in hosts[].bus_bridge of the configuration",
+		}, true
 	case !s.Up:
-		return Problem{Silences, "bridge " + s.Name + " is down", why, "bring it up: `ip link set " + s.Name + " up`"}, true
+		return Problem{
+			Severity: Silences,
+			Summary:  "bridge " + s.Name + " is down",
+			Impact:   impact,
+			Remedy:   "bring it up: `ip link set " + s.Name + " up`",
+		}, true
 	}
 	return Problem{}, false
 }
 
-// cutOff: no port passes frames to the station bus.
+// cutOff returns a problem, and true, if no port of the bridge forwards frames to the station bus.
 func (s State) cutOff() (Problem, bool) {
-	const why = "guests of this host are heard by each other only"
+	const impact = "guests of this host can reach only each other"
 	ports := s.Uplinks()
 	if len(ports) == 0 {
-		return Problem{Silences, "bridge " + s.Name + " has no port to the station bus", why,
-			"add the station bus's interface: `ip link set INTERFACE master " + s.Name + "`"}, true
+		return Problem{
+			Severity: Silences,
+			Summary:  "bridge " + s.Name + " has no port to the station bus",
+			Impact:   impact,
+			Remedy:   "add the station bus's interface: `ip link set INTERFACE master " + s.Name + "`",
+		}, true
 	}
 	var states []string
 	linked := false
@@ -111,33 +134,62 @@ func (s State) cutOff() (Problem, bool) {
 			states = append(states, p.Name+" is "+p.State.String())
 		}
 	}
-	do := "check the cable and the switch"
+	remedy := "check the cable and the switch"
 	if linked {
-		do = "check STP in the switches and on the bridge; a port that is listening or learning forwards soon"
+		remedy = "check STP in the switches and on the bridge; a port that is listening or learning forwards soon"
 	}
-	return Problem{Silences, "bridge " + s.Name + " has no connection to the station bus (" + strings.Join(states, ", ") + ")", why, do}, true
+	return Problem{
+		Severity: Silences,
+		Summary:  "bridge " + s.Name + " has no connection to the station bus (" + strings.Join(states, ", ") + ")",
+		Impact:   impact,
+		Remedy:   remedy,
+	}, true
 }
 
-// losses are the frames that a bridge which works does not pass.
+// losses returns the problems that make an otherwise working bridge drop frames.
 func (s State) losses() (list []Problem) {
 	if at := s.Firewall.DropsAll; at != "" {
-		list = append(list, Problem{Silences, "a firewall drops what bridge " + s.Name + " passes (" + at + ")", "GOOSE, Sampled Values and IP of the guests are lost",
-			"let it accept frames that cross " + s.Name})
+		list = append(list, Problem{
+			Severity: Silences,
+			Summary:  "a firewall drops all frames that cross bridge " + s.Name + " (" + at + ")",
+			Impact:   "the guests' GOOSE, Sampled Values and IP traffic is lost",
+			Remedy:   "make the firewall accept frames that cross " + s.Name,
+		})
 	}
 	if at := s.Firewall.DropsIP; at != "" {
-		list = append(list, Problem{Warning, "a firewall drops IP packets that cross bridge " + s.Name + " (" + at + ")", "MMS, NTP and all other IP of the guests is lost; GOOSE and Sampled Values are not",
-			"`sysctl net.bridge.bridge-nf-call-iptables=0`, or accept them: `iptables -I FORWARD -i " + s.Name + " -o " + s.Name + " -j ACCEPT`"})
+		list = append(list, Problem{
+			Severity: Warning,
+			Summary:  "a firewall drops IP packets that cross bridge " + s.Name + " (" + at + ")",
+			Impact:   "the guests' MMS, NTP and other IP traffic is lost; GOOSE and Sampled Values are not affected",
+			Remedy: "run `sysctl net.bridge.bridge-nf-call-iptables=0`, or accept the packets: " +
+				"`iptables -I FORWARD -i " + s.Name + " -o " + s.Name + " -j ACCEPT`",
+		})
 	}
 	if s.VLANFiltering {
-		list = append(list, Problem{Warning, "bridge " + s.Name + " filters VLANs", "guests' frames with a VLAN id that their port does not have are lost, GOOSE and Sampled Values among them",
-			"`ip link set " + s.Name + " type bridge vlan_filtering 0`, unless ports of guests have a `vlan`"})
+		list = append(list, Problem{
+			Severity: Warning,
+			Summary:  "bridge " + s.Name + " filters VLANs",
+			Impact: "frames with a VLAN ID that the guest's port does not have are lost, " +
+				"including GOOSE and Sampled Values",
+			Remedy: "run `ip link set " + s.Name + " type bridge vlan_filtering 0`, unless a guest's port has a `vlan`",
+		})
 	}
 	if s.GroupForwardMask&peerDelay == 0 {
-		list = append(list, Problem{Warning, "bridge " + s.Name + " keeps PTP's peer delay messages", "a guest that takes its time by PTP (IEC 61850-9-3) is not synchronised",
-			fmt.Sprintf("`ip link set %s type bridge group_fwd_mask %#x`", s.Name, s.GroupForwardMask|peerDelay)})
+		list = append(list, Problem{
+			Severity: Warning,
+			Summary:  "bridge " + s.Name + " blocks PTP's peer delay messages",
+			Impact:   "a guest that gets its time by PTP (IEC 61850-9-3) is not synchronised",
+			Remedy: fmt.Sprintf("run `ip link set %s type bridge group_fwd_mask %#x`", s.Name,
+				s.GroupForwardMask|peerDelay),
+		})
 	}
-	if why := s.Firewall.NotChecked; why != "" {
-		list = append(list, Problem{Notice, "the firewall was not checked", why, "make sure that it accepts what crosses bridge " + s.Name})
+	if reason := s.Firewall.NotChecked; reason != "" {
+		list = append(list, Problem{
+			Severity: Notice,
+			Summary:  "the firewall was not checked",
+			Impact:   reason,
+			Remedy:   "make sure that it accepts frames that cross bridge " + s.Name,
+		})
 	}
 	return list
 }

@@ -8,14 +8,20 @@ import (
 	"github.com/jsimonetti/rtnetlink/v2/driver"
 )
 
-// good is a bridge with nothing to say about.
+// good returns the state of a bridge without problems.
 func good() State {
 	return State{Name: "br-bus", Exists: true, IsBridge: true, Up: true, GroupForwardMask: peerDelay,
-		Ports: []Port{{Name: "eno2", Up: true, Carrier: true, State: driver.BridgePortStateForwarding}, {Name: "tap1", Tap: true, Up: true, Carrier: true, State: driver.BridgePortStateForwarding}}}
+		Ports: []Port{{
+			Name:    "eno2",
+			Up:      true,
+			Carrier: true,
+			State:   driver.BridgePortStateForwarding,
+		}, {Name: "tap1", Tap: true, Up: true, Carrier: true, State: driver.BridgePortStateForwarding}}}
 }
 
-func TestAGuestDoesNotMoveToWhereItIsHeardLess(t *testing.T) {
-	none, loses, delays, silences := []Problem(nil), []Problem{{Severity: Warning}}, []Problem{{Severity: Warning}, {Severity: Delays}}, []Problem{{Severity: Silences}}
+func TestMoveToWorseBridgeIsRefused(t *testing.T) {
+	none, loses, delays, silences := []Problem(nil), []Problem{{Severity: Warning}}, []Problem{{Severity: Warning},
+		{Severity: Delays}}, []Problem{{Severity: Silences}}
 	for _, c := range []struct {
 		name        string
 		here, there []Problem
@@ -23,11 +29,11 @@ func TestAGuestDoesNotMoveToWhereItIsHeardLess(t *testing.T) {
 	}{
 		{"both good", none, none, false},
 		{"some frames are lost there", none, loses, false},
-		{"silent for a while", none, delays, true},
-		{"silent for a while, as at its last start", delays, delays, true},
-		{"silent", loses, silences, true},
-		{"back to where it is heard", silences, none, false},
-		{"soon heard", silences, delays, false},
+		{"destination delays", none, delays, true},
+		{"both delay", delays, delays, true},
+		{"destination is cut off", loses, silences, true},
+		{"source is cut off", silences, none, false},
+		{"source is cut off, destination delays", silences, delays, false},
 		{"the station bus is off", silences, silences, false},
 	} {
 		if err := Refusal(c.here, c.there); (err != nil) != c.refused {
@@ -36,12 +42,12 @@ func TestAGuestDoesNotMoveToWhereItIsHeardLess(t *testing.T) {
 	}
 }
 
-func TestEachProblemHasItsSeverityAndItsMend(t *testing.T) {
+func TestProblemSeverityAndRemedy(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		change   func(*State)
 		severity Severity
-		text     string // of the first problem; "" for none
+		text     string // expected in the first problem; "" for no problems
 	}{
 		{"good", func(*State) {}, 0, ""},
 		{"missing", func(s *State) { *s = State{Name: "br-bus"} }, Silences, "bridge br-bus does not exist"},
@@ -50,13 +56,16 @@ func TestEachProblemHasItsSeverityAndItsMend(t *testing.T) {
 		{"no uplink", func(s *State) { s.Ports = s.Ports[1:] }, Silences, "has no port to the station bus"},
 		{"uplink down", func(s *State) { s.Ports[0] = Port{Name: "eno2"} }, Silences, "(eno2 is down)"},
 		{"cable out", func(s *State) { s.Ports[0].Carrier = false }, Silences, "(eno2 has no link)"},
-		{"blocked by STP", func(s *State) { s.Ports[0].State = driver.BridgePortStateBlocking }, Silences, "(eno2 is blocking)"},
+		{"blocked by STP", func(s *State) { s.Ports[0].State = driver.BridgePortStateBlocking }, Silences,
+			"(eno2 is blocking)"},
 		{"a second uplink works", func(s *State) { s.Ports = append(s.Ports, Port{Name: "eno3", Up: true}) }, 0, ""},
-		{"STP", func(s *State) { s.STP, s.ForwardDelay = true, 15*time.Second }, Delays, "not heard on the station bus for 30s"},
+		{"STP", func(s *State) { s.STP, s.ForwardDelay = true, 15*time.Second }, Delays,
+			"cut off from the station bus for 30s"},
 		{"VLAN filter", func(s *State) { s.VLANFiltering = true }, Warning, "vlan_filtering 0"},
 		{"PTP", func(s *State) { s.GroupForwardMask = 8 }, Warning, "group_fwd_mask 0x4008"},
 		{"IP firewall", func(s *State) { s.Firewall.DropsIP = "chain FORWARD" }, Warning, "(chain FORWARD)"},
-		{"frame firewall", func(s *State) { s.Firewall.DropsAll, s.VLANFiltering = "chain f", true }, Silences, "(chain f)"},
+		{"frame firewall", func(s *State) { s.Firewall.DropsAll, s.VLANFiltering = "chain f", true }, Silences,
+			"(chain f)"},
 		{"firewall not checked", func(s *State) { s.Firewall.NotChecked = "no answer" }, Notice, "no answer"},
 	} {
 		s := good()

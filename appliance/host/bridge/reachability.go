@@ -12,47 +12,47 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-// Hearing finds guests that run and send, and are not heard on the station bus. It
-// judges by frames, so that it also sees what no setting of the bridge explains.
-type Hearing struct {
+// ReachabilityMonitor detects running guests whose frames do not reach the station bus. It observes actual frames, so
+// it also finds faults that the bridge's settings do not reveal.
+type ReachabilityMonitor struct {
 	Bridge string
 	Guests func() []Guest
 	Report func(byGuest map[string]Problem)
 	Log    *slog.Logger
 
-	known map[string]*hearing // by the guest's interface
+	known map[string]*guestState // keyed by the guest's tap
 }
 
-// hearing of one guest.
-type hearing struct {
-	since        time.Time // when it was first seen running
-	judged, mute bool
+// guestState is the result of the latest checks of one guest.
+type guestState struct {
+	since         time.Time // when the guest was first seen running
+	checked, mute bool
 }
 
 const (
-	hearingPause  = 2 * time.Second // between two rounds
-	hearingWindow = time.Second     // in which a guest has to send, or nothing is said of it
-	// crossing is what a frame may take from the guest's interface to the uplink.
+	checkInterval = 2 * time.Second // pause between two rounds of checks
+	checkWindow   = time.Second     // a guest that sends nothing for this long keeps its previous result
+	// crossing is the time that a frame may take from the guest's tap to the uplink.
 	crossing = 100 * time.Millisecond
 )
 
-// Run until ctx ends.
-func (h *Hearing) Run(ctx context.Context) {
-	h.known = map[string]*hearing{}
+// Run checks the guests repeatedly until ctx ends.
+func (h *ReachabilityMonitor) Run(ctx context.Context) {
+	h.known = map[string]*guestState{}
 	for ctx.Err() == nil {
 		h.round(ctx)
 		select {
 		case <-ctx.Done():
-		case <-time.After(hearingPause):
+		case <-time.After(checkInterval):
 		}
 	}
 }
 
-// round listens to all guests that run, at the same time.
-func (h *Hearing) round(ctx context.Context) {
+// round checks all running guests concurrently and reports the problems.
+func (h *ReachabilityMonitor) round(ctx context.Context) {
 	before := h.known
-	h.known = map[string]*hearing{}
-	uplink, _ := uplinkOf(h.Bridge) // "": nobody is heard
+	h.known = map[string]*guestState{}
+	uplink, _ := uplinkOf(h.Bridge) // without an uplink, every guest that sends counts as cut off
 	var guests []Guest
 	var all sync.WaitGroup
 	for _, g := range h.Guests() {
@@ -61,49 +61,55 @@ func (h *Hearing) round(ctx context.Context) {
 		}
 		known := before[g.Tap]
 		if known == nil {
-			known = &hearing{since: time.Now()}
+			known = &guestState{since: time.Now()}
 		}
 		guests, h.known[g.Tap] = append(guests, g), known
-		all.Go(func() { h.judge(ctx, g, known, uplink) })
+		all.Go(func() { h.check(ctx, g, known, uplink) })
 	}
 	all.Wait()
-	unheard := map[string]Problem{}
+	cutOff := map[string]Problem{}
 	for _, g := range guests {
 		if h.known[g.Tap].mute {
-			unheard[g.Name] = Problem{Silences, "guest " + g.Name + " runs, but is not heard on the station bus",
-				"bridge " + h.Bridge + " does not pass on what it sends", "see the other alarms, `bridge link` and the firewall"}
+			cutOff[g.Name] = Problem{
+				Severity: Silences,
+				Summary:  "guest " + g.Name + " runs, but its frames do not reach the station bus",
+				Impact:   "bridge " + h.Bridge + " does not forward them",
+				Remedy:   "check the other alarms, `bridge link` and the firewall",
+			}
 		}
 	}
-	h.Report(unheard)
+	h.Report(cutOff)
 }
 
-func (h *Hearing) judge(ctx context.Context, g Guest, known *hearing, uplink string) {
-	switch heard, sends := compare(ctx, g, uplink); {
+func (h *ReachabilityMonitor) check(ctx context.Context, g Guest, known *guestState, uplink string) {
+	switch reaches, sends := compare(ctx, g, uplink); {
 	case ctx.Err() != nil: // the comparison was interrupted
-	case heard && (known.mute || !known.judged):
-		h.Log.Info("the guest is heard on the station bus", "guest", g.Name, "after_ms", time.Since(known.since).Milliseconds())
-		known.judged, known.mute = true, false
-	case !heard && sends:
-		known.judged, known.mute = true, true
+	case reaches && (known.mute || !known.checked):
+		h.Log.Info("the guest's frames reach the station bus", "guest", g.Name, "after_ms",
+			time.Since(known.since).Milliseconds())
+		known.checked, known.mute = true, false
+	case !reaches && sends:
+		known.checked, known.mute = true, true
 	}
 }
 
-// bridgedTypes are those that no firewall for IP drops.
+// bridgedTypes lists the EtherTypes that an IP firewall never drops: GOOSE, Sampled Values and ARP.
 var bridgedTypes = []uint16{goose.EtherType, sv.EtherType, 0x0806}
 
-// compare what is heard of a guest on both sides of the bridge. It sends when a frame to
-// everybody came from it long enough ago to have crossed the bridge: others may be for a
-// guest of the same host.
-func compare(ctx context.Context, g Guest, uplink string) (heard, sends bool) {
-	end := time.Now().Add(hearingWindow)
-	behind, missing := ether.OpenPort(uplink, g.Address, ether.Out) // first: it must not miss what the other hears
+// compare listens for a guest's frames on both sides of the bridge. reaches reports whether a frame left the uplink.
+// sends reports whether the guest sent a multicast or broadcast frame early enough to have crossed the bridge. Unicast
+// frames do not count, because they may be addressed to another guest on this host.
+func compare(ctx context.Context, g Guest, uplink string) (reaches, sends bool) {
+	end := time.Now().Add(checkWindow)
+	// Open the uplink first, so that it cannot miss a frame that is seen at the tap.
+	behind, missing := ether.OpenPort(uplink, g.Address, ether.Out)
 	if missing == nil {
 		defer behind.Close()
 		defer context.AfterFunc(ctx, func() { behind.Close() })()
 	}
 	before, err := ether.OpenPort(g.Tap, g.Address, ether.In)
 	if err != nil {
-		return false, false // the guest has just ended
+		return false, false // the guest has just stopped, so its tap is gone
 	}
 	defer before.Close()
 	if missing == nil {

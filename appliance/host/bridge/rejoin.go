@@ -13,38 +13,38 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// Guest of this host, as the bridge sees it.
+// Guest describes how a guest on this host is attached to the bridge.
 type Guest struct {
 	Name    string
-	Tap     string // its interface, which is to be a port of the bridge
+	Tap     string // the guest's interface, which should be a port of the bridge
 	Address ether.Addr
 	VLAN    int // see JoinVLAN
 	Running bool
 }
 
-// Keeper watches a bridge. Guests whose interface is no port of it any more, because the
-// bridge was made anew or the network was restarted, are joined again.
+// Keeper watches a bridge and reports its problems. It reattaches guests whose tap has left the bridge, for example
+// because the bridge was recreated or the network was restarted.
 type Keeper struct {
 	Bridge string
-	Guests func() []Guest // that have an interface now
+	Guests func() []Guest // returns the guests that currently have a tap
 	Report func([]Problem)
 	Log    *slog.Logger
 
 	firewall  Firewall
-	firewalls time.Time // when it was looked at
+	firewalls time.Time // when the firewall was last inspected
 }
 
 const (
-	// lookEvery: changes of the interfaces are told by the kernel at once. This is for
-	// those that were missed, and for guests that were started without a bridge.
-	lookEvery = time.Second
-	// settle: a network that restarts changes many things in a row.
+	// receiveTimeout is the polling interval. The kernel announces interface changes at once, so polling only catches
+	// missed events and guests that started without a bridge.
+	pollInterval = time.Second
+	// settle is the delay after a change, because a network restart makes many changes in quick succession.
 	settle = 50 * time.Millisecond
-	// firewallEvery: nobody tells of rules that change.
-	firewallEvery = 10 * time.Second
+	// firewallInterval is the interval for inspecting the firewall, for whose changes the Keeper gets no events.
+	firewallInterval = 10 * time.Second
 )
 
-// Run until ctx ends.
+// Run watches the bridge until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	changed := make(chan struct{}, 1)
 	var follower sync.WaitGroup
@@ -52,10 +52,10 @@ func (k *Keeper) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	follower.Go(func() { k.follow(ctx, changed) })
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		k.look()
+		k.check()
 		select {
 		case <-ctx.Done():
 			return
@@ -66,12 +66,12 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// follow the kernel's messages about interfaces (rtnetlink(7), RTMGRP_LINK). Without
-// them the Keeper still looks every second.
+// follow signals changed for each kernel event about an interface (rtnetlink(7), RTMGRP_LINK). If the subscription
+// fails, the Keeper still polls every second.
 func (k *Keeper) follow(ctx context.Context, changed chan<- struct{}) {
 	conn, err := netlink.Dial(unix.NETLINK_ROUTE, &netlink.Config{Groups: unix.RTMGRP_LINK})
 	if err != nil {
-		k.Log.Warn("the kernel does not tell of changes of the network", "error", err)
+		k.Log.Warn("cannot subscribe to network changes; the bridge is checked once a second instead", "error", err)
 		return
 	}
 	defer conn.Close()
@@ -82,28 +82,34 @@ func (k *Keeper) follow(ctx context.Context, changed chan<- struct{}) {
 		case changed <- struct{}{}:
 		default:
 		}
-		if err != nil && ctx.Err() == nil { // too many at once (ENOBUFS): something has changed in any case
+		if err != nil && ctx.Err() == nil { // ENOBUFS means that events were lost, which still implies a change
 			time.Sleep(settle)
 		}
 	}
 }
 
-// look once, and mend what can be mended.
-func (k *Keeper) look() {
+// check inspects the bridge once, reattaches detached guests, and reports the remaining problems.
+func (k *Keeper) check() {
 	links, err := interfaces()
 	if err != nil {
-		k.Report([]Problem{{Notice, "bridge " + k.Bridge + " is not watched", err.Error(), "see whether the daemon has CAP_NET_ADMIN"}})
+		k.Report([]Problem{{
+			Severity: Notice,
+			Summary:  "bridge " + k.Bridge + " is not monitored",
+			Impact:   err.Error(),
+			Remedy:   "check that the daemon has CAP_NET_ADMIN",
+		}})
 		return
 	}
 	s, settings := stateOf(k.Bridge, links)
 	var apart []Problem
 	if s.IsBridge {
-		if time.Since(k.firewalls) >= firewallEvery {
+		if time.Since(k.firewalls) >= firewallInterval {
 			k.firewall, k.firewalls = inspectFirewall(k.Bridge, settings), time.Now()
 		}
 		s.Firewall = k.firewall
 		for _, g := range k.Guests() {
-			there := slices.ContainsFunc(links, func(l link) bool { return l.Attributes != nil && l.Attributes.Name == g.Tap })
+			there := slices.ContainsFunc(links,
+				func(l link) bool { return l.Attributes != nil && l.Attributes.Name == g.Tap })
 			if there && !s.hasPort(g.Tap) {
 				apart = append(apart, k.rejoin(g)...)
 			}
@@ -116,12 +122,13 @@ func (s State) hasPort(name string) bool {
 	return slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Name == name && p.Up })
 }
 
-// rejoin a guest; a problem when that fails.
+// rejoin reattaches a guest to the bridge, and returns a problem if that fails.
 func (k *Keeper) rejoin(g Guest) []Problem {
 	if err := JoinVLAN(k.Bridge, g.Tap, g.VLAN); err != nil {
 		return []Problem{{Silences, "guest " + g.Name + " is not on bridge " + k.Bridge, err.Error(),
 			"join it: `ip link set " + g.Tap + " master " + k.Bridge + " up`"}}
 	}
-	k.Log.Warn("a guest was not on the station bus's bridge and has been joined to it", "guest", g.Name, "interface", g.Tap, "bridge", k.Bridge)
+	k.Log.Warn("a guest was not on the station bus's bridge and has been joined to it", "guest", g.Name, "interface",
+		g.Tap, "bridge", k.Bridge)
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// reports keeps what was reported last.
+// reports records the most recent list of problems.
 type reports struct {
 	mu   sync.Mutex
 	last []Problem
@@ -28,7 +28,7 @@ func (r *reports) report(list []Problem) {
 	r.last, r.n = list, r.n+1
 }
 
-// until the last report has a problem with that text, or, for "", none at all.
+// until waits until the latest report has a problem that contains text. If text is "", it waits for an empty report.
 func (r *reports) until(t *testing.T, text string, limit time.Duration) {
 	t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
@@ -40,12 +40,12 @@ func (r *reports) until(t *testing.T, text string, limit time.Duration) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("after %v %v is reported; want %q", limit, last, text)
+			t.Fatalf("after %v, the problems are %v; want %q", limit, last, text)
 		}
 	}
 }
 
-// newGuest is behind the port g0, and sends GOOSE until the test ends.
+// newGuest simulates a guest on the bridge port g0 that sends GOOSE until the test ends.
 func newGuest(t *testing.T) Guest {
 	t.Helper()
 	ip(t, `link add g0 type veth peer name guest0
@@ -60,7 +60,12 @@ func newGuest(t *testing.T) Guest {
 	var ended sync.WaitGroup
 	ended.Go(func() {
 		for ctx.Err() == nil {
-			_ = conn.Send(ether.Frame{Dst: ether.Addr{1, 0x0c, 0xcd, 1, 0, 1}, EtherType: 0x88b8, Payload: make([]byte, 46)}) // its port may be down
+			// sending fails while the port is down
+			_ = conn.Send(ether.Frame{
+				Dst:       ether.Addr{1, 0x0c, 0xcd, 1, 0, 1},
+				EtherType: 0x88b8,
+				Payload:   make([]byte, 46),
+			})
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
@@ -68,7 +73,7 @@ func newGuest(t *testing.T) Guest {
 	return Guest{Name: "prot1", Tap: "g0", Address: conn.Address(), Running: true}
 }
 
-// run until the test ends.
+// run runs f in a goroutine until the test ends.
 func run(t *testing.T, f func(context.Context)) {
 	ctx, end := context.WithCancel(context.Background())
 	var ended sync.WaitGroup
@@ -76,14 +81,19 @@ func run(t *testing.T, f func(context.Context)) {
 	t.Cleanup(func() { end(); ended.Wait() })
 }
 
-func TestAGuestJoinsABridgeThatWasMadeAnew(t *testing.T) {
+func TestGuestRejoinsRecreatedBridge(t *testing.T) {
 	newBridge(t)
-	guest, said := newGuest(t), &reports{}
-	k := Keeper{Bridge: "br0", Guests: func() []Guest { return []Guest{guest} }, Report: said.report, Log: slog.New(slog.DiscardHandler)}
+	guest, reported := newGuest(t), &reports{}
+	k := Keeper{
+		Bridge: "br0",
+		Guests: func() []Guest { return []Guest{guest} },
+		Report: reported.report,
+		Log:    slog.New(slog.DiscardHandler),
+	}
 	run(t, k.Run)
-	said.until(t, "", 5*time.Second)
+	reported.until(t, "", 5*time.Second)
 	ip(t, "link del br0")
-	said.until(t, "bridge br0 does not exist", time.Second)
+	reported.until(t, "bridge br0 does not exist", time.Second)
 	ip(t, `link add br0 type bridge stp_state 0 forward_delay 0 group_fwd_mask 0x4000
 		link set up0 master br0
 		link set br0 up`)
@@ -95,21 +105,25 @@ func TestAGuestJoinsABridgeThatWasMadeAnew(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	t.Logf("joined %v after the bridge was there", time.Since(back))
-	said.until(t, "", 5*time.Second)
+	reported.until(t, "", 5*time.Second)
 }
 
-func TestAGuestThatTheBridgeSwallowsIsReported(t *testing.T) {
+func TestCutOffGuestIsReported(t *testing.T) {
 	newBridge(t)
-	guest, said := newGuest(t), &reports{}
-	h := Hearing{Bridge: "br0", Guests: func() []Guest { return []Guest{guest} }, Log: slog.New(slog.DiscardHandler)}
-	h.Report = func(byGuest map[string]Problem) { said.report(slices.Collect(maps.Values(byGuest))) }
+	guest, reported := newGuest(t), &reports{}
+	h := ReachabilityMonitor{
+		Bridge: "br0",
+		Guests: func() []Guest { return []Guest{guest} },
+		Log:    slog.New(slog.DiscardHandler),
+	}
+	h.Report = func(byGuest map[string]Problem) { reported.report(slices.Collect(maps.Values(byGuest))) }
 	run(t, h.Run)
-	said.until(t, "", 10*time.Second)
+	reported.until(t, "", 10*time.Second)
 	t.Run("firewall", func(t *testing.T) {
 		addFirewall(t, nftables.TableFamilyBridge, nftables.ChainPolicyDrop, nil, nil)
-		said.until(t, "guest prot1 runs, but is not heard on the station bus", 10*time.Second)
+		reported.until(t, "guest prot1 runs, but its frames do not reach the station bus", 10*time.Second)
 	})
-	said.until(t, "", 10*time.Second)
+	reported.until(t, "", 10*time.Second)
 	ip(t, "link set up0 down")
-	said.until(t, "guest prot1 runs, but is not heard on the station bus", 10*time.Second)
+	reported.until(t, "guest prot1 runs, but its frames do not reach the station bus", 10*time.Second)
 }

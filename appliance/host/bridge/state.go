@@ -6,52 +6,49 @@ import (
 	"github.com/jsimonetti/rtnetlink/v2/driver"
 )
 
-// State of a bridge at one moment.
+// State is a snapshot of a bridge's configuration and ports.
 type State struct {
 	Name string
-	// Exists: an interface of that name does. IsBridge: it is a Linux bridge.
+	// Exists is true if an interface of that name exists, and IsBridge if that interface is a Linux bridge.
 	Exists, IsBridge bool
 	Up               bool
 	Ports            []Port
 
-	// STP is the spanning tree protocol, run by the kernel or by a program. A new port
-	// then waits twice the ForwardDelay before it passes frames.
+	// STP is true if the kernel or a daemon runs the spanning tree protocol. A new port then waits twice the
+	// ForwardDelay before it forwards frames.
 	STP          bool
 	ForwardDelay time.Duration
-	// GroupForwardMask has a bit for each address 01:80:c2:00:00:0X, from bit 0 on,
-	// whose frames the bridge passes. It keeps the others.
+	// GroupForwardMask has bit X set if the bridge forwards frames for the address 01:80:c2:00:00:0X.
 	GroupForwardMask uint16
 	VLANFiltering    bool
 	Firewall         Firewall
 }
 
-// Port of a bridge.
+// Port is an interface that is attached to a bridge.
 type Port struct {
 	Name string
-	// Tap: a guest is behind it. Any other port leads out of the host.
+	// Tap is true for a guest's tap. Every other port counts as an uplink.
 	Tap bool
 	Up  bool
-	// Carrier: the cable is in, and the other end is up.
+	// Carrier is true if the cable is connected and the other end is up.
 	Carrier bool
-	// State is what the bridge does with the port's frames.
+	// State is the port's STP state, such as blocking or forwarding.
 	State driver.BridgePortState
 }
 
-// passes tells whether frames go through the port.
+// passes reports whether the port forwards frames.
 func (p Port) passes() bool { return p.Carrier && p.State == driver.BridgePortStateForwarding }
 
-// Firewall is what a firewall does to the frames that the bridge passes from port to
-// port.
+// Firewall describes how the host's firewall treats frames that cross the bridge.
 type Firewall struct {
-	// DropsIP and DropsAll name the chain that drops IP frames, and frames of every
-	// kind; "" for none.
+	// DropsIP names the chain that drops IP packets, and DropsAll the chain that drops all frames. Each is "" if
+	// there is no such chain.
 	DropsIP, DropsAll string
-	// NotChecked says why nothing can be said of some of the rules; "" when all were
-	// looked at.
+	// NotChecked is the reason why some rules could not be inspected, or "" if all were.
 	NotChecked string
 }
 
-// Uplinks are the ports that lead to the station bus.
+// Uplinks returns the ports that lead to the station bus, which are all ports except taps.
 func (s State) Uplinks() (list []Port) {
 	for _, p := range s.Ports {
 		if !p.Tap {

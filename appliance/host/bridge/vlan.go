@@ -9,27 +9,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// JoinVLAN makes an interface a port of the bridge, as Join does, for a guest that is to have
-// one VLAN and knows nothing of it: its frames get the tag in the bridge, and lose it there. The
-// bridge's other ports that lead out of the host carry the VLAN with its tag. 0: no VLAN.
+// JoinVLAN is like Join, but makes the interface an access port of a VLAN. The bridge tags the guest's frames and
+// untags frames for the guest. The bridge's uplinks carry the VLAN tagged. VLAN 0 means no VLAN.
 func JoinVLAN(bridge, port string, vlan int) error {
 	err := Join(bridge, port)
 	if vlan == 0 || err != nil {
 		return err
 	}
 	if err := setVLAN(bridge, port, uint16(vlan)); err != nil {
-		return fmt.Errorf("give %s VLAN %d of bridge %s: %w", port, vlan, bridge, err)
+		return fmt.Errorf("add %s to VLAN %d of bridge %s: %w", port, vlan, bridge, err)
 	}
 	return nil
 }
 
-// standardVLAN is what a bridge gives each new port (vlan_default_pvid).
-const standardVLAN = 1
+// defaultVLAN is the VLAN that a bridge assigns to each new port (vlan_default_pvid).
+const defaultVLAN = 1
 
 // Flags of a port's VLAN (linux/if_bridge.h, BRIDGE_VLAN_INFO_*).
 const (
-	pvid     = 1 << 1 // of frames that come in without a tag
-	untagged = 1 << 2 // frames leave without it
+	pvid     = 1 << 1 // untagged incoming frames belong to this VLAN
+	untagged = 1 << 2 // outgoing frames of this VLAN have no tag
 )
 
 func setVLAN(bridge, port string, vlan uint16) error {
@@ -39,7 +38,8 @@ func setVLAN(bridge, port string, vlan uint16) error {
 	}
 	s, _ := stateOf(bridge, links)
 	if !s.VLANFiltering {
-		return errors.New("the bridge does not filter VLANs: `ip link set " + bridge + " type bridge vlan_filtering 1`, and the same in the host's network configuration")
+		return errors.New("the bridge does not filter VLANs: run `ip link set " + bridge +
+			" type bridge vlan_filtering 1`, and do the same in the host's network configuration")
 	}
 	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
 	if err != nil {
@@ -62,16 +62,17 @@ func setVLAN(bridge, port string, vlan uint16) error {
 			return fmt.Errorf("on %s: %w", uplink.Name, err)
 		}
 	}
-	if vlan != standardVLAN { // whose frames the guest must not get
-		if err := portVLAN(conn, unix.RTM_DELLINK, index(port), standardVLAN, 0); err != nil && !errors.Is(err, unix.ENOENT) {
+	if vlan != defaultVLAN { // the guest must not receive the default VLAN's frames
+		if err := portVLAN(conn, unix.RTM_DELLINK, index(port), defaultVLAN, 0); err != nil &&
+			!errors.Is(err, unix.ENOENT) {
 			return err
 		}
 	}
 	return portVLAN(conn, unix.RTM_SETLINK, index(port), vlan, pvid|untagged)
 }
 
-// portVLAN adds a VLAN to a bridge's port, or removes it: what `bridge vlan` does (rtnetlink(7),
-// struct ifinfomsg of the family AF_BRIDGE, with a struct bridge_vlan_info).
+// portVLAN adds a VLAN to a bridge port or removes it, like `bridge vlan`. The message is a struct ifinfomsg of the
+// family AF_BRIDGE with a struct bridge_vlan_info (rtnetlink(7)).
 func portVLAN(conn *netlink.Conn, kind netlink.HeaderType, index uint32, vlan, flags uint16) error {
 	const headBytes, vlanInfo = 16, 2 // IFLA_BRIDGE_VLAN_INFO
 	head := make([]byte, headBytes)
@@ -85,7 +86,10 @@ func portVLAN(conn *netlink.Conn, kind netlink.HeaderType, index uint32, vlan, f
 	})
 	b, err := attributes.Encode()
 	if err == nil {
-		_, err = conn.Execute(netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | netlink.Acknowledge}, Data: append(head, b...)})
+		_, err = conn.Execute(netlink.Message{
+			Header: netlink.Header{Type: kind, Flags: netlink.Request | netlink.Acknowledge},
+			Data:   append(head, b...),
+		})
 	}
 	return err
 }

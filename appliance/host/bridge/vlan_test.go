@@ -6,19 +6,20 @@ import (
 	"testing"
 )
 
-// A guest's port has its VLAN without a tag and no other one; the uplink has it with its tag.
+// The guest's port must carry only its own VLAN, untagged. The uplink must carry that VLAN tagged.
 func TestAPortIsInItsVLAN(t *testing.T) {
 	newBridge(t)
 	ip(t, "link set tap0 nomaster")
 	err := JoinVLAN("br0", "tap0", 42)
 	if err == nil || !strings.Contains(err.Error(), "vlan_filtering 1") {
-		t.Errorf("JoinVLAN() on a bridge that filters no VLANs = %v; want what to do", err)
+		t.Errorf("JoinVLAN() on a bridge without VLAN filtering = %v; want an error with the remedy", err)
 	}
-	if out, err := exec.Command("ip", "link", "set", "br0", "type", "bridge", "vlan_filtering", "1").CombinedOutput(); err != nil {
+	if out, err := exec.Command("ip", "link", "set", "br0", "type", "bridge", "vlan_filtering",
+		"1").CombinedOutput(); err != nil {
 		t.Logf("this kernel's bridges cannot filter VLANs (CONFIG_BRIDGE_VLAN_FILTERING): %s", out)
 		return
 	}
-	for range 2 { // as when it is joined again
+	for range 2 { // joining a second time must also work
 		ip(t, "link set tap0 nomaster")
 		if err := JoinVLAN("br0", "tap0", 42); err != nil {
 			t.Fatal(err)

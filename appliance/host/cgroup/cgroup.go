@@ -1,14 +1,14 @@
-// Package cgroup gives the guests of a host what they need before everything else that runs there,
-// by control groups of version 2 (kernel, Documentation/admin-guide/cgroup-v2.rst).
+// Package cgroup gives guests priority over everything else on a host, using cgroup v2 (kernel,
+// Documentation/admin-guide/cgroup-v2.rst).
 //
-//	bumpless.slice                 before all others: CPU, disk, and the memory for guests
+//	bumpless.slice                 has priority for CPU and disk, and the memory reserved for guests
 //	  bumpless.service
-//	    manager                    the daemon, gateways
-//	    GUEST.EPOCH                QEMU of one copy
-//	system.slice, user.slice       everything else, off the guests' CPUs
+//	    manager                    the daemon and gateways
+//	    GUEST.EPOCH                the QEMU process of one instance
+//	system.slice, user.slice       everything else, kept off the guests' CPUs
 //
-// systemd alone may change groups that are its own: it is asked to. The groups below the service
-// are the daemon's. Where a host has none of this, guests run all the same.
+// Only systemd may change the cgroups that it owns, so this package changes them through systemctl. The daemon owns
+// the cgroups below its service. Guests still run on a host without any of this.
 package cgroup
 
 import (
@@ -23,16 +23,16 @@ import (
 	"strings"
 )
 
-// Slice is the unit that the daemon's service is in.
+// Slice is the systemd slice that contains the daemon's service.
 const Slice = "bumpless.slice"
 
-// manager is the group of the service's own processes (DelegateSubgroup= of its unit).
+// manager is the cgroup of the service's own processes (DelegateSubgroup= in its unit).
 const manager = "/manager"
 
-// Groups of this host's guests, in a folder of the kernel's.
+// Groups manages the cgroups of this host's instances. The zero value creates no cgroups.
 type Groups struct{ dir string }
 
-// Own finds the groups of the service that this process belongs to.
+// Own returns the Groups below the service that this process belongs to.
 func Own() (Groups, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -45,9 +45,10 @@ func Own() (Groups, error) {
 	return find(string(own), string(mounts))
 }
 
-var errNone = errors.New("guests have no control groups of their own: that needs version 2 of control groups, systemd 254 and the unit bumpless.service as `make install` installs it")
+var errNone = errors.New("guests have no control groups of their own: that needs cgroup v2, " +
+	"systemd 254 and the unit bumpless.service from `make install`")
 
-// find the folder by /proc/PID/cgroup and /proc/PID/mountinfo (proc(5)).
+// find locates the service's cgroup directory from the content of /proc/PID/cgroup and /proc/PID/mountinfo (proc(5)).
 func find(own, mounts string) (Groups, error) {
 	path := ""
 	for line := range strings.Lines(own) {
@@ -69,42 +70,43 @@ func find(own, mounts string) (Groups, error) {
 	return Groups{}, errNone
 }
 
-// Open the group of a copy; it is made if it is not there. nil where guests have none.
+// Open opens the cgroup of an instance, and creates it if needed. It returns nil if the host has no cgroups for guests.
 //
-// No controller is switched on for these groups: the service's own one would take no process then,
-// and a daemon that cannot be started again costs the host.
-func (g Groups) Open(copy string) (*os.File, error) {
+// No controller is enabled for these cgroups. With one enabled, the service's own cgroup could not accept processes,
+// so the daemon could not restart and the host would be lost.
+func (g Groups) Open(instance string) (*os.File, error) {
 	if g.dir == "" {
 		return nil, nil
 	}
-	dir := filepath.Join(g.dir, copy)
+	dir := filepath.Join(g.dir, instance)
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-		return nil, fmt.Errorf("make a control group: %w", err)
+		return nil, fmt.Errorf("create a control group: %w", err)
 	}
 	return os.Open(dir)
 }
 
-// Remove the group of a copy that has ended.
-func (g Groups) Remove(copy string) {
+// Remove deletes the cgroup of an instance that has exited.
+func (g Groups) Remove(instance string) {
 	if g.dir != "" {
-		_ = os.Remove(filepath.Join(g.dir, copy)) // the kernel keeps it while something is in it
+		_ = os.Remove(filepath.Join(g.dir, instance)) // fails while the cgroup still has processes
 	}
 }
 
-// Prefer the guests to everything else: systemd keeps memoryMiB of the host's memory for them, and
-// all other services and people off their CPUs.
+// Prefer asks systemd to reserve memoryMiB of memory for guests, and to keep all other services and user sessions off
+// guestCPUs.
 func Prefer(ctx context.Context, memoryMiB int, guestCPUs []int) error {
 	return setProperties(ctx, preferences(memoryMiB, guestCPUs, runtime.NumCPU()))
 }
 
-// ReleaseCPUs gives other services and users the CPUs back that Prefer has taken from them.
+// ReleaseCPUs lets other services and user sessions use all CPUs again, after Prefer has restricted them.
 func ReleaseCPUs(ctx context.Context) error {
 	return setProperties(ctx, [][]string{{"system.slice", "AllowedCPUs="}, {"user.slice", "AllowedCPUs="}})
 }
 
 func setProperties(ctx context.Context, list [][]string) error {
 	for _, words := range list {
-		if out, err := exec.CommandContext(ctx, "systemctl", append([]string{"set-property", "--runtime"}, words...)...).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(ctx, "systemctl",
+			append([]string{"set-property", "--runtime"}, words...)...).CombinedOutput(); err != nil {
 			return fmt.Errorf("systemctl set-property %s: %w: %.200s", strings.Join(words, " "), err, out)
 		}
 	}
@@ -112,7 +114,8 @@ func setProperties(ctx context.Context, list [][]string) error {
 }
 
 func preferences(memoryMiB int, guestCPUs []int, cpus int) [][]string {
-	list := [][]string{{Slice, fmt.Sprintf("MemoryMin=%dM", memoryMiB)}, {"bumpless.service", fmt.Sprintf("MemoryMin=%dM", memoryMiB)}}
+	list := [][]string{{Slice, fmt.Sprintf("MemoryMin=%dM", memoryMiB)},
+		{"bumpless.service", fmt.Sprintf("MemoryMin=%dM", memoryMiB)}}
 	var others []string
 	for c := range cpus {
 		if !slices.Contains(guestCPUs, c) {

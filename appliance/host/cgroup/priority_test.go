@@ -16,12 +16,12 @@ import (
 	"bumpless/appliance/testbed/repo"
 )
 
-// debian is a stock system on a disk image, which appliance/testbed/debian.sh builds.
+// debian is the path of a stock Debian disk image, which appliance/testbed/debian.sh builds.
 var debian = repo.Root() + "/out/cache/debian-2.img"
 
 const (
 	prompt   = "root@debian:~# "
-	patience = 8 * time.Minute // an emulated machine on busy cores
+	patience = 8 * time.Minute // long enough for an emulated machine on busy cores
 )
 
 var (
@@ -31,73 +31,86 @@ var (
 	loadScript string
 )
 
-// Two programs want all of a machine: one in the daemon's service, one in another. The kernel and
-// systemd are Debian's own, the units those that `make install` installs.
+// Two programs compete for the whole machine, one inside the daemon's service and one outside. The test uses Debian's
+// own kernel and systemd, with the units from `make install`.
 func TestE2ELongGuestsComeFirstOnAStockDebian(t *testing.T) {
 	m := startDebian(t)
 	t.Run("CPU", func(t *testing.T) {
 		if guests, others := load(t, m, "cpu"); guests < 50*others {
-			t.Errorf("guests had the CPU for %d µs, others for %d; want some 100 to 1", guests, others)
+			t.Errorf("guests had the CPU for %d µs, others for %d; want a ratio of about 100 to 1", guests, others)
 		}
 	})
 	t.Run("memory", func(t *testing.T) {
 		if guests, _ := load(t, m, "memory"); guests < 8<<20 {
-			t.Errorf("without a preference, %d bytes of the guests' idle memory were swapped out: others did not need it", guests)
+			t.Errorf("without a reservation, only %d bytes of the guests' memory were swapped out: "+
+				"the test causes too little memory pressure", guests)
 		}
 		for _, words := range preferences(96, nil, 1) {
 			command(t, m, "systemctl set-property --runtime "+strings.Join(words, " "))
 		}
 		if guests, others := load(t, m, "memory"); guests > 1<<20 || others < 16<<20 {
-			t.Errorf("%d bytes of the guests' memory were swapped out, and %d of others'; want others' only", guests, others)
+			t.Errorf("%d bytes of the guests' memory were swapped out, and %d of others'; want others' only", guests,
+				others)
 		}
 	})
 	t.Run("disk", func(t *testing.T) {
 		const weights = "default 1000\ndefault 100\n"
-		if got := command(t, m, "cat /sys/fs/cgroup/{bumpless,system}.slice/io.bfq.weight"); !strings.Contains(got, weights) {
+		if got := command(t, m,
+			"cat /sys/fs/cgroup/{bumpless,system}.slice/io.bfq.weight"); !strings.Contains(got, weights) {
 			t.Errorf("the disks' scheduler has the weights %q; want %q", got, weights)
 		}
 	})
 }
 
-// load runs one of guests.sh in the daemon's place, and returns what guests and others had.
+// load runs one workload of guests.sh as the daemon's service, and returns the measurements for guests and for others.
 func load(t *testing.T, m *emulator.Machine, kind string) (guests, others int) {
 	t.Helper()
 	command(t, m, "systemctl set-environment LOAD="+kind)
 	command(t, m, "systemctl start bumpless")
-	said := command(t, m, "cat said")
-	_, result, _ := strings.Cut(said, "guests=")
+	output := command(t, m, "cat result")
+	_, result, _ := strings.Cut(output, "guests=")
 	if _, err := fmt.Sscanf(result, "%d others=%d", &guests, &others); err != nil {
-		t.Fatalf("%s: %v: %q", kind, err, said)
+		t.Fatalf("%s: %v: %q", kind, err, output)
 	}
 	t.Logf("%s: guests %d, others %d", kind, guests, others)
 	return guests, others
 }
 
-// command for the shell at the machine's serial port: shorter than its line.
+// command runs a shell command on the machine's serial console and returns its output. The command must fit on one
+// terminal line.
 func command(t *testing.T, m *emulator.Machine, line string) string {
 	t.Helper()
-	said, err := m.Command(prompt, line, patience)
+	output, err := m.Command(prompt, line, patience)
 	if err != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
-	return said
+	return output
 }
 
-// startDebian boots it, with the units installed and space to swap.
+// startDebian boots the Debian image, installs the systemd units and enables swap.
 func startDebian(t *testing.T) *emulator.Machine {
 	t.Helper()
 	image, err := os.Stat(debian)
 	if err != nil {
 		t.Fatalf("%v: `make debian-disk` builds it", err)
 	}
-	dir, err := os.MkdirTemp("", "bl") // a socket's path is short
+	dir, err := os.MkdirTemp("", "bl") // keep it short: socket paths are limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	unpackKernel(t, dir)
 	const swap = 256 << 20
-	m, err := emulator.Start(emulator.Options{Name: "debian", Dir: dir, Direct: dir, Image: debian, DiskSize: image.Size() + swap, MemoryMiB: 256, Drive: files(t, dir), Steady: true})
+	m, err := emulator.Start(emulator.Options{
+		Name:      "debian",
+		Dir:       dir,
+		Direct:    dir,
+		Image:     debian,
+		DiskSize:  image.Size() + swap,
+		MemoryMiB: 256,
+		Drive:     files(t, dir),
+		Steady:    true,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,28 +119,31 @@ func startDebian(t *testing.T) *emulator.Machine {
 		t.Fatal(err)
 	}
 	const sector = 512
-	for _, line := range []string{"tar xf /dev/vdb -C /", "systemctl daemon-reload", "udevadm control --reload && udevadm trigger --settle /dev/vda",
-		fmt.Sprintf("addpart /dev/vda 3 %d %d", image.Size()/sector, swap/sector), "mkswap /dev/vda3 && swapon /dev/vda3"} {
+	for _, line := range []string{"tar xf /dev/vdb -C /",
+		"systemctl daemon-reload", "udevadm control --reload && udevadm trigger --settle /dev/vda",
+		fmt.Sprintf("addpart /dev/vda 3 %d %d", image.Size()/sector,
+			swap/sector), "mkswap /dev/vda3 && swapon /dev/vda3"} {
 		command(t, m, line)
 	}
 	return m
 }
 
-// unpackKernel of the image into dir: without firmware, the machine starts in half of the time.
+// unpackKernel extracts the image's kernel and initrd into dir. Booting them without firmware halves the boot time.
 func unpackKernel(t *testing.T, dir string) {
 	t.Helper()
 	const efiPartition = "@@1M"
-	if out, err := exec.Command("mcopy", "-i", debian+efiPartition, "::vmlinuz", "::initrd", dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("mcopy", "-i", debian+efiPartition, "::vmlinuz", "::initrd",
+		dir).CombinedOutput(); err != nil {
 		t.Fatalf("unpack Debian's kernel: %v: %s", err, out)
 	}
-	// Without what systemd does at the first start after an installation.
+	// Skip the work that systemd does on the first boot after an installation.
 	const cmdline = "root=LABEL=root console=ttyS0 quiet mitigations=off systemd.condition_needs_update=0"
 	if err := os.WriteFile(filepath.Join(dir, "cmdline"), []byte(cmdline), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// files for the machine, as a disk that holds a tar archive.
+// files writes the test's files for the machine into a tar archive, to attach as a disk, and returns its path.
 func files(t *testing.T, dir string) (disk string) {
 	t.Helper()
 	var b bytes.Buffer
@@ -161,7 +177,7 @@ func files(t *testing.T, dir string) (disk string) {
 	return disk
 }
 
-// diskRule is what OPERATING.md has people write for udev.
+// diskRule returns the udev rule for the disk scheduler that the documentation recommends.
 func diskRule(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile(repo.Path("OPERATING.md"))

@@ -8,18 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Now is the time since boot, suspended time included: a lease must not be
-// stretched by a host that slept.
+// Now returns the time since boot. It includes time spent suspended, so that suspending a host cannot extend a lease.
 func Now() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		// CLOCK_BOOTTIME exists since Linux 2.6.39; there is no other cause.
+		// This fails only on kernels before Linux 2.6.39, which lack CLOCK_BOOTTIME.
 		panic("clock_gettime(CLOCK_BOOTTIME): " + err.Error())
 	}
 	return time.Duration(ts.Nano())
 }
 
-// Pause waits, and tells whether it lasted to its end: false when ctx ended.
+// Pause sleeps for d and returns true. If ctx ends first, it returns false.
 func Pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

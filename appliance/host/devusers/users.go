@@ -1,5 +1,5 @@
-// Package devusers says which processes use a character device: a watchdog or a serial port
-// that somebody else has open does not do what the daemon expects of it.
+// Package devusers finds the processes that use a character device. A watchdog or serial port does not work as the
+// daemon expects if another process has it open.
 package devusers
 
 import (
@@ -13,24 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Process that uses a device.
+// Process is a process that uses a device.
 type Process struct {
 	ID    int
-	Words []string // its command line; empty of a thread of the kernel
+	Words []string // command line; empty for a kernel thread
 }
 
 func (p Process) String() string {
 	return fmt.Sprintf("%.60s (process %d)", filepath.Base(p.Words[0]), p.ID)
 }
 
-// Users are the processes that have one of the devices open, and gettys that wait for a
-// serial port's carrier to open it. The devices themselves are not opened. Only root sees
-// the files of other users' processes.
+// Users returns the processes that have one of the devices open, and any getty that is waiting for a carrier on one of
+// them. It does not open the devices. Without root, it cannot see the open files of other users' processes.
 func Users(devices ...string) (list []Process) {
 	var numbers []uint64
 	for _, d := range devices {
 		if real, err := filepath.EvalSymlinks(d); err == nil && real != d {
-			devices = append(devices, real) // such as /dev/serial/by-id/NAME
+			devices = append(devices, real) // d is a symlink such as /dev/serial/by-id/NAME
 		}
 		var st unix.Stat_t
 		if unix.Stat(d, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFCHR {
@@ -42,7 +41,7 @@ func Users(devices ...string) (list []Process) {
 		line, err := os.ReadFile(filepath.Join(dir, "cmdline"))
 		id, err2 := strconv.Atoi(filepath.Base(dir))
 		if err != nil || err2 != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		p := Process{ID: id, Words: strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")}
 		if hasOpen(dir, numbers) || p.waitsFor(devices) {
@@ -55,7 +54,7 @@ func Users(devices ...string) (list []Process) {
 func hasOpen(process string, numbers []uint64) bool {
 	files, _ := filepath.Glob(filepath.Join(process, "fd/*"))
 	return slices.ContainsFunc(files, func(f string) bool {
-		// The link's name first: to follow one into a file system that does not answer blocks.
+		// Check the link's target by name first, because Stat would block on an unresponsive file system.
 		if name, err := os.Readlink(f); err != nil || !strings.HasPrefix(name, "/dev/") {
 			return false
 		}
@@ -64,7 +63,7 @@ func hasOpen(process string, numbers []uint64) bool {
 	})
 }
 
-// waitsFor one of the devices: it is a getty, and names it.
+// waitsFor reports whether p is a getty that has one of the devices on its command line.
 func (p Process) waitsFor(devices []string) bool {
 	return strings.HasSuffix(p.Words[0], "getty") && slices.ContainsFunc(devices, func(d string) bool {
 		return slices.Contains(p.Words[1:], strings.TrimPrefix(d, "/dev/"))

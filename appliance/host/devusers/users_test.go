@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestWhoHasADeviceOpenIsFound(t *testing.T) {
+func TestUsersFindsOpenDevice(t *testing.T) {
 	f, err := os.Open("/dev/full")
 	if err != nil {
 		t.Fatal(err)
@@ -22,8 +22,13 @@ func TestWhoHasADeviceOpenIsFound(t *testing.T) {
 	}
 }
 
-func TestAGettyThatWaitsForACarrierUsesThePort(t *testing.T) {
-	for line, want := range map[string]bool{"/sbin/agetty -o -p 115200 ttyS0 vt220": true, "/sbin/agetty tty1": false, "cat ttyS0": false, "": false} {
+func TestWaitingGettyCountsAsUser(t *testing.T) {
+	for line, want := range map[string]bool{
+		"/sbin/agetty -o -p 115200 ttyS0 vt220": true,
+		"/sbin/agetty tty1":                     false,
+		"cat ttyS0":                             false,
+		"":                                      false,
+	} {
 		if got := (Process{Words: strings.Split(line, " ")}).waitsFor([]string{"/dev/ttyS0"}); got != want {
 			t.Errorf("%q waits for ttyS0 = %v; want %v", line, got, want)
 		}

@@ -1,3 +1,3 @@
-// Package hostmem says how much memory this host has for guests, in ordinary and in huge pages, and how
-// much of it a process has taken.
+// Package hostmem reports how much memory this host has available for guests, in normal and huge pages, and how much
+// memory a process has allocated.
 package hostmem

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FreeMiB of the host, as the kernel estimates it, and no more than the daemon's
-// control group and those above it may still take: guests are in it, too.
+// FreeMiB returns the kernel's estimate of the available memory. The result is capped by the memory limits of the
+// daemon's cgroup and its ancestors, which also apply to guests.
 func FreeMiB() (int, error) {
 	free, err := availableMiB()
 	if err != nil {
@@ -21,7 +21,7 @@ func FreeMiB() (int, error) {
 	}
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
-		return 0, fmt.Errorf("read the own control group: %w", err)
+		return 0, fmt.Errorf("read this process's control group: %w", err)
 	}
 	limit, limited, err := groupMiB("/sys/fs/cgroup", string(own))
 	if limited {
@@ -44,9 +44,8 @@ func availableMiB() (int, error) {
 	return 0, fmt.Errorf("read the free memory: /proc/meminfo has no MemAvailable")
 }
 
-// groupMiB is what a process of the version 2 control group in own, the text of
-// /proc/self/cgroup, may still take (memory.max less memory.current, where the
-// page cache that can be dropped counts as free); not limited without a limit.
+// groupMiB returns how much more memory the process's cgroup v2 and its ancestors allow, and whether any has a limit.
+// own is the content of /proc/self/cgroup. The amount is memory.max minus memory.current, plus reclaimable page cache.
 func groupMiB(root, own string) (free int, limited bool, err error) {
 	path := ""
 	for _, line := range strings.Split(own, "\n") {
@@ -72,8 +71,8 @@ func groupMiB(root, own string) (free int, limited bool, err error) {
 	return free, limited, nil
 }
 
-// bytesIn a file of a control group: a number, that of the line with the key, or
-// -1 for "max" (kernel, Documentation/admin-guide/cgroup-v2.rst).
+// bytesIn reads a byte count from a cgroup file, from the first line that starts with key. It returns -1 for "max"
+// (kernel, Documentation/admin-guide/cgroup-v2.rst).
 func bytesIn(file, key string) (int64, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -92,9 +91,8 @@ func bytesIn(file, key string) (int64, error) {
 	return 0, fmt.Errorf("%s has no line %q", file, key)
 }
 
-// TakenMiB by a process: its own pages, and the blocks of the memory files that it
-// has open. Pages there that it has not touched are not in its resident set: a
-// gateway wrote them.
+// TakenMiB returns the memory that a process has allocated: its private pages, plus the blocks of its open memfds.
+// The resident set alone would miss memfd pages that a gateway wrote and the process has not touched yet.
 func TakenMiB(pid int) (int, error) {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	b, err := os.ReadFile(filepath.Join(proc, "statm"))
@@ -103,7 +101,7 @@ func TakenMiB(pid int) (int, error) {
 	}
 	var size, resident, shared int64 // proc(5), in pages
 	if _, err := fmt.Sscan(string(b), &size, &resident, &shared); err != nil {
-		return 0, fmt.Errorf("%s/statm: %q", proc, b) // a process that ends
+		return 0, fmt.Errorf("%s/statm: %q", proc, b) // the process is exiting
 	}
 	taken := (resident - shared) * int64(os.Getpagesize())
 	files, err := os.ReadDir(filepath.Join(proc, "fd"))
@@ -113,8 +111,9 @@ func TakenMiB(pid int) (int, error) {
 	for _, f := range files {
 		path := filepath.Join(proc, "fd", f.Name())
 		var about unix.Stat_t
-		if name, err := os.Readlink(path); err != nil || !strings.HasPrefix(name, "/memfd:") || unix.Stat(path, &about) != nil {
-			continue // closed meanwhile, or something else
+		if name, err := os.Readlink(path); err != nil || !strings.HasPrefix(name, "/memfd:") ||
+			unix.Stat(path, &about) != nil {
+			continue // not a memfd, or closed meanwhile
 		}
 		taken += about.Blocks * 512
 	}

@@ -21,11 +21,23 @@ func group(t *testing.T, root, path string, files map[string]string) {
 	}
 }
 
-func TestTheTightestControlGroupBoundsWhatIsFree(t *testing.T) {
+func TestTightestCgroupLimitApplies(t *testing.T) {
 	const mib = "048576"
-	none := map[string]string{"memory.max": "max\n", "memory.current": "5\n", "memory.stat": "anon 1\ninactive_file 0\n"}
-	half := map[string]string{"memory.max": "536870912\n", "memory.current": "268435456\n", "memory.stat": "anon 1\ninactive_file 1" + mib + "\nactive_file 7\n"}
-	full := map[string]string{"memory.max": "1" + mib + "\n", "memory.current": "2" + mib + "\n", "memory.stat": "inactive_file 0\n"}
+	none := map[string]string{
+		"memory.max":     "max\n",
+		"memory.current": "5\n",
+		"memory.stat":    "anon 1\ninactive_file 0\n",
+	}
+	half := map[string]string{
+		"memory.max":     "536870912\n",
+		"memory.current": "268435456\n",
+		"memory.stat":    "anon 1\ninactive_file 1" + mib + "\nactive_file 7\n",
+	}
+	full := map[string]string{
+		"memory.max":     "1" + mib + "\n",
+		"memory.current": "2" + mib + "\n",
+		"memory.stat":    "inactive_file 0\n",
+	}
 	for _, c := range []struct {
 		name          string
 		outer, inner  map[string]string
@@ -40,7 +52,11 @@ func TestTheTightestControlGroupBoundsWhatIsFree(t *testing.T) {
 		{"a limit of its own", none, half, "1:cpu:/\n0::/a/b\n", 257, true, false},
 		{"two", half, full, "0::/a/b\n", 0, true, false},
 		{"no memory controller here", half, nil, "0::/a/b\n", 257, true, false},
-		{"a limit that is no number", map[string]string{"memory.max": "much\n", "memory.current": "5\n", "memory.stat": "inactive_file 0\n"}, none, "0::/a/b\n", 0, true, true},
+		{"a limit that is no number", map[string]string{
+			"memory.max":     "much\n",
+			"memory.current": "5\n",
+			"memory.stat":    "inactive_file 0\n",
+		}, none, "0::/a/b\n", 0, true, true},
 		{"no use", map[string]string{"memory.max": "5\n"}, none, "0::/a/b\n", 0, true, true},
 	} {
 		root := t.TempDir()
@@ -48,13 +64,14 @@ func TestTheTightestControlGroupBoundsWhatIsFree(t *testing.T) {
 		group(t, root, "a/b", c.inner)
 		free, limited, err := groupMiB(root, c.own)
 		if free != c.free || limited != c.limited || (err != nil) != c.fail {
-			t.Errorf("%s: groupMiB() = %d, %v, %v; want %d, %v, error: %v", c.name, free, limited, err, c.free, c.limited, c.fail)
+			t.Errorf("%s: groupMiB() = %d, %v, %v; want %d, %v, error: %v", c.name, free, limited, err, c.free,
+				c.limited, c.fail)
 		}
 	}
 }
 
-// The gateway of a move writes the guest's memory, so that QEMU has not touched it.
-func TestMemoryThatSomebodyElseWroteIsTaken(t *testing.T) {
+// During a move, the gateway writes the guest's memory without QEMU touching it. Those pages must count.
+func TestTakenCountsUntouchedMemfd(t *testing.T) {
 	const mib = 64
 	fd, err := unix.MemfdCreate("guest", unix.MFD_CLOEXEC)
 	if err != nil {
@@ -71,6 +88,6 @@ func TestMemoryThatSomebodyElseWroteIsTaken(t *testing.T) {
 	}
 	after, err := TakenMiB(os.Getpid())
 	if grown := after - before; err != nil || grown < mib || grown > 2*mib+16 {
-		t.Errorf("%d MiB were written, of a slice of that size, and TakenMiB() grew by %d, %v", mib, grown, err)
+		t.Errorf("after writing %d MiB from a slice of that size, TakenMiB() grew by %d, %v", mib, grown, err)
 	}
 }

@@ -12,9 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// segmentBytes bounds what a frame carries, in both directions: a switch or a port that
-// drops large frames (jumbo frames at the hosts, none in the LAN) then has no effect.
-// It fits into the smallest link that IPv6 allows (RFC 8200, 5: 1280 bytes).
+// segmentBytes is the TCP maximum segment size in both directions. It makes connections immune to switches that drop
+// large frames, as when only the hosts use jumbo frames. It fits IPv6's minimum MTU of 1280 bytes (RFC 8200, 5).
 const segmentBytes = 1200
 
 // Dial connects to an address ("ip:port") of another host.
@@ -22,18 +21,24 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 	if at, err := netip.ParseAddrPort(address); err == nil {
 		address = byNumber(at, zoneIndex(at))
 	}
-	d := net.Dialer{KeepAliveConfig: keepAlive, Control: func(_, _ string, raw syscall.RawConn) error { return control(raw, tune) }}
+	d := net.Dialer{
+		KeepAliveConfig: keepAlive,
+		Control:         func(_, _ string, raw syscall.RawConn) error { return control(raw, tune) },
+	}
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// keepAlive notices a peer that vanished while nothing is sent.
+// keepAlive detects a dead peer on an idle connection.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: peerTimeout / 3, Interval: peerTimeout / 3, Count: 2}
 
-// tune a socket before it connects or listens; accepted ones inherit it.
+// tune sets the segment size and the peer timeout on a socket before it connects or listens. Accepted connections
+// inherit both.
 func tune(fd int) error {
 	return errors.Join(
-		os.NewSyscallError("setsockopt TCP_MAXSEG", unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_MAXSEG, segmentBytes)),
-		os.NewSyscallError("setsockopt TCP_USER_TIMEOUT", unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_USER_TIMEOUT, int(peerTimeout.Milliseconds()))))
+		os.NewSyscallError("setsockopt TCP_MAXSEG",
+			unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_MAXSEG, segmentBytes)),
+		os.NewSyscallError("setsockopt TCP_USER_TIMEOUT",
+			unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_USER_TIMEOUT, int(peerTimeout.Milliseconds()))))
 }
 
 func control(raw syscall.RawConn, do func(fd int) error) error {
@@ -42,7 +47,7 @@ func control(raw syscall.RawConn, do func(fd int) error) error {
 	return errors.Join(err, failed)
 }
 
-// WithPort gives each IP address that port: "ip:port".
+// WithPort returns "ip:port" for each IP address.
 func WithPort(addresses []string, port int) (list []string) {
 	for _, a := range addresses {
 		list = append(list, net.JoinHostPort(a, strconv.Itoa(port)))

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Interface that has the address; "" when none has it.
+// Interface returns the name of the network interface that has the IP address, or "" if none has it.
 func Interface(address string) string {
-	address, _, _ = strings.Cut(address, "%") // a zone
+	address, _, _ = strings.Cut(address, "%") // strip the IPv6 zone
 	want := net.ParseIP(address)
 	all, err := net.Interfaces()
 	if err != nil {

@@ -1,9 +1,8 @@
-// Package lan accepts connections at a host's addresses, one for each LAN,
-// whichever of them the host has just now, and dials those of other hosts.
+// Package lan dials other hosts, and accepts connections on this host's addresses, one for each LAN. It serves
+// whichever of those addresses the host currently has.
 //
-// A cable that is out, a switch that still starts, or an address that IPv6 still
-// checks for duplicates takes an address away from a host. A daemon that needed all
-// of them to start would not start then, although the other LAN works.
+// An address can be missing because a cable is unplugged, a switch is still booting, or IPv6 duplicate address
+// detection is still running. The daemon must still start then, because the other LAN may work.
 package lan
 
 import (
@@ -23,16 +22,16 @@ import (
 )
 
 const (
-	// retryEvery is how often a port that could not be opened is tried again, and how
-	// often the machine's addresses are compared with the wanted ones.
-	retryEvery = time.Second
-	// acceptPause follows a failure to accept, as when the process has too many files open.
+	// retryInterval is the interval for retrying a port that could not be opened, and for checking which addresses the
+	// host has.
+	retryInterval = time.Second
+	// acceptPause is the delay after Accept fails, for example because the process has too many open files.
 	acceptPause = 50 * time.Millisecond
-	// peerTimeout ends a connection whose peer acknowledges nothing for that long.
+	// peerTimeout closes a connection whose peer has acknowledged nothing for this long.
 	peerTimeout = 15 * time.Second
 )
 
-// Listener is a net.Listener at several addresses.
+// Listener is a net.Listener that accepts connections on several addresses.
 type Listener struct {
 	ports    []*port
 	accepted chan net.Conn
@@ -42,10 +41,9 @@ type Listener struct {
 	running  sync.WaitGroup
 }
 
-// Listen accepts connections at each address ("ip:port", with a zone where the address
-// is link-local), as soon as the machine has that address, until Close. What cannot be
-// used is written to the log and tried again without end. An error means that an
-// address cannot be parsed, or that there is none.
+// Listen accepts connections on each address ("ip:port", with a zone if link-local) from when the host has that
+// address until Close. It logs an address that cannot be used, and retries it forever. It returns an error only if
+// the list is empty or an address cannot be parsed.
 func Listen(addresses []string, log *slog.Logger) (*Listener, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("listen: no address is given")
@@ -59,14 +57,14 @@ func Listen(addresses []string, log *slog.Logger) (*Listener, error) {
 		l.ports = append(l.ports, &port{at: at, log: log.With("address", a), present: true})
 	}
 	for _, p := range l.ports {
-		p.open() // at once, so that a caller who dials next is answered
+		p.open() // open synchronously, so that the caller can dial right after Listen returns
 		l.running.Go(func() { l.serve(p) })
 	}
 	l.running.Go(l.watch)
 	return l, nil
 }
 
-// Accept returns the next connection, whichever address it came to.
+// Accept returns the next connection on any of the addresses.
 func (l *Listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
@@ -76,11 +74,10 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Addr is the first address.
+// Addr returns the first address that was passed to Listen.
 func (l *Listener) Addr() net.Addr { return l.Addrs()[0] }
 
-// Addrs are all addresses, in the order of Listen. Port 0 is replaced by the port that
-// the kernel chose.
+// Addrs returns all addresses, indexed as passed to Listen. Port 0 is replaced by the port that the kernel chose.
 func (l *Listener) Addrs() (list []net.Addr) {
 	for _, p := range l.ports {
 		list = append(list, p.addr())
@@ -88,7 +85,7 @@ func (l *Listener) Addrs() (list []net.Addr) {
 	return list
 }
 
-// Close stops listening. Accepted connections live on.
+// Close stops listening. Connections that were already accepted stay open.
 func (l *Listener) Close() error {
 	l.closing.Do(func() {
 		close(l.stop)
@@ -109,7 +106,7 @@ func (l *Listener) ended() bool {
 	}
 }
 
-// pause tells whether Close has ended it.
+// pause sleeps for d, and reports whether Close interrupted the sleep.
 func (l *Listener) pause(d time.Duration) (ended bool) {
 	select {
 	case <-l.stop:
@@ -119,12 +116,12 @@ func (l *Listener) pause(d time.Duration) (ended bool) {
 	}
 }
 
-// serve accepts at one port, and opens it again whenever it is closed.
+// serve accepts connections on one address, and reopens its socket whenever it is closed.
 func (l *Listener) serve(p *port) {
 	for !l.ended() {
 		socket := p.socket()
 		if socket == nil {
-			if l.pause(retryEvery) {
+			if l.pause(retryInterval) {
 				return
 			}
 			p.open()
@@ -137,11 +134,11 @@ func (l *Listener) serve(p *port) {
 		case errors.Is(err, net.ErrClosed):
 			p.forget(socket)
 		default:
-			p.say("connections cannot be accepted", err)
-			l.pause(acceptPause) // as after Close: the loop ends then
+			p.warn("cannot accept connections", err)
+			l.pause(acceptPause) // if Close interrupts the pause, the loop condition ends the loop
 		}
 	}
-	p.close() // opened while Close went on
+	p.close() // the socket may have been reopened during Close
 }
 
 func (l *Listener) hand(c net.Conn) {
@@ -152,8 +149,7 @@ func (l *Listener) hand(c net.Conn) {
 	}
 }
 
-// watch reports addresses that come and go. Ports stay open meanwhile: an address that
-// comes back is served at once.
+// watch logs addresses that appear and disappear. The sockets stay open, so an address that returns is served at once.
 func (l *Listener) watch() {
 	for {
 		if all, err := net.InterfaceAddrs(); err == nil {
@@ -161,22 +157,22 @@ func (l *Listener) watch() {
 				p.compare(all)
 			}
 		}
-		if l.pause(retryEvery) {
+		if l.pause(retryInterval) {
 			return
 		}
 	}
 }
 
-// port is one address.
+// port is the listening socket of one address.
 type port struct {
 	at  netip.AddrPort
 	log *slog.Logger
 
 	mu      sync.Mutex
-	bound   *net.TCPListener // nil while it cannot be opened
-	index   int              // of the zone's interface when it was opened
-	said    string           // last failure in the log
-	present bool             // the machine has the address; only watch uses it
+	bound   *net.TCPListener // nil while the socket cannot be opened
+	index   int              // index of the zone's interface when the socket was opened
+	lastErr string           // the last failure that was logged
+	present bool             // the host has the address; accessed only by watch
 }
 
 func (p *port) socket() *net.TCPListener {
@@ -193,50 +189,51 @@ func (p *port) addr() net.Addr {
 }
 
 func (p *port) open() {
-	config := net.ListenConfig{Control: free, KeepAliveConfig: keepAlive}
+	config := net.ListenConfig{Control: freeBind, KeepAliveConfig: keepAlive}
 	index := zoneIndex(p.at)
 	socket, err := config.Listen(context.Background(), "tcp", byNumber(p.at, index))
 	if err != nil {
 		if errors.Is(err, syscall.EADDRINUSE) {
 			err = fmt.Errorf("%w (does another daemon hold the port?)", err)
 		}
-		p.say("this address cannot be listened at; it is tried again every "+retryEvery.String(), err)
+		p.warn("cannot listen on this address; retrying every "+retryInterval.String(), err)
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.said != "" {
-		p.log.Info("this address is listened at now")
+	if p.lastErr != "" {
+		p.log.Info("now listening on this address")
 	}
-	p.bound, p.index, p.said = socket.(*net.TCPListener), index, ""
+	p.bound, p.index, p.lastErr = socket.(*net.TCPListener), index, ""
 }
 
-// free lets the socket take an address that the machine does not have yet (ip(7),
-// IP_FREEBIND): the kernel accepts connections as soon as the address is there.
-func free(network, _ string, raw syscall.RawConn) error {
+// freeBind sets IP_FREEBIND (ip(7)), so that the socket can bind to an address that the host does not have yet. The
+// kernel accepts connections as soon as the address appears.
+func freeBind(network, _ string, raw syscall.RawConn) error {
 	level, option := unix.SOL_IP, unix.IP_FREEBIND
 	if network == "tcp6" {
 		level, option = unix.SOL_IPV6, unix.IPV6_FREEBIND
 	}
 	return control(raw, func(fd int) error {
-		return errors.Join(os.NewSyscallError("setsockopt FREEBIND", unix.SetsockoptInt(fd, level, option, 1)), tune(fd))
+		return errors.Join(os.NewSyscallError("setsockopt FREEBIND", unix.SetsockoptInt(fd, level, option, 1)),
+			tune(fd))
 	})
 }
 
-// say writes a failure to the log, once until another one comes.
-func (p *port) say(what string, err error) {
+// warn logs a failure, unless it is the same as the previous failure.
+func (p *port) warn(what string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.said == err.Error() {
+	if p.lastErr == err.Error() {
 		return
 	}
-	p.said = err.Error()
+	p.lastErr = err.Error()
 	p.log.Warn(what, "error", err)
 }
 
 func (p *port) close() {
 	if s := p.socket(); s != nil {
-		_ = s.Close() // its reader sees it
+		_ = s.Close() // serve notices the closed socket
 	}
 }
 
@@ -248,20 +245,21 @@ func (p *port) forget(socket *net.TCPListener) {
 	}
 }
 
-// compare the address with all that the machine has.
+// compare checks the port's address against all addresses of the host, and logs a change.
 func (p *port) compare(all []net.Addr) {
 	if has := p.at.Addr().IsUnspecified() || contains(all, p.at.Addr()); has != p.present {
 		p.present = has
 		if has {
-			p.log.Info("this machine has the address again: it is used")
+			p.log.Info("this machine has the address again and accepts connections on it")
 		} else {
-			p.log.Warn("this machine does not have the address: is its LAN up, and is the host's name right? It is used as soon as it is there")
+			p.log.Warn("this machine does not have the address: " +
+				"check that its LAN is up and the host name is correct; the address is used as soon as it appears")
 		}
 	}
 	p.mu.Lock()
 	stale := p.bound != nil && p.index != zoneIndex(p.at)
 	p.mu.Unlock()
-	if stale { // the interface was made anew, and the socket is tied to the old one
+	if stale { // the interface was recreated, and the socket is still bound to the old one
 		p.close()
 	}
 }
@@ -275,7 +273,7 @@ func contains(all []net.Addr, a netip.Addr) bool {
 	return false
 }
 
-// zoneIndex is the number of the interface that a link-local address names, 0 for none.
+// zoneIndex returns the index of the interface named in a link-local address's zone, or 0 if there is none.
 func zoneIndex(at netip.AddrPort) int {
 	if at.Addr().Zone() == "" {
 		return 0
@@ -287,8 +285,8 @@ func zoneIndex(at netip.AddrPort) int {
 	return ifc.Index
 }
 
-// byNumber is the address with its zone's interface by number: package net remembers
-// the number of a name for a minute, also when the interface was made anew.
+// byNumber formats the address with the interface index as its zone. Package net caches the index of a zone name for
+// a minute, which is wrong after the interface is recreated.
 func byNumber(at netip.AddrPort, index int) string {
 	if index == 0 {
 		return at.String()

@@ -20,7 +20,7 @@ func ip(t *testing.T, args string) {
 	}
 }
 
-// listen serves each connection with one byte.
+// listen starts a Listener that writes one byte to each connection.
 func listen(t *testing.T, addresses ...string) *lan.Listener {
 	t.Helper()
 	l, err := lan.Listen(addresses, slog.New(slog.DiscardHandler))
@@ -41,7 +41,7 @@ func listen(t *testing.T, addresses ...string) *lan.Listener {
 	return l
 }
 
-// answers tells whether a byte comes from that address within the limit.
+// answers reports whether the address accepts a connection and sends a byte within the limit.
 func answers(address string, limit time.Duration) bool {
 	for end := time.Now().Add(limit); ; time.Sleep(20 * time.Millisecond) {
 		if c, err := net.DialTimeout("tcp", address, 200*time.Millisecond); err == nil {
@@ -65,7 +65,7 @@ func TestEachAddressIsServedWhileTheMachineHasIt(t *testing.T) {
 	if !answers(a, time.Second) {
 		t.Fatalf("%s does not answer while the other address is missing", a)
 	}
-	for range 2 { // it comes, goes, and comes again
+	for range 2 { // add and remove the address twice
 		ip(t, "addr add 10.9.2.1/32 dev lo")
 		if !answers(b, time.Second) {
 			t.Fatalf("%s does not answer after the machine got the address", b)
@@ -80,14 +80,14 @@ func TestEachAddressIsServedWhileTheMachineHasIt(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatIsCheckedForDuplicatesIsServed(t *testing.T) {
+func TestTentativeAddressIsServed(t *testing.T) {
 	ip(t, "link add dad0 type veth peer name dad1")
 	t.Cleanup(func() { ip(t, "link del dad0") })
 	ip(t, "link set dad1 up")
 	ip(t, "link set dad0 up")
 	ip(t, "addr add fd77::1/64 dev dad0") // tentative for a second or two
 	if _, err := net.Listen("tcp", "[fd77::1]:7002"); err == nil {
-		t.Fatal("the address is not tentative: this test shows nothing")
+		t.Fatal("the address is not tentative, so the test cannot cover duplicate address detection")
 	}
 	listen(t, "[fd77::1]:7002")
 	if !answers("[fd77::1]:7002", 10*time.Second) {
@@ -95,7 +95,7 @@ func TestAnAddressThatIsCheckedForDuplicatesIsServed(t *testing.T) {
 	}
 }
 
-func TestALinkLocalAddressIsServedAfterItsInterfaceWasMadeAnew(t *testing.T) {
+func TestRecreatedInterfaceIsServed(t *testing.T) {
 	listen(t, "[fe80::77%ll0]:7002")
 	for range 2 {
 		ip(t, "link add ll0 type veth peer name ll1")
@@ -113,7 +113,7 @@ func TestALinkLocalAddressIsServedAfterItsInterfaceWasMadeAnew(t *testing.T) {
 	}
 }
 
-func TestAPortThatIsTakenIsServedWhenItIsFree(t *testing.T) {
+func TestBusyPortIsRetried(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestAPortThatIsTakenIsServedWhenItIsFree(t *testing.T) {
 	listen(t, address)
 	other.Close()
 	if !answers(address, 5*time.Second) {
-		t.Errorf("%s does not answer after the other program let go of it", address)
+		t.Errorf("%s does not answer after the other listener released it", address)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestCloseEndsAcceptAndFreesThePort(t *testing.T) {
 		ended <- err
 	}()
 	l.Close()
-	l.Close() // twice does no harm
+	l.Close() // Close must be idempotent
 	if err := <-ended; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Accept() = %v; want net.ErrClosed", err)
 	}
@@ -148,7 +148,7 @@ func TestCloseEndsAcceptAndFreesThePort(t *testing.T) {
 	again.Close()
 }
 
-func TestListenRefusesWhatIsNoAddress(t *testing.T) {
+func TestListenRejectsBadAddresses(t *testing.T) {
 	for _, addresses := range [][]string{nil, {"host-a:7002"}, {"10.9.1.1"}} {
 		if l, err := lan.Listen(addresses, slog.New(slog.DiscardHandler)); err == nil {
 			l.Close()

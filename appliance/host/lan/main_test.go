@@ -8,6 +8,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testbed.Enter() // addresses come and go in a network namespace of its own
+	testbed.Enter() // the tests add and remove addresses, so they need their own network namespace
 	os.Exit(m.Run())
 }

@@ -1,6 +1,6 @@
-// Package latency measures how late this machine's CPUs wake up a realtime thread, as cyclictest
-// does: the thread sleeps until a time, again and again, and looks at the clock. That is what a
-// guest's CPU would wait for each of its timers and interrupts, apart from the hypervisor.
+// Package latency measures the wake-up latency of a realtime thread on this machine's CPUs, like cyclictest. The
+// thread repeatedly sleeps until a deadline and then reads the clock. A vCPU sees the same delay for each timer and
+// interrupt, in addition to the hypervisor's own overhead.
 package latency
 
 import (
@@ -16,30 +16,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CPU is what was measured on one.
+// CPU is the measured wake-up latency of one CPU, in microseconds.
 type CPU struct {
 	CPU      int `json:"cpu"`
 	Samples  int `json:"samples"`
 	MedianUs int `json:"median_us"`
-	P999Us   int `json:"p99_9_us"` // 99.9 % were not later
+	P999Us   int `json:"p99_9_us"` // 99.9th percentile
 	MaxUs    int `json:"max_us"`
-	// Error is why nothing was measured.
+	// Error is the reason why the measurement failed, or "".
 	Error string `json:"error,omitempty"`
 }
 
-// VendorsUs is as long as vendors of virtual protection allow all of a vCPU's delays to be.
+// VendorsUs is the maximum total vCPU latency, in microseconds, that vendors of virtual protection relays allow.
 const VendorsUs = 100
 
 const (
 	cycle = time.Millisecond
-	// priority: as vCPUs of realtime guests, which the measurement takes turns with.
+	// priority is the same SCHED_FIFO priority as the vCPUs of realtime guests, so that it does not preempt them.
 	priority = 1
 )
 
-// Measure each of the CPUs for so long, all at a time. Guests may run on them meanwhile: a realtime
-// guest that is always busy delays the measurement, not the other way round.
+// Measure measures all the given CPUs concurrently for the given duration. Guests may keep running on them. A busy
+// realtime guest delays the measurement, but the measurement does not delay the guest.
 //
-// It stops the garbage collector of the whole process: a process of its own is best.
+// Measure disables garbage collection in the whole process, so call it from a separate process.
 func Measure(ctx context.Context, cpus []int, long time.Duration) []CPU {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would stop the threads
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(len(cpus) + runtime.NumCPU()))
@@ -56,14 +56,14 @@ func Measure(ctx context.Context, cpus []int, long time.Duration) []CPU {
 	return list
 }
 
-// histogram of how late the thread woke up, by µs; the last one counts all that took longer.
+// histogram counts wake-up latencies in 1 µs buckets. The last bucket counts all longer latencies.
 type histogram struct {
 	us   [10_000]int
 	most time.Duration
 }
 
 func (h *histogram) measure(ctx context.Context, cpu int, end time.Time) error {
-	runtime.LockOSThread() // and never unlocked: the thread ends with the goroutine
+	runtime.LockOSThread() // never unlocked, so that the modified thread exits with the goroutine
 	var own unix.CPUSet
 	own.Set(cpu)
 	if err := unix.SchedSetaffinity(0, &own); err != nil {
@@ -80,13 +80,15 @@ func (h *histogram) measure(ctx context.Context, cpu int, end time.Time) error {
 	for time.Now().Before(end) && ctx.Err() == nil {
 		due += cycle.Nanoseconds()
 		until := unix.NsecToTimespec(due)
-		// Without Go's scheduler, which would add its own delays.
-		syscall.RawSyscall6(unix.SYS_CLOCK_NANOSLEEP, unix.CLOCK_MONOTONIC, unix.TIMER_ABSTIME, uintptr(unsafe.Pointer(&until)), 0, 0, 0)
+		// Use raw system calls to bypass Go's scheduler, which would add its own delays.
+		syscall.RawSyscall6(unix.SYS_CLOCK_NANOSLEEP, unix.CLOCK_MONOTONIC, unix.TIMER_ABSTIME,
+			uintptr(unsafe.Pointer(&until)), 0, 0, 0)
 		syscall.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&now)), 0)
-		if late := time.Duration(now.Nano() - due); late >= 0 { // else a signal ended the sleep
+		// a negative value means that a signal interrupted the sleep
+		if late := time.Duration(now.Nano() - due); late >= 0 {
 			h.add(late)
 		}
-		due = max(due, now.Nano()-cycle.Nanoseconds()) // what was missed is not made up for
+		due = max(due, now.Nano()-cycle.Nanoseconds()) // skip missed cycles instead of catching up
 	}
 	return nil
 }
@@ -104,10 +106,16 @@ func (h *histogram) summary(cpu int, err error) CPU {
 	for _, n := range h.us {
 		all += n
 	}
-	return CPU{CPU: cpu, Samples: all, MedianUs: h.within(0.5, all), P999Us: h.within(0.999, all), MaxUs: int(h.most.Microseconds())}
+	return CPU{
+		CPU:      cpu,
+		Samples:  all,
+		MedianUs: h.within(0.5, all),
+		P999Us:   h.within(0.999, all),
+		MaxUs:    int(h.most.Microseconds()),
+	}
 }
 
-// within is the time in µs that a part of all wakes, from 0 to 1, was not later than.
+// within returns the latency quantile part (0 to 1) in µs, given the total number of samples.
 func (h *histogram) within(part float64, all int) int {
 	seen := 0
 	for us, n := range h.us {

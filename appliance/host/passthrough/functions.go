@@ -14,7 +14,7 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// makeFunctions makes those of the devices that are virtual functions and not there yet.
+// makeFunctions creates the virtual functions among the given PCI addresses that do not exist yet.
 func makeFunctions(devices string, addresses []string) (problems error) {
 	counts := map[string]int{} // by card
 	for _, address := range addresses {
@@ -26,19 +26,22 @@ func makeFunctions(devices string, addresses []string) (problems error) {
 		}
 	}
 	for card, count := range counts {
-		if err := makeOf(card, count); err != nil {
-			problems = errors.Join(problems, fmt.Errorf("make %d virtual functions of %s: %w", count, filepath.Base(card), err))
+		if err := createVFs(card, count); err != nil {
+			problems = errors.Join(problems,
+				fmt.Errorf("create %d virtual functions of %s: %w", count, filepath.Base(card), err))
 		}
 	}
 	return problems
 }
 
-// makeOf a card so many virtual functions. They send and receive only while the card's own port is up.
-func makeOf(card string, count int) error {
+// createVFs creates count virtual functions on a card. It brings up the card's ports, without which they pass no
+// traffic.
+func createVFs(card string, count int) error {
 	if has := number(card, "sriov_numvfs"); has > 0 {
-		return fmt.Errorf("it has %d, which guests may be using, and makes others only when it has none: restart the host", has)
+		return fmt.Errorf("the card already has %d, which guests may be using, "+
+			"and their number cannot change while they exist: restart the host", has)
 	}
-	ports, _ := filepath.Glob(filepath.Join(card, "net/*")) // the pattern is right
+	ports, _ := filepath.Glob(filepath.Join(card, "net/*")) // the pattern is valid, so Glob cannot fail
 	for _, port := range ports {
 		if err := ether.Up(filepath.Base(port)); err != nil {
 			return err
@@ -47,8 +50,8 @@ func makeOf(card string, count int) error {
 	return os.WriteFile(filepath.Join(card, "sriov_numvfs"), []byte(strconv.Itoa(count)), 0)
 }
 
-// cardOf finds the card that has a virtual function of that address, and which one it is; "" for none.
-// The addresses follow from the card's (PCI Express base specification, 9.2.1.2 "VF Discovery").
+// cardOf returns the card that would provide a virtual function at the PCI address, and the function's index. card is
+// "" if there is none. The addresses derive from the card's (PCI Express base specification, 9.2.1.2 "VF Discovery").
 func cardOf(devices, address string) (card string, index int) {
 	wanted, ok := parseAddress(address)
 	cards, _ := filepath.Glob(filepath.Join(devices, "*/sriov_totalvfs"))
@@ -65,17 +68,17 @@ func cardOf(devices, address string) (card string, index int) {
 	return "", 0
 }
 
-// number in a card's file; 0 where there is none.
+// number reads an integer from a sysfs file of the card. It returns 0 if the file cannot be read.
 func number(card, file string) int {
 	b, err := os.ReadFile(filepath.Join(card, file))
 	if err != nil {
 		return 0
 	}
-	n, _ := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 16) // the kernel's digits
+	n, _ := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 16) // the kernel always writes a valid number
 	return int(n)
 }
 
-// parseAddress makes DOMAIN:BUS:DEVICE.FUNCTION one number, in which functions follow each other.
+// parseAddress converts DOMAIN:BUS:DEVICE.FUNCTION to an integer in which consecutive functions differ by 1.
 func parseAddress(address string) (n int, ok bool) {
 	var domain, bus uint16
 	var device, function uint8
@@ -83,13 +86,12 @@ func parseAddress(address string) (n int, ok bool) {
 	return int(domain)<<16 | int(bus)<<8 | int(device)<<3 | int(function), err == nil
 }
 
-// noMAC lets a function choose its own address.
+// noMAC clears the assigned MAC address, which lets a virtual function choose its own.
 const noMAC = "00:00:00:00:00:00"
 
-// Assign a virtual function to a guest: its card gives it that address, and the VLAN, 0 for none, whose
-// tag the guest does not see. It has both from its next reset on. Another device keeps what it has, and so
-// does one whose card's driver cannot do it: that is an error for a VLAN only, as the guest would be in
-// another one.
+// Assign sets a guest's MAC address and VLAN (0 for none) on a virtual function. Both apply from the function's next
+// reset, and the guest does not see the VLAN tag. Assign does nothing for a device that is not a virtual function. If
+// the driver lacks support, that is an error only for a VLAN, because the guest would end up in the wrong VLAN.
 func Assign(address, mac string, vlan int) error {
 	port, number := functionOf(address)
 	if port == "" {
@@ -105,8 +107,8 @@ func Assign(address, mac string, vlan int) error {
 	return err
 }
 
-// Release a virtual function whose guest has gone. A card that still had the guest's address would hand it
-// all frames for the guest, also those that this host sends: nobody here would reach the guest elsewhere.
+// Release clears the MAC address of a virtual function whose guest has left. Otherwise the card would keep delivering
+// the guest's frames to the function, and this host could not reach the guest on its new host.
 func Release(address string) error {
 	port, number := functionOf(address)
 	if port == "" {
@@ -119,10 +121,11 @@ func Release(address string) error {
 	return err
 }
 
-// functionOf finds a virtual function's card: its port, and which function it is. "" for another device.
+// functionOf returns the network port of a virtual function's card, and the function's number. port is "" if the
+// device is not a virtual function.
 func functionOf(address string) (port string, number int) {
 	card := filepath.Join(devices, address, "physfn")
-	ports, _ := filepath.Glob(filepath.Join(card, "net/*")) // the pattern is right
+	ports, _ := filepath.Glob(filepath.Join(card, "net/*")) // the pattern is valid, so Glob cannot fail
 	functions, _ := filepath.Glob(filepath.Join(card, "virtfn*"))
 	for _, function := range functions {
 		at, err := os.Readlink(function)

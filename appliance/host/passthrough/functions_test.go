@@ -7,23 +7,29 @@ import (
 	"testing"
 )
 
-// card makes the files of a network card that can have virtual functions.
+// card creates the sysfs files of a fake SR-IOV network card.
 func card(t *testing.T, devices, address, offset, stride, total, has string) {
 	t.Helper()
 	dir := filepath.Join(devices, address)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for file, text := range map[string]string{"sriov_offset": offset, "sriov_stride": stride, "sriov_totalvfs": total, "sriov_numvfs": has} {
+	for file, text := range map[string]string{
+		"sriov_offset":   offset,
+		"sriov_stride":   stride,
+		"sriov_totalvfs": total,
+		"sriov_numvfs":   has,
+	} {
 		if err := os.WriteFile(filepath.Join(dir, file), []byte(text+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func TestACardIsFoundByTheAddressOfItsVirtualFunction(t *testing.T) {
+func TestCardIsFoundByVFAddress(t *testing.T) {
 	devices := t.TempDir()
-	card(t, devices, "0000:07:00.0", "128", "2", "7", "0") // an 82576, whose two ports take turns
+	// an Intel 82576, whose two ports have interleaved function addresses
+	card(t, devices, "0000:07:00.0", "128", "2", "7", "0")
 	card(t, devices, "0000:07:00.1", "128", "2", "7", "0")
 	card(t, devices, "0000:3b:00.0", "256", "1", "64", "0") // its functions are on the next bus
 	for address, want := range map[string]struct {
@@ -41,19 +47,19 @@ func TestACardIsFoundByTheAddressOfItsVirtualFunction(t *testing.T) {
 	}
 }
 
-func TestACardMakesAsManyFunctionsAsAreNamed(t *testing.T) {
+func TestEnoughVFsAreCreated(t *testing.T) {
 	devices := t.TempDir()
 	card(t, devices, "0000:07:00.0", "128", "2", "7", "0")
 	if err := makeFunctions(devices, []string{"0000:07:10.4", "0000:07:10.0", "0000:07:00.0"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := number(filepath.Join(devices, "0000:07:00.0"), "sriov_numvfs"); got != 3 {
-		t.Errorf("the card was told to make %d functions; want 3, of which the last is 10.4", got)
+		t.Errorf("sriov_numvfs = %d; want 3, because 10.4 is the third function", got)
 	}
-	// It makes others only after those are gone, which a guest may have.
+	// Adding a function would require destroying the existing functions, which guests may be using.
 	err := makeFunctions(devices, []string{"0000:07:10.6"})
 	if err == nil || !strings.Contains(err.Error(), "restart the host") {
-		t.Errorf("a fourth function beside three: %v; want a refusal that says what helps", err)
+		t.Errorf("adding a fourth function = %v; want an error with the remedy", err)
 	}
 }
 

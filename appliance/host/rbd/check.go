@@ -11,13 +11,14 @@ import (
 	"time"
 )
 
-// lookWait is less than another host waits for this one's answer (instances.AskWait).
-const lookWait = 3 * time.Second
+// cephTimeout is the timeout for Ceph operations. It is shorter than the timeout of a host that is waiting for this
+// host's answer (instances.AskWait).
+const cephTimeout = 3 * time.Second
 
-// Look opens the image from this host, read-only, with the qemu-img of that name: it has the same
-// drivers as QEMU. The error says what this host lacks, and what would help.
+// Look checks that this host can open the image. It runs the qemu-img at tool, which has the same drivers as QEMU and
+// opens the image read-only. The error explains what the host lacks and how to fix it.
 func (i Image) Look(ctx context.Context, tool string) error {
-	ctx, cancel := context.WithTimeout(ctx, lookWait+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, cephTimeout+time.Second)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, tool, "info", "-f", "raw", i.fileName()).CombinedOutput()
 	if err == nil {
@@ -26,10 +27,10 @@ func (i Image) Look(ctx context.Context, tool string) error {
 	return i.explain(string(out), cmp.Or(ctx.Err(), err))
 }
 
-// fileName is the older notation: only that one takes Ceph's own options, of which the time to
-// connect is 5 minutes otherwise. A colon begins the next option unless it is escaped.
+// fileName returns the image in QEMU's legacy file name syntax. Only that syntax accepts Ceph's own options, which are
+// needed to shorten the 5-minute connection timeout. An unescaped colon starts the next option.
 func (i Image) fileName() string {
-	f := fmt.Sprintf("%s%s:client_mount_timeout=%d:rados_osd_op_timeout=%[3]d", Prefix, i, int(lookWait.Seconds()))
+	f := fmt.Sprintf("%s%s:client_mount_timeout=%d:rados_osd_op_timeout=%[3]d", Prefix, i, int(cephTimeout.Seconds()))
 	if i.User != "" {
 		f += ":id=" + i.User
 	}
@@ -39,28 +40,31 @@ func (i Image) fileName() string {
 	return f
 }
 
-// explain what qemu-img said.
-func (i Image) explain(said string, err error) error {
-	said = strings.TrimSpace(said)
+// explain converts the output of a failed qemu-img into an error with advice for the operator.
+func (i Image) explain(output string, err error) error {
+	output = strings.TrimSpace(output)
 	switch {
 	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):
 		return errors.New("qemu-img is missing: `apt install qemu-utils`")
-	case strings.Contains(said, "load module"), strings.Contains(said, "same build"), strings.Contains(said, "Unknown protocol"):
-		return errors.New("QEMU has no driver for Ceph here: `apt install qemu-block-extra`, from where QEMU is (on Debian 12 with `-t bookworm-backports`)")
-	case strings.Contains(said, "error reading header") && strings.Contains(said, "No such file"):
-		return fmt.Errorf("no image of that name in its pool: `rbd create %s --size MIB`", i)
-	case strings.Contains(said, "error connecting"), strings.Contains(said, "error reading header"), said == "":
-		return fmt.Errorf("%s: look at /etc/ceph/ceph.conf or ceph_monitors, and whether %s has the user's key", i.reason(said, err), i.Keyring())
+	case strings.Contains(output,
+		"load module"), strings.Contains(output, "same build"), strings.Contains(output, "Unknown protocol"):
+		return errors.New("QEMU has no driver for Ceph on this host: run `apt install qemu-block-extra`, " +
+			"from the same repository as QEMU (on Debian 12 with `-t bookworm-backports`)")
+	case strings.Contains(output, "error reading header") && strings.Contains(output, "No such file"):
+		return fmt.Errorf("the pool has no image of that name: create it with `rbd create %s --size MIB`", i)
+	case strings.Contains(output, "error connecting"), strings.Contains(output, "error reading header"), output == "":
+		return fmt.Errorf("%s: check /etc/ceph/ceph.conf or ceph_monitors, and whether %s has the user's key",
+			i.reason(output, err), i.Keyring())
 	}
-	return errors.New(i.reason(said, err))
+	return errors.New(i.reason(output, err))
 }
 
-// reason is the end of what was said: QEMU repeats the file's name before it.
-func (i Image) reason(said string, err error) string {
-	if said == "" {
+// reason returns the last line of qemu-img's output, without the file name that qemu-img puts before the cause.
+func (i Image) reason(output string, err error) string {
+	if output == "" {
 		return fmt.Sprintf("Ceph does not answer (%v)", err)
 	}
-	lines := strings.Split(said, "\n")
+	lines := strings.Split(output, "\n")
 	last := lines[len(lines)-1]
 	if at := strings.Index(last, "': "); at >= 0 {
 		last = last[at+3:]

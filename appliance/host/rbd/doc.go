@@ -1,10 +1,10 @@
-// Package rbd describes disks that lie in a Ceph cluster, as images of its block device (RBD).
+// Package rbd describes guest disks that are stored in a Ceph cluster as RADOS block device (RBD) images.
 //
-// QEMU reaches them itself, by its driver rbd, so that no host has to map them. Every host
-// reaches the same image: to the site it is a shared disk. What a host needs is that driver
-// (Debian: qemu-block-extra), the cluster's address, and the key of the user.
+// QEMU accesses them directly with its rbd driver, so no host has to map them. All hosts access the same image, so it
+// counts as a shared disk. Each host needs that driver (Debian: qemu-block-extra), the cluster's address, and the
+// Ceph user's key.
 //
-// Ceph gives an image's exclusive lock to whoever writes to it. So it follows a guest that moves,
-// but does not keep a second copy from the image, as the lock of a file does; after the loss of
-// a host, whoever takes the lock has Ceph refuse all further writes of the former owner.
+// Ceph passes an image's exclusive lock to whichever client writes. The lock therefore follows a guest that moves,
+// but unlike a file lock it does not keep a second instance out. After a host fails, the client that takes over the
+// lock makes Ceph reject all further writes from the former owner.
 package rbd

@@ -7,29 +7,29 @@ import (
 	"strings"
 )
 
-// Prefix of a disk's path that names an image of Ceph, as in QEMU's own file names.
+// Prefix marks a disk path as a Ceph image, as in QEMU's file name syntax.
 const Prefix = "rbd:"
 
-// Image of a pool.
+// Image identifies an RBD image and how to reach it.
 type Image struct {
-	Pool, Namespace, Name string // Namespace is "" for the pool's own images
-	// User without "client."; "" for Ceph's standard, admin.
+	Pool, Namespace, Name string // Namespace is "" for the pool's default namespace
+	// User is the Ceph user without the prefix "client.", or "" for Ceph's default, admin.
 	User string
-	// Monitors as HOST:PORT; none for those of /etc/ceph/ceph.conf.
+	// Monitors lists the Ceph monitors as HOST:PORT. If it is empty, /etc/ceph/ceph.conf provides them.
 	Monitors []string
 }
 
-// Is tells whether a disk's path names an image of Ceph.
+// Is reports whether a disk path names a Ceph image.
 func Is(path string) bool { return strings.HasPrefix(path, Prefix) }
 
-// Names that need no quotes in any of QEMU's notations. Ceph's own limit of a name is 4096 bytes.
+// These patterns accept only names that need no quoting in any QEMU syntax. Ceph itself allows up to 4096 bytes.
 var (
 	name    = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,95}$`)
 	monitor = regexp.MustCompile(`^(\[[0-9a-fA-F:.]{2,45}\]|[A-Za-z0-9][A-Za-z0-9.-]{0,252}):[0-9]{1,5}$`)
 )
 
-// Parse a disk's path, rbd:POOL/IMAGE or rbd:POOL/NAMESPACE/IMAGE, with the user and the
-// monitors that its definition has.
+// Parse parses a disk path of the form rbd:POOL/IMAGE or rbd:POOL/NAMESPACE/IMAGE, and validates the Ceph user and
+// monitors from the disk's definition.
 func Parse(path, user string, monitors []string) (Image, error) {
 	parts := strings.Split(strings.TrimPrefix(path, Prefix), "/")
 	i := Image{User: user, Monitors: monitors}
@@ -42,21 +42,22 @@ func Parse(path, user string, monitors []string) (Image, error) {
 	i.Pool, i.Name = parts[0], parts[len(parts)-1]
 	for _, part := range parts {
 		if !name.MatchString(part) {
-			return Image{}, fmt.Errorf("%.200q: pools, namespaces and images have names of a-z, A-Z, 0-9, _, . and -, and at most 96 characters", path)
+			return Image{}, fmt.Errorf("%.200q: pools, namespaces and images have names of a-z, A-Z, 0-9, _, . and -, "+
+				"and at most 96 characters", path)
 		}
 	}
 	if user != "" && !name.MatchString(user) {
-		return Image{}, fmt.Errorf("%.200q is no user of Ceph: want the part behind \"client.\"", user)
+		return Image{}, fmt.Errorf("%.200q is not a valid Ceph user: want the part after \"client.\"", user)
 	}
 	for _, m := range monitors {
 		if !monitor.MatchString(m) {
-			return Image{}, fmt.Errorf("%.200q is no monitor of Ceph: want HOST:PORT, such as 10.1.0.9:6789", m)
+			return Image{}, fmt.Errorf("%.200q is not a valid Ceph monitor: want HOST:PORT, such as 10.1.0.9:6789", m)
 		}
 	}
 	return i, nil
 }
 
-// File is the image as a node of QEMU's block layer: qapi/block-core.json, BlockdevOptionsRbd.
+// File returns the options of the QEMU block node for the image (qapi/block-core.json, BlockdevOptionsRbd).
 func (i Image) File() map[string]any {
 	file := map[string]any{"driver": "rbd", "pool": i.Pool, "image": i.Name}
 	if i.Namespace != "" {
@@ -67,7 +68,7 @@ func (i Image) File() map[string]any {
 	}
 	var servers []map[string]string
 	for _, m := range i.Monitors {
-		if host, port, err := net.SplitHostPort(m); err == nil { // else Parse would have refused it
+		if host, port, err := net.SplitHostPort(m); err == nil { // Parse has already validated the monitors
 			servers = append(servers, map[string]string{"host": host, "port": port})
 		}
 	}
@@ -77,7 +78,7 @@ func (i Image) File() map[string]any {
 	return file
 }
 
-// Keyring is the file in which librados looks for the user's key.
+// Keyring returns the path of the file in which librados expects the user's key.
 func (i Image) Keyring() string {
 	user := i.User
 	if user == "" {

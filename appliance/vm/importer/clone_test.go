@@ -36,7 +36,7 @@ func TestCloneDropsUniqueSettings(t *testing.T) {
 			"when_isolated: run", "bay", "the clone has no partner"},
 		{"device of the host",
 			"disks: [{path: /srv/d, kind: shared}]\ndevices: [card]\nports: [{mac: 52:54:00:00:02:02, standby_for: " +
-				"card}]", "ports:", "card", "devices: left out: card"},
+				"card}]", "ports:", "card", "devices: left out: only one guest can use card"},
 		{"streams", "disks: [{path: /srv/d, kind: shared}]\nheartbeat_ms: 100\nstreams: [{sv: MU01}]", "", "MU01",
 			"streams: left out"},
 		{"host", "disks: [{path: /srv/d, kind: shared}]\npreferred_host: a\nautostart: false",

@@ -1,15 +1,15 @@
-# What stands for guests: it runs as bumpless.service, beside others in system.slice, and counts
-# what each of them gets.
+# This script simulates guests. It runs as bumpless.service, starts competing programs in system.slice,
+# and measures what each side gets.
 cd /sys/fs/cgroup
 
-# value FILE KEY. No other program is started for it: that would take CPU time.
+# value FILE KEY prints the value of KEY in FILE. It uses only builtins, so that it takes little CPU time.
 value() {
 	while read -r key rest; do
 		[ "$key" != "$2" ] || echo "$rest"
 	done <"$1"
 }
 
-# seconds since the machine was switched on
+# now prints the seconds since boot.
 now() {
 	read -r up _ </proc/uptime
 	echo "${up%.*}"
@@ -17,7 +17,7 @@ now() {
 
 others() { systemd-run --quiet --collect --slice=system.slice "$@"; }
 
-# Both are busy for 10 s.
+# cpu keeps both sides busy for 10 s and prints their CPU time in microseconds.
 cpu() {
 	others --unit=busy sh -c 'while :; do :; done'
 	guests=$(value bumpless.slice/cpu.stat usage_usec) rest=$(value system.slice/cpu.stat usage_usec)
@@ -28,8 +28,8 @@ cpu() {
 	echo "guests=$guests others=$rest"
 }
 
-# The guests' 64 MiB lie idle while another program fills 40 MiB more than the rest of the memory:
-# how much of either was swapped out, in bytes.
+# memory leaves 64 MiB of guest memory idle while another program allocates 40 MiB more than is available.
+# It prints how many bytes of each side were swapped out.
 memory() {
 	perl -e 'vec($kept, (64 << 20) - 1, 8) = 1; open F, ">/run/filled"; close F; sleep 1000' &
 	while [ ! -e /run/filled ]; do sleep 0.2; done

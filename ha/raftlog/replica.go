@@ -173,7 +173,7 @@ func suffrage(servers []raft.Server, m store.Member) taking {
 	return absent
 }
 
-// cephCloseTimeout bounds how long a replica's end is waited for: a dead disk may hold a write
+// closeWait bounds how long a replica's end is waited for: a dead disk may hold a write
 // for ever.
 const closeWait = 5 * time.Second
 

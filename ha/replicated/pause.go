@@ -26,7 +26,7 @@ func (g Guest) Unpaused() bool {
 	return g.Pause.Instance != 0 && g.Pause.Instance == g.Instance && !g.Paused()
 }
 
-// hasInstance tells whether a copy is meant to exist, and is not ordered to end.
+// hasCopy tells whether a copy is meant to exist, and is not ordered to end.
 func (g Guest) hasCopy() bool {
 	tag, there := g.MayRun[g.Owner]
 	return there && tag == g.Instance && g.Ended() == ""

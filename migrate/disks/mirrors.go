@@ -56,7 +56,7 @@ const (
 	// mirrorPoll while they copy.
 	catchUpPoll = 10 * time.Millisecond
 	mirrorPoll  = 200 * time.Millisecond
-	// checkTimeout is for one look at the mirrors, removeWait for the removal of what a move has
+	// checkWait is for one look at the mirrors, removeWait for the removal of what a move has
 	// left.
 	checkWait  = 10 * time.Second
 	removeWait = 5 * time.Second

@@ -13,7 +13,7 @@ import (
 // pageSize of what a disk says of itself, in bytes.
 const pageSize = 512
 
-// listTimeout bounds a command to a disk, in ms: the kernel resets a disk that takes longer.
+// askWait bounds a command to a disk, in ms: the kernel resets a disk that takes longer.
 const askWait = 2000
 
 // page of a disk: what ask gets from the device, or what a regular file in its place holds.

@@ -151,7 +151,7 @@ func read(ctx context.Context, s Source) (r health.Reading) {
 	return r
 }
 
-// cephTimeout of a single look: a BMC's first answer takes some seconds.
+// lookWait of a single look: a BMC's first answer takes some seconds.
 const lookWait = 15 * time.Second
 
 // Look once at a machine. Nobody waits whether a value stays as it is, and what a counter has

@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/host/devusers"
 )
 
-// cephTimeout: how often it is looked who else uses the port. A getty is often
+// lookWait: how often it is looked who else uses the port. A getty is often
 // started after the daemon.
 const lookWait = 30 * time.Second
 

@@ -49,7 +49,7 @@ func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
 	return "", err
 }
 
-// moveTimeout bounds a move of a drill, beyond what the site allows for one.
+// moveWait bounds a move of a drill, beyond what the site allows for one.
 const moveWait = 15 * time.Minute
 
 // move the guest, and measure. What is not as promised is an error.

@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// listTimeout bounds a question to another host.
+// askWait bounds a question to another host.
 const askWait = 3 * time.Second
 
 // Measurements asks every host how it heard the guests since so long ago. A host that does

@@ -29,7 +29,7 @@ type mirror struct {
 }
 
 const (
-	// monitorTimeout bounds one command: others wait for the monitor.
+	// monitorWait bounds one command: others wait for the monitor.
 	monitorWait = 900 * time.Millisecond
 	copyPoll    = time.Second
 	bindPoll    = 20 * time.Millisecond

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// bootTimeout is how long an agent may take to answer first: that of a guest that boots.
+	// bootWait is how long an agent may take to answer first: that of a guest that boots.
 	bootWait  = 3 * time.Minute
 	bootPause = 5 * time.Second
 	// late: a guest's clock that is wrong by less is left alone. Each move stops it for longer.

@@ -507,7 +507,8 @@ func TestListsAreChecked(t *testing.T) {
 func TestMissingFieldErrorHasPosition(t *testing.T) {
 	for _, field := range []string{"$.version", "$.site", "$.hosts[0].name", "$.hosts[0].role", "$.hosts[0].lan_a",
 		"$.hosts[0].memory_for_guests_mib",
-		"$.hosts[0].bus_bridge", "$.hosts[0].watchdog.kind", "$.guests[0].name", "$.guests[0].memory_mib", "$.guests[0].kernel", "$.guests[0].initrd",
+		"$.hosts[0].bus_bridge", "$.hosts[0].watchdog.kind", "$.guests[0].name", "$.guests[0].memory_mib",
+		"$.guests[0].kernel", "$.guests[0].initrd",
 		"$.guests[0].budget_ms"} {
 		lines := strings.Split(full, "\n")
 		at := indexOf(t, field)

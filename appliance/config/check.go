@@ -121,7 +121,8 @@ func (c *checker) site(s Site) {
 		c.healthFixture(fmt.Sprintf("$.hosts[%d].health_fixture", i), h, s)
 		c.must(h.Watchdog.Kind != WatchdogDevice || s.Timing.WatchdogTimeoutMs%1000 == 0,
 			"$.timing.watchdog_timeout_ms",
-			"%d, want whole seconds: the watchdog device of host %.60q counts in seconds", s.Timing.WatchdogTimeoutMs, h.Name)
+			"%d, want whole seconds: the watchdog device of host %.60q counts in seconds", s.Timing.WatchdogTimeoutMs,
+			h.Name)
 	}
 	for i, g := range s.Guests {
 		c.guest(fmt.Sprintf("$.guests[%d]", i), g, s, seen)
@@ -149,7 +150,8 @@ func (c *checker) link(at string, l Link) {
 	c.between(at+".capacity_mbit_per_s", l.CapacityMbitPerS, 0, maxMbit)
 	c.between(at+".reserve_mbit_per_s", l.ReserveMbitPerS, 0, maxMbit)
 	c.must(l.CapacityMbitPerS == 0 || l.ReserveMbitPerS < l.CapacityMbitPerS, at+".reserve_mbit_per_s",
-		"%d, want less than capacity_mbit_per_s (%d): no bandwidth would be left for moves", l.ReserveMbitPerS, l.CapacityMbitPerS)
+		"%d, want less than capacity_mbit_per_s (%d): no bandwidth would be left for moves", l.ReserveMbitPerS,
+		l.CapacityMbitPerS)
 }
 
 // policies lists the migration policies of package migrate/policy. A test keeps the two lists equal.
@@ -180,7 +182,8 @@ func (c *checker) timing(t Timing) {
 		"%d must be at least four times election_ms (%d): no lease is granted while a leader is elected, "+
 			"and a host whose lease runs out kills its guests", t.LeaseMs, t.ElectionMs)
 	c.must(t.WatchdogTimeoutMs >= 2*t.PetIntervalMs, "$.timing.watchdog_timeout_ms",
-		"%d must be at least two petting intervals of %d, or one late pet resets the host", t.WatchdogTimeoutMs, t.PetIntervalMs)
+		"%d must be at least two petting intervals of %d, or one late pet resets the host", t.WatchdogTimeoutMs,
+		t.PetIntervalMs)
 }
 
 func (c *checker) unique(field, kind, value string, seen map[string]string) {
@@ -323,6 +326,7 @@ func (c *checker) groups(s Site) {
 		}
 		members[g.RedundancyGroup]++
 		c.must(members[g.RedundancyGroup] <= servers, fmt.Sprintf("$.guests[%d].redundancy_group", i),
-			"group %q has more guests than there are servers (%d): each partner needs its own server", g.RedundancyGroup, servers)
+			"group %q has more guests than there are servers (%d): each partner needs its own server",
+			g.RedundancyGroup, servers)
 	}
 }

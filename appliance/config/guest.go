@@ -278,7 +278,8 @@ func (c *checker) ownCPUs(field string, g Guest, s Site) {
 	}
 	for _, h := range s.Hosts {
 		c.must(!mayServe(h) || len(h.GuestCPUs) >= g.VCPUs, field,
-			"%s, but server %s reserves %d CPUs for guests, and the guest has %d vCPUs: add CPUs to hosts[].guest_cpus", g.CPUs, h.Name, len(h.GuestCPUs), g.VCPUs)
+			"%s, but server %s reserves %d CPUs for guests, and the guest has %d vCPUs: add CPUs to hosts[].guest_cpus",
+			g.CPUs, h.Name, len(h.GuestCPUs), g.VCPUs)
 	}
 }
 

@@ -72,6 +72,7 @@ func (c *checker) healthFixture(at string, h Host, s Site) {
 	}
 	testBed := slices.ContainsFunc(s.Hosts, func(h Host) bool { return h.Watchdog.Kind == WatchdogPowerStrip })
 	c.must(testBed, at,
-		"only for the test bed, whose servers have a %s as watchdog: this host's real hardware would not be monitored", WatchdogPowerStrip)
+		"only for the test bed, whose servers have a %s as watchdog: this host's real hardware would not be monitored",
+		WatchdogPowerStrip)
 	c.path(at, h.HealthFixture, maxPath)
 }

@@ -59,7 +59,8 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, prog
 	}
 	if exists(d.Path) {
 		return refuse("already-exists",
-			"disk %s already exists on host %s: remove it, or leave `image` out to use the existing disk", d.Path, s.Self)
+			"disk %s already exists on host %s: remove it, or leave `image` out to use the existing disk", d.Path,
+			s.Self)
 	}
 	if err := vm.Fits(vm.Disk{Path: d.Path, SizeMiB: max(d.SizeMiB, int(i.Bytes>>20))}); err != nil {
 		return refuse("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)

@@ -153,7 +153,8 @@ func (s *Service) verify(_ context.Context, r api.ImageRequest, progress func(ap
 	got, err := Hash(s.Path(i), everySecond(api.ImageLine{Host: s.Self, Phase: "verify", Total: i.Bytes}, progress))
 	if err == nil && got != i.SHA256 {
 		err = fmt.Errorf(
-			"image %s is damaged on host %s: its file has the hash %s, want %s; remove it and add it again", i.Name, s.Self, got, i.SHA256)
+			"image %s is damaged on host %s: its file has the hash %s, want %s; remove it and add it again", i.Name,
+			s.Self, got, i.SHA256)
 	}
 	return err
 }

@@ -111,7 +111,8 @@ func (s *Store) Take(i api.Image) (func(io.ReadWriteCloser), error) {
 	}
 	if had, err := s.Get(i.Name); err == nil && had.SHA256 != i.SHA256 {
 		return nil, refuse("already-exists",
-			"another image is named %s: remove it (`bumpless image remove %s`), or give this one another --name", i.Name, i.Name)
+			"another image is named %s: remove it (`bumpless image remove %s`), or give this one another --name",
+			i.Name, i.Name)
 	}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("store image %s: %w", i.Name, err)
@@ -155,7 +156,8 @@ func (s *Store) checkSpace(i api.Image) error {
 	}
 	if free := int64(f.Bavail) * f.Bsize; need > 0 && free-need < keptFree {
 		return refuse("limit-exceeded",
-			"image %s needs %d MiB more, and %d MiB are free in %s, of which %d MiB are reserved for the Raft log", i.Name, need>>20, free>>20, s.Dir, keptFree>>20)
+			"image %s needs %d MiB more, and %d MiB are free in %s, of which %d MiB are reserved for the Raft log",
+			i.Name, need>>20, free>>20, s.Dir, keptFree>>20)
 	}
 	return nil
 }

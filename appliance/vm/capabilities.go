@@ -50,7 +50,8 @@ func (s Spec) NeedMiB() int {
 func (a Capabilities) CheckOutgoing(s Spec) error {
 	if need := s.DeltaCacheMiB; a.XenVersion == "" && a.FreeMiB < need { // Xen's free memory is not available to dom0
 		return fmt.Errorf(
-			"the migration process for guest %s needs %d MiB, %d MiB are free: stop or move a smaller guest first", s.Name, need, a.FreeMiB)
+			"the migration process for guest %s needs %d MiB, %d MiB are free: stop or move a smaller guest first",
+			s.Name, need, a.FreeMiB)
 	}
 	return nil
 }
@@ -79,7 +80,8 @@ func (a Capabilities) checkRoom(s Spec) error {
 		return nil
 	case s.HugePages != "" && a.FreeHugeMiB[s.HugePages] < s.MemoryMiB:
 		return fmt.Errorf(
-			"guest %s needs %d MiB of huge pages of %s, %d MiB are free here: reserve more, or move another guest", s.Name, s.MemoryMiB, s.HugePages, a.FreeHugeMiB[s.HugePages])
+			"guest %s needs %d MiB of huge pages of %s, %d MiB are free here: reserve more, or move another guest",
+			s.Name, s.MemoryMiB, s.HugePages, a.FreeHugeMiB[s.HugePages])
 	case a.FreeMiB-a.PromisedMiB < s.NeedMiB()+s.DeltaCacheMiB:
 		return fmt.Errorf("guest %s needs %d MiB, including the migration process; %d MiB are free here, "+
 			"of which %d MiB are reserved for other guests: stop or move another guest",

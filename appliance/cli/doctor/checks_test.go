@@ -266,7 +266,7 @@ func TestBridgeIsJudgedByItsOwnRules(t *testing.T) {
 	expect(t, judgeBridge(bridge.State{Name: "br-bus"}), "critical does not exist")
 	bad := good
 	bad.STP, bad.ForwardDelay, bad.GroupForwardMask, bad.Firewall.NotChecked = true, 15*time.Second, 0, "permission denied"
-	expect(t, judgeBridge(bad), "critical speaks STP", "warning PTP", "not-checked the firewall")
+	expect(t, judgeBridge(bad), "critical runs STP", "warning PTP", "not-checked the firewall")
 }
 
 func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestANewGuestIsNotStartedOnDisksThatItCannotHave(t *testing.T) {
-	busy, mistaken := []string{"disk /srv/g is in use"}, []string{"disk /srv/g is qcow2, and said to be raw"}
+	busy, mistaken := []string{"disk /srv/g is in use"}, []string{"disk /srv/g is qcow2, but is defined as raw"}
 	for _, c := range []struct {
 		name   string
 		check  api.GuestCheck
@@ -18,7 +18,7 @@ func TestANewGuestIsNotStartedOnDisksThatItCannotHave(t *testing.T) {
 		{"nobody has them", api.GuestCheck{HasDisks: true}, true, ""},
 		{"libvirt runs it", api.GuestCheck{DisksInUse: busy}, true, "virsh shutdown g"},
 		{"libvirt runs it, and it is added only", api.GuestCheck{DisksInUse: busy}, false, ""},
-		{"another format", api.GuestCheck{DisksWrongFormat: mistaken}, false, "is qcow2, and said to be raw"},
+		{"another format", api.GuestCheck{DisksWrongFormat: mistaken}, false, "is qcow2, but is defined as raw"},
 	} {
 		err := unfitDisks("host-a", "g", c.check, c.starts)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

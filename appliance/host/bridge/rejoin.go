@@ -35,7 +35,7 @@ type Keeper struct {
 }
 
 const (
-	// receiveTimeout is the polling interval. The kernel announces interface changes at once, so polling only catches
+	// pollInterval is the polling interval. The kernel announces interface changes at once, so polling only catches
 	// missed events and guests that started without a bridge.
 	pollInterval = time.Second
 	// settle is the delay after a change, because a network restart makes many changes in quick succession.

@@ -68,7 +68,8 @@ func Lacks(address string) string {
 	}
 	if _, err := os.Stat(filepath.Join(devices, address)); err != nil {
 		return fmt.Sprintf(
-			"device %s does not exist: if it is a virtual function, create it with `echo NUMBER >%s/CARD/sriov_numvfs`", address, devices)
+			"device %s does not exist: if it is a virtual function, create it with `echo NUMBER >%s/CARD/sriov_numvfs`",
+			address, devices)
 	}
 	return fmt.Sprintf("device %s is not bound to the driver %s: run `driverctl set-override %s %s`", address, Driver,
 		address, Driver)

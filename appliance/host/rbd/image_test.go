@@ -48,7 +48,8 @@ func TestOpenErrorsGiveAdvice(t *testing.T) {
 	for _, c := range []struct{ output, want string }{
 		{"", ""},
 		{"qemu-img: Unable to load module rbd. Perhaps you want to install qemu-block-extra or " +
-			"qemu-block-supplemental package?\nqemu-img: Could not open 'x': A block device must be specified", "`apt install qemu-block-extra`"},
+			"qemu-block-supplemental package?\nqemu-img: Could not open 'x': A block device must be specified",
+			"`apt install qemu-block-extra`"},
 		{"Failed to initialize module: block-rbd.so\nOnly modules from the same build can be loaded.",
 			"`apt install qemu-block-extra`"},
 		{"qemu-img: Could not open 'rbd:vms/scada': error connecting: Connection timed out",

@@ -48,12 +48,14 @@ func Parse(b []byte) ([]Record, error) {
 	}
 	if f.Version != formatVersion || len(f.Records) > maxRecords {
 		return nil, fmt.Errorf(
-			"QEMU compatibility records: format %d with %d records; this program reads format %d with up to %d", f.Version, len(f.Records), formatVersion, maxRecords)
+			"QEMU compatibility records: format %d with %d records; this program reads format %d with up to %d",
+			f.Version, len(f.Records), formatVersion, maxRecords)
 	}
 	for _, r := range f.Records {
 		if !r.valid() {
 			return nil, fmt.Errorf(
-				"QEMU compatibility records: %.100q is not a test of two point releases with a versioned machine type", r.text())
+				"QEMU compatibility records: %.100q is not a test of two point releases with a versioned machine type",
+				r.text())
 		}
 	}
 	return f.Records, nil

@@ -54,7 +54,8 @@ func (i *importer) cephDisk(element string, d libvirtxml.DomainDisk) (disk confi
 	}
 	if ok && auth != nil {
 		i.note(element,
-			"libvirt's secret is not imported: put the key into %s on each server (`ceph auth get client.%s -o FILE`)", image.Keyring(), auth.Username)
+			"libvirt's secret is not imported: put the key into %s on each server (`ceph auth get client.%s -o FILE`)",
+			image.Keyring(), auth.Username)
 	}
 	return disk, ok
 }

@@ -39,7 +39,8 @@ func Clone(was config.Guest, name string) (Cloned, error) {
 	}
 	copies := i.copyDisks(was)
 	i.note("system",
-		"the clone has the host name, SSH keys and static addresses of %s: change them before both run in one network", was.Name)
+		"the clone has the host name, SSH keys and static addresses of %s: change them before both run in one network",
+		was.Name)
 	i.note("mac", "the clone has new MAC addresses: update any network configuration that names the old addresses")
 	if strings.HasPrefix(was.Firmware, config.FirmwareUEFI) {
 		i.note("firmware", newVariables)

@@ -25,7 +25,9 @@ func TestCloneDropsUniqueSettings(t *testing.T) {
 		{"disk named after the guest", "disks: [{path: /srv/scada.img, kind: shared}]",
 			"path: /srv/scada-test.img", "/srv/scada.img", "copied to /srv/scada-test.img"},
 		{"second disk",
-			"disks: [{path: /srv/scada.img, kind: shared}, {path: /srv/scada-data.img, kind: local, size_mib: 4}]", "path: /srv/scada-test-data.img\n    kind: local\n    format: raw\n    size_mib: 4\n    image: scada-test-clone-1", "", ""},
+			"disks: [{path: /srv/scada.img, kind: shared}, {path: /srv/scada-data.img, kind: local, size_mib: 4}]",
+			"path: /srv/scada-test-data.img\n    kind: local\n    format: raw\n    size_mib: 4\n    image: " +
+				"scada-test-clone-1", "", ""},
 		{"disk named otherwise",
 			"disks: [{path: /srv/scadas.img, kind: shared}]", "path: /srv/scada-test-scadas.img", "", ""},
 		{"disc in a drive", "disks: [{path: /srv/scada.img, kind: shared}, {path: /srv/scada.iso, kind: cd}]",

@@ -469,7 +469,8 @@ func (i *importer) portName(element string, was *libvirtxml.DomainAddress) {
 		i.note(element, "Windows will see a new network card: enter any static address again")
 	case former == "":
 		i.note(element,
-			"Linux will name this port %s: update the guest's network configuration, or make it match by MAC address", name)
+			"Linux will name this port %s: update the guest's network configuration, or make it match by MAC address",
+			name)
 	case former != name:
 		i.note(element,
 			"Linux will name this port %s instead of %s: update the guest's network configuration, "+

@@ -121,7 +121,8 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		cpu := leastUsed(s.CPUs, used)
 		if own && used[cpu] > 0 {
 			return fmt.Errorf(
-				"the guest needs %d CPUs of its own (cpus: %s), but other guests already use %d of guest_cpus", len(threads), s.Processors, len(used))
+				"the guest needs %d CPUs of its own (cpus: %s), but other guests already use %d of guest_cpus",
+				len(threads), s.Processors, len(used))
 		}
 		used[cpu]++
 		if own {

@@ -53,7 +53,8 @@ func parseList(text string) (list []domain, nameless error) {
 		d.memoryMiB, _ = strconv.Atoi(m[3])
 		if d.isNameless() {
 			nameless = fmt.Errorf(
-				"xl list: domain %d %w: name it with `xl rename %d NAME`, or stop it with `xl destroy %d`", d.id, errNameless, d.id, d.id)
+				"xl list: domain %d %w: name it with `xl rename %d NAME`, or stop it with `xl destroy %d`", d.id,
+				errNameless, d.id, d.id)
 		}
 		list = append(list, d)
 	}

@@ -43,7 +43,7 @@ func TestE2EGuestReconnectsToRecreatedBridge(t *testing.T) {
 	c.awaitFrame(hostA, 1)
 	c.network(hostA, "link del "+BusBridge)
 	c.warns(hostA, "bridge br-bus does not exist", false)
-	c.warns(hostA, "guest prot1 runs, but is not heard on the station bus", false)
+	c.warns(hostA, "guest prot1 runs, but its frames do not reach the station bus", false)
 	c.network(hostA, `link add br-bus type bridge stp_state 0 mcast_snooping 0 forward_delay 0 group_fwd_mask 0x4000
 		link set bus0 master br-bus up
 		link set br-bus up`)
@@ -84,12 +84,12 @@ func TestE2ESTPBridgeRaisesAlarmAndBlocksMoves(t *testing.T) {
 			return err
 		}
 	})
-	c.warns(hostA, "each guest that is started or moved here is not heard on the station bus for 4s", false)
+	c.warns(hostA, "each guest that is started or moved here is cut off from the station bus for 4s", false)
 	c.awaitFrame(hostA, 1)
-	c.warns(hostB, "bridge br-bus speaks STP with a forward delay of 2s", false)
+	c.warns(hostB, "bridge br-bus runs STP with a forward delay of 2s", false)
 	for _, dry := range []bool{true, false} {
 		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: dry})
-		if err == nil || !strings.Contains(err.Error(), "host host-b: bridge br-bus speaks STP") {
+		if err == nil || !strings.Contains(err.Error(), "host host-b: bridge br-bus runs STP") {
 			t.Errorf("a move to host-b (dry run: %v) = %v; want a refusal", dry, err)
 		}
 	}
@@ -103,7 +103,7 @@ func TestE2EFirewallAndPTPFilterRaiseAlarms(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
 	c.network(hostA, "link set br-bus type bridge group_fwd_mask 0")
-	c.warns(hostA, "bridge br-bus keeps PTP's peer delay messages", false)
+	c.warns(hostA, "bridge br-bus blocks PTP's peer delay messages", false)
 	must(t, c.Bed.Host(hostA).InNetwork(dropForwarded))
 	c.warns(hostA, "a firewall drops IP packets that cross bridge br-bus (chain FORWARD of nftables' table filter)", false)
 }

@@ -22,7 +22,7 @@ func TestE2EMoveReportsFirstFrameOnStationBus(t *testing.T) {
 		t.Errorf("a move to a host that loses frames = %+v, first frame %+v; want moved, and no frame received", last, last.FirstFrame)
 	}
 	_, err := c.Wait(20*time.Second, "a warning", func(s api.Status) bool {
-		return s.Host == hostB && strings.Contains(strings.Join(testbed.AlarmTexts(s), "\n"), "guest prot1 runs, but is not heard on the station bus")
+		return s.Host == hostB && strings.Contains(strings.Join(testbed.AlarmTexts(s), "\n"), "guest prot1 runs, but its frames do not reach the station bus")
 	})
 	must(t, err)
 	lose("del")

@@ -133,7 +133,8 @@ func (t *trial) prepare(ctx context.Context) error {
 	switch {
 	case !compat.Versioned(t.Machine):
 		return fmt.Errorf(
-			"machine type %s has no version, so it can differ between QEMU versions: use a type such as pc-q35-10.0", t.Machine)
+			"machine type %s has no version, so it can differ between QEMU versions: use a type such as pc-q35-10.0",
+			t.Machine)
 	case a == b:
 		return fmt.Errorf("both are QEMU %s: guests can move between them without a test", a)
 	case !compat.Comparable(a, b):

@@ -25,11 +25,10 @@ import (
 func TestE2ETheTutorialWorks(t *testing.T) {
 	page, err := os.ReadFile(repo.Path("appliance/docs/tutorial/first-site.md"))
 	must(t, err)
-	dir, err := os.MkdirTemp("", "bl-")
-	must(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
 	hosts := []string{hostA, hostB, testbed.WitnessHost}
-	r := tutorialReader{t: t, dir: dir, bed: newBed(t, testbed.Options{Hosts: hosts, Dir: dir})}
+	bed := newBed(t, testbed.Options{Hosts: hosts})
+	dir := filepath.Dir(bed.Host(hostA).Dir)
+	r := tutorialReader{t: t, dir: dir, bed: bed}
 	for _, host := range hosts {
 		must(t, os.MkdirAll(filepath.Join(dir, host, "etc/bumpless/pki"), 0o700)) // as `make install` does
 	}

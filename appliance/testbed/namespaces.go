@@ -21,7 +21,8 @@ const (
 	roleHost     = "host"
 )
 
-const fabricFlags = syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC
+const fabricFlags = syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID |
+	syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC
 
 // Enter moves the program into the namespaces of a test bed. It re-executes the program in new namespaces and exits
 // with that process's status; only in the new process does Enter return. Call it first in main or TestMain,

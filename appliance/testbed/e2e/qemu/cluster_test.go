@@ -118,7 +118,9 @@ func (c *testCluster) mustRun(host string, words ...string) {
 }
 
 // followMove calls start to request a move or a drain, waits for it to finish and returns the final progress report.
-func (c *testCluster) followMove(host string, start func(ctx context.Context, k *rpc.Client) (api.Accepted, error)) api.Progress {
+func (c *testCluster) followMove(
+	host string, start func(context.Context, *rpc.Client) (api.Accepted, error),
+) api.Progress {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()

@@ -25,27 +25,26 @@ const (
 	predicateType = "urn:x-bumpless:record:1"
 )
 
-// Envelope is a signed record: DSSE, v1 (github.com/secure-systems-lab/dsse), with each
-// signer's certificate beside its signature, so that the site's authority is all that a
-// reader needs. Bytes are written in base64.
+// Envelope is a signed record in the DSSE v1 format (github.com/secure-systems-lab/dsse). Each signature includes
+// the signer's certificate, so a verifier needs only the site's CA certificate. Byte fields are encoded in base64.
 type Envelope struct {
 	PayloadType string      `json:"payloadType"`
 	Payload     []byte      `json:"payload"`
 	Signatures  []Signature `json:"signatures"`
 }
 
-// Signature of one host.
+// Signature is one host's signature of an Envelope.
 type Signature struct {
 	KeyID string `json:"keyid"` // serial number of the certificate
 	Sig   []byte `json:"sig"`   // ECDSA over SHA-256, ASN.1
-	// Certificate in DER.
+	// Certificate is the signer's certificate in DER encoding.
 	Certificate []byte `json:"certificate"`
 }
 
-// maxSignatures of an envelope: every host may sign.
+// maxSignatures limits the signatures in an envelope. It is large enough for every host to sign.
 const maxSignatures = 16
 
-// statement is the payload.
+// statement is the in-toto statement that forms the payload of an Envelope.
 type statement struct {
 	Type          string    `json:"_type"`
 	Subject       []subject `json:"subject"`
@@ -58,7 +57,7 @@ type subject struct {
 	Digest map[string]string `json:"digest"`
 }
 
-// seal encodes a record that nobody has signed yet.
+// seal encodes a record as an unsigned envelope.
 func seal(r Record) (Envelope, error) {
 	payload, err := json.Marshal(statement{statementType, subjects(r), predicateType, r})
 	if err != nil {
@@ -70,7 +69,7 @@ func seal(r Record) (Envelope, error) {
 	return Envelope{PayloadType: payloadType, Payload: payload}, nil
 }
 
-// subjects are what the record says something of: the programs and site files that ran.
+// subjects returns the in-toto subjects of a record: the digests of the hosts' programs and configurations.
 func subjects(r Record) []subject {
 	list := []subject{}
 	add := func(name, digest string) {
@@ -86,7 +85,7 @@ func subjects(r Record) []subject {
 	return list
 }
 
-// Record that the envelope holds. Signatures are not looked at.
+// Record decodes and validates the record in the envelope. It does not verify the signatures.
 func (e Envelope) Record() (Record, error) {
 	var s statement
 	switch {
@@ -101,7 +100,7 @@ func (e Envelope) Record() (Record, error) {
 		return Record{}, fmt.Errorf("read a record: %w", err)
 	}
 	if s.Type != statementType || s.PredicateType != predicateType {
-		return Record{}, fmt.Errorf("read a record: a %.80q about %.80q", s.Type, s.PredicateType)
+		return Record{}, fmt.Errorf("read a record: unsupported statement type %.80q or predicate type %.80q", s.Type, s.PredicateType)
 	}
 	if err := s.Predicate.check(); err != nil {
 		return Record{}, fmt.Errorf("read a record: %w", err)
@@ -109,13 +108,13 @@ func (e Envelope) Record() (Record, error) {
 	return s.Predicate, nil
 }
 
-// Digest is the SHA-256 of the payload, in hexadecimal.
+// Digest returns the SHA-256 hash of the payload in hexadecimal.
 func (e Envelope) Digest() string {
 	sum := sha256.Sum256(e.Payload)
 	return hex.EncodeToString(sum[:])
 }
 
-// signed is what a signature covers: DSSE's pre-authentication encoding.
+// signed returns the bytes that a signature covers, in DSSE's pre-authentication encoding.
 func (e Envelope) signed() []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "DSSEv1 %d %s %d ", len(e.PayloadType), e.PayloadType, len(e.Payload))
@@ -123,13 +122,13 @@ func (e Envelope) signed() []byte {
 	return b.Bytes()
 }
 
-// Signer is a host's certificate with its key.
+// Signer signs records with a host's certificate and private key.
 type Signer struct {
 	certificate *x509.Certificate
 	key         crypto.Signer
 }
 
-// LoadSigner reads a host's certificate and key, the ones that it uses for TLS.
+// LoadSigner returns a Signer that uses the host's TLS certificate and key files.
 func LoadSigner(cert, key string) (*Signer, error) {
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
@@ -143,7 +142,7 @@ func LoadSigner(cert, key string) (*Signer, error) {
 	return &Signer{leaf, signer}, err
 }
 
-// Sign what the envelope holds.
+// Sign returns this host's signature of the envelope's payload.
 func (s *Signer) Sign(e Envelope) (Signature, error) {
 	sum := sha256.Sum256(e.signed())
 	sig, err := s.key.Sign(rand.Reader, sum[:], crypto.SHA256)
@@ -156,8 +155,7 @@ func (s *Signer) Sign(e Envelope) (Signature, error) {
 // hostRole is the organisational unit in a host's certificate.
 const hostRole = "HOST"
 
-// Signers names the hosts of the site that have signed the envelope. A signature that does
-// not hold is an error.
+// Signers returns the names of the hosts that signed the envelope. It returns an error if any signature is invalid.
 func (e Envelope) Signers(authority *x509.CertPool) (hosts []string, err error) {
 	sum := sha256.Sum256(e.signed())
 	for i, s := range e.Signatures {
@@ -172,17 +170,18 @@ func (e Envelope) Signers(authority *x509.CertPool) (hosts []string, err error) 
 	return hosts, nil
 }
 
-// always is a time at which a certificate without dates is looked at.
+// always is the fixed time at which certificates are verified; see dateless.
 var always = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// dateless: a record outlives the certificates under it, and a host's clock may be wrong.
+// dateless returns a copy of c that is valid at the time always. Expiry is ignored because records outlive the
+// certificates that signed them, and because a host's clock may be wrong.
 func dateless(c *x509.Certificate) *x509.Certificate {
 	copied := *c
 	copied.NotBefore, copied.NotAfter = always, always
 	return &copied
 }
 
-// Authority reads the certificate of the site's authority, by which signatures count.
+// Authority reads the site's CA certificate from a PEM file and returns a pool for verifying signatures.
 func Authority(file string) (*x509.CertPool, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -190,7 +189,7 @@ func Authority(file string) (*x509.CertPool, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, fmt.Errorf("read the certificate: %s holds none", file)
+		return nil, fmt.Errorf("read the certificate: %s contains no PEM certificate", file)
 	}
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -201,25 +200,25 @@ func Authority(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// by whom it is.
+// by verifies the signature of the digest sum and returns the name of the host that signed.
 func (s Signature) by(sum []byte, authority *x509.CertPool) (string, error) {
 	c, err := x509.ParseCertificate(s.Certificate)
 	if err != nil {
-		return "", fmt.Errorf("its certificate: %w", err)
+		return "", fmt.Errorf("parse the signer's certificate: %w", err)
 	}
 	name := c.Subject.CommonName
 	if _, err := dateless(c).Verify(x509.VerifyOptions{Roots: authority, CurrentTime: always, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return "", fmt.Errorf("the certificate of %.80q is not of this site: %w", name, err)
+		return "", fmt.Errorf("the certificate of %.80q was not issued by this site's CA: %w", name, err)
 	}
 	if !slices.Equal(c.Subject.OrganizationalUnit, []string{hostRole}) {
 		return "", fmt.Errorf("%.80q is not a host", name)
 	}
 	key, ok := c.PublicKey.(*ecdsa.PublicKey)
 	if !ok {
-		return "", errors.New("its key is not one of an elliptic curve")
+		return "", errors.New("the signer's key is not an ECDSA key")
 	}
 	if !ecdsa.VerifyASN1(key, sum, s.Sig) {
-		return "", fmt.Errorf("it is not the one of host %s for this content: the record was changed", name)
+		return "", fmt.Errorf("the signature of host %s does not match the content: the record was changed", name)
 	}
 	return name, nil
 }

@@ -29,8 +29,7 @@ var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	},
 }).Parse(pageText))
 
-// Page writes a report as one HTML file that needs nothing else. checked is a sentence about
-// the check.
+// Page writes the report as a self-contained HTML page. checked is a sentence that describes the verification.
 func Page(w io.Writer, r Report, checked string) error {
 	return page.Execute(w, struct {
 		Report

@@ -1,14 +1,14 @@
-// Package audit keeps what a site did as evidence: a record for each planned move, drain,
-// evacuation, real failover and drill, with what was measured on the station bus.
+// Package audit stores signed evidence of what a site did. There is one record for each planned move, drain,
+// evacuation, failover and drill, including the measurements from the station bus.
 //
-//	record.go     what a record says
-//	envelope.go   signed by the hosts (DSSE), as an in-toto statement
-//	store.go      append-only, bounded folder of them
-//	verify.go     offline: signatures, and that none is missing
-//	page.go       a page for an auditor
+//	record.go     the content of a record
+//	envelope.go   the signed form of a record (an in-toto statement in a DSSE envelope)
+//	store.go      an append-only directory of records with a size limit
+//	verify.go     offline verification of signatures and completeness
+//	page.go       an HTML report for auditors
 //
-// Each host numbers its own records, and each record has the hash of the one before. So a
-// record that is missing shows, and so does one that was changed.
+// Each host numbers its records and includes the hash of the previous record in each one. These hash chains reveal
+// missing and modified records.
 package audit
 
 import (
@@ -21,34 +21,34 @@ import (
 	"strings"
 )
 
-// Version of the format, apart from the release.
+// Version is the version of the record format. It is independent of the release version.
 const Version = 1
 
-// MaxBytes bounds an encoded record; see also Store.
+// MaxBytes is the maximum size of an encoded record. Store has further limits.
 const MaxBytes = 128 << 10
 
-// MaxNote bounds what a person appends, in bytes.
+// MaxNote is the maximum length in bytes of a note that a user adds to a record.
 const MaxNote = 4096
 
-// Kind of a record.
+// Kind is the type of event that a record describes.
 type Kind string
 
-// Kinds.
+// The kinds of record.
 const (
-	Move       Kind = "move"       // a planned move that somebody ordered
+	Move       Kind = "move"       // a user requested a move
 	Drain      Kind = "drain"      // a host was emptied for maintenance
 	Evacuation Kind = "evacuation" // a guest was moved off a host whose health was failing
-	Failover   Kind = "failover"   // a guest was started anew, since its copy was lost
+	Failover   Kind = "failover"   // a guest was restarted because its instance was lost
 	Drill      Kind = "drill"
-	Note       Kind = "note" // a person's words about another record
+	Note       Kind = "note" // a user's comment on another record
 )
 
-// Record of one thing that happened. Times are in milliseconds since 1970, by the clock of
-// the host that wrote the record.
+// Record describes one event, such as a move or a failover. Times are Unix times in milliseconds, taken from the
+// clock of the host that wrote the record.
 type Record struct {
 	Version int `json:"version"`
-	// ID is Chain, "-" and Number, which counts from 1. Previous is the digest (Envelope.Digest)
-	// of the record before it, "" for the first one.
+	// ID is Chain and Number joined by "-". Number starts at 1. Previous is the Envelope.Digest of the previous
+	// record in the chain, or "" for the first record.
 	ID       string `json:"id"`
 	Chain    string `json:"chain"`
 	Number   int    `json:"number"`
@@ -60,20 +60,20 @@ type Record struct {
 	BeganMs int64  `json:"began_ms"`
 	EndedMs int64  `json:"ended_ms"`
 	Text    string `json:"text"` // what happened, in a sentence
-	// Event in the site's log that the record is of; no two records are of the same.
+	// Event identifies the cluster event that the record describes. Each event has at most one record.
 	Event string `json:"event,omitempty"`
-	// Drill that it is of: kind and target.
+	// Drill is the kind and target of the drill that the record describes.
 	Drill string `json:"drill,omitempty"`
-	// About is the record that a note is about.
+	// About is the ID of the record that a note refers to.
 	About       string `json:"about,omitempty"`
 	RequestedBy User   `json:"requested_by"`
-	// ApprovedBy is the second person, where the site demands one.
+	// ApprovedBy is the second user who approved the request, if the site requires approval.
 	ApprovedBy *User `json:"approved_by,omitempty"`
-	// Cause of the move or start: see plan.Cause. Reason is free text.
+	// Cause is the plan.Cause of the move or start. Reason is free text.
 	Cause  string `json:"cause,omitempty"`
 	Reason string `json:"reason,omitempty"`
 
-	// Claim that was tested, and the limits that were fixed before the beginning.
+	// Claim is the promise that was tested. Limits are its pass criteria, which were set before the test began.
 	Claim  string  `json:"claim,omitempty"`
 	Limits []Limit `json:"limits,omitempty"`
 
@@ -81,46 +81,46 @@ type Record struct {
 	Before   []Place       `json:"before,omitempty"`
 	Steps    []Step        `json:"steps,omitempty"`
 	Measured []Measurement `json:"measured,omitempty"`
-	// Figures are a move's own, as its source's gateway measured them.
+	// Figures are the statistics of a move, as measured by the gateway on the source host.
 	Figures json.RawMessage `json:"figures,omitempty"`
 	After   []Place         `json:"after,omitempty"`
 
-	// Outcome: of a move its own (moved, rolled-back, refused, failed); of a failover restored or
-	// lost; of a drill passed, failed, aborted or refused. Why it was no better.
+	// Outcome is moved, rolled-back, refused or failed for a move; restored or lost for a failover; and passed,
+	// failed, aborted or refused for a drill. OutcomeReason explains an unsuccessful outcome.
 	Outcome       string `json:"outcome,omitempty"`
 	OutcomeReason string `json:"outcome_reason,omitempty"`
 }
 
-// User who ordered something, or a host that decided it.
+// User is the user who requested an operation, or the host that started it automatically.
 type User struct {
 	Name string `json:"name,omitempty"`
 	Role string `json:"role,omitempty"`
 }
 
-// Limit on something that is measured.
+// Limit is an upper bound on a metric, together with the measured value.
 type Limit struct {
-	Metric string  `json:"metric"`          // Silence, Copies, or in words
-	Guest  string  `json:"guest,omitempty"` // of which guest
+	Metric string  `json:"metric"`          // Blackout, Instances or free text
+	Guest  string  `json:"guest,omitempty"` // the guest that the limit applies to
 	Max    float64 `json:"max"`
 	Unit   string  `json:"unit,omitempty"`
-	// Measured is null when nobody could measure it; By is the host that did.
+	// Measured is nil if no host could measure the metric. By is the host that measured it.
 	Measured *float64 `json:"measured"`
 	By       string   `json:"by,omitempty"`
 }
 
-// Limits that are measured on the station bus, see Measurement.
+// The metrics that are measured on the station bus; see Measurement.
 const (
-	Blackout  = "blackout"  // in ms
-	Instances = "instances" // at the same moment
+	Blackout  = "blackout"  // time in ms for which the guest sent no frames
+	Instances = "instances" // number of instances of the guest that were sending at the same time
 )
 
-// OnBus are the limits that hold for a guest whatever happens, and that on its silence.
+// OnBus returns the station bus limits of a guest: a blackout of at most silenceMs, and at most one instance.
 func OnBus(guest string, silenceMs int) []Limit {
 	return []Limit{{Metric: Blackout, Guest: guest, Max: float64(silenceMs), Unit: "ms"}, {Metric: Instances, Guest: guest, Max: 1}}
 }
 
-// Fill in what the hosts measured on the station bus. The word of a host that is not under
-// test comes first; two copies are told by hosts that have, or had, one of them.
+// Fill sets l.Measured and l.By from the hosts' measurements. For a blackout, it prefers a host that is not under
+// test. For instances, it takes the highest count; only a host that has or had an instance can detect a second one.
 func (l *Limit) Fill(hosts []Host, measured []Measurement) {
 	set := func(value float64, by string) { l.Measured, l.By = &value, by }
 	independent := false
@@ -137,7 +137,7 @@ func (l *Limit) Fill(hosts []Host, measured []Measurement) {
 	}
 }
 
-// Founded tells whether the record has the measurement that the limit's value is taken from.
+// Founded reports whether the record contains the measurement that the limit's value was taken from.
 func (r Record) Founded(l Limit) bool {
 	return l.Measured == nil || slices.ContainsFunc(r.Measured, func(m Measurement) bool {
 		switch {
@@ -150,7 +150,7 @@ func (r Record) Founded(l Limit) bool {
 	})
 }
 
-// Kept tells whether it was measured and is not exceeded.
+// Kept reports whether the metric was measured and stayed within the limit.
 func (l Limit) Kept() bool { return l.Measured != nil && *l.Measured <= l.Max }
 
 func (l Limit) String() string {
@@ -167,51 +167,52 @@ func (l Limit) String() string {
 
 func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
-// Host of the site as it was when the record was written.
+// Host describes a host at the time the record was written.
 type Host struct {
 	Name string `json:"name"`
-	// Release and the SHA-256 of its program and of its site file; "" when it did not answer.
+	// Release is the host's version. Program and SiteFile are the SHA-256 hashes of its binary and its
+	// configuration. All three are empty if the host was unreachable.
 	Release  string `json:"release,omitempty"`
 	Program  string `json:"program_sha256,omitempty"`
 	SiteFile string `json:"site_file_sha256,omitempty"`
-	// UnderTest: what happened involved the host, so that its measurements count less.
+	// UnderTest is true if the event involved this host. Measurements from other hosts are then preferred.
 	UnderTest bool `json:"under_test,omitempty"`
 }
 
-// Place of a guest.
+// Place names the host that a guest runs on.
 type Place struct {
 	Guest string `json:"guest"`
-	Host  string `json:"host"` // "" for none
+	Host  string `json:"host"` // empty if the guest is not running
 }
 
-// Step of what happened.
+// Step is one entry in the timeline of a record.
 type Step struct {
 	AtMs int64  `json:"at_ms"`
 	Text string `json:"text"`
 }
 
-// Measurement of a guest on the station bus, by one host.
+// Measurement is what one host observed of a guest's traffic on the station bus.
 type Measurement struct {
 	Host  string `json:"host"`
 	Guest string `json:"guest"`
-	// Frames of the guest that the host heard in the time that the record is of.
+	// Frames is the number of frames received from the guest during the recorded period.
 	Frames int `json:"frames"`
-	// GapMs is the longest time between two of them, IntervalMs the usual one. BlackoutMs is the
-	// difference; null when the guest sends too seldom to tell.
+	// GapMs is the longest time between two frames, and IntervalMs is the usual time. BlackoutMs is their
+	// difference, or nil if the guest sends too rarely for a measurement.
 	GapMs      float64  `json:"gap_ms"`
 	IntervalMs float64  `json:"interval_ms"`
 	BlackoutMs *float64 `json:"blackout_ms"`
-	// LastFrameMs since the last frame, when it was measured.
+	// LastFrameMs is the age of the guest's last frame at the time of the measurement.
 	LastFrameMs float64 `json:"last_frame_ms"`
-	// Instances that were heard at the same moment, at most: 2 also stands for more. A host tells its
-	// own copy from those of others, and not these from one another: 0 when it had none.
+	// Instances is the highest number of instances that were sending at the same time; 2 means two or more. A host
+	// can only distinguish its own instance from remote ones, so the value is 0 if the host had no instance.
 	Instances int `json:"instances"`
-	// LostGOOSE frames and LostSV samples: the guest has numbered them, and the host did not hear them.
+	// LostGOOSE and LostSV count the GOOSE frames and SV samples that are missing from the guest's sequence numbers.
 	LostGOOSE int `json:"lost_goose"`
 	LostSV    int `json:"lost_sv"`
 }
 
-// Broken lists the limits that were not kept, those that nobody measured among them.
+// Broken returns a description of each limit that was exceeded or not measured.
 func (r Record) Broken() (list []string) {
 	for _, l := range r.Limits {
 		if !l.Kept() {
@@ -221,10 +222,10 @@ func (r Record) Broken() (list []string) {
 	return list
 }
 
-// chainName is a host's name and four characters, made when the chain began.
+// chainName matches the name of a chain: a host name and four random characters.
 var chainName = regexp.MustCompile(`^[a-z0-9-]{1,32}-[a-z2-7]{4}$`)
 
-// ValidID tells whether it can be the name of a record, and of a file.
+// ValidID reports whether id is a well-formed record ID. A valid ID is safe to use as a file name.
 func ValidID(id string) bool {
 	_, _, ok := splitID(id)
 	return ok
@@ -243,19 +244,19 @@ func splitID(id string) (chain string, n int, ok bool) {
 
 func idOf(chain string, n int) string { return chain + "-" + strconv.Itoa(n) }
 
-// check what every reader relies on.
+// check validates the fields that all readers of a record rely on.
 func (r Record) check() error {
 	switch {
 	case r.Version < 1 || r.Version > Version:
 		return fmt.Errorf("version %d, this release understands 1 to %d", r.Version, Version)
 	case !ValidID(r.ID):
-		return fmt.Errorf("%.80q is not the name of a record", r.ID)
+		return fmt.Errorf("%.80q is not a valid record ID", r.ID)
 	case r.ID != idOf(r.Chain, r.Number):
-		return fmt.Errorf("record %s says that it is number %d of %.80q", r.ID, r.Number, r.Chain)
+		return fmt.Errorf("record ID %s does not match number %d of chain %.80q", r.ID, r.Number, r.Chain)
 	case r.Chain[:len(r.Chain)-5] != r.Writer:
-		return fmt.Errorf("record %s says that host %.80q wrote it", r.ID, r.Writer)
+		return fmt.Errorf("record ID %s does not match its writer, host %.80q", r.ID, r.Writer)
 	case r.Kind == Note && !ValidID(r.About):
-		return errors.New("a note about no record")
+		return errors.New("the note does not refer to a valid record ID")
 	}
 	return nil
 }

@@ -17,23 +17,22 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// Bounds of a store. One record has 4 to 10 KB.
+// The size limits of a store. A typical record is 4 to 10 KB.
 const (
 	maxRecords = 2000
 	maxStored  = 32 << 20 // bytes
-	// maxFile bounds an envelope: base64 makes 4 bytes of 3, and certificates have 600.
+	// maxFile limits the size of an envelope file. Base64 turns 3 bytes into 4, and a certificate is 600 bytes.
 	maxFile = 2*MaxBytes + maxSignatures*4096
 )
 
-// Store is a folder of envelopes, a file for each, in which nothing is changed. When it is
-// full the oldest go. What cannot be read is set aside, in the folder "damaged".
+// Store is an append-only directory with one file for each envelope. When it is full, the oldest records are deleted.
+// Unreadable files are moved to the subdirectory "damaged".
 type Store struct {
 	dir   string
 	mu    sync.Mutex
 	known map[string]entry // by ID
 	bytes int64
-	// highest number of a chain that was ever seen here, damaged ones included: no number is
-	// given twice.
+	// highest is the highest record number seen in each chain, including damaged files, so that no number is reused.
 	highest map[string]int
 	damaged []string
 }
@@ -46,8 +45,8 @@ type entry struct {
 
 const damagedDir = "damaged"
 
-// Open a folder, which need not be there. The store can be used after an error too: it then
-// holds what could be read.
+// Open loads the store in dir and creates the directory if necessary. The returned store is usable even after an
+// error, and then contains the records that could be read.
 func Open(dir string) (*Store, error) {
 	s := &Store{dir: dir, known: map[string]entry{}, highest: map[string]int{}}
 	if err := os.MkdirAll(filepath.Join(dir, damagedDir), 0o700); err != nil {
@@ -70,7 +69,7 @@ func Open(dir string) (*Store, error) {
 	return s, nil
 }
 
-// Damaged names the files that were set aside.
+// Damaged returns the names of the files in the subdirectory "damaged".
 func (s *Store) Damaged() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +85,7 @@ func (s *Store) count(id string) {
 func (s *Store) load(name string) {
 	id, isRecord := strings.CutSuffix(name, ".json")
 	if !isRecord {
-		_ = os.Remove(filepath.Join(s.dir, name)) // a write that was cut short
+		_ = os.Remove(filepath.Join(s.dir, name)) // left over from an interrupted write
 		return
 	}
 	e, size, err := s.read(id)
@@ -95,7 +94,7 @@ func (s *Store) load(name string) {
 		r, err = e.Record()
 	}
 	if err != nil || r.ID != id {
-		// It stays where it is when it cannot be moved, and is not read.
+		// If the rename fails, the file stays in place and is ignored.
 		_ = os.Rename(filepath.Join(s.dir, name), filepath.Join(s.dir, damagedDir, name))
 		return
 	}
@@ -103,7 +102,7 @@ func (s *Store) load(name string) {
 }
 
 func (s *Store) keep(r Record, digest string, size int64) {
-	r.Steps, r.Measured, r.Figures = nil, nil, nil // the file has them
+	r.Steps, r.Measured, r.Figures = nil, nil, nil // kept only on disk, to save memory
 	s.known[r.ID] = entry{r, digest, size}
 	s.bytes += size
 	s.count(r.ID)
@@ -127,10 +126,10 @@ func (s *Store) read(id string) (e Envelope, size int64, err error) {
 	return e, int64(len(b)), json.Unmarshal(b, &e)
 }
 
-// Get the envelope of a record.
+// Get returns the envelope of the record with the given ID.
 func (s *Store) Get(id string) (Envelope, error) {
 	if !ValidID(id) {
-		return Envelope{}, fmt.Errorf("%.80q is not the name of a record", id)
+		return Envelope{}, fmt.Errorf("%.80q is not a valid record ID", id)
 	}
 	e, _, err := s.read(id)
 	if err != nil {
@@ -139,7 +138,7 @@ func (s *Store) Get(id string) (Envelope, error) {
 	return e, nil
 }
 
-// List all records, oldest first, without their steps, measurements and figures.
+// List returns all records, oldest first, without their steps, measurements and figures.
 func (s *Store) List() []Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +156,7 @@ func (s *Store) list() []Record {
 	return list
 }
 
-// Of an event there is a record already.
+// Of reports whether the store has a record of the given cluster event.
 func (s *Store) Of(event string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,7 +168,7 @@ func (s *Store) Of(event string) bool {
 	return false
 }
 
-// Newest number of each chain that is here; with whole, the newest before the first hole.
+// Newest returns the highest record number of each chain. If whole is set, it stops at the first gap in each chain.
 func (s *Store) Newest(whole bool) map[string]int {
 	newest := map[string]int{}
 	for _, r := range s.List() {
@@ -181,8 +180,7 @@ func (s *Store) Newest(whole bool) map[string]int {
 	return newest
 }
 
-// After lists the names of records that are newer than those numbers, in the order in which
-// they were written.
+// After returns the IDs of the records that are newer than the given number of their chain, oldest first.
 func (s *Store) After(numbers map[string]int) (ids []string) {
 	for _, r := range s.List() {
 		if r.Number > numbers[r.Chain] {
@@ -192,8 +190,8 @@ func (s *Store) After(numbers map[string]int) (ids []string) {
 	return ids
 }
 
-// Add an envelope, whose signatures the caller has looked at. One that is there already is
-// not replaced; another content under its name is an error.
+// Add stores an envelope. The caller must have verified its signatures. Adding the same record again does nothing.
+// Adding different content under an existing ID is an error.
 func (s *Store) Add(e Envelope) error {
 	r, err := e.Record()
 	if err != nil {
@@ -203,7 +201,7 @@ func (s *Store) Add(e Envelope) error {
 	defer s.mu.Unlock()
 	if known, there := s.known[r.ID]; there {
 		if known.digest != e.Digest() {
-			return fmt.Errorf("record %s is there already, with another content: nothing is replaced", r.ID)
+			return fmt.Errorf("record %s already exists with different content; the stored record was kept", r.ID)
 		}
 		return nil
 	}
@@ -222,7 +220,8 @@ func (s *Store) Add(e Envelope) error {
 	return nil
 }
 
-// makeRoom lets the oldest go, except for the newest of each chain: the next one names it.
+// makeRoom deletes the oldest records until the store is within its limits. It keeps the newest record of each
+// chain, because the next record needs its digest.
 func (s *Store) makeRoom() {
 	if len(s.known) <= maxRecords && s.bytes <= maxStored {
 		return
@@ -239,7 +238,7 @@ func (s *Store) makeRoom() {
 	}
 }
 
-// next gives a host's next record its place: in the chain that it wrote to last, or in a new one.
+// next assigns r its ID and predecessor in the writer's most recent chain, or starts a new chain.
 func (s *Store) next(r *Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -261,15 +260,15 @@ func (s *Store) next(r *Record) {
 	r.Version, r.ID = Version, idOf(r.Chain, r.Number)
 }
 
-// mark tells the chains of one host apart: one that lost its disk begins anew.
+// mark returns a random suffix for a chain name. A host that has lost its disk starts a new chain with a new suffix.
 func mark() string {
 	b := make([]byte, 3)
-	rand.Read(b) // never fails, by its contract
+	rand.Read(b) // documented never to fail
 	return strings.ToLower(base32.StdEncoding.EncodeToString(b)[:4])
 }
 
-// Write gives a record its name and its place in the host's chain, has it signed, and keeps it.
-// sign returns the signatures that could be had; without any nothing is kept. One call at a time.
+// Write appends r to its writer's chain, calls sign to collect the available signatures, and stores the envelope.
+// It fails if sign returns no signature. Calls must not overlap.
 func (s *Store) Write(r Record, sign func(Envelope) []Signature) (Envelope, error) {
 	s.next(&r)
 	e, err := seal(r)
@@ -277,7 +276,7 @@ func (s *Store) Write(r Record, sign func(Envelope) []Signature) (Envelope, erro
 		return e, err
 	}
 	if e.Signatures = sign(e); len(e.Signatures) == 0 {
-		return e, fmt.Errorf("write record %s: nobody has signed it", r.ID)
+		return e, fmt.Errorf("write record %s: no host has signed it", r.ID)
 	}
 	return e, s.Add(e)
 }

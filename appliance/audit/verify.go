@@ -12,45 +12,45 @@ import (
 	"strings"
 )
 
-// Checked is a record with what is known of its signatures.
+// Checked is a record together with the result of verifying its signatures.
 type Checked struct {
 	Record
 	SignedBy []string `json:"signed_by"`
-	// Problem with the record as evidence, "" for none. What it says of the site is another
-	// matter, see Broken.
+	// Problem explains why the record is not valid evidence, or is empty. Limits that the site exceeded are not
+	// problems of the record; Record.Broken returns those.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Report of a check.
+// Report is the result of Verify.
 type Report struct {
-	Records []Checked `json:"records"` // in the order of time
-	// Missing says where the chains have holes. The records before the first one that was
-	// given are not missed: a store lets the oldest go.
+	Records []Checked `json:"records"` // oldest first
+	// Missing describes the gaps in the chains. Records older than the first one supplied do not count as missing,
+	// because a full store deletes its oldest records.
 	Missing []string `json:"missing"`
 }
 
-// Sound tells whether nothing is wrong with the records as evidence.
+// Sound reports whether all records are valid evidence and none is missing.
 func (r Report) Sound() bool {
 	return len(r.Missing) == 0 && !slices.ContainsFunc(r.Records, func(c Checked) bool { return c.Problem != "" })
 }
 
-// signersWanted: the host that wrote it, and a second one.
+// signersWanted is the number of signatures that a record needs: the writer's and a second host's.
 const signersWanted = 2
 
-// Verify envelopes against the site's authority. It needs nothing else.
+// Verify checks the signatures and hash chains of the envelopes. It works offline and needs only the site's CA.
 func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
 	report := Report{Records: []Checked{}, Missing: []string{}}
 	digests := map[string]string{}
 	for i, e := range list {
 		r, err := e.Record()
 		if err != nil {
-			return report, fmt.Errorf("record %d of those given: %w", i+1, err)
+			return report, fmt.Errorf("record %d of the input: %w", i+1, err)
 		}
 		digest := e.Digest()
 		if known, twice := digests[r.ID]; twice && known == digest {
-			continue // the same, from two files
+			continue // an identical duplicate, for example from a second file
 		} else if twice {
-			report.Records = append(report.Records, Checked{Record: r, Problem: "there is another record of this name, with another content"})
+			report.Records = append(report.Records, Checked{Record: r, Problem: "another record has the same ID but different content"})
 			continue
 		}
 		digests[r.ID] = digest
@@ -78,7 +78,7 @@ func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
 	return c
 }
 
-// unfounded finds a limit whose value no signer stands for, "" for none.
+// unfounded describes the first limit whose value is not backed by a signer's measurement, or returns "".
 func unfounded(r Record, signedBy []string) string {
 	for _, l := range r.Limits {
 		switch {
@@ -91,7 +91,7 @@ func unfounded(r Record, signedBy []string) string {
 	return ""
 }
 
-// holes of the chains.
+// holes describes the missing and replaced records in each chain.
 func holes(list []Checked, digests map[string]string) (missing []string) {
 	chains := map[string]map[int]Record{}
 	for _, c := range list {
@@ -110,23 +110,23 @@ func holes(list []Checked, digests map[string]string) (missing []string) {
 			case n > before+1:
 				missing = append(missing, fmt.Sprintf("records %s to %s are missing", idOf(chain, before+1), idOf(chain, n-1)))
 			case chains[chain][n].Previous != digests[idOf(chain, before)]:
-				missing = append(missing, fmt.Sprintf("record %s does not follow %s: one of them was exchanged", idOf(chain, n), idOf(chain, before)))
+				missing = append(missing, fmt.Sprintf("record %s does not follow %s: one of them was replaced", idOf(chain, n), idOf(chain, before)))
 			}
 		}
 	}
 	return missing
 }
 
-// maxGiven bounds what Read takes, in envelopes.
+// maxGiven is the maximum number of envelopes that Read accepts.
 const maxGiven = 100_000
 
-// Read envelopes, one after the other, as `bumpless records export` writes them.
+// Read decodes a stream of envelopes in the format of `bumpless records export`.
 func Read(in io.Reader) (list []Envelope, err error) {
 	one := &bounded{in: in}
 	d := json.NewDecoder(one)
 	for {
 		var e Envelope
-		one.left = maxFile // beside what the decoder has read ahead
+		one.left = maxFile // in addition to what the decoder has already buffered
 		err := d.Decode(&e)
 		switch {
 		case errors.Is(err, io.EOF):
@@ -140,7 +140,7 @@ func Read(in io.Reader) (list []Envelope, err error) {
 	}
 }
 
-// bounded is what the decoder may read for one envelope: it keeps all of it in memory.
+// bounded limits the bytes read for one envelope, because the JSON decoder buffers the entire value in memory.
 type bounded struct {
 	in   io.Reader
 	left int
@@ -155,7 +155,7 @@ func (b *bounded) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Summary of a record in one line.
+// Summary returns a one-line description of the record, with its outcome and any exceeded limits.
 func (r Record) Summary() string {
 	text := r.Text
 	if r.Outcome != "" {

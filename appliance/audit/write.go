@@ -4,10 +4,10 @@ import (
 	"time"
 )
 
-// Draft of a record, before it is measured.
+// Draft is a record that does not have its measurements yet.
 type Draft struct {
 	Record
-	Since     time.Duration // of loop.Now: from then on the guests' silences count
-	Guests    []string      // that are measured
-	UnderTest []string      // hosts
+	Since     time.Duration // start of the period in which blackouts are measured, on the monotonic clock
+	Guests    []string      // the guests to measure
+	UnderTest []string      // the hosts involved in the event
 }

@@ -12,8 +12,8 @@ import (
 	"bumpless/watchdog"
 )
 
-// inFlight runs at most one job for each key at a time; a second one is
-// dropped, since the agent repeats what is still wanted.
+// inFlight runs at most one job for each key at a time. It drops duplicates, because the agent repeats every action
+// that is still needed.
 type inFlight struct {
 	mu    sync.Mutex
 	keys  map[string]bool
@@ -42,8 +42,7 @@ func (f *inFlight) end(key string) {
 	f.mu.Unlock()
 }
 
-// do carries out one action. Nothing here may block: the loop is what pets the
-// watchdog.
+// do executes one action of the agent. It must not block, because the agent loop also pets the watchdog.
 func (d *Daemon) do(a agent.Action) {
 	run := func(job func(context.Context)) { d.actions.run(a.Key(), job) }
 	switch a := a.(type) {
@@ -90,7 +89,7 @@ func (d *Daemon) do(a agent.Action) {
 	case agent.SwitchOn:
 		run(func(ctx context.Context) { d.fences.SwitchOn(ctx, a) })
 	default:
-		d.log.Error("an action without an executor: this is a bug", "action", fmt.Sprintf("%T", a))
+		d.log.Error("bug: no executor for this action", "action", fmt.Sprintf("%T", a))
 	}
 }
 

@@ -31,10 +31,10 @@ func (d *Daemon) listen(mux *api.Mux) (s *apiServer, err error) {
 	}
 	path := config.SocketPath(d.site)
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("make the control socket: %w", err)
+		return nil, fmt.Errorf("create the control socket: %w", err)
 	}
 	if s.local, err = net.Listen("unix", path); err != nil {
-		return nil, fmt.Errorf("make the control socket: %w", err)
+		return nil, fmt.Errorf("create the control socket: %w", err)
 	}
 	if s.remote, err = lan.Listen(lan.WithPort(d.self.ControlAddresses(), d.self.APIPort), log); err != nil {
 		s.local.Close()

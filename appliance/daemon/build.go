@@ -64,7 +64,7 @@ func (d *Daemon) prepareHost() (err error) {
 		return err
 	}
 	if err := fencing.LockMemory(); err != nil {
-		d.log.Warn("this host may be late when its memory is short", "error", err)
+		d.log.Warn("cannot lock the daemon's memory; it may miss deadlines under memory pressure", "error", err)
 	}
 	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing", d.site.Timing.Agent().ExplainFailoverDelay())
 	for _, g := range d.site.Guests {
@@ -76,7 +76,7 @@ func (d *Daemon) prepareHost() (err error) {
 		return err
 	}
 	if err := os.MkdirAll(d.site.RunDir, 0o700); err != nil {
-		return fmt.Errorf("make the run directory: %w", err)
+		return fmt.Errorf("create the run directory: %w", err)
 	}
 	d.machine, err = thisMachine(d.site.RunDir)
 	return err

@@ -10,10 +10,10 @@ import (
 	"bumpless/migrate/link"
 )
 
-// certificates of this host, and those that the log has revoked.
+// certificates holds the paths of this host's TLS files and the cluster's list of revoked certificates.
 type certificates struct {
 	files   link.Files
-	revoked atomic.Pointer[[]replicated.Revocation] // nil before the log has told a state
+	revoked atomic.Pointer[[]replicated.Revocation] // nil until the first cluster state arrives
 }
 
 func certificatesOf(s config.Site, host string) *certificates {
@@ -21,7 +21,7 @@ func certificatesOf(s config.Site, host string) *certificates {
 	return &certificates{files: link.Files{Cert: file(host + ".crt"), Key: file(host + ".key"), CA: file("ca.crt")}}
 }
 
-// forGateway has the revoked ones too: a gateway does not read the log.
+// forGateway returns the TLS files plus the revoked serial numbers, because a gateway cannot read the cluster state.
 func (c *certificates) forGateway() link.Files {
 	f := c.files
 	for _, r := range c.revocations() {
@@ -37,14 +37,14 @@ func (c *certificates) revocations() []replicated.Revocation {
 	return nil
 }
 
-// note what the newest state has; true: there are more than before.
+// note stores the current revocation list and reports whether it has grown.
 func (c *certificates) note(list []replicated.Revocation) (more bool) {
 	more = len(list) > len(c.revocations())
 	c.revoked.Store(&list)
 	return more
 }
 
-// isRevoked tells whether the log has revoked the certificate with that serial number.
+// isRevoked reports whether the certificate with the given serial number is revoked.
 func (c *certificates) isRevoked(serial string) bool {
 	return slices.ContainsFunc(c.revocations(), func(r replicated.Revocation) bool { return r.Serial == serial })
 }

@@ -67,13 +67,13 @@ type Daemon struct {
 	drills   *runner.Runner
 }
 
-// Options of a daemon.
+// Options configures a daemon.
 type Options struct {
 	// HostFile is the path of the host's local file.
 	HostFile string
 	Host     string
 	Log      *slog.Logger
-	// Release of this program, for records.
+	// Release is the version of this program. It is stored in audit records.
 	Release string
 	// Frontends run beside the daemon and use its API in the same process.
 	Frontends []Frontend
@@ -139,7 +139,7 @@ func (d *Daemon) handOver() {
 			d.log.Info("the other hosts will elect a leader", "error", err)
 		}
 	}) {
-		d.log.Warn("the leadership was not taken over in time", "waited", handOverTimeout)
+		d.log.Warn("the leadership transfer timed out; the other hosts will elect a leader", "waited", handOverTimeout)
 	}
 }
 
@@ -153,10 +153,9 @@ func (d *Daemon) reportService(name string, err error) {
 	d.alarms.Set("service "+name, alarms...)
 }
 
-// armIdle opens the watchdog at start-up when no guest runs here, so that a
-// daemon whose watchdog cannot be used fails before it takes any. With guests
-// of a former daemon it is left alone: opening pets, and only the right to run
-// them allows that.
+// armIdle opens the watchdog at start-up if no guest runs here, so that a daemon with an unusable watchdog fails
+// before it accepts guests. If guests of a previous daemon are running, armIdle does nothing. Opening the device also
+// pets it, which is allowed only while this host has the right to run those guests.
 func (d *Daemon) armIdle() error {
 	alive, err := instances.Alive(d.hypervisor)
 	if err != nil || len(alive) > 0 {

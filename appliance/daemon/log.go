@@ -29,7 +29,7 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 	return raftlog.Open(cfg)
 }
 
-// followLog brings the replicated state and leadership to the loop.
+// followLog forwards changes of the cluster state and of the leadership from Raft to the agent loop.
 func (d *Daemon) followLog(ctx context.Context) {
 	var applied *config.Snapshot
 	updates, cancel := d.raft.Subscribe()
@@ -44,7 +44,7 @@ func (d *Daemon) followLog(ctx context.Context) {
 			}
 			if u.State != nil {
 				if d.certs.note(u.State.Revocations) {
-					d.raft.Reconnect() // its connections may have been made with the revoked certificate
+					d.raft.Reconnect() // existing connections may use the revoked certificate
 				}
 				d.config.Follow(*u.State) // first: the actions for this state need its configuration
 				if s := d.config.Current(); s != applied {

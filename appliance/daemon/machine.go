@@ -14,21 +14,21 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// machine tells this machine from another one with the same host's disk and
-// certificate, see replicated.AdmitBoot.
+// machine identifies this physical machine and boot, to detect a clone with the same disk and certificate.
+// See replicated.AdmitBoot.
 type machine struct {
-	boot string // made anew after each power-on
+	boot string // random ID that changes with every boot
 }
 
-// hardware lists the permanent addresses of the machine's network ports. It is asked again
-// for each request: after a power cut the daemon may begin before a port's driver does.
+// hardware returns the permanent MAC addresses of the machine's network ports. They are not cached, because after a
+// power cut the daemon may start before a port's driver has loaded.
 func (machine) hardware() []string { return networkPorts("/sys/class/net") }
 
-// bootBytes of a boot's random id.
+// bootBytes is the length of the random boot ID.
 const bootBytes = 8
 
-// thisMachine reads the boot's id, or makes it: the run directory does not outlive the
-// machine's power, and a daemon that is restarted finds it again.
+// thisMachine reads or creates the boot ID. The ID is stored in the run directory, so it survives a restart of the
+// daemon but not a reboot.
 func thisMachine(runDir string) (machine, error) {
 	path := filepath.Join(runDir, "boot-id")
 	b, err := os.ReadFile(path)
@@ -36,19 +36,19 @@ func thisMachine(runDir string) (machine, error) {
 		return machine{id}, nil
 	}
 	raw := make([]byte, bootBytes)
-	rand.Read(raw) // never fails, by its contract
+	rand.Read(raw) // documented never to fail
 	id := hex.EncodeToString(raw)
 	if err := atomicfile.Write(path, []byte(id), 0o600); err != nil {
-		return machine{}, fmt.Errorf("note this boot's id: %w", err)
+		return machine{}, fmt.Errorf("save the boot ID: %w", err)
 	}
 	return machine{id}, nil
 }
 
-// networkPorts lists the addresses of physical ports, as their makers gave them.
+// networkPorts returns the factory-assigned MAC addresses of the physical network ports.
 func networkPorts(sysfs string) (addresses []string) {
 	ports, err := net.Interfaces()
 	if err != nil {
-		return nil // as on a machine without ports: its boots are told apart by time
+		return nil // as on a machine without ports, boots are then distinguished only by timing
 	}
 	for _, p := range ports {
 		dir := filepath.Join(sysfs, p.Name)
@@ -63,11 +63,11 @@ func networkPorts(sysfs string) (addresses []string) {
 	return addresses[:min(len(addresses), replicated.MaxHardware)]
 }
 
-// permanentAddress of the port that sysfs describes in dir, "" when somebody has set
-// another one. A bond does so, and keeps the permanent one.
+// permanentAddress returns the permanent MAC address of the port with the sysfs directory dir, or "" if the address
+// was overridden. A bond also overrides the address, but still exposes the permanent one.
 func permanentAddress(dir, present string) string {
 	read := func(file string) string {
-		b, _ := os.ReadFile(filepath.Join(dir, file)) // what is missing says nothing
+		b, _ := os.ReadFile(filepath.Join(dir, file)) // a missing attribute reads as ""
 		return strings.TrimSpace(string(b))
 	}
 	if bonded := read("bonding_slave/perm_hwaddr"); bonded != "" {

@@ -16,22 +16,22 @@ import (
 	"bumpless/appliance/daemon/recorder"
 )
 
-// buildRecorder never fails: guests do not depend on records.
+// buildRecorder constructs the audit recorder. It only logs errors, because guests do not depend on records.
 func (d *Daemon) buildRecorder(o Options) {
 	store, err := audit.Open(filepath.Join(d.site.StateDir, "records"))
 	if err != nil {
-		d.log.Warn("signed records", "error", err)
+		d.log.Warn("cannot read all audit records; guests are not affected", "error", err)
 	}
 	if damaged := store.Damaged(); len(damaged) > 0 {
-		d.log.Warn("damaged records were set aside, in the folder records/damaged of state_dir", "files", damaged)
+		d.log.Warn("damaged audit records were moved to records/damaged in state_dir", "files", damaged)
 	}
 	signer, err := audit.LoadSigner(d.certs.files.Cert, d.certs.files.Key)
 	if err != nil {
-		d.log.Warn("this host signs no records", "error", err)
+		d.log.Warn("cannot load the signing key; this host will not sign audit records", "error", err)
 	}
 	authority, err := audit.Authority(d.certs.files.CA)
 	if err != nil {
-		d.log.Warn("records of other hosts are not kept", "error", err)
+		d.log.Warn("cannot load the CA certificate; this host will not store other hosts' audit records", "error", err)
 		authority = x509.NewCertPool()
 	}
 	d.recorder = recorder.New(recorder.Deps{
@@ -63,7 +63,7 @@ func factsOf(cfg *config.Live, o Options) func() audit.Host {
 	}
 }
 
-// digest of a file, "" when it cannot be read.
+// digest returns the SHA-256 hash of a file in hexadecimal, or "" if the file cannot be read.
 func digest(path string) string {
 	f, err := os.Open(path)
 	if err != nil {

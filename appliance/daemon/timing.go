@@ -7,19 +7,19 @@ import (
 	"bumpless/ha/plan"
 )
 
-// FailoverDelay says what the site's waiting period consists of; the error
-// lists each inequality of its times that does not hold. Run checks the same.
+// WaitingPeriod explains how the site's failover delay is composed. The error lists each timing constraint that the
+// configuration violates. Run performs the same check.
 func WaitingPeriod(s config.Site) (string, error) {
 	t := s.Timing.Agent()
 	return t.ExplainFailoverDelay(), t.Validate()
 }
 
-// FailoverDelayS is the waiting period in seconds.
+// WaitingPeriodS returns the site's failover delay in seconds.
 func WaitingPeriodS(s config.Site) float64 {
 	return s.Timing.Agent().FailoverDelay().Seconds()
 }
 
-// automation of the site file in the form of plan.
+// automation converts the automation settings to the planner's form.
 func automation(a config.Automation) plan.Automation {
 	modes := map[plan.Situation]plan.Mode{}
 	for situation, mode := range a.Modes() {

@@ -10,8 +10,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// warnBefore is how long before its end a certificate is warned of: more than the time
-// between two visits to a substation.
+// warnBefore is how long before its expiry a certificate causes a warning. It exceeds the time between two visits
+// to a substation.
 const warnBefore = 180 * 24 * time.Hour
 
 // Validity is the state of a certificate file at a given time.
@@ -34,16 +34,16 @@ func CheckValidity(now time.Time, file string) (Validity, string) {
 	case err != nil:
 		return Unreadable, fmt.Sprintf("%v: a restart of the daemon would fail", err)
 	case now.Before(c.NotBefore):
-		return NotYetValid, fmt.Sprintf("this host's clock is before %s, the first day of the certificate %s: set the clock right; guests run on", c.NotBefore.UTC().Format(day), file)
+		return NotYetValid, fmt.Sprintf("this host's clock is before %s, the first day of the certificate %s. Guests keep running. Correct the clock", c.NotBefore.UTC().Format(day), file)
 	case now.After(c.NotAfter):
-		return Expired, fmt.Sprintf("the certificate %s ended on %s, by this host's clock: make a new one (`bumpless pki`), or set the clock right; guests run on", file, c.NotAfter.UTC().Format(day))
+		return Expired, fmt.Sprintf("the certificate %s expired on %s, according to this host's clock. Guests keep running. Issue a new one (`bumpless pki`), or correct the clock", file, c.NotAfter.UTC().Format(day))
 	case now.Add(warnBefore).After(c.NotAfter):
-		return ExpiresSoon, fmt.Sprintf("the certificate %s ends on %s: make a new one (`bumpless pki`)", file, c.NotAfter.UTC().Format(day))
+		return ExpiresSoon, fmt.Sprintf("the certificate %s expires on %s: issue a new one (`bumpless pki`)", file, c.NotAfter.UTC().Format(day))
 	}
 	return Valid, ""
 }
 
-// SerialOf reads the serial number of a certificate's file, as link.Serial writes it.
+// SerialOf returns the serial number of the certificate in file, in the format of link.Serial.
 func SerialOf(file string) (string, error) {
 	c, err := Load(file)
 	if err != nil {
@@ -52,7 +52,7 @@ func SerialOf(file string) (string, error) {
 	return link.Serial(c.SerialNumber), nil
 }
 
-// NameOf reads who a certificate's file is of.
+// NameOf returns the subject's common name of the certificate in file.
 func NameOf(file string) (string, error) {
 	c, err := Load(file)
 	if err != nil {
@@ -69,7 +69,7 @@ func Load(file string) (*x509.Certificate, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, fmt.Errorf("read the certificate: %s holds none", file)
+		return nil, fmt.Errorf("read the certificate: %s contains no PEM certificate", file)
 	}
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

@@ -6,9 +6,8 @@ import (
 	"path/filepath"
 )
 
-// Pair makes an authority in dir and the certificates of two relays, each of which the other one
-// reaches at that name or address. It returns the certificates' files. If it fails, as on a full
-// disk, nothing that it made is left.
+// Pair creates a CA in dir and issues certificates for two relays with the given names or addresses. It returns the
+// paths of the two certificates. On failure, such as a full disk, it removes the files that it created.
 func Pair(dir string, addresses [2]string) (files []string, err error) {
 	a, err := Init(dir, "relays")
 	if err != nil {

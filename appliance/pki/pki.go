@@ -1,13 +1,12 @@
-// Package pki makes the certificates of a site: one authority, a certificate
-// for each host, one for each operator. Everything that talks over a network
-// in Bumpless proves itself by one of them.
+// Package pki creates a site's CA and issues certificates for its hosts and users. Every network connection in
+// Bumpless is authenticated with one of these certificates.
 //
-//	DIR/ca.crt  DIR/ca.key          the site's authority; its key belongs in a safe
-//	DIR/NAME.crt  DIR/NAME.key      a host, an operator or a relay
-//	DIR/ca.crl                      what relays refuse (Revoke)
+//	DIR/ca.crt  DIR/ca.key          the site's CA; keep its key in a safe
+//	DIR/NAME.crt  DIR/NAME.key      a host, a user or a relay
+//	DIR/ca.crl                      the revocation list for relays (see Revoke)
 //
-// The subject's common name is the host's or operator's name. Its
-// organisational unit is the role: HOST, or one of IEC 62351-8 for a person.
+// The subject's common name is the name of the host or user. Its organisational unit is the role, which is HOST for
+// a host and an IEC 62351-8 role for a user.
 package pki
 
 import (
@@ -38,41 +37,40 @@ const HostRole = "HOST"
 // relayRole is the role of a relay of `bumpless relay`.
 const relayRole = "RELAY"
 
-// Roles of IEC 62351-8, table 1, that a person may have.
+// Roles lists the roles that a user can have (IEC 62351-8, table 1).
 var Roles = []string{"VIEWER", "OPERATOR", "ENGINEER", "INSTALLER", "SECADM", "SECAUD", "RBACMNT"}
 
-// Validity of certificates. A substation's servers run for years between two
-// visits; the authority must outlive them.
+// The lifetimes of certificates in years. Substation servers run unattended for years, and the CA must outlive them.
 const (
 	authorityYears = 25
 	leafYears      = 10
 )
 
-// Authority signs certificates.
+// Authority is a site's certificate authority (CA).
 type Authority struct {
 	dir  string
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
-	// Now is the moment from which on its certificates are good; time.Now unless it is set.
+	// Now returns the time from which new certificates are valid. Open sets it to time.Now.
 	Now func() time.Time
 }
 
-// Init makes a new authority in dir; it refuses when there is one.
+// Init creates a CA for the named site in dir. It fails if dir already contains one.
 func Init(dir, site string) (*Authority, error) {
 	if err := config.SiteName(site); err != nil {
-		return nil, fmt.Errorf("make the site's authority: %.80q: %w", site, err)
+		return nil, fmt.Errorf("create the site's CA: %.80q: %w", site, err)
 	}
 	for _, file := range []string{"ca.crt", "ca.key"} {
 		if _, err := os.Lstat(filepath.Join(dir, file)); err == nil {
-			return nil, fmt.Errorf("make the site's authority: %s holds an authority already; a new one makes every certificate of the site invalid: use another folder", dir)
+			return nil, fmt.Errorf("create the site's CA: %s already contains a CA, and replacing it would invalidate every certificate of the site: use another folder", dir)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the site's authority: %w", err)
+		return nil, fmt.Errorf("create the site's CA: %w", err)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the site's authority: %w", err)
+		return nil, fmt.Errorf("create the site's CA: %w", err)
 	}
 	now := time.Now()
 	template := &x509.Certificate{
@@ -83,77 +81,77 @@ func Init(dir, site string) (*Authority, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
-		return nil, fmt.Errorf("make the site's authority: %w", err)
+		return nil, fmt.Errorf("create the site's CA: %w", err)
 	}
 	if err := save(dir, "ca", der, key); err != nil {
-		return nil, fmt.Errorf("make the site's authority: %w", err)
+		return nil, fmt.Errorf("create the site's CA: %w", err)
 	}
 	return Open(dir)
 }
 
-// Open loads the authority in dir; it refuses a key that others can read.
+// Open loads the CA in dir. It fails if other users can read the CA's key.
 func Open(dir string) (*Authority, error) {
 	certPEM, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("open the site's authority: %w: `bumpless pki init %s SITE` first", err, dir)
+		return nil, fmt.Errorf("open the site's CA: %w: run `bumpless pki init %s SITE` first", err, dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the site's authority: %w", err)
+		return nil, fmt.Errorf("open the site's CA: %w", err)
 	}
 	if err := Private(filepath.Join(dir, "ca.key")); err != nil {
-		return nil, fmt.Errorf("open the site's authority: %w", err)
+		return nil, fmt.Errorf("open the site's CA: %w", err)
 	}
 	keyPEM, err := os.ReadFile(filepath.Join(dir, "ca.key"))
 	if err != nil {
-		return nil, fmt.Errorf("open the site's authority: %w", err)
+		return nil, fmt.Errorf("open the site's CA: %w", err)
 	}
 	certBlock, _ := pem.Decode(certPEM)
 	keyBlock, _ := pem.Decode(keyPEM)
 	if certBlock == nil || keyBlock == nil {
-		return nil, fmt.Errorf("open the site's authority: %s/ca.crt or ca.key is not PEM", dir)
+		return nil, fmt.Errorf("open the site's CA: %s/ca.crt or ca.key is not PEM", dir)
 	}
 	a := &Authority{dir: dir, Now: time.Now}
 	if a.cert, err = x509.ParseCertificate(certBlock.Bytes); err != nil {
-		return nil, fmt.Errorf("open the site's authority: %w", err)
+		return nil, fmt.Errorf("open the site's CA: %w", err)
 	}
 	if a.key, err = x509.ParseECPrivateKey(keyBlock.Bytes); err != nil {
-		return nil, fmt.Errorf("open the site's authority: %w", err)
+		return nil, fmt.Errorf("open the site's CA: %w", err)
 	}
 	if !a.cert.IsCA {
-		return nil, fmt.Errorf("open the site's authority: %s/ca.crt is not an authority's certificate", dir)
+		return nil, fmt.Errorf("open the site's CA: %s/ca.crt is not a CA certificate", dir)
 	}
 	if !a.key.PublicKey.Equal(a.cert.PublicKey) {
-		return nil, fmt.Errorf("open the site's authority: %s/ca.key does not belong to ca.crt", dir)
+		return nil, fmt.Errorf("open the site's CA: %s/ca.key does not belong to ca.crt", dir)
 	}
 	return a, nil
 }
 
-// Private refuses a key file that others may have read.
+// Private returns an error if the key file at path is accessible to its group or to other users.
 func Private(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return fmt.Errorf("%s can be read by others (mode %04o): if nobody has copied it, `chmod 600` it; else make a new authority", path, mode)
+		return fmt.Errorf("%s can be read by others (mode %04o): if you are sure that it was not copied, `chmod 600` it; otherwise create a new CA", path, mode)
 	}
 	return nil
 }
 
-// validName also is a file's name, and a common name of at most 64 characters
+// validName matches names that are valid both as a file name and as a common name, which has at most 64 characters
 // (RFC 5280, ub-common-name).
 var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}$`)
 
-// Host makes a host's certificate, for both ends of a connection.
+// Host issues a host's certificate and key, valid for both TLS client and server authentication.
 func (a *Authority) Host(name string, addresses ...net.IP) error {
 	if err := config.HostName(name); err != nil {
-		return fmt.Errorf("make a host's certificate: it cannot be a name in the site file: %w", err)
+		return fmt.Errorf("issue a host's certificate: invalid host name: %w", err)
 	}
 	return a.issue(name, HostRole, []string{name}, addresses)
 }
 
-// Relay makes the certificate of a relay that its peer reaches at that name or address. Its
-// role may give no order to a site.
+// Relay issues a certificate and key for the relay with the given DNS name or IP address. The relay role has no
+// access to a site's API.
 func (a *Authority) Relay(address string) error {
 	if ip := net.ParseIP(address); ip != nil {
 		return a.issue(relayFile(address), relayRole, nil, []net.IP{ip})
@@ -161,36 +159,36 @@ func (a *Authority) Relay(address string) error {
 	return a.issue(address, relayRole, []string{address}, nil)
 }
 
-// relayFile is the name of a relay's certificate.
+// relayFile returns the base name of a relay's certificate and key files.
 func relayFile(address string) string { return strings.ReplaceAll(address, ":", ".") }
 
-// Operator makes a person's certificate.
+// Operator issues a user's certificate and key. role must be one of Roles.
 func (a *Authority) Operator(name, role string) error {
 	if !slices.Contains(Roles, role) {
-		return fmt.Errorf("make the certificate of %s: no role %q, there are %v", name, role, Roles)
+		return fmt.Errorf("issue the certificate of %s: no role %q; the roles are %v", name, role, Roles)
 	}
 	return a.issue(name, role, nil, nil)
 }
 
 func (a *Authority) issue(name, role string, names []string, addresses []net.IP) error {
 	if !validName.MatchString(name) || strings.EqualFold(name, "ca") {
-		return fmt.Errorf("make a certificate: %q cannot be a name: want 1 to 64 of letters, digits, ., _ and -, a letter or digit first, and not ca", name)
+		return fmt.Errorf("issue a certificate: %q cannot be a name: use 1 to 64 letters, digits, dots, underscores or dashes, starting with a letter or digit; ca is reserved", name)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return fmt.Errorf("make the certificate of %s: %w", name, err)
+		return fmt.Errorf("issue the certificate of %s: %w", name, err)
 	}
 	der, err := a.certify(name, role, names, addresses, &key.PublicKey)
 	if err != nil {
-		return fmt.Errorf("make the certificate of %s: %w", name, err)
+		return fmt.Errorf("issue the certificate of %s: %w", name, err)
 	}
 	if err := save(a.dir, name, der, key); err != nil {
-		return fmt.Errorf("make the certificate of %s: %w", name, err)
+		return fmt.Errorf("issue the certificate of %s: %w", name, err)
 	}
 	return nil
 }
 
-// certify makes the certificate of a key.
+// certify signs a certificate for the public key and returns it in DER encoding.
 func (a *Authority) certify(name, role string, names []string, addresses []net.IP, key *ecdsa.PublicKey) ([]byte, error) {
 	now := a.Now()
 	usage := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
@@ -214,7 +212,7 @@ func serial() *big.Int {
 	return n
 }
 
-// save writes both files or none, and replaces neither.
+// save writes a certificate and its key, either both or neither. It never overwrites an existing file.
 func save(dir, name string, der []byte, key *ecdsa.PrivateKey) error {
 	keyDER, err := x509.MarshalECPrivateKey(key)
 	if err != nil {
@@ -230,11 +228,10 @@ func save(dir, name string, der []byte, key *ecdsa.PrivateKey) error {
 	return nil
 }
 
-// create a file that a power cut leaves whole, or not there: an appliance's may come right after
-// its installation.
+// create writes a new PEM file atomically, because an appliance may lose power right after its installation.
 func create(path, kind string, der []byte, mode os.FileMode) error {
 	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf("%s exists and is not replaced: remove it first if that is meant", path)
+		return fmt.Errorf("%s exists and is not replaced: remove it first if you want a new one", path)
 	}
 	return atomicfile.Write(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), mode)
 }

@@ -16,11 +16,11 @@ import (
 	"bumpless/appliance/config"
 )
 
-// maxRequest bounds a request for a certificate, in bytes.
+// maxRequest is the maximum size of a certificate signing request in bytes.
 const maxRequest = 16 << 10
 
-// Request makes a host's key, which never leaves the host, and returns the request
-// for its certificate (PKCS #10, PEM). A key that is there already is used again.
+// Request returns a certificate signing request (PKCS #10, PEM) for a host. It creates the host's key in dir unless
+// the key exists. The key never leaves the host.
 func Request(dir, name string, addresses ...net.IP) (string, error) {
 	if err := config.HostName(name); err != nil {
 		return "", fmt.Errorf("request a host's certificate: %w", err)
@@ -60,15 +60,15 @@ func hostKey(path string) (*ecdsa.PrivateKey, error) {
 	return key, create(path, "EC PRIVATE KEY", der, 0o600)
 }
 
-// Sign makes the certificate that a host has requested, and returns its file. What
-// the request asks for beside name, addresses and key is not taken over.
+// Sign issues a host certificate for a signing request and returns the certificate's path. It uses only the name,
+// the IP addresses and the public key from the request.
 func (a *Authority) Sign(request []byte) (string, error) {
 	if len(request) > maxRequest {
 		return "", fmt.Errorf("sign a request: it has %d bytes, at most %d are allowed", len(request), maxRequest)
 	}
 	block, _ := pem.Decode(request)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
-		return "", errors.New("sign a request: want a text that begins with -----BEGIN CERTIFICATE REQUEST-----")
+		return "", errors.New("sign a request: the text must begin with -----BEGIN CERTIFICATE REQUEST-----")
 	}
 	r, err := x509.ParseCertificateRequest(block.Bytes)
 	if err == nil {
@@ -79,7 +79,7 @@ func (a *Authority) Sign(request []byte) (string, error) {
 	}
 	name := r.Subject.CommonName
 	if err := config.HostName(name); err != nil {
-		return "", fmt.Errorf("sign a request: its name: %w", err)
+		return "", fmt.Errorf("sign a request: invalid host name: %w", err)
 	}
 	key, ok := r.PublicKey.(*ecdsa.PublicKey)
 	if !ok {
@@ -93,12 +93,12 @@ func (a *Authority) Sign(request []byte) (string, error) {
 	return path, create(path, "CERTIFICATE", der, 0o644)
 }
 
-// CheckCertificate refuses a text that is no certificate, or that does not belong
-// to the key of that name in dir. The authority's has no key there.
+// CheckCertificate returns an error unless text is a PEM certificate that matches the named key in dir. For the name
+// "ca" there is no key in dir, and text must be a CA certificate.
 func CheckCertificate(dir, name string, text []byte) error {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return errors.New("want a text that begins with -----BEGIN CERTIFICATE-----")
+		return errors.New("the text must begin with -----BEGIN CERTIFICATE-----")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -106,7 +106,7 @@ func CheckCertificate(dir, name string, text []byte) error {
 	}
 	if name == "ca" {
 		if !cert.IsCA {
-			return errors.New("this is no authority's certificate")
+			return errors.New("this is not a CA certificate")
 		}
 		return nil
 	}

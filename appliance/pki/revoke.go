@@ -16,16 +16,16 @@ import (
 	"bumpless/migrate/link"
 )
 
-// RevocationFile is in the authority's folder. It is for relays, and for other programs that
-// know RFC 5280; a site keeps its own list in its log.
+// RevocationFile is the name of the RFC 5280 revocation list in the CA's directory. Relays and other programs use
+// it. A site's daemons use the list in the cluster state instead.
 const RevocationFile = "ca.crl"
 
-// Revoke adds a certificate of the authority to DIR/ca.crl, and returns that file's path.
+// Revoke adds a certificate issued by this CA to DIR/ca.crl and returns the path of that file.
 func (a *Authority) Revoke(certificate *x509.Certificate) (string, error) {
 	path := filepath.Join(a.dir, RevocationFile)
 	name := certificate.Subject.CommonName
 	if err := certificate.CheckSignatureFrom(a.cert); err != nil || certificate.IsCA {
-		return "", fmt.Errorf("revoke the certificate of %s: the authority in %s has not made it", name, a.dir)
+		return "", fmt.Errorf("revoke the certificate of %s: it was not issued by the CA in %s", name, a.dir)
 	}
 	now := a.Now()
 	next := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now, NextUpdate: a.cert.NotAfter}
@@ -53,7 +53,8 @@ func (a *Authority) Revoke(certificate *x509.Certificate) (string, error) {
 	return path, nil
 }
 
-// ReplaceRelay makes a new certificate and key for a relay that has one, and revokes that.
+// ReplaceRelay revokes a relay's certificate and issues a new certificate and key. It returns the path of the
+// revocation list.
 func (a *Authority) ReplaceRelay(address string) (revoked string, err error) {
 	base := filepath.Join(a.dir, relayFile(address))
 	old, err := Load(base + ".crt")

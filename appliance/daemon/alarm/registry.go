@@ -85,7 +85,7 @@ func (r *Registry) merge() map[key]api.Alarm {
 	return merged
 }
 
-// List returns the active alarms, ordered by priority, id and subject. The result is never nil.
+// List returns the active alarms, sorted by priority, id and subject. The result is never nil.
 func (r *Registry) List() []api.Alarm {
 	r.mu.Lock()
 	defer r.mu.Unlock()

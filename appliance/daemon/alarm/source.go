@@ -18,11 +18,11 @@ type Source interface {
 	Read(ctx context.Context) ([]api.Alarm, error)
 }
 
-// Schedule of a source.
+// Schedule defines when a Source is polled.
 type Schedule struct {
-	First time.Duration // before the first reading
-	Every time.Duration // between the end of one and the next
-	Limit time.Duration // for one reading; afterwards the source counts as hung
+	First time.Duration // delay before the first reading
+	Every time.Duration // delay between the end of one reading and the start of the next
+	Limit time.Duration // timeout of one reading, after which the source counts as hung
 }
 
 // Watch polls s until ctx ends, and returns then even if s hangs. While s hangs, its last alarms stay active.
@@ -48,7 +48,7 @@ func (r *Registry) Watch(ctx context.Context, s Source, t Schedule) {
 	}
 }
 
-// limitGrace is for a source that ends with its context.
+// limitGrace is the extra time that a source gets to return after its context has expired.
 const limitGrace = 100 * time.Millisecond
 
 // begin reads s on its own goroutine, so that a source that hangs blocks nothing else.

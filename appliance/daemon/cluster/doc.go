@@ -1,13 +1,13 @@
-// Package cluster is this host among the site's other hosts: their daemons' addresses and
-// the paths to them, leases asked for and granted, commands entered into the replicated
-// log through its leader, and the leadership given away when this host serves nobody.
+// Package cluster connects this host to the other hosts of the site. It monitors the network paths to them, requests
+// and grants leases, submits Raft commands through the leader, and transfers the leadership if this host can no longer
+// serve the others.
 //
-//	peers.go         clients of the other daemons
-//	neighbours.go    whether they answer, over which LAN
-//	leaserequest.go  this host asks for its lease, by any way
-//	lease.go         this host, as leader, grants one
-//	propose.go       commands of the core
-//	request.go       commands of people
-//	requestgate.go   what a leader lets into its log
-//	leadership.go    when it has to lead no longer
+//	peers.go         API clients for the other daemons
+//	neighbours.go    which hosts are reachable, and over which LAN
+//	leaserequest.go  requesting this host's lease, directly or through a relay
+//	lease.go         granting leases as the leader
+//	propose.go       Raft commands from the agent
+//	request.go       Raft commands from users
+//	requestgate.go   the leader's admission check for commands
+//	leadership.go    leadership transfer
 package cluster

@@ -8,17 +8,18 @@ import (
 	"bumpless/appliance/api"
 )
 
-// silenceWait bounds the question to the leader: a status is asked for when
-// something is wrong, and must not wait for what is wrong.
+// silenceWait is the timeout for asking the leader about last contacts. It is short because operators request the
+// status during faults, when the leader may be unreachable.
 const silenceWait = 500 * time.Millisecond
 
-// SilentServers are those that the leader does not hear of, none when it cannot be
-// asked.
+// SilentServers returns the servers that the leader has had no contact with for longer than a lease. It returns nil
+// if the leader is unreachable.
 func (m *Member) SilentServers(ctx context.Context, leader string) []string {
 	return longerThan(m.timing().Lease, m.Silences(ctx, leader), leader)
 }
 
-// longerThan a lease silent, by name, but for the leader: no lease of theirs can hold.
+// longerThan returns the sorted names of the hosts, other than the leader, whose last contact is older than a lease.
+// These hosts cannot hold a valid lease.
 func longerThan(lease time.Duration, silences map[string]float64, leader string) (list []string) {
 	for name, silent := range silences {
 		if name != leader && silent > lease.Seconds() {
@@ -29,8 +30,8 @@ func longerThan(lease time.Duration, silences map[string]float64, leader string)
 	return list
 }
 
-// Silences of the servers in seconds, as the leader knows them; nil when it cannot
-// be asked. A host that only believes it leads has nothing to say.
+// Silences returns the seconds since the leader's last contact with each server. It returns nil if the leader is
+// unreachable, or if this host is the Raft leader but its agent has not confirmed the leadership.
 func (m *Member) Silences(ctx context.Context, leader string) map[string]float64 {
 	if view := m.Loop.View(); view.Leader {
 		list := map[string]float64{}
@@ -46,12 +47,12 @@ func (m *Member) Silences(ctx context.Context, leader string) map[string]float64
 	defer cancel()
 	s, err := api.GetStatus.Call(ctx, m.Peer(leader), api.Nothing{})
 	if err != nil {
-		m.Log.Debug("ask the leader how long the hosts have been silent", "leader", leader, "error", err)
+		m.Log.Debug("cannot get the hosts' last contact times from the leader", "leader", leader, "error", err)
 		return nil
 	}
 	list := map[string]float64{}
 	for _, h := range s.Hosts {
-		if h.LastContactS != nil && *h.LastContactS >= 0 { // an earlier release says -1 for what it does not know
+		if h.LastContactS != nil && *h.LastContactS >= 0 { // older releases report -1 for unknown
 			list[h.Name] = *h.LastContactS
 		}
 	}

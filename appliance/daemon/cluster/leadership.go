@@ -7,8 +7,8 @@ import (
 	"bumpless/ha/agent"
 )
 
-// WatchLeadership gives the leadership away when this host leads and does not serve the
-// others. It runs apart from the loop, which may be what hangs.
+// WatchLeadership transfers the leadership if this host is the leader but fails to serve the other hosts. It runs
+// outside the agent loop, because the fault may be that the loop hangs.
 func (m *Member) WatchLeadership(ctx context.Context) {
 	judge := agent.NewSuccession(m.Self, m.timing())
 	for clock.Pause(ctx, m.timing().PetInterval/2) {
@@ -16,9 +16,9 @@ func (m *Member) WatchLeadership(ctx context.Context) {
 		if judge, h = judge.WithTiming(m.timing()).Judge(clock.Now(), m.Raft.Term(), m.neighbours.all()); h == (agent.Handover{}) {
 			continue
 		}
-		m.Log.Warn("this host gives the leadership away", "to", h.To, "reason", h.Why)
+		m.Log.Warn("transferring the leadership to another host", "to", h.To, "reason", h.Why)
 		if err := m.Raft.HandOver(h.To); err != nil {
-			m.Log.Warn("no other host took the leadership over: this one goes on", "error", err)
+			m.Log.Warn("the leadership transfer failed; this host remains the leader", "error", err)
 		}
 	}
 }

@@ -11,17 +11,17 @@ import (
 	"bumpless/ha/agent"
 )
 
-// leaseAnswer is the leader's answer to one request.
+// leaseAnswer is the leader's response to a lease request.
 type leaseAnswer struct {
 	granted bool
-	decided bool // by the agent, either way
+	decided bool // the leader's agent either granted or refused the lease
 	index   uint64
 	why     string
 	terms   agent.Terms
 }
 
-// leaseDesk (at the leader) holds the requests that wait for the agent's answer. One request
-// may come over several ways, and each of them waits.
+// leaseDesk holds the lease requests that are waiting for the decision of the leader's agent. The same request may
+// arrive over several routes, so each request can have several waiters.
 type leaseDesk struct {
 	mu      sync.Mutex
 	waiting map[string][]chan leaseAnswer
@@ -55,13 +55,13 @@ func (d *leaseDesk) answer(host string, askedAt time.Duration, a leaseAnswer) {
 	for _, ch := range d.waiting[leaseKey(host, askedAt)] {
 		select {
 		case ch <- a:
-		default: // answered already; the first answer stands
+		default: // already answered; keep the first answer
 		}
 	}
 }
 
-// serveLease is the leader's side of a request: it has a quorum confirm that
-// this host still leads, AFTER the request came in, and lets the agent decide.
+// serveLease handles a lease request on the leader. It first confirms the leadership with a quorum, which must happen
+// AFTER the request arrived. It then waits for the agent's decision.
 func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest) leaseAnswer {
 	index, err := m.Raft.Confirm(ctx)
 	if err != nil {
@@ -79,21 +79,19 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 	}
 }
 
-// Lease handles api.PeerLease: the leader grants, another host passes the request on
-// when it is asked to.
+// Lease handles api.PeerLease. The leader decides the request. Any other host relays it to the leader if r.Forward
+// is set.
 //
-// Passing on changes nothing about safety. The leader counts its waiting period from its
-// own grant; the asker counts its lease from AskedAt on its own clock, which was before
-// the leader heard of it, whatever way the request took. So a request or an answer that
-// is late only makes the lease shorter, and one that is too late makes none (ha/agent:
-// leaseReply). A request that comes twice, or again later, moves the leader's grant
-// towards now: it waits longer. An answer cannot reach another daemon than the one that
-// asked, since it comes back on the asker's own connections; so a clock that begins anew
-// with the next boot meets no answer of the last one. The host that passes on proves by
-// its certificate that it is a member, and is believed as the leader is (SECURITY.md).
+// Relaying does not affect safety:
+//   - The leader counts the failover delay from its grant. The requester counts its lease from AskedAt on its own
+//     clock, which precedes the grant on every route. A delayed request or response therefore only shortens the
+//     lease, possibly to nothing (see leaseReply in ha/agent).
+//   - A duplicate or replayed request makes the grant more recent, so the leader only waits longer.
+//   - The response returns on the requester's own connection. After a reboot resets the clock, the new daemon
+//     cannot receive a response meant for the old one.
+//   - The relay authenticates as a member with its certificate, and is trusted like the leader (SECURITY.md).
 //
-// A request that was passed on is never passed on again: nothing goes round in circles,
-// and a request costs at most one more for each host.
+// A relayed request is never relayed again. This prevents loops and limits the cost to one extra request per host.
 func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
 	defer cancel()
@@ -110,12 +108,12 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.why, Terms: a.terms}, nil
 }
 
-// Grant answers the request that the agent has granted.
+// Grant responds to a lease request that the agent has granted.
 func (m *Member) Grant(a agent.GrantLease) {
 	m.leases.answer(a.Host, a.AskedAt, leaseAnswer{granted: true, decided: true, index: a.Index, terms: a.Terms})
 }
 
-// Refuse answers the request that the agent has refused.
+// Refuse responds to a lease request that the agent has refused.
 func (m *Member) Refuse(a agent.RefuseLease) {
 	m.leases.answer(a.Host, a.AskedAt, leaseAnswer{decided: true, why: a.Why})
 }

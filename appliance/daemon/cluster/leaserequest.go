@@ -11,16 +11,15 @@ import (
 	"bumpless/ha/agent"
 )
 
-// relayAfter is how long the leader has to answer by itself, at least, before the other hosts
-// are asked to pass the request on. A leader that is reached answers in some milliseconds, on
-// slow hosts (election_ms) in more.
+// relayAfter is the minimum time to wait for the leader before asking the other hosts to relay a lease request.
+// A reachable leader responds within milliseconds, or later on slow hosts (see election_ms).
 const relayAfter = 300 * time.Millisecond
 
-// AskLease is the asker's side. A request that gets no answer is not reported:
-// the agent asks again, and the lease counts from the moment of asking.
+// AskLease requests this host's lease and posts the response to the agent. If there is no response, it posts nothing.
+// The agent then retries, and each lease counts from the time of its own request.
 func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	if m.WatchdogTrouble() != nil {
-		return // said already: without a watchdog this host must run no guest
+		return // a host without a watchdog must not run guests; the watchdog has reported the fault
 	}
 	bounded, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
 	defer cancel()
@@ -34,10 +33,16 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 		}}
 		answer, err := desks.lease(bounded, request)
 		if err != nil {
-			m.Log.Warn("ask for a lease", "leader", leader, "error", err)
+			if !m.leaseFailing.Swap(true) {
+				m.Log.Warn("lease requests are failing; this host cannot run guests once its lease expires",
+					"leader", leader, "error", err)
+			}
 			return
 		}
 		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, why: answer.Reason, terms: answer.Terms}
+	}
+	if m.leaseFailing.Swap(false) {
+		m.Log.Info("lease requests are answered again")
 	}
 	if got.decided {
 		m.neighbours.answered(a.AskedAt)
@@ -45,17 +50,17 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	m.Loop.Post(ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.why, Terms: got.terms})
 }
 
-// leaseDesks are the hosts that a lease can come through.
+// leaseDesks lists the hosts through which this host can request a lease.
 type leaseDesks struct {
 	relayAfter time.Duration
-	leader     string   // "" when this host knows none
+	leader     string   // empty if no leader is known
 	others     []string // every other host, the leader included
 	ask        func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error)
 }
 
-// lease asks the leader, and has the others pass the request on when it does not answer
-// soon, or is not known: the network may be cut between two hosts only. The first grant
-// counts. Without one it returns a refusal, one of a leader if there is one.
+// lease sends the request to the leader. If the leader is unknown or slow, it also asks the other hosts to relay the
+// request, because the network may be cut only between this host and the leader. It returns the first grant.
+// Without a grant it returns a refusal, preferably from a leader.
 func (d leaseDesks) lease(ctx context.Context, r api.LeaseRequest) (api.LeaseAnswer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -117,5 +122,5 @@ func (d leaseDesks) lease(ctx context.Context, r api.LeaseRequest) (api.LeaseAns
 	if len(errs) == 0 {
 		return api.LeaseAnswer{}, errors.New("the site has no other host")
 	}
-	return api.LeaseAnswer{}, fmt.Errorf("by no way: %w", errors.Join(errs...))
+	return api.LeaseAnswer{}, fmt.Errorf("no host responded: %w", errors.Join(errs...))
 }

@@ -8,13 +8,13 @@ import (
 	"bumpless/ha/plan"
 )
 
-// ownLoad is the newest load of this host, which the others learn with each ping.
+// ownLoad is this host's latest load sample. Other hosts receive it in ping responses.
 type ownLoad struct {
 	plan.HostLoad
-	atMs int64 // by this host's clock; tells one sample from the next
+	atMs int64 // time of the sample on this host's clock; identifies the sample
 }
 
-// TellLoad of this host to whoever leads.
+// TellLoad publishes this host's load to the local agent and, through ping responses, to the leader.
 func (m *Member) TellLoad(ctx context.Context, load plan.HostLoad) {
 	m.load.Store(&ownLoad{load, time.Now().UnixMilli()})
 	m.Loop.Post(ctx, agent.LoadMeasured{Host: m.Self, Load: load})

@@ -23,16 +23,16 @@ type Deps struct {
 	TLS    *tls.Config
 	Raft   *raftlog.Log
 	Loop   *loop.Loop
-	// Boot is this boot's id, Hardware lists the machine's permanent addresses: see
-	// replicated.AdmitBoot.
+	// Boot is the ID of the current boot. Hardware returns the machine's permanent MAC addresses.
+	// See replicated.AdmitBoot.
 	Boot     string
 	Hardware func() []string
-	// WatchdogTrouble says why this host's watchdog does not take its pets, or nil.
+	// WatchdogTrouble returns the error that prevents petting this host's watchdog, or nil.
 	WatchdogTrouble func() error
 	Alarms          *alarm.Registry
 }
 
-// Member is this host among the site's hosts.
+// Member represents this host in the cluster and communicates with the other hosts.
 type Member struct {
 	Deps
 	peers      peers
@@ -40,6 +40,9 @@ type Member struct {
 	leases     leaseDesk
 	load       atomic.Pointer[ownLoad]
 	neighbours neighbours
+
+	// leaseFailing is true while lease requests get no response, so that only changes are logged.
+	leaseFailing atomic.Bool
 }
 
 // New returns a Member. The Raft log must be open. New panics if a dependency is missing.

@@ -12,21 +12,21 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// neighbours is what the other hosts said last.
+// neighbours stores the latest ping response of each other host.
 type neighbours struct {
 	mu      sync.Mutex
 	said    map[string]agent.Neighbour
-	decided time.Duration // when this host asked for a lease that a leader decided about
+	decided time.Duration // send time of the latest lease request that a leader granted or refused
 }
 
-// answered notes that a leader has decided about the request of that moment.
+// answered records that a leader has granted or refused the lease request sent at askedAt.
 func (n *neighbours) answered(askedAt time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.decided = max(n.decided, askedAt)
 }
 
-// unanswered is for how long this host has asked in vain.
+// unanswered returns how long this host's lease requests have gone without a decision.
 func (n *neighbours) unanswered(now, interval time.Duration) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -52,8 +52,7 @@ func (n *neighbours) all() map[string]agent.Neighbour {
 	return list
 }
 
-// watchNeighbour pings a host over each LAN again and again: the next request to it then
-// goes over one that works.
+// watchNeighbour periodically pings a host over each LAN, so that later requests to the host use a working path.
 func (m *Member) watchNeighbour(ctx context.Context, host string) {
 	began, loadAt := clock.Now(), int64(0)
 	for {
@@ -71,17 +70,17 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 	}
 }
 
-// pathIsDead is how long a path must have been silent before people are told: a switch
-// that restarts takes longer, one that drops some frames does not.
+// pathIsDead is how long a path must be unresponsive before an alarm is raised. It is shorter than the restart of a
+// switch, but longer than brief frame loss.
 const pathIsDead = 10 * time.Second
 
-// deadPaths names the LANs over which a host has not answered for long. Where it answers over
-// none, the host itself is missing: people are told if its vote is.
+// deadPaths returns an alarm for each LAN on which the host has been unreachable for longer than pathIsDead. If the
+// host is unreachable on all LANs, it returns a single alarm for the host, and only if the host is a voter.
 func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (alarms []api.Alarm) {
 	for i, p := range paths {
 		if p.LastContactS == nil && watched > pathIsDead || p.LastContactS != nil && *p.LastContactS > pathIsDead.Seconds() {
 			alarms = append(alarms, api.NewAlarm(api.AlarmLANPathLost, api.Subject{Host: host, Component: api.LANName(i)},
-				"no answer from "+p.Address+": look at the cable, the switch and the addresses of that LAN"))
+				"no answer from "+p.Address+": check the cable, the switch and the addresses of that LAN"))
 		}
 	}
 	switch {
@@ -89,7 +88,8 @@ func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Dur
 		return alarms
 	case votes && len(paths) > 0:
 		return []api.Alarm{api.NewAlarm(api.AlarmHostSilent, api.Subject{Host: host},
-			"no answer from host "+host+" over any LAN: is it switched on, and does its daemon run? Until it is back, the site bears one failure less")}
+			"no answer from host "+host+" over any LAN. The site tolerates one failure fewer until it is back. "+
+				"Check that the host is switched on and that its daemon is running")}
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (m *Member) ping(ctx context.Context, host string) (api.Pong, error) {
 	return m.Peer(host).Ping(ctx)
 }
 
-// Answers tells whether the host's daemon lives right now.
+// Answers reports whether the host's daemon responds to a ping right now.
 func (m *Member) Answers(ctx context.Context, host string) bool {
 	if host == m.Self {
 		return true
@@ -128,7 +128,7 @@ func (m *Member) Ping(context.Context, string) (api.Pong, error) {
 	return pong, nil
 }
 
-// Paths to each other host.
+// Paths returns the state of the network paths to each other host.
 func (m *Member) Paths() []api.HostPaths {
 	list := []api.HostPaths{}
 	for _, host := range m.Others() {

@@ -59,7 +59,7 @@ func splitPorts(list []string) (addresses []string, port int) {
 	for _, a := range list {
 		ip, text, err := net.SplitHostPort(a)
 		if err != nil {
-			continue // core takes any text
+			continue // the cluster state does not validate addresses
 		}
 		if n, err := strconv.Atoi(text); err == nil {
 			addresses, port = append(addresses, ip), n

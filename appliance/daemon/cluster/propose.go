@@ -13,15 +13,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// ProposeTimeout bounds a proposal: past it its fate is unknown, which the agent
-// treats as such.
+// ProposeTimeout is the timeout of a Raft proposal. After a timeout, the agent treats the outcome as unknown.
 const ProposeTimeout = 5 * time.Second
 
-// errNotEntered marks a proposal that certainly never entered the log.
-var errNotEntered = errors.New("not entered into the log")
+// errNotEntered marks a proposal that was definitely not appended to the Raft log.
+var errNotEntered = errors.New("the command was not appended to the Raft log")
 
-// CarryProposal enters the command into the log. Only a fate that is certain is
-// reported: a refusal, or a command that never entered.
+// CarryProposal proposes a Raft command for the agent. It reports a failure to the agent only if the failure is
+// certain, which means that the command was rejected or never appended.
 func (m *Member) CarryProposal(ctx context.Context, a agent.Propose) {
 	bounded, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
@@ -36,15 +35,14 @@ func (m *Member) CarryProposal(ctx context.Context, a agent.Propose) {
 	case errors.Is(err, errNotEntered):
 		failed = agent.ProposalFailed{Key: a.ProposalKey, Why: err.Error()}
 	default:
-		m.Log.Warn("propose: the outcome is unknown", "key", a.ProposalKey, "error", err)
+		m.Log.Warn("the outcome of a Raft proposal is unknown", "key", a.ProposalKey, "error", err)
 		return
 	}
 	m.Log.Info("proposal failed", "key", failed.Key, "code", failed.Code, "reason", failed.Why)
 	m.Loop.Post(ctx, failed)
 }
 
-// enter proposes to the own log when this host leads, and through the leader
-// otherwise.
+// enter proposes c locally if this host is the leader or localOnly is set. Otherwise it forwards c to the leader.
 func (m *Member) enter(ctx context.Context, c replicated.Command, localOnly bool) (replicated.Result, error) {
 	leader := m.Raft.Leader()
 	switch {
@@ -77,21 +75,21 @@ func (m *Member) enterThrough(ctx context.Context, leader string, c replicated.C
 	}
 	var r replicated.Result
 	if err := json.Unmarshal(answer.Result, &r); err != nil {
-		return r, fmt.Errorf("the leader's answer: %w", err)
+		return r, fmt.Errorf("decode the leader's response: %w", err)
 	}
 	return r, nil
 }
 
-// Propose handles api.PeerPropose: another host's command enters this
-// leader's log. A host speaks for itself and for the people it has identified,
-// never for another host; what a leader knows by itself is never forwarded.
+// Propose handles api.PeerPropose, which forwards another host's Raft command to this leader. A host may propose on
+// its own behalf and for users that it has authenticated, but never for another host. Commands that record the
+// leader's own observations cannot be forwarded.
 func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest) (api.ProposeAnswer, error) {
 	c, err := replicated.DecodeCommand(r.Command)
 	if err != nil {
 		return api.ProposeAnswer{}, &api.Refusal{Code: "malformed", Text: err.Error()}
 	}
 	if !replicated.MayForward(m.Raft.State(), host, c) {
-		return api.ProposeAnswer{}, &api.Refusal{Code: "permission-denied", Text: "host " + host + " may not propose this"}
+		return api.ProposeAnswer{}, &api.Refusal{Code: "permission-denied", Text: "host " + host + " may not propose this command"}
 	}
 	result, err := m.enter(ctx, c, true)
 	switch {

@@ -12,8 +12,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Order enters a person's order into the log; a refusal says why. It returns when this
-// host has applied it.
+// Order proposes a user's Raft command and waits until this host has applied it. If the command is rejected, the
+// error is an *api.Refusal with the reason.
 func (m *Member) Order(ctx context.Context, c replicated.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
@@ -22,7 +22,7 @@ func (m *Member) Order(ctx context.Context, c replicated.Command) error {
 		return &api.Refusal{Code: "no-leader", Text: err.Error()}
 	}
 	if err != nil {
-		return fmt.Errorf("it may or may not be carried out, see `bumpless events`: %w", err)
+		return fmt.Errorf("the request may or may not have taken effect; check `bumpless events`: %w", err)
 	}
 	if refused := r.Err(); refused != nil {
 		return Refusal(refused)
@@ -43,12 +43,12 @@ func acrossElection(ctx context.Context, submit func() (replicated.Result, error
 	}
 }
 
-// StateForOrder is the newest state, by which an order is judged. Without a leader none can be
-// entered, and a dry run has to say so too.
+// StateForOrder returns the newest cluster state for validating a user's request. It fails if there is no leader,
+// so that a dry run reports the same error as the real request.
 func (m *Member) StateForOrder(ctx context.Context) (replicated.State, error) {
 	hadLeader := m.Raft.Leader() != ""
 	state := m.NewestState(ctx)
-	if hadLeader && m.Raft.Leader() == "" { // the leadership has changed hands just now
+	if hadLeader && m.Raft.Leader() == "" { // the leader changed just now
 		state = m.NewestState(ctx)
 	}
 	if m.Raft.Leader() == "" {
@@ -57,10 +57,9 @@ func (m *Member) StateForOrder(ctx context.Context) (replicated.State, error) {
 	return state, nil
 }
 
-// NewestState is the state as the leader had it when it was asked: an order that was
-// given through another host a moment ago must not be judged by the time before
-// it. When the leader does not answer, what is known here has to do; the log
-// judges every order once more.
+// NewestState returns a cluster state that is at least as new as the leader's state at the time of the call. A request
+// therefore sees the effect of an earlier request that went through another host. If the leader is unreachable,
+// NewestState returns the local state. That is safe because every command is validated again when it is applied.
 func (m *Member) NewestState(ctx context.Context) replicated.State {
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
@@ -72,8 +71,8 @@ func (m *Member) NewestState(ctx context.Context) replicated.State {
 	return m.Loop.State()
 }
 
-// AwaitLeader waits for one to be known: a host that has just come back knows nothing
-// of the site before it has heard from the leader. "" when ctx ends first.
+// AwaitLeader waits until a leader is known and returns its name, or "" after leaderWait or when ctx ends. A host
+// that has just restarted knows nothing about the cluster until the leader contacts it.
 func (m *Member) AwaitLeader(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
@@ -89,9 +88,8 @@ func (m *Member) AwaitLeader(ctx context.Context) string {
 	}
 }
 
-// applied waits until this host has applied the log up to index: whoever gave
-// the order and asks next must not be told of the time before it. When ctx ends
-// first, the order stands all the same.
+// applied waits until this host has applied the Raft log up to index, so that callers can read their own writes.
+// If ctx ends first, the command remains committed.
 func (m *Member) applied(ctx context.Context, index uint64) {
 	for m.Loop.State().Index < index {
 		select {
@@ -104,10 +102,10 @@ func (m *Member) applied(ctx context.Context, index uint64) {
 
 const (
 	appliedPoll = 5 * time.Millisecond
-	leaderWait  = 2 * time.Second // some elections; without a leader no order is entered anyway
+	leaderWait  = 2 * time.Second // long enough for several elections
 )
 
-// Refusal is a refusal of the log in the API's form; any other error stays as it is.
+// Refusal converts a *replicated.Refusal to an *api.Refusal. It returns other errors unchanged.
 func Refusal(err error) error {
 	var r *replicated.Refusal
 	if errors.As(err, &r) {

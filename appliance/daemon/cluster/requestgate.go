@@ -8,19 +8,18 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// orderGate is where a leader decides what enters its log. Two orders that only
-// together take too many hosts out of service must not both be judged by the state
-// before either of them.
+// orderGate serialises, on the leader, the commands that take hosts out of service. Otherwise two commands could each
+// pass the check against the same old state, and together remove too many hosts.
 type orderGate struct {
 	mu sync.Mutex
 
-	term    func() uint64           // in which this host leads, 0 when it does not
-	state   func() replicated.State // as the log has made it so far
-	silent  func() []string         // hosts that this leader does not hear of
+	term    func() uint64           // the term in which this host leads, or 0
+	state   func() replicated.State // the state after the commands applied so far
+	silent  func() []string         // the hosts that this leader has lost contact with
 	propose func(context.Context, replicated.Command) (replicated.Result, error)
-	// mayLeave says why the log cannot do without a host.
+	// mayLeave returns an error if the Raft cluster cannot afford to lose the host.
 	mayLeave func(host string) error
-	wait     time.Duration // for the log
+	wait     time.Duration // timeout of a proposal
 }
 
 func (m *Member) newOrderGate() *orderGate {
@@ -28,16 +27,15 @@ func (m *Member) newOrderGate() *orderGate {
 		silent: func() []string { return m.SilentServers(context.Background(), m.Self) }}
 }
 
-// enter a command into the own log.
+// enter checks a command and proposes it to the local Raft node.
 func (a *orderGate) enter(ctx context.Context, c replicated.Command) (replicated.Result, error) {
 	term := a.term()
 	if c.SetMaintenance == nil && c.RemoveHost == nil || term == 0 {
-		return a.propose(ctx, c) // what does not lead is told who does
+		return a.propose(ctx, c) // on a follower, the error names the leader
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// Whoever gave the order may go away before it is applied, and the next order
-	// has to see it all the same.
+	// The caller may disconnect before the command is applied. Keep waiting, because the next command must see it.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.wait)
 	defer cancel()
 	if refused := replicated.Admit(a.state(), a.silent(), c); refused != nil {
@@ -48,6 +46,6 @@ func (a *orderGate) enter(ctx context.Context, c replicated.Command) (replicated
 			return replicated.Result{Version: replicated.CommandVersion, Code: replicated.NoQuorum, Text: err.Error()}, nil
 		}
 	}
-	c.Term = term // another leader may have entered something meanwhile
+	c.Term = term // reject the command if another leader has appended entries since the check
 	return a.propose(ctx, c)
 }

@@ -38,17 +38,17 @@ type Deps struct {
 	Alarms   *alarm.Registry
 	Hardware *monitor.Hardware
 	CPUs     *instances.CPUComparison
-	Heard    *stationbus.Monitor // on the station bus
-	VCPUs    *monitor.VCPUWait   // of the guests here
+	Heard    *stationbus.Monitor // observes the guests' streams on the station bus
+	VCPUs    *monitor.VCPUWait   // measures how long local vCPUs wait for a CPU
 	Beats    *monitor.Heartbeats
 }
 
-// Backend answers people, at this host's console and through its control API.
+// Backend handles users' requests, from the local socket and from the network API.
 type Backend struct {
 	Deps
 
 	alarmsMu sync.Mutex                // serialises refreshAlarms
-	checked  atomic.Pointer[preflight] // what the hosts said last, see CheckMoves; nothing writes to it
+	checked  atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
 }
 
 // New returns a Backend. It panics if a dependency is missing.

@@ -145,8 +145,8 @@ func budgetNotes(old, next config.Site) (notes []string) {
 
 func budgetProblem(s config.Site, g config.Guest) string {
 	if kept := s.Move.MarginMs + s.Move.ResumeLatencyMs; g.BudgetMs <= kept {
-		return fmt.Sprintf("it is not moved within %d ms: %d ms of a budget are kept as move.margin_ms, and %d ms for its resume until "+
-			"moves have measured that: say more than %d", g.BudgetMs, s.Move.MarginMs, s.Move.ResumeLatencyMs, kept)
+		return fmt.Sprintf("a budget of %d ms is too small: %d ms are reserved for move.margin_ms, and %d ms for the resume latency "+
+			"until moves have measured it; set the budget to more than %d", g.BudgetMs, s.Move.MarginMs, s.Move.ResumeLatencyMs, kept)
 	}
 	if err := s.Timing.Agent().CoversStop(g.BudgetMs); err != nil {
 		return err.Error()

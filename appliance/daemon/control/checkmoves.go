@@ -11,15 +11,15 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// checkMovesEvery: an updated QEMU or another CPU counts for the leader's own moves a minute later.
+// checkMovesEvery is how soon automatic moves take an updated QEMU or a replaced CPU into account.
 const checkMovesEvery = time.Minute
 
-// CheckMoves asks the hosts which moves they would refuse, while this host leads, so that a guest
-// that has to leave is sent where it is taken. It ends with ctx.
+// CheckMoves periodically asks the hosts which moves they would refuse, so that automatic moves choose a destination
+// that accepts the guest. It is active only on the leader, and returns when ctx ends.
 func (b *Backend) CheckMoves(ctx context.Context) {
 	for pause := checkMovesEvery / 4; clock.Pause(ctx, pause); pause = checkMovesEvery {
 		state := b.Loop.State()
-		if !b.Loop.View().Leader || len(state.Moves) > 0 { // a move needs the CPUs
+		if !b.Loop.View().Leader || len(state.Moves) > 0 { // leave the CPUs to a running move
 			continue
 		}
 		p := b.newPreflight(ctx)
@@ -28,8 +28,7 @@ func (b *Backend) CheckMoves(ctx context.Context) {
 	}
 }
 
-// refused are the moves that would be refused for a reason which lasts. A host that does not
-// answer has refused nothing.
+// refused returns the moves that would be refused for a lasting reason, with that reason. It skips unreachable hosts.
 func (p *preflight) refused(state replicated.State) map[plan.Route]string {
 	list := map[plan.Route]string{}
 	for _, g := range state.Guests {

@@ -63,7 +63,7 @@ func (b *Backend) rollbackConfig(ctx context.Context, by api.Caller, r api.Rollb
 	if err != nil {
 		return api.ConfigResult{}, err
 	}
-	if r.Revision == 0 { // "the one before" must not come to mean another revision
+	if r.Revision == 0 { // pin the base, so that a concurrent change cannot alter which revision is "the previous one"
 		r.Base = cmp.Or(r.Base, int(state.Config.Revision))
 		if r.Base == 1 {
 			return api.ConfigResult{}, refuse(replicated.NotFound, "revision 1 is the first configuration: there is nothing to roll back")

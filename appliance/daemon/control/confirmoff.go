@@ -14,8 +14,8 @@ import (
 	"bumpless/watchdog/fence"
 )
 
-// ConfirmOff handles api.ConfirmOff: a person is the fence. Only the leader knows what it
-// granted to the host, so that it decides.
+// ConfirmOff handles api.ConfirmOff, in which an operator confirms that a host is powered off (manual fencing).
+// The request is forwarded to the leader, because only the leader knows which leases the host was granted.
 func (b *Backend) ConfirmOff(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	request := api.ConfirmOffRequest{By: by, HostRequest: r}
 	if leader := b.Cluster.AwaitLeader(ctx); leader != "" && leader != b.Self {
@@ -37,11 +37,11 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	if power, has := b.Power.Power(ctx, r.Host); has && power == fence.On {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.MayStillRun), Text: fmt.Sprintf("the fence device of host %s reads \"on\": is it the right host that is off?", r.Host)}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.MayStillRun), Text: fmt.Sprintf("the fence device of host %s reads \"on\": check that you switched off the right host", r.Host)}
 	}
 	names := strings.Join(guests, ", ")
 	if r.DryRun {
-		return api.Accepted{Text: fmt.Sprintf("would count host %s as switched off; its guests are then started elsewhere, where they can be: %s", r.Host, names)}, nil
+		return api.Accepted{Text: fmt.Sprintf("would count host %s as switched off; these guests would be started on other hosts if possible: %s", r.Host, names)}, nil
 	}
 	detail := fmt.Sprintf("%s (%s)", r.By.Name, r.By.Role)
 	if r.Reason != "" {
@@ -51,13 +51,13 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 	if err := b.awaitGone(ctx, r.Host); err != nil {
 		return api.Accepted{}, err
 	}
-	return api.Accepted{Text: fmt.Sprintf("host %s counts as switched off, and may be switched on again; its guests are started elsewhere, where they can be: %s", r.Host, names)}, nil
+	return api.Accepted{Text: fmt.Sprintf("host %s counts as switched off, and may be switched on again; these guests will be started on other hosts if possible: %s", r.Host, names)}, nil
 }
 
-// goneEvery is how often the state is looked at meanwhile.
+// goneEvery is the interval at which awaitGone polls the cluster state.
 const goneEvery = 5 * time.Millisecond
 
-// awaitGone waits until the log holds no copy on the host any more.
+// awaitGone waits until the cluster state lists no guest instance on the host.
 func (b *Backend) awaitGone(ctx context.Context, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))
 	defer cancel()
@@ -68,7 +68,7 @@ func (b *Backend) awaitGone(ctx context.Context, host string) error {
 		select {
 		case <-time.After(goneEvery):
 		case <-ctx.Done():
-			return fmt.Errorf("it may or may not be taken in, see `bumpless events`; keep host %s off meanwhile: %w", host, ctx.Err())
+			return fmt.Errorf("the confirmation may or may not have been committed; keep host %s off and check `bumpless events`: %w", host, ctx.Err())
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 const (
 	consolePause = 60 * time.Millisecond
-	// ownerWait: between two owners of a moving guest, and while one is started.
+	// ownerWait is the delay before the console reconnects to a guest that is moving or starting.
 	ownerWait = 200 * time.Millisecond
 )
 
@@ -21,7 +21,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 	if r.Local {
 		return b.consoleHere(ctx, r, tell)
 	}
-	// The newest: a guest that was added through another host a moment ago is there.
+	// Use the newest state, because the guest may just have been added through another host.
 	if _, known := b.Cluster.NewestState(ctx).Guests[r.Guest]; !known {
 		return refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	}
@@ -64,7 +64,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 	return nil
 }
 
-// consoleHere ends when the guest's copy on this host does, or is no longer the one that runs.
+// consoleHere streams the console of the local instance until it exits or is no longer the guest's current instance.
 func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
 	epoch := b.Loop.State().Guests[r.Guest].Instance
 	line, err := b.Copies.Serial(r.Guest, epoch)
@@ -80,7 +80,7 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell fu
 		from = next
 		g := b.Loop.State().Guests[r.Guest]
 		if r.NoFollow && errors.Is(err, fs.ErrNotExist) {
-			return refuse(replicated.NotRunning, "guest %s is being started on %s: ask again in a moment", r.Guest, b.Self)
+			return refuse(replicated.NotRunning, "guest %s is being started on %s: try again in a moment", r.Guest, b.Self)
 		}
 		if err != nil && r.NoFollow {
 			return err

@@ -1,22 +1,22 @@
 // Package control handles users' queries and commands. endpoints.go lists its handlers.
 //
 //	status.go         status, events, explain
-//	health.go         how the hosts' hardware is
+//	health.go         hardware health of the hosts
 //	move.go           move
-//	drain.go          drain and resume: refused, planned, entered
-//	preflight.go      asks the hosts of a move, before it is entered, what they would refuse
-//	checkmoves.go     the same for the moves that the leader may begin by itself
-//	drainplan.go      what a drain would do, guest by guest
-//	drainstalled.go   why a drain that was accepted does not go on
+//	drain.go          drain and resume
+//	preflight.go      checks with both hosts before a move is proposed
+//	checkmoves.go     the same checks for moves that the leader may start automatically
+//	drainplan.go      what a drain would do with each guest
+//	drainstalled.go   why an accepted drain makes no progress
 //	progress.go       follows a move or a drain to its end
 //	members.go        init, host add, remove and replace
-//	confirmoff.go     a person says that a host is off
-//	revoke.go         certificates that are valid no longer
-//	console.go        a guest's serial line
+//	confirmoff.go     an operator's confirmation that a host is off
+//	revoke.go         certificate revocation
+//	console.go        a guest's serial console
 //	screen.go         a guest's screen
-//	latency.go        how late a host's CPUs wake up
-//	records.go        signed records, and what people add to them
+//	latency.go        wake-up latency of a host's CPUs
+//	records.go        signed audit records and users' notes
 //
-// Each order is judged by replicated.Check here, for a quick answer, and again by the log. Drills are
-// conducted by package drill/runner.
+// Handlers validate each command with replicated.Check for a quick response. The Raft state machine validates it
+// again. Package drill/runner runs drills.
 package control

@@ -9,8 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Drain handles api.Drain. What the log would refuse is refused here, before anything is
-// planned.
+// Drain handles api.Drain. It validates the command against the cluster state before it plans any moves.
 func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {
@@ -20,7 +19,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
-	// The leader asks the same when the order comes, unless it is of an earlier release.
+	// The leader repeats this check, unless it runs an older release.
 	if refused := replicated.Admit(state, b.Cluster.SilentServers(ctx, b.Raft.Leader()), c); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
@@ -62,7 +61,7 @@ func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) 
 	return api.Accepted{Text: "host " + r.Host + " is in service"}, nil
 }
 
-// drainText says how many guests move, and how many stay.
+// drainText describes how many guests move and how many stay.
 func drainText(moving, staying int) string {
 	guests := func(n int, verb string) string {
 		if n == 1 {

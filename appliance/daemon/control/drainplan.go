@@ -10,7 +10,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// drainPlan says, a line a guest, what draining the host would do.
+// drainPlan returns one line for each guest that a drain of the host would move or leave in place.
 func (b *Backend) drainPlan(ctx context.Context, state replicated.State, host string) (moves, stay []string, err error) {
 	preflight := b.newPreflight(ctx)
 	for _, name := range slices.Sorted(maps.Keys(state.Guests)) {
@@ -33,7 +33,7 @@ func (b *Backend) drainPlan(ctx context.Context, state replicated.State, host st
 	return moves, stay, nil
 }
 
-// staysBehind says why the guest would not leave its host, the hosts' own reasons included.
+// staysBehind returns the reason why the planner or the hosts would refuse to move the guest, or "".
 func staysBehind(g replicated.Guest, e plan.Explanation, a *preflight) string {
 	why, passes := e.Stays(true)
 	if passes {

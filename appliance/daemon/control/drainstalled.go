@@ -12,14 +12,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// outlookEvery: how often a drain that does not move anything is asked about.
+// outlookEvery is the interval at which an idle drain is checked for a stall.
 const outlookEvery = 500 * time.Millisecond
 
-// stalled says why a drain will not go on by itself: every guest that is left stays.
-// "" when one may move yet, or when explain does not know.
+// stalled returns the reason why none of the guests left on a draining host can move. It returns "" if a guest may
+// still move, or if explain has no answer.
 func stalled(s replicated.State, host string, explain func(guest string) (plan.Explanation, bool)) string {
 	if len(s.Moves) > 0 {
-		return "" // its end may make room, or let a partner go
+		return "" // the running move may free memory or unblock a partner
 	}
 	var left []string
 	again := ""
@@ -27,7 +27,7 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 		if _, there := g.MayRun[host]; !there {
 			continue
 		}
-		if g.Owner != host || !g.WantRunning { // about to be gone
+		if g.Owner != host || !g.WantRunning { // the instance is about to disappear
 			return ""
 		}
 		e, known := explain(g.Name)
@@ -36,7 +36,7 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 			return ""
 		}
 		if ordered, _ := e.Stays(true); ordered != why {
-			again = ", or it is ordered again"
+			again = ", or until the drain is requested again"
 		}
 		left = append(left, fmt.Sprintf("guest %s stays (%s)", g.Name, why))
 	}
@@ -44,11 +44,11 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 		return ""
 	}
 	slices.Sort(left)
-	return fmt.Sprintf("%s: the drain waits until that changes%s; `bumpless resume %s` takes it back", strings.Join(left, ", "), again, host)
+	return fmt.Sprintf("%s: the drain waits until that changes%s; `bumpless resume %s` cancels it", strings.Join(left, ", "), again, host)
 }
 
-// outlook asks the leader about a guest. Without it nobody knows which hosts are in
-// contact, and nothing can be said.
+// outlook returns a function that fetches the leader's explanation for a guest. The function reports false without a
+// leader, because only the leader knows which hosts are reachable.
 func (b *Backend) outlook(ctx context.Context) func(guest string) (plan.Explanation, bool) {
 	return func(guest string) (plan.Explanation, bool) {
 		list, err := b.explain(ctx, guest)
@@ -59,10 +59,9 @@ func (b *Backend) outlook(ctx context.Context) func(guest string) (plan.Explanat
 	}
 }
 
-// lasting is for what is true only for a moment now and then: a new leader has not
-// heard from every host yet.
+// lasting debounces a condition that can be briefly true, for example before all hosts have contacted a new leader.
 type lasting struct {
-	since time.Time // zero: it is not so
+	since time.Time // zero while the condition is false
 }
 
 func (l *lasting) is(so bool, at time.Time, least time.Duration) bool {

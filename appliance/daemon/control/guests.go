@@ -20,8 +20,8 @@ func refuse(code replicated.Code, format string, args ...any) error {
 }
 
 func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
-	if r.Guest != "" { // it would hide a guest whose disks the new one takes
-		return api.Accepted{}, refuse(replicated.Malformed, "guest %.80q: a new guest has its name in its definition", r.Guest)
+	if r.Guest != "" { // the named guest would be left out of the check for disks in use
+		return api.Accepted{}, refuse(replicated.Malformed, "guest %.80q: the name of a new guest belongs in its definition, not in the request", r.Guest)
 	}
 	return b.defineGuest(ctx, by, r)
 }
@@ -43,7 +43,7 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 		was, known := state.Guests[g.Name]
 		switch same := was.Definition == string(g.YAML()); {
 		case r.Guest != "" && g.Name != r.Guest:
-			return site, refuse(replicated.Malformed, "the definition is of guest %s, not of %s: a guest keeps its name", g.Name, r.Guest)
+			return site, refuse(replicated.Malformed, "the definition names guest %s, not %s: a guest cannot be renamed", g.Name, r.Guest)
 		case r.Guest != "" && !known:
 			return site, refuse(replicated.Stale, "guest %s was removed in the meantime", g.Name)
 		case r.Guest != "" && !same && r.PrevIndex != was.Defined:
@@ -58,7 +58,7 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 	if a.Plan = result.Notes; len(result.Changes) == 0 {
 		a.Text = "the guest already has this definition; nothing was changed"
 	} else if r.DryRun {
-		a.Text = "would do so: " + a.Text
+		a.Text = "dry run: " + a.Text
 	}
 	return a, err
 }
@@ -82,12 +82,12 @@ func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api
 		return nil, err
 	}
 	for _, partner := range next.StopNeedlessly(g, next.WithoutGuest(g.Name).Guests) {
-		notes = append(notes, fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: say when_isolated: run (`bumpless guest edit %s`)", partner, partner))
+		notes = append(notes, fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: set when_isolated: run (`bumpless guest edit %s`)", partner, partner))
 	}
 	return notes, nil
 }
 
-// defined says what a new definition does.
+// defined returns the message that describes the effect of a new guest definition.
 func defined(s replicated.State, next config.Site, r api.GuestRequest, g config.Guest, starts bool) string {
 	switch running := len(s.Guests[g.Name].MayRun) > 0; {
 	case r.Guest != "" && running && !keepsHardware(s, next, g.Name):
@@ -100,8 +100,8 @@ func defined(s replicated.State, next config.Site, r api.GuestRequest, g config.
 	return fmt.Sprintf("guest %s is part of the site: `bumpless start %s` starts it", g.Name, g.Name)
 }
 
-// whoCanRun asks each server. A guest that none can run is refused. A new guest with local disks
-// begins where their images are. In a dry run those that are yet to be made of images may be missing.
+// whoCanRun asks each server whether it can run the guest, and fails if none can. It places a new guest with local
+// disks on the host that has the disk files. In a dry run, disks still to be created from an image may be missing.
 func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest,
 	ask api.CheckGuestRequest, choosesDisks bool) (plan []string, err error) {
 	var able, withDisks, written []string
@@ -113,7 +113,7 @@ func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g confi
 		}
 		switch {
 		case err != nil:
-			plan = append(plan, fmt.Sprintf("%s did not say whether it can run it: %v", host, err))
+			plan = append(plan, fmt.Sprintf("%s did not report whether it can run the guest: %v", host, err))
 			continue
 		case len(check.Missing) > 0:
 			plan = append(plan, fmt.Sprintf("%s cannot run it: %s", host, strings.Join(check.Missing, "; ")))
@@ -157,7 +157,7 @@ func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g confi
 	case slices.Contains(withDisks, g.PreferredHost):
 		define.DiskHost = g.PreferredHost
 	case len(withDisks) > 1:
-		return plan, refuse(replicated.DiskElsewhere, "%s have images of guest %s's local disks: say by --preferred-host HOST which ones count", strings.Join(written, " and "), g.Name)
+		return plan, refuse(replicated.DiskElsewhere, "%s have images of guest %s's local disks: pass --preferred-host HOST to choose which images to use", strings.Join(written, " and "), g.Name)
 	default:
 		define.DiskHost = withDisks[0]
 	}
@@ -179,8 +179,8 @@ func newerDisks(checks map[string]api.GuestCheck, host string) (newer string) {
 	return newer
 }
 
-// otherDisks names a shared disk that is another one on one of the hosts, "" for none: what the guest
-// writes would be lost with its first move.
+// otherDisks describes a shared disk whose path refers to different devices on two hosts, or returns "". A guest with
+// such a disk would lose its writes on its first move.
 func otherDisks(devices map[string]api.GuestCheck, here api.GuestCheck) string {
 	for _, host := range slices.Sorted(maps.Keys(devices)) {
 		for _, path := range slices.Sorted(maps.Keys(here.SharedDevices)) {
@@ -193,21 +193,21 @@ func otherDisks(devices map[string]api.GuestCheck, here api.GuestCheck) string {
 	return ""
 }
 
-// unfitDisks refuses a new guest whose disks on a host are of another format than it says, or that
-// is to start while another program has them.
+// unfitDisks returns an error if a new guest's disks on a host do not have the declared format, or if the guest is
+// about to start while another program uses them.
 func unfitDisks(host, guest string, check api.GuestCheck, starts bool) error {
 	switch {
 	case len(check.DisksWrongFormat) > 0:
 		return refuse(replicated.Malformed, "on host %s %s: correct that in the guest's file", host, strings.Join(check.DisksWrongFormat, "; "))
 	case len(check.DisksInUse) > 0 && starts:
-		return refuse("busy", "on host %s %s: shut that down first, in libvirt by `virsh shutdown %s` and `virsh autostart --disable %s`; or say --off, and start the guest later",
+		return refuse("busy", "on host %s %s: shut that down first, in libvirt by `virsh shutdown %s` and `virsh autostart --disable %s`; or pass --off, and start the guest later",
 			host, strings.Join(check.DisksInUse, "; "), guest, guest)
 	}
 	return nil
 }
 
-// lacks refuses a move to a host that could not run the guest. A host that does not answer is
-// judged by its daemon when the move comes.
+// lacks returns an error if the host is missing a prerequisite of the guest. It returns nil for an unreachable host,
+// whose daemon repeats the check when the move arrives.
 func (b *Backend) lacks(ctx context.Context, host string, g replicated.Guest) error {
 	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: g.Runs()})
 	if err != nil || len(check.Missing) == 0 {
@@ -233,12 +233,12 @@ func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestAct
 		return site.WithoutGuest(r.Guest), nil
 	}})
 	if r.DryRun {
-		return api.Accepted{Text: fmt.Sprintf("would take guest %s out of the site; its disks stay", r.Guest)}, err
+		return api.Accepted{Text: fmt.Sprintf("would remove guest %s from the site; its disks stay", r.Guest)}, err
 	}
-	return api.Accepted{Text: fmt.Sprintf("guest %s is no part of the site any more; its disks stay", r.Guest)}, err
+	return api.Accepted{Text: fmt.Sprintf("guest %s was removed from the site; its disks stay", r.Guest)}, err
 }
 
-// useReplica is a person's word that an old copy of a lost guest's disks will do.
+// useReplica handles an operator's decision to restart a lost guest from an outdated replica of its disks.
 func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActionRequest) (api.Accepted, error) {
 	state, err := b.Cluster.StateForOrder(ctx)
 	if err != nil {
@@ -251,7 +251,7 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActi
 	replica := state.Guests[r.Guest].Replica
 	a := api.Accepted{Text: fmt.Sprintf("guest %s goes on with its disks as they were on %s, on host %s", r.Guest, time.UnixMilli(replica.AtMs).Format("2006-01-02 15:04:05 MST"), replica.Host)}
 	if r.DryRun {
-		a.Text = "would do so: " + a.Text
+		a.Text = "dry run: " + a.Text
 		return a, nil
 	}
 	return a, b.Cluster.Order(ctx, c)

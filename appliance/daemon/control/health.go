@@ -13,15 +13,15 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// healthWait for another host's answer.
+// healthWait is the timeout for fetching another host's health report.
 const healthWait = 3 * time.Second
 
-// Health handles api.GetHealth: each host knows its own hardware, and is asked.
+// Health handles api.GetHealth. It asks each host for the state of its own hardware.
 func (b *Backend) Health(ctx context.Context, r api.HealthRequest) ([]api.HostHealth, error) {
 	hosts := append(b.Cluster.Others(), b.Self)
 	if r.Host != "" {
 		if !slices.Contains(hosts, r.Host) {
-			return nil, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no host %q: there are %s", r.Host, strings.Join(hosts, ", "))}
+			return nil, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no host %q: the hosts are %s", r.Host, strings.Join(hosts, ", "))}
 		}
 		hosts = []string{r.Host}
 	}
@@ -39,7 +39,7 @@ func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
 	if host == b.Self {
 		r, age, known := b.Hardware.Last()
 		if !known {
-			return unknownHealth(host, "its first look at its hardware is not over yet")
+			return unknownHealth(host, "the first hardware check has not finished yet")
 		}
 		return api.HostHealth{Host: host, Report: r, AgeS: age.Seconds()}
 	}
@@ -50,7 +50,7 @@ func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
 	case err != nil:
 		return unknownHealth(host, strings.ReplaceAll(err.Error(), "\n", "; "))
 	case len(list) != 1:
-		return unknownHealth(host, "its daemon says nothing of its hardware")
+		return unknownHealth(host, "the host's daemon returned no hardware report")
 	}
 	return list[0]
 }

@@ -15,20 +15,20 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Latency handles api.MeasureLatency: each host measures its own CPUs.
+// Latency handles api.MeasureLatency. It forwards the request to the host whose CPUs are to be measured.
 func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, tell func(api.LatencyLine)) error {
 	if r.Seconds < 1 || r.Seconds > api.MaxLatencySeconds {
 		return refuse(replicated.Malformed, "%d seconds, want 1 to %d", r.Seconds, api.MaxLatencySeconds)
 	}
 	if hosts := append(b.Cluster.Others(), b.Self); !slices.Contains(hosts, r.Host) {
-		return refuse(replicated.NotFound, "no host %q: there are %s", r.Host, strings.Join(hosts, ", "))
+		return refuse(replicated.NotFound, "no host %q: the hosts are %s", r.Host, strings.Join(hosts, ", "))
 	}
 	if r.Host != b.Self {
 		return api.MeasureLatency.Call(ctx, b.Cluster.Peer(r.Host), r, tell)
 	}
 	b.Log.Info("latency", "seconds", r.Seconds, "by", by.Name, "role", by.Role)
 	tell(api.LatencyLine{Phase: "measure"})
-	self, _ := b.Config.Current().Host(b.Self) // the daemon's own
+	self, _ := b.Config.Current().Host(b.Self) // this host is always in its own configuration
 	cpus, err := b.measureLatency(ctx, self.GuestCPUs, r.Seconds)
 	if err == nil {
 		tell(api.LatencyLine{Phase: "done", CPUs: cpus, Final: true})
@@ -36,8 +36,8 @@ func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyReque
 	return err
 }
 
-// measureLatency in a process of its own: the daemon's garbage collector would disturb it, and it
-// the daemon.
+// measureLatency runs the measurement in a separate process, so that it and the daemon's garbage collector do not
+// disturb each other.
 func (b *Backend) measureLatency(ctx context.Context, cpus []int, seconds int) ([]latency.CPU, error) {
 	args := []string{"--json", "latency", "--local", "--seconds", strconv.Itoa(seconds)}
 	for _, cpu := range cpus {
@@ -45,11 +45,11 @@ func (b *Backend) measureLatency(ctx context.Context, cpus []int, seconds int) (
 	}
 	out, err := exec.CommandContext(ctx, b.Binary, args...).Output()
 	var answer struct{ Latency []latency.CPU }
-	if ended := (*exec.ExitError)(nil); err != nil && !errors.As(err, &ended) { // a CPU that is late is no failure
+	if ended := (*exec.ExitError)(nil); err != nil && !errors.As(err, &ended) { // a non-zero exit status only means that a CPU is too slow
 		return nil, fmt.Errorf("measure the latency of this host's CPUs: %w", err)
 	}
 	if err := json.Unmarshal(out, &answer); err != nil || len(answer.Latency) == 0 {
-		return nil, fmt.Errorf("measure the latency of this host's CPUs: %q is no answer", out)
+		return nil, fmt.Errorf("measure the latency of this host's CPUs: unexpected output %q", out)
 	}
 	return answer.Latency, nil
 }

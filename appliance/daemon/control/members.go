@@ -26,16 +26,16 @@ func (b *Backend) initCluster(recovery bool) func(context.Context, api.Caller, a
 }
 
 func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery bool) (api.Accepted, error) {
-	begin, done := b.Raft.Begin, "the site's log begins on host "+b.Self+"; the other hosts take part by themselves"
+	begin, done := b.Raft.Begin, "the cluster is bootstrapped on host "+b.Self+"; the other hosts join automatically"
 	if recovery {
-		begin, done = b.Raft.Recover, "the site goes on with the log of host "+b.Self+"; the other hosts take part with new ones. What only they had is lost"
+		begin, done = b.Raft.Recover, "the site continues with the Raft log of host "+b.Self+"; the other hosts rejoin with empty logs. Changes that only they had are lost"
 	}
 	if r.DryRun {
-		done = "nothing is against it: " + done
+		done = "dry run: " + done
 	}
 	for _, host := range r.Absent {
 		if !slices.Contains(b.Cluster.Others(), host) {
-			return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("--absent %s: no other host has that name; there are %s", host, strings.Join(b.Cluster.Others(), ", "))}
+			return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("--absent %s: no other host has that name; the other hosts are %s", host, strings.Join(b.Cluster.Others(), ", "))}
 		}
 	}
 	unheard, err := begin(ctx, raftlog.BeginOptions{Absent: r.Absent, DryRun: r.DryRun})
@@ -47,7 +47,7 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 		return api.Accepted{}, err
 	}
 	if len(unheard) > 0 || recovery {
-		done += fmt.Sprintf(". No guest is started before the waiting period of %v is over", b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
+		done += fmt.Sprintf(". No guest is started before the failover delay of %v is over", b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
 	}
 	// A script's next command needs the first revision of the configuration, which the leader commits.
 	wait, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))
@@ -74,7 +74,7 @@ func (b *Backend) addHost(ctx context.Context, by api.Caller, r api.MemberReques
 
 func (b *Backend) removeHost(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
 	return b.changeMembers(ctx, by, r, func(_ replicated.State, c *replicated.Command) (text string, err error) {
-		if err := b.Raft.MayLeave(r.Host); err != nil { // as the leader will say
+		if err := b.Raft.MayLeave(r.Host); err != nil { // the leader repeats this check
 			return "", &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
 		}
 		c.RemoveHost, text = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason}, "host "+r.Host+" has no vote and gets no lease, until `bumpless host add "+r.Host+"`"
@@ -88,7 +88,7 @@ func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRe
 			return "", err
 		}
 		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason}
-		text = "the old machine of host " + r.Host + " is given up: give the new one its own certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
+		text = "the old machine of host " + r.Host + " is retired: give the new one its own certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
 		return text, nil
 	})
 }
@@ -108,12 +108,12 @@ func (b *Backend) changeMembers(ctx context.Context, by api.Caller, r api.Member
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	if r.DryRun {
-		return api.Accepted{Text: "nothing is against it: " + text}, nil
+		return api.Accepted{Text: "dry run: " + text}, nil
 	}
 	return api.Accepted{Text: text}, b.Cluster.Order(ctx, c)
 }
 
-// switchedOff refuses to give up a machine that answers.
+// switchedOff returns an error if the host still responds, because a running machine must not be replaced.
 func (b *Backend) switchedOff(ctx context.Context, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -25,7 +25,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no guest %q: see `bumpless guests`", r.Guest)}
 	}
 	if r.To == "" {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "no destination: say `move GUEST HOST`, or `drain HOST` to let the leader choose"}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "no destination: run `move GUEST HOST`, or `drain HOST` to let the leader choose"}
 	}
 	cause := plan.CauseUser
 	if r.Drill {
@@ -44,7 +44,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		return api.Accepted{}, &api.Refusal{Code: "bus-unreachable", Text: err.Error()}
 	}
 	if _, is := err.(*unable); is && !r.Force {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; mend it first (`bumpless streams`), or an ENGINEER may pass --force", g.Name, err)}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; fix that first (see `bumpless streams`), or an ENGINEER may pass --force", g.Name, err)}
 	} else if is {
 		err = nil
 	}
@@ -60,15 +60,14 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	return api.Accepted{Move: c.BeginMove.ID, Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To)}, nil
 }
 
-// alsoBlocked names what else keeps the guest from going there, and what would help: whoever
-// mends one thing should not meet the next one then.
+// alsoBlocked describes any further obstacles to a refused move, so that the operator can fix them all at once.
 func (b *Backend) alsoBlocked(ctx context.Context, r api.MoveRequest, told replicated.Code) (text string) {
 	if told == replicated.NotRunning {
-		return "" // what else there is would be of a start there, not of a move
+		return "" // the other reasons would apply to a start, not to a move
 	}
 	list, err := b.explain(ctx, r.Guest)
 	if err != nil || len(list) != 1 {
-		return "" // the refusal stands without it
+		return "" // the refusal is valid without these details
 	}
 	for _, reason := range list[0].Against(r.To) {
 		if reason.Name != string(told) && !reason.Overridable {

@@ -56,13 +56,13 @@ func (b *Backend) setPause(on bool) powerHandler {
 // submitPower proposes c unless dryRun is set. text describes its result.
 func (b *Backend) submitPower(ctx context.Context, c replicated.Command, text string, dryRun bool) (api.Accepted, error) {
 	if dryRun {
-		return api.Accepted{Text: "would do so: " + text}, nil
+		return api.Accepted{Text: "dry run: " + text}, nil
 	}
 	return api.Accepted{Text: text}, b.Cluster.Order(ctx, c)
 }
 
-// mayPause asks the hosts what the log does not know: whether the guest's partners run just now, and are
-// able to trip.
+// mayPause checks with the hosts that the guest's partners are running and able to trip right now. The cluster
+// state does not contain this information.
 func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replicated.Guest) error {
 	for _, name := range stationbus.Partners(state, g.Name) {
 		if host := state.Guests[name].Owner; !b.runsOn(ctx, name, host) {
@@ -72,7 +72,7 @@ func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replic
 	return b.newPreflight(ctx).pause(g)
 }
 
-// runsOn tells whether the host answers that the guest runs there.
+// runsOn reports whether the host confirms that it is running the guest.
 func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
 	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.AskWait))
 	defer cancel()
@@ -86,7 +86,7 @@ func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
 	return err == nil && slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Name == guest && g.LocalState == string(agent.Running) })
 }
 
-// powered says what an order does.
+// powered returns the message that describes the effect of a start, stop or restart request.
 func powered(g replicated.Guest, r replicated.SetPower) string {
 	how := "is killed"
 	if r.GraceMs > 0 {
@@ -105,7 +105,7 @@ func powered(g replicated.Guest, r replicated.SetPower) string {
 	return fmt.Sprintf("guest %s %s, and is started again on host %s", g.Name, how, g.Owner)
 }
 
-// paused says what an order to pause, or to run on, does.
+// paused returns the message that describes the effect of a pause or unpause request.
 func paused(g replicated.Guest, on bool) string {
 	switch {
 	case on && g.Paused():

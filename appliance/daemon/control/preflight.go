@@ -13,15 +13,14 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// preflight asks, before moves are entered, what their hosts will ask again: QEMU,
-// memory, the station bus, and time until the guest is heard. Each host is asked once,
-// and what one move takes there the next one does not find.
+// preflight runs the hosts' checks for a move before the move is proposed: QEMU, memory, station bus and resume
+// latency. It queries each host once. Memory that one move needs is subtracted for the following moves.
 type preflight struct {
 	ask      func(host string) (instances.Capabilities, error)
 	specs    map[string]vm.Spec
 	servers  []string
 	marginMs int
-	fixedMs  func(guest string, at vm.Capabilities) int // of its stop, beside its pages
+	fixedMs  func(guest string, at vm.Capabilities) int // blackout time other than sending pages
 	timing   agent.Timing
 	answers  map[string]answer
 }
@@ -48,10 +47,10 @@ func (p *preflight) of(host string) answer {
 	return p.answers[host]
 }
 
-// unanswered: the station bus would not hear the guest from that host, and not answer it.
+// unanswered is the error for a destination from which the guest could not communicate with the station bus.
 type unanswered struct{ error }
 
-// move of the guest to a host, as check; further moves there find what this one leaves.
+// move is like check, but also reserves the guest's memory on the destination for later checks.
 func (p *preflight) move(g replicated.Guest, to string) (resumeLatencyMs int, err error) {
 	resumeLatencyMs, err = p.check(g, to)
 	if partner := (*unable)(nil); err == nil || errors.As(err, &partner) {
@@ -62,18 +61,17 @@ func (p *preflight) move(g replicated.Guest, to string) (resumeLatencyMs int, er
 	return resumeLatencyMs, err
 }
 
-// check of a move to a host: how many ms of the guest's budget are kept until it is heard
-// there, or why it would be refused.
+// check returns the guest's resume latency on the destination in ms, or the reason why the move would be refused.
 func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, err error) {
 	if err := p.timing.CoversStop(g.BudgetMs); err != nil {
 		return 0, err
 	}
 	spec, here, there := p.specs[g.Name], p.of(g.Owner), p.of(to)
 	if there.err != nil {
-		return 0, fmt.Errorf("host %s does not say what it can take: %w", to, there.err)
+		return 0, fmt.Errorf("cannot get the capabilities of destination host %s: %w", to, there.err)
 	}
 	if here.err != nil {
-		return 0, fmt.Errorf("host %s does not say what it runs: %w", g.Owner, here.err)
+		return 0, fmt.Errorf("cannot get the capabilities of source host %s: %w", g.Owner, here.err)
 	}
 	if err := here.CheckOutgoing(spec); err != nil {
 		return 0, fmt.Errorf("host %s: %w", g.Owner, err)
@@ -98,13 +96,13 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if err := gatewayapi.CheckFixed(g.BudgetMs, p.marginMs, resumeLatencyMs, p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}
-	if why := here.PartnersNotReady[g.Name]; why != "" { // last: an ENGINEER may pass --force
+	if why := here.PartnersNotReady[g.Name]; why != "" { // checked last, because --force can override it
 		return resumeLatencyMs, &unable{errors.New(why)}
 	}
 	return resumeLatencyMs, nil
 }
 
-// pause refuses to halt a guest unless its host hears that its partners are able to trip.
+// pause returns an error unless the guest's host sees on the station bus that the guest's partners are able to trip.
 func (p *preflight) pause(g replicated.Guest) error {
 	here := p.of(g.Owner)
 	if here.err != nil {
@@ -116,12 +114,12 @@ func (p *preflight) pause(g replicated.Guest) error {
 	return nil
 }
 
-// needMs of a guest's budget at a host, beside what its memory takes: what check refuses by.
+// needMs returns the part of a guest's budget that a move to the host needs in addition to the memory transfer.
 func (p *preflight) needMs(guest string, there answer) int {
 	return p.marginMs + there.ResumeLatencyMs[guest] + p.fixedMs(guest, there.Capabilities.Capabilities)
 }
 
-// commonCPU of the servers that answer.
+// commonCPU returns the CPU model that all reachable servers support.
 func (p *preflight) commonCPU() string {
 	var list []vm.CPUs
 	for _, host := range p.servers {
@@ -132,7 +130,7 @@ func (p *preflight) commonCPU() string {
 	return instances.CommonCPU(list)
 }
 
-// budgetText of a move, for whoever asks first.
+// budgetText formats a move's budget for the response to a dry run.
 func budgetText(budgetMs, resumeLatencyMs int) string {
 	if resumeLatencyMs == 0 {
 		return fmt.Sprintf("%d ms", budgetMs)

@@ -11,10 +11,9 @@ import (
 
 const (
 	pollEvery = 50 * time.Millisecond
-	// lineBacklog of the gateway: a slow reader holds up its connection, not the gateway.
+	// lineBacklog is the number of buffered progress lines. A slow client blocks its connection, not the gateway.
 	lineBacklog = 256
-	// resultWait: the gateway's own figures come from the source host, the
-	// outcome from the log; the figures are waited for that long.
+	// resultWait is how long to wait for the source host's statistics after the cluster state shows the outcome.
 	resultWait = time.Second
 )
 
@@ -36,8 +35,7 @@ func (b *Backend) Progress(ctx context.Context, r api.ProgressRequest, tell func
 	return nil
 }
 
-// awaitMove waits until the log knows the move: the order may have been entered
-// through another host.
+// awaitMove waits until the move appears in the local cluster state. It may have been requested through another host.
 func (b *Backend) awaitMove(ctx context.Context, id string) (replicated.Move, error) {
 	for end := time.Now().Add(5 * time.Second); ; {
 		if m, ok := b.Loop.State().FindMove(id); ok {
@@ -54,8 +52,7 @@ func (b *Backend) awaitMove(ctx context.Context, id string) (replicated.Move, er
 	}
 }
 
-// followMove tells of a move until the log has finished it, and returns the
-// last line without telling it.
+// followMove streams the progress of a move until it has finished. It returns the last line instead of sending it.
 func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(api.Progress)) (api.Progress, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -81,8 +78,7 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 			is, ok := b.Loop.State().FindMove(m.ID)
 			if ok && is.Phase != phase {
 				phase = is.Phase
-				// Ready says only that the source's gateway may begin: it tells
-				// of itself next.
+				// The Ready phase is not reported, because the source's gateway sends its own progress next.
 				if phase == replicated.Preparing || phase == replicated.InDoubt {
 					tell(line(string(phase)))
 				}
@@ -110,12 +106,11 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 	}
 }
 
-// heardAt is what the destination hears of a guest that runs there; nil when it does
-// not say.
+// heardAt returns the destination's report of the guest's first frame after a move, or nil if there is no report.
 func (b *Backend) heardAt(ctx context.Context, m replicated.Move) (heard *api.FirstFrame) {
 	ctx, cancel := context.WithTimeout(ctx, stationbus.FirstFrameWait+resultWait)
 	defer cancel()
-	// The end of ctx is how this ends.
+	// The stream always ends with a context error, so the error is ignored.
 	_ = b.linesOf(m.To)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
 		if p.FirstFrame != nil {
 			heard = p.FirstFrame
@@ -125,7 +120,7 @@ func (b *Backend) heardAt(ctx context.Context, m replicated.Move) (heard *api.Fi
 	return heard
 }
 
-// linesOf the gateways of a host.
+// linesOf returns a function that streams the progress of a move from the gateway on the given host.
 func (b *Backend) linesOf(host string) func(context.Context, api.ProgressRequest, func(api.Progress)) error {
 	if host == b.Self {
 		return b.Moves.LocalProgress
@@ -135,7 +130,7 @@ func (b *Backend) linesOf(host string) func(context.Context, api.ProgressRequest
 	}
 }
 
-// sourceLines brings the lines of the source's gateway, wherever it is.
+// sourceLines sends the progress lines of the move's source gateway, local or remote, to lines.
 func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan<- api.Progress) {
 	err := b.linesOf(m.From)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
 		select {
@@ -144,12 +139,12 @@ func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		b.Log.Warn("follow a move", "move", m.ID, "source", m.From, "error", err)
+		b.Log.Warn("cannot get the progress of a move from its source host", "move", m.ID, "source", m.From, "error", err)
 	}
 }
 
-// followDrain tells of every move off the host until it is empty, or until for the
-// length of a lease nothing has moved and nothing will without an order.
+// followDrain streams the progress of every move off the host. It returns when the host is empty, or when the drain
+// has been stalled for the length of a lease.
 func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Progress)) error {
 	told := map[string]bool{}
 	for _, m := range b.Loop.State().PastMoves {
@@ -198,7 +193,7 @@ func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Pr
 	}
 }
 
-// drained is the last line of a drain that is over.
+// drained returns the final message of a finished drain.
 func drained(s replicated.State, h replicated.Host) string {
 	if h.Service != replicated.Maintenance {
 		return "host " + h.Name + " is in service"

@@ -24,7 +24,7 @@ func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Enve
 	for _, known := range slices.Backward(b.Recorder.Store.List()) {
 		e, err := b.Recorder.Store.Get(known.ID)
 		if err != nil {
-			continue // it has just made room
+			continue // the store has just deleted this record to make room
 		}
 		if bytes += len(e.Payload); bytes > api.MaxRecordsBytes || r.Limit > 0 && len(list) == r.Limit {
 			break
@@ -35,11 +35,11 @@ func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Enve
 	return list, nil
 }
 
-// Note handles api.AddNote: the record itself stays as it is.
+// Note handles api.AddNote. The note is stored as a new record, and the original record is not modified.
 func (b *Backend) Note(ctx context.Context, by api.Caller, r api.NoteRequest) (api.Accepted, error) {
 	text := strings.TrimSpace(r.Text)
 	if text == "" || len(text) > audit.MaxNote {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: fmt.Sprintf("a note of %d bytes, want 1 to %d", len(text), audit.MaxNote)}
+		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: fmt.Sprintf("the note has %d bytes, but must have 1 to %d", len(text), audit.MaxNote)}
 	}
 	if _, err := b.Recorder.Store.Get(r.ID); err != nil {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID)}

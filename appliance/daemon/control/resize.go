@@ -76,15 +76,15 @@ func resized(g config.Guest, size api.GuestSize) (_ config.Guest, changes []stri
 	return g, changes, nil
 }
 
-// neededHosts are those without which the guest could not be started again, or not be taken over: where
-// it runs, and where its local disks are.
+// neededHosts returns the hosts that a restart or failover of the guest depends on: its current host, and the hosts
+// of its local disks and their replicas.
 func neededHosts(g replicated.Guest) []string {
 	hosts := slices.DeleteFunc([]string{g.Owner, g.DiskHost, g.Replica.Host}, func(h string) bool { return h == "" })
 	return slices.Compact(hosts)
 }
 
-// hasRoom refuses memory that a needed host lacks, or that would leave the guest without a second server.
-// Moves and takeovers count with the new size at once.
+// hasRoom returns an error if a needed host lacks the memory, or if the new size would leave the guest without a
+// second server. Moves and failovers use the new size immediately.
 func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 	for _, host := range neededHosts(g) {
 		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
@@ -104,12 +104,12 @@ func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 		}
 	}
 	if lost != "" && left < 2 {
-		return refuse(replicated.InsufficientResources, "%s: the guest could neither be moved nor taken over; make room there, or accept that by `bumpless guest edit %s`", lost, g.Name)
+		return refuse(replicated.InsufficientResources, "%s: the guest could neither move nor fail over; free memory there, or accept the risk by using `bumpless guest edit %s`", lost, g.Name)
 	}
 	return nil
 }
 
-// lacksMemory says that a host has no room for the guest with so much; "" where it has.
+// lacksMemory returns a message if the host has less than memoryMiB free for the guest, and "" otherwise.
 func lacksMemory(s replicated.State, host, guest string, memoryMiB int) string {
 	if free := s.FreeMiB(host, guest); s.Hosts[host].MemoryMiB > 0 && free < memoryMiB {
 		return fmt.Sprintf("host %s has %d MiB free for guest %s, not %d", host, free, guest, memoryMiB)

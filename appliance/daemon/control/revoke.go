@@ -16,7 +16,7 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 	serial := strings.TrimLeft(strings.ToLower(strings.ReplaceAll(r.Serial, ":", "")), "0")
 	if host := b.userOf(serial); host != "" && !r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are stopped. "+
-			"Give it a new one first (`bumpless pki host`) and restart its daemon; or say --force, when somebody else has its key and that is worse", host)}
+			"Give it a new one first (`bumpless pki host`) and restart its daemon; or pass --force if a stolen key is the greater risk", host)}
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason}}
 	state, err := b.Cluster.StateForOrder(ctx)
@@ -35,7 +35,7 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 	return api.Accepted{Text: "the certificate " + serial + " is revoked for good"}, nil
 }
 
-// userOf names the host whose daemon uses the certificate, "" for none that is known.
+// userOf returns the host whose daemon uses the certificate, or "" if no such host is known.
 func (b *Backend) userOf(serial string) string {
 	if own, err := pki.SerialOf(b.Cert); err == nil && own == serial {
 		return b.Self

@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Screen handles api.OpenScreen: the guest's host has the screen, any other passes it on.
+// Screen handles api.OpenScreen. If the guest runs on another host, this host proxies the connection.
 func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequest) (func(io.ReadWriteCloser), error) {
 	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
 	switch {
@@ -32,7 +32,7 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 
 func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWriteCloser, error) {
 	if g.Owner != b.Self {
-		host, _ := b.Config.Current().Host(g.Owner) // one that this site file lacks has no addresses
+		host, _ := b.Config.Current().Host(g.Owner) // a host that is not in the configuration has no addresses
 		return rpc.OpenOverLAN(ctx, b.Cluster.Peer(g.Owner), api.OpenScreen, api.GuestNameRequest{Guest: g.Name}, len(host.Addresses()))
 	}
 	screen, err := b.Copies.Screen(g.Name, g.Instance)

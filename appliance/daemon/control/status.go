@@ -24,7 +24,7 @@ import (
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	leader := b.Raft.Leader()
 	silences := b.Cluster.Silences(ctx, leader)
-	agent := b.Loop.Snapshot() // afterwards: a leader that does not answer costs time
+	agent := b.Loop.Snapshot() // taken after Silences, which is slow if the leader is unreachable
 	view, state := agent.View(clock.Now()), agent.State()
 	hosts, guests := statusLists(state, view, silences)
 	for i, g := range guests {
@@ -56,14 +56,13 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	return s, nil
 }
 
-// machineNotes of an appliance; on other hosts there is no such file.
+// machineNotes returns the status notes of an appliance. Other hosts do not have the file and get no notes.
 func machineNotes(path string) []string {
 	b, _ := os.ReadFile(path)
 	return strings.FieldsFunc(string(b), func(c rune) bool { return c == '\n' })
 }
 
-// statusLists are sorted by name, and empty rather than nil: in JSON a list is
-// never null, also before the log has named the first host.
+// statusLists returns the hosts and guests sorted by name. The slices are never nil, so they never encode as JSON null.
 func statusLists(state replicated.State, view agent.View, silences map[string]float64) ([]api.HostStatus, []api.Guest) {
 	hosts, guests := []api.HostStatus{}, []api.Guest{}
 	for _, h := range state.Hosts {
@@ -105,7 +104,7 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 	return line
 }
 
-// Explain handles api.Explain. The leader knows best who is in contact.
+// Explain handles api.Explain. It prefers the leader's answer, because the leader knows which hosts are reachable.
 func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
 	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
 		if list, err := api.Explain.Call(ctx, b.Cluster.Peer(leader), r); err == nil {
@@ -146,8 +145,8 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 	return list, nil
 }
 
-// whyNotStarted asks the host of the one guest that was asked for; "" where it runs, or where that
-// host does not answer at once.
+// whyNotStarted returns the start error from the guest's host. It returns "" if the request is for all guests, if the
+// guest is running, or if its host does not respond within a second.
 func (b *Backend) whyNotStarted(ctx context.Context, r api.ExplainRequest, g replicated.Guest) string {
 	switch {
 	case r.Guest == "" || !g.WantRunning || g.Owner == "":
@@ -157,7 +156,7 @@ func (b *Backend) whyNotStarted(ctx context.Context, r api.ExplainRequest, g rep
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	s, _ := api.GetStatus.Call(ctx, b.Cluster.Peer(g.Owner), api.Nothing{}) // without an answer there are no guests
+	s, _ := api.GetStatus.Call(ctx, b.Cluster.Peer(g.Owner), api.Nothing{}) // on error, the guest list is empty
 	for _, there := range s.Guests {
 		if there.Name == g.Name {
 			return there.StartError
@@ -166,22 +165,22 @@ func (b *Backend) whyNotStarted(ctx context.Context, r api.ExplainRequest, g rep
 	return ""
 }
 
-// xenBudget says what of a budget is hard for a guest under Xen, and what xl needs of it. last is
-// what the hosts said last, or nil.
+// xenBudget explains which part of a Xen guest's budget is guaranteed and how much of it xl needs. last holds the
+// hosts' latest capabilities, or is nil.
 func xenBudget(g replicated.Guest, last *preflight) string {
-	text := "in a move under Xen its memory is proved and COMMIT sent within the budget, or it is rolled back; the time that xl then takes to run it is not bounded"
+	text := "under Xen, a move verifies the guest's memory and sends COMMIT within the budget, or is rolled back; the time that xl then takes to resume the guest is not bounded"
 	if last == nil {
 		return text
 	}
 	for _, host := range slices.Sorted(maps.Keys(last.answers)) {
 		if there := last.answers[host]; host != g.Owner && there.err == nil && there.XenVersion != "" {
-			text += fmt.Sprintf("; beside its memory a move to %s needs %d ms of its budget of %d ms", host, last.needMs(g.Name, there), g.BudgetMs)
+			text += fmt.Sprintf("; in addition to the memory transfer, a move to %s needs %d ms of its budget of %d ms", host, last.needMs(g.Name, there), g.BudgetMs)
 		}
 	}
 	return text
 }
 
-// explain is Explain with the explanations themselves.
+// explain calls Explain and decodes the structured details of each explanation.
 func (b *Backend) explain(ctx context.Context, guest string) (list []plan.Explanation, err error) {
 	lines, err := b.Explain(ctx, api.ExplainRequest{Guest: guest})
 	for _, l := range lines {
@@ -194,7 +193,7 @@ func (b *Backend) explain(ctx context.Context, guest string) (list []plan.Explan
 	return list, err
 }
 
-// Advise handles api.Advise. The leader knows best.
+// Advise handles api.Advise. It prefers the leader's answer, because only the leader knows the load of all hosts.
 func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
 		if a, err := api.Advise.Call(ctx, b.Cluster.Peer(leader), api.Nothing{}); err == nil {
@@ -205,7 +204,7 @@ func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 	detail, err := json.Marshal(a)
 	text := a.Lines()
 	if !b.Loop.View().Leader {
-		text = append(text, "host "+b.Self+" does not lead: which hosts are in contact, and how busy they are, is known to the leader only")
+		text = append(text, "host "+b.Self+" is not the leader, so this advice ignores which hosts are reachable and how busy they are")
 	}
 	return api.Advice{Situation: string(a.Situation), Text: text, Detail: detail}, err
 }
@@ -237,7 +236,7 @@ func (b *Backend) Events(_ context.Context, r api.EventsRequest) ([]api.Event, e
 	return list, nil
 }
 
-// stranded guests have nowhere to go when their host is drained or fails.
+// stranded returns a warning for each guest that has no other host to go to if its host is drained or fails.
 func stranded(a agent.Agent) (list []string) {
 	for _, s := range plan.Stranded(a.Facts(clock.Now())) {
 		list = append(list, s.Warning())
@@ -245,10 +244,10 @@ func stranded(a agent.Agent) (list []string) {
 	return list
 }
 
-// drillOn names the drill that has the site.
+// drillOn returns a status note about the running drill, if there is one.
 func drillOn(s replicated.State) []string {
 	if d := s.Drill; d.On() {
-		return []string{fmt.Sprintf("drill %s is on: host %s conducts it, ordered by %s", d, d.Runner, d.RequestedBy.Name)}
+		return []string{fmt.Sprintf("drill %s is running on host %s, requested by %s", d, d.Runner, d.RequestedBy.Name)}
 	}
 	return nil
 }

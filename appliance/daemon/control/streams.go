@@ -11,13 +11,13 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// unable: a partner of the guest is not proved able to trip.
+// unable is the error for a guest whose partner is not confirmed to be able to trip.
 type unable struct{ error }
 
 // Streams handles api.ListStreams.
 func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
 	if host, _ := b.Config.Current().Host(b.Self); host.Role == config.Witness {
-		return nil, &api.Refusal{Code: "wrong-host", Text: "host " + b.Self + " is a witness and does not hear the station bus: ask a server"}
+		return nil, &api.Refusal{Code: "wrong-host", Text: "host " + b.Self + " is a witness and does not monitor the station bus: ask a server"}
 	}
 	list := []api.GuestStreams{}
 	for _, g := range b.Config.Current().Guests {

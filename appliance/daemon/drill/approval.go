@@ -8,25 +8,25 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Approvals are the drills that wait on this host for a second person.
+// Approvals holds the drills on this host that are waiting for approval by a second user.
 type Approvals struct {
 	mu      sync.Mutex
 	waiting map[string]*Waiting // by ID
 }
 
-// Waiting is one of them.
+// Waiting is a drill request that is waiting for approval.
 type Waiting struct {
 	ID    string
-	By    api.Caller // who ordered it
+	By    api.Caller // the user who requested the drill
 	Order api.DrillRequest
-	// Approved has who approved it, once.
+	// Approved receives the approving user, at most once.
 	Approved chan api.Caller
 }
 
-// Ask for the approval of a drill. End has to be called.
+// Ask registers a drill request as waiting for approval. The caller must call End afterwards.
 func (a *Approvals) Ask(by api.Caller, r api.DrillRequest) *Waiting {
 	id := make([]byte, 3)
-	rand.Read(id) // never fails, by its contract
+	rand.Read(id) // documented never to fail
 	w := &Waiting{ID: hex.EncodeToString(id), By: by, Order: r, Approved: make(chan api.Caller, 1)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -37,34 +37,34 @@ func (a *Approvals) Ask(by api.Caller, r api.DrillRequest) *Waiting {
 	return w
 }
 
-// End the wait for an approval: nobody can give it any more.
+// End withdraws a waiting drill request, so that it can no longer be approved.
 func (a *Approvals) End(w *Waiting) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.waiting, w.ID)
 }
 
-// Look at a drill that waits. It is refused to who ordered it: a person is who he is with each of
-// his certificates and roles.
+// Look returns the waiting drill with the given ID for approval by the given user. Users cannot approve their own
+// drills. They are compared by name, so using another certificate or role makes no difference.
 func (a *Approvals) Look(id string, by api.Caller) (*Waiting, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w, waits := a.waiting[id]
 	switch {
 	case !waits:
-		return nil, refuse("not-found", "no drill %.20q waits for an approval: it has begun, its time is over, or nobody follows it any more", id)
+		return nil, refuse("not-found", "no drill %.20q is waiting for approval: it has started, timed out, or its requester has disconnected", id)
 	case w.By.Name == by.Name:
-		return nil, refuse("not-approved", "%s has ordered the drill: another person approves it", by.Name)
+		return nil, refuse("not-approved", "%s requested the drill, so a different user must approve it", by.Name)
 	}
 	return w, nil
 }
 
-// Approve it. The first approval counts.
+// Approve approves a waiting drill. Only the first approval succeeds.
 func (a *Approvals) Approve(w *Waiting, by api.Caller) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.waiting[w.ID] != w {
-		return refuse("not-found", "the drill does not wait any more")
+		return refuse("not-found", "the drill is no longer waiting for approval")
 	}
 	delete(a.waiting, w.ID)
 	w.Approved <- by

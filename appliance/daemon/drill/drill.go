@@ -14,40 +14,40 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Site is what a drill works with: the orders of people, faults, and the recorder.
+// Site is the interface through which a drill makes requests, injects faults and writes its record.
 type Site interface {
 	Status(ctx context.Context) (api.Status, error)
-	// Hold the site for the drill until end is called: no other one begins meanwhile. held ends with
-	// ErrLost when the hold is lost; another host ends the drill then.
+	// Hold takes the site-wide drill lock until end is called. If the lock is lost, held is cancelled with ErrLost
+	// and another host finishes the drill.
 	Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error)
-	// PartnerTrouble says why a partner of the guest is not proved to do its work, "" when all are.
+	// PartnerTrouble returns the reason why a partner of the guest is not confirmed to be working, or "".
 	PartnerTrouble(ctx context.Context, guest string) string
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
 	Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
 	Fences(ctx context.Context) ([]api.Fence, error)
-	// SwitchPower of a host at its fence device, and return when the device reads so.
+	// SwitchPower switches a host on or off at its fence device, and waits until the device confirms the state.
 	SwitchPower(ctx context.Context, host string, on bool) error
-	// InjectFault has a fault happen on a host.
+	// InjectFault injects a fault on the host.
 	InjectFault(ctx context.Context, host string, r api.FaultRequest) error
 	Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement)
 	Write(ctx context.Context, d audit.Draft) (audit.Record, error)
 }
 
-// plan of a drill, fixed before it begins.
+// plan describes what a drill will do and its pass criteria. It is fixed before the drill starts.
 type plan struct {
 	text   string   // what happens, in a sentence
-	claim  string   // what is to be shown
-	hosts  []string // under test
-	guests []string // that are measured
-	down   []string // guests whose work stops
+	claim  string   // the promise that the drill tests
+	hosts  []string // the hosts under test
+	guests []string // the guests to measure
+	down   []string // the guests that the drill stops
 	limits []audit.Limit
-	steps  []string // for people
-	// run until the first surprise; restore what was changed, after a surprise too.
+	steps  []string // shown to the user in a dry run
+	// run executes the drill up to the first unexpected result. restore undoes the changes, even if run failed.
 	run     func(ctx context.Context, d *drill) error
 	restore func(ctx context.Context, d *drill) error
 }
 
-// kinds of drills.
+// kinds maps each kind of drill to the function that plans it.
 var kinds = map[string]func(ctx context.Context, d *drill) (plan, error){
 	"move":                   planMove,
 	"link":                   planLink,
@@ -56,12 +56,12 @@ var kinds = map[string]func(ctx context.Context, d *drill) (plan, error){
 	replicated.DrillHang:     planHang,
 }
 
-// drill that is being planned, or runs.
+// drill is the state of a drill that is being planned or run.
 type drill struct {
 	Site
 	by     api.Caller
 	order  api.DrillRequest
-	status api.Status // when it was planned
+	status api.Status // the site's status when the drill was planned
 	tell   func(api.DrillLine)
 	steps  []audit.Step
 	began  time.Duration
@@ -71,8 +71,8 @@ func refuse(code, format string, args ...any) error {
 	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// Run a drill to its end. The error is a refusal, or says why there is no record; how the
-// drill itself has ended is in the last line.
+// Run plans and runs a drill, and sends its progress to the callback. The final line contains the drill's outcome.
+// Run returns an error only if the drill was refused or its record could not be written.
 func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
 	d := &drill{Site: s, by: by, order: r, tell: tell}
 	p, err := d.plan(ctx)
@@ -95,7 +95,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell fu
 		return err
 	}
 	defer end()
-	if err := d.requireRedundancy(ctx); err != nil { // another drill may have ended just now
+	if err := d.requireRedundancy(ctx); err != nil { // check again, because another drill may have just ended
 		return err
 	}
 	d.began = clock.Now()
@@ -103,13 +103,13 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell fu
 	d.step("%s", p.text)
 	outcome, why := d.conduct(held, p)
 	clock.Pause(ctx, settle)
-	after, _ := s.Status(ctx) // without an answer the record says nothing of it
+	after, _ := s.Status(ctx) // on error, the record omits the final placement
 	rec, err := s.Write(ctx, audit.Draft{Since: d.began - listenBefore, Guests: p.guests, UnderTest: p.hosts, Record: audit.Record{
 		Kind: audit.Drill, Drill: Name(r.Kind, r.Target), BeganMs: began.UnixMilli(), EndedMs: time.Now().UnixMilli(), Text: "drill " + r.Kind + " " + r.Target + ": " + p.text,
 		RequestedBy: audit.User{Name: by.Name, Role: by.Role}, Reason: r.Reason, Claim: p.claim, Limits: p.limits,
 		Before: places(d.status), After: places(after), Steps: d.steps, Outcome: outcome, OutcomeReason: why}})
 	if err != nil {
-		return fmt.Errorf("the drill %s, and there is no record of it: %w", outcome, err)
+		return fmt.Errorf("the drill %s, but its record could not be written: %w", outcome, err)
 	}
 	if broken := rec.Broken(); len(broken) > 0 && outcome == "passed" {
 		outcome, why = "failed", strings.Join(broken, "; ")
@@ -122,12 +122,12 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell fu
 	return nil
 }
 
-// ErrLost ends a drill whose conductor could not renew its hold of the site.
-var ErrLost = errors.New("this host has lost the site's log: another one ends the drill")
+// ErrLost cancels a drill whose runner could not renew the site-wide drill lock.
+var ErrLost = errors.New("this host has lost contact with the cluster; another host will finish the drill")
 
 func lost(held context.Context) bool { return errors.Is(context.Cause(held), ErrLost) }
 
-// conduct the drill to its end, or to the first surprise.
+// conduct runs the planned drill, restores the site, and returns the outcome with its reason.
 func (d *drill) conduct(held context.Context, p plan) (outcome, why string) {
 	outcome = "passed"
 	if err := p.run(held, d); err != nil {
@@ -149,19 +149,19 @@ func (d *drill) conduct(held context.Context, p plan) (outcome, why string) {
 }
 
 const (
-	// settle after the last step: a guest that has just moved is slower for a while.
+	// settle is the wait after the last step, because a guest is slower for a while after a move.
 	settle = 2 * time.Second
-	// listenBefore the beginning, to know how often a guest sends.
+	// listenBefore is how much traffic before the drill is measured, to learn each guest's normal frame interval.
 	listenBefore = 3 * time.Second
 )
 
 func (d *drill) plan(ctx context.Context) (plan, error) {
 	planOf, known := kinds[d.order.Kind]
 	if !known {
-		return plan{}, refuse("malformed", "no drill is called %.40q: there are move, link, failover, power and hang", d.order.Kind)
+		return plan{}, refuse("malformed", "no drill is called %.40q: the kinds are move, link, failover, power and hang", d.order.Kind)
 	}
-	if len(d.order.Reason) > audit.MaxNote { // no record could hold it, after all was done
-		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes: want at most %d", len(d.order.Reason), audit.MaxNote)
+	if len(d.order.Reason) > audit.MaxNote { // refuse now; otherwise writing the record would fail after the drill
+		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed", len(d.order.Reason), audit.MaxNote)
 	}
 	if d.order.Force && d.by.Role != api.Engineer {
 		return plan{}, refuse("permission-denied", "%s has the role %s: forcing a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
@@ -176,7 +176,7 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	return p, d.allowed(ctx, p)
 }
 
-// ComesBack is how long a host that has just returned may take to be heard over each LAN.
+// ComesBack is the time allowed for a host that has just returned to become reachable on every LAN.
 const ComesBack = 4 * time.Second
 
 // requireRedundancy updates d.status, and refuses the drill unless the site is fully redundant within ComesBack.
@@ -191,7 +191,8 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 	}
 }
 
-// allowed: guests whose work stops have a partner that does it meanwhile, or the drill is forced.
+// allowed checks the user's role, and that every guest that the drill stops has a working partner. --force waives
+// the need for a partner.
 func (d *drill) allowed(ctx context.Context, p plan) error {
 	if len(p.down) > 0 && d.by.Role != api.Engineer {
 		return refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s", d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
@@ -204,7 +205,7 @@ func (d *drill) allowed(ctx context.Context, p plan) error {
 	for _, name := range p.down {
 		g, _ := guest(d.status, name)
 		if !d.order.Force && !slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool { return x.Name != name && x.Group != "" && x.Group == g.Group && x.WantRunning }) {
-			return refuse("partner-down", "guest %s has no partner: nobody would do its work until it runs again; --force if that is meant", name)
+			return refuse("partner-down", "guest %s has no partner, so its function is unavailable until it runs again; pass --force to accept that", name)
 		}
 	}
 	return nil
@@ -214,7 +215,7 @@ func (d *drill) say(phase, format string, args ...any) {
 	d.tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: phase, Text: fmt.Sprintf(format, args...)})
 }
 
-// step is for the record, too.
+// step reports a step of the drill to the user and adds it to the record.
 func (d *drill) step(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	d.steps = append(d.steps, audit.Step{AtMs: time.Now().UnixMilli(), Text: text})

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// bootLimit is what a guest may take to boot, beyond the waiting period.
+	// bootLimit is the time allowed for a guest to boot, in addition to the failover delay.
 	bootLimit = time.Minute
-	// returnWait is what a server may take until it takes part again: some test their memory.
+	// returnWait is the time allowed for a server to reboot and rejoin. Some servers run a long memory test.
 	returnWait = 15 * time.Minute
 	lookEvery  = 500 * time.Millisecond
 )
@@ -26,9 +26,9 @@ func planPower(ctx context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if !slices.ContainsFunc(fences, func(f api.Fence) bool { return f.Host == host && f.Usable }) {
-		return plan{}, refuse("not-redundant", "host %.80s has no fence device that can be used (`bumpless fence`): `bumpless drill hang` has its watchdog reset it", host)
+		return plan{}, refuse("not-redundant", "host %.80s has no fence device that can be used (see `bumpless fence`): run `bumpless drill hang` to reset it through its watchdog instead", host)
 	}
-	p, err := planLoss(d, "its fence device switches host "+host+" off, and on again")
+	p, err := planLoss(d, "host "+host+" is switched off and on again by its fence device")
 	p.run = func(ctx context.Context, d *drill) error {
 		d.step("host %s is switched off", host)
 		if err := d.SwitchPower(ctx, host, false); err != nil {
@@ -49,7 +49,7 @@ func planHang(_ context.Context, d *drill) (plan, error) {
 	host := d.order.Target
 	p, err := planLoss(d, "the watchdog of host "+host+" is not petted any more, and resets it")
 	p.run = func(ctx context.Context, d *drill) error {
-		d.step("host %s pets its watchdog no longer", host)
+		d.step("host %s stops petting its watchdog", host)
 		if err := d.InjectFault(ctx, host, api.FaultRequest{By: d.by, Fault: "hang"}); err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func planHang(_ context.Context, d *drill) (plan, error) {
 	return p, err
 }
 
-// planLoss of a whole host.
+// planLoss plans a drill in which an entire host fails.
 func planLoss(d *drill, text string) (plan, error) {
 	host := d.order.Target
 	guests, err := on(d.status, host)
@@ -67,14 +67,14 @@ func planLoss(d *drill, text string) (plan, error) {
 		return plan{}, err
 	}
 	if d.status.Host == host {
-		return plan{}, refuse("wrong-host", "host %s cannot conduct its own loss: order the drill on another host, there or with --host", host)
+		return plan{}, refuse("wrong-host", "host %s cannot run a drill of its own failure: start the drill on another host, by logging in there or with --host", host)
 	}
-	p := plan{text: text, hosts: []string{host}, claim: "guests of a host that is lost run again elsewhere within the bound, and never twice"}
+	p := plan{text: text, hosts: []string{host}, claim: "the guests of a failed host restart elsewhere within the time limit, and never run twice"}
 	for _, g := range guests {
 		p.down = append(p.down, g.Name)
 		p.guests = append(p.guests, g.Name)
 		most := int(d.status.FailoverDelayS*1000) + int(bootLimit.Milliseconds())
-		if !takeable(d.status, g) { // it starts when its host is back
+		if !takeable(d.status, g) { // the guest can restart only after its host is back
 			most += int(returnWait.Milliseconds())
 			p.steps = append(p.steps, fmt.Sprintf("guest %s is down until host %s is back: its partner runs on the only other server", g.Name, host))
 		} else {
@@ -85,7 +85,7 @@ func planLoss(d *drill, text string) (plan, error) {
 	return p, nil
 }
 
-// takeable: some other server runs no partner of the guest.
+// takeable reports whether the guest can fail over, which needs another server in service that runs no partner of it.
 func takeable(s api.Status, g api.Guest) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 		return h.Role == "server" && h.Name != g.Owner && h.Service == "in-service" &&
@@ -93,7 +93,7 @@ func takeable(s api.Status, g api.Guest) bool {
 	})
 }
 
-// await looks at the site until nothing is missing any more.
+// await polls the site's status until missing returns "". On timeout, the error contains the last result of missing.
 func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api.Status) string) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -110,22 +110,21 @@ func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api
 	}
 }
 
-// taken waits until the host is missed, other hosts run what it did, and the station bus hears
-// that.
+// taken waits until the host is unreachable, its guests have failed over, and they send frames on the station bus.
 func (d *drill) taken(ctx context.Context, host string) error {
 	limit := time.Duration(d.status.FailoverDelayS*float64(time.Second)) + bootLimit
 	err := d.await(ctx, limit, func(s api.Status) string {
 		if slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 			return h.Name == host && h.LastContactS != nil && *h.LastContactS < freshS
 		}) {
-			return "host " + host + " still takes part"
+			return "host " + host + " is still reachable"
 		}
 		return ""
 	})
 	if err != nil {
 		return err
 	}
-	d.step("host %s is silent", host)
+	d.step("host %s is unreachable", host)
 	guests, _ := on(d.status, host)
 	for _, g := range guests {
 		if !takeable(d.status, g) {
@@ -133,11 +132,11 @@ func (d *drill) taken(ctx context.Context, host string) error {
 		}
 		err := d.await(ctx, limit, func(s api.Status) string {
 			if now, _ := guest(s, g.Name); now.Owner == "" || now.Owner == host {
-				return "guest " + g.Name + " is not taken over"
+				return "guest " + g.Name + " has not failed over"
 			}
 			_, measured := d.Measurements(ctx, time.Second, []string{g.Name})
 			if !slices.ContainsFunc(measured, func(m audit.Measurement) bool { return m.Frames > 0 }) {
-				return "the station bus does not hear guest " + g.Name
+				return "the station bus carries no frames from guest " + g.Name
 			}
 			return ""
 		})
@@ -149,12 +148,12 @@ func (d *drill) taken(ctx context.Context, host string) error {
 	return nil
 }
 
-// whole waits until the host takes part again, and moves its guests back.
+// whole waits until the site is fully redundant again, and then moves the host's guests back.
 func (d *drill) whole(ctx context.Context, host string) error {
 	if err := d.await(ctx, returnWait, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
 		return err
 	}
-	d.step("host %s takes part again", host)
+	d.step("host %s has rejoined the cluster", host)
 	s, err := d.Status(ctx)
 	if err != nil {
 		return err
@@ -165,7 +164,7 @@ func (d *drill) whole(ctx context.Context, host string) error {
 			continue
 		}
 		back := api.MoveRequest{Guest: g.Name, To: host, DryRun: true}
-		err := d.await(ctx, time.Minute, func(api.Status) string { // the host has only just begun
+		err := d.await(ctx, time.Minute, func(api.Status) string { // the host has only just booted and may not be ready
 			if _, err := d.Move(ctx, d.by, back); err != nil {
 				return err.Error()
 			}

@@ -10,8 +10,8 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// linkDown is longer than any lease lasts by default, so that a host that lost its way to the
-// others would lose its guests.
+// linkDown is how long the link drill disables a LAN. It exceeds the default lease, so a host that depended on that
+// LAN would lose its guests.
 const linkDown = 10 * time.Second
 
 func planLink(_ context.Context, d *drill) (plan, error) {
@@ -21,7 +21,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if oneLAN(d.status, host) {
-		return plan{}, refuse("not-redundant", "host %s has one LAN only: without it, it would lose its guests", host)
+		return plan{}, refuse("not-redundant", "host %s has one LAN only, and would lose its guests if that LAN were taken down", host)
 	}
 	p := plan{text: fmt.Sprintf("each LAN of host %s is down for %v, one at a time", host, linkDown), claim: "guests run on undisturbed when a LAN fails", hosts: []string{host}}
 	for _, g := range guests {
@@ -47,7 +47,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 		}
 		return nil
 	}
-	// The interface comes back by itself, also when this host or its daemon is gone.
+	// There is nothing to restore. A separate process brings the interface up again, even if the daemon dies.
 	p.restore = func(context.Context, *drill) error { return nil }
 	return p, nil
 }

@@ -17,14 +17,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LinkVerb of the program, followed by an interface and seconds: the process that takes the
-// interface down and brings it up again. It is not the daemon, which may die meanwhile.
+// LinkVerb is the subcommand that takes a network interface down for a number of seconds. It runs as a separate
+// process, so the interface comes back even if the daemon dies.
 const LinkVerb = "drill-link"
 
-// maxLinkDown bounds it, in seconds.
+// maxLinkDown is the longest time in seconds for which an interface may be taken down.
 const maxLinkDown = 60
 
-// HoldLinkDown is that process. It closes out when the interface is down, or writes why not.
+// HoldLinkDown takes the named interface down for the given number of seconds. It closes out once the interface is
+// down, or writes the error to out.
 func HoldLinkDown(name, seconds string, out io.WriteCloser) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	n, err := strconv.Atoi(seconds)
@@ -35,7 +36,7 @@ func HoldLinkDown(name, seconds string, out io.WriteCloser) error {
 		err = setLink(name, false)
 	}
 	if err != nil {
-		_, _ = fmt.Fprint(out, err) // whoever asked has gone
+		_, _ = fmt.Fprint(out, err) // fails only if the parent process has exited
 		return err
 	}
 	out.Close()
@@ -46,7 +47,7 @@ func HoldLinkDown(name, seconds string, out io.WriteCloser) error {
 	return nil
 }
 
-// setLink as `ip link set NAME up` does.
+// setLink sets an interface up or down, like `ip link set NAME up`.
 func setLink(name string, up bool) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -71,15 +72,15 @@ func setLink(name string, up bool) error {
 	return nil
 }
 
-// TakeLinkDown has the interface with that address down for so many seconds, and returns
-// when it is. binary is this program.
+// TakeLinkDown starts a process that disables the interface with the given address for a number of seconds. It
+// returns once the interface is down. binary is the path of this program.
 func TakeLinkDown(binary, address string, seconds int) error {
 	a, err := netip.ParseAddr(address)
 	if err != nil {
 		return fmt.Errorf("the host has no such LAN: %w", err)
 	}
 	if a.Unmap().Is6() {
-		return fmt.Errorf("the LAN's address %s is an IPv6 one, which Linux takes from an interface that goes down: pull the cable instead", a)
+		return fmt.Errorf("the LAN's address %s is an IPv6 address, which Linux removes when the interface goes down: pull the cable instead", a)
 	}
 	name, err := interfaceOf(a)
 	if err != nil {
@@ -95,7 +96,7 @@ func TakeLinkDown(binary, address string, seconds int) error {
 		return err
 	}
 	text, err := io.ReadAll(io.LimitReader(out, 4096))
-	go func() { _ = cmd.Wait() }() // it has said what there is to say
+	go func() { _ = cmd.Wait() }() // reap the process; any error has already arrived on its stdout
 	if said := strings.TrimSpace(string(text)); said != "" {
 		return errors.New(said)
 	}
@@ -110,7 +111,7 @@ func interfaceOf(a netip.Addr) (string, error) {
 	for _, i := range list {
 		addresses, err := i.Addrs()
 		if err != nil {
-			continue // it has just gone
+			continue // the interface has just disappeared
 		}
 		for _, x := range addresses {
 			if p, err := netip.ParsePrefix(x.String()); err == nil && p.Addr().Unmap() == a.Unmap() {
@@ -121,7 +122,7 @@ func interfaceOf(a netip.Addr) (string, error) {
 	return "", fmt.Errorf("no interface has the address %s", a)
 }
 
-// LinkMain is the process of LinkVerb.
+// LinkMain is the entry point of the LinkVerb subcommand. It returns the exit status.
 func LinkMain(name, seconds string) int {
 	if HoldLinkDown(name, seconds, os.Stdout) != nil {
 		return 1

@@ -20,7 +20,7 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	return plan{text: fmt.Sprintf("guest %s moves from %s to %s and back", g.Name, g.Owner, to),
-		claim: fmt.Sprintf("a planned move never silences guest %s for longer than its budget, and one copy runs", g.Name),
+		claim: fmt.Sprintf("a planned move never interrupts guest %s for longer than its budget, and only one instance runs", g.Name),
 		hosts: []string{g.Owner, to}, guests: []string{g.Name}, limits: audit.OnBus(g.Name, g.BudgetMs),
 		steps: []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
 		run: func(ctx context.Context, d *drill) error {
@@ -29,13 +29,12 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 			}
 			return d.move(ctx, g, g.Owner)
 		},
-		// A guest that was silent for too long, or that does not come back, is not interrupted
-		// once more: people look first.
+		// If the guest exceeded its budget or failed to move back, do not interrupt it again. An operator should
+		// investigate first.
 		restore: func(ctx context.Context, d *drill) error { return d.isAt(ctx, g.Name, g.Owner) }}, nil
 }
 
-// destination is the first server to which the guest may move. Both hosts are asked, as for
-// an order.
+// destination returns the first server to which a dry run of the move succeeds.
 func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
 	err := refuse("not-in-service", "no other server could take guest %s", g.Name)
 	for _, h := range d.status.Hosts {
@@ -49,10 +48,10 @@ func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
 	return "", err
 }
 
-// moveWait bounds a move of a drill, beyond what the site allows for one.
+// moveWait is the timeout of a drill's move. It is longer than the site's own limit for a move.
 const moveWait = 15 * time.Minute
 
-// move the guest, and measure. What is not as promised is an error.
+// move moves the guest and measures its blackout. It returns an error if the move fails or exceeds a limit.
 func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
@@ -81,14 +80,14 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	return nil
 }
 
-// isAt says why the guest is not where it was.
+// isAt returns an error unless the named guest is on the given host.
 func (d *drill) isAt(ctx context.Context, name, host string) error {
 	s, err := d.Status(ctx)
 	if err != nil {
 		return err
 	}
 	if g, _ := guest(s, name); g.Owner != host {
-		return fmt.Errorf("guest %s is left on %q: `bumpless move %s %s` when the cause is known", name, g.Owner, name, host)
+		return fmt.Errorf("guest %s is left on %q: find the cause, then run `bumpless move %s %s`", name, g.Owner, name, host)
 	}
 	return nil
 }

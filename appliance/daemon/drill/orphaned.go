@@ -10,27 +10,27 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// Orphaned is a drill whose conductor was lost before its end.
+// Orphaned is a drill whose runner failed before the drill finished.
 type Orphaned struct {
 	Kind, Target string
-	By           api.Caller // who ordered it
-	BeganMs      int64      // since 1970, by the clock of the host that began it
-	Conductor    string     // the host that was lost, or whose daemon was
+	By           api.Caller // the user who requested the drill
+	BeganMs      int64      // Unix time, on the clock of the host that started the drill
+	Conductor    string     // the host that was running the drill when it or its daemon failed
 }
 
 const (
-	// powerWait bounds the tries to switch a host on, whose fence device may be slow.
+	// powerWait is how long to keep trying to switch a host on, because its fence device may be slow.
 	powerWait  = 2 * time.Minute
 	powerPause = 5 * time.Second
 )
 
-// End a deserted drill: put back what it took away, and write its record. Guests stay where they
-// run: nobody knows any more where the drill found them.
+// End finishes an orphaned drill. It undoes the injected fault and writes the record. Guests stay where they are,
+// because their original placement was lost with the runner.
 func (l Orphaned) End(ctx context.Context, s Site) error {
 	d := &drill{Site: s, by: l.By, tell: func(api.DrillLine) {}}
-	d.step("host %s, which conducted the drill, was lost: another daemon ends it", l.Conductor)
+	d.step("host %s was lost while running the drill; another daemon is finishing it", l.Conductor)
 	began := clock.Now() - time.Since(time.UnixMilli(l.BeganMs))
-	why := "host " + l.Conductor + ", which conducted it, was lost"
+	why := "host " + l.Conductor + ", which ran the drill, was lost"
 	if err := d.putBack(ctx, l); err != nil {
 		why += "; not restored: " + err.Error()
 		d.step("not restored: %v", err)
@@ -43,8 +43,8 @@ func (l Orphaned) End(ctx context.Context, s Site) error {
 		return err
 	}
 	draft := audit.Draft{Since: began - listenBefore, UnderTest: []string{l.Conductor}, Record: audit.Record{
-		Kind: audit.Drill, Drill: Name(l.Kind, l.Target), BeganMs: l.BeganMs, EndedMs: time.Now().UnixMilli(), Text: "drill " + Name(l.Kind, l.Target) + " is ended without its conductor",
-		RequestedBy: audit.User{Name: l.By.Name, Role: l.By.Role}, Claim: "whatever happens to a drill, one copy of each guest runs",
+		Kind: audit.Drill, Drill: Name(l.Kind, l.Target), BeganMs: l.BeganMs, EndedMs: time.Now().UnixMilli(), Text: "drill " + Name(l.Kind, l.Target) + " was ended after its runner failed",
+		RequestedBy: audit.User{Name: l.By.Name, Role: l.By.Role}, Claim: "no guest runs twice, even if a drill is interrupted",
 		After: places(after), Steps: d.steps, Outcome: "aborted", OutcomeReason: why}}
 	if _, isGuest := guest(after, l.Target); !isGuest {
 		draft.UnderTest = append(draft.UnderTest, l.Target)
@@ -59,7 +59,7 @@ func (l Orphaned) End(ctx context.Context, s Site) error {
 	return err
 }
 
-// putBack what does not come back by itself: a host that was switched off.
+// putBack switches the target host on again after a power drill, and waits until the target is redundant again.
 func (d *drill) putBack(ctx context.Context, l Orphaned) error {
 	if l.Kind == "power" {
 		if err := d.switchOn(ctx, l.Target); err != nil {
@@ -67,7 +67,7 @@ func (d *drill) putBack(ctx context.Context, l Orphaned) error {
 		}
 		d.step("host %s is switched on", l.Target)
 	}
-	// The lost conductor itself may be missing for longer.
+	// Wait only for the drill's target. The host that ran the drill may stay down for longer.
 	err := d.await(ctx, returnWait, func(s api.Status) string {
 		for _, reason := range s.Redundancy.Reasons {
 			if reason.Subject.Host == l.Target {
@@ -77,7 +77,7 @@ func (d *drill) putBack(ctx context.Context, l Orphaned) error {
 		return ""
 	})
 	if err == nil {
-		d.step("%s is as it was", l.Target)
+		d.step("%s is back to normal", l.Target)
 	}
 	return err
 }

@@ -7,13 +7,13 @@ import (
 	"bumpless/appliance/config"
 )
 
-// early: a drill that is due within half a day is done in today's window.
+// early is how far ahead of its due time a drill may run, so that it does not miss today's window.
 const early = 12 * time.Hour
 
-// Name of a drill in its record.
+// Name returns the name under which a drill appears in records.
 func Name(kind, target string) string { return kind + " " + target }
 
-// Due is the first scheduled drill whose window is open and whose last one is long enough ago.
+// Due returns the first scheduled drill whose time window is open and whose interval has elapsed since its last run.
 func Due(list []config.Drill, done []audit.Record, now time.Time) (config.Drill, bool) {
 	last := map[string]int64{}
 	for _, r := range done {

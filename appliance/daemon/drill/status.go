@@ -10,9 +10,9 @@ import (
 // freshS is the age, in seconds, up to which a contact proves that a host or a LAN works.
 const freshS = 3.0
 
-// LANMayFail tells whether a host still reaches most hosts of the site without one of its LANs
-// (0: LAN A), by its paths to each of the others. The host itself asks, right before a drill
-// takes that LAN down: another drill may have begun elsewhere.
+// LANMayFail reports whether a host would still reach a majority of the site without the given LAN (0 is LAN A).
+// others are its paths to the other hosts. The host checks this right before it takes the LAN down, because another
+// drill may have started elsewhere.
 func LANMayFail(lan int, others []api.HostPaths) bool {
 	reached := 1
 	for _, to := range others {
@@ -26,7 +26,7 @@ func LANMayFail(lan int, others []api.HostPaths) bool {
 	return 2*reached > len(others)+1
 }
 
-// oneLAN tells whether the host is reached by a single LAN, or reaches all others by one.
+// oneLAN reports whether the host is connected to the other hosts by only one LAN.
 func oneLAN(s api.Status, host string) bool {
 	ways := 0
 	for _, to := range s.Paths {
@@ -46,7 +46,7 @@ func guest(s api.Status, name string) (api.Guest, bool) {
 	return api.Guest{}, false
 }
 
-// runs is the guest, which must run.
+// runs returns the named guest, or an error if the guest is unknown or not running.
 func runs(s api.Status, name string) (api.Guest, error) {
 	g, known := guest(s, name)
 	if !known {
@@ -58,7 +58,7 @@ func runs(s api.Status, name string) (api.Guest, error) {
 	return g, nil
 }
 
-// on are the guests that a server runs.
+// on returns the guests that run on the given server, or an error if there is no such server.
 func on(s api.Status, host string) (list []api.Guest, err error) {
 	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Role == "server" }) {
 		return nil, refuse("not-found", "no server %.80q: see `bumpless status`", host)

@@ -1,5 +1,4 @@
-// Package fencing makes sure that a host which may run no guest runs none: it pets this
-// host's watchdog or withholds it (watchdog.go), and reads and switches the power of
-// other hosts at their fence devices (fences.go). The HA core decides; see also
-// bumpless/watchdog.
+// Package fencing ensures that a host without the right to run guests does not run any. It pets or withholds this
+// host's watchdog (watchdog.go), and reads and switches the power of other hosts through their fence devices
+// (fences.go). The agent makes all decisions. See also bumpless/watchdog.
 package fencing

@@ -29,30 +29,30 @@ type FencesDeps struct {
 	Config *config.Live
 	Self   string // this host
 	Alarms *alarm.Registry
-	// Answers tells whether a host's daemon lives right now.
+	// Answers reports whether the host's daemon responds right now.
 	Answers func(ctx context.Context, host string) bool
-	// Confirm has a quorum confirm that this host leads.
+	// Confirm checks with a quorum that this host is still the leader.
 	Confirm func(context.Context) (uint64, error)
-	Term    func() uint64 // in which this host leads, 0: it does not
-	// Members that a host has among the voters of the log.
+	Term    func() uint64 // the term in which this host leads, or 0
+	// Members returns the host's voting member IDs in the Raft cluster.
 	Members func(host string) []string
-	// SleepAt has a host switch itself off that nobody needs.
+	// SleepAt asks an idle host to switch itself off.
 	SleepAt func(ctx context.Context, host string) error
 }
 
-// Fences are the devices that switch the hosts' power.
+// Fences controls the fence devices, which read and switch the power of the hosts.
 type Fences struct {
 	FencesDeps
 
 	mu       sync.Mutex
-	snapshot *config.Snapshot        // from which opened was built
+	snapshot *config.Snapshot        // the configuration that opened was built from
 	opened   map[string]*fenceDevice // by host; replaced, never modified
 }
 
 // NewFences returns a Fences. It panics if a dependency is missing.
 func NewFences(d FencesDeps) *Fences { return &Fences{FencesDeps: service.Require(d)} }
 
-// fenceDevice is one host's, with what this daemon knows of it.
+// fenceDevice is one host's fence device, with the readings that show whether it really controls that host.
 type fenceDevice struct {
 	host   config.Host
 	device fence.Device
@@ -61,21 +61,21 @@ type fenceDevice struct {
 	record fence.Record
 }
 
-// Bounds of one action at a device: it has some calls with retries of their own.
+// Timeouts of one operation on a fence device. An operation makes several calls, each with its own retries.
 const (
 	readPowerWait = 4 * time.Second
 	fenceWait     = 15 * time.Second
 )
 
-// A device is tried again and again, so that people hear of a broken one before it is
-// needed: often until it is usable, then to keep its session.
+// Polling intervals of a fence device, so that operators learn of a broken device before it is needed. An unusable
+// device is polled often. A usable one is polled just often enough to keep its session open.
 const (
 	tryFenceOften = 5 * time.Second
 	tryFenceEvery = time.Minute
 )
 
-// mostSessions that the hosts keep at each device: many BMCs have four, and one is for people and for
-// sensors. Where there are more hosts, only the leader keeps its session.
+// mostSessions is the maximum number of sessions that the hosts keep open on one device. Many BMCs allow four, and
+// one is left for operators and sensors. In a larger site, only the leader keeps its session open.
 const mostSessions = 3
 
 // devices returns the fence devices of the current configuration, by host. A device whose settings have changed is
@@ -114,7 +114,7 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 // Any reports whether some host has a fence device.
 func (fs *Fences) Any() bool { return len(fs.devices()) > 0 }
 
-// Run polls the devices until ctx ends. It first has the hosts switched on that an earlier daemon left off.
+// Run polls the devices until ctx ends. It first asks the agent to switch on hosts that an earlier daemon left off.
 func (fs *Fences) Run(ctx context.Context) error {
 	fs.restore(ctx)
 	devices := func() []*fenceDevice { return slices.Collect(maps.Values(fs.devices())) }
@@ -125,7 +125,7 @@ func (fs *Fences) Run(ctx context.Context) error {
 	return nil
 }
 
-// read the power state, and say whether "off" would be a proof.
+// read returns the device's power state, and whether a reading of "off" can be trusted as proof.
 func (d *fenceDevice) read(ctx context.Context) api.Fence {
 	ctx, cancel := context.WithTimeout(ctx, readPowerWait)
 	defer cancel()
@@ -136,7 +136,7 @@ func (d *fenceDevice) read(ctx context.Context) api.Fence {
 	case err != nil:
 		f.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
 	case !d.proves():
-		f.Reason = "it has not read \"on\" yet while the host answered: when this stays, it may be another machine's device"
+		f.Reason = "the device has not read \"on\" yet while the host was reachable; if this persists, it may belong to another machine"
 	default:
 		f.Usable = true
 	}
@@ -149,7 +149,7 @@ func (d *fenceDevice) proves() bool {
 	return d.record.Proves()
 }
 
-// try reads a device for as long as the daemon lives, and warns while it is not usable.
+// try polls a device until ctx ends, and raises an alarm while the device is unusable.
 func (fs *Fences) try(ctx context.Context, d *fenceDevice) {
 	defer d.device.Close()
 	for ctx.Err() == nil {
@@ -168,8 +168,8 @@ func (fs *Fences) try(ctx context.Context, d *fenceDevice) {
 	}
 }
 
-// pause until the device is to be read again: soon when it proves nothing, as after its host was
-// switched off.
+// pause waits until the next poll of the device. The wait is short while the device is unverified, for example
+// after its host was switched off.
 func (fs *Fences) pause(ctx context.Context, d *fenceDevice, usable bool) {
 	for waited := time.Duration(0); ctx.Err() == nil && waited < tryFenceEvery; waited += tryFenceOften {
 		select {
@@ -190,14 +190,14 @@ func (fs *Fences) setAlarm(ctx context.Context, f api.Fence) {
 		fs.Alarms.Set(source)
 	case f.Power == string(fence.Off):
 		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceDisagrees, subject,
-			fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\": is its address that of another machine? Until it agrees, a dead %s is taken over after the waiting period only", f.Host, f.Host)))
+			fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\". Until this is fixed, the guests of %s fail over only after the failover delay. Check whether the device's address belongs to another machine", f.Host, f.Host)))
 	default:
 		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceUnusable, subject,
-			fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, its guests are started elsewhere after the waiting period only; `bumpless fence --status` says why", f.Host)))
+			fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, its guests are started elsewhere only after the failover delay; run `bumpless fence --status` to see the cause", f.Host)))
 	}
 }
 
-// ReadPower answers a question of the agent. What is no proof is no answer worth having.
+// ReadPower executes agent.ReadPower. It reports the host as off only if a verified device reads "off".
 func (fs *Fences) ReadPower(ctx context.Context, a agent.ReadPower) {
 	d, ok := fs.devices()[a.Host]
 	if !ok {
@@ -206,7 +206,7 @@ func (fs *Fences) ReadPower(ctx context.Context, a agent.ReadPower) {
 	f := d.read(ctx)
 	off := f.Usable && f.Power == string(fence.Off)
 	if !off {
-		fs.Log.Info("the host is silent, and not proved off", "host", a.Host, "power", f.Power, "reason", f.Reason)
+		fs.Log.Info("the host is unreachable, but not confirmed to be off", "host", a.Host, "power", f.Power, "reason", f.Reason)
 	}
 	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
 }
@@ -215,7 +215,7 @@ func (d *fenceDevice) reads(tookMs float64) string {
 	return fmt.Sprintf("its %s device %s reads \"off\" (in %.0f ms)", d.host.Fence.Kind, d.host.Fence.Address, tookMs)
 }
 
-// Fence switches a host off. A device that may be another machine's is not touched.
+// Fence switches a host off. It does nothing if the device is unverified, because it might control another machine.
 func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 	d, ok := fs.devices()[a.Host]
 	if !ok || !d.proves() {
@@ -226,25 +226,25 @@ func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 	began := time.Now()
 	was, err := fence.TurnOff(bounded, d.device, func() error { return fs.mayStillFence(bounded, a, d) })
 	if err != nil {
-		fs.Log.Warn("the host is not proved off", "host", a.Host, "error", err)
+		fs.Log.Warn("fencing failed; the host is not confirmed to be off", "host", a.Host, "error", err)
 	}
 	restore := was == fence.On && !d.host.Fence.StayOff
 	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Restore: restore, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
 }
 
-// fencedMark exists from before a host is switched off until it is on again, so that this
-// daemon's next life, or this host's next boot, still switches it on.
+// fencedMark returns the path of a file that exists while a host is switched off by this daemon. The file lets the
+// next daemon switch the host on again after a restart or reboot.
 func (fs *Fences) fencedMark(host string) string {
 	return filepath.Join(fs.Config.Current().StateDir, "fenced-"+host)
 }
 
 func (fs *Fences) forgetFenced(host string) {
 	if err := os.Remove(fs.fencedMark(host)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		fs.Log.Warn("forget that a host was switched off", "host", host, "error", err)
+		fs.Log.Warn("cannot remove the marker file of a fenced host", "host", host, "error", err)
 	}
 }
 
-// restore takes up what a former daemon of this host left switched off.
+// restore notifies the agent of the hosts that a previous daemon left switched off.
 func (fs *Fences) restore(ctx context.Context) {
 	for host := range fs.devices() {
 		if _, err := os.Stat(fs.fencedMark(host)); err == nil {
@@ -253,22 +253,22 @@ func (fs *Fences) restore(ctx context.Context) {
 	}
 }
 
-// mayStillFence is the last look before a host loses its power: a former leader that does
-// not know it yet, or a slow one, must not switch off a host that runs guests.
+// mayStillFence is the final check before a host is switched off. A deposed or slow leader must not switch off a
+// host that is running guests.
 func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevice) error {
 	if fs.devices()[a.Host] != d {
-		return errors.New("it keeps its power: its fence device was reconfigured")
+		return errors.New("fencing cancelled: the fence device was reconfigured")
 	}
 	if _, err := fs.Confirm(ctx); err != nil {
-		return fmt.Errorf("it keeps its power: this host may not lead any more: %w", err)
+		return fmt.Errorf("fencing cancelled: this host may no longer be the leader: %w", err)
 	}
 	if term := fs.Term(); term != a.Term {
-		return fmt.Errorf("it keeps its power: it was judged in term %d, and the term is %d", a.Term, term)
+		return fmt.Errorf("fencing cancelled: it was decided in term %d, but the term is now %d", a.Term, term)
 	}
 	if !fs.Loop.Snapshot().StillFenced(a) {
-		return errors.New("it keeps its power: it has come back")
+		return errors.New("fencing cancelled: the host has come back")
 	}
-	fs.Log.Warn("switch a silent host off at its fence device", "host", a.Host)
+	fs.Log.Warn("switching an unreachable host off at its fence device", "host", a.Host)
 	if d.host.Fence.StayOff {
 		return nil
 	}
@@ -278,7 +278,7 @@ func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevi
 	return nil
 }
 
-// SwitchOn switches a host on that was fenced, once it is proved off, or one that sleeps.
+// SwitchOn powers on a host that was fenced and confirmed off, or that was asleep to save power.
 func (fs *Fences) SwitchOn(ctx context.Context, a agent.SwitchOn) {
 	fs.wake(a.Host)
 	d, ok := fs.devices()[a.Host]
@@ -288,15 +288,15 @@ func (fs *Fences) SwitchOn(ctx context.Context, a agent.SwitchOn) {
 	bounded, cancel := context.WithTimeout(ctx, fenceWait)
 	defer cancel()
 	if err := fence.TurnOn(bounded, d.device); err != nil {
-		fs.Log.Warn("switch the host on again", "host", a.Host, "error", err)
-		return // the agent asks again
+		fs.Log.Warn("cannot switch the host on again", "host", a.Host, "error", err)
+		return // the agent retries
 	}
 	fs.Log.Info("the host is switched on again", "host", a.Host)
 	fs.forgetFenced(a.Host)
 	fs.Loop.Post(ctx, agent.SwitchedOn(a))
 }
 
-// Power of a host as its device reads it now; false: it has none.
+// Power returns the host's current power state. It reports false if the host has no fence device.
 func (fs *Fences) Power(ctx context.Context, host string) (fence.Power, bool) {
 	d, ok := fs.devices()[host]
 	if !ok {
@@ -305,7 +305,7 @@ func (fs *Fences) Power(ctx context.Context, host string) (fence.Power, bool) {
 	return fence.Power(d.read(ctx).Power), true
 }
 
-// List each server's device, read now, by host.
+// List reads the fence device of every server and returns the results, sorted by host.
 func (fs *Fences) List(ctx context.Context) []api.Fence {
 	list := make([]api.Fence, 0, len(fs.Config.Current().Hosts))
 	var mu sync.Mutex

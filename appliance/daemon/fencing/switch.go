@@ -8,11 +8,11 @@ import (
 	"bumpless/watchdog/fence"
 )
 
-// Switch a host's power for a drill, and return when its device reads so. A host that this
-// daemon has switched off is switched on by its next life, too.
+// Switch switches a host on or off for a drill, and waits until the fence device confirms the state. If the daemon
+// restarts while the host is off, the next daemon switches the host on.
 func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
 	d, ok := fs.devices()[host]
-	if !ok || !on && !d.proves() { // to switch a wrong machine on harms nobody
+	if !ok || !on && !d.proves() { // switching the wrong machine on is harmless
 		return fmt.Errorf("host %s has no fence device that can be used", host)
 	}
 	ctx, cancel := context.WithTimeout(ctx, fenceWait)
@@ -25,7 +25,7 @@ func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
 		return nil
 	}
 	if err := os.WriteFile(fs.fencedMark(host), nil, 0o600); err != nil {
-		return fmt.Errorf("host %s keeps its power: nobody would remember to switch it on again: %w", host, err)
+		return fmt.Errorf("host %s was not switched off: cannot write the marker file for switching it on again: %w", host, err)
 	}
 	if _, err := fence.TurnOff(ctx, d.device, func() error { return nil }); err != nil {
 		return fmt.Errorf("switch host %s off: %w", host, err)

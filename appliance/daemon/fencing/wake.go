@@ -17,10 +17,9 @@ import (
 	"bumpless/watchdog/fence"
 )
 
-// A server without a fence device switches itself off when nobody needs it, and is woken over the
-// LANs.
+// An idle server without a fence device switches itself off to save power. Wake-on-LAN switches it on again.
 
-// Wakes are the hosts that the others can switch on.
+// Wakes reports for each host whether the other hosts can switch it on.
 func (fs *Fences) Wakes() map[string]bool {
 	list := map[string]bool{}
 	for _, h := range fs.Config.Current().Hosts {
@@ -29,32 +28,32 @@ func (fs *Fences) Wakes() map[string]bool {
 	return list
 }
 
-// wakeMAC of a host's port; nil for none.
+// wakeMAC returns the host's Wake-on-LAN address, or nil if it has none.
 func (fs *Fences) wakeMAC(host string) net.HardwareAddr {
 	for _, h := range fs.Config.Current().Hosts {
 		if h.Name == host && h.WakeMAC != "" {
-			mac, _ := net.ParseMAC(h.WakeMAC) // the site file was checked
+			mac, _ := net.ParseMAC(h.WakeMAC) // validated with the configuration
 			return mac
 		}
 	}
 	return nil
 }
 
-// wake a host by a magic packet in each LAN of this one. Nothing answers: the host's next lease
-// says that it is on.
+// wake sends a Wake-on-LAN packet to the host on each of this host's LANs. There is no response. The host's next
+// lease request shows that it is on.
 func (fs *Fences) wake(host string) {
 	mac := fs.wakeMAC(host)
 	if mac == nil {
 		return
 	}
-	fs.Log.Info("wake a host over the LANs", "host", host, "port", mac)
+	fs.Log.Info("sending Wake-on-LAN packets", "host", host, "port", mac)
 	for _, h := range fs.Config.Current().Hosts {
 		if h.Name != fs.Self {
 			continue
 		}
 		for _, address := range h.Addresses() {
 			if err := sendMagic(lan.Interface(address), mac); err != nil {
-				fs.Log.Warn("wake a host over a LAN", "host", host, "lan", address, "error", err)
+				fs.Log.Warn("cannot send a Wake-on-LAN packet", "host", host, "lan", address, "error", err)
 			}
 		}
 	}
@@ -69,11 +68,11 @@ func sendMagic(port string, to net.HardwareAddr) error {
 		return err
 	}
 	defer c.Close()
-	everybody := ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} // no switch knows where a port is that is off
+	everybody := ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} // broadcast, because switches have forgotten the sleeping port
 	return c.Send(ether.Frame{Dst: everybody, Src: c.Address(), EtherType: fence.MagicEtherType, Payload: fence.MagicPacket(to)})
 }
 
-// askToSleep has an idle host switch itself off. It is asked again while it answers.
+// askToSleep asks an idle host to switch itself off. The agent repeats the request while the host is reachable.
 func (fs *Fences) askToSleep(ctx context.Context, a agent.PowerDown) {
 	ctx, cancel := context.WithTimeout(ctx, fenceWait)
 	defer cancel()
@@ -85,26 +84,26 @@ func (fs *Fences) askToSleep(ctx context.Context, a agent.PowerDown) {
 		err = fs.SleepAt(ctx, a.Host)
 	}
 	if err != nil {
-		fs.Log.Warn("an idle host is not switched off", "host", a.Host, "error", err)
+		fs.Log.Warn("cannot switch off an idle host", "host", a.Host, "error", err)
 	}
 }
 
-// serverTimeout lets the answer leave before this host is off.
+// answerWait delays the power-off, so that the response to the leader is sent first.
 const answerWait = time.Second
 
-// Sleep switches this host off, which the leader has emptied, if it can be woken again.
+// Sleep switches this host off after the leader has emptied it. It refuses if the host could not be woken again.
 func (fs *Fences) Sleep() error {
 	if err := fs.maySleep(); err != nil {
 		return &api.Refusal{Code: "busy", Text: fmt.Sprintf("host %s stays on: %v", fs.Self, err)}
 	}
 	time.AfterFunc(answerWait, func() {
 		if err := fs.maySleep(); err != nil {
-			fs.Log.Warn("this host stays on", "error", err)
+			fs.Log.Warn("power saving was cancelled; this host stays on", "error", err)
 			return
 		}
-		fs.Log.Warn("nobody needs this host: it switches itself off")
-		// At once, as a fence device does it. In an orderly shutdown the daemon ends first, and then
-		// the watchdog would reset the host.
+		fs.Log.Warn("this host is idle and is switching itself off to save power")
+		// Cut the power immediately, like a fence device. A normal shutdown would stop the daemon first, and the
+		// watchdog would then reset the host.
 		unix.Sync()
 		if err := unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF); err != nil {
 			fs.Log.Warn("this host cannot switch itself off", "error", err)
@@ -113,12 +112,12 @@ func (fs *Fences) Sleep() error {
 	return nil
 }
 
-// maySleep trusts nobody's word for what this host can see itself.
+// maySleep checks locally that this host may be switched off, instead of relying on the leader's request.
 func (fs *Fences) maySleep() error {
 	state, view := fs.Loop.State(), fs.Loop.View()
 	switch h := state.Hosts[fs.Self]; {
-	case h.Sleep != replicated.Emptying && h.Sleep != replicated.Asleep: // its log may be a little behind
-		return errors.New("it is not to sleep")
+	case h.Sleep != replicated.Emptying && h.Sleep != replicated.Asleep: // the local state may lag behind the leader's
+		return errors.New("the leader has not selected it for power saving")
 	case view.Leader:
 		return errors.New("it leads the site")
 	case len(view.Instances) > 0:
@@ -126,10 +125,10 @@ func (fs *Fences) maySleep() error {
 	}
 	mac := fs.wakeMAC(fs.Self)
 	if mac == nil {
-		return errors.New("the site file has no wake_mac for it: nobody could switch it on again")
+		return errors.New("the configuration has no wake_mac for it, so it could not be switched on again")
 	}
 	if err := fence.ArmWakePort(mac); err != nil {
-		return fmt.Errorf("nobody could switch it on again: %w", err)
+		return fmt.Errorf("cannot enable Wake-on-LAN, so it could not be switched on again: %w", err)
 	}
 	return nil
 }

@@ -16,21 +16,20 @@ import (
 	"bumpless/watchdog/device"
 )
 
-// Opener opens the device and asks it for a timeout. Both may pet it, so neither
-// happens after notAfter (0: no limit). The device may keep another timeout.
-// idle says that no guest runs here, so that a device that cannot be used may
-// be disarmed.
+// Opener opens the watchdog device and requests a timeout, which the device may not accept. Both steps can pet the
+// watchdog, so neither may happen after notAfter (0 means no limit). If idle is true, no guest runs here, and an
+// unusable device may be disarmed.
 type Opener func(timeout, notAfter time.Duration, idle bool) (device.Device, error)
 
-// Watchdog carries out the newest order on a goroutine of its own, since a
-// device may block. Orders do not queue: only the newest counts.
+// Watchdog executes the agent's watchdog commands on its own goroutine, because the device may block. Commands are
+// not queued. Only the newest one is executed.
 //
-//	no device --the first order to pet, or no guest at start-up--> open
-//	open --pet--> petted --the device does not take a pet--> broken, no device
-//	broken --a pet is taken again--> petted
+//	no device --first pet command, or no guest at start-up--> open
+//	open --pet succeeds--> petted --pet fails--> broken, no device
+//	broken --pet succeeds--> petted
 //
-// A host that never petted starts no guest; a broken one asks for no lease, so
-// that its guests are killed in time even if its device was never armed.
+// A host starts no guest before its first successful pet. While the watchdog is broken, the host requests no lease,
+// so its guests are killed in time even if the device was never armed.
 type Watchdog struct {
 	open   Opener        // nil: this host has no watchdog
 	device device.Device // nil until it is first needed
@@ -39,24 +38,24 @@ type Watchdog struct {
 	log    *slog.Logger
 	wake   chan struct{}
 	first  chan struct{} // closed by the first pet
-	// asked is the timeout that the device was last asked for, at askedAt.
+	// asked is the timeout last requested from the device, and askedAt is the time of that request.
 	asked, askedAt time.Duration
-	// unanswered is the longest timeout that was asked for without an answer: the device may have taken it.
+	// unanswered is the longest timeout whose request failed. The device may have applied it anyway.
 	unanswered time.Duration
 
 	mu     sync.Mutex
 	newest watchdog.Order
 	beats  map[string]time.Duration
-	// kept is the timeout that the device runs with although it was asked for another one, else 0. allowed is
-	// MaxTimeout of the last order that had one.
+	// kept is the device's actual timeout if it differs from the requested one, and otherwise 0. allowed is the
+	// most recent non-zero MaxTimeout of a command.
 	kept, allowed time.Duration
-	broken        error  // of the last try, nil when the device took the pet
-	said          string // why it was withheld last, "" when it was petted
-	told          bool   // something was said
-	hangs         string // a drill's reason not to pet any more, for good
+	broken        error  // error of the last pet, or nil if it succeeded
+	said          string // last logged reason for withholding the pet, or "" for a successful pet
+	told          bool   // whether a state has been logged yet
+	hangs         string // if set, a drill has permanently stopped the petting for this reason
 }
 
-// NewWatchdog pets nothing before Run.
+// NewWatchdog returns a Watchdog that uses the device from open. It does not pet the device until Run is called.
 func NewWatchdog(open Opener, cfg *config.Live, alarms *alarm.Registry, log *slog.Logger) *Watchdog {
 	return &Watchdog{
 		open:   open,
@@ -69,7 +68,7 @@ func NewWatchdog(open Opener, cfg *config.Live, alarms *alarm.Registry, log *slo
 	}
 }
 
-// retryTimeoutAfter is the pause before a device is asked again for a timeout that it did not take.
+// retryTimeoutAfter is the delay before a timeout that the device did not accept is requested again.
 const retryTimeoutAfter = 10 * time.Second
 
 func (p *Watchdog) configuredTimeout() time.Duration {
@@ -84,8 +83,8 @@ func (p *Watchdog) OpenIdle() error {
 	return p.reopen(p.configuredTimeout(), 0, true)
 }
 
-// MayStart says why this host may start no guest: its watchdog must have taken
-// a pet, which is waited for as long as a healthy daemon may take to order one.
+// MayStart returns an error unless the watchdog has been petted successfully, which is required to start a guest.
+// It waits up to half the watchdog timeout for the first pet.
 func (p *Watchdog) MayStart(ctx context.Context) error {
 	if p.open == nil {
 		return nil
@@ -111,7 +110,7 @@ func (p *Watchdog) Trouble() error {
 	return p.broken
 }
 
-// Beat returns the function by which a part of the daemon says that it lives.
+// Beat returns a function that the named part of the daemon calls to show that it is alive.
 func (p *Watchdog) Beat(part string) func() {
 	return func() {
 		p.mu.Lock()
@@ -120,7 +119,7 @@ func (p *Watchdog) Beat(part string) func() {
 	}
 }
 
-// Order is carried out soon, unless a newer one comes.
+// Order submits a watchdog command without blocking. It replaces any command that has not been executed yet.
 func (p *Watchdog) Order(o watchdog.Order) {
 	p.mu.Lock()
 	p.newest = o
@@ -130,11 +129,11 @@ func (p *Watchdog) Order(o watchdog.Order) {
 	p.mu.Unlock()
 	select {
 	case p.wake <- struct{}{}:
-	default: // already awake; it will read the newest order
+	default: // a wake-up is already pending, and Run will read the newest command
 	}
 }
 
-// Run carries out orders until ctx ends.
+// Run executes watchdog commands until ctx ends.
 func (p *Watchdog) Run(ctx context.Context) {
 	for {
 		select {
@@ -146,7 +145,7 @@ func (p *Watchdog) Run(ctx context.Context) {
 	}
 }
 
-// once carries out the newest order. A witness has no watchdog.
+// once executes the newest command. On a host without a watchdog, such as a witness, it only confirms the pet.
 func (p *Watchdog) once() {
 	d, o := p.decide()
 	if p.open == nil {
@@ -161,20 +160,20 @@ func (p *Watchdog) once() {
 	p.say(d.Why)
 }
 
-// decide looks at the clock last: the order may have waited for the device.
+// decide returns whether to pet now. It reads the clock afresh, because the command may have waited for the device.
 func (p *Watchdog) decide() (watchdog.Decision, watchdog.Order) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hangs != "" {
 		return watchdog.Decision{Why: p.hangs}, p.newest
 	}
-	// The loop gives an order on each of its ticks; half the timeout is what a healthy host never takes.
+	// The agent loop sends a command on every tick. On a healthy host, the gap never reaches half the timeout.
 	age := p.newest.Timeout / 2
 	policy := watchdog.Policy{OrderAge: age, BeatAge: map[string]time.Duration{"loop": age}}
 	return policy.Decide(clock.Now(), p.newest, p.beats), p.newest
 }
 
-// Hang pets no more, as a daemon that hangs: the host will be reset.
+// Hang permanently stops petting the watchdog, to simulate a hung daemon. The watchdog then resets the host.
 func (p *Watchdog) Hang(why string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -186,8 +185,8 @@ func (p *Watchdog) tryOn(d watchdog.Decision, o watchdog.Order) watchdog.Decisio
 	var err error
 	if p.needsOpening(o.Timeout) {
 		if err = p.reopen(o.Timeout, o.NotAfter, false); p.device != nil {
-			err = nil         // the previous device still serves
-			d, o = p.decide() // opening took its time
+			err = nil         // the previous device still works
+			d, o = p.decide() // decide again, because opening took time
 		}
 	}
 	if err == nil && d.Pet && o.MaxTimeout != 0 && p.longestTimeout() > o.MaxTimeout {
@@ -197,7 +196,7 @@ func (p *Watchdog) tryOn(d watchdog.Decision, o watchdog.Order) watchdog.Decisio
 		err = p.device.Pet()
 	}
 	if err != nil {
-		d = watchdog.Decision{Why: "the device does not take it, this host will be reset: " + err.Error()}
+		d = watchdog.Decision{Why: "the pet failed, so this host will be reset: " + err.Error()}
 		p.letGo()
 	}
 	p.note(d.Pet, err)
@@ -217,8 +216,8 @@ func (p *Watchdog) needsOpening(timeout time.Duration) bool {
 // longestTimeout returns the longest timeout that the open device may be running with.
 func (p *Watchdog) longestTimeout() time.Duration { return max(p.device.Timeout(), p.unanswered) }
 
-// reopen replaces the device by one that was asked for timeout. If that fails, it keeps the device that it has. It
-// raises an alarm while the device runs with another timeout.
+// reopen opens the device again with the given timeout. On failure it keeps the current device. It raises an alarm
+// while the device's timeout differs from the requested one.
 func (p *Watchdog) reopen(timeout, notAfter time.Duration, idle bool) error {
 	p.asked, p.askedAt = timeout, clock.Now()
 	next, err := p.open(timeout, notAfter, idle)
@@ -245,10 +244,10 @@ func (p *Watchdog) reopen(timeout, notAfter time.Duration, idle bool) error {
 	return err
 }
 
-// letGo closes the device, which leaves it armed. The next order opens it again.
+// letGo closes the device but leaves it armed. The next command opens it again.
 func (p *Watchdog) letGo() {
 	if p.device != nil {
-		_ = p.device.Close() // it is broken, or replaced
+		_ = p.device.Close() // the device is broken or being replaced
 		p.device = nil
 	}
 }
@@ -267,7 +266,7 @@ func (p *Watchdog) note(petted bool, err error) {
 	}
 }
 
-// say logs a change once.
+// say logs whether the watchdog is being petted, but only when that state or its reason changes.
 func (p *Watchdog) say(why string) {
 	if p.told && why == p.said {
 		return

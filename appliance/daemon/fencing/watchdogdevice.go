@@ -11,11 +11,11 @@ import (
 	"bumpless/watchdog/device"
 )
 
-// HolderVerb of the program, followed by a socket and a device: the process
-// that keeps the watchdog's device open (device.Hold).
+// HolderVerb is the subcommand that keeps the watchdog device open (see device.Hold). Its arguments are the paths of
+// a socket and of the device.
 const HolderVerb = "watchdog-holder"
 
-// WatchdogOf opens this host's watchdog; nil when it has none. binary is this program.
+// WatchdogOf returns the Opener of this host's watchdog, or nil if it has none. binary is the path of this program.
 func WatchdogOf(w config.Watchdog, runDir, binary string) Opener {
 	switch w.Kind {
 	case config.WatchdogDevice:
@@ -42,8 +42,8 @@ func WatchdogOf(w config.Watchdog, runDir, binary string) Opener {
 	return nil
 }
 
-// startHolder starts the holder in a session of its own: it outlives the
-// daemon. What it says goes beside its socket.
+// startHolder starts the watchdog holder in its own session, so that it outlives the daemon. Its log file is next
+// to its socket.
 func startHolder(binary, socket, device string) error {
 	log, err := os.OpenFile(socket+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -56,6 +56,6 @@ func startHolder(binary, socket, device string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	go func() { _ = cmd.Wait() }() // only so that it leaves no zombie; the socket tells how it is
+	go func() { _ = cmd.Wait() }() // only reaps the process; its state is read through the socket
 	return nil
 }

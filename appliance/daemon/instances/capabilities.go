@@ -19,7 +19,7 @@ import (
 	"bumpless/ha/agent"
 )
 
-// checkIncoming says why a guest cannot come here from the host and run with accel, or nil.
+// checkIncoming returns an error if the named guest cannot move here from host from and run with accelerator accel.
 func (h *Host) checkIncoming(ctx context.Context, name, from, accel string) error {
 	here, err := h.capabilities(ctx)
 	if err != nil {
@@ -50,24 +50,24 @@ func (h *Host) checkIncoming(ctx context.Context, name, from, accel string) erro
 	return here.CheckIncoming(spec, version, there.Tested)
 }
 
-// Capabilities of a host: its QEMU's, and what its daemon has measured.
+// Capabilities describes what a host's hypervisor supports and what its daemon has measured.
 type Capabilities struct {
 	vm.Capabilities
-	// ResumeLatencyMs is, by guest, how much of its budget is kept for its resume here. A
-	// daemon of an earlier release keeps nothing.
+	// ResumeLatencyMs is the part of each guest's budget that is reserved for resuming on this host. Older releases
+	// omit it.
 	ResumeLatencyMs map[string]int `json:"resume_latency_ms,omitempty"`
-	// Accels has, by guest, the accelerator of its instance here, or the one that it would be started with.
+	// Accels maps each guest to the accelerator of its local instance, or the one that a new instance would use.
 	Accels map[string]string `json:"accels,omitempty"`
-	// Bridge has what is wrong with the one to the station bus.
+	// Bridge lists the problems of the bridge to the station bus.
 	Bridge []bridge.Problem `json:"bridge,omitempty"`
-	// PartnersNotReady says, by guest that runs there, which partner is not proved able to trip.
+	// PartnersNotReady maps a running guest to the reason why one of its partners is not confirmed able to trip.
 	PartnersNotReady map[string]string `json:"partners_not_ready,omitempty"`
 }
 
-// AskWait is how long a host may take to say what it can.
+// AskWait is the timeout for fetching a host's capabilities.
 const AskWait = 5 * time.Second
 
-// CapabilitiesOf asks a host, this one or another.
+// CapabilitiesOf returns the capabilities of the named host, which may be this host.
 func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities, err error) {
 	if host == h.Self {
 		return h.capabilities(ctx)
@@ -80,7 +80,7 @@ func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities,
 		return a, fmt.Errorf("capabilities of host %s: %w", host, err)
 	}
 	if err := compat.Learn(compat.FileIn(h.Config.Current().StateDir), a.Tested); err != nil {
-		h.Log.Warn("a host knows more than this one", "host", host, "error", err)
+		h.Log.Warn("cannot save another host's list of tested QEMU versions", "host", host, "error", err)
 	}
 	return a, nil
 }
@@ -92,7 +92,7 @@ func (h *Host) capabilities(ctx context.Context) (Capabilities, error) {
 		c.ResumeLatencyMs[name], c.Accels[name] = h.ResumeLatencyMs(name), spec.Accel
 	}
 	if bus, unknown := bridge.Inspect(h.Config.Host(h.Self).BusBridge); unknown != nil {
-		h.Log.Warn("a move is judged without the station bus's bridge", "error", unknown)
+		h.Log.Warn("cannot inspect the station bus bridge; moves are checked without it", "error", unknown)
 	} else {
 		c.Bridge = bus.Problems()
 	}
@@ -158,8 +158,8 @@ func missingBinary(site config.Site, self config.Host) []string {
 	return []string{}
 }
 
-// foldersOfLater has the folder in the place of each shared disk that is yet to be made of an image:
-// its storage must be mounted. Of a local one there is no more than room.
+// foldersOfLater replaces the path of each shared disk that is still to be created from an image with its directory,
+// so that the check verifies that the storage is mounted. Local disks only need free space.
 func foldersOfLater(g config.Guest) config.Guest {
 	g.Disks = slices.Clone(g.Disks)
 	for i, d := range g.Disks {
@@ -170,7 +170,7 @@ func foldersOfLater(g config.Guest) config.Guest {
 	return g
 }
 
-// running are the guests that run here.
+// running returns the names of the guests that are running on this host.
 func (h *Host) running() (names []string) {
 	for _, c := range h.Loop.View().Instances {
 		if c.Status == agent.Running {

@@ -15,29 +15,27 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// CPUComparison observes what differs between the CPUs of the servers with QEMU, for guests
-// that are started now: people hear of it before somebody has to move them. It implements
-// alarm.Source.
+// CPUComparison is an alarm.Source that compares the CPU flags that each QEMU server would give a newly started
+// guest. It warns operators of differences before the guest has to move.
 type CPUComparison struct {
 	host *Host
 
 	mu       sync.Mutex
-	differ   map[string]string // by guest; none: it has the same CPU everywhere
+	differ   map[string]string // alarm text by guest; no entry if the guest has the same CPU everywhere
 	compared time.Time
-	of       *config.Snapshot // the configuration at that time
+	of       *config.Snapshot // the configuration of the last comparison
 }
 
 // NewCPUComparison returns a CPUComparison that asks the servers through h.
 func NewCPUComparison(h *Host) *CPUComparison { return &CPUComparison{host: h} }
 
-// compareCPUsEvery: a server may come back with another CPU.
+// compareCPUsEvery is the interval between comparisons, because a server may come back with a different CPU.
 const compareCPUsEvery = 10 * time.Minute
 
 // Name implements alarm.Source.
 func (c *CPUComparison) Name() string { return "CPU models" }
 
-// Read implements alarm.Source. While a server does not answer, the last comparison
-// stands, and each call tries again.
+// Read implements alarm.Source. While a server is unreachable, it returns the previous result and retries on each call.
 func (c *CPUComparison) Read(ctx context.Context) (list []api.Alarm, err error) {
 	if s := c.host.Config.Current(); s != c.of || time.Since(c.compared) > compareCPUsEvery {
 		if servers, err := c.ask(ctx); err == nil {
@@ -61,14 +59,14 @@ func (c *CPUComparison) set(differ map[string]string) {
 	c.differ = differ
 }
 
-// Of a guest: between which servers it could not move, "" for none.
+// Of describes the moves of the guest that CPU differences prevent, or returns "".
 func (c *CPUComparison) Of(guest string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.differ[guest]
 }
 
-// ask all servers with QEMU; an error when one does not say.
+// ask returns the CPU information of all QEMU servers. It fails if any server does not provide it.
 func (c *CPUComparison) ask(ctx context.Context) (map[string]vm.CPUs, error) {
 	servers := map[string]vm.CPUs{}
 	for _, host := range c.host.Config.Current().Servers() {
@@ -89,7 +87,7 @@ func (c *CPUComparison) ask(ctx context.Context) (map[string]vm.CPUs, error) {
 	return servers, nil
 }
 
-// differingCPUs says, by guest, between which servers it could not move.
+// differingCPUs returns, for each affected guest, a message that lists the moves on which it would lose CPU flags.
 func differingCPUs(specs map[string]vm.Spec, servers map[string]vm.CPUs) map[string]string {
 	differ := map[string]string{}
 	hosts := slices.Sorted(maps.Keys(servers))

@@ -7,8 +7,8 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// KeepsCPU refuses a move after which the guest would lack the accelerator or CPU flags that it was started
-// with. advice is what to do about it. Xen compares them itself, before it takes any memory.
+// KeepsCPU returns an error if a move would change the guest's accelerator or remove CPU flags that it was started
+// with. advice supplies the remedy for the message. Xen is skipped, because it compares CPUs before accepting memory.
 func KeepsCPU(spec vm.Spec, from, to Capabilities, advice func() string) error {
 	if to.XenVersion != "" {
 		return nil
@@ -24,12 +24,12 @@ func KeepsCPU(spec vm.Spec, from, to Capabilities, advice func() string) error {
 	if started := from.CPUs.Started[spec.Name]; started == spec.CPU {
 		help = advice()
 	} else {
-		help = fmt.Sprintf("it runs with cpu %s, and the site file says %s now; %s", started, spec.CPU, startAnew)
+		help = fmt.Sprintf("it runs with cpu %s, but the configuration now specifies %s; %s", started, spec.CPU, startAnew)
 	}
 	return fmt.Errorf("guest %s was started with CPU flags that it would lose here (%s), and would crash: %s", spec.Name, flagList(lost), help)
 }
 
-// flagList names the first flags only: CPUs of two makes differ in dozens.
+// flagList formats at most eight CPU flags, because CPUs of different vendors differ in dozens.
 func flagList(flags []string) string {
 	const most = 8
 	if len(flags) <= most {
@@ -38,9 +38,9 @@ func flagList(flags []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(flags[:most], ", "), len(flags)-most)
 }
 
-const startAnew = "it gets that model when it is shut down and started anew"
+const startAnew = "the guest gets that model when it is shut down and started again"
 
-// CommonCPU says how guests get the same CPU on all of these servers.
+// CommonCPU returns advice on which CPU model to configure so that guests can move between all the given servers.
 func CommonCPU(servers []vm.CPUs) string {
 	model := vm.CommonModel(servers)
 	if model == "" {

@@ -1,3 +1,3 @@
-// Package instances starts, continues, kills and observes the copies of guests on this host,
-// as the HA core orders, and says which guests the host can take.
+// Package instances starts, resumes, kills and observes the guest instances on this host on behalf of the agent.
+// It also reports which guests this host is able to run.
 package instances

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// failedStarts are guests whose last start on this host has failed, by name.
+// failedStarts stores the error of each guest whose last start on this host failed.
 type failedStarts struct {
 	mu   sync.Mutex
 	last map[string]failedStart
@@ -32,8 +32,8 @@ func (f *failedStarts) set(guest string, epoch uint64, err error) {
 	f.last[guest] = failedStart{epoch, reasonOf(err)}
 }
 
-// StartError says why this host could not start the guest's copy of that epoch; "" where it has
-// not failed. The host tries again, with a new epoch.
+// DoesNotStart returns the reason why the guest's instance with the given epoch failed to start on this host, or "".
+// The host retries with a new epoch.
 func (h *Host) DoesNotStart(guest string, epoch uint64) string {
 	h.failed.mu.Lock()
 	defer h.failed.mu.Unlock()
@@ -43,11 +43,11 @@ func (h *Host) DoesNotStart(guest string, epoch uint64) string {
 	return ""
 }
 
-// longestReason in bytes, of a table's line.
+// longestReason is the maximum length in bytes of a start error, so that it fits in a table row.
 const longestReason = 300
 
-// reasonOf a failed start, in one line. QEMU begins with the whole argument that it could not
-// follow, and says why at the end.
+// reasonOf shortens a start error to one line. It keeps the end, because QEMU prints the offending argument first
+// and the cause last.
 func reasonOf(err error) string {
 	if errors.Is(err, vm.ErrDiskInUse) {
 		return vm.ErrDiskInUse.Error() + ": shut that down (`virsh list` shows those of libvirt)"

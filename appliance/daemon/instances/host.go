@@ -23,17 +23,17 @@ type Deps struct {
 	Config     *config.Live
 	Self       string // name of this host
 	Hypervisor vm.Hypervisor
-	// MayStart says why this host may start no guest now, or nil.
+	// MayStart returns an error if this host must not start any guest now.
 	MayStart func(context.Context) error
-	// ReleaseDisks ends what writes to this host's second copy of the guest's disks.
+	// ReleaseDisks stops all replication into this host's replicas of the guest's disks.
 	ReleaseDisks func(guest string) error
-	// ResumeLatencyMs of a guest's budget are kept for its resume here.
+	// ResumeLatencyMs returns the part of the guest's budget that is reserved for resuming on this host.
 	ResumeLatencyMs func(guest string) int
-	// Say enters this host's own word into the log; key names it for as long as it is under way.
+	// Say proposes a Raft command in this host's name. key identifies the proposal while it is in flight.
 	Say func(ctx context.Context, key string, c replicated.Command)
-	// PartnersNotReady says, for each of the guests, which partner is not proved able to trip.
+	// PartnersNotReady returns, by guest, the reason why one of its partners is not confirmed able to trip.
 	PartnersNotReady func(ctx context.Context, guests []string) map[string]string
-	// Peer is the client of another host's daemon.
+	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
 }
 
@@ -53,7 +53,7 @@ func New(d Deps) *Host {
 	return h
 }
 
-// Processes of the copies that run here, by guest.
+// Processes returns the process of each running instance on this host, by guest name.
 func (h *Host) Processes() map[string]vm.GuestProcess {
 	list := map[string]vm.GuestProcess{}
 	for _, c := range h.Loop.View().Instances {
@@ -64,14 +64,15 @@ func (h *Host) Processes() map[string]vm.GuestProcess {
 	return list
 }
 
-// OnBridge are the ports of copies that belong on a bridge. A copy that waits for a move has its
-// interfaces, too; under Xen its xl is about to join them, and fails if somebody else has.
+// OnBridge returns the guest ports that belong on the named bridge, including those of instances that are waiting
+// for an incoming move. Under Xen it omits instances that are not running, because xl attaches their ports itself
+// and fails if they are already attached.
 func (h *Host) OnBridge(name string) (list []bridge.Guest) {
 	for _, c := range h.Loop.View().Instances {
 		if domain, _ := h.Hypervisor.Domain(c.Guest, c.Epoch); domain != "" && c.Status != agent.Running {
 			continue
 		}
-		spec, _ := h.Hypervisor.Spec(c.Guest) // without ports: no guest of this site any more
+		spec, _ := h.Hypervisor.Spec(c.Guest) // a guest that was removed from the site has no ports
 		for i, p := range spec.Ports {
 			address, err := ether.ParseAddr(p.MAC)
 			if err == nil && p.Bridge == name {
@@ -82,7 +83,7 @@ func (h *Host) OnBridge(name string) (list []bridge.Guest) {
 	return list
 }
 
-// BusMAC is the address of the guest's first port on the station bus; "" when it has none.
+// BusMAC returns the MAC address of the guest's first port on the station bus, or "" if it has none.
 func (h *Host) BusMAC(guest string) string {
 	spec, _ := h.Hypervisor.Spec(guest)
 	for _, p := range spec.Ports {

@@ -15,7 +15,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Bounds of what a hypervisor is given; each is far above what was seen.
+// Timeouts of hypervisor operations. Each is far above the longest duration observed.
 const (
 	StartTimeout  = 30 * time.Second
 	killTimeout   = 10 * time.Second
@@ -25,7 +25,7 @@ const (
 // lease returns the configured length of a lease.
 func (h *Host) lease() time.Duration { return config.Ms(h.Config.Current().Timing.LeaseMs) }
 
-// within such a bound, or three leases: a site has long ones where its hosts are slow.
+// within returns a context that expires after bound or three leases, whichever is longer. Slow sites use long leases.
 func (h *Host) within(ctx context.Context, bound time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, max(bound, 3*h.lease()))
 }
@@ -34,7 +34,7 @@ func (h *Host) within(ctx context.Context, bound time.Duration) (context.Context
 func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
 	err := h.start(ctx, a.Guest, a.Epoch, a.NotAfter, settingsOf(h.Config.Current(), h.Self), false)
 	if err != nil {
-		h.Log.Error("start guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
+		h.Log.Error("cannot start the guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
 	} else {
 		h.Log.Info("guest started", "guest", a.Guest, "epoch", a.Epoch)
 	}
@@ -43,8 +43,7 @@ func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
 	h.Observe(ctx)
 }
 
-// StartIncoming creates the copy that a move comes to. What this host cannot take is
-// refused here, before anything is sent.
+// StartIncoming starts the destination instance of a move. It refuses an incompatible guest before any memory is sent.
 func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) error {
 	bounded, cancel := h.within(ctx, StartTimeout)
 	defer cancel()
@@ -60,7 +59,7 @@ func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter ti
 	return err
 }
 
-// start creates a copy, unless another process of the guest exists here.
+// start starts an instance of the guest. It fails if the guest already has a process on this host.
 func (h *Host) start(ctx context.Context, guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool) error {
 	ctx, cancel := h.within(ctx, StartTimeout)
 	defer cancel()
@@ -73,10 +72,10 @@ func (h *Host) start(ctx context.Context, guest string, epoch uint64, notAfter t
 			return fmt.Errorf("process %d of epoch %d still exists here", c.PID, c.Epoch)
 		}
 	}
-	if said, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only what dead copies left
+	if said, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only cleans up after dead instances
 		return err
 	} else if said != "" {
-		h.Log.Info("the last copy's QEMU had said", "guest", guest, "text", said)
+		h.Log.Info("QEMU output of the previous instance", "guest", guest, "text", said)
 	}
 	if err := h.MayStart(ctx); err != nil {
 		return err
@@ -88,20 +87,20 @@ func (h *Host) start(ctx context.Context, guest string, epoch uint64, notAfter t
 		h.growDisks(ctx, guest)
 	}
 	if clock.Now() > notAfter {
-		return errors.New("the lease ran out while it was prepared")
+		return errors.New("the lease ran out while the start was being prepared")
 	}
 	if !incoming {
 		if err := h.restoreVariables(guest); err != nil {
-			h.Log.Warn("the guest is started with the UEFI variables of its last stay here", "guest", guest, "error", err)
+			h.Log.Warn("the guest is started with the UEFI variables from its last run on this host, which may be outdated", "guest", guest, "error", err)
 		}
 	}
 	defer h.keepSettings(guest, settings)()
 	return h.Hypervisor.Start(ctx, guest, epoch, incoming)
 }
 
-// growDisks of a guest that was resized. Where that fails it is started with the disks that it has.
+// growDisks enlarges the disks of a resized guest. If that fails, the guest starts with its existing disk sizes.
 func (h *Host) growDisks(ctx context.Context, name string) {
-	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has none
+	spec, _ := h.Hypervisor.Spec(name) // an unknown guest has no disks
 	for _, d := range spec.Disks {
 		if err := vm.Grow(ctx, d, vm.ImageTool(h.Config.Current().QEMU.Binary)); err != nil {
 			h.Log.Error("a disk is smaller than its size_mib, and its guest cannot be moved", "guest", name, "disk", d.Path, "error", err)
@@ -116,7 +115,7 @@ func (h *Host) KillGuest(ctx context.Context, a agent.KillGuest) {
 	_, err := h.Hypervisor.Kill(bounded, a.Guest, a.Epoch)
 	h.Log.Info("kill guest", "guest", a.Guest, "epoch", a.Epoch, "reason", a.Why)
 	if err != nil {
-		h.Log.Error("kill guest", "guest", a.Guest, "error", err)
+		h.Log.Error("cannot kill the guest", "guest", a.Guest, "error", err)
 	}
 	h.Observe(ctx)
 }
@@ -125,9 +124,9 @@ func (h *Host) KillGuest(ctx context.Context, a agent.KillGuest) {
 func (h *Host) ShutDownGuest(ctx context.Context, a agent.ShutDownGuest) {
 	ctx, cancel := h.within(ctx, killTimeout)
 	defer cancel()
-	h.Log.Info("ask the guest to shut down", "guest", a.Guest, "epoch", a.Epoch)
+	h.Log.Info("asking the guest to shut down", "guest", a.Guest, "epoch", a.Epoch)
 	if err := h.Hypervisor.ShutDown(ctx, a.Guest, a.Epoch); err != nil {
-		h.Log.Warn("the guest is killed when its time to shut down is over", "guest", a.Guest, "error", err)
+		h.Log.Warn("cannot ask the guest to shut down; it will be killed after the grace period", "guest", a.Guest, "error", err)
 	}
 }
 
@@ -135,20 +134,20 @@ func (h *Host) ShutDownGuest(ctx context.Context, a agent.ShutDownGuest) {
 func (h *Host) PauseGuest(ctx context.Context, a agent.PauseGuest) {
 	bounded, cancel := context.WithTimeout(ctx, a.NotAfter-clock.Now())
 	defer cancel()
-	h.Log.Info("pause the guest", "guest", a.Guest, "epoch", a.Epoch)
+	h.Log.Info("pausing the guest", "guest", a.Guest, "epoch", a.Epoch)
 	if err := h.Hypervisor.Pause(bounded, a.Guest, a.Epoch); err != nil {
-		h.Log.Error("pause the guest", "guest", a.Guest, "error", err)
+		h.Log.Error("cannot pause the guest", "guest", a.Guest, "error", err)
 	}
 	h.Observe(ctx)
 }
 
-// ResumeSource continues a guest whose move has failed, or whose pause is lifted.
+// ResumeSource resumes a guest after a failed move or after an unpause request.
 func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
 	if a.Move == "" {
 		h.dropMissedFrames(a.Guest, a.Epoch)
 	}
-	// Every attempt within: afterwards the copy may be on its way to another
-	// host again, and `cont` would restart a source that has committed.
+	// Every attempt must end before NotAfter. Later, another move may be under way, and QEMU's `cont` command would
+	// resume a source that has already committed.
 	left := min(resumeTimeout, a.NotAfter-clock.Now())
 	if left <= 0 {
 		return
@@ -158,35 +157,35 @@ func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
 	err := h.Hypervisor.Continue(bounded, a.Guest, a.Epoch)
 	h.Log.Info("continue the guest", "guest", a.Guest, "epoch", a.Epoch, "move", a.Move)
 	if err != nil {
-		h.Log.Error("continue the guest", "guest", a.Guest, "error", err)
+		h.Log.Error("cannot resume the guest", "guest", a.Guest, "error", err)
 	}
 	h.Observe(ctx)
 }
 
-// dropMissedFrames of a guest that was paused. It would take them for new ones, and might trip on a
-// fault that is long over. Xen's ports are no taps: they drop what has waited for 10 s.
+// dropMissedFrames discards the frames that were queued while a guest was paused. The guest would treat them as new
+// and might trip on a fault that is long over. Xen's ports are not taps, and drop frames after 10 s by themselves.
 func (h *Host) dropMissedFrames(name string, epoch uint64) {
 	if h.Config.Host(h.Self).Hypervisor == config.XenHypervisor {
 		return
 	}
-	spec, _ := h.Hypervisor.Spec(name) // a guest that is not known has no ports
+	spec, _ := h.Hypervisor.Spec(name) // an unknown guest has no ports
 	for i := range spec.Ports {
 		if err := bridge.DropQueued(h.Hypervisor.Tap(name, epoch, i)); err != nil {
-			h.Log.Warn("the guest may get frames of the time of its pause", "guest", name, "error", err)
+			h.Log.Warn("cannot drop queued frames; the guest may receive stale frames from its pause", "guest", name, "error", err)
 		}
 	}
 }
 
-// MarkIsolation notes whether a copy may run on without a lease.
+// MarkIsolation records whether an instance may keep running without a lease.
 func (h *Host) MarkIsolation(ctx context.Context, a agent.MarkIsolation) {
 	if err := h.Hypervisor.MarkIsolation(a.Guest, a.Epoch, a.Run); err != nil {
-		h.Log.Error("mark the guest", "error", err)
+		h.Log.Error("cannot record whether the guest may run without a lease", "error", err)
 	}
 	h.Loop.Post(ctx, agent.IsolationMarked{Guest: a.Guest})
 	h.Observe(ctx)
 }
 
-// Observe looks at the processes once and tells the agent.
+// Observe lists the local instances once and posts the result to the agent.
 func (h *Host) Observe(ctx context.Context) {
 	h.observing.Lock()
 	defer h.observing.Unlock()
@@ -195,14 +194,14 @@ func (h *Host) Observe(ctx context.Context) {
 	defer cancel()
 	copies, err := h.look(bounded)
 	if err != nil {
-		h.Log.Error("look for guests", "error", err)
+		h.Log.Error("cannot list the guest instances on this host", "error", err)
 		return
 	}
 	h.releaseSettings(asked, copies)
 	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Copies: copies})
 }
 
-// ObserveRegularly until the daemon ends.
+// ObserveRegularly calls Observe eight times per lease until ctx ends.
 func (h *Host) ObserveRegularly(ctx context.Context) {
 	for {
 		next := time.After(h.lease() / 8)
@@ -226,7 +225,7 @@ var statuses = map[vm.State]agent.Status{
 	vm.Running: agent.Running, vm.Paused: agent.Paused, vm.Incoming: agent.Incoming, vm.Unclear: agent.Unclear,
 }
 
-// look lists every live copy, found by looking at processes.
+// look returns the state of every instance that has a live process on this host.
 func (h *Host) look(ctx context.Context) ([]agent.Observed, error) {
 	copies, err := h.Hypervisor.Find()
 	if err != nil {
@@ -243,7 +242,7 @@ func (h *Host) look(ctx context.Context) ([]agent.Observed, error) {
 	return list, nil
 }
 
-// Alive names the guests of which a process lives here.
+// Alive returns the names of the guests that have a live process on this host.
 func Alive(h vm.Hypervisor) (list []string, err error) {
 	copies, err := h.Find()
 	for _, c := range copies {

@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	// cardWait after a guest is first seen to run: what it costs to plug in its card is not to count as
-	// the move's.
+	// cardWait is the delay between first seeing a guest run and hot-plugging its network cards, so that the
+	// hot-plug does not add to the blackout of the move.
 	cardWait  = time.Second
-	cardAgain = 30 * time.Second // after a card could not be plugged in
-	cardTime  = 20 * time.Second // that QEMU may take for it
+	cardAgain = 30 * time.Second // delay before a failed hot-plug is retried
+	cardTime  = 20 * time.Second // timeout of a hot-plug in QEMU
 )
 
-// copyID tells copies apart.
+// copyID identifies one instance of a guest.
 type copyID struct {
 	guest string
 	epoch uint64
 }
 
-// PlugInRegularly gives guests that moves have brought this host's network cards, until the daemon ends.
+// PlugInRegularly hot-plugs this host's pass-through network cards into guests that have moved here, until ctx ends.
 func (h *Host) PlugInRegularly(ctx context.Context) {
 	ticker := time.NewTicker(cardWait / 2)
 	defer ticker.Stop()
@@ -36,7 +36,7 @@ func (h *Host) PlugInRegularly(ctx context.Context) {
 	}
 }
 
-// plugIn the cards of those copies that are due, and say when each that runs is next.
+// plugIn hot-plugs the cards of the instances that are due. It returns the next due time of each running instance.
 func (h *Host) plugIn(ctx context.Context, copies []agent.Observed, due map[copyID]time.Time, now time.Time) map[copyID]time.Time {
 	next := map[copyID]time.Time{}
 	for _, c := range copies {
@@ -56,13 +56,13 @@ func (h *Host) plugIn(ctx context.Context, copies []agent.Observed, due map[copy
 	return next
 }
 
-// plugInCards of one copy; false if it is to be tried again.
+// plugInCards hot-plugs the network cards of one instance and reports whether it succeeded.
 func (h *Host) plugInCards(ctx context.Context, c copyID) bool {
 	ctx, cancel := context.WithTimeout(ctx, cardTime)
 	defer cancel()
 	err := h.Hypervisor.PlugIn(ctx, c.guest, c.epoch)
 	if err != nil {
-		h.Log.Warn("the guest goes on by the port that stands in for its network card", "guest", c.guest, "epoch", c.epoch, "error", err)
+		h.Log.Warn("cannot hot-plug the guest's network card; the guest keeps using its standby port", "guest", c.guest, "epoch", c.epoch, "error", err)
 	}
 	return err == nil
 }

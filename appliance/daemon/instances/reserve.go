@@ -46,6 +46,6 @@ func (h *Host) reserveInSystemd(ctx context.Context, memoryMiB int, cpus []int, 
 		err = cgroup.ReleaseCPUs(ctx)
 	}
 	if err != nil {
-		h.Log.Warn("other programs may take what guests need", "error", err)
+		h.Log.Warn("cannot reserve CPUs and memory for guests; other programs may slow them down", "error", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// sharedBlockDevices of a guest, by path: its shared disks that are block devices of this host.
+// sharedBlockDevices returns the guest's shared disks that are block devices on this host, by path.
 func sharedBlockDevices(s vm.Spec) map[string]api.BlockDevice {
 	devices := map[string]api.BlockDevice{}
 	for _, d := range s.Disks {
@@ -30,13 +30,14 @@ func sharedBlockDevices(s vm.Spec) map[string]api.BlockDevice {
 	return devices
 }
 
-// readBlockDevice from its folder in sysfs (Documentation/ABI/stable/sysfs-block of the kernel).
+// readBlockDevice reads a device's size and IDs from its sysfs directory (see the kernel's
+// Documentation/ABI/stable/sysfs-block).
 func readBlockDevice(dir string) (d api.BlockDevice) {
 	text := func(path string) string {
-		b, _ := os.ReadFile(filepath.Join(dir, path)) // not every device has each
+		b, _ := os.ReadFile(filepath.Join(dir, path)) // not every device has every attribute
 		return strings.TrimSpace(string(b))
 	}
-	const sector = 512 // whatever the disk's own sectors are
+	const sector = 512 // sysfs always counts in 512-byte sectors
 	sectors, _ := strconv.ParseInt(text("size"), 10, 64)
 	d.SizeBytes = sectors * sector
 	if uuid, is := strings.CutPrefix(text("dm/uuid"), "LVM-"); is {
@@ -50,7 +51,7 @@ func readBlockDevice(dir string) (d api.BlockDevice) {
 	return d
 }
 
-// OtherDisk says in what two devices differ that one disk has everywhere, "" when they may be the same.
+// OtherDisk describes a difference in size or ID between two block devices. It returns "" if they may be the same disk.
 func OtherDisk(d, o api.BlockDevice) string {
 	switch {
 	case d.SizeBytes != o.SizeBytes && d.SizeBytes > 0 && o.SizeBytes > 0:

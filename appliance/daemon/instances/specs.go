@@ -14,7 +14,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// SpecOf a guest on this host, in the hypervisor's words.
+// SpecOf converts a guest's definition into the hypervisor's specification for the host self.
 func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 	spec := vm.Spec{Name: g.Name, MemoryMiB: g.MemoryMiB, HugePages: hostmem.HugePages(g.HugePages), VCPUs: g.VCPUs, Machine: g.Machine, CPU: g.CPU,
 		Accel: s.QEMU.Accel, Kernel: g.Kernel, Initrd: g.Initrd, Cmdline: g.Cmdline, CPUs: self.GuestCPUs, Processors: vm.Processors(g.CPUs),
@@ -22,7 +22,7 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 		Disks: disksOf(g), DeltaCacheMiB: g.MemoryMiB * s.Move.DeltaCachePercent / 100,
 		Heartbeat: g.HeartbeatMs > 0, Display: g.Display, Agent: g.Agent, Watchdog: g.Watchdog, Windows: g.OS == config.Windows}
 	for _, device := range g.Devices {
-		if address := self.Devices[device]; address != "" { // else CheckSpec tells it
+		if address := self.Devices[device]; address != "" { // CheckSpec reports a missing address
 			spec.Devices = append(spec.Devices, address)
 		}
 	}
@@ -32,12 +32,12 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 	return spec
 }
 
-// disksOf are a guest's disks in the hypervisor's words.
+// disksOf converts a guest's disk definitions into the hypervisor's form.
 func disksOf(g config.Guest) (list []vm.Disk) {
 	for _, d := range g.Disks {
 		cd := d.Kind == config.DiskCD
 		disk := vm.Disk{Path: d.Path, Format: d.Format, Local: d.Kind == config.DiskLocal, SizeMiB: d.SizeMiB, Replicated: d.Replicate, Bus: d.Bus, CD: cd, ReadOnly: cd}
-		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil { // else a file: the site file was checked
+		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil { // the path is validated, so an error means a plain file
 			disk.Ceph = &image
 		}
 		list = append(list, disk)
@@ -45,21 +45,21 @@ func disksOf(g config.Guest) (list []vm.Disk) {
 	return list
 }
 
-// Registration is what the log decides by.
+// Registration returns the part of a guest's definition that the cluster state needs for its decisions.
 func Registration(g config.Guest) replicated.GuestSpec {
 	return replicated.GuestSpec{Name: g.Name, MemoryMiB: g.MemoryMiB, Group: g.RedundancyGroup, BudgetMs: g.BudgetMs, Preferred: g.PreferredHost,
 		LocalDisk: HasLocalDisk(g), HostDevice: tied(g), WhenIsolated: replicated.Isolation(g.WhenIsolated), Hypervisor: LogName(g.Hypervisor)}
 }
 
-// tied tells whether the guest has a device of its host that no port takes the place of.
+// tied reports whether the guest is tied to its host by a pass-through device that has no standby port.
 func tied(g config.Guest) bool {
 	return slices.ContainsFunc(g.Devices, func(device string) bool {
 		return !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor == device })
 	})
 }
 
-// LogName of a hypervisor of the site file. QEMU has none, so that a log of QEMU hosts is as it
-// always was.
+// LogName returns the name of a hypervisor in the Raft log. QEMU has the empty name, for compatibility with logs
+// that predate Xen support.
 func LogName(hypervisor string) string {
 	if hypervisor == config.QEMUHypervisor {
 		return ""
@@ -67,7 +67,7 @@ func LogName(hypervisor string) string {
 	return hypervisor
 }
 
-// HasLocalDisk tells whether the guest can be started only where it ran last.
+// HasLocalDisk reports whether the guest has a local disk, which ties its start to the host where it last ran.
 func HasLocalDisk(g config.Guest) bool {
 	return slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal })
 }
@@ -92,11 +92,11 @@ func (h *Host) CheckSpec(site config.Site, g config.Guest) (missing []string, ha
 	return append(missing, more...), hasDisks
 }
 
-// RAMBytes bounds what the migration stream of a guest may announce.
+// RAMBytes returns the maximum memory size that the guest's migration stream may announce.
 func (h *Host) RAMBytes(guest string) uint64 {
 	return uint64(h.Hypervisor.AllSpecs()[guest].MemoryMiB+overheadMiB) << 20
 }
 
-// overheadMiB beside the guest's RAM that its stream may announce: video memory, of
-// which QEMU's VGA has 512 MiB at most, firmware and ROMs.
+// overheadMiB is the memory that a migration stream may announce in addition to the guest's RAM: video memory (at
+// most 512 MiB for QEMU's VGA), firmware and ROMs.
 const overheadMiB = 512 + 64

@@ -21,17 +21,17 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// What a guest's firmware and its TPM remember lies in files of its host. A move brings it along;
-// for a takeover it is in the log.
+// A guest's UEFI variables and TPM state are files on its host. A move transfers them. For a failover, they are also
+// stored in the cluster state.
 
-// variablesEvery: it changes when a guest is installed or updated, and at some boots.
+// variablesEvery is the polling interval of the firmware files. They change on installs, updates and some boots.
 const variablesEvery = 10 * time.Second
 
-// maxVariables bounds one file, in bytes: OVMF's variables have 528 KiB.
+// maxVariables is the maximum size of one firmware file in bytes. OVMF's variable store is 528 KiB.
 const maxVariables = 4 << 20
 
-// KeepVariables enters what the firmware of the guests here remembers into the log when it has
-// changed, until the daemon ends.
+// KeepVariables saves the UEFI variables and TPM state of local guests to the cluster state whenever they change,
+// until ctx ends.
 func (h *Host) KeepVariables(ctx context.Context) {
 	for seen := map[string]time.Time{}; clock.Pause(ctx, variablesEvery); {
 		state := h.Loop.State()
@@ -45,14 +45,14 @@ func (h *Host) KeepVariables(ctx context.Context) {
 				continue
 			}
 			if err := h.keepVariables(ctx, g, spec); err != nil {
-				h.Log.Warn("a host that takes the guest over will not have its UEFI variables and its TPM", "guest", c.Guest, "error", err)
+				h.Log.Warn("cannot save the guest's UEFI variables and TPM state; they will be missing after a failover", "guest", c.Guest, "error", err)
 			}
 			seen[c.Guest] = changed
 		}
 	}
 }
 
-// newest change of the guest's firmware files.
+// newest returns the latest modification time of the guest's firmware files.
 func newest(s vm.Spec) (at time.Time) {
 	for _, name := range s.FirmwareFiles() {
 		if about, err := os.Stat(filepath.Join(s.StateDir, name)); err == nil && about.ModTime().After(at) {
@@ -68,26 +68,26 @@ func (h *Host) keepVariables(ctx context.Context, g replicated.Guest, s vm.Spec)
 		return err
 	}
 	if len(packed) > replicated.MaxVariables {
-		return fmt.Errorf("they have %d bytes when they are compressed, the log takes %d", len(packed), replicated.MaxVariables)
+		return fmt.Errorf("the compressed firmware files have %d bytes, but the cluster state allows at most %d", len(packed), replicated.MaxVariables)
 	}
 	h.Say(ctx, "variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed}})
 	return nil
 }
 
-// restoreVariables puts down what another host said last of the guest's firmware, before a copy
-// is started here. What this host itself has is as new as what it said.
+// restoreVariables writes the guest's firmware files from the cluster state before the guest starts here. It does
+// nothing if this host saved them, because its own files are then at least as new.
 func (h *Host) restoreVariables(name string) error {
 	g, spec := h.Loop.State().Guests[name], h.Hypervisor.AllSpecs()[name]
 	if len(g.Variables) == 0 || g.VariablesOf == h.Self || len(spec.FirmwareFiles()) == 0 {
 		return nil
 	}
 	if err := unpack(g.Variables, spec.StateDir, spec.FirmwareFiles()); err != nil {
-		return fmt.Errorf("take the UEFI variables and the TPM of guest %s from the log: %w", name, err)
+		return fmt.Errorf("restore the UEFI variables and TPM state of guest %s from the cluster state: %w", name, err)
 	}
 	return nil
 }
 
-// pack the files into one compressed archive. One that is not there yet is left out.
+// pack returns a compressed tar archive of the named files in dir. It skips files that do not exist.
 func pack(dir string, names []string) ([]byte, error) {
 	var b bytes.Buffer
 	compressed, err := flate.NewWriter(&b, flate.BestCompression)
@@ -114,7 +114,7 @@ func pack(dir string, names []string) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// unpack writes those files below dir that have the names.
+// unpack extracts an archive made by pack into dir. It rejects files that are too large or not listed in names.
 func unpack(packed []byte, dir string, names []string) error {
 	archive := tar.NewReader(flate.NewReader(bytes.NewReader(packed)))
 	for {
@@ -126,7 +126,7 @@ func unpack(packed []byte, dir string, names []string) error {
 			return err
 		}
 		if head.Size > maxVariables || !slices.Contains(names, head.Name) {
-			return fmt.Errorf("%.60q with %d bytes is no file of its firmware", head.Name, head.Size)
+			return fmt.Errorf("archive entry %.60q with %d bytes is not a valid firmware file of the guest", head.Name, head.Size)
 		}
 		path := filepath.Join(dir, head.Name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

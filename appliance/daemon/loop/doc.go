@@ -1,4 +1,3 @@
-// Package loop feeds the HA core of this host with events, one at a time, and hands out
-// the actions that it answers with. The parts of the daemon post what they observe
-// here, and read the replicated state here.
+// Package loop feeds events to this host's agent, one at a time, and dispatches the resulting actions. The other
+// parts of the daemon use it to post their observations and to read the cluster state.
 package loop

@@ -10,25 +10,24 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// backlog bounds the events that wait. A full queue blocks the sender: nothing that
-// was observed is dropped.
+// backlog is the capacity of the event queues. A full queue blocks the sender, so no event is dropped.
 const backlog = 256
 
 // Loop owns the Agent of this host.
 type Loop struct {
 	events chan agent.Event
-	grants chan agent.Event // LeaseReply: taken before what waits in events
+	grants chan agent.Event // lease replies, which have priority over other events
 
 	mu    sync.Mutex // guards agent, for readers
 	agent agent.Agent
 }
 
-// New loop, which does nothing before Run.
+// New returns a Loop for the agent. The loop processes no events until Run is called.
 func New(a agent.Agent) *Loop {
 	return &Loop{events: make(chan agent.Event, backlog), grants: make(chan agent.Event, backlog), agent: a}
 }
 
-// Post hands an event to the loop; it gives up only when ctx ends.
+// Post queues an event for the agent. It blocks while the queue is full, and drops the event only if ctx ends.
 func (l *Loop) Post(ctx context.Context, e agent.Event) {
 	queue := l.events
 	if _, grant := e.(agent.LeaseReply); grant {
@@ -40,8 +39,8 @@ func (l *Loop) Post(ctx context.Context, e agent.Event) {
 	}
 }
 
-// Next event: a lease must not run out while its renewal waits behind others.
-// A tick when there is none in time, nil at the end of ctx.
+// Next returns the next event, agent.Tick if tick fires first, or nil when ctx ends. Lease replies have priority,
+// so that a lease does not expire while its renewal waits in the queue.
 func (l *Loop) Next(ctx context.Context, tick <-chan time.Time) agent.Event {
 	select {
 	case e := <-l.grants:
@@ -67,13 +66,13 @@ func (l *Loop) Snapshot() agent.Agent {
 	return l.agent
 }
 
-// State is the replicated state as of the last event.
+// State returns the cluster state as of the last event.
 func (l *Loop) State() replicated.State { return l.Snapshot().State() }
 
-// View is what the host knows of itself now.
+// View returns the agent's current view of this host, such as its lease and its instances.
 func (l *Loop) View() agent.View { return l.Snapshot().View(clock.Now()) }
 
-// Step takes in one event, and returns what is to be done.
+// Step passes one event to the agent and returns the actions to execute.
 func (l *Loop) Step(e agent.Event) []agent.Action {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,8 +81,8 @@ func (l *Loop) Step(e agent.Event) []agent.Action {
 	return actions
 }
 
-// Run steps through the events until ctx ends. beat says after each step that the loop
-// lives; do carries out one action, and must not block.
+// Run processes events until ctx ends. It calls beat after each step to show that the loop is alive, and do for
+// each action. do must not block.
 func (l *Loop) Run(ctx context.Context, beat func(), do func(agent.Action)) {
 	tick := l.Snapshot().TickInterval()
 	ticker := time.NewTicker(tick)

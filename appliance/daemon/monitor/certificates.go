@@ -10,8 +10,8 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// Certificates observes this host's certificates: those that end, and a clock that is
-// outside them. The host's guests run on in any case. It implements Source.
+// Certificates is an alarm.Source that reports expiring certificates, and a clock outside their validity period.
+// Neither condition stops the host's guests.
 type Certificates struct {
 	Cert, CA string // files
 	Log      *slog.Logger
@@ -19,7 +19,7 @@ type Certificates struct {
 	reminded time.Time
 }
 
-// remindEvery: the log says again what still stands.
+// remindEvery is the interval at which an unresolved certificate problem is logged again.
 const remindEvery = 24 * time.Hour
 
 var certificateAlarms = map[pki.Validity]api.AlarmID{

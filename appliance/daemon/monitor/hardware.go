@@ -22,7 +22,7 @@ type Hardware struct {
 	host     string
 	onHealth func(context.Context, plan.Health)
 
-	looking sync.Mutex // guards poller and tracker: one look at a time
+	looking sync.Mutex // serialises polls; guards poller and tracker
 	poller  *sensors.Poller
 	tracker *health.Tracker
 
@@ -30,7 +30,7 @@ type Hardware struct {
 
 	mu     sync.Mutex
 	report health.Report
-	at     time.Time // of the last look; zero before the first
+	at     time.Time // time of the last poll; zero before the first
 }
 
 // NewHardware returns the Hardware of the named host, with what an earlier daemon of the same boot knew.
@@ -91,7 +91,7 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 	return list, nil
 }
 
-// look at all sensors now. It takes sensors.Limit at most.
+// look polls all sensors and returns the new health report. It takes at most sensors.Limit.
 func (h *Hardware) look(ctx context.Context) health.Report {
 	h.looking.Lock()
 	defer h.looking.Unlock()
@@ -106,15 +106,15 @@ func (h *Hardware) look(ctx context.Context) health.Report {
 	return r
 }
 
-// Last report, and how old it is; known is false before the first look.
+// Last returns the latest health report and its age. known is false before the first poll.
 func (h *Hardware) Last() (r health.Report, age time.Duration, known bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.report, time.Since(h.at), !h.at.IsZero()
 }
 
-// linksOf a host are the interfaces that have its addresses, asked anew each time: they may
-// come late. One that has lost its address is still meant.
+// linksOf returns a function that lists the host's LAN and station bus interfaces. Each call resolves the addresses
+// again, because they may be assigned late. An interface stays in the list after it loses its address.
 func linksOf(cfg *config.Live, host string) func() []sensors.Link {
 	known := map[string]string{} // interface by use
 	return func() (list []sensors.Link) {

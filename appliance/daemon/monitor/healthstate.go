@@ -9,15 +9,15 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// healthMemory is a file from which the next daemon of this boot goes on judging the hardware.
-// A host without a disk that serves begins anew.
+// healthMemory saves the health tracker's state in a file, so that it survives a restart of the daemon within one
+// boot. If the disk has failed, the next daemon starts without history.
 type healthMemory struct {
 	path, boot string
-	state      health.State // that the file has
-	at         time.Time    // of its last writing
+	state      health.State // the state last written to the file
+	at         time.Time    // time of the last write
 }
 
-// keepEvery is the least time between two writings while the host's state stays the same.
+// keepEvery is the minimum interval between writes while the host's health state is unchanged.
 const keepEvery = time.Minute
 
 func (m *healthMemory) keep(t *health.Tracker, state health.State, now time.Time) {
@@ -26,7 +26,7 @@ func (m *healthMemory) keep(t *health.Tracker, state health.State, now time.Time
 	}
 	m.state, m.at = state, now
 	if b, err := t.Remember(m.boot, now); err == nil {
-		_ = atomicfile.Write(m.path, b, 0o600) // the state directory's health is watched by itself
+		_ = atomicfile.Write(m.path, b, 0o600) // a separate sensor reports faults of the state directory
 	}
 }
 
@@ -37,6 +37,6 @@ func (m *healthMemory) recall(t *health.Tracker) {
 	}
 	defer f.Close()
 	if b, err := io.ReadAll(io.LimitReader(f, health.MaxMemory+1)); err == nil {
-		_ = t.Recall(b, m.boot, time.Now()) // what cannot be read is measured anew
+		_ = t.Recall(b, m.boot, time.Now()) // if the file is invalid, start without history
 	}
 }

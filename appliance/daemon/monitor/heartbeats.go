@@ -16,9 +16,8 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// Heartbeats of the guests that run here: whether the protection in a guest comes round in
-// its cycle time, as it says itself. What it sends on the station bus says less: a publisher
-// may repeat an old state while the protection hangs.
+// Heartbeats monitors the heartbeats by which local guests report that their protection function meets its cycle
+// time. Station bus traffic is weaker evidence, because a publisher may repeat an old state while the protection hangs.
 type Heartbeats struct {
 	config     *config.Live
 	instances  func() []agent.Observed
@@ -43,17 +42,17 @@ type heartbeat struct {
 	cycle time.Duration
 }
 
-// beats of one copy.
+// beats is the heartbeat state of one instance.
 type beats struct {
 	stream deadline.Stream
 	looked time.Duration
 }
 
 const (
-	heartbeatsEvery = time.Second // a copy that has just begun is looked for
-	// beatsLives: a guest that misses so many cycles in a row has lost its deadline.
+	heartbeatsEvery = time.Second // interval at which new instances are detected
+	// beatsLives is the number of consecutive missed cycles after which a guest has missed its deadline.
 	beatsLives = 3
-	// beatWait is how long a reading waits, so that a reader that was woken late notices it.
+	// beatWait is the read timeout. It lets the reader notice when it was itself scheduled late.
 	beatWait = 50 * time.Millisecond
 )
 
@@ -99,7 +98,7 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives ti
 	buffer := make([]byte, 4096)
 	for ctx.Err() == nil {
 		from := clock.Now()
-		_ = conn.SetReadDeadline(time.Now().Add(beatWait)) // fails on a closed one, as Read does
+		_ = conn.SetReadDeadline(time.Now().Add(beatWait)) // if the connection is closed, Read fails too
 		n, err := conn.Read(buffer)
 		now := clock.Now()
 		h.mu.Lock()
@@ -123,20 +122,20 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives ti
 	}
 }
 
-// tellClock answers one line: what a guest did not ask for would wait for it, and be old when it
-// reads. One that asks and does not read is told nothing more.
+// tellClock answers a guest's "clock" query with one line. The state is sent only on request, because unrequested
+// lines would be stale when read. If the guest does not read its answers, further ones are dropped.
 func (h *Heartbeats) tellClock(ctx context.Context, guest net.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, clockWait)
 	defer cancel()
 	line := "clock " + h.clockState(ctx) + "\n"
-	_ = guest.SetWriteDeadline(time.Now().Add(beatWait)) // fails on a closed one, as Write does
+	_ = guest.SetWriteDeadline(time.Now().Add(beatWait)) // if the connection is closed, Write fails too
 	_, _ = guest.Write([]byte(line))
 }
 
-// clockWait is for ptp4l's answer.
+// clockWait is the timeout for querying ptp4l.
 const clockWait = time.Second
 
-// Of a guest; false when it does not run here, or has no heartbeat.
+// Of returns the guest's heartbeat status. It reports false if the guest does not run here or has no heartbeat.
 func (h *Heartbeats) Of(guest string) (deadline.Result, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

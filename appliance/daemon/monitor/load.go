@@ -18,10 +18,10 @@ import (
 	"bumpless/ha/plan"
 )
 
-// ticksPerSecond of the times in /proc, whatever the kernel's own clock (proc(5)).
+// ticksPerSecond is the unit of the CPU times in /proc, regardless of the kernel's tick rate (proc(5)).
 const ticksPerSecond = 100
 
-// Load measures what this host and its guests use. The leader asks for it.
+// Load measures the CPU and network use of this host and its guests, for the leader's placement decisions.
 type Load struct {
 	config *config.Live
 	host   string
@@ -45,7 +45,7 @@ func (l *Load) Run(ctx context.Context) error {
 	var before usage
 	for more := true; more; more = clock.Pause(ctx, l.interval()) {
 		now, err := l.read(time.Now())
-		if err == nil && !before.at.IsZero() { // otherwise it is not known, which the leader sees
+		if err == nil && !before.at.IsZero() { // without a report, the leader treats the load as unknown
 			l.report(ctx, now.since(before))
 		}
 		before = now
@@ -53,13 +53,13 @@ func (l *Load) Run(ctx context.Context) error {
 	return nil
 }
 
-// usage is what the kernel has counted so far.
+// usage is a snapshot of the kernel's cumulative CPU and network counters.
 type usage struct {
 	at     time.Time
 	cpus   int
-	mbit   float64 // of the slowest link, in Mbit/s; 0 is unknown
-	ticks  uint64  // of all CPUs, busy
-	bytes  uint64  // through the links
+	mbit   float64 // speed of the slowest link in Mbit/s; 0 if unknown
+	ticks  uint64  // busy time of all CPUs
+	bytes  uint64  // sent and received on all links
 	guests map[string]guestUsage
 }
 
@@ -83,7 +83,7 @@ func (u usage) since(before usage) plan.HostLoad {
 	return h
 }
 
-// rate per second; 0 where a counter began anew.
+// rate returns the increase of a counter per second, or 0 if the counter was reset.
 func rate(now, before uint64, seconds float64) float64 {
 	if now < before || seconds <= 0 {
 		return 0
@@ -110,7 +110,7 @@ func (l *Load) read(at time.Time) (usage, error) {
 	for name, g := range l.guests() {
 		stat, err := os.ReadFile(filepath.Join(l.config.Host(l.host).HealthFixture, "/proc", strconv.Itoa(g.PID), "stat"))
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		if ticks, err := processTicks(stat); err == nil {
 			u.guests[name] = guestUsage{pid: g.PID, ticks: ticks, bytes: l.transferred(g.Tap)}
@@ -119,8 +119,8 @@ func (l *Load) read(at time.Time) (usage, error) {
 	return u, nil
 }
 
-// busyTicks of all CPUs together, and their number, from /proc/stat (proc(5)): user, nice,
-// system, idle, iowait, irq, softirq, steal. Time of guests is part of user.
+// busyTicks returns the total busy time and the number of CPUs from /proc/stat. Its fields are user, nice, system,
+// idle, iowait, irq, softirq and steal (proc(5)). Guest time is included in user.
 func busyTicks(stat []byte) (ticks uint64, cpus int, err error) {
 	for line := range bytes.Lines(stat) {
 		fields := strings.Fields(string(line))
@@ -145,13 +145,13 @@ func busyTicks(stat []byte) (ticks uint64, cpus int, err error) {
 	return ticks, cpus, nil
 }
 
-// processTicks are utime and stime, the fields 14 and 15 of /proc/PID/stat. The second field is
-// the program's name in brackets, which may have spaces and brackets itself.
+// processTicks returns the sum of utime and stime, fields 14 and 15 of /proc/PID/stat. Field 2 is the program's
+// name in parentheses, and may itself contain spaces and parentheses.
 func processTicks(stat []byte) (uint64, error) {
 	end := bytes.LastIndexByte(stat, ')')
 	fields := strings.Fields(string(stat[end+1:]))
 	if end < 0 || len(fields) < 13 {
-		return 0, fmt.Errorf("/proc/PID/stat has %d fields behind the name, want 13 at least", len(fields))
+		return 0, fmt.Errorf("/proc/PID/stat has %d fields after the name, want at least 13", len(fields))
 	}
 	user, err := strconv.ParseUint(fields[11], 10, 64)
 	if err != nil {
@@ -164,12 +164,12 @@ func processTicks(stat []byte) (uint64, error) {
 	return user + system, nil
 }
 
-// transferred bytes, both ways.
+// transferred returns the total bytes sent and received on the interface.
 func (l *Load) transferred(iface string) uint64 {
 	return uint64(max(0, l.number(iface, "statistics/rx_bytes")) + max(0, l.number(iface, "statistics/tx_bytes")))
 }
 
-// number that the kernel says of an interface; -1 for none.
+// number returns a numeric sysfs attribute of the interface, or -1 if it is unavailable.
 func (l *Load) number(iface, what string) int64 {
 	if iface == "" {
 		return -1

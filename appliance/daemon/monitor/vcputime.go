@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// VCPUTime is what the virtual CPUs of a guest had of the host's, since its QEMU began.
+// VCPUTime is the scheduling time of a guest's virtual CPUs since its QEMU process started.
 type VCPUTime struct {
 	VCPUs  int
-	Ran    time.Duration // sum over all of them
-	Waited time.Duration // they wanted to run, and other threads had the CPUs
+	Ran    time.Duration // total time on a host CPU
+	Waited time.Duration // total time spent runnable while other threads had the host CPUs
 }
 
-// ReadVCPUTime of the QEMU with that process id, out of proc, which is /proc. Threads are
-// told apart by the names that QEMU gives them (debug-threads=on).
+// ReadVCPUTime reads the vCPU times of a QEMU process from the procfs mounted at proc. It identifies the vCPU threads
+// by the names that QEMU gives them (debug-threads=on).
 func ReadVCPUTime(proc string, pid int) (VCPUTime, error) {
 	var t VCPUTime
 	tasks, err := filepath.Glob(fmt.Sprintf("%s/%d/task/*", proc, pid))
@@ -27,7 +27,7 @@ func ReadVCPUTime(proc string, pid int) (VCPUTime, error) {
 	for _, task := range tasks {
 		name, err := os.ReadFile(task + "/comm")
 		if err != nil || !strings.HasPrefix(string(name), "CPU ") {
-			continue // it has just ended, or does other work
+			continue // the thread has exited or is not a vCPU
 		}
 		b, err := os.ReadFile(task + "/schedstat")
 		if err != nil {
@@ -45,7 +45,7 @@ func ReadVCPUTime(proc string, pid int) (VCPUTime, error) {
 	return t, nil
 }
 
-// WaitedPercent of the time since an earlier reading in which the virtual CPUs waited.
+// WaitedPercent returns the percentage of the time since an earlier reading that an average vCPU spent waiting.
 func (t VCPUTime) WaitedPercent(earlier VCPUTime, passed time.Duration) float64 {
 	if passed <= 0 || t.VCPUs == 0 {
 		return 0

@@ -11,8 +11,8 @@ import (
 	"bumpless/ha/agent"
 )
 
-// VCPUWait is how long the virtual CPUs of this host's guests wait for a CPU of the host, in
-// percent of the time between two readings. A protection that waits is late, whatever it does.
+// VCPUWait measures the percentage of time that the virtual CPUs of local guests wait for a host CPU. Such waiting
+// delays a guest's protection function, and the guest cannot compensate for it.
 type VCPUWait struct {
 	instances func() []agent.Observed
 
@@ -32,8 +32,8 @@ type vcpuReading struct {
 // Name implements Source.
 func (*VCPUWait) Name() string { return "virtual CPUs" }
 
-// Read implements Source. How much waiting is too much only the guest's own deadlines say, so
-// that none of it is an alarm.
+// Read implements alarm.Source. It only updates the measurements and raises no alarm, because the acceptable wait
+// depends on each guest's own deadlines.
 func (w *VCPUWait) Read(context.Context) (_ []api.Alarm, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -57,7 +57,7 @@ func (w *VCPUWait) Read(context.Context) (_ []api.Alarm, err error) {
 	return nil, err
 }
 
-// Percent of a guest at the last reading; nil: it does not run here, or was read once only.
+// Percent returns the guest's latest vCPU wait percentage, or nil if it does not run here or was read only once.
 func (w *VCPUWait) Percent(guest string) *float64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

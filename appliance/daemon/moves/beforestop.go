@@ -11,8 +11,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// askBeforeStop runs the site's own check, looks at the guest's partners, then asks the agent. The
-// check comes first, since it may take long; the lease must be looked at last.
+// askBeforeStop decides whether the guest may be stopped for its move. It runs the move.before_stop hook, checks the
+// guest's partners, and then asks the agent. The hook runs first because it may be slow; the lease is checked last.
 func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
 	err := h.beforeStop(ctx, m)
 	passes := false
@@ -21,19 +21,19 @@ func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
 		passes = err != nil
 	}
 	if err != nil {
-		h.Log.Warn("the stop was not allowed", "move", m.ID, "error", err)
+		h.Log.Warn("the move may not stop the guest; the guest keeps running here", "move", m.ID, "error", err)
 		if g := h.gateways.get(m.ID); g != nil {
 			g.notNow.Store(passes)
-			g.Refuse(err.Error()) // one that died is reported by its end
+			g.Refuse(err.Error()) // if the gateway has died, followGateway reports that
 		}
 		return
 	}
 	h.Loop.Post(ctx, agent.MoveAsksToStop{Move: m.ID})
 }
 
-// notNow is how a move ends that a partner or an event is in the way of. An automatic one is
-// tried again after a pause, as one that failed: a refused one would wait until an order, a
-// host or a guest changes.
+// notNow returns the outcome of a move that is temporarily blocked by a partner or a protection event. An automatic
+// move counts as failed, so that it is retried after a delay. A refused move would not be retried until there is a
+// new request or a host or guest changes.
 func notNow(m replicated.Move) replicated.Outcome {
 	if m.By.Role == replicated.RoleHost {
 		return replicated.Failed
@@ -50,7 +50,7 @@ func (h *Host) beforeStop(ctx context.Context, m replicated.Move) error {
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, m.Guest, m.From, m.To).CombinedOutput()
 	if ctx.Err() != nil {
-		return fmt.Errorf("move.before_stop: it did not end within %d ms (move.before_stop_ms)", h.Config.Current().Move.BeforeStopMs)
+		return fmt.Errorf("move.before_stop: the program did not end within %d ms (move.before_stop_ms)", h.Config.Current().Move.BeforeStopMs)
 	}
 	if err != nil {
 		return fmt.Errorf("move.before_stop: %w: %.200s", err, bytes.TrimSpace(out))

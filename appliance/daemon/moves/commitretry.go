@@ -16,29 +16,26 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-// COMMIT, twice. A source that has committed never runs again by itself: it waits
-// for the word that its destination runs, or for the proof that the destination
-// never will (replicated.InDoubt). So COMMIT may be said again, as often as one likes and
-// by whoever knows of it, and it takes any way:
+// Resending COMMIT. A source that has committed never resumes the guest by itself. It waits for confirmation that
+// the destination runs the guest, or for proof that it never will (replicated.InDoubt). COMMIT is therefore
+// idempotent, and any party that knows of it may resend it over any route:
 //
-//	source's daemon       no RUNNING within the margin (supervise.StopTimer), or its gateway
-//	                      ended behind the marker: it says so to the destination's
-//	log                   the move is in doubt: only its source can say that
-//	destination's daemon  kills its gateway, waits until it is gone, continues the
-//	                      copy in its place, and reports "moved"
+//	source daemon       resends COMMIT to the destination daemon if RUNNING does not arrive within the margin
+//	                    (supervise.StopTimer), or if its gateway exited after writing the commit marker
+//	cluster state       shows the move as in doubt, which only the source can report
+//	destination daemon  kills its gateway, waits for it to exit, resumes the instance itself, and reports "moved"
 //
-// What is at stake is a copy that the agent kills as useless because it was seen not to
-// run, while this continues it: the source would resume from before what the copy
-// did. Core does that only when it has been told that the gateway has ended, and
-// it is told when this is decided.
+// The hazard is that the agent kills the destination instance because it saw it paused, while this code resumes it.
+// The source would then resume from a state that predates what the destination did. The agent kills the instance
+// only after the gateway's exit is reported, and that report is delayed until the outcome here is settled.
 const (
-	againWait   = time.Second     // for the destination's daemon
-	runWait     = time.Second     // for the copy to run
-	commitGrace = 2 * time.Second // for the whole answer
+	againWait   = time.Second     // timeout of the request to the destination daemon
+	runWait     = time.Second     // timeout for resuming the instance
+	commitGrace = 2 * time.Second // timeout for handling the entire request
 )
 
-// commitAgain asks the destination's daemon. The marker is what makes it lawful,
-// and it must have been seen: that it cannot be looked for is no proof here.
+// commitAgain resends COMMIT through the destination daemon and reports whether the guest runs there. This is safe
+// only if the commit marker definitely exists, so any error in reading the marker prevents it.
 func (h *Host) commitAgain(ctx context.Context, m replicated.Move) bool {
 	if _, err := os.Lstat(filepath.Join(string(h.moveDir(m.ID)), gatewayapi.CommittedMarker)); err != nil {
 		return false
@@ -53,19 +50,19 @@ func (h *Host) commitAgain(ctx context.Context, m replicated.Move) bool {
 	return answer.Running
 }
 
-// Commit handles api.PeerCommit: the move's source has committed, and hears
-// nothing of the gateways.
+// Commit handles api.PeerCommit, which the source of a move sends when it has committed but the gateways have not
+// confirmed that the guest runs.
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)
 	if !ok || m.From != host || m.To != h.Self {
 		return api.CommitAnswer{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self)}
 	}
-	if h.underXen(m) { // its xl may just be running the guest, and destroys it if the gateway is replaced
-		return api.CommitAnswer{Running: h.ran(m), Reason: "nobody but its gateway can tell xl to run the guest: the log decides"}, nil
+	if h.underXen(m) { // xl may be resuming the guest, and destroys it if the gateway is killed
+		return api.CommitAnswer{Running: h.ran(m), Reason: "under Xen only the migration process can resume the guest; the leader will resolve the move"}, nil
 	}
 	g := h.gateways.get(r.Move)
 	if g == nil || g.arrival == nil || !g.arrival.Commit() {
-		return api.CommitAnswer{Running: h.ran(m), Reason: "the move has no gateway here any more: the log decides"}, nil
+		return api.CommitAnswer{Running: h.ran(m), Reason: "the migration process on the destination has exited; the leader will resolve the move"}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitGrace)
 	defer cancel()
@@ -73,7 +70,7 @@ func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (ap
 	return api.CommitAnswer{Running: runs, Reason: why}, nil
 }
 
-// ran: the log says so, or it was seen.
+// ran reports whether the guest has run on this destination, according to the cluster state or a local observation.
 func (h *Host) ran(m replicated.Move) bool {
 	if m.Phase == replicated.Finished {
 		return m.Outcome == replicated.Moved
@@ -83,14 +80,14 @@ func (h *Host) ran(m replicated.Move) bool {
 	})
 }
 
-// runIncoming continues the copy in its gateway's place. The host's right to run
-// guests counts as of now: this process may not have been run for long.
+// runIncoming resumes the incoming instance instead of its gateway. It checks the lease again right now, because
+// this process may have been descheduled for a long time.
 func (h *Host) runIncoming(ctx context.Context, m replicated.Move) error {
 	if h.Loop.View().LeaseLeft <= 0 {
 		return fmt.Errorf("host %s holds no lease", h.Self)
 	}
 	if h.underXen(m) {
-		return errors.New("xl has destroyed the copy with its gateway")
+		return errors.New("xl destroyed the instance when the migration process exited")
 	}
 	ctx, cancel := context.WithTimeout(ctx, runWait)
 	defer cancel()

@@ -1,12 +1,11 @@
-// Package moves runs the gateways (bumpless/migrate) of this host's moves: one process for
-// each move at its source, and one at its destination. The HA core orders a move, and is
-// told how it ended.
+// Package moves runs the gateways (bumpless/migrate) for this host's moves. Each move has one gateway process on its
+// source and one on its destination. The agent starts a move and receives its outcome.
 //
-//	moves.go        prepare, run, follow and abort
-//	prestart.go     a source's gateway starts while the destination is prepared
-//	beforestop.go   the site's own check, before a guest is stopped
-//	commitretry.go  COMMIT once more, through the daemons
-//	lanretry.go     a move once more, over the LAN that is left
-//	progress.go     what the gateways say, for whoever follows a move
-//	movedir.go      how the next daemon finds a gateway again
+//	moves.go        prepare, run, follow and abort a move
+//	prestart.go     starts the source gateway while the destination is being prepared
+//	beforestop.go   the checks before a guest is stopped
+//	commitretry.go  resends COMMIT through the daemons
+//	lanretry.go     retries a move over the remaining LAN
+//	progress.go     distributes the gateways' progress to clients
+//	movedir.go      the files by which a restarted daemon finds a gateway
 package moves

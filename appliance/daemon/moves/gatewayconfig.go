@@ -9,7 +9,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// deltaCacheMiB as the gateways want it, to which 0 is their own default.
+// deltaCacheMiB returns the guest's delta cache size for the gateways. It returns -1 for no cache, because the
+// gateways treat 0 as their default size.
 func (h *Host) deltaCacheMiB(name string) int {
 	if m := h.Copies.Hypervisor.AllSpecs()[name].DeltaCacheMiB; m > 0 {
 		return m
@@ -25,8 +26,8 @@ func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig
 		LocalDisks:      h.Copies.Hypervisor.AllSpecs()[m.Guest].LocalNodes(), DeltaCacheMiB: h.deltaCacheMiB(m.Guest)}
 }
 
-// sourceConfig takes the copy's epoch from the order: the log may have gone on
-// since. here is what this host can.
+// sourceConfig returns the configuration of the source gateway. here holds this host's capabilities. The instance's
+// epoch comes from the action, because the cluster state may have advanced since.
 func (h *Host) sourceConfig(a agent.RunMove, here vm.Capabilities) gatewayapi.SourceConfig {
 	m, move := a.Move, h.Config.Current().Move
 	domain, _ := h.Copies.Hypervisor.Domain(m.Guest, a.Epoch)

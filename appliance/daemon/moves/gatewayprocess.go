@@ -10,17 +10,17 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// gatewayProcess is a gateway of a move. It stays in the daemon's session, and ends
-// with it only before COMMIT.
+// gatewayProcess is the gateway process of one move. It stays in the daemon's session. If the daemon exits, the
+// gateway aborts the move only if it has not committed yet.
 type gatewayProcess struct {
 	*supervise.Gateway
-	// arrival of the guest, where this is its destination's; nil at a source.
+	// arrival tracks whether the incoming guest has resumed. It is nil on the source.
 	arrival *supervise.Takeover
-	// notNow: the stop was refused for a reason that passes.
+	// notNow is true if stopping the guest was refused for a temporary reason.
 	notNow atomic.Bool
 }
 
-// spawnGateway starts a gateway that waits to begin.
+// spawnGateway starts a gateway process, which then waits for its configuration.
 func spawnGateway(binary, role, moveDir string) (*gatewayProcess, error) {
 	g, err := supervise.Start(binary, role, moveDir, nil)
 	if err != nil {

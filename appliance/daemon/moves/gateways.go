@@ -4,7 +4,7 @@ import (
 	"sync"
 )
 
-// gateways that this daemon runs.
+// gateways is the set of gateway processes that this daemon runs.
 type gateways struct {
 	mu   sync.Mutex
 	live map[string]*gatewayProcess // by move
@@ -31,8 +31,7 @@ func (r *gateways) remove(id string) {
 	delete(r.live, id)
 }
 
-// abandon lets go of all gateways: one that has not committed rolls back when
-// its standard input closes.
+// abandon closes the standard input of all gateways. A gateway that has not committed then rolls back its move.
 func (r *gateways) abandon() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -22,22 +22,22 @@ type Deps struct {
 	Loop   *loop.Loop
 	Self   string // name of this host
 	Config *config.Live
-	Binary string // this program, for gateways
-	// PrepareTimeout of the agent: a destination is not waited for any longer.
+	Binary string // path of this program, which also runs as the gateway
+	// PrepareTimeout is how long the agent waits for a destination to be ready.
 	PrepareTimeout  time.Duration
 	TLS             func() link.Files
 	Copies          *instances.Host
 	ResumeLatencies *ResumeLatencies
-	// MayStop returns nil when the guest may be stopped for the move: its partners are able to
-	// trip, and no event is being repeated. It may wait for some seconds.
+	// MayStop returns nil once the guest may be stopped for the move, which means that its partners are able to trip
+	// and no protection event is being retransmitted. It may block for several seconds.
 	MayStop func(context.Context, replicated.Move) error
-	// LastMoves of some guests, at most n; from the site's records.
+	// LastMoves returns the results of the last n moves of the matching guests, from the audit records.
 	LastMoves func(of func(guest string) bool, n int) []gatewayapi.Result
-	// EndReplica ends the mirror of the guest's disks to another host: a move has its own.
+	// EndReplica stops the replication of the guest's disks, because a move mirrors the disks itself.
 	EndReplica func(ctx context.Context, guest string) error
-	// Peer is the client of another host's daemon.
+	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
-	// Order enters a person's command into the log.
+	// Order proposes a Raft command on behalf of a user.
 	Order func(context.Context, replicated.Command) error
 }
 
@@ -57,12 +57,12 @@ func New(d Deps) *Host { return &Host{Deps: service.Require(d)} }
 // Run waits until ctx ends, and then ends the goroutines that follow gateways. The gateways are not affected.
 func (h *Host) Run(ctx context.Context) error { return h.tasks.Run(ctx) }
 
-// Abandon lets go of all gateways: one that has not committed rolls back.
+// Abandon detaches from all gateways at shutdown. A gateway that has not committed rolls back its move.
 func (h *Host) Abandon() { h.gateways.abandon() }
 
 // AllowStop carries out agent.AllowStop.
 func (h *Host) AllowStop(a agent.AllowStop) {
 	if g := h.gateways.get(a.Move); g != nil {
-		g.Say("go") // one that died is reported by its end
+		g.Say("go") // if the gateway has died, followGateway reports that
 	}
 }

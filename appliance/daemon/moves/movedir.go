@@ -16,21 +16,21 @@ import (
 
 // moveDir is the run directory of one move on this host:
 //
-//	source.pid, destination.pid   the gateway, while it lives
-//	source.log, destination.log   what it said on standard error
-//	committed                     the source gave up the right to run (migrate/move)
+//	source.pid, destination.pid   the process ID of the gateway
+//	source.log, destination.log   the gateway's standard error
+//	committed                     exists once the source has given up the right to run the guest (migrate/move)
 type moveDir string
 
 func (h *Host) moveDir(id string) moveDir {
 	return moveDir(filepath.Join(h.Config.Current().RunDir, "moves", id))
 }
 
-// oldMove is when the run directory of a move is removed that the log does not list any more.
+// oldMove is the age at which a move's run directory is removed, unless the cluster state still lists the move.
 const oldMove = time.Hour
 
-// removeOldMoves bounds what moves leave in the run directory, which lies in the host's memory.
+// removeOldMoves deletes the run directories of old moves, because they occupy the host's memory (tmpfs).
 func (h *Host) removeOldMoves(now time.Time) {
-	dirs, _ := os.ReadDir(string(h.moveDir(""))) // the next move looks again
+	dirs, _ := os.ReadDir(string(h.moveDir(""))) // retried after the next move
 	for _, d := range dirs {
 		_, listed := h.Loop.State().FindMove(d.Name())
 		info, err := d.Info()
@@ -38,7 +38,7 @@ func (h *Host) removeOldMoves(now time.Time) {
 			continue
 		}
 		if err := os.RemoveAll(string(h.moveDir(d.Name()))); err != nil {
-			h.Log.Warn("remove the run directory of an old move", "move", d.Name(), "error", err)
+			h.Log.Warn("cannot remove the run directory of an old move", "move", d.Name(), "error", err)
 		}
 	}
 }
@@ -50,15 +50,14 @@ func (d moveDir) create() error {
 	return nil
 }
 
-// committed tells whether the source sent, or was about to send, COMMIT. When
-// the marker cannot be looked for the answer is yes: not to resume is safe.
+// committed reports whether the source sent, or was about to send, COMMIT. If the marker cannot be read, it reports
+// true, because not resuming the source is the safe choice.
 func (d moveDir) committed(marker string) bool {
 	_, err := os.Lstat(filepath.Join(string(d), marker))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// endStray ends a gateway that an earlier daemon left behind, and returns when
-// its process is gone.
+// endStray kills a gateway left by an earlier daemon and waits until the process has exited.
 func (d moveDir) endStray(ctx context.Context, role string) error {
 	text, err := os.ReadFile(filepath.Join(string(d), role+".pid"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -74,9 +73,8 @@ func (d moveDir) endStray(ctx context.Context, role string) error {
 	return endGateway(ctx, pid)
 }
 
-// endGateway kills the process if it is a gateway of ours (a process id may
-// have been given to another program since) and waits until it is gone. The
-// pidfd is opened before the look, so that looked-at and killed are the same.
+// endGateway kills the process and waits for it to exit, but only if it is a gateway, because the PID may have been
+// reused. The pidfd is opened before the check, so the process that is checked is the one that is killed.
 func endGateway(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -90,7 +88,7 @@ func endGateway(ctx context.Context, pid int) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH):
 		return nil
-	case err != nil: // it may be one, and could still commit
+	case err != nil: // the process may be a gateway that could still commit
 		return fmt.Errorf("end gateway %d: %w", pid, err)
 	case !strings.Contains(string(command), "\x00gateway\x00"):
 		return nil
@@ -104,5 +102,5 @@ func endGateway(ctx context.Context, pid int) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("end gateway %d: it does not die: %w", pid, ctx.Err())
+	return fmt.Errorf("end gateway %d: the process is still running after SIGKILL: %w", pid, ctx.Err())
 }

@@ -17,12 +17,12 @@ const (
 	source      = "source"
 	destination = "destination"
 	abortGrace  = time.Second
-	// abortTimeout is for a gateway of a former daemon to die.
+	// abortTimeout is how long to wait for the gateway of a previous daemon to exit.
 	abortTimeout = 10 * time.Second
 )
 
-// PrepareIncoming creates the incoming copy and its gateway. What this host
-// cannot take is refused here, before anything is sent.
+// PrepareIncoming starts the destination instance and its gateway. It refuses an incompatible guest before any
+// memory is sent.
 func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
 	err := h.Copies.StartIncoming(ctx, m, a.NotAfter)
@@ -30,7 +30,7 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 		err = h.runGateway(ctx, m, destination, h.destinationConfig(m))
 	}
 	if err != nil {
-		h.Log.Error("prepare for a move", "move", m.ID, "error", err)
+		h.Log.Error("cannot prepare to receive the guest; it stays on its source host", "move", m.ID, "error", err)
 		h.Loop.Post(ctx, agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()})
 	}
 }
@@ -41,14 +41,14 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	defer cancel()
 	here, err := h.Copies.Hypervisor.Probe(bounded)
 	if err == nil {
-		// A drain comes here without an operator's order having been checked.
+		// The moves of a drain have not been through the checks of a user's move request.
 		if err := here.CheckOutgoing(h.Copies.Hypervisor.AllSpecs()[a.Move.Guest]); err != nil {
 			h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Refused, Why: err.Error()})
 			return
 		}
 	}
-	if err := h.MayStop(ctx, a.Move); err != nil { // before its memory is sent in vain
-		h.Log.Warn("a move does not begin", "move", a.Move.ID, "error", err)
+	if err := h.MayStop(ctx, a.Move); err != nil { // check early, to avoid sending the memory for nothing
+		h.Log.Warn("the move is not started; the guest keeps running here", "move", a.Move.ID, "error", err)
 		h.expected.ended(a.Move.ID)
 		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: notNow(a.Move), Why: err.Error()})
 		return
@@ -62,7 +62,7 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	}
 	if err != nil {
 		h.expected.ended(a.Move.ID)
-		h.Log.Error("begin a move", "move", a.Move.ID, "error", err)
+		h.Log.Error("cannot start the move; the guest keeps running here", "move", a.Move.ID, "error", err)
 		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Failed, Why: err.Error()})
 	}
 }
@@ -77,7 +77,7 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	f.again = supervise.NewCommitRetry(func() bool { return h.commitAgain(ctx, m) })
 	unheard := func() { h.commitUnheard(m, f.again) }
 	if h.underXen(m) {
-		unheard = func() {} // see Commit
+		unheard = func() {} // COMMIT cannot be resent under Xen; see Commit
 	}
 	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.endSilentGateway(m) }, unheard)
 	if h.underXen(m) {
@@ -117,7 +117,7 @@ func (h *Host) underXen(m replicated.Move) bool {
 	return domain != ""
 }
 
-// gatewayOf a move, which has not begun: the one that was expected, or a new one.
+// gatewayOf returns an idle gateway for the move. It reuses the prestarted gateway if there is one.
 func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error) {
 	if role == source {
 		if g := h.expected.begin(m.ID); g != nil && g.Lives() {
@@ -127,40 +127,38 @@ func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error
 	return spawnGateway(h.Binary, role, string(h.moveDir(m.ID)))
 }
 
-// following is what the daemon knows of a gateway that it follows.
+// following holds the state that the daemon needs to supervise one gateway.
 type following struct {
 	move     replicated.Move
 	role     string
 	guard    *supervise.StopTimer
-	again    *supervise.CommitRetry    // of a source
-	listener *stationbus.FrameListener // of a destination; nil: none
+	again    *supervise.CommitRetry    // used on the source
+	listener *stationbus.FrameListener // used on the destination; may be nil
 }
 
-// commitUnheard: a source's gateway waits for RUNNING for longer than it takes.
-// When the destination's daemon does not make it run either, the log decides, and
-// begins when the gateway has ended.
+// commitUnheard handles a source gateway that has waited too long for RUNNING. It resends COMMIT through the daemons.
+// If that fails too, it kills the gateway, so that the leader can resolve the move.
 func (h *Host) commitUnheard(m replicated.Move, again *supervise.CommitRetry) {
 	runs, g := again.Answered(), h.gateways.get(m.ID)
 	switch {
 	case g == nil:
 	case runs:
-		g.Say("runs") // one that died is reported by its end
+		g.Say("runs") // if the gateway has died, followGateway reports that
 	default:
 		g.Kill()
 	}
 }
 
-// endSilentGateway kills a source's gateway whose guest is stopped for as long as
-// its budget allows, or that does not end when the guest runs elsewhere.
-// followGateway reports its end, and the agent goes on from there.
+// endSilentGateway kills a source gateway that has kept its guest stopped for the entire budget, or that does not
+// exit although the guest runs on the destination. followGateway then reports the exit to the agent.
 func (h *Host) endSilentGateway(m replicated.Move) {
 	if g := h.gateways.get(m.ID); g != nil {
-		g.Kill() // first: a log that does not take its lines must not keep the guest stopped
-		h.Log.Warn("a gateway said nothing for longer than it may: killed", "move", m.ID, "budget_ms", m.BudgetMs)
+		g.Kill() // kill before logging, so that a blocked logger cannot keep the guest stopped
+		h.Log.Warn("the migration process did not answer in time and was killed", "move", m.ID, "budget_ms", m.BudgetMs)
 	}
 }
 
-// followGateway reports the end, once the process is gone.
+// followGateway waits for the gateway to exit and reports the outcome of the move to the agent.
 func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following) {
 	select {
 	case <-g.Done:
@@ -169,7 +167,7 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following
 	}
 	f.guard.Ended()
 	f.listener.Close()
-	r := agent.MoveResult{Move: f.move.ID, Outcome: replicated.Failed, Why: "its gateway ended without a word"}
+	r := agent.MoveResult{Move: f.move.ID, Outcome: replicated.Failed, Why: "the migration process exited without reporting a result"}
 	if g.Result != nil {
 		r.Outcome, r.Why = outcomes[g.Result.Outcome], g.Result.Reason
 	}
@@ -187,13 +185,15 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following
 	h.gateways.remove(f.move.ID)
 	h.expected.ended(f.move.ID)
 	stays := f.role == source && !r.Committed && r.Outcome != replicated.Moved
+	// The agent needs an observation made after the gateway's exit. Skip it if the guest stays here: the guest may
+	// still be stopped, and an observation takes seconds if a QEMU is unresponsive.
 	if !stays {
-		h.Copies.Observe(ctx) // the agent must have looked after the gateway's end
-	} // else its guest may be stopped, and a look takes seconds beside a QEMU that does not answer
+		h.Copies.Observe(ctx)
+	}
 	h.Loop.Post(ctx, r)
 	h.Log.Info("gateway ended", "move", f.move.ID, "side", f.role, "outcome", r.Outcome, "committed", r.Committed, "reason", r.Why)
 	if g.Garbled != nil {
-		h.Log.Warn("a gateway was not understood", "move", f.move.ID, "error", g.Garbled)
+		h.Log.Warn("cannot parse the output of the migration process", "move", f.move.ID, "error", g.Garbled)
 	}
 	h.Copies.Observe(ctx)
 	if f.role == source && g.Result != nil && g.Result.LinkBroke {
@@ -205,7 +205,7 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following
 func (h *Host) sourceEnded(f following, r *agent.MoveResult) {
 	r.Committed = r.Outcome != replicated.Moved && h.moveDir(f.move.ID).committed(gatewayapi.CommittedMarker)
 	if r.Committed && f.again.Soon() {
-		r.Outcome, r.Committed, r.Why = replicated.Moved, false, "the destination's daemon says that it runs there: "+r.Why
+		r.Outcome, r.Committed, r.Why = replicated.Moved, false, "the destination's daemon confirms that the guest runs there: "+r.Why
 	}
 }
 
@@ -216,10 +216,10 @@ func (h *Host) destinationEnded(ctx context.Context, a *supervise.Takeover, m re
 		return
 	}
 	if r.Outcome != replicated.Moved {
-		r.Outcome, r.Why = replicated.Moved, "continued in its gateway's place: "+r.Why
+		r.Outcome, r.Why = replicated.Moved, "the destination's daemon resumed the guest: "+r.Why
 	}
-	if err := h.Copies.Hypervisor.MarkRan(m.Guest, m.Epoch); err != nil { // the next look does it, if the copy lives
-		h.Log.Warn("a copy that a move has brought counts as incoming", "move", m.ID, "error", err)
+	if err := h.Copies.Hypervisor.MarkRan(m.Guest, m.Epoch); err != nil { // the next observation marks a live instance anyway
+		h.Log.Warn("cannot mark the moved instance as running; it still counts as incoming", "move", m.ID, "error", err)
 	}
 }
 
@@ -228,16 +228,15 @@ var outcomes = map[gatewayapi.Outcome]replicated.Outcome{
 	gatewayapi.Failed: replicated.Failed, gatewayapi.InDoubt: replicated.Failed,
 }
 
-// AbortMove ends this host's gateway of the move, and only then looks for the
-// commit marker: a gateway that lives could still commit.
+// AbortMove stops this host's gateway of the move. It checks the commit marker only afterwards, because a live
+// gateway could still commit.
 func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 	bounded, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
-	h.Log.Info("abort a move", "move", a.Move, "reason", a.Why)
+	h.Log.Info("aborting the move", "move", a.Move, "reason", a.Why)
 	if g := h.gateways.get(a.Move); g != nil {
 		if g.arrival != nil && h.inDoubt(a.Move) {
-			// The log says that the source has committed: nobody waits for this
-			// gateway's last word.
+			// The cluster state shows that the source has committed, so there is no need to wait for the gateway.
 			g.arrival.Commit()
 			g.Kill()
 		}
@@ -245,14 +244,14 @@ func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 		if m, known := h.Loop.State().FindMove(a.Move); known && h.underXen(m) {
 			grace = abortTimeout / 2 // xl resumes the guest meanwhile
 		}
-		g.Abort(bounded, grace, a.Why) // followGateway reports
+		g.Abort(bounded, grace, a.Why) // followGateway reports the outcome
 		return
 	}
 	dir := h.moveDir(a.Move)
 	for _, role := range []string{source, destination} {
 		if err := dir.endStray(bounded, role); err != nil {
-			h.Log.Error("end a former daemon's gateway", "move", a.Move, "error", err)
-			return // the agent asks again
+			h.Log.Error("cannot stop a migration process left by the previous daemon", "move", a.Move, "error", err)
+			return // the agent retries
 		}
 	}
 	r := agent.MoveResult{Move: a.Move, Outcome: replicated.Failed, Committed: dir.committed(gatewayapi.CommittedMarker), Why: a.Why}

@@ -11,16 +11,16 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// expected are the source's gateways of moves whose destination is being prepared:
-// they look where the guest writes meanwhile (gatewayapi.Prestart). A move whose gateway
-// has begun is not expected any more, however late its order comes.
+// expected holds the source gateways that were started while their move's destination is being prepared. They use
+// that time to learn which pages the guest writes (gatewayapi.Prestart). Once a move has begun, a late ExpectMove
+// action for it is ignored.
 type expected struct {
 	mu    sync.Mutex
 	live  map[string]*gatewayProcess // by move
-	begun map[string]bool            // until the gateway has ended
+	begun map[string]bool            // moves that have begun and whose gateway has not exited
 }
 
-// start what the move will need, unless it has begun; nil: it has.
+// start prestarts the move's gateway. It returns nil if the move has begun or already has a gateway.
 func (e *expected) start(move string, start func() (*gatewayProcess, error)) (*gatewayProcess, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -38,7 +38,7 @@ func (e *expected) start(move string, start func() (*gatewayProcess, error)) (*g
 	return g, nil
 }
 
-// begin the move: with the gateway that waits for it, if there is one.
+// begin marks the move as begun and returns its prestarted gateway, or nil.
 func (e *expected) begin(move string) *gatewayProcess {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -51,7 +51,7 @@ func (e *expected) begin(move string) *gatewayProcess {
 	return g
 }
 
-// drop the gateway; false: it does not wait any more.
+// drop removes the prestarted gateway g and reports whether it was still waiting for its move.
 func (e *expected) drop(move string, g *gatewayProcess) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -62,25 +62,25 @@ func (e *expected) drop(move string, g *gatewayProcess) bool {
 	return waits
 }
 
-// ended: the move's gateway.
+// ended forgets a move whose gateway has exited.
 func (e *expected) ended(move string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.begun, move)
 }
 
-// waits tells whether the gateway still does.
+// waits reports whether the prestarted gateway g is still waiting for its move to begin.
 func (e *expected) waits(move string, g *gatewayProcess) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.live[move] == g
 }
 
-// expectPoll is how often an expected move is looked at.
+// expectPoll is the interval at which ExpectMove checks whether its move is still pending.
 const expectPoll = 200 * time.Millisecond
 
-// ExpectMove starts the source's gateway of a move ahead, and ends it if the move is
-// over before it begins. A move goes on without one: it only knows less of its guest.
+// ExpectMove starts a move's source gateway early, and stops it if the move ends before it begins. Failure is
+// harmless. The move then only has less information about the guest's writes.
 func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	move := a.Move.ID
 	if domain, _ := h.Copies.Hypervisor.Domain(a.Move.Guest, a.Epoch); domain != "" {
@@ -88,14 +88,14 @@ func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	}
 	g, err := h.expected.start(move, func() (*gatewayProcess, error) { return h.spawnExpected(a) })
 	if err != nil {
-		h.Log.Warn("expect a move", "move", move, "error", err)
+		h.Log.Warn("cannot start the migration process early; the move continues without that", "move", move, "error", err)
 	}
 	if g == nil {
 		return
 	}
 	poll := time.NewTicker(expectPoll)
 	defer poll.Stop()
-	givenUp := time.NewTimer(h.PrepareTimeout) // by the agent, whatever the log says
+	givenUp := time.NewTimer(h.PrepareTimeout) // the agent gives up by then, whatever the cluster state shows
 	defer givenUp.Stop()
 	for over := false; !over; {
 		select {
@@ -110,7 +110,7 @@ func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 			over = true
 		}
 	}
-	if h.expected.drop(move, g) { // else it has begun, and is followed
+	if h.expected.drop(move, g) { // otherwise the move has begun, and followGateway owns g
 		g.End()
 	}
 }
@@ -131,7 +131,7 @@ func (h *Host) spawnExpected(a agent.ExpectMove) (*gatewayProcess, error) {
 	return g, g.Prestart(gatewayapi.Prestart{PID: pid})
 }
 
-// pidOf a copy that runs here.
+// pidOf returns the process ID of the guest's local instance with the given epoch.
 func (h *Host) pidOf(guest string, epoch uint64) (int, error) {
 	copies, err := h.Copies.Hypervisor.Find()
 	if err != nil {
@@ -142,5 +142,5 @@ func (h *Host) pidOf(guest string, epoch uint64) (int, error) {
 			return c.PID, nil
 		}
 	}
-	return 0, fmt.Errorf("guest %s has no copy of epoch %d here", guest, epoch)
+	return 0, fmt.Errorf("guest %s has no instance with epoch %d on this host", guest, epoch)
 }

@@ -13,23 +13,23 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// Bounds of what is kept: a slow watcher misses lines rather than slow a move
-// down, and one who comes late still sees the last moves from their start.
+// Buffer sizes of the ProgressHub. A slow watcher loses lines instead of slowing a move down. A late watcher still
+// sees the most recent moves from their start.
 const (
 	watcherBacklog = 256
 	keptMoves      = 8
 	keptLines      = 256
 )
 
-// ProgressHub hands each gateway's line to everybody who watches.
+// ProgressHub distributes the gateways' progress lines to all watchers.
 type ProgressHub struct {
 	mu       sync.Mutex
 	watchers map[chan api.Progress]bool
-	order    []string // of moves, oldest first
+	order    []string // IDs of the kept moves, oldest first
 	kept     map[string][]api.Progress
 }
 
-// watch returns what was said of the move so far, and what will be.
+// watch returns the move's past progress lines, a channel with the future lines of all moves, and a stop function.
 func (h *ProgressHub) watch(move string) (said []api.Progress, more <-chan api.Progress, stop func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -45,7 +45,7 @@ func (h *ProgressHub) watch(move string) (said []api.Progress, more <-chan api.P
 	}
 }
 
-// Publish a line.
+// Publish stores a progress line and sends it to all watchers without blocking.
 func (h *ProgressHub) Publish(p api.Progress) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -74,8 +74,7 @@ func (h *ProgressHub) keep(p api.Progress) {
 	}
 }
 
-// LocalProgress handles api.PeerProgress: what this host's gateway says of a
-// move, to its end.
+// LocalProgress handles api.PeerProgress. It streams the progress of this host's gateway until the move ends.
 func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
 	said, more, stop := h.Progress.watch(r.Move)
 	defer stop()
@@ -98,7 +97,7 @@ func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, tell fu
 	}
 }
 
-// gatewaySaid takes in one line of a gateway.
+// gatewaySaid handles one event from a gateway.
 func (h *Host) gatewaySaid(ctx context.Context, m replicated.Move, role string, e gatewayapi.Event) {
 	switch {
 	case role == destination:
@@ -122,12 +121,12 @@ func (h *Host) gatewaySaid(ctx context.Context, m replicated.Move, role string, 
 	}
 	if e.Result != nil {
 		p.Phase, p.Outcome, p.Reason = "ended", string(e.Result.Outcome), e.Result.Reason
-		p.Result, _ = json.Marshal(e.Result) // plain numbers and strings
+		p.Result, _ = json.Marshal(e.Result) // cannot fail for plain numbers and strings
 	}
 	h.Progress.Publish(p)
 }
 
-// listenFor a guest that is coming; nil: this host cannot, and says so.
+// listenFor starts listening for the first frame of an incoming guest. On error it logs a warning and returns nil.
 func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	tell := func(heard api.FirstFrame) {
 		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "first-frame", FirstFrame: &heard})
@@ -140,11 +139,11 @@ func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	return l
 }
 
-// heard: the guest is, ms after it could run.
+// heard records the resume latency of a move: the time in ms from the guest's resume to its first frame.
 func (h *Host) heard(m replicated.Move, ms int) {
 	h.Log.Info("the guest has sent its first frame after the move", "move", m.ID, "guest", m.Guest, "resume_latency_ms", ms)
 	known := func(guest string) bool { _, ok := h.Copies.Hypervisor.Spec(guest); return ok }
 	if err := h.ResumeLatencies.Add(m.Guest, ms, known); err != nil {
-		h.Log.Warn("the next move may keep too little of the budget", "error", err)
+		h.Log.Warn("cannot save the resume latency; the next move may reserve too little of its budget", "error", err)
 	}
 }

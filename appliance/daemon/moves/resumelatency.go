@@ -15,12 +15,12 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// ResumeLatencies are the times from each guest's resume on this host to its first frame, in its
-// last moves (policy.ResumeLatencies). They outlive the daemon, in one file of the state
-// directory. If that is lost or damaged, the next moves measure them again.
+// ResumeLatencies stores, for each guest's recent moves to this host, the time from its resume to its first frame
+// (see policy.ResumeLatencies). The data is kept in a file in the state directory. If the file is lost or damaged,
+// the next moves measure the latencies again.
 //
-// Only a move measures anew. So that two slow ones do not keep a guest from this host for
-// good, what was measured counts for latencyLifetime.
+// Only a move produces a new measurement. Measurements expire after latencyLifetime, so that two slow moves cannot
+// bar a guest from this host forever.
 type ResumeLatencies struct {
 	path string
 	now  func() time.Time
@@ -32,16 +32,16 @@ type ResumeLatencies struct {
 // resumeLatency is one measurement.
 type resumeLatency struct {
 	Ms int   `json:"ms"`
-	At int64 `json:"at"` // in seconds since 1970
+	At int64 `json:"at"` // Unix time in seconds
 }
 
-// latencyLifetime is how long a measurement does.
+// latencyLifetime is how long a measurement of the resume latency stays valid.
 const latencyLifetime = 30 * 24 * time.Hour
 
-// latencyFileVersion of the file, apart from the release.
+// latencyFileVersion is the version of the file format. It is independent of the release version.
 const latencyFileVersion = 1
 
-// maxLatencyFile bounds it, in bytes: 64 guests of 5 measurements and a name.
+// maxLatencyFile is the maximum file size in bytes, enough for 64 guests with a name and 5 measurements each.
 const maxLatencyFile = 64 << 10
 
 type latencyFile struct {
@@ -49,7 +49,7 @@ type latencyFile struct {
 	Guests  map[string][]resumeLatency `json:"guests"` // oldest first
 }
 
-// Open the file, which need not be there. w is of use after an error, too.
+// Open loads the measurements from path. A missing file is not an error. w is usable even if Open fails.
 func (w *ResumeLatencies) Open(path string) error {
 	w.path, w.now, w.guests = path, time.Now, map[string][]resumeLatency{}
 	f, err := os.Open(path)
@@ -89,7 +89,7 @@ func (w *ResumeLatencies) read(r io.Reader) error {
 	return nil
 }
 
-// Keep so many ms of the guest's budget; standard is the site's.
+// Keep returns how many ms of the guest's budget to reserve for its resume. standard is the configured default.
 func (w *ResumeLatencies) Keep(guest string, standard int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -106,8 +106,7 @@ func (w *ResumeLatencies) counts(m resumeLatency) bool {
 	return w.now().Sub(time.Unix(m.At, 0)) < latencyLifetime
 }
 
-// Add what was measured, and write the file. Guests that the site does not know any
-// more are dropped from it.
+// Add records a resume latency in ms and saves the file. It drops the guests for which known returns false.
 func (w *ResumeLatencies) Add(guest string, ms int, known func(guest string) bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -7,12 +7,12 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// learnFrom so many of a guest's last moves.
+// learnFrom is the number of recent moves from which a guest's stop time is estimated.
 const learnFrom = 5
 
-// FixedMs of a guest's stop, beside its pages: what its devices are expected to take at a host, by
-// its last moves between any hosts. Of a guest that was never moved the moves of others under the
-// same hypervisor tell how quick these hosts are.
+// FixedMs estimates the part of a guest's blackout that does not depend on its memory pages, in ms. It scales the
+// expected time for the guest's devices on a host by the results of the guest's recent moves. For a guest that has
+// never moved, it uses the moves of other guests with the same hypervisor.
 func (h *Host) FixedMs(name string, at vm.Capabilities) int {
 	guests := h.Loop.State().Guests
 	devices := at.DevicesMs(h.Copies.Hypervisor.AllSpecs()[name])

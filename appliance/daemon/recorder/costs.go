@@ -15,12 +15,12 @@ import (
 
 const (
 	costsEvery = 10 * time.Second
-	// costsOf so many moves of each guest, the latest ones: it may do other work than last year.
+	// costsOf is the number of recent moves per guest that are used. Older moves may reflect a different workload.
 	costsOf = 5
 )
 
-// TellCosts of the guests' latest moves to the HA core, which weighs further ones by them, until
-// ctx ends.
+// TellCosts posts the measured costs of each guest's recent moves to the agent, which uses them to plan moves.
+// It returns when ctx ends.
 func (r *Recorder) TellCosts(ctx context.Context) {
 	newest := ""
 	for clock.Pause(ctx, costsEvery) {
@@ -32,7 +32,7 @@ func (r *Recorder) TellCosts(ctx context.Context) {
 	}
 }
 
-// whole record of which the list has the head.
+// whole loads a complete record from the store. Store.List returns only the record's header fields.
 func (r *Recorder) whole(id string) (audit.Record, error) {
 	e, err := r.Store.Get(id)
 	if err != nil {
@@ -41,7 +41,7 @@ func (r *Recorder) whole(id string) (audit.Record, error) {
 	return e.Record()
 }
 
-// costs by guest: the median of each figure.
+// costs returns the median blackout and transfer size of each guest's recent successful moves.
 func costs(list []audit.Record, whole func(id string) (audit.Record, error)) map[string]plan.MoveCost {
 	pauses, sizes := map[string][]int{}, map[string][]int{}
 	list = slices.SortedFunc(slices.Values(list), func(a, b audit.Record) int { return int(b.BeganMs - a.BeganMs) })
@@ -54,7 +54,7 @@ func costs(list []audit.Record, whole func(id string) (audit.Record, error)) map
 			LinkBytes int64 `json:"link_bytes"`
 		}
 		if err != nil || json.Unmarshal(r.Figures, &figures) != nil || figures.LinkBytes == 0 {
-			continue // it has just made room, or its gateway told nothing
+			continue // the record was just deleted, or has no statistics
 		}
 		for _, l := range r.Limits {
 			if l.Metric == audit.Blackout && l.Measured != nil {

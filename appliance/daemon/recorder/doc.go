@@ -1,9 +1,8 @@
-// Package recorder writes this site's records (package audit): it finds in the replicated
-// log what has happened, asks each host what it measured, has the record signed by a second
-// host, and gives it to all.
+// Package recorder writes the site's audit records (see package audit). It detects events in the cluster state,
+// collects each host's measurements, gets a second host's signature, and distributes the record to all hosts.
 //
-//	events.go    pure: what happened between two states of the log
-//	recorder.go  the leader writes a record for each of them
-//	write.go     measured, numbered, signed, handed out
-//	peers.go     what the other hosts ask of this one
+//	events.go    finds the events between two cluster states, without side effects
+//	recorder.go  drafts a record for each event on the leader
+//	write.go     measures, numbers, signs and distributes a record
+//	peers.go     handles requests from other hosts
 package recorder

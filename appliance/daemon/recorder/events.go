@@ -11,40 +11,40 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// event that a record is written of. Times are those of loop.Now.
+// event is a move, drain or failover that needs a record. Its times are on the monotonic clock (clock.Now).
 type event struct {
-	key       string // the same on every host
+	key       string // identifies the event on every host
 	kind      audit.Kind
 	began     time.Duration
 	ended     time.Duration
 	by        replicated.Requester
 	cause     plan.Cause
 	reason    string
-	guests    []string // that were touched
-	hosts     []string // that were under test
+	guests    []string // the affected guests
+	hosts     []string // the hosts under test
 	before    []audit.Place
-	from      uint64          // index of the log from which on its entries tell of it
-	move      replicated.Move // of a move
-	to, taken string          // of a failover: the guest's new host, and the one that it was lost on
+	from      uint64          // Raft index of the first entry about the event
+	move      replicated.Move // set for a move
+	to, taken string          // for a failover, the guest's new host and its failed host
 }
 
-// watch finds events in successive states of the log.
+// watch detects events by comparing successive cluster states.
 type watch struct {
 	begun bool
-	past  map[string]bool             // moves that had ended
+	past  map[string]bool             // moves that have already finished
 	moves map[string]beginning        // by move
 	empty map[string]beginning        // hosts that are being drained
-	runs  map[string]replicated.Guest // where each guest ran last
+	runs  map[string]replicated.Guest // each guest as it was when it last ran
 }
 
 type beginning struct {
 	at     time.Duration
 	index  uint64
 	before []audit.Place
-	guests []string // on a host that is drained
+	guests []string // for a drain, the guests on the host
 }
 
-// see the newest state. Of what was before the first one nothing is said.
+// see returns the events that have finished since the previous state. The first state produces no events.
 func (w *watch) see(s replicated.State, now time.Duration) (list []event) {
 	if !w.begun {
 		w.past, w.moves, w.empty, w.runs = map[string]bool{}, map[string]beginning{}, map[string]beginning{}, map[string]replicated.Guest{}
@@ -70,7 +70,7 @@ func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 			continue
 		}
 		b, seen := w.moves[m.ID]
-		if !seen { // it began and ended between two looks
+		if !seen { // the move started and finished between two polls
 			b = beginning{at: now, index: m.Index, before: places(s)}
 		}
 		kind := audit.Move
@@ -127,7 +127,7 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 	return list
 }
 
-// places of all guests that should run.
+// places returns the current host of each guest that should be running, sorted by guest.
 func places(s replicated.State) (list []audit.Place) {
 	for _, g := range s.Guests {
 		if g.WantRunning {

@@ -8,11 +8,11 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// forgetMoves after so many ms: hosts and guests change, and a guest that is refused would never
-// be measured again.
+// forgetMoves is the age in ms after which a move's statistics are ignored. Hosts and guests change, and a guest
+// whose moves are refused because of old statistics would never be measured again.
 const forgetMoves = 30 * 24 * 3600 * 1000
 
-// LastMoves are the figures of the newest moves of some guests, at most n. Every host has them.
+// LastMoves returns the statistics of the newest n moves of the matching guests. It works on any host.
 func (r *Recorder) LastMoves(of func(guest string) bool, n int, nowMs int64) (list []gatewayapi.Result) {
 	all := r.Store.List()
 	slices.Reverse(all)
@@ -25,7 +25,7 @@ func (r *Recorder) LastMoves(of func(guest string) bool, n int, nowMs int64) (li
 		}
 		e, err := r.Store.Get(known.ID)
 		if err != nil {
-			continue // it has just made room
+			continue // the store has just deleted this record to make room
 		}
 		var figures gatewayapi.Result
 		if whole, err := e.Record(); err == nil && len(whole.Figures) > 0 && json.Unmarshal(whole.Figures, &figures) == nil {

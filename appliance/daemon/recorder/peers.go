@@ -14,13 +14,13 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// given are the measurements that this host has told lately: it signs for no others.
+// given holds the measurements that this host has recently reported. It refuses to sign any others as its own.
 type given struct {
 	mu   sync.Mutex
 	list []audit.Measurement
 }
 
-// maxGiven is enough for some questions about all guests of a site.
+// maxGiven is the number of measurements remembered, enough for several queries about all guests of a site.
 const maxGiven = 1024
 
 func (g *given) note(list []audit.Measurement) {
@@ -43,8 +43,8 @@ func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.Measure
 	return a, nil
 }
 
-// Sign handles api.PeerSignRecord: a second host vouches that the record is of its site, by the
-// host that says so, and that its own measurements are in it as it told them.
+// Sign handles api.PeerSignRecord. This host's signature certifies that the record belongs to this site, that the
+// caller wrote it, and that it contains this host's measurements unchanged.
 func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
 	rec, err := e.Record()
 	refuse := func(format string, args ...any) (audit.Signature, error) {
@@ -56,7 +56,7 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 	case r.Signer == nil:
 		return refuse("host %s has no key to sign records with", r.Self)
 	case rec.Writer != host || rec.Site != r.Config.Current().Site.Site:
-		return refuse("record %s of site %.80q was written by %s: host %s cannot have it signed", rec.ID, rec.Site, rec.Writer, host)
+		return refuse("record %s of site %.80q was written by %s, so host %s may not request a signature for it", rec.ID, rec.Site, rec.Writer, host)
 	}
 	for _, m := range rec.Measured {
 		if m.Host == r.Self && !r.given.has(m) {
@@ -86,7 +86,7 @@ func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error
 	return api.Nothing{}, r.Store.Add(e)
 }
 
-// maxAtOnce bounds the records that a host is given at a time; each has 4 to 10 KB.
+// maxAtOnce is the maximum number of records in one response. A record is 4 to 10 KB.
 const maxAtOnce = 64
 
 // Missed handles api.PeerMissedRecords.
@@ -95,7 +95,7 @@ func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envel
 	for _, id := range r.Store.After(q.Newest) {
 		e, err := r.Store.Get(id)
 		if err != nil {
-			continue // it has just made room
+			continue // the store has just deleted this record to make room
 		}
 		if bytes += len(e.Payload); len(list) == maxAtOnce || bytes > api.MaxRecordsBytes {
 			break
@@ -107,7 +107,7 @@ func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envel
 
 const (
 	catchUpEvery = 20 * time.Second
-	// wholeEvery so many times records are looked for that are missing between others.
+	// wholeEvery is the number of catch-up rounds between searches for gaps inside the chains.
 	wholeEvery = 180
 )
 
@@ -121,14 +121,14 @@ func (r *Recorder) CatchUp(ctx context.Context) {
 	}
 }
 
-// catcher gets records of the past. refused is the newest number of each chain that could not be
-// kept: it is not asked for again, since it would hide all later ones.
+// catcher fetches records that this host has missed. refused holds the highest rejected record number of each chain.
+// Rejected records are not requested again, because they would block all later ones.
 type catcher struct {
 	*Recorder
 	refused map[string]int
 }
 
-// ask a host for what is newer than the newest records here; with whole, than the first hole.
+// ask fetches the records that are newer than the local ones from a host. If whole is set, it starts at the first gap.
 func (c catcher) ask(ctx context.Context, host string, whole bool) {
 	newest := c.Store.Newest(whole)
 	for chain, n := range c.refused {
@@ -138,15 +138,15 @@ func (c catcher) ask(ctx context.Context, host string, whole bool) {
 	defer cancel()
 	list, err := api.PeerMissedRecords.Call(asking, c.Peer(host), api.MissedRequest{Newest: newest})
 	if err != nil {
-		return // it is away, or of an earlier release
+		return // the host is unreachable or runs an older release
 	}
 	for _, e := range list {
 		_, err := c.Keep(ctx, e)
 		if err == nil {
 			continue
 		}
-		c.Log.Warn("a record of another host is not kept", "error", err)
-		bad := (*api.Refusal)(nil) // and not a full disk of this host
+		c.Log.Warn("cannot store an audit record of another host", "error", err)
+		bad := (*api.Refusal)(nil) // skip only invalid records, not local errors such as a full disk
 		if r, unread := e.Record(); unread == nil && errors.As(err, &bad) {
 			c.refused[r.Chain] = max(c.refused[r.Chain], r.Number)
 		}

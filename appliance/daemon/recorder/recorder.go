@@ -31,20 +31,20 @@ type Deps struct {
 	Leader    func() string
 	Others    func() []string // the other hosts
 	Peer      func(host string) *rpc.Client
-	Facts     func() audit.Host // this host's release and files
+	Facts     func() audit.Host // returns this host's release and digests
 	Presence  *stationbus.Presence
 	Store     *audit.Store
 	Signer    *audit.Signer `dep:"optional"` // nil if this host has no usable key
 	Authority *x509.CertPool
-	// Progress tells of a move that has ended, as api.WatchProgress does.
+	// Progress replays the progress of a finished move, like api.WatchProgress.
 	Progress func(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
 }
 
-// Recorder of one host. Every host follows what happens; the one that leads writes.
+// Recorder writes and stores audit records. Every host tracks events, but only the leader writes their records.
 type Recorder struct {
 	Deps
 
-	writing sync.Mutex // one record at a time: each has the hash of the one before
+	writing sync.Mutex // serialises writes, because each record contains the previous one's hash
 	given   given
 	tasks   service.Tasks
 }
@@ -54,29 +54,28 @@ func New(d Deps) *Recorder { return &Recorder{Deps: service.Require(d)} }
 
 const (
 	lookEvery = 250 * time.Millisecond
-	// settle is how long after a move a silence still counts as its own: the guest's caches
-	// are cold.
+	// settle is how long after a move a blackout is still attributed to it, because the guest's caches are cold.
 	settle = 3 * time.Second
-	// heardWait bounds how long a guest that was started anew is waited for on the bus.
+	// heardWait is how long to wait for a restarted guest's first frame on the station bus.
 	heardWait = 3 * time.Minute
-	// forget what no leader has written a record of.
+	// forget is the age at which an event is dropped if no leader has written its record.
 	forget = 10 * time.Minute
-	// before a move so much is listened to, to know how often the guest sends.
+	// listenBefore is how much traffic before a move is measured, to learn the guest's normal frame interval.
 	listenBefore = 3 * time.Second
 )
 
-// Run until ctx ends.
+// Run watches the cluster state until ctx ends. While this host is the leader, it writes a record for each event.
 func (r *Recorder) Run(ctx context.Context) error {
 	var w watch
 	var pending []event
-	r.Facts() // as they are when the daemon starts
+	r.Facts() // compute the program's digest once, at start-up
 	for clock.Pause(ctx, lookEvery) {
 		now := clock.Now()
 		pending = append(pending, w.see(r.Loop.State(), now)...)
 		pending = slices.DeleteFunc(pending, func(e event) bool { return now-e.ended > forget || r.Store.Of(e.key) })
 		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settle {
 			e := pending[0]
-			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) }) // some wait for a guest to boot
+			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) }) // a failover's record waits for the guest to boot
 			pending = pending[1:]
 		}
 	}
@@ -85,11 +84,11 @@ func (r *Recorder) Run(ctx context.Context) error {
 
 func (r *Recorder) record(ctx context.Context, e event) {
 	if _, err := r.Write(ctx, r.draft(ctx, e)); err != nil {
-		r.Log.Warn("no record is written", "of", e.key, "error", err)
+		r.Log.Warn("cannot write an audit record", "of", e.key, "error", err)
 	}
 }
 
-// draft of an event's record.
+// draft returns the record of an event, without its measurements.
 func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
@@ -113,7 +112,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
 	m := e.move
 	d.Text = fmt.Sprintf("guest %s moves from %s to %s", m.Guest, m.From, m.To)
-	d.Claim = "a planned move silences the guest for no longer than its budget, and one copy runs"
+	d.Claim = "a planned move interrupts the guest for no longer than its budget, and only one instance runs"
 	d.Outcome, d.OutcomeReason = string(m.Outcome), m.OutcomeReason
 	ctx, cancel := context.WithTimeout(ctx, followWait)
 	defer cancel()
@@ -126,44 +125,44 @@ func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
 		}
 	})
 	if err != nil {
-		r.Log.Info("the record of a move has no figures of its gateway", "move", m.ID, "error", err)
+		r.Log.Info("cannot get the statistics of a move for its audit record", "move", m.ID, "error", err)
 	}
 	slices.SortStableFunc(d.Steps, func(a, b audit.Step) int { return int(a.AtMs - b.AtMs) })
 }
 
-// followWait is for the gateways' own account of a move that has ended.
+// followWait is the timeout for fetching the gateways' progress lines of a finished move.
 const followWait = 10 * time.Second
 
 func (r *Recorder) drainDraft(d *audit.Draft, e event) {
 	d.Text = "host " + e.hosts[0] + " is taken out of service"
-	for _, p := range places(r.Loop.State()) { // where its guests are now
+	for _, p := range places(r.Loop.State()) { // the guests' new hosts are also under test
 		if slices.Contains(e.guests, p.Guest) && !slices.Contains(d.UnderTest, p.Host) {
 			d.UnderTest = append(d.UnderTest, p.Host)
 		}
 	}
-	d.Claim = "a host is taken out of service without silencing a guest for longer than its budget"
+	d.Claim = "a host is taken out of service without interrupting a guest for longer than its budget"
 	if d.Outcome = "emptied"; e.to != string(replicated.Maintenance) {
 		d.Outcome, d.OutcomeReason = "taken-back", "the host is "+e.to+" again"
 	}
 }
 
-// failoverDraft waits until the guest is heard again: it has to boot.
+// failoverDraft completes the record of a failover. It waits until the guest has booted and sends frames again.
 func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 	guest := e.guests[0]
-	d.Text = fmt.Sprintf("guest %s is started anew on %s: its copy on %s was lost", guest, e.to, e.taken)
-	d.Claim = "a guest whose copy is lost runs again, and never twice"
-	// The host had been silent for up to the waiting period when the log was told.
+	d.Text = fmt.Sprintf("guest %s is restarted on %s: its instance on %s was lost", guest, e.to, e.taken)
+	d.Claim = "a guest whose instance is lost is restarted, and never runs twice"
+	// The host was unreachable for up to the failover delay before the failover was committed.
 	timing := r.Loop.Snapshot().TimingBound()
 	d.Since = e.began - timing.FailoverDelay() - timing.Lease - listenBefore
 	d.BeganMs -= (timing.FailoverDelay() + timing.Lease).Milliseconds()
 	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.Metric == audit.Blackout })
-	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the station bus has not heard it within %v", heardWait)
+	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the guest sent no frames on the station bus within %v", heardWait)
 	if r.AwaitHeard(ctx, guest, heardWait) {
 		d.Outcome, d.OutcomeReason = "restored", ""
 	}
 }
 
-// AwaitHeard waits until some host hears the guest on the station bus.
+// AwaitHeard reports whether any host receives a frame from the guest on the station bus within limit.
 func (r *Recorder) AwaitHeard(ctx context.Context, guest string, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -180,7 +179,7 @@ func (r *Recorder) AwaitHeard(ctx context.Context, guest string, limit time.Dura
 	}
 }
 
-// steps are the log's own words about the event.
+// steps returns the entries of the cluster's event history that belong to the event.
 func steps(s replicated.State, e event) (list []audit.Step) {
 	for _, line := range s.Events {
 		about := slices.Contains(e.guests, line.Guest) || slices.Contains(e.hosts, line.Host)
@@ -194,5 +193,5 @@ func steps(s replicated.State, e event) (list []audit.Step) {
 	return list
 }
 
-// maxSteps keeps a record below audit.MaxBytes: a line of the log has up to 1 KiB.
+// maxSteps keeps a record below audit.MaxBytes, given that one step has up to 1 KiB.
 const maxSteps = 64

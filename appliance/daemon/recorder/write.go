@@ -13,11 +13,11 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// askWait bounds a question to another host.
+// askWait is the timeout of a request to another host.
 const askWait = 3 * time.Second
 
-// Measurements asks every host how it heard the guests since so long ago. A host that does
-// not answer is there by its name only.
+// Measurements collects every host's measurements of the guests over the last ago. An unreachable host appears in
+// hosts with only its name.
 func (r *Recorder) Measurements(ctx context.Context, ago time.Duration, guests []string) (hosts []audit.Host, measured []audit.Measurement) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
@@ -47,7 +47,7 @@ func (r *Recorder) Measurements(ctx context.Context, ago time.Duration, guests [
 	return hosts, measured
 }
 
-// Write has the draft measured and signed, keeps it here, and gives it to the other hosts.
+// Write adds the measurements to the draft, collects signatures, stores the record and sends it to the other hosts.
 func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 	if r.Signer == nil {
 		return d.Record, errors.New("this host has no key to sign records with")
@@ -74,18 +74,19 @@ func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	return written, err
 }
 
-// signatures of this host, of each one whose measurement counts, and of a second one in any case.
+// signatures collects the signatures of this host and of every host whose measurement is used. It tries to get at
+// least two.
 func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.Record) (list []audit.Signature) {
 	own, err := r.Signer.Sign(e)
 	if err != nil {
-		r.Log.Warn("sign a record", "error", err)
+		r.Log.Warn("cannot sign an audit record", "error", err)
 		return nil
 	}
 	list = append(list, own)
 	for _, host := range seconds(rec, r.Self) {
 		counts := slices.ContainsFunc(rec.Limits, func(l audit.Limit) bool { return l.By == host })
 		if len(list) > 1 && !counts {
-			break // those that measured come first
+			break // the hosts that measured come first, so the rest are not needed
 		}
 		ctx, cancel := context.WithTimeout(ctx, askWait)
 		s, err := api.PeerSignRecord.Call(ctx, r.Peer(host), e)
@@ -94,13 +95,13 @@ func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.R
 			list = append(list, s)
 			continue
 		}
-		r.Log.Info("another host does not sign a record", "host", host, "error", err)
+		r.Log.Info("another host did not sign an audit record", "host", host, "error", err)
 	}
 	return list
 }
 
-// seconds are the hosts that may sign beside self, the best first: those that measured, then
-// those that are not under test.
+// seconds returns the other hosts that can sign the record, best first: hosts whose measurements are used, then
+// hosts that are not under test, then the rest.
 func seconds(rec audit.Record, self string) (hosts []string) {
 	for _, l := range rec.Limits {
 		if l.By != "" && !slices.Contains(hosts, l.By) {
@@ -117,7 +118,7 @@ func seconds(rec audit.Record, self string) (hosts []string) {
 	return slices.DeleteFunc(hosts, func(h string) bool { return h == self })
 }
 
-// handOut a record. A host that does not get it asks for it later.
+// handOut sends a record to all other hosts. A host that misses it fetches it later.
 func (r *Recorder) handOut(ctx context.Context, e audit.Envelope) {
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()

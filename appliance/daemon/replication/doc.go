@@ -1,19 +1,19 @@
-// Package replication keeps a second copy of guests' local disks on another server, which takes the
-// guest over when its own server is lost.
+// Package replication keeps a replica of each guest's local disks on another server, so that the guest can fail over
+// to that server.
 //
 //	guest -> QEMU -> its disk
-//	           `-> mirror =unix socket= Keeper =TLS= Partner =unix socket= qemu-nbd -> the copy
+//	           `-> mirror =unix socket= Keeper =TLS= Partner =unix socket= qemu-nbd -> the replica
 //
-// QEMU's own mirror copies the disk while the guest runs. Then each write is answered to the guest
-// when both disks have it; qemu-nbd answers what has reached the medium. Only then does the log
-// say that the copy is in sync, and only such a copy lets another host start the guest.
+// QEMU's mirror job copies the disk while the guest runs. After that, a write completes only when both disks have
+// it, and qemu-nbd acknowledges only what has reached the medium. Only then is the replica marked in sync in the
+// cluster state. Another host may start the guest only from a replica that is in sync.
 //
-// A mirror must never fail: QEMU 10.0.2 crashes when one does while the guest writes. So QEMU is
-// connected to this program, and not to the other host. When that is lost the guest's writes wait,
-// for patience at most. Then the log is told that the copy is not in sync any more; once it has
-// taken that, the waiting writes are answered, the mirror is ended, and a new copy begins. A host
-// that does not reach the log either answers no write: it is about to lose its guests.
+// A mirror job must never fail, because QEMU 10.0.2 crashes if one fails while the guest writes. QEMU therefore
+// connects to this daemon and not to the other host. If the other host is lost, the guest's writes wait for a limited
+// time. The replica is then marked out of sync. Once that is committed, the waiting writes complete, the mirror job
+// ends, and a new replica is started. A host that cannot commit either acknowledges no writes, because it is about to
+// lose its guests.
 //
-// A new copy is made beside the old one and takes its place when it is whole. So there is a copy
-// of one moment at any time, which a person may decide to use.
+// A new replica is built next to the old one and replaces it only when complete. There is thus always a consistent,
+// possibly outdated, replica that an operator can choose to use.
 package replication

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// forward bytes between QEMU and the other host until one side ends, or the other host has left
-// what QEMU sent without an answer for limit. It returns how long QEMU has waited for one.
+// forward copies bytes between QEMU and the other host until either side closes, or until a request from QEMU has
+// been unanswered for limit. It returns how long QEMU had been waiting at that point.
 func forward(qemu, remote io.ReadWriteCloser, limit time.Duration) time.Duration {
-	var asked atomic.Int64 // since when an answer is waited for, in ns since 1970; 0: it is not
+	var asked atomic.Int64 // Unix time in ns of the oldest unanswered request; 0 if there is none
 	waits := func() time.Duration {
 		if since := asked.Load(); since != 0 {
 			return time.Since(time.Unix(0, since))
@@ -36,14 +36,13 @@ func forward(qemu, remote io.ReadWriteCloser, limit time.Duration) time.Duration
 	return waits()
 }
 
-// closeBoth ends of which one has ended already.
+// closeBoth closes both ends of a forwarded connection. It ignores errors, because one end is usually closed already.
 func closeBoth(a, b io.Closer) {
 	_ = a.Close()
 	_ = b.Close()
 }
 
-// pass copies from one to the other until one of them ends, and calls came before each part is
-// passed on.
+// pass copies data until the reader or the writer fails. It calls came before it writes each chunk.
 func pass(to io.Writer, from io.Reader, came func()) {
 	buffer := make([]byte, 64<<10)
 	for {

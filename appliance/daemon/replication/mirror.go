@@ -16,32 +16,32 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-// mirror of the disks of one copy of a guest, to one other host.
+// mirror replicates the disks of one guest instance to one other host.
 type mirror struct {
 	keeper  *Keeper
 	guest   string
-	epoch   uint64 // of the copy
+	epoch   uint64 // epoch of the instance
 	nodes   []string
 	to      string
 	targets []*target
-	lost    chan error // the other host is
+	lost    chan error // receives the error when the other host is lost
 	claimed claim
 }
 
 const (
-	// monitorWait bounds one command: others wait for the monitor.
+	// monitorWait is the timeout of one QMP command. It is short because other clients wait for the monitor.
 	monitorWait = 900 * time.Millisecond
 	copyPoll    = time.Second
 	bindPoll    = 20 * time.Millisecond
 )
 
-var errPlace = errors.New("the guest runs here no more, or is being moved")
+var errPlace = errors.New("the guest no longer runs on this host, or is being moved")
 
-// run keeps the copy until it is lost, or ctx ends. Then the guest runs without one. When the
-// context daemon ends, all is left as it is, for the next daemon.
+// run keeps the replica in sync until it is lost or ctx ends, after which the guest runs without a replica. If the
+// daemon context ends, run leaves the mirror jobs in place for the next daemon.
 func (m *mirror) run(ctx, daemon context.Context) error {
 	g := m.keeper.State().Guests[m.guest]
-	m.claimed = claim{g.Epoch, g.Replica.Index} // a former daemon's
+	m.claimed = claim{g.Epoch, g.Replica.Index} // a previous daemon's report may still be in flight
 	goesOn := g.Replica.InSync && g.Replica.Host == m.to
 	if err := m.listen(ctx, goesOn); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (m *mirror) monitor(ctx context.Context, do func(context.Context, *qemu.Rep
 	return do(ctx, r)
 }
 
-// listen for QEMU's mirrors; goesOn: they are in sync since a former daemon.
+// listen opens a socket for each of QEMU's mirror jobs. goesOn means that a previous daemon left the jobs in sync.
 func (m *mirror) listen(ctx context.Context, goesOn bool) error {
 	for i, node := range m.nodes {
 		var size int64
@@ -111,7 +111,7 @@ func (m *mirror) close() {
 	}
 }
 
-// broken is told again and again.
+// broken signals that the other host is lost. It never blocks and may be called repeatedly.
 func (m *mirror) broken(err error) {
 	select {
 	case m.lost <- err:
@@ -119,11 +119,11 @@ func (m *mirror) broken(err error) {
 	}
 }
 
-// open the other host's copy of a disk, at the pace that its LAN has left.
+// open connects to the replica of a disk on the other host. The stream is limited to the LAN's spare bandwidth.
 func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStream, error) {
 	host, known := m.keeper.Config.Current().Host(m.to)
 	if !known {
-		return rpc.ByteStream{}, fmt.Errorf("host %s is not in this host's site file", m.to)
+		return rpc.ByteStream{}, fmt.Errorf("host %s is not in this host's configuration", m.to)
 	}
 	s, err := rpc.OpenOverLAN(ctx, m.keeper.Peer(m.to), api.PeerOpenReplica, api.DiskRequest{Guest: m.guest, Disk: disk, Stage: stage}, len(host.Addresses()))
 	if err != nil {
@@ -137,7 +137,7 @@ func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStre
 	return s, nil
 }
 
-// pacedStream ends its pacer.
+// pacedStream is a stream that also stops its bandwidth pacer when it is closed.
 type pacedStream struct {
 	io.ReadWriteCloser
 	pacer *bandwidth.Pacer
@@ -148,13 +148,14 @@ func (p *pacedStream) Close() error {
 	return p.ReadWriteCloser.Close()
 }
 
-// begin a new copy, and return when it is in sync.
+// begin creates a new replica and returns when it is in sync.
 func (m *mirror) begin(ctx context.Context) error {
 	if !m.say(ctx, false) {
 		return errPlace
 	}
 	m.dropTargets()
-	if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.End(ctx) }); err != nil { // of a former daemon
+	// End any mirror jobs that a previous daemon left.
+	if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.End(ctx) }); err != nil {
 		return err
 	}
 	for _, t := range m.targets {
@@ -163,7 +164,7 @@ func (m *mirror) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	m.keeper.Log.Info("copy a guest's disks", "guest", m.guest, "to", m.to)
+	m.keeper.Log.Info("creating a replica of a guest's disks", "guest", m.guest, "to", m.to)
 	began := time.Now()
 	for _, node := range m.nodes {
 		if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.Begin(ctx, node, m.socket(node)) }); err != nil {
@@ -182,11 +183,11 @@ func (m *mirror) begin(ctx context.Context) error {
 	if !m.say(ctx, true) {
 		return errPlace
 	}
-	m.keeper.Log.Info("the copy of a guest's disks is in sync", "guest", m.guest, "on", m.to, "took", time.Since(began).Round(time.Millisecond))
+	m.keeper.Log.Info("the replica of a guest's disks is in sync", "guest", m.guest, "on", m.to, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
-// copied waits for all of the disks, and then for the guest's writes to be bound to the copy.
+// copied waits until all disks are copied, and then switches the mirror jobs to synchronous writes.
 func (m *mirror) copied(ctx context.Context) error {
 	err := m.poll(ctx, copyPoll, func(ctx context.Context, r *qemu.Replicator) (bool, error) {
 		all, part, err := r.Copied(ctx, m.nodes)
@@ -205,7 +206,7 @@ func (m *mirror) copied(ctx context.Context) error {
 	return m.poll(ctx, bindPoll, func(ctx context.Context, r *qemu.Replicator) (bool, error) { return r.Bound(ctx, m.nodes) })
 }
 
-// poll QEMU until it is so, or the other host is lost.
+// poll queries QEMU until the condition is true, the other host is lost, or ctx ends.
 func (m *mirror) poll(ctx context.Context, pause time.Duration, so func(context.Context, *qemu.Replicator) (bool, error)) error {
 	for {
 		done := false
@@ -226,7 +227,7 @@ func (m *mirror) poll(ctx context.Context, pause time.Duration, so func(context.
 	}
 }
 
-// watch a copy that is in sync.
+// watch monitors an in-sync replica and returns the reason when replication has to stop.
 func (m *mirror) watch(ctx context.Context) error {
 	m.keeper.progress(m, 1)
 	ticker := time.NewTicker(copyPoll)
@@ -254,8 +255,8 @@ func (m *mirror) dropTargets() {
 	}
 }
 
-// end the mirrors. First the log is told: until it has taken that, no write is answered which the
-// copy lacks. A guest that ran on another host since, or whose QEMU is gone, needs no end.
+// end stops the mirror jobs. It first marks the replica out of sync. Until that is committed, no write may complete
+// that the replica lacks. There is nothing to stop if the guest's QEMU has exited or the guest has run elsewhere.
 func (m *mirror) end(ctx context.Context) {
 	if !m.keeper.runs(m.guest, m.epoch) || !m.say(ctx, false) {
 		return
@@ -266,7 +267,7 @@ func (m *mirror) end(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		m.keeper.Log.Warn("end the mirror of a guest's disks", "guest", m.guest, "error", err)
+		m.keeper.Log.Warn("cannot stop the mirror of a guest's disks; retrying", "guest", m.guest, "error", err)
 		clock.Pause(ctx, monitorWait)
 	}
 }

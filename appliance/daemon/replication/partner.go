@@ -24,7 +24,7 @@ type PartnerDeps struct {
 	State      func() replicated.State
 }
 
-// Partner keeps copies of other hosts' guests' disks.
+// Partner stores the disk replicas of guests that run on other hosts.
 type Partner struct {
 	PartnerDeps
 
@@ -39,17 +39,18 @@ func refuse(code replicated.Code, format string, args ...any) error {
 	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
 }
 
-// mayCopy: the asking host runs the guest, and no process of it may exist here.
+// mayCopy returns the guest's spec if host may write its replicas. That host must own the guest, and the guest must
+// not have an instance here.
 func (p *Partner) mayCopy(host, name string) (vm.Spec, error) {
 	g := p.State().Guests[name]
 	spec, known := p.Hypervisor.Spec(name)
 	if _, here := g.MayRun[p.Self]; here || g.Owner != host || !known {
-		return spec, refuse(replicated.Stale, "host %s has no copy of guest %s's disks from host %s: the guest is not there, or may run here", p.Self, name, host)
+		return spec, refuse(replicated.Stale, "host %s accepts no replica of guest %s's disks from host %s: the guest does not run there, or may run here", p.Self, name, host)
 	}
 	return spec, nil
 }
 
-// copyPath of an image that is not whole yet.
+// copyPath returns the path of a disk's replica while the replica is still incomplete.
 func copyPath(d vm.Disk) string { return d.Path + ".copy" }
 
 // Disk handles api.PeerOpenReplica.
@@ -65,16 +66,16 @@ func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (fun
 	}
 	d, node := spec.Disks[r.Disk], vm.Node(r.Disk)
 	if info, err := os.Stat(d.Path); err == nil && !info.Mode().IsRegular() {
-		return nil, refuse(replicated.Malformed, "disk %s is no file on host %s: only image files are replicated", d.Path, p.Self)
+		return nil, refuse(replicated.Malformed, "disk %s is not a regular file on host %s: only image files are replicated", d.Path, p.Self)
 	}
 	key := r.Guest + "-" + node
-	p.end(key) // of a connection that was lost
+	p.end(key) // stop the server of an earlier, lost connection
 	if r.Stage != api.DiskComplete {
 		d.Path = copyPath(d)
 	}
 	if r.Stage == api.DiskBegin {
 		if err := vm.MakeImage(d, vm.ImageTool(p.Config.Current().QEMU.Binary)); err != nil {
-			return nil, fmt.Errorf("make the copy of disk %s on host %s: %w", d.Path, p.Self, err)
+			return nil, fmt.Errorf("create the replica of disk %s on host %s: %w", d.Path, p.Self, err)
 		}
 	}
 	s, err := serveImage(ctx, filepath.Join(p.Config.Current().RunDir, key+".nbd"), d.Path, d.Format, node)
@@ -88,12 +89,12 @@ func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (fun
 	return func(remote io.ReadWriteCloser) {
 		go func() { pass(remote, s.conn, func() {}); closeBoth(remote, s.conn) }()
 		pass(s.conn, remote, func() {})
-		s.end()            // the guest's host knows what was answered
-		_ = remote.Close() // it has ended
+		s.end()            // safe, because the guest's host knows which writes were acknowledged
+		_ = remote.Close() // may be closed already
 	}, nil
 }
 
-// end a disk's server; p.mu is held.
+// end stops the NBD server of a disk. p.mu must be held.
 func (p *Partner) end(key string) {
 	if s := p.servers[key]; s != nil {
 		s.end()
@@ -101,8 +102,8 @@ func (p *Partner) end(key string) {
 	}
 }
 
-// wholeMark says that all new images of a guest are whole, and are taking the places of the old
-// ones: that is done once all of it or not at all, also when the power is cut.
+// wholeMark returns the path of a marker file that exists while a guest's complete new replicas replace the old
+// images. The marker makes the replacement atomic across all disks, even after a power cut.
 func wholeMark(s vm.Spec) string { return filepath.Join(s.StateDir, "copy-whole") }
 
 // DisksWhole handles api.PeerCommitReplica.
@@ -116,7 +117,7 @@ func (p *Partner) DisksWhole(_ context.Context, host string, r api.GuestNameRequ
 	return api.Nothing{}, takePlace(spec, true)
 }
 
-// Release the guest's disks, because it is to be started here, or comes here by a move.
+// Release stops replication into the guest's disks on this host, before the guest starts or moves here.
 func (p *Partner) Release(name string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,16 +131,16 @@ func (p *Partner) Release(name string) error {
 	return takePlace(spec, false)
 }
 
-// takePlace puts the new images where the old ones are; unless they are whole now, only where it
-// was begun.
+// takePlace replaces the old images with the new replicas. If whole is false, it only finishes a replacement that
+// was interrupted.
 func takePlace(s vm.Spec, whole bool) error {
 	mark := wholeMark(s)
 	if whole {
 		if err := os.MkdirAll(s.StateDir, 0o700); err != nil {
-			return fmt.Errorf("keep the copy of guest %s's disks: %w", s.Name, err)
+			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
 		}
 		if err := writeMark(mark); err != nil {
-			return fmt.Errorf("keep the copy of guest %s's disks: %w", s.Name, err)
+			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
 		}
 	} else if _, err := os.Stat(mark); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -149,7 +150,7 @@ func takePlace(s vm.Spec, whole bool) error {
 			continue
 		}
 		if err := rename(copyPath(d), d.Path); err != nil {
-			return fmt.Errorf("keep the copy of guest %s's disks: %w", s.Name, err)
+			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
 		}
 	}
 	return os.Remove(mark)

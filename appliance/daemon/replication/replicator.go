@@ -19,7 +19,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Hypervisor of this host, as far as disks need it.
+// Hypervisor is the part of this host's hypervisor that replication uses.
 type Hypervisor interface {
 	Spec(guest string) (vm.Spec, bool)
 	DaemonSocket(guest string, epoch uint64) string
@@ -33,14 +33,14 @@ type KeeperDeps struct {
 	Self       string // name of this host
 	Hypervisor Hypervisor
 	State      func() replicated.State
-	Copies     func() []agent.Observed // of this host
+	Copies     func() []agent.Observed // returns the instances on this host
 	Peer       func(host string) *rpc.Client
-	// Say enters this host's own word into the log.
+	// Say proposes a Raft command in this host's name.
 	Say    func(ctx context.Context, key string, c replicated.Command)
 	Alarms *alarm.Registry
 }
 
-// Keeper has the disks of this host's guests copied to other hosts.
+// Keeper replicates the disks of this host's guests to other hosts.
 type Keeper struct {
 	KeeperDeps
 
@@ -53,7 +53,7 @@ type Keeper struct {
 // NewKeeper returns a Keeper. It panics if a dependency is missing.
 func NewKeeper(d KeeperDeps) *Keeper { return &Keeper{KeeperDeps: service.Require(d)} }
 
-// running mirror, or one that has ended and is not begun before next.
+// running tracks a guest's mirror. After the mirror has ended, next is the earliest time for a new attempt.
 type running struct {
 	epoch  uint64
 	to     string
@@ -63,13 +63,13 @@ type running struct {
 	next   time.Time
 }
 
-// Pauses between two copies, when one was lost.
+// The minimum and maximum delay before a lost replica is created again.
 const (
 	firstPause = 5 * time.Second
 	mostPause  = time.Minute
 )
 
-// Run looks every second which guests need a mirror.
+// Run checks every second which guests need a replica and starts their mirrors, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -87,7 +87,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// wants: the copy runs here for good, or is paused here by order.
+// wants reports whether the instance needs a replica. It must be the guest's current instance on this host, running
+// or paused by a user, and not moving.
 func wants(s replicated.State, self string, c agent.Observed) bool {
 	g := s.Guests[c.Guest]
 	_, moving := s.Moves[c.Guest]
@@ -98,7 +99,7 @@ func wants(s replicated.State, self string, c agent.Observed) bool {
 func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s := k.State() // now: Suspend may have been called for a move that it shows
+	s := k.State() // read under the lock, so that it shows any move that Suspend was called for
 	if !wants(s, k.Self, c) {
 		return
 	}
@@ -106,7 +107,7 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	if r != nil && r.epoch == c.Epoch && (r.lives() || time.Now().Before(r.next)) {
 		return
 	}
-	if r != nil && r.lives() { // of a copy that is gone
+	if r != nil && r.lives() { // the mirror belongs to an earlier instance
 		r.cancel()
 		return
 	}
@@ -116,7 +117,7 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	}
 	to := place(s, k.Self, s.Guests[c.Guest], failed)
 	if to == "" {
-		k.raiseAlarm(api.AlarmNoReplica, c.Guest, fmt.Sprintf("guest %s: no other server can have the copy of its disks now", c.Guest))
+		k.raiseAlarm(api.AlarmNoReplica, c.Guest, fmt.Sprintf("guest %s: no other server can hold a replica of its disks, so it cannot fail over; return a server to service", c.Guest))
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -153,12 +154,12 @@ func (k *Keeper) keep(ctx, daemon context.Context, m *mirror, r *running) {
 		r.pause = firstPause / 2
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, errPlace) || err == nil || !k.runs(m.guest, m.epoch) {
-		r.next = time.Time{} // by order, or the guest's end: nothing is wrong
+		r.next = time.Time{} // the mirror was cancelled or the guest has ended, which is not a fault
 		k.clearAlarm(m.guest)
 		return
 	}
-	k.Log.Warn("the copy of a guest's disks is given up", "guest", m.guest, "on", m.to, "error", err, "next_in", r.pause)
-	k.raiseAlarm(api.AlarmReplicaBehind, m.guest, fmt.Sprintf("guest %s: the copy of its disks on host %s is not in sync; this host's log says why", m.guest, m.to))
+	k.Log.Warn("the replica of a guest's disks was lost; a new one will be created", "guest", m.guest, "on", m.to, "error", err, "next_in", r.pause)
+	k.raiseAlarm(api.AlarmReplicaBehind, m.guest, fmt.Sprintf("guest %s: the replica of its disks on host %s is not in sync, so it cannot fail over; see this host's log for the cause", m.guest, m.to))
 }
 
 // raiseAlarm replaces the alarm about the guest's replica.
@@ -177,8 +178,8 @@ func (k *Keeper) progress(m *mirror, part float64) {
 	}
 }
 
-// place of the copy: where it was, or another server that could run the guest. The one where it
-// has just failed comes last.
+// place chooses the server for a guest's replica, or returns "". It prefers the current replica's server, and uses
+// the server where replication has just failed only as a last resort.
 func place(s replicated.State, self string, g replicated.Guest, failed string) string {
 	var able []string
 	for name, h := range s.Hosts {
@@ -222,11 +223,11 @@ func (k *Keeper) Suspend(ctx context.Context, guest string) error {
 	case <-r.done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("the copy of guest %s's disks does not end: %w", guest, ctx.Err())
+		return fmt.Errorf("stop the replication of guest %s's disks: %w", guest, ctx.Err())
 	}
 }
 
-// runs: the copy's process is there.
+// runs reports whether the guest's instance with the given epoch has a process on this host.
 func (k *Keeper) runs(guest string, epoch uint64) bool {
 	return slices.ContainsFunc(k.Copies(), func(c agent.Observed) bool { return c.Guest == guest && c.Epoch == epoch })
 }

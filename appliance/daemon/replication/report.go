@@ -7,14 +7,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// claim is what may still enter the log from this host about a copy, although the log does not
-// show it yet: such a report counts only for the entry that it was made upon.
+// claim identifies an "in sync" report that this host has proposed and that may still be committed. The report is
+// valid only for the guest epoch and replica index that it was based on.
 type claim struct{ epoch, was uint64 }
 
-// open: the claim could still be taken by the log.
+// open reports whether the claimed report could still be committed.
 func (c claim) open(g replicated.Guest) bool { return c.epoch == g.Epoch && c.was == g.Replica.Index }
 
-// told tells whether the log says of the copy what this host wants it to say, for good.
+// told reports whether the cluster state shows the desired replica status, and no pending report can overturn it.
 func told(g replicated.Guest, to string, inSync bool, c claim) bool {
 	if inSync {
 		return g.Replica.InSync && g.Replica.Host == to
@@ -23,13 +23,13 @@ func told(g replicated.Guest, to string, inSync bool, c claim) bool {
 }
 
 const (
-	// sayPause is for a report that was entered to reach this host's own state.
+	// sayPause is how long to wait for a proposed report to appear in the local cluster state.
 	sayPause  = 500 * time.Millisecond
 	statePoll = 5 * time.Millisecond
 )
 
-// say tells the log how the copy is, until the log has taken it. It returns false when the guest
-// is not this host's any more, or ctx ends: then nothing follows from it.
+// say proposes the replica's status until it is committed. It returns false, and the caller must not proceed, if the
+// instance no longer belongs to this host or ctx ends.
 func (m *mirror) say(ctx context.Context, inSync bool) bool {
 	for ctx.Err() == nil {
 		g := m.keeper.State().Guests[m.guest]

@@ -15,7 +15,7 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// server is a qemu-nbd for one image and one connection.
+// server is a qemu-nbd process that serves one image over one connection.
 type server struct {
 	process *os.Process
 	gone    chan struct{}
@@ -23,11 +23,11 @@ type server struct {
 	once    sync.Once
 }
 
-// serverWait is for qemu-nbd to open an image.
+// serverWait is the timeout for qemu-nbd to open an image.
 const serverWait = 5 * time.Second
 
-// serveImage answers a write when it has reached the medium (directsync): the guest's host does
-// not pass its flushes on, as QEMU's mirror does not.
+// serveImage starts qemu-nbd for an image and connects to it. The server acknowledges a write only once it is on the
+// medium (directsync), because QEMU's mirror does not forward the guest's flushes.
 func serveImage(ctx context.Context, socket, path, format, name string) (*server, error) {
 	if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("serve disk %s: %w", path, err)
@@ -39,7 +39,7 @@ func serveImage(ctx context.Context, socket, path, format, name string) (*server
 		return nil, fmt.Errorf("serve disk %s: %w: install the package qemu-utils", path, err)
 	}
 	s := &server{process: c.Process, gone: make(chan struct{})}
-	go func() { _ = c.Wait(); close(s.gone) }() // what it said tells why
+	go func() { _ = c.Wait(); close(s.gone) }() // the process's output explains any failure
 	ctx, cancel := context.WithTimeout(ctx, serverWait)
 	defer cancel()
 	for {
@@ -59,18 +59,18 @@ func serveImage(ctx context.Context, socket, path, format, name string) (*server
 	}
 }
 
-// end returns when nothing writes to the image any more.
+// end stops qemu-nbd and waits until nothing can write to the image any more.
 func (s *server) end() {
 	s.once.Do(func() {
 		if s.conn != nil {
-			_ = s.conn.Close() // it may have ended
+			_ = s.conn.Close() // may be closed already
 		}
-		_ = s.process.Kill() // as may the process
+		_ = s.process.Kill() // may have exited already
 	})
 	<-s.gone
 }
 
-// tail keeps the first words of a process, for an error.
+// tail keeps the first 500 bytes of a process's output for error messages.
 type tail struct {
 	mu   sync.Mutex
 	text []byte
@@ -91,7 +91,7 @@ func (t *tail) String() string {
 
 func writeMark(path string) error { return atomicfile.Write(path, nil, 0o600) }
 
-// rename one file over another, so that it lasts; one that is not there was renamed before.
+// rename durably replaces the file to with the file from. A missing source means that it was already renamed.
 func rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -13,42 +13,41 @@ import (
 	"bumpless/migrate/nbd"
 )
 
-// waits are bounds of the time for which the guest's writes, or a copy that is being made, wait
-// for another host.
+// waits holds the timeouts for the host that stores a replica.
 type waits struct {
-	open   time.Duration // for a connection
-	answer time.Duration // for one answer
-	lost   time.Duration // in all, before the other host is given up
+	open   time.Duration // for connecting
+	answer time.Duration // for one response
+	lost   time.Duration // total time before the other host counts as lost
 }
 
 var (
-	// bound: the guest waits. The other host's daemon may be restarted meanwhile, and a LAN be
-	// given up for the other one.
+	// bound applies to synchronous replication, in which the guest waits. It leaves time for a restart of the other
+	// host's daemon or a switch to the other LAN.
 	bound = waits{open: 2 * time.Second, answer: 3 * time.Second, lost: 4 * time.Second}
-	// copying: nobody waits.
+	// copying applies during the initial copy, in which the guest does not wait.
 	copying = waits{open: 15 * time.Second, answer: 15 * time.Second, lost: 2 * time.Minute}
 )
 
-// retryPause between two attempts to connect.
+// retryPause is the delay between two connection attempts.
 const retryPause = 50 * time.Millisecond
 
-// target is what a disk's mirror writes to: a socket that always answers in the end.
+// target is the local NBD socket that a disk's mirror job writes to. It always responds eventually.
 type target struct {
 	listener net.Listener
 	size     uint64
-	// open the other host's copy at a stage, see api.DiskRequest.
+	// open connects to the replica on the other host. See api.DiskRequest for the stages.
 	open func(ctx context.Context, stage string) (rpc.ByteStream, error)
-	// broken is told that the other host is lost.
+	// broken is called when the other host is lost.
 	broken func(error)
 
-	bound    atomic.Bool // the guest's writes wait for answers
-	dropping atomic.Bool // writes are answered, and go nowhere
-	ended    atomic.Bool // nothing is answered any more
+	bound    atomic.Bool // replication is synchronous, so the guest's writes wait
+	dropping atomic.Bool // writes are acknowledged and discarded
+	ended    atomic.Bool // the target is closed and no longer responds
 	mu       sync.Mutex
 	stage    string
-	ready    rpc.ByteStream // opened before QEMU asks for it
+	ready    rpc.ByteStream // a connection opened in advance for QEMU
 	current  io.Closer
-	lost     time.Time // since when there is no connection that lasts; only answer uses it
+	lost     time.Time // start of the current outage; used only by answer
 }
 
 func (t *target) waits() waits {
@@ -58,7 +57,7 @@ func (t *target) waits() waits {
 	return copying
 }
 
-// serve QEMU's connections, of which there is one at a time.
+// serve accepts QEMU's connections and handles them one at a time.
 func (t *target) serve() {
 	for {
 		qemu, err := t.listener.Accept()
@@ -66,12 +65,11 @@ func (t *target) serve() {
 			return
 		}
 		t.answer(qemu)
-		_ = qemu.Close() // it may have ended
+		_ = qemu.Close() // may be closed already
 	}
 }
 
-// answer one connection of QEMU's. When it ends QEMU makes another one, and repeats what was not
-// answered.
+// answer serves one connection from QEMU. If it breaks, QEMU reconnects and repeats its unanswered requests.
 func (t *target) answer(qemu net.Conn) {
 	for !t.dropping.Load() {
 		if t.ended.Load() {
@@ -90,10 +88,10 @@ func (t *target) answer(qemu net.Conn) {
 		}
 		time.Sleep(retryPause)
 	}
-	_ = nbd.Discard(qemu, t.size) // it ends with QEMU's connection
+	_ = nbd.Discard(qemu, t.size) // returns when QEMU closes the connection
 }
 
-// prepare a connection for QEMU's first one: the guest stands still while QEMU makes that.
+// prepare connects to the other host in advance, because the guest is stalled while QEMU first connects.
 func (t *target) prepare() error {
 	remote, err := t.connect()
 	t.mu.Lock()
@@ -140,7 +138,7 @@ func (t *target) pass(qemu net.Conn, remote rpc.ByteStream) {
 	t.mu.Lock()
 	t.current = remote
 	t.mu.Unlock()
-	if t.dropping.Load() || t.ended.Load() { // since before it could be cut
+	if t.dropping.Load() || t.ended.Load() { // drop or end ran before t.current was set
 		_ = remote.Close()
 	}
 	began := time.Now()
@@ -153,16 +151,16 @@ func (t *target) pass(qemu net.Conn, remote rpc.ByteStream) {
 	}
 }
 
-// drop what QEMU writes from now on. The log must have been told.
+// drop discards all further writes from QEMU. The replica must already be marked out of sync in the cluster state.
 func (t *target) drop() {
 	t.dropping.Store(true)
 	t.cut()
 }
 
-// end: QEMU is answered no more.
+// end closes the target, which then no longer responds to QEMU.
 func (t *target) end() {
 	t.ended.Store(true)
-	_ = t.listener.Close() // nobody connects to it any more
+	_ = t.listener.Close() // no further connections are needed
 	t.cut()
 }
 
@@ -171,7 +169,7 @@ func (t *target) cut() {
 	defer t.mu.Unlock()
 	for _, c := range []io.Closer{t.current, t.ready.ReadWriteCloser} {
 		if c != nil {
-			_ = c.Close() // it may have ended
+			_ = c.Close() // may be closed already
 		}
 	}
 	t.ready = rpc.ByteStream{}

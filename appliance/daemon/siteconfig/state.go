@@ -47,7 +47,7 @@ func Command(old, next config.Site) *replicated.SetConfig {
 	return c
 }
 
-// HostSpec returns the part of a host's configuration that the replicated state decides by.
+// HostSpec returns the part of a host's configuration that the cluster state needs for its decisions.
 func HostSpec(h config.Host) replicated.HostSpec {
 	return replicated.HostSpec{
 		Name:       h.Name,

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// bootWait is how long an agent may take to answer first: that of a guest that boots.
+	// bootWait is how long to wait for a guest agent's first response, since the guest may be booting.
 	bootWait  = 3 * time.Minute
 	bootPause = 5 * time.Second
-	// late: a guest's clock that is wrong by less is left alone. Each move stops it for longer.
+	// late is the smallest clock error that is corrected. Every move stops a guest for longer than this.
 	late = 5 * time.Millisecond
 )
 
-// Run looks after each copy with an agent once, as soon as this daemon knows that it runs: its
-// file systems may have been left frozen, and its clock is late after a move.
+// Run checks each running instance that has a guest agent once, until ctx ends. It thaws file systems that were left
+// frozen, and corrects the guest's clock after a move.
 func (s *Service) Run(ctx context.Context) error {
 	seen := map[string]uint64{}
 	ticker := time.NewTicker(time.Second / 2)
@@ -60,14 +60,14 @@ func (s *Service) look(ctx context.Context, guest string, epoch uint64) {
 func (s *Service) tend(ctx context.Context, a *qga.Client, guest string, epoch uint64) error {
 	frozen, err := isFrozen(ctx, a)
 	if frozen && !s.isHeld(guest) {
-		s.Log.Warn("the guest's file systems were left frozen", "guest", guest)
+		s.Log.Warn("the guest's file systems were left frozen; thawing them", "guest", guest)
 		err = thawed(ctx, a)
 	}
 	if err != nil || !s.arrived(guest, epoch) {
 		return err
 	}
 	if !s.ClockIsRight() {
-		s.Log.Warn("the guest's clock is late by the stop of its move: this host's is not synchronised, and cannot set it", "guest", guest)
+		s.Log.Warn("the guest's clock is behind after its move, and cannot be corrected because this host's clock is not synchronised", "guest", guest)
 		return nil
 	}
 	offset, uncertain, err := a.Offset(ctx)
@@ -78,16 +78,16 @@ func (s *Service) tend(ctx context.Context, a *qga.Client, guest string, epoch u
 	return a.SetClock(ctx)
 }
 
-// arrived: the copy came by a move.
+// arrived reports whether the instance came to this host through a move.
 func (s *Service) arrived(guest string, epoch uint64) bool {
 	copies, err := s.Hypervisor.Find()
 	i := slices.IndexFunc(copies, func(c vm.Instance) bool { return c.Guest == guest && c.Epoch == epoch })
 	return err == nil && i >= 0 && copies[i].Arrived
 }
 
-// ClockIsRight tells whether this host's clock is synchronised (adjtimex(2)).
+// ClockIsRight reports whether this host's clock is synchronised (adjtimex(2)).
 func ClockIsRight() bool {
 	var t unix.Timex
-	state, err := unix.Adjtimex(&t) // reads only: no mode is set
+	state, err := unix.Adjtimex(&t) // only reads, because no mode bits are set
 	return err == nil && state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0
 }

@@ -16,50 +16,50 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// disk that can have snapshots.
+// disk is a guest disk that supports snapshots.
 type disk struct {
 	path string
-	node string // in the guest's QEMU
+	node string // block node name in the guest's QEMU
 }
 
-// keeping are the guest's disks that are written to, if all of them can have snapshots.
+// keeping returns the guest's writable disks. It fails unless all of them support snapshots.
 func keeping(s vm.Spec, hypervisor string) (list []disk, err error) {
 	if hypervisor == config.XenHypervisor {
-		return nil, refuse("missing-prerequisite", "guest %s runs under Xen, and its disks are devices without snapshots: `bumpless stop %s`, and take one with the tools of their storage", s.Name, s.Name)
+		return nil, refuse("missing-prerequisite", "guest %s runs under Xen, and its disks are devices without snapshots: run `bumpless stop %s`, and take the snapshot with the storage's own tools", s.Name, s.Name)
 	}
 	for i, d := range s.Disks {
 		switch {
 		case d.ReadOnly:
 			continue
 		case d.Local:
-			return nil, refuse("missing-prerequisite", "disk %s of guest %s is local: a move takes its content along, and no snapshots. Make it `kind: shared`, or stop the guest and keep the disk as an image: `bumpless image add %s --name NAME`", d.Path, s.Name, d.Path)
+			return nil, refuse("missing-prerequisite", "disk %s of guest %s is local, and a move would not transfer its snapshots. Make it `kind: shared`, or stop the guest and save the disk as an image: `bumpless image add %s --name NAME`", d.Path, s.Name, d.Path)
 		case d.Ceph != nil:
-			return nil, refuse("missing-prerequisite", "disk %s of guest %s lies in Ceph, which has snapshots of its own: stop the guest, then `rbd snap create %s@NAME`; `rbd snap rollback` goes back to it, while the guest is stopped, too", d.Path, s.Name, d.Ceph)
+			return nil, refuse("missing-prerequisite", "disk %s of guest %s is in Ceph, which has its own snapshots: stop the guest, then run `rbd snap create %s@NAME`; to restore, stop the guest and run `rbd snap rollback`", d.Path, s.Name, d.Ceph)
 		case d.Format != "qcow2":
-			return nil, refuse("missing-prerequisite", "disk %s of guest %s is %s, which has no snapshots: stop the guest, `qemu-img convert -O qcow2` the disk, and say `format: qcow2` (`bumpless guest edit %s`)", d.Path, s.Name, d.Format, s.Name)
+			return nil, refuse("missing-prerequisite", "disk %s of guest %s is %s, which has no snapshots: stop the guest, convert the disk with `qemu-img convert -O qcow2`, and set `format: qcow2` (`bumpless guest edit %s`)", d.Path, s.Name, d.Format, s.Name)
 		}
 		list = append(list, disk{d.Path, vm.Node(i)})
 	}
 	if len(list) == 0 {
-		return nil, refuse("missing-prerequisite", "guest %s has no disk that it writes to", s.Name)
+		return nil, refuse("missing-prerequisite", "guest %s has no writable disk", s.Name)
 	}
 	return list, nil
 }
 
-// entry of an image's table of snapshots, as QEMU and qemu-img print it.
+// entry is one row of an image's snapshot table, as QEMU and qemu-img print it.
 type entry struct {
 	Name    string `json:"name"`
 	Seconds int64  `json:"date-sec"`
 }
 
-// images do what an order says with all of a guest's disks, or nothing.
+// images performs snapshot operations on all disks of a guest. take affects either all disks or none.
 type images interface {
 	list(context.Context, []disk) ([][]entry, error)
 	take(context.Context, []disk, string) error
 	remove(context.Context, []disk, string) error
 }
 
-// merge the disks' tables into one.
+// merge combines the disks' snapshot tables into one list, oldest first, and notes which disks lack each snapshot.
 func merge(disks []disk, tables [][]entry) []api.Snapshot {
 	list := []api.Snapshot{}
 	for i, table := range tables {
@@ -79,7 +79,7 @@ func merge(disks []disk, tables [][]entry) []api.Snapshot {
 	return list
 }
 
-// having are the disks that have the snapshot.
+// having returns the disks that contain the named snapshot.
 func having(disks []disk, tables [][]entry, name string) (list []disk) {
 	for i, table := range tables {
 		if slices.ContainsFunc(table, func(e entry) bool { return e.Name == name }) {
@@ -89,7 +89,7 @@ func having(disks []disk, tables [][]entry, name string) (list []disk) {
 	return list
 }
 
-// open images: the QEMU of a guest that runs, by its monitor.
+// open implements images for a running guest, through its QEMU monitor.
 type open struct{ *qmp.Client }
 
 func (q open) list(ctx context.Context, disks []disk) ([][]entry, error) {
@@ -113,8 +113,8 @@ func (q open) list(ctx context.Context, disks []disk) ([][]entry, error) {
 	return tables, nil
 }
 
-// take one of all disks at the same moment: QEMU holds the guest's writes back meanwhile, and
-// removes those that it has made when another one fails.
+// take snapshots all disks at the same instant. QEMU blocks the guest's writes meanwhile, and undoes the transaction
+// if any disk fails.
 func (q open) take(ctx context.Context, disks []disk, name string) error {
 	var actions []any
 	for _, d := range disks {
@@ -130,7 +130,7 @@ func (q open) remove(ctx context.Context, disks []disk, name string) (err error)
 	return err
 }
 
-// closed images: those of a guest that does not run, by the qemu-img of this name.
+// closed implements images for a stopped guest. Its value is the path of qemu-img.
 type closed string
 
 func (tool closed) list(ctx context.Context, disks []disk) ([][]entry, error) {
@@ -167,7 +167,7 @@ func (tool closed) remove(ctx context.Context, disks []disk, name string) (err e
 	return err
 }
 
-// restore gives the disks the content that they had. It can be repeated when it has failed.
+// restore reverts the disks to the named snapshot. It is safe to repeat after a failure.
 func (tool closed) restore(ctx context.Context, disks []disk, name string) error {
 	for _, d := range disks {
 		if err := tool.snapshot(ctx, "-a", name, d); err != nil {

@@ -1,14 +1,14 @@
-// Package snapshots keeps the disks of guests as they are at one moment, and goes back to that.
+// Package snapshots takes, restores and removes snapshots of guests' disks.
 //
-// A snapshot is one of qcow2's own, inside of the image. So it is wherever the image is: after a
-// move, after a takeover, on every server that reaches the image. Images without such snapshots,
-// and those whose content alone goes along with a guest (local disks), are refused.
+// It uses qcow2 internal snapshots. They are stored inside the image, so every server with access to the image has
+// them, also after a move or a failover. Other formats are refused. So are local disks, because a move transfers only
+// their current content.
 //
-//	the guest runs      its QEMU takes one of all disks at the same moment
-//	it does not run     qemu-img does; the image's lock keeps out a guest that is started meanwhile
+//	running guest   its QEMU snapshots all disks at the same instant
+//	stopped guest   qemu-img takes the snapshot; the image lock prevents the guest from starting meanwhile
 //
-// While a guest runs, its agent holds its file systems still for the moment. Whoever holds them
-// must let them go: by the first answer, by a limit in time, and where this daemon has ended or the
-// guest has moved away meanwhile, by whichever daemon finds the guest next (Service.Run). That one
-// also sets the clock of a guest that came by a move, which is late by the time that it was stopped.
+// For a running guest, the guest agent freezes the file systems during the snapshot. They are thawed when the
+// snapshot is done or a timeout expires. If the daemon exits or the guest moves in between, the next daemon that
+// finds the guest thaws them (Service.Run). That daemon also corrects the clock of a guest that arrived by a move,
+// which is behind by the length of the blackout.
 package snapshots

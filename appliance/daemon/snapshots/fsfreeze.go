@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// agentWait: an agent answers within milliseconds. A guest without one never does.
+	// agentWait is the timeout for reaching the guest agent, which responds within milliseconds if it is installed.
 	agentWait = time.Second
-	thawWait  = 3 * time.Second // for one try
+	thawWait  = 3 * time.Second // timeout of one attempt
 	thawPause = 200 * time.Millisecond
 )
 
-// still holds the guest's file systems still while do runs, for limit at most. do runs in any
-// case: why says what kept them from being still all the time.
+// still freezes the guest's file systems while do runs, for at most limit. It calls do even if freezing fails.
+// why is the reason if the file systems were not frozen throughout, and err is the result of do.
 func (s *Service) still(ctx context.Context, guest string, epoch uint64, limit time.Duration, do func() error) (held time.Duration, why, err error) {
 	finding, cancel := context.WithTimeout(ctx, agentWait)
 	defer cancel()
@@ -33,9 +33,9 @@ func (s *Service) still(ctx context.Context, guest string, epoch uint64, limit t
 	var count int
 	why = agent.Call(freezing, "guest-fsfreeze-freeze", nil, &count)
 	if why == nil && count == 0 {
-		why = errors.New("the guest has no file system that can be held still")
+		why = errors.New("the guest has no file system that can be frozen")
 	}
-	thaw := sync.OnceFunc(func() { // as a task: it must not end with the request
+	thaw := sync.OnceFunc(func() { // runs as a task, so that cancelling the request cannot stop it
 		done := make(chan struct{})
 		s.tasks.Go(func(ctx context.Context) { defer close(done); s.thaw(ctx, agent, guest, epoch) })
 		<-done
@@ -49,8 +49,8 @@ func (s *Service) still(ctx context.Context, guest string, epoch uint64, limit t
 	return time.Since(began), why, err
 }
 
-// thaw the guest's file systems, until its agent says that they are, or the copy is gone. What
-// moved away meanwhile is thawed at its new host.
+// thaw retries until the guest agent confirms that the file systems are thawed, or the instance is gone. A guest
+// that has moved away is thawed by its new host.
 func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epoch uint64) {
 	for {
 		err := errors.New("no agent")
@@ -63,15 +63,15 @@ func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epo
 		if err == nil || ctx.Err() != nil || !s.runs(guest, epoch) {
 			return
 		}
-		s.Log.Error("the guest's file systems are held still, and its agent does not let them go yet", "guest", guest, "error", err)
+		s.Log.Error("the guest's file systems are still frozen, so it cannot write; retrying the thaw", "guest", guest, "error", err)
 		clock.Pause(ctx, thawPause)
 		ctx, cancel := context.WithTimeout(ctx, thawWait)
-		agent, _ = qga.Dial(ctx, s.Hypervisor.AgentSocket(guest, epoch)) // tried again
+		agent, _ = qga.Dial(ctx, s.Hypervisor.AgentSocket(guest, epoch)) // on error, the loop retries
 		cancel()
 	}
 }
 
-// thawed orders it, behind a freeze that may not have been answered yet, and looks.
+// thawed sends the thaw command, which queues behind any unanswered freeze, and verifies the result.
 func thawed(ctx context.Context, agent *qga.Client) error {
 	if err := agent.Send(ctx, "guest-fsfreeze-thaw"); err != nil {
 		return err
@@ -81,7 +81,7 @@ func thawed(ctx context.Context, agent *qga.Client) error {
 	}
 	frozen, err := isFrozen(ctx, agent)
 	if err == nil && frozen {
-		err = errors.New("they are still frozen")
+		err = errors.New("the file systems are still frozen")
 	}
 	return err
 }

@@ -20,7 +20,7 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// Hypervisor of this host, as far as snapshots need it.
+// Hypervisor is the part of this host's hypervisor that snapshots use.
 type Hypervisor interface {
 	Spec(guest string) (vm.Spec, bool)
 	DaemonSocket(guest string, epoch uint64) string
@@ -36,17 +36,17 @@ type Deps struct {
 	Hypervisor Hypervisor
 	Cluster    *cluster.Member
 	State      func() replicated.State
-	Copies     func() []agent.Observed // of this host
-	// ClockIsRight: this host's is synchronised.
+	Copies     func() []agent.Observed // returns the instances on this host
+	// ClockIsRight reports whether this host's clock is synchronised.
 	ClockIsRight func() bool
 }
 
-// Service answers people and other hosts about snapshots.
+// Service handles snapshot requests from users and other hosts.
 type Service struct {
 	Deps
 
 	mu   sync.Mutex
-	held map[string]bool // guests of which a snapshot is being taken here
+	held map[string]bool // guests with a snapshot operation in progress on this host
 
 	tasks service.Tasks
 }
@@ -54,7 +54,7 @@ type Service struct {
 // New returns a Service. It panics if a dependency is missing.
 func New(d Deps) *Service { return &Service{Deps: service.Require(d)} }
 
-// goodName: qemu-img takes a number for the snapshot's place in the image's table.
+// goodName matches valid snapshot names. They start with a letter, because qemu-img treats a number as a snapshot ID.
 var goodName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
 
 // change takes, restores or removes a snapshot for a user.
@@ -102,7 +102,7 @@ func (s *Service) Snapshots(ctx context.Context, r api.GuestNameRequest) ([]api.
 	return api.PeerListSnapshots.Call(ctx, s.Cluster.Peer(host), r)
 }
 
-// place where it is done: the guest's host, and any server while it does not run.
+// place returns the host that handles the guest's snapshots: its own host, or any server if the guest is stopped.
 func (s *Service) place(g replicated.Guest) (string, error) {
 	_, runs := g.MayRun[g.Owner]
 	switch {
@@ -125,7 +125,8 @@ func (s *Service) at(ctx context.Context, host string, r api.PeerSnapshotRequest
 	return api.PeerSnapshot.Call(ctx, s.Cluster.Peer(host), r)
 }
 
-// reach the images: those of a copy that runs here by its QEMU. epoch is 0 when none does.
+// reach returns the guest's disks and the means to access them, which is QEMU if the guest runs here and otherwise
+// qemu-img. epoch is 0 for a stopped guest. The caller must call end.
 func (s *Service) reach(ctx context.Context, name string) (list []disk, at images, epoch uint64, end func(), err error) {
 	end = func() {}
 	spec, _ := s.Hypervisor.Spec(name)
@@ -137,7 +138,7 @@ func (s *Service) reach(ctx context.Context, name string) (list []disk, at image
 		return list, closed(vm.ImageTool(s.Config.Current().QEMU.Binary)), 0, end, nil
 	}
 	if g.Owner != s.Self || !s.runs(name, g.Instance) {
-		return nil, nil, 0, end, refuse(replicated.Stale, "guest %s does not run on host %s now: look again (`bumpless guests`)", name, s.Self)
+		return nil, nil, 0, end, refuse(replicated.Stale, "guest %s does not run on host %s now: check `bumpless guests` and try again", name, s.Self)
 	}
 	monitor, err := qmp.Dial(ctx, s.Hypervisor.DaemonSocket(name, g.Instance))
 	if err != nil {
@@ -180,7 +181,7 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 	}
 	done.Text = says(r)
 	if r.DryRun {
-		done.Text = "would do so: " + done.Text
+		done.Text = "dry run: " + done.Text
 		return done, nil
 	}
 	switch r.Change {
@@ -200,7 +201,7 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 	return done, nil
 }
 
-// take a snapshot; of a guest that runs, with its file systems still where its agent can.
+// take takes a snapshot. If the guest is running and has a guest agent, its file systems are frozen meanwhile.
 func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []disk, at images, epoch uint64, done *api.SnapshotDone) error {
 	do := func() error { return at.take(ctx, disks, r.Name) }
 	if epoch == 0 {
@@ -208,9 +209,9 @@ func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []d
 	}
 	state := s.State()
 	if _, moving := state.Moves[r.Guest]; moving {
-		return refuse(replicated.Moving, "guest %s is being moved: order it when the move has ended", r.Guest)
+		return refuse(replicated.Moving, "guest %s is being moved: try again when the move has ended", r.Guest)
 	}
-	why := fmt.Errorf("the guest has no agent's port: say `agent: true` (`bumpless guest edit %s`)", r.Guest)
+	why := fmt.Errorf("the guest has no port for a guest agent: set `agent: true` (`bumpless guest edit %s`)", r.Guest)
 	var held time.Duration
 	var err error
 	if spec, _ := s.Hypervisor.Spec(r.Guest); spec.Agent {
@@ -220,26 +221,26 @@ func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []d
 	}
 	if why != nil {
 		done.NotFrozen = why.Error()
-		done.Text += fmt.Sprintf("; its file systems were not held still for it, and are as after a power cut: %v", why)
+		done.Text += fmt.Sprintf("; its file systems were not frozen, so they are in the same state as after a power cut: %v", why)
 	} else {
 		done.FrozenMs = float64(held.Microseconds()) / 1000
-		done.Text += fmt.Sprintf("; its file systems were held still for %v", held.Round(100*time.Microsecond))
+		done.Text += fmt.Sprintf("; its file systems were frozen for %v", held.Round(100*time.Microsecond))
 	}
 	return err
 }
 
-// fits says why the order cannot be carried out with what is there.
+// fits returns an error if the request conflicts with the guest's existing snapshots.
 func fits(r api.PeerSnapshotRequest, all []api.Snapshot) error {
 	i := slices.IndexFunc(all, func(s api.Snapshot) bool { return s.Name == r.Name })
 	switch {
 	case i >= 0 && r.Change == take:
-		return refuse(replicated.AlreadyExists, "guest %s has a snapshot %s already: take another name, or remove it", r.Guest, r.Name)
+		return refuse(replicated.AlreadyExists, "guest %s has a snapshot %s already: choose another name, or remove it", r.Guest, r.Name)
 	case r.Change == take:
 		return nil
 	case i < 0:
 		return refuse(replicated.NotFound, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest, r.Name, r.Guest)
 	case len(all[i].Missing) > 0 && r.Change == restore:
-		return refuse("missing-prerequisite", "snapshot %s of guest %s lacks %s: it cannot be restored as a whole", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
+		return refuse("missing-prerequisite", "snapshot %s of guest %s lacks %s, so it cannot be restored on all disks", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
 	}
 	return nil
 }
@@ -251,7 +252,7 @@ func says(r api.PeerSnapshotRequest) string {
 	case remove:
 		return fmt.Sprintf("snapshot %s of guest %s is removed", r.Name, r.Guest)
 	}
-	return fmt.Sprintf("guest %s's disks as they are now are snapshot %s", r.Guest, r.Name)
+	return fmt.Sprintf("guest %s's disks are saved as snapshot %s", r.Guest, r.Name)
 }
 
 func (s *Service) runs(guest string, epoch uint64) bool {
@@ -260,7 +261,7 @@ func (s *Service) runs(guest string, epoch uint64) bool {
 	})
 }
 
-// hold the guest for one snapshot.
+// hold reserves the guest for one snapshot operation. It reports false if another operation is in progress.
 func (s *Service) hold(guest string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -286,8 +287,8 @@ func (s *Service) isHeld(guest string) bool {
 	return s.held[guest]
 }
 
-// MayStop waits for the end of a snapshot: a guest whose file systems are held still is not
-// stopped for a move. A later one is refused, since the log shows the move.
+// MayStop waits for a running snapshot to finish, because a move must not stop a guest with frozen file systems.
+// Later snapshots are refused, since the cluster state shows the move.
 func (s *Service) MayStop(ctx context.Context, guest string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*thawWait)
 	defer cancel()

@@ -11,12 +11,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Where the site file demands it (drill_approval_s), a drill that a person orders waits on the asked
-// host until another person approves it, on any host. One that is scheduled has the approval of who
-// wrote the site file, whose hash is in the record.
+// If drill_approval_s is set, a drill that a user requests waits on the receiving host until a second user approves
+// it through any host. Scheduled drills need no approval, because they are part of the configuration, whose hash is
+// in the record.
 
-// secondPerson waits for the approval of a drill, if it needs one. Whoever ordered it withdraws it by
-// going away.
+// secondPerson waits until a second user approves the drill, if approval is required. The request is cancelled if
+// the requester disconnects.
 func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) (approved replicated.Requester, err error) {
 	if c.Config.Current().DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
 		return approved, nil
@@ -27,7 +27,7 @@ func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillReq
 	w := c.approvals.Ask(by, r)
 	defer c.approvals.End(w)
 	limit := time.Duration(c.Config.Current().DrillApprovalS) * time.Second
-	text := fmt.Sprintf("drill %s, ordered by %s, waits until %s for another person: `bumpless drill approve %s@%s`",
+	text := fmt.Sprintf("drill %s, requested by %s, waits until %s for another user to run `bumpless drill approve %s@%s`",
 		drill.Name(r.Kind, r.Target), by.Name, time.Now().Add(limit).Format(time.TimeOnly), w.ID, c.Self)
 	c.Alarms.Set("approval "+w.ID, api.NewAlarm(api.AlarmDrillAwaitsApproval, api.Subject{Component: w.ID}, text))
 	defer c.Alarms.Set("approval " + w.ID)
@@ -36,16 +36,16 @@ func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillReq
 	defer timer.Stop()
 	select {
 	case p := <-w.Approved:
-		tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "step", Text: fmt.Sprintf("%s (%s) approves it", p.Name, p.Role)})
+		tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "step", Text: fmt.Sprintf("%s (%s) approved the drill", p.Name, p.Role)})
 		return replicated.Requester{Name: p.Name, Role: p.Role, AtMs: time.Now().UnixMilli()}, nil
 	case <-timer.C:
-		return approved, &api.Refusal{Code: "not-approved", Text: fmt.Sprintf("nobody has approved the drill within %v (drill_approval_s): nothing was done", limit)}
+		return approved, &api.Refusal{Code: "not-approved", Text: fmt.Sprintf("the drill was not approved within %v (drill_approval_s): nothing was done", limit)}
 	case <-ctx.Done():
 		return approved, ctx.Err()
 	}
 }
 
-// rehearse tells a drill's plan. The error is why that person may not have it done now.
+// rehearse sends the drill's plan to the callback. It returns an error if the user could not run the drill now.
 func (c *Runner) rehearse(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
 	r.DryRun = true
 	return drill.Run(ctx, conducted{Runner: c, Orders: c.Orders}, by, r, func(l api.DrillLine) {
@@ -55,7 +55,7 @@ func (c *Runner) rehearse(ctx context.Context, by api.Caller, r api.DrillRequest
 	})
 }
 
-// ApproveDrill handles api.ApproveDrill: the host on which the drill waits decides.
+// ApproveDrill handles api.ApproveDrill. It forwards the approval to the host on which the drill is waiting.
 func (c *Runner) ApproveDrill(ctx context.Context, by api.Caller, r api.ApproveRequest) (api.Accepted, error) {
 	id, host, _ := strings.Cut(r.ID, "@")
 	request := api.HostApproveRequest{By: by, ApproveRequest: api.ApproveRequest{ID: id, DryRun: r.DryRun}}
@@ -65,7 +65,7 @@ func (c *Runner) ApproveDrill(ctx context.Context, by api.Caller, r api.ApproveR
 	return c.ApproveHere(ctx, request)
 }
 
-// ApproveHere handles api.PeerApproveDrill. Who approves a drill must be allowed to order it.
+// ApproveHere handles api.PeerApproveDrill. The approver needs the same permissions as the requester of the drill.
 func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a api.Accepted, err error) {
 	if err := api.RunDrill.Allow(r.By); err != nil {
 		return a, err
@@ -81,7 +81,7 @@ func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a a
 	if err != nil {
 		return a, err
 	}
-	what := fmt.Sprintf("drill %s, ordered by %s (%s)", drill.Name(w.Order.Kind, w.Order.Target), w.By.Name, w.By.Role)
+	what := fmt.Sprintf("drill %s, requested by %s (%s)", drill.Name(w.Order.Kind, w.Order.Target), w.By.Name, w.By.Role)
 	if r.DryRun {
 		a.Text = what + ", would begin"
 		return a, nil

@@ -1,8 +1,8 @@
-// Package runner has a host conduct drills on the running site. What each drill does, and when it is
-// refused, is in package drill.
+// Package runner runs drills on this host and connects them to the rest of the daemon. Package drill defines what
+// each drill does and when it is refused.
 //
-//	runner.go      begins a drill, and does its part on this host: its faults, its measurements
-//	hold.go        holds the site for it in the log; ends drills whose conductor was lost
-//	approval.go    drills that wait for a second person
-//	schedule.go    drills of the site file
+//	runner.go      starts drills, injects faults on this host and collects measurements
+//	hold.go        the site-wide drill lock; finishes drills whose runner has failed
+//	approval.go    approval by a second user
+//	schedule.go    scheduled drills from the configuration
 package runner

@@ -11,8 +11,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Hold the site for a drill, in the log. held ends with drill.ErrLost when this host could not
-// renew its hold for too long: the leader ends the drill then.
+// Hold takes the site-wide drill lock in the cluster state. held is cancelled with drill.ErrLost if this host cannot
+// renew the lock in time. The leader then finishes the drill.
 func (c conducted) Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error) {
 	state, err := c.Cluster.StateForOrder(ctx)
 	if err != nil {
@@ -26,11 +26,11 @@ func (c conducted) Hold(ctx context.Context, by api.Caller, r api.DrillRequest) 
 	return held, end, err
 }
 
-// knownWait bounds the wait for hosts that have not heard of the drill yet.
+// knownWait is the timeout for all hosts to apply the start of a drill.
 const knownWait = 3 * time.Second
 
-// knownEverywhere waits until every host has the drill in its log. Most of them have it already; but
-// the one that is left alone when a drill goes wrong has to know what to switch on again.
+// knownEverywhere waits until every host, not only a quorum, has applied the start of the drill. If the drill goes
+// wrong and a single host survives, that host must know which host to switch on again.
 func (c conducted) knownEverywhere(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, knownWait)
 	defer cancel()
@@ -60,7 +60,7 @@ func (c conducted) hold(ctx context.Context, h replicated.HoldDrill) (held conte
 			asked := clock.Now()
 			err := c.Cluster.Order(renewing, c.asHost(replicated.Command{HoldDrill: &h}))
 			if refused := (*api.Refusal)(nil); errors.As(err, &refused) && refused.Code == string(replicated.Busy) {
-				lose(drill.ErrLost) // the leader has taken it over
+				lose(drill.ErrLost) // the leader has taken over the drill
 				return
 			}
 			if err == nil && held.Err() == nil {
@@ -88,12 +88,12 @@ func (c *Runner) asHost(entry replicated.Command) replicated.Command {
 
 func (c *Runner) endDrill(ctx context.Context, number uint64) {
 	if err := c.Cluster.Order(ctx, c.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: number}})); err != nil {
-		c.Log.Info("the end of a drill is not in the log yet", "error", err)
+		c.Log.Info("the end of the drill is not committed yet; will retry", "error", err)
 	}
 }
 
-// EndOrphanedDrills ends what the log gives to this host and nobody here conducts: a drill of this
-// host's former daemon, or one that it has taken over as the leader. Until ctx ends.
+// EndOrphanedDrills finishes drills that the cluster state assigns to this host but that are not running here. They
+// were started by a previous daemon, or taken over by this host as the leader. It returns when ctx ends.
 func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 	led := clock.Now()
 	for clock.Pause(ctx, time.Second) {
@@ -112,7 +112,7 @@ func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 }
 
 func (c *Runner) endOrphaned(ctx context.Context) {
-	state, err := c.Cluster.StateForOrder(ctx) // a new daemon first sees old entries of the log
+	state, err := c.Cluster.StateForOrder(ctx) // a restarted daemon sees outdated states while it replays the Raft log
 	d := state.Drill
 	switch {
 	case err != nil || d.Runner != c.Self:
@@ -130,17 +130,17 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 	if lost.Conductor == "" {
 		lost.Conductor = c.Self
 	}
-	c.Log.Warn("end a drill whose conductor was lost", "drill", d.String(), "conductor", lost.Conductor)
+	c.Log.Warn("finishing a drill whose runner has failed", "drill", d.String(), "runner", lost.Conductor)
 	if err := lost.End(held, conducted{c, c.Orders, d.Approved}); err != nil {
-		c.Log.Warn("a deserted drill has no record", "drill", d.String(), "error", err)
+		c.Log.Warn("cannot write the record of an orphaned drill", "drill", d.String(), "error", err)
 	}
 }
 
-// returnPower to the host that a drill has switched off. Without a leader nobody can be made to end
-// the drill: that host's vote may be the one that is missing.
+// returnPower switches on the target of a running power drill while the site has no leader. Without a leader no host
+// can take over the drill, and the target's vote may be the one that is missing.
 func (c *Runner) returnPower(ctx context.Context) {
 	if d := c.Loop.State().Drill; d.On() && d.Kind == "power" && d.Target != c.Self {
 		err := c.Power.Switch(ctx, d.Target, true)
-		c.Log.Warn("the site has no leader while a drill is on: switch its host on again", "host", d.Target, "error", err)
+		c.Log.Warn("the site has no leader during a power drill; switching the drill's host on again", "host", d.Target, "error", err)
 	}
 }

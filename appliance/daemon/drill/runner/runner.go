@@ -26,7 +26,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Orders are what a drill does as people do it; control.Backend has them.
+// Orders is the part of the user API that drills call. control.Backend implements it.
 type Orders interface {
 	Status(ctx context.Context) (api.Status, error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
@@ -41,8 +41,8 @@ type Deps struct {
 	Raft   *raftlog.Log
 	Config *config.Live
 	Self   string // this host
-	Boot   string // this boot of this machine, see replicated.AdmitBoot
-	Binary string // this program, which puts a LAN up again when the daemon cannot
+	Boot   string // ID of the current boot; see replicated.AdmitBoot
+	Binary string // path of this program, which link drills run as a separate process
 
 	Orders   Orders
 	Cluster  *cluster.Member
@@ -50,19 +50,18 @@ type Deps struct {
 	Power    *fencing.Fences
 	Recorder *recorder.Recorder
 	Alarms   *alarm.Registry
-	// Hang: this host's watchdog is not petted any more.
+	// Hang permanently stops petting this host's watchdog, which then resets the host.
 	Hang func(why string)
 }
 
-// Runner of the drills that are ordered on this host. It also has the faults happen here of
-// drills that other hosts conduct.
+// Runner runs the drills that are requested on this host. It also injects local faults for other hosts' drills.
 type Runner struct {
 	Deps
 
 	tasks     service.Tasks
 	approvals drill.Approvals
-	drilling  sync.Mutex // this host conducts one drill at a time; guards concluded
-	concluded uint64     // number of the last drill that it conducted to its end
+	drilling  sync.Mutex // held while a drill runs on this host; guards concluded
+	concluded uint64     // number of the last drill that this host ran to completion
 }
 
 // New returns a Runner. It panics if a dependency is missing.
@@ -71,17 +70,17 @@ func New(d Deps) *Runner { return &Runner{Deps: service.Require(d)} }
 // Run waits until ctx ends, and then cancels and awaits the drill that is running.
 func (c *Runner) Run(ctx context.Context) error { return c.tasks.Run(ctx) }
 
-// lineBacklog of a drill: a slow reader does not hold it up.
+// lineBacklog is the number of buffered progress lines, so that a slow client does not delay a drill.
 const lineBacklog = 256
 
-// Drill handles api.RunDrill and api.RunDisruptiveDrill. A drill that has begun goes on when nobody follows it.
+// Drill handles api.RunDrill and api.RunDisruptiveDrill. Once started, a drill continues if the client disconnects.
 func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
 	approved, err := c.secondPerson(ctx, by, r, tell)
 	if err != nil {
 		return err
 	}
 	if !c.drilling.TryLock() {
-		return &api.Refusal{Code: "busy", Text: "another drill runs on this host: wait for its end"}
+		return &api.Refusal{Code: "busy", Text: "another drill runs on this host: wait until it has finished"}
 	}
 	lines, ended := make(chan api.DrillLine, lineBacklog), make(chan error, 1)
 	c.tasks.Go(func(ctx context.Context) {
@@ -89,7 +88,7 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, t
 		ended <- drill.Run(ctx, conducted{c, c.Orders, approved}, by, r, func(l api.DrillLine) {
 			select {
 			case lines <- l:
-			default: // nobody reads
+			default: // the client is not reading; drop the line
 			}
 		})
 	})
@@ -100,7 +99,7 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, t
 				tell(l)
 				continue
 			}
-			select { // whoever reads it may order the next one at once
+			select { // wait for the cleanup, because the client may request the next drill immediately
 			case <-ended:
 			case <-ctx.Done():
 			}
@@ -117,27 +116,27 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, t
 	}
 }
 
-// conducted is the site as one drill works with it.
+// conducted implements drill.Site for one drill.
 type conducted struct {
 	*Runner
 	Orders
-	approved replicated.Requester // by the second person, where the site demands one
+	approved replicated.Requester // the approving user, if the site requires approval
 }
 
 var _ drill.Site = conducted{}
 
-// partnerHeard is how lately a partner must have been heard on the station bus.
+// partnerHeard is the maximum age of a partner's last frame on the station bus.
 const partnerHeard = 3 * time.Second
 
-// PartnerTrouble asks the guest's host, as a move does: it judges the partners' streams. Of a
-// partner whose streams the site file does not name, it is enough to be heard.
+// PartnerTrouble asks the guest's host to check the partners' streams, as it does before a move. For a partner
+// without configured streams, any recent frame is enough.
 func (c conducted) PartnerTrouble(ctx context.Context, guest string) string {
 	s := c.Loop.State()
 	asking, cancel := context.WithTimeout(ctx, instances.AskWait)
 	defer cancel()
 	can, err := c.Copies.CapabilitiesOf(asking, s.Guests[guest].Owner)
 	if err != nil {
-		return "its host does not say how its partners do: " + err.Error()
+		return "cannot get the state of its partners from its host: " + err.Error()
 	}
 	if why := can.PartnersNotReady[guest]; why != "" {
 		return why
@@ -156,13 +155,13 @@ func (c conducted) PartnerTrouble(ctx context.Context, guest string) string {
 			heard += m.Frames
 		}
 		if heard == 0 {
-			return "the station bus does not hear its partner " + p.Name
+			return "the station bus carries no frames from its partner " + p.Name
 		}
 	}
 	return ""
 }
 
-// Status as new as the leader's: a guest may have been started a moment ago.
+// Status returns the status after catching up with the leader, because a guest may have just been started.
 func (c conducted) Status(ctx context.Context) (api.Status, error) {
 	c.Cluster.NewestState(ctx)
 	return c.Orders.Status(ctx)
@@ -192,13 +191,13 @@ func (c conducted) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	return c.Recorder.Write(ctx, d)
 }
 
-// InjectLocalFault handles api.PeerInjectFault: a drill's fault on this host. A host may order scheduled
-// drills itself, which stop no guest.
+// InjectLocalFault handles api.PeerInjectFault, which injects a drill's fault on this host. A host may request faults
+// in its own name for scheduled drills, but only faults that stop no guest.
 func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultRequest) (api.Nothing, error) {
 	if err := api.RunDrill.Allow(r.By); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
 		return api.Nothing{}, err
 	}
-	c.Log.Warn("a drill's fault", "fault", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
+	c.Log.Warn("injecting a fault for a drill", "fault", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
 	self, _ := c.Config.Current().Host(c.Self)
 	switch r.Fault {
 	case "lan_a":
@@ -221,10 +220,10 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 		c.Copies.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{Guest: g.Name, Epoch: g.Instance, Why: "a drill by " + r.By.Name})
 		return api.Nothing{}, nil
 	}
-	return api.Nothing{}, errors.New("no fault is called " + r.Fault)
+	return api.Nothing{}, errors.New("unknown fault " + r.Fault)
 }
 
-// takeLANDown waits for the other LAN, which may have been the last to be taken down.
+// takeLANDown disables one LAN. It first waits for the other LAN to work, since the drill may have just restored it.
 func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, seconds int) error {
 	hosts := c.Loop.State().Hosts
 	mayFail := func() bool {
@@ -233,7 +232,7 @@ func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, secon
 	for end := clock.Now() + drill.ComesBack; !mayFail() && clock.Now() < end && clock.Pause(ctx, 100*time.Millisecond); {
 	}
 	if !mayFail() {
-		return &api.Refusal{Code: "not-redundant", Text: fmt.Sprintf("without that LAN host %s would not reach most hosts: does another drill run?", c.Self)}
+		return &api.Refusal{Code: "not-redundant", Text: fmt.Sprintf("without that LAN, host %s would not reach a majority of the hosts: check whether another drill is running", c.Self)}
 	}
 	return drill.TakeLinkDown(c.Binary, address, seconds)
 }

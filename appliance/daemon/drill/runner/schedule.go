@@ -14,7 +14,7 @@ import (
 
 const (
 	scheduleEvery = time.Minute
-	// drillAgain after one that was refused: what was missing may be back within the window.
+	// drillAgain is the delay before a refused drill is retried. The cause may be gone before its window closes.
 	drillAgain = 10 * time.Minute
 )
 

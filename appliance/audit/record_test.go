@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// site has an authority and the signers of two hosts and a person.
+// site is a test fixture with a CA and the signers of two hosts and one user.
 type site struct {
 	t         *testing.T
 	authority *x509.CertPool
@@ -50,7 +50,7 @@ func newSite(t *testing.T) site {
 	return s
 }
 
-// by has an envelope signed.
+// by returns a function that signs an envelope with each of the signers.
 func (s site) by(signers ...*Signer) func(Envelope) []Signature {
 	return func(e Envelope) (list []Signature) {
 		for _, signer := range signers {
@@ -82,7 +82,7 @@ func open(t *testing.T, dir string) *Store {
 	return s
 }
 
-func TestRecordsOfAStoreAreSoundUntilOneIsMissingOrChanged(t *testing.T) {
+func TestVerifyDetectsMissingAndChangedRecords(t *testing.T) {
 	s := newSite(t)
 	store := open(t, t.TempDir())
 	var list []Envelope
@@ -94,23 +94,23 @@ func TestRecordsOfAStoreAreSoundUntilOneIsMissingOrChanged(t *testing.T) {
 		if err != nil {
 			return err.Error()
 		}
-		var said []string
+		var problems []string
 		for _, c := range r.Records {
 			if c.Problem != "" {
-				said = append(said, c.Problem)
+				problems = append(problems, c.Problem)
 			}
 		}
-		said = append(said, r.Missing...)
-		if r.Sound() != (len(said) == 0) {
-			t.Errorf("Sound() = %v with %q", r.Sound(), said)
+		problems = append(problems, r.Missing...)
+		if r.Sound() != (len(problems) == 0) {
+			t.Errorf("Sound() = %v with %q", r.Sound(), problems)
 		}
-		return strings.Join(said, "; ")
+		return strings.Join(problems, "; ")
 	}
 	changed := list[1]
 	changed.Payload = bytes.ReplaceAll(changed.Payload, []byte("two"), []byte("2.0"))
-	alone, byPerson := list[1], list[1]
+	alone, byUser := list[1], list[1]
 	alone.Signatures = alone.Signatures[:1]
-	byPerson.Signatures = s.by(s.a, s.eva)(byPerson)
+	byUser.Signatures = s.by(s.a, s.eva)(byUser)
 	for _, c := range []struct {
 		name  string
 		given []Envelope
@@ -123,17 +123,17 @@ func TestRecordsOfAStoreAreSoundUntilOneIsMissingOrChanged(t *testing.T) {
 		{"without two", []Envelope{list[0], list[3]}, "are missing"},
 		{"a changed one", []Envelope{list[0], changed, list[2]}, "the record was changed"},
 		{"signed by one host", []Envelope{alone}, "only host host-a has signed it"},
-		{"signed by a person", []Envelope{byPerson}, "is not a host"},
-		{"of another site", []Envelope{newSite(t).write(open(t, t.TempDir()), 1, "x")}, "is not of this site"},
+		{"signed by a user", []Envelope{byUser}, "is not a host"},
+		{"of another site", []Envelope{newSite(t).write(open(t, t.TempDir()), 1, "x")}, "was not issued by this site's CA"},
 	} {
 		if got := report(c.given...); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%s: Verify() says %q; want %q", c.name, got, c.want)
+			t.Errorf("%s: Verify() reports %q; want %q", c.name, got, c.want)
 		}
 	}
 }
 
-// Root on one host could otherwise write any figure into another one's mouth.
-func TestAMeasurementCountsOnlyWithTheSignatureOfItsHost(t *testing.T) {
+// Without this rule, an attacker with root on one host could forge another host's measurements.
+func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 	s := newSite(t)
 	value := 42.0
 	measured := func(by string) Record {
@@ -146,8 +146,8 @@ func TestAMeasurementCountsOnlyWithTheSignatureOfItsHost(t *testing.T) {
 		name, want string
 		record     Record
 	}{
-		{"by one that signed", "", measured("host-b")},
-		{"by one that did not", "host host-c, which measured blackout of guest g, has not signed it", measured("host-c")},
+		{"measured by a signer", "", measured("host-b")},
+		{"measured by a host that did not sign", "host host-c, which measured blackout of guest g, has not signed it", measured("host-c")},
 		{"without its measurement", "it has no measurement of host host-b for blackout of guest g", invented},
 	} {
 		e, err := open(t, t.TempDir()).Write(c.record, s.by(s.a, s.b))
@@ -156,12 +156,12 @@ func TestAMeasurementCountsOnlyWithTheSignatureOfItsHost(t *testing.T) {
 		}
 		r, err := Verify([]Envelope{e}, s.authority)
 		if err != nil || (r.Records[0].Problem == "") != (c.want == "") || !strings.Contains(r.Records[0].Problem, c.want) {
-			t.Errorf("%s: Verify() says %q, %v; want %q", c.name, r.Records[0].Problem, err, c.want)
+			t.Errorf("%s: Verify() reports %q, %v; want %q", c.name, r.Records[0].Problem, err, c.want)
 		}
 	}
 }
 
-func TestAStoreGoesOnAfterDamageAndGivesNoNumberTwice(t *testing.T) {
+func TestStoreSurvivesDamageWithoutReusingNumbers(t *testing.T) {
 	s := newSite(t)
 	dir := t.TempDir()
 	store := open(t, dir)
@@ -178,28 +178,28 @@ func TestAStoreGoesOnAfterDamageAndGivesNoNumberTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = open(t, dir)
-	store = open(t, dir) // what was set aside counts at the next start too
+	store = open(t, dir) // damaged files must also count after a second restart
 	if list := store.List(); len(list) != 1 || len(store.Damaged()) != 1 || !store.Of("one") || store.Of("two") {
 		t.Errorf("after damage: %d records, set aside %q; want the first one, and the second one set aside", len(list), store.Damaged())
 	}
 	third := s.write(store, 3, "three")
 	report, err := Verify([]Envelope{first, third}, s.authority)
 	if err != nil || len(report.Missing) != 1 || !strings.Contains(report.Missing[0], r.ID) {
-		t.Errorf("Verify() = %q, %v; want %s to be missed", report.Missing, err, r.ID)
+		t.Errorf("Verify() = %q, %v; want %s to be reported missing", report.Missing, err, r.ID)
 	}
 }
 
-func TestNothingIsReplacedAndTheOldestGoFirst(t *testing.T) {
+func TestStoreKeepsRecordsUnchangedAndEvictsOldest(t *testing.T) {
 	s := newSite(t)
 	store := open(t, t.TempDir())
 	first := s.write(store, 1, "one")
 	if err := store.Add(first); err != nil {
-		t.Errorf("Add() of the same = %v; want nil", err)
+		t.Errorf("Add() of an identical record = %v; want nil", err)
 	}
 	forged := first
 	forged.Payload = bytes.ReplaceAll(forged.Payload, []byte("one"), []byte("1.0"))
 	if err := store.Add(forged); err == nil {
-		t.Error("Add() of another content under the same name = nil; want an error")
+		t.Error("Add() of different content with the same ID = nil; want an error")
 	}
 	s.write(store, 2, "two")
 	store.bytes += maxStored
@@ -209,7 +209,7 @@ func TestNothingIsReplacedAndTheOldestGoFirst(t *testing.T) {
 	}
 }
 
-func TestALimitThatNobodyMeasuredIsNotKept(t *testing.T) {
+func TestUnmeasuredLimitCountsAsBroken(t *testing.T) {
 	value := 12.5
 	r := Record{Limits: []Limit{{Metric: Blackout, Max: 300, Unit: "ms", Measured: &value}, {Metric: Instances, Max: 1}, {Metric: Blackout, Max: 12, Unit: "ms", Measured: &value}}}
 	if got := r.Broken(); len(got) != 2 || !strings.Contains(got[0], "not measured") || !strings.Contains(got[1], "12.5 ms, at most 12 ms") {
@@ -217,7 +217,7 @@ func TestALimitThatNobodyMeasuredIsNotKept(t *testing.T) {
 	}
 }
 
-func TestTheHostThatIsNotUnderTestIsBelievedFirst(t *testing.T) {
+func TestFillPrefersHostNotUnderTest(t *testing.T) {
 	ms := func(f float64) *float64 { return &f }
 	hosts := []Host{{Name: "host-a", UnderTest: true}, {Name: "host-b", UnderTest: true}, {Name: "witness"}}
 	measured := []Measurement{{Host: "host-a", Guest: "g", BlackoutMs: ms(90), Instances: 1}, {Host: "witness", Guest: "g", BlackoutMs: ms(110)},
@@ -227,14 +227,14 @@ func TestTheHostThatIsNotUnderTestIsBelievedFirst(t *testing.T) {
 		l[i].Fill(hosts, measured)
 	}
 	if *l[0].Measured != 110 || l[0].By != "witness" || !l[0].Kept() {
-		t.Errorf("silence = %v; want 110 ms by the witness", l[0])
+		t.Errorf("blackout = %v; want 110 ms by the witness", l[0])
 	}
 	if *l[1].Measured != 2 || l[1].By != "host-b" || l[1].Kept() {
-		t.Errorf("copies = %v; want the 2 that host-b heard", l[1])
+		t.Errorf("instances = %v; want 2, as measured by host-b", l[1])
 	}
 }
 
-func TestTheAuditorsPageShowsWhatIsWrongAndObeysNoText(t *testing.T) {
+func TestPageShowsProblemsAndEscapesHTML(t *testing.T) {
 	value := 412.0
 	r := Report{Missing: []string{"record x is missing"}, Records: []Checked{{SignedBy: []string{"host-a", "witness"}, Record: Record{ID: "host-a-abcd-1", Text: "<script>x</script>",
 		Limits: []Limit{{Metric: Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"}}, Measured: []Measurement{{Host: "witness", Guest: "g", GapMs: 412.5}}}}}}
@@ -242,14 +242,14 @@ func TestTheAuditorsPageShowsWhatIsWrongAndObeysNoText(t *testing.T) {
 	if err := Page(&page, r, "Checked today."); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"record x is missing", "not whole evidence", "412 ms", "not kept", "Signed by host-a, witness", "&lt;script&gt;", "sends too seldom"} {
+	for _, want := range []string{"record x is missing", "missing or invalid", "412 ms", "not kept", "Signed by host-a, witness", "&lt;script&gt;", "sends too seldom"} {
 		if !strings.Contains(page.String(), want) {
-			t.Errorf("the page does not hold %q", want)
+			t.Errorf("the page does not contain %q", want)
 		}
 	}
 }
 
-func TestARecordWithoutEndIsRefusedAtTheBound(t *testing.T) {
+func TestReadRejectsOversizedRecord(t *testing.T) {
 	endless := &zeros{}
 	_, err := Read(io.MultiReader(strings.NewReader(`{"payload":"`), endless))
 	if err == nil || !strings.Contains(err.Error(), "record 1: more than") || endless.read > 4*maxFile {
@@ -257,7 +257,7 @@ func TestARecordWithoutEndIsRefusedAtTheBound(t *testing.T) {
 	}
 }
 
-// zeros are the character 0, up to 100 MB.
+// zeros is a reader that returns up to 100 MB of the character '0'.
 type zeros struct{ read int }
 
 func (z *zeros) Read(b []byte) (int, error) {
@@ -268,7 +268,7 @@ func (z *zeros) Read(b []byte) (int, error) {
 	return copy(b, bytes.Repeat([]byte("0"), len(b))), nil
 }
 
-// FuzzRead: any bytes are read or refused without a panic.
+// FuzzRead checks that Read and Verify never panic on arbitrary input.
 func FuzzRead(f *testing.F) {
 	r := Record{Version: 1, ID: "host-a-abcd-1", Chain: "host-a-abcd", Number: 1, Writer: "host-a", Kind: Note, About: "host-a-abcd-1"}
 	e, err := seal(r)

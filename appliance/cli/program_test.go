@@ -336,13 +336,13 @@ func TestPKIMakesCertificatesThatWork(t *testing.T) {
 		line, want string
 		status     int
 	}{
-		{"pki init $D/new south", "/new holds an authority already; a new one makes every certificate of the site invalid: use another folder\n", commands.Failed},
+		{"pki init $D/new south", "/new already contains a CA, and replacing it would invalidate every certificate of the site: use another folder\n", commands.Failed},
 		{"pki init $D/next " + strings.Repeat("s", 65), "want a name of 1 to 64 bytes", commands.Failed},
 		{"pki host $D/none host-d", "no such file or directory: `bumpless pki init $D/none SITE` first\n", commands.Failed},
 		{"pki host $D/new Host_D", `"Host_D": want 1 to 32 of a-z, 0-9 and -, with no - at the start or end`, commands.Failed},
 		{"pki host $D/new host-c", "is not replaced", commands.Failed},
 		{"pki revoke --relays $D/relays 10.0.9.9", "10.0.9.9.crt: no such file", commands.Failed},
-		{"pki revoke --relays $D/relays $D/new/ann.crt", "has not made it", commands.Failed},
+		{"pki revoke --relays $D/relays $D/new/ann.crt", "was not issued by the CA", commands.Failed},
 		{"pki foo", "no command \"foo\"; there are host, init, operator, pair, password, renew, revoke, sign (see `bumpless help pki`)", commands.Misused},
 		{"help pki foo", "there are host, init, operator, pair, password, renew, revoke, sign (see `bumpless help pki`)", commands.Misused},
 		{"pki operator $D/new bob BOSS", `no role "BOSS"`, commands.Failed},

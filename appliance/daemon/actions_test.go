@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 )
 
-func TestAnActionThatIsBeingCarriedOutIsNotBegunTwice(t *testing.T) {
+func TestRunningActionIsNotStartedTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f inFlight
 		var ran atomic.Int32

@@ -8,14 +8,14 @@ import (
 	"bumpless/appliance/daemon/control"
 )
 
-func TestEveryDeclaredRequestHasAHandler(t *testing.T) {
+func TestEveryEndpointHasHandler(t *testing.T) {
 	d := &Daemon{log: slog.New(slog.DiscardHandler)}
 	if _, err := d.mux(); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestADaemonDoesNotStartWithoutAHandler(t *testing.T) {
+func TestMissingHandlerPreventsStart(t *testing.T) {
 	if _, err := newMux(slog.New(slog.DiscardHandler), control.Machine{}); err == nil || !strings.Contains(err.Error(), "host/drain") {
 		t.Errorf("newMux() = %v; want an error that names host/drain", err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestABootKeepsItsIDUntilTheRunDirectoryIsGone(t *testing.T) {
+func TestBootIDSurvivesDaemonRestart(t *testing.T) {
 	dir := t.TempDir()
 	first, err := thisMachine(dir)
 	if err != nil || len(first.boot) != 2*bootBytes {
@@ -16,23 +16,23 @@ func TestABootKeepsItsIDUntilTheRunDirectoryIsGone(t *testing.T) {
 	if again, err := thisMachine(dir); err != nil || again.boot != first.boot {
 		t.Errorf("a restarted daemon has the boot %q, %v; want %q", again.boot, err, first.boot)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "boot-id"), nil, 0o600); err != nil { // a write that was torn
+	if err := os.WriteFile(filepath.Join(dir, "boot-id"), nil, 0o600); err != nil { // simulate a torn write
 		t.Fatal(err)
 	}
-	if anew, err := thisMachine(dir); err != nil || anew.boot == first.boot || len(anew.boot) != 2*bootBytes {
-		t.Errorf("after a torn write the boot is %q, %v; want a new id", anew.boot, err)
+	if fresh, err := thisMachine(dir); err != nil || fresh.boot == first.boot || len(fresh.boot) != 2*bootBytes {
+		t.Errorf("after a torn write the boot is %q, %v; want a new id", fresh.boot, err)
 	}
 }
 
-func TestABondedPortIsKnownByItsOwnAddress(t *testing.T) {
+func TestBondedPortReportsPermanentAddress(t *testing.T) {
 	const own, bonds = "52:54:00:00:00:0a", "52:54:00:00:00:0b"
 	for _, test := range []struct {
 		name  string
 		files map[string]string
 		want  string
 	}{
-		{"as made", map[string]string{"addr_assign_type": "0\n"}, bonds},
-		{"set by somebody", map[string]string{"addr_assign_type": "3\n"}, ""},
+		{"factory address", map[string]string{"addr_assign_type": "0\n"}, bonds},
+		{"overridden address", map[string]string{"addr_assign_type": "3\n"}, ""},
 		{"in a bond", map[string]string{"addr_assign_type": "3\n", "bonding_slave/perm_hwaddr": own + "\n"}, own},
 		{"unknown", nil, ""},
 	} {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestCheckValidityReportsWhatEndsSoonOrHasEnded(t *testing.T) {
+func TestCheckValidityReportsExpiry(t *testing.T) {
 	file := filepath.Join(site(t), "host-a.crt")
 	now := time.Now()
 	for _, tt := range []struct {
@@ -17,9 +17,9 @@ func TestCheckValidityReportsWhatEndsSoonOrHasEnded(t *testing.T) {
 		want  string
 	}{
 		{"new", now, Valid, ""},
-		{"a year before its end", now.AddDate(leafYears-1, 0, 0), Valid, ""},
-		{"a month before its end", now.AddDate(leafYears, -1, 0), ExpiresSoon, "ends on"},
-		{"after its end", now.AddDate(leafYears, 0, 1), Expired, "ended on"},
+		{"a year before expiry", now.AddDate(leafYears-1, 0, 0), Valid, ""},
+		{"a month before expiry", now.AddDate(leafYears, -1, 0), ExpiresSoon, "expires on"},
+		{"after expiry", now.AddDate(leafYears, 0, 1), Expired, "expired on"},
 		{"after a GPS week rollover", now.AddDate(0, 0, -1024*7), NotYetValid, "clock is before"},
 	} {
 		state, got := CheckValidity(tt.at, file)

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// site makes an authority with two hosts and an operator.
+// site creates a CA with certificates for two hosts and an operator, and returns its directory.
 func site(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -28,7 +28,7 @@ func site(t *testing.T) (dir string) {
 	return dir
 }
 
-// end is what one end of a connection is configured with, from the files.
+// end returns the TLS configuration for one end of a connection, using the named certificate in dir.
 func end(t *testing.T, dir, name string) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
@@ -46,8 +46,7 @@ func end(t *testing.T, dir, name string) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13}
 }
 
-// handshake connects the two ends and returns what each of them says; the
-// client expects the server to be serverName.
+// handshake performs a TLS handshake and returns the error at each end. The client expects the name serverName.
 func handshake(t *testing.T, client, server *tls.Config, serverName string) (atClient, atServer error) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -81,9 +80,9 @@ func handshake(t *testing.T, client, server *tls.Config, serverName string) (atC
 	return err, <-served
 }
 
-func TestAHandshakeIsRefusedUnlessBothEndsProveThemselves(t *testing.T) {
+func TestHandshakeNeedsMutualAuthentication(t *testing.T) {
 	ours, strangers := site(t), site(t)
-	nobody := &tls.Config{RootCAs: end(t, ours, "host-a").RootCAs}
+	anonymous := &tls.Config{RootCAs: end(t, ours, "host-a").RootCAs}
 	for _, c := range []struct {
 		what                   string
 		client, server         *tls.Config
@@ -99,50 +98,50 @@ func TestAHandshakeIsRefusedUnlessBothEndsProveThemselves(t *testing.T) {
 		{"another host's name", end(t, ours, "host-a"), end(t, ours, "host-b"), "host-c", "valid for host-b, not host-c", "bad certificate"},
 		{"another host's address", end(t, ours, "host-b"), end(t, ours, "host-a"), "10.1.0.2", "not 10.1.0.2", "bad certificate"},
 		{"an operator who serves", end(t, ours, "host-a"), end(t, ours, "kim"), "kim", "x509", "bad certificate"},
-		{"a client without a certificate", nobody, end(t, ours, "host-b"), "host-b", "certificate required", "didn't provide a certificate"},
+		{"a client without a certificate", anonymous, end(t, ours, "host-b"), "host-b", "certificate required", "didn't provide a certificate"},
 	} {
 		atClient, atServer := handshake(t, c.client, c.server, c.name)
-		if !says(atClient, c.wantClient) || c.wantServer != "" && !says(atServer, c.wantServer) {
+		if !errorMatches(atClient, c.wantClient) || c.wantServer != "" && !errorMatches(atServer, c.wantServer) {
 			t.Errorf("%s: client %v, server %v; want %q, %q", c.what, atClient, atServer, c.wantClient, c.wantServer)
 		}
 	}
 }
 
-// trusting has one end's certificate and the other's authority.
+// trusting returns a TLS configuration with the first argument's certificate and the second argument's CA.
 func trusting(certificate, authority *tls.Config) *tls.Config {
 	c := certificate.Clone()
 	c.RootCAs, c.ClientCAs = authority.RootCAs, authority.ClientCAs
 	return c
 }
 
-func says(err error, want string) bool {
+func errorMatches(err error, want string) bool {
 	if want == "" || err == nil {
 		return want == "" && err == nil
 	}
 	return strings.Contains(err.Error(), want)
 }
 
-func TestAHostCannotMakeCertificates(t *testing.T) {
+func TestHostCannotIssueCertificates(t *testing.T) {
 	dir := site(t)
 	host := read(t, filepath.Join(dir, "host-a.crt"))
 	if host.IsCA || host.KeyUsage&x509.KeyUsageCertSign != 0 {
-		t.Error("a host's certificate is an authority's")
+		t.Error("a host's certificate can act as a CA")
 	}
 	ca := read(t, filepath.Join(dir, "ca.crt"))
 	if !ca.IsCA || !ca.MaxPathLenZero {
-		t.Error("the authority may be extended by another below it")
+		t.Error("the CA allows intermediate CAs")
 	}
-	fake := t.TempDir() // host-a's files in the place of an authority's
+	fake := t.TempDir() // will hold host-a's files under the CA's file names
 	for from, to := range map[string]string{"host-a.crt": "ca.crt", "host-a.key": "ca.key"} {
 		copyFile(t, filepath.Join(dir, from), filepath.Join(fake, to))
 	}
-	if _, err := Open(fake); err == nil || !strings.Contains(err.Error(), "not an authority's") {
+	if _, err := Open(fake); err == nil || !strings.Contains(err.Error(), "not a CA certificate") {
 		t.Errorf("Open() = %v; want a refusal", err)
 	}
 }
 
-func TestKeysAreForTheirOwnerAlone(t *testing.T) {
-	old := syscall.Umask(0) // as careless as can be
+func TestKeysAreReadableOnlyByOwner(t *testing.T) {
+	old := syscall.Umask(0) // the most permissive umask
 	defer syscall.Umask(old)
 	dir := filepath.Join(t.TempDir(), "pki")
 	a, err := Init(dir, "test")
@@ -162,19 +161,19 @@ func TestKeysAreForTheirOwnerAlone(t *testing.T) {
 	}
 }
 
-func TestAnAuthorityWhoseKeyOthersCanReadIsRefused(t *testing.T) {
+func TestOpenRejectsReadableCAKey(t *testing.T) {
 	dir := site(t)
 	for mode, want := range map[os.FileMode]string{0o600: "", 0o400: "", 0o640: "chmod 600", 0o604: "chmod 600"} {
 		if err := os.Chmod(filepath.Join(dir, "ca.key"), mode); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(dir); !says(err, want) {
+		if _, err := Open(dir); !errorMatches(err, want) {
 			t.Errorf("Open() with mode %v = %v; want %q", mode, err, want)
 		}
 	}
 }
 
-func TestAnAuthorityThatIsIncompleteIsNamed(t *testing.T) {
+func TestOpenReportsIncompleteCA(t *testing.T) {
 	for what, c := range map[string]struct {
 		spoil func(t *testing.T, dir string)
 		want  string
@@ -192,13 +191,13 @@ func TestAnAuthorityThatIsIncompleteIsNamed(t *testing.T) {
 	} {
 		dir := site(t)
 		c.spoil(t, dir)
-		if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "open the site's authority") || !strings.Contains(err.Error(), c.want) {
+		if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "open the site's CA") || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: Open() = %v; want %q", what, err, c.want)
 		}
 	}
 }
 
-func TestARefusalLeavesNothingBehind(t *testing.T) {
+func TestFailedIssueLeavesNoFiles(t *testing.T) {
 	dir := site(t)
 	a, err := Open(dir)
 	if err != nil {
@@ -221,7 +220,7 @@ func TestARefusalLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-func TestANameStaysWithinItsDirectory(t *testing.T) {
+func TestInvalidNamesAndRolesAreRejected(t *testing.T) {
 	dir := site(t)
 	a, err := Open(dir)
 	if err != nil {
@@ -229,7 +228,11 @@ func TestANameStaysWithinItsDirectory(t *testing.T) {
 	}
 	for _, name := range []string{"", "ca", "CA", ".", "..", "a/b", "../x", "/x", "-x", ".x", "a b", "a\x00b", "é", strings.Repeat("x", 65)} {
 		for what, err := range map[string]error{"Host": a.Host(name), "Operator": a.Operator(name, "VIEWER")} {
-			if err == nil || !strings.Contains(err.Error(), "cannot be a name") {
+			want := map[string]string{"Host": "invalid host name", "Operator": "cannot be a name"}[what]
+			if name == "ca" {
+				want = "cannot be a name" // a valid host name, but reserved for the CA's files
+			}
+			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s(%q) = %v; want a refusal", what, name, err)
 			}
 		}
@@ -251,7 +254,7 @@ func TestANameStaysWithinItsDirectory(t *testing.T) {
 	}
 }
 
-func TestCertificatesOutliveTheServersVisits(t *testing.T) {
+func TestCertificateLifetimesAndSerials(t *testing.T) {
 	dir := site(t)
 	ca, host := read(t, filepath.Join(dir, "ca.crt")), read(t, filepath.Join(dir, "host-a.crt"))
 	if now := time.Now(); host.NotBefore.After(now) || host.NotAfter.Before(now.AddDate(leafYears, 0, -1)) || ca.NotAfter.Before(host.NotAfter) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAPairThatCannotBeMadeLeavesNothingInTheWayOfTheNextTry(t *testing.T) {
+func TestFailedPairLeavesNoFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, wrong := range [][2]string{{"10.0.1.2", "not/a name"}, {"10.0.1.2", "10.0.1.2"}} {
 		if files, err := Pair(dir, wrong); err == nil || files != nil {

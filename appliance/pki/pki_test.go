@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestAHostsCertificateServesBothEndsAndBearsItsRole(t *testing.T) {
+func TestHostCertificateHasBothUsagesAndRole(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Init(dir, "test")
 	if err != nil {
@@ -31,7 +31,7 @@ func TestAHostsCertificateServesBothEndsAndBearsItsRole(t *testing.T) {
 	}
 }
 
-func TestAnOperatorsCertificateServesNoHost(t *testing.T) {
+func TestOperatorCertificateCannotServe(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Init(dir, "test")
 	if err != nil {
@@ -51,7 +51,7 @@ func TestAnOperatorsCertificateServesNoHost(t *testing.T) {
 	}
 }
 
-func TestNoKeyIsEverReplaced(t *testing.T) {
+func TestKeysAreNeverReplaced(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Init(dir, "test")
 	if err != nil {
@@ -64,7 +64,7 @@ func TestNoKeyIsEverReplaced(t *testing.T) {
 	if err := a.Host("host-a"); err == nil || !strings.Contains(err.Error(), "not replaced") {
 		t.Errorf("a second host: %v; want a refusal", err)
 	}
-	// To remove the first, as for a host, is no advice.
+	// Unlike the error for a host, this error must not suggest removing the existing files.
 	if _, err := Init(dir, "again"); err == nil || !strings.Contains(err.Error(), "use another folder") || strings.Contains(err.Error(), "remove") {
 		t.Errorf("a second authority: %v; want a refusal", err)
 	}
@@ -73,7 +73,7 @@ func TestNoKeyIsEverReplaced(t *testing.T) {
 	}
 }
 
-func TestASiteAndAHostHaveNamesOfTheSiteFile(t *testing.T) {
+func TestSiteAndHostNamesAreValidated(t *testing.T) {
 	for _, site := range []string{"", strings.Repeat("s", 65)} {
 		if _, err := Init(t.TempDir(), site); err == nil || !strings.Contains(err.Error(), "1 to 64 bytes") {
 			t.Errorf("Init(%q) = %v; want a refusal", site, err)
@@ -84,7 +84,7 @@ func TestASiteAndAHostHaveNamesOfTheSiteFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"Host-A", "host.a", "host_a", "host-", strings.Repeat("h", 33)} {
-		if err := a.Host(name); err == nil || !strings.Contains(err.Error(), "cannot be a name in the site file") {
+		if err := a.Host(name); err == nil || !strings.Contains(err.Error(), "invalid host name") {
 			t.Errorf("Host(%q) = %v; want a refusal", name, err)
 		}
 	}

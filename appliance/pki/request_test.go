@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestAHostsCertificateIsMadeOfItsRequest(t *testing.T) {
+func TestSignIssuesCertificateForRequest(t *testing.T) {
 	site, host := t.TempDir()+"/site", t.TempDir()
 	a, err := Init(site, "north")
 	if err != nil {
@@ -40,11 +40,11 @@ func TestAHostsCertificateIsMadeOfItsRequest(t *testing.T) {
 		t.Errorf("the certificate is %+v, %v; want one of a host", cert.Subject, err)
 	}
 	if _, err := os.Stat(filepath.Join(site, "host-a.key")); err == nil {
-		t.Error("the host's key is where the authority is")
+		t.Error("the host's key was written to the CA's directory")
 	}
 }
 
-func TestWhatIsNoRequestIsNotSigned(t *testing.T) {
+func TestSignRejectsInvalidRequests(t *testing.T) {
 	a, err := Init(t.TempDir()+"/site", "north")
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestWhatIsNoRequestIsNotSigned(t *testing.T) {
 	}
 }
 
-func TestACertificateOfAnotherKeyIsRefused(t *testing.T) {
+func TestCertificateForOtherKeyIsRejected(t *testing.T) {
 	a, err := Init(t.TempDir()+"/site", "north")
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestACertificateOfAnotherKeyIsRefused(t *testing.T) {
 	if err := CheckCertificate(t.TempDir(), "host-a", text); err == nil || !strings.Contains(err.Error(), "does not belong") {
 		t.Errorf("CheckCertificate() = %v; want it refused", err)
 	}
-	if err := CheckCertificate(a.dir, "ca", text); err == nil || !strings.Contains(err.Error(), "no authority") {
+	if err := CheckCertificate(a.dir, "ca", text); err == nil || !strings.Contains(err.Error(), "not a CA certificate") {
 		t.Errorf("CheckCertificate(ca) = %v; want it refused", err)
 	}
 }

@@ -16,7 +16,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestARelaysReplacedCertificateIsRevokedAndTheNewOneIsNot(t *testing.T) {
+func TestReplaceRelayRevokesOnlyOldCertificate(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Init(dir, "relays")
 	must(t, err)
@@ -29,7 +29,7 @@ func TestARelaysReplacedCertificateIsRevokedAndTheNewOneIsNot(t *testing.T) {
 		serial, err := SerialOf(file)
 		must(t, err)
 		if list.Has(serial) {
-			t.Errorf("%s is revoked before anybody has said so", relay)
+			t.Errorf("%s is revoked before ReplaceRelay was called", relay)
 		}
 		_, err = a.ReplaceRelay(relay)
 		must(t, err)
@@ -45,7 +45,7 @@ func TestARelaysReplacedCertificateIsRevokedAndTheNewOneIsNot(t *testing.T) {
 	}
 }
 
-func TestOnlyTheAuthoritysOwnCertificatesAreRevoked(t *testing.T) {
+func TestRevokeRejectsForeignCertificates(t *testing.T) {
 	a, err := Init(t.TempDir(), "relays")
 	must(t, err)
 	other, err := Init(t.TempDir(), "relays")
@@ -54,11 +54,11 @@ func TestOnlyTheAuthoritysOwnCertificatesAreRevoked(t *testing.T) {
 	for _, name := range []string{"10.0.1.2.crt", "ca.crt"} {
 		c, err := Load(filepath.Join(other.dir, name))
 		must(t, err)
-		if _, err := a.Revoke(c); err == nil || !strings.Contains(err.Error(), "has not made it") {
+		if _, err := a.Revoke(c); err == nil || !strings.Contains(err.Error(), "was not issued by the CA") {
 			t.Errorf("Revoke() of another authority's %s = %v", name, err)
 		}
 	}
 	if _, err := os.Stat(filepath.Join(a.dir, RevocationFile)); err == nil {
-		t.Error("there is a list")
+		t.Error("a failed Revoke() created a revocation list")
 	}
 }

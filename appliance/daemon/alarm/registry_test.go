@@ -22,7 +22,7 @@ func active(r *Registry) string {
 	return strings.Join(list, ", ")
 }
 
-func TestAnAlarmIsActiveUntilItsSourceClearsItAndIsLoggedOnce(t *testing.T) {
+func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	r := NewRegistry("host-a", slog.New(slog.NewTextHandler(&log, nil)))
 	if got := r.List(); got == nil || len(got) != 0 {
@@ -54,7 +54,7 @@ func TestAnAlarmIsActiveUntilItsSourceClearsItAndIsLoggedOnce(t *testing.T) {
 	}
 }
 
-func TestAnAlarmKeepsItsStartTimeWhileItsConditionLasts(t *testing.T) {
+func TestAlarmKeepsStartTimeWhileActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewRegistry("host-a", slog.New(slog.DiscardHandler))
 		a := api.NewAlarm(api.AlarmLogDisk, api.Subject{}, "a write took 2 s")
@@ -87,7 +87,7 @@ func TestAnAlarmKeepsItsStartTimeWhileItsConditionLasts(t *testing.T) {
 	})
 }
 
-func TestAlarmsWithTheSameIDAndSubjectBecomeOne(t *testing.T) {
+func TestDuplicateAlarmsAreMerged(t *testing.T) {
 	r := NewRegistry("host-a", slog.New(slog.DiscardHandler))
 	r.Set("a", api.Alarm{ID: "hardware.fan", Priority: api.PriorityHigh, Text: "stopped"})
 	r.Set("b", api.Alarm{ID: "hardware.fan", Priority: api.PriorityLow, Text: "slow"})

@@ -26,7 +26,7 @@ func (s scripted) Read(context.Context) ([]api.Alarm, error) {
 	return r.alarms, r.err
 }
 
-func TestWatchFollowsItsSourceAndKeepsTheAlarmsOfOneThatHangs(t *testing.T) {
+func TestWatchKeepsAlarmsOfHungSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := make(scripted)
 		defer close(s)

@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-// leaderFake answers a status, or does not answer.
+// leaderFake is a fake leader that either returns a fixed status or hangs.
 type leaderFake struct {
 	status api.Status
 	hangs  bool
@@ -26,7 +26,7 @@ func (f *leaderFake) Status(ctx context.Context) (api.Status, error) {
 	return f.status, ctx.Err()
 }
 
-// peerOf makes it a host that m can ask.
+// peerOf serves the fake leader on a socket and registers it as m's peer with the given name.
 func (f *leaderFake) peerOf(t *testing.T, m *Member, name string) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
@@ -43,7 +43,7 @@ func (f *leaderFake) peerOf(t *testing.T, m *Member, name string) {
 	m.peers.clients = map[string]peer{name: {client: rpc.NewLocalClient(socket), addresses: []string{"127.0.0.1"}}}
 }
 
-func TestAHostThatDoesNotLeadAsksTheLeaderWhoIsSilent(t *testing.T) {
+func TestFollowerAsksLeaderForLastContacts(t *testing.T) {
 	long, unknown := 42.0, -1.0
 	for _, c := range []struct {
 		what   string
@@ -55,17 +55,17 @@ func TestAHostThatDoesNotLeadAsksTheLeaderWhoIsSilent(t *testing.T) {
 		{"the leader hangs", "host-b", leaderFake{hangs: true}, false},
 		{"the leader cannot be reached", "host-c", leaderFake{}, false},
 		{"no leader", "", leaderFake{}, false},
-		{"the leader's release says -1", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &unknown}}}}, false},
+		{"an older leader reports -1", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &unknown}}}}, false},
 	} {
 		m := newTestMember(t)
 		c.fake.peerOf(t, m, "host-b")
 		began := time.Now()
 		got, known := m.Silences(context.Background(), c.leader)["host-a"]
 		if known != c.known || known && got != long {
-			t.Errorf("%s: host-a is silent for %v, known %v; want known %v", c.what, got, known, c.known)
+			t.Errorf("%s: last contact with host-a = %v, known %v; want known %v", c.what, got, known, c.known)
 		}
 		if took := time.Since(began); took > patience {
-			t.Errorf("%s: asked for %v", c.what, took)
+			t.Errorf("%s: Silences() took %v", c.what, took)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"bumpless/migrate/move"
 )
 
-func TestALeaseAnswerReachesTheRequestThatItAnswers(t *testing.T) {
+func TestLeaseAnswerReachesMatchingRequest(t *testing.T) {
 	var d leaseDesk
 	first, forgetFirst := d.wait("host-a", time.Second)
 	defer forgetFirst()
@@ -29,7 +29,7 @@ func TestALeaseAnswerReachesTheRequestThatItAnswers(t *testing.T) {
 	}
 }
 
-func TestTheFirstAnswerToALeaseRequestStands(t *testing.T) {
+func TestFirstLeaseAnswerWins(t *testing.T) {
 	var d leaseDesk
 	answer, forget := d.wait("host-a", time.Second)
 	defer forget()
@@ -40,7 +40,7 @@ func TestTheFirstAnswerToALeaseRequestStands(t *testing.T) {
 	}
 }
 
-func TestAnAnswerToNobodyIsDropped(t *testing.T) {
+func TestLeaseAnswerWithoutWaiterIsDropped(t *testing.T) {
 	var d leaseDesk
 	_, forget := d.wait("host-a", time.Second)
 	forget()
@@ -50,10 +50,10 @@ func TestAnAnswerToNobodyIsDropped(t *testing.T) {
 	}
 }
 
-// The agent lets a guest be stopped while its host's lease lasts for the budget and this
-// much longer (ha/agent: mayStop); the gateway takes its yes for good that long.
-func TestAGatewayStopsAGuestWhileTheLeaseCoversIt(t *testing.T) {
+// The agent allows a stop only if the lease lasts for the budget plus agent.StopWithin (mayStop in ha/agent).
+// The gateway must not rely on that permission for any longer.
+func TestLeaseCoversGatewayStopPermission(t *testing.T) {
 	if covers := agent.StopWithin; move.LeaseCovers > covers {
-		t.Errorf("a yes is good for %v, the lease covers %v of it", move.LeaseCovers, covers)
+		t.Errorf("the gateway uses a stop permission for %v, but the lease covers only %v", move.LeaseCovers, covers)
 	}
 }

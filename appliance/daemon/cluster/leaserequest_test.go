@@ -8,12 +8,12 @@ import (
 	"bumpless/ha/agent"
 )
 
-func TestAHostWithoutAWorkingWatchdogAsksForNoLease(t *testing.T) {
-	m := newTestMember(t) // without a log: asking for a lease would crash
+func TestNoLeaseRequestWithBrokenWatchdog(t *testing.T) {
+	m := newTestMember(t) // has no Raft log, so a lease request would panic
 	m.WatchdogTrouble = func() error { return errors.New("input/output error") }
 	m.AskLease(t.Context(), agent.AskLease{AskedAt: clock.Now()})
 	m.Loop.Post(t.Context(), agent.Tick{})
 	if e, ok := m.Loop.Next(t.Context(), nil).(agent.Tick); !ok {
-		t.Errorf("the agent is told %+v; want nothing: a host without a working watchdog has no lease", e)
+		t.Errorf("the agent received %+v; want nothing: a host without a working watchdog has no lease", e)
 	}
 }

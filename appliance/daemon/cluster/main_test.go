@@ -14,7 +14,7 @@ import (
 
 const patience = 5 * time.Second
 
-// newTestMember has no log and no peers.
+// newTestMember returns a Member without a Raft log or peers.
 func newTestMember(t *testing.T) *Member {
 	timing := agent.DefaultTiming()
 	return &Member{Deps: Deps{Log: slog.New(slog.DiscardHandler), Config: config.NewLive(config.Site{Timing: config.Timing(timing.Replicated())}), Self: "host-a", Role: replicated.Server,

@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestALANThatIsSilentForLongIsNamedWhileTheOtherOneAnswers(t *testing.T) {
+func TestDeadPathsRaiseLANOrHostAlarm(t *testing.T) {
 	soon, long := 0.4, 11.0
 	for _, tt := range []struct {
 		what    string
@@ -20,9 +20,9 @@ func TestALANThatIsSilentForLongIsNamedWhileTheOtherOneAnswers(t *testing.T) {
 		want    string
 	}{
 		{"both answer", &soon, &soon, time.Minute, ""},
-		{"LAN B does not", &soon, &long, time.Minute, "lan.path-lost w/lan-b"},
-		{"LAN B never has", &soon, nil, time.Minute, "lan.path-lost w/lan-b"},
-		{"LAN B has not yet", &soon, nil, time.Second, ""},
+		{"LAN B is down", &soon, &long, time.Minute, "lan.path-lost w/lan-b"},
+		{"LAN B has never answered", &soon, nil, time.Minute, "lan.path-lost w/lan-b"},
+		{"LAN B has not answered yet", &soon, nil, time.Second, ""},
 		{"the host is off", &long, &long, time.Minute, "host.silent w"},
 		{"the host has not answered yet", nil, nil, time.Second, ""},
 	} {
@@ -39,13 +39,13 @@ func TestALANThatIsSilentForLongIsNamedWhileTheOtherOneAnswers(t *testing.T) {
 	}
 }
 
-// desksAsked notes who was asked for a lease, and how.
+// desksAsked records which hosts received a lease request, and whether they were asked to relay it.
 type desksAsked struct {
 	mu    sync.Mutex
 	hosts []string
 }
 
-func TestALeaseComesByAnyWay(t *testing.T) {
+func TestLeaseRequestIsRelayedWhenLeaderFails(t *testing.T) {
 	granted, refused := api.LeaseAnswer{Granted: true, Decided: true, Index: 7}, api.LeaseAnswer{Decided: true, Reason: "being declared stopped"}
 	never := func(ctx context.Context) (api.LeaseAnswer, error) { <-ctx.Done(); return api.LeaseAnswer{}, ctx.Err() }
 	at := func(a api.LeaseAnswer) func(context.Context) (api.LeaseAnswer, error) {
@@ -53,7 +53,7 @@ func TestALeaseComesByAnyWay(t *testing.T) {
 	}
 	fails := func(context.Context) (api.LeaseAnswer, error) { return api.LeaseAnswer{}, errors.New("no route") }
 	late := func(context.Context) (api.LeaseAnswer, error) {
-		time.Sleep(50 * time.Millisecond) // so that the other one is asked as well
+		time.Sleep(50 * time.Millisecond) // gives the request to the other host time to arrive
 		return granted, nil
 	}
 	for _, tt := range []struct {
@@ -63,15 +63,15 @@ func TestALeaseComesByAnyWay(t *testing.T) {
 		asked        []string
 	}{
 		{"the leader answers", "b", at(granted), never, granted, []string{"b"}},
-		{"the leader is silent", "b", never, at(granted), granted, []string{"b", "c passes on"}},
-		{"the leader is not reached", "b", fails, at(granted), granted, []string{"b", "c passes on"}},
-		{"no leader is known", "", fails, late, granted, []string{"b passes on", "c passes on"}},
-		{"the leader refuses", "b", at(refused), at(api.LeaseAnswer{Reason: "knows no leader"}), refused, []string{"b", "c passes on"}},
+		{"the leader hangs", "b", never, at(granted), granted, []string{"b", "c relays"}},
+		{"the leader is not reached", "b", fails, at(granted), granted, []string{"b", "c relays"}},
+		{"no leader is known", "", fails, late, granted, []string{"b relays", "c relays"}},
+		{"the leader refuses", "b", at(refused), at(api.LeaseAnswer{Reason: "knows no leader"}), refused, []string{"b", "c relays"}},
 	} {
 		var a desksAsked
 		d := leaseDesks{relayAfter: relayAfter, leader: tt.leader, others: []string{"b", "c"}, ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 			a.mu.Lock()
-			a.hosts = append(a.hosts, host+map[bool]string{true: " passes on"}[r.Forward])
+			a.hosts = append(a.hosts, host+map[bool]string{true: " relays"}[r.Forward])
 			a.mu.Unlock()
 			if host == "b" {
 				return tt.b(ctx)

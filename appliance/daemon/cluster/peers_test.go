@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-func TestPortsOfTheLogAreRead(t *testing.T) {
+func TestSplitPorts(t *testing.T) {
 	addresses, port := splitPorts([]string{"10.0.0.1:7002", "nonsense", "[fe80::1%lana]:7002"})
 	if !slices.Equal(addresses, []string{"10.0.0.1", "fe80::1%lana"}) || port != 7002 {
 		t.Errorf("splitPorts() = %q, %d; want both addresses and port 7002", addresses, port)
@@ -29,7 +29,7 @@ func TestPeersFollowTheConfiguration(t *testing.T) {
 		t.Errorf("Others() = %q, paths to host-c = %v; want both hosts, and one path", got, m.Peer("host-c").Paths())
 	}
 	if m.Peer("host-b") != before {
-		t.Error("Peer() of an unchanged host returns a new client; want the one that knows its paths")
+		t.Error("Peer() of an unchanged host returns a new client; want the cached client, which has the path states")
 	}
 	configure(c)
 	if got := m.Others(); !slices.Equal(got, []string{"host-c"}) {

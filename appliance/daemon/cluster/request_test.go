@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestARequestIsRepeatedOnlyIfItWasNotAppended(t *testing.T) {
+func TestRequestIsRetriedOnlyIfNotAppended(t *testing.T) {
 	unknown := errors.New("connection reset")
 	for name, c := range map[string]struct {
 		err     error

@@ -11,12 +11,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// leading is an orderGate with a log of its own, whose commands take a while.
+// leading is an orderGate backed by an in-memory state machine that takes 10 ms to apply a command.
 type leading struct {
 	orderGate
-	mu      sync.Mutex
-	log     replicated.State
-	entered []replicated.Command
+	mu        sync.Mutex
+	log       replicated.State
+	committed []replicated.Command
 }
 
 func newLeading(hosts ...string) *leading {
@@ -35,7 +35,7 @@ func newLeading(hosts ...string) *leading {
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.entered = append(l.entered, c)
+		l.committed = append(l.committed, c)
 		next, r := replicated.Apply(l.log, c)
 		l.log = next
 		return r, nil
@@ -43,21 +43,21 @@ func newLeading(hosts ...string) *leading {
 	return l
 }
 
-func drainOrder(host string) replicated.Command {
+func drainCommand(host string) replicated.Command {
 	return replicated.Command{By: replicated.Requester{Name: "olga", Role: "OPERATOR"}, SetMaintenance: &replicated.SetMaintenance{Host: host, On: true}}
 }
 
-func TestOfTwoDrainsAtATimeALeaderTakesOne(t *testing.T) {
+func TestLeaderAcceptsOnlyOneOfConcurrentDrains(t *testing.T) {
 	l := newLeading("host-a", "host-b", "host-c")
 	gone, leave := context.WithCancel(context.Background())
-	leave() // whoever ordered the first one did not wait
+	leave() // simulate callers that disconnect before their command is applied
 	var wait sync.WaitGroup
 	results := make([]replicated.Result, 3)
 	for i, host := range []string{"host-a", "host-b", "host-c"} {
 		wait.Add(1)
 		go func() {
 			defer wait.Done()
-			r, err := l.enter(gone, drainOrder(host))
+			r, err := l.enter(gone, drainCommand(host))
 			if err != nil {
 				t.Errorf("enter(drain %s) = %v; want an answer", host, err)
 			}
@@ -71,23 +71,23 @@ func TestOfTwoDrainsAtATimeALeaderTakesOne(t *testing.T) {
 			refused++
 		}
 	}
-	if refused != 2 || len(l.entered) != 1 || l.entered[0].Term != 7 {
-		t.Errorf("results %+v, entered %+v; want one drain entered, in term 7, and two refused", results, l.entered)
+	if refused != 2 || len(l.committed) != 1 || l.committed[0].Term != 7 {
+		t.Errorf("results %+v, committed %+v; want one drain committed, in term 7, and two refused", results, l.committed)
 	}
 }
 
-func TestALeaderCountsAHostThatItDoesNotHearOf(t *testing.T) {
+func TestDrainCheckCountsUnreachableHosts(t *testing.T) {
 	l := newLeading("host-a", "host-b", "witness")
 	l.silent = func() []string { return []string{"host-a"} }
-	r, err := l.enter(context.Background(), drainOrder("witness"))
+	r, err := l.enter(context.Background(), drainCommand("witness"))
 	if err != nil || r.Code != replicated.NoQuorum || !strings.Contains(r.Text, "host-a not answering") {
 		t.Errorf("enter(drain witness) = %+v, %v; want it refused since host-a does not answer", r, err)
 	}
 }
 
-func TestAHostIsSilentWhenItsLeaseCannotHold(t *testing.T) {
+func TestHostIsUnreachableAfterOneLease(t *testing.T) {
 	silences := map[string]float64{"host-a": 60, "host-c": 4, "host-b": 5, "host-d": 3}
 	if got, want := longerThan(3*time.Second, silences, "host-a"), []string{"host-b", "host-c"}; !slices.Equal(got, want) {
-		t.Errorf("silent are %q; want %q", got, want)
+		t.Errorf("longerThan() = %q; want %q", got, want)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestAlarmsFollowFromTheLeaseTheRaftLogAndTheClusterState(t *testing.T) {
+func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 	sick := func(host, rule string, state plan.HealthState) replicated.State {
 		health := plan.Health{State: state, Findings: []plan.Finding{{Rule: rule, Component: "x", State: state}}}
 		return replicated.State{Hosts: map[string]replicated.Host{host: {Name: host, Health: health}}}

@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestAChangeOfSettingsNamesItsConsequences(t *testing.T) {
+func TestConfigChangeNotesItsConsequences(t *testing.T) {
 	example := func() config.Site {
 		s, err := config.Parse("example", config.Example)
 		if err != nil {
@@ -21,7 +21,7 @@ func TestAChangeOfSettingsNamesItsConsequences(t *testing.T) {
 		want string // in the notes; "" for none
 	}{
 		{func(s *config.Site) { s.Move.Connections++ }, ""},
-		{func(s *config.Site) { s.Move.ResumeLatencyMs = 290 }, "guest main1 cannot be moved: it is not moved within 300 ms"},
+		{func(s *config.Site) { s.Move.ResumeLatencyMs = 290 }, "guest main1 cannot be moved: a budget of 300 ms is too small"},
 		{func(s *config.Site) { s.Timing.LeaseMs, s.Timing.PetIntervalMs = 400, 100 }, "guest main1 cannot be moved: a budget of 300 ms is too long"},
 		{func(s *config.Site) { s.Hosts[0].Watchdog.Path = "/dev/watchdog1" }, "`bumpless drain host-a`, then reboot"},
 	} {

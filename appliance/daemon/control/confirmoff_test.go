@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestConfirmOffNeedsTheRoleAtTheLeaderToo(t *testing.T) {
+func TestLeaderChecksConfirmOffPermission(t *testing.T) {
 	timing := agent.DefaultTiming()
 	b := &Backend{Deps: Deps{Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing}, clock.Now()))}}
 	for name, r := range map[string]api.ConfirmOffRequest{

@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// draining is a site whose host-a is taken out of service, with prot1 on it.
+// draining returns a cluster state in which host-a is being drained and still runs prot1.
 func draining() replicated.State {
 	s := stateOf("host-a", "host-b", "witness")
 	a := s.Hosts["host-a"]
@@ -19,7 +19,7 @@ func draining() replicated.State {
 	return s
 }
 
-func TestADrainThatCannotGoOnSaysWhy(t *testing.T) {
+func TestStalledDrainReportsReason(t *testing.T) {
 	toB := plan.Explanation{To: "host-b"}
 	blocked := func(r plan.Reason) plan.Explanation {
 		return plan.Explanation{To: "host-b", Blockers: []plan.Reason{r}}
@@ -29,22 +29,22 @@ func TestADrainThatCannotGoOnSaysWhy(t *testing.T) {
 		change  func(*replicated.State)
 		explain plan.Explanation
 		unknown bool
-		want    string // "": it may go on
+		want    string // empty if the drain is not stalled
 	}{
 		{"a guest that moves next", func(*replicated.State) {}, toB, false, ""},
 		{"no host can take it", func(*replicated.State) {}, plan.Explanation{Reason: "no host can take guest prot1: host-b: out of service"}, false,
-			"guest prot1 stays (no host can take guest prot1: host-b: out of service): the drain waits until that changes; `bumpless resume host-a` takes it back"},
+			"guest prot1 stays (no host can take guest prot1: host-b: out of service): the drain waits until that changes; `bumpless resume host-a` cancels it"},
 		{"its partner is down", func(*replicated.State) {}, blocked(plan.Reason{Text: "its partner prot2 in group bay-1 does not run"}), false, "guest prot1 stays (its partner prot2 in group bay-1 does not run"},
 		{"its move was refused", func(*replicated.State) {}, blocked(plan.Reason{Text: "move prot1-3 was refused: needs 84 ms", Overridable: true}), false,
-			"guest prot1 stays (move prot1-3 was refused: needs 84 ms): the drain waits until that changes, or it is ordered again; `bumpless resume host-a` takes it back"},
+			"guest prot1 stays (move prot1-3 was refused: needs 84 ms): the drain waits until that changes, or until the drain is requested again; `bumpless resume host-a` cancels it"},
 		{"its partner moves", func(*replicated.State) {}, blocked(plan.Reason{Text: "its partner is being moved", Transient: true}), false, ""},
 		{"another guest moves", func(s *replicated.State) { s.Moves["scada"] = replicated.Move{ID: "scada-2", Guest: "scada"} }, plan.Explanation{Reason: "no host can take it"}, false, ""},
-		{"the guest is ordered to stop", func(s *replicated.State) {
+		{"the guest is being stopped", func(s *replicated.State) {
 			g := s.Guests["prot1"]
 			g.WantRunning = false
 			s.Guests["prot1"] = g
 		}, plan.Explanation{Reason: "no host can take it"}, false, ""},
-		{"no leader says where it would go", func(*replicated.State) {}, plan.Explanation{}, true, ""},
+		{"there is no leader to ask", func(*replicated.State) {}, plan.Explanation{}, true, ""},
 		{"nothing is left", func(s *replicated.State) { delete(s.Guests, "prot1") }, plan.Explanation{}, false, ""},
 	} {
 		s := draining()
@@ -56,7 +56,7 @@ func TestADrainThatCannotGoOnSaysWhy(t *testing.T) {
 	}
 }
 
-func TestWhatIsSoForAMomentDoesNotEndADrain(t *testing.T) {
+func TestBriefStallDoesNotEndDrain(t *testing.T) {
 	var l lasting
 	at := time.Unix(0, 0)
 	for _, c := range []struct {
@@ -70,7 +70,7 @@ func TestWhatIsSoForAMomentDoesNotEndADrain(t *testing.T) {
 	}
 }
 
-func TestADrainsFirstLineCountsGuests(t *testing.T) {
+func TestDrainTextCountsGuests(t *testing.T) {
 	for _, c := range []struct {
 		moves, stay int
 		want        string

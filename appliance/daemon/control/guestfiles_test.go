@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-func TestOnlyAnEngineerGivesAGuestFilesOfTheHosts(t *testing.T) {
+func TestOnlyEngineerMayAttachHostFiles(t *testing.T) {
 	disk := config.Disk{Path: "/srv/g.img", Kind: config.DiskShared, Format: config.FormatRaw}
 	asQcow2, key := disk, disk
 	asQcow2.Format, key.Path = config.FormatQcow2, "/etc/bumpless/pki/ca.key"
@@ -23,12 +23,12 @@ func TestOnlyAnEngineerGivesAGuestFilesOfTheHosts(t *testing.T) {
 		want       string // in the refusal; "" for none
 	}{
 		{"an operator changes the memory", api.Operator, had, with(disk), ""},
-		{"an operator takes the disk out", api.Operator, had, with(), ""},
+		{"an operator removes the disk", api.Operator, had, with(), ""},
 		{"an operator adds a guest", api.Operator, config.Guest{}, with(disk), "shared raw disk /srv/g.img"},
 		{"an operator adds a host's key", api.Operator, had, with(disk, key), "(shared raw disk /etc/bumpless/pki/ca.key)"},
 		{"an operator changes the format", api.Operator, had, with(asQcow2), "shared qcow2 disk /srv/g.img"},
-		{"an operator takes a key for the initrd", api.Operator, had, config.Guest{Kernel: "/k", Initrd: key.Path}, "initrd /etc/bumpless/pki/ca.key"},
-		{"an operator takes another user's key to Ceph", api.Operator, with(inCeph), with(asAdmin), `rbd:vms/g (user "admin"`},
+		{"an operator uses a key file as the initrd", api.Operator, had, config.Guest{Kernel: "/k", Initrd: key.Path}, "initrd /etc/bumpless/pki/ca.key"},
+		{"an operator switches to another Ceph user", api.Operator, with(inCeph), with(asAdmin), `rbd:vms/g (user "admin"`},
 		{"an engineer adds a guest", api.Engineer, config.Guest{}, with(disk), ""},
 	} {
 		err := mayGive(api.Caller{Name: "jo", Role: c.role}, c.was, c.g)

@@ -13,9 +13,9 @@ import (
 	"bumpless/appliance/api/rpc"
 )
 
-// The daemon passes calls on to the machine's process, with its refusals.
-func TestTheDaemonPassesCallsOnToItsMachine(t *testing.T) {
-	dir, err := os.MkdirTemp("", "bl") // a socket's path is short
+// The daemon forwards appliance requests to the machine process and returns its refusals unchanged.
+func TestDaemonForwardsCallsToMachineProcess(t *testing.T) {
+	dir, err := os.MkdirTemp("", "bl") // t.TempDir is too long for a socket path
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestAHostThatIsAddedComesFromTheConfiguration(t *testing.T) {
+func TestHostToAddUsesConfiguration(t *testing.T) {
 	site := config.Site{Hosts: []config.Host{
 		{Name: "host-a", Role: config.Server, Hypervisor: config.XenHypervisor, LanA: "10.0.0.1", MemoryForGuestsMiB: 64, RaftPort: 7001, APIPort: 7002},
 	}}

@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestANewGuestIsNotStartedOnDisksThatItCannotHave(t *testing.T) {
+func TestNewGuestWithUnusableDisksIsRefused(t *testing.T) {
 	busy, mistaken := []string{"disk /srv/g is in use"}, []string{"disk /srv/g is qcow2, but is defined as raw"}
 	for _, c := range []struct {
 		name   string
@@ -15,9 +15,9 @@ func TestANewGuestIsNotStartedOnDisksThatItCannotHave(t *testing.T) {
 		starts bool
 		want   string // in the refusal; "" for none
 	}{
-		{"nobody has them", api.GuestCheck{HasDisks: true}, true, ""},
+		{"the disks are not in use", api.GuestCheck{HasDisks: true}, true, ""},
 		{"libvirt runs it", api.GuestCheck{DisksInUse: busy}, true, "virsh shutdown g"},
-		{"libvirt runs it, and it is added only", api.GuestCheck{DisksInUse: busy}, false, ""},
+		{"libvirt runs it, and it is added without starting", api.GuestCheck{DisksInUse: busy}, false, ""},
 		{"another format", api.GuestCheck{DisksWrongFormat: mistaken}, false, "is qcow2, but is defined as raw"},
 	} {
 		err := unfitDisks("host-a", "g", c.check, c.starts)
@@ -27,7 +27,7 @@ func TestANewGuestIsNotStartedOnDisksThatItCannotHave(t *testing.T) {
 	}
 }
 
-func TestAPathThatIsAnotherDiskOnEachServerIsNotShared(t *testing.T) {
+func TestSharedPathMustBeSameDiskOnAllServers(t *testing.T) {
 	check := func(volume string) api.GuestCheck {
 		return api.GuestCheck{SharedDevices: map[string]api.BlockDevice{"/dev/vg0/scada": {SizeBytes: 1 << 30, LVM: volume}}}
 	}

@@ -13,7 +13,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// twoHosts answer for themselves: host-b has room for one of the guests.
+// twoHosts returns the capabilities of two hosts. host-b has enough memory for only one of the two guests.
 func twoHosts() map[string]instances.Capabilities {
 	started := map[string]string{"prot1": "max", "prot2": "max"}
 	cpus := vm.CPUs{Started: started, Flags: map[string][]string{"max": {"avx", "sse2"}}, Models: map[string]int{"Penryn": 50, "Haswell": 90}}
@@ -35,7 +35,7 @@ func asked(hosts map[string]instances.Capabilities) *preflight {
 		}}
 }
 
-func TestADrainSaysWhatTheDestinationWouldRefuse(t *testing.T) {
+func TestPreflightReportsDestinationRefusals(t *testing.T) {
 	prot := func(name string, budgetMs int) replicated.Guest {
 		return replicated.Guest{GuestSpec: replicated.GuestSpec{Name: name, BudgetMs: budgetMs}, Owner: "host-a"}
 	}
@@ -57,14 +57,14 @@ func TestADrainSaysWhatTheDestinationWouldRefuse(t *testing.T) {
 			b.CPUs = vm.CPUs{Flags: map[string][]string{"max": {"sse2"}}, Models: map[string]int{"Penryn": 50}}
 			h["host-b"] = b
 		}, "host host-b: guest prot1 was started with CPU flags that it would lose here (avx), and would crash: set guests[].cpu to Penryn"},
-		"the CPU in the site file": {300, func(h map[string]instances.Capabilities) {
+		"the configured CPU": {300, func(h map[string]instances.Capabilities) {
 			for _, host := range []string{"host-a", "host-b"} {
 				a := h[host]
 				a.CPUs.Started = map[string]string{"prot1": "host"}
 				a.CPUs.Flags = map[string][]string{"host": {"avx", "sse2"}, "max": {"sse2"}}
 				h[host] = a
 			}
-		}, "it runs with cpu host, and the site file says max now"},
+		}, "it runs with cpu host, but the configuration now specifies max"},
 		"the station bus": {300, func(h map[string]instances.Capabilities) {
 			b := h["host-b"]
 			b.Bridge = bridge.State{Name: "br-bus"}.Problems()
@@ -75,14 +75,14 @@ func TestADrainSaysWhatTheDestinationWouldRefuse(t *testing.T) {
 			b.QEMUVersion = "10.1.0"
 			h["host-b"] = b
 		}, "runs under QEMU 10.0.2, here is 10.1.0"},
-		"no answer":      {300, func(h map[string]instances.Capabilities) { delete(h, "host-b") }, "host host-b does not say what it can take: no route"},
-		"no answer here": {300, func(h map[string]instances.Capabilities) { delete(h, "host-a") }, "host host-a does not say what it runs: no route"},
+		"no answer":      {300, func(h map[string]instances.Capabilities) { delete(h, "host-b") }, "cannot get the capabilities of destination host host-b: no route"},
+		"no answer here": {300, func(h map[string]instances.Capabilities) { delete(h, "host-a") }, "cannot get the capabilities of source host host-a: no route"},
 	} {
 		hosts := twoHosts()
 		c.change(hosts)
 		latency, err := asked(hosts).move(prot("prot1", c.budgetMs), "host-b")
 		if c.want == "" && (err != nil || latency != 90) {
-			t.Errorf("%s: %d ms are kept, %v; want 90", name, latency, err)
+			t.Errorf("%s: resume latency = %d ms, %v; want 90", name, latency, err)
 		}
 		if c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v; want %q", name, err, c.want)
@@ -90,7 +90,7 @@ func TestADrainSaysWhatTheDestinationWouldRefuse(t *testing.T) {
 	}
 }
 
-func TestGuestsThatOnlyTogetherDoNotFitAreNotBothPromised(t *testing.T) {
+func TestPreflightReservesMemoryAcrossMoves(t *testing.T) {
 	a := asked(twoHosts())
 	for _, c := range []struct{ guest, want string }{{"prot1", ""}, {"prot2", "1000 MiB are free here, of which 664 MiB are reserved for other guests"}} {
 		_, err := a.move(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: c.guest, BudgetMs: 300}, Owner: "host-a"}, "host-b")
@@ -100,14 +100,14 @@ func TestGuestsThatOnlyTogetherDoNotFitAreNotBothPromised(t *testing.T) {
 	}
 }
 
-func TestADryRunSaysWhatIsKeptUntilTheGuestIsHeard(t *testing.T) {
+func TestDryRunShowsResumeLatency(t *testing.T) {
 	if got, want := budgetText(300, 90)+"; "+budgetText(300, 0), "300 ms, 90 of them kept for its resume latency; 300 ms"; got != want {
 		t.Errorf("budgetText() = %q; want %q", got, want)
 	}
 }
 
-// Partners that are unable to trip now are the gate's concern, and a host that does not answer has refused nothing.
-func TestTheLeaderKnowsWhatWouldBeRefused(t *testing.T) {
+// A partner that cannot trip right now and an unreachable host are temporary conditions, so neither is listed.
+func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 	hosts := twoHosts()
 	a, b := hosts["host-a"], hosts["host-b"]
 	b.QEMUVersion = "10.1.0"
@@ -125,7 +125,7 @@ func TestTheLeaderKnowsWhatWouldBeRefused(t *testing.T) {
 	}
 }
 
-func TestAMoveUnderXenWhoseBudgetXlExceedsIsRefusedBeforeIt(t *testing.T) {
+func TestXenMoveOverBudgetIsRefusedEarly(t *testing.T) {
 	hosts := map[string]instances.Capabilities{}
 	for name, ms := range map[string]int{"host-a": 400, "host-b": 600} {
 		hosts[name] = instances.Capabilities{Capabilities: vm.Capabilities{XenVersion: "4.17.7", SwitchoverMs: ms, FreeMiB: 1000}}
@@ -137,7 +137,7 @@ func TestAMoveUnderXenWhoseBudgetXlExceedsIsRefusedBeforeIt(t *testing.T) {
 		t.Errorf("a budget of 500 ms: %v; want a refusal that names the budget", err)
 	}
 	if text := xenBudget(g, a); !strings.Contains(text, "a move to host-b needs 630 ms of its budget of 500 ms") {
-		t.Errorf("explain says %q; want the budget that the refusal names", text)
+		t.Errorf("xenBudget() = %q; want the budget that the refusal names", text)
 	}
 	g.BudgetMs = 700
 	if _, err := a.check(g, "host-b"); err != nil {
@@ -145,7 +145,7 @@ func TestAMoveUnderXenWhoseBudgetXlExceedsIsRefusedBeforeIt(t *testing.T) {
 	}
 }
 
-func TestAGuestIsPausedOnlyWhileItsPartnersAreHeardToTrip(t *testing.T) {
+func TestPauseNeedsPartnersReadyToTrip(t *testing.T) {
 	hosts := twoHosts()
 	a := hosts["host-a"]
 	a.PartnersNotReady = map[string]string{"prot1": "prot2 is in test"}

@@ -10,7 +10,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestAMovesEndSaysWhetherTheGuestIsHeard(t *testing.T) {
+func TestMoveResultIncludesFirstFrame(t *testing.T) {
 	b := &Backend{Deps: Deps{Self: "host-a", Moves: &moves.Host{}}}
 	b.Moves.Progress.Publish(api.Progress{Move: "main1-4", Phase: "first-frame", FirstFrame: &api.FirstFrame{Received: true, AfterMs: 23}})
 	if got := b.heardAt(context.Background(), replicated.Move{ID: "main1-4", To: "host-a"}); got == nil || got.AfterMs != 23 {
@@ -23,7 +23,7 @@ func TestAMovesEndSaysWhetherTheGuestIsHeard(t *testing.T) {
 	}
 }
 
-func TestADrainsLastLineSaysWhatMayFailMeanwhile(t *testing.T) {
+func TestDrainResultWarnsAboutQuorum(t *testing.T) {
 	s := stateOf("host-a", "host-b", "witness")
 	out := func(name string) {
 		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.Maintenance}
@@ -35,6 +35,6 @@ func TestADrainsLastLineSaysWhatMayFailMeanwhile(t *testing.T) {
 	out("witness")
 	got := drained(s, s.Hosts["witness"])
 	if strings.Contains(got, "can be switched off") || !strings.Contains(got, "with host-a out of service too, 1 of 3 hosts would be left in service and 2 are needed") {
-		t.Errorf("drained() beside host-a = %q; want no go-ahead, and why", got)
+		t.Errorf("drained() with host-a also drained = %q; want a reason not to switch the host off", got)
 	}
 }

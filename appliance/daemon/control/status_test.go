@@ -12,7 +12,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// stateOf a site with these servers, all in service.
+// stateOf returns a cluster state with the given servers, all in service.
 func stateOf(hosts ...string) replicated.State {
 	s := replicated.NewState()
 	for _, name := range hosts {
@@ -21,7 +21,7 @@ func stateOf(hosts ...string) replicated.State {
 	return s
 }
 
-func TestAStatusNeverHasNullForAList(t *testing.T) {
+func TestStatusListsAreNeverNull(t *testing.T) {
 	hosts, guests := statusLists(replicated.NewState(), agent.View{}, nil)
 	b, err := json.Marshal(api.Status{Hosts: hosts, Guests: guests})
 	if err != nil {
@@ -38,15 +38,15 @@ func TestAStatusNeverHasNullForAList(t *testing.T) {
 	}
 }
 
-func TestAStatusSaysWhatTheLeaderSaidOfSilence(t *testing.T) {
+func TestStatusShowsLeadersLastContacts(t *testing.T) {
 	s := stateOf("host-a", "host-b")
 	hosts, _ := statusLists(s, agent.View{}, map[string]float64{"host-a": 42})
 	if hosts[0].LastContactS == nil || *hosts[0].LastContactS != 42 || hosts[1].LastContactS != nil {
-		t.Errorf("hosts = %+v; want host-a silent for 42 s, and nothing of host-b", hosts)
+		t.Errorf("hosts = %+v; want a last contact of 42 s for host-a, and none for host-b", hosts)
 	}
 }
 
-func TestStatusHasTheNotesOfAnAppliance(t *testing.T) {
+func TestStatusIncludesApplianceNotes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notes")
 	if got := machineNotes(path); len(got) != 0 {
 		t.Errorf("machineNotes() of a host that is no appliance = %q", got)

@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestADrillIsApprovedOnceAndByAnotherPerson(t *testing.T) {
+func TestDrillIsApprovedOnceByAnotherUser(t *testing.T) {
 	var a Approvals
 	anna, ben := api.Caller{Name: "anna", Role: api.Operator}, api.Caller{Name: "ben", Role: api.Operator}
 	refused := func(who string, err error, code string) {
@@ -18,7 +18,7 @@ func TestADrillIsApprovedOnceAndByAnotherPerson(t *testing.T) {
 	}
 	w := a.Ask(anna, api.DrillRequest{Kind: "move", Target: "main1"})
 	_, err := a.Look("0", ben)
-	refused("an ID that nobody was told", err, "not-found")
+	refused("an unknown ID", err, "not-found")
 	_, err = a.Look(w.ID, api.Caller{Name: "anna", Role: api.Engineer})
 	refused("anna with another role", err, "not-approved")
 	found, err := a.Look(w.ID, ben)

@@ -11,30 +11,30 @@ import (
 	"bumpless/appliance/audit"
 )
 
-// deafSite measures nothing, as a site does of every guest that `guest add` has brought.
-type deafSite struct{ site }
+// unmeasuredSite returns no measurements, like a real site for a guest created with `guest add`.
+type unmeasuredSite struct{ site }
 
-func (deafSite) Measurements(context.Context, time.Duration, []string) ([]audit.Host, []audit.Measurement) {
+func (unmeasuredSite) Measurements(context.Context, time.Duration, []string) ([]audit.Host, []audit.Measurement) {
 	return []audit.Host{{Name: "w"}}, nil
 }
 
-func (s deafSite) Write(_ context.Context, d audit.Draft) (audit.Record, error) {
+func (s unmeasuredSite) Write(_ context.Context, d audit.Draft) (audit.Record, error) {
 	s.written = append(s.written, d)
 	d.ID = "w-abcd-1"
 	return d.Record, nil
 }
 
-// The operator is told "the drill failed"; the auditor gets a signed record that says "passed".
-func TestTheRecordOfADrillSaysWhatTheOperatorWasTold(t *testing.T) {
+// Known bug: the operator sees "the drill failed", but the signed record has the outcome "passed".
+func TestDrillRecordMatchesReportedOutcome(t *testing.T) {
 	f := newFakeSite()
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // no pause lasts
+	cancel() // makes all pauses return immediately
 	var last api.DrillLine
-	err := Run(ctx, deafSite{site{f}}, api.Caller{Name: "eva", Role: api.Operator}, api.DrillRequest{Kind: "move", Target: "g"}, func(l api.DrillLine) { last = l })
+	err := Run(ctx, unmeasuredSite{site{f}}, api.Caller{Name: "eva", Role: api.Operator}, api.DrillRequest{Kind: "move", Target: "g"}, func(l api.DrillLine) { last = l })
 	if err != nil || len(f.written) != 1 {
 		t.Fatalf("Run() = %v, with %d records; want one", err, len(f.written))
 	}
 	if signed := f.written[0].Outcome; signed != last.Outcome {
-		t.Errorf("the record says %q; the operator was told %q", signed, last.Text)
+		t.Errorf("the record's outcome is %q, but the operator saw %q", signed, last.Text)
 	}
 }

@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// "Redundancy is whole" is said of sites that would not bear the loss of a server.
+// Known bug: some sites are reported as fully redundant although they would not survive the loss of a server.
 
 package drill
 
@@ -11,12 +11,12 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestRedundancyIsNotWholeWhenAGuestWouldNotComeBack(t *testing.T) {
+func TestNotRedundantIfGuestCannotFailOver(t *testing.T) {
 	for name, spoil := range map[string]func(*api.Status){
-		"the other server is failing":         func(s *api.Status) { s.Hosts[1].Health = "failing" },
-		"the other server has no memory free": func(s *api.Status) { s.Hosts[1].FreeMemoryMiB = 0 },
-		"the copy of the disk is out of date": func(s *api.Status) { s.Guests[0].Replica = &api.Replica{Host: "b", SinceMs: 1} },
-		"the guest does not start":            func(s *api.Status) { s.Guests[0].StartError = "no such disk" },
+		"the other server is failing":            func(s *api.Status) { s.Hosts[1].Health = "failing" },
+		"the other server has no memory free":    func(s *api.Status) { s.Hosts[1].FreeMemoryMiB = 0 },
+		"the replica of the disk is out of date": func(s *api.Status) { s.Guests[0].Replica = &api.Replica{Host: "b", SinceMs: 1} },
+		"the guest does not start":               func(s *api.Status) { s.Guests[0].StartError = "no such disk" },
 	} {
 		fresh := 0.1
 		server := func(name string) api.HostStatus {

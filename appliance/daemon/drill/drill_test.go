@@ -15,18 +15,18 @@ import (
 
 func fresh() *float64 { s := 0.1; return &s }
 
-// fakeSite moves its guests at once, and measures what it is told to.
+// fakeSite completes moves immediately and returns preset measurements.
 type fakeSite struct {
 	api.Status
 	silenceMs float64
 	outcome   string
 	trouble   string
-	busy      error // another drill has the site
+	busy      error // returned by Hold, as if another drill were running
 	moves     []string
 	written   []audit.Draft
 }
 
-// paths to a host, by how long ago each LAN had an answer from it.
+// paths returns the paths to a host, given the seconds since the last contact on each LAN.
 func paths(host string, silentS ...float64) api.HostPaths {
 	p := api.HostPaths{Host: host}
 	for i := range silentS {
@@ -44,7 +44,7 @@ func newFakeSite() *fakeSite {
 		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}}}}
 }
 
-// site is what a drill sees of it.
+// site implements Site on top of a fakeSite.
 type site struct{ *fakeSite }
 
 func (s site) Status(context.Context) (api.Status, error) {
@@ -92,12 +92,12 @@ func (s site) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 func run(t *testing.T, f *fakeSite, role string, r api.DrillRequest) (last api.DrillLine, err error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // no pause lasts
+	cancel() // makes all pauses return immediately
 	err = Run(ctx, site{f}, api.Caller{Name: "eva", Role: role}, r, func(l api.DrillLine) { last = l })
 	return last, err
 }
 
-func TestADrilledMoveGoesThereAndBackUnlessSomethingSurprises(t *testing.T) {
+func TestMoveDrillGoesThereAndBackOrAborts(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		change  func(*fakeSite)
@@ -106,7 +106,7 @@ func TestADrilledMoveGoesThereAndBackUnlessSomethingSurprises(t *testing.T) {
 		why     string
 	}{
 		{"as promised", func(*fakeSite) {}, "passed", "b a", ""},
-		{"too long a silence", func(f *fakeSite) { f.silenceMs = 301 }, "aborted", "b", "301 ms, at most 300 ms"},
+		{"blackout too long", func(f *fakeSite) { f.silenceMs = 301 }, "aborted", "b", "301 ms, at most 300 ms"},
 		{"rolled back", func(f *fakeSite) { f.outcome = "rolled-back" }, "aborted", "b", "rolled-back"},
 	} {
 		f := newFakeSite()
@@ -116,12 +116,12 @@ func TestADrilledMoveGoesThereAndBackUnlessSomethingSurprises(t *testing.T) {
 			t.Errorf("%s: %+v, %v, moves to %v; want %s after moves to %s, and a record", c.name, last, err, f.moves, c.outcome, c.moves)
 		}
 		if len(f.written) != 1 || f.written[0].Outcome != c.outcome && c.outcome != "failed" {
-			t.Errorf("%s: %d records; want one of what happened", c.name, len(f.written))
+			t.Errorf("%s: %d records; want one with the drill's outcome", c.name, len(f.written))
 		}
 	}
 }
 
-func TestADrillIsRefusedWhenItCouldCostMoreThanItShows(t *testing.T) {
+func TestUnsafeDrillIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*fakeSite)
@@ -130,19 +130,19 @@ func TestADrillIsRefusedWhenItCouldCostMoreThanItShows(t *testing.T) {
 		code   string
 	}{
 		{"a host is out of service", func(f *fakeSite) { f.Hosts[1].Service = "maintenance" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
-		{"a host is silent", func(f *fakeSite) { f.Hosts[1].LastContactS = nil }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
-		{"the witness is off: one host less is no quorum", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("b", 0, 0), paths("w", 60, 60)} }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a", Force: true}, "not-redundant"},
+		{"a host is unreachable", func(f *fakeSite) { f.Hosts[1].LastContactS = nil }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
+		{"the witness is off, so losing a host would lose the quorum", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("b", 0, 0), paths("w", 60, 60)} }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a", Force: true}, "not-redundant"},
 		{"the host's other LAN is dead", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0, 60)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
 		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
 		{"no host has another LAN", func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
-		{"a partner is not heard", func(f *fakeSite) { f.trouble = "not heard" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
+		{"a partner sends no frames", func(f *fakeSite) { f.trouble = "no frames" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
 		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "not-found"},
 		{"no such drill", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "flood", Target: "g"}, "malformed"},
-		{"a reason that no record can hold", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
+		{"the reason is too long for a record", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
 		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"}, "permission-denied"},
-		{"nobody does its work", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "failover", Target: "g"}, "partner-down"},
-		{"a host conducts its own loss", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a"}, "wrong-host"},
-		{"another drill has the site", func(f *fakeSite) { f.busy = &api.Refusal{Code: "busy"} }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "busy"},
+		{"the guest has no partner", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "failover", Target: "g"}, "partner-down"},
+		{"a host runs a drill of its own failure", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a"}, "wrong-host"},
+		{"another drill is running", func(f *fakeSite) { f.busy = &api.Refusal{Code: "busy"} }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "busy"},
 		{"no fence device", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "power", Target: "a", Force: true}, "not-redundant"},
 	} {
 		f := newFakeSite()
@@ -155,7 +155,7 @@ func TestADrillIsRefusedWhenItCouldCostMoreThanItShows(t *testing.T) {
 	}
 }
 
-func TestAScheduledDrillIsDueInItsWindowOnly(t *testing.T) {
+func TestScheduledDrillIsDueOnlyInItsWindow(t *testing.T) {
 	list := []config.Drill{{Kind: "move", Target: "g", IntervalDays: 7, Window: "sun 02:00-04:00"}}
 	sunday := time.Date(2026, 12, 20, 2, 30, 0, 0, time.UTC)
 	done := func(ago time.Duration) []audit.Record {
@@ -178,7 +178,7 @@ func TestAScheduledDrillIsDueInItsWindowOnly(t *testing.T) {
 	}
 }
 
-func TestALANIsNotTakenFromAHostThatNeedsIt(t *testing.T) {
+func TestLANMayFailOnlyIfMajorityStaysReachable(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		to   []api.HostPaths

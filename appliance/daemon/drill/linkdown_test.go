@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// insideVariable is set for the copy of this program that has a network namespace of its own.
+// insideVariable is set in the environment of the test process that runs in its own network namespace.
 const insideVariable = "BUMPLESS_DRILL_TEST_INSIDE"
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 4 && os.Args[1] == LinkVerb { // as the program itself does
+	if len(os.Args) == 4 && os.Args[1] == LinkVerb { // dispatch the subcommand like the real binary
 		os.Exit(LinkMain(os.Args[2], os.Args[3]))
 	}
 	os.Exit(m.Run())
 }
 
-func TestALinkThatADrillTookDownComesBackByItself(t *testing.T) {
+func TestLinkComesBackUpAutomatically(t *testing.T) {
 	if os.Getenv(insideVariable) == "" {
 		cmd := exec.Command("/proc/self/exe", "-test.run", t.Name(), "-test.v")
 		cmd.Env = append(os.Environ(), insideVariable+"=1")

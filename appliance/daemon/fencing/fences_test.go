@@ -20,16 +20,16 @@ import (
 	"bumpless/watchdog/fence"
 )
 
-// fakeFence reads what the test says, and counts orders.
+// fakeFence is a fence device that returns a preset power state and counts power commands.
 type fakeFence struct {
-	mu     sync.Mutex
-	power  fence.Power
-	err    error
-	orders int
-	closed chan struct{} // nil: nobody counts
+	mu       sync.Mutex
+	power    fence.Power
+	err      error
+	commands int
+	closed   chan struct{} // if not nil, receives a value on each Close
 }
 
-func (f *fakeFence) says(p fence.Power, err error) {
+func (f *fakeFence) setPower(p fence.Power, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.power, f.err = p, err
@@ -41,15 +41,15 @@ func (f *fakeFence) Power(context.Context) (fence.Power, error) {
 	return f.power, f.err
 }
 
-func (f *fakeFence) order() error {
+func (f *fakeFence) command() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.orders++
+	f.commands++
 	return nil
 }
 
-func (f *fakeFence) SwitchOff(context.Context) error { return f.order() }
-func (f *fakeFence) SwitchOn(context.Context) error  { return f.order() }
+func (f *fakeFence) SwitchOff(context.Context) error { return f.command() }
+func (f *fakeFence) SwitchOn(context.Context) error  { return f.command() }
 func (f *fakeFence) Close() {
 	if f.closed != nil {
 		f.closed <- struct{}{}
@@ -67,8 +67,8 @@ func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 		Answers: func(context.Context, string) bool { return true }}}, d
 }
 
-// told is what the agent was told since the last call.
-func (fs *Fences) told() (list []agent.Event) {
+// postedEvents returns the events posted to the agent since the last call.
+func (fs *Fences) postedEvents() (list []agent.Event) {
 	fs.Loop.Post(context.Background(), agent.Tick{})
 	for {
 		e := fs.Loop.Next(context.Background(), nil)
@@ -79,32 +79,32 @@ func (fs *Fences) told() (list []agent.Event) {
 	}
 }
 
-func TestOnlyADeviceThatAgreedWithItsHostProvesAnything(t *testing.T) {
+func TestOnlyVerifiedDeviceProvesHostOff(t *testing.T) {
 	f := &fakeFence{power: fence.Off}
 	fs, d := newTestFences(t, f)
 	ask := func() agent.FenceResult {
 		fs.ReadPower(t.Context(), agent.ReadPower{Host: "host-b", AskedAt: 7})
-		return fs.told()[0].(agent.FenceResult)
+		return fs.postedEvents()[0].(agent.FenceResult)
 	}
 	if r := ask(); r.Off || r.AskedAt != 7 {
 		t.Errorf("a device that never read \"on\" gives %+v; want no proof", r)
 	}
 	fs.Fence(t.Context(), agent.Fence{Host: "host-b"})
-	if f.orders != 0 || len(fs.told()) != 0 {
-		t.Errorf("%d orders to a device that may be another machine's; want none", f.orders)
+	if f.commands != 0 || len(fs.postedEvents()) != 0 {
+		t.Errorf("%d commands to a device that may be another machine's; want none", f.commands)
 	}
 	d.record.Note(fence.On)
 	if r := ask(); !r.Off || !strings.Contains(r.Detail, "10.9.0.2") {
-		t.Errorf("a device that agreed gives %+v; want a proof that names it", r)
+		t.Errorf("a verified device gives %+v; want a proof that names it", r)
 	}
-	f.says(fence.Unknown, errors.New("no answer"))
+	f.setPower(fence.Unknown, errors.New("no answer"))
 	if r := ask(); r.Off {
 		t.Errorf("a device that does not answer gives %+v; want no proof", r)
 	}
-	fs.ReadPower(t.Context(), agent.ReadPower{Host: "host-c"}) // has none
+	fs.ReadPower(t.Context(), agent.ReadPower{Host: "host-c"}) // host-c has no fence device
 }
 
-func TestABrokenFenceRaisesAnAlarmBeforeItIsNeeded(t *testing.T) {
+func TestBrokenFenceRaisesAlarm(t *testing.T) {
 	f := &fakeFence{power: fence.Unknown, err: errors.New("no answer")}
 	fs, d := newTestFences(t, f)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -120,7 +120,7 @@ func TestABrokenFenceRaisesAnAlarmBeforeItIsNeeded(t *testing.T) {
 	if list := fs.Alarms.List(); len(list) != 1 || list[0].ID != api.AlarmFenceUnusable {
 		t.Errorf("alarms: %v; want the device that does not answer", list)
 	}
-	f.says(fence.On, nil)
+	f.setPower(fence.On, nil)
 	ctx, cancel = context.WithCancel(t.Context())
 	done = make(chan struct{})
 	try()
@@ -134,27 +134,27 @@ func TestABrokenFenceRaisesAnAlarmBeforeItIsNeeded(t *testing.T) {
 }
 
 // The daemon that switched a host off may end before it switches the host on again.
-func TestAHostThatWasFencedIsSwitchedOnByTheNextDaemonToo(t *testing.T) {
+func TestNextDaemonSwitchesFencedHostOn(t *testing.T) {
 	f := &fakeFence{power: fence.On}
 	fs, _ := newTestFences(t, f)
 	fs.Config.Current().StateDir = t.TempDir()
-	if fs.restore(t.Context()); len(fs.told()) != 0 {
-		t.Error("a host is to be switched on that nobody switched off")
+	if fs.restore(t.Context()); len(fs.postedEvents()) != 0 {
+		t.Error("restore() posted an event although no host was switched off")
 	}
 	if err := os.WriteFile(fs.fencedMark("host-b"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	fs.restore(t.Context())
-	if r, ok := fs.told()[0].(agent.FenceResult); !ok || !r.Restore || r.Off || r.Host != "host-b" {
-		t.Errorf("the next daemon tells the agent %+v; want host-b to be restored, and nothing proved", r)
+	if r, ok := fs.postedEvents()[0].(agent.FenceResult); !ok || !r.Restore || r.Off || r.Host != "host-b" {
+		t.Errorf("the next daemon posts %+v; want host-b to be restored, and nothing proved", r)
 	}
 	fs.SwitchOn(t.Context(), agent.SwitchOn{Host: "host-b"})
-	if fs.restore(t.Context()); len(fs.told()) != 1 {
-		t.Errorf("the agent is not told once that host-b is on, and nothing else")
+	if fs.restore(t.Context()); len(fs.postedEvents()) != 1 {
+		t.Errorf("want exactly one event, which reports that host-b is on")
 	}
 }
 
-func TestFencesAreListedByHostWithTheMissingOnes(t *testing.T) {
+func TestListIncludesHostsWithoutDevice(t *testing.T) {
 	fs, d := newTestFences(t, &fakeFence{power: fence.On})
 	d.record.Note(fence.On)
 	list := fs.List(t.Context())
@@ -163,9 +163,9 @@ func TestFencesAreListedByHostWithTheMissingOnes(t *testing.T) {
 	}
 }
 
-// This host led in term 2, was replaced without noticing, and leads again in term 4. Whoever
-// led in between may have granted leases.
-func TestNoHostIsSwitchedOffForWhatAFormerLeadershipJudged(t *testing.T) {
+// This host led in term 2, was replaced without noticing, and leads again in term 4. The leader of term 3 may have
+// granted leases, so a fencing decision from term 2 is no longer safe.
+func TestFenceFromEarlierTermIsCancelled(t *testing.T) {
 	fences, d := newTestFences(t, &fakeFence{})
 	fences.Confirm = func(context.Context) (uint64, error) { return 9, nil }
 	fences.Term = func() uint64 { return 4 }
@@ -175,7 +175,7 @@ func TestNoHostIsSwitchedOffForWhatAFormerLeadershipJudged(t *testing.T) {
 }
 
 // Many BMCs have four sessions. Five hosts that keep one each would lock one another out.
-func TestOfManyHostsOnlyTheLeaderKeepsItsSession(t *testing.T) {
+func TestOnlyLeaderKeepsSessionInLargeSite(t *testing.T) {
 	for _, c := range []struct {
 		hosts int
 		term  uint64
@@ -192,7 +192,7 @@ func TestOfManyHostsOnlyTheLeaderKeepsItsSession(t *testing.T) {
 		go func() { defer close(done); fs.try(ctx, d) }()
 		<-read
 		cancel()
-		<-done // which closes it once more
+		<-done // try closes the device once more when it returns
 		if keeps := len(f.closed) == 1; keeps != c.keeps {
 			t.Errorf("%d hosts, term %d: the session is kept: %v; want %v", c.hosts, c.term, keeps, c.keeps)
 		}

@@ -8,8 +8,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Whoever asks a host to switch itself off is not believed: it looks itself.
-func TestAHostSwitchesItselfOffOnlyWhenItIsEmptyAndCanBeWoken(t *testing.T) {
+// A host that is asked to switch itself off checks the conditions itself instead of trusting the request.
+func TestHostSleepsOnlyIfEmptyAndWakeable(t *testing.T) {
 	fs, _ := newTestFences(t, &fakeFence{})
 	is := func(sleep replicated.Sleep, copies ...agent.Observed) {
 		s := replicated.NewState()
@@ -24,9 +24,9 @@ func TestAHostSwitchesItselfOffOnlyWhenItIsEmptyAndCanBeWoken(t *testing.T) {
 		}
 	}
 	is("")
-	refuses("it is not to sleep")
+	refuses("has not selected it for power saving")
 	is(replicated.Waking)
-	refuses("it is not to sleep")
+	refuses("has not selected it for power saving")
 	is(replicated.Asleep, agent.Observed{Guest: "main1", Epoch: 1})
 	refuses("guest main1 runs here")
 	is(replicated.Asleep)

@@ -18,15 +18,15 @@ import (
 	"bumpless/watchdog/device"
 )
 
-// fakeDevice counts what is done to a watchdog.
+// fakeDevice is a watchdog device that counts opens, pets and closes.
 type fakeDevice struct {
 	opened, pets, closed int
-	limit                time.Duration // of the last open
+	limit                time.Duration // notAfter of the last open
 	idle                 bool
 	openErr, petErr      error
 	opening              func()
 	timeout              time.Duration
-	fixed                bool // keeps its timeout
+	fixed                bool // the device ignores the requested timeout
 }
 
 func (d *fakeDevice) open(timeout, notAfter time.Duration, idle bool) (device.Device, error) {
@@ -68,19 +68,19 @@ func newTestWatchdog(d *fakeDevice, log *bytes.Buffer) *Watchdog {
 	return p
 }
 
-// give carries an order out.
+// give submits a watchdog command and executes it synchronously.
 func give(p *Watchdog, o watchdog.Order) {
 	o.At, o.Timeout = clock.Now(), cmp.Or(o.Timeout, testTimeout)
 	p.Order(o)
 	p.once()
 }
 
-func TestTheDeviceIsOpenedByTheFirstOrderToPetAndNotBefore(t *testing.T) {
+func TestDeviceIsOpenedByFirstPet(t *testing.T) {
 	var d fakeDevice
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	give(p, watchdog.Order{Why: "guests are alive and no lease has been granted yet"})
 	if d.opened != 0 {
-		t.Fatalf("opened = %d by a daemon without the right to run guests; want 0: opening pets", d.opened)
+		t.Fatalf("opened = %d by a daemon without the right to run guests; want 0, because opening also pets", d.opened)
 	}
 	limit := clock.Now() + time.Minute
 	give(p, watchdog.Order{Pet: true, NotAfter: limit})
@@ -90,7 +90,7 @@ func TestTheDeviceIsOpenedByTheFirstOrderToPetAndNotBefore(t *testing.T) {
 	}
 }
 
-func TestAnOrderThatRanOutWhileTheDeviceWasOpenedIsNotCarriedOut(t *testing.T) {
+func TestPetThatExpiresDuringOpenIsSkipped(t *testing.T) {
 	d := fakeDevice{opening: func() { time.Sleep(30 * time.Millisecond) }}
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	give(p, watchdog.Order{Pet: true, NotAfter: clock.Now() + 10*time.Millisecond})
@@ -99,7 +99,7 @@ func TestAnOrderThatRanOutWhileTheDeviceWasOpenedIsNotCarriedOut(t *testing.T) {
 	}
 }
 
-func TestAHungLoopIsNotPetted(t *testing.T) {
+func TestHungLoopStopsPetting(t *testing.T) {
 	var d fakeDevice
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	p.beats["loop"] = clock.Now() - testTimeout/2 - time.Second
@@ -109,21 +109,21 @@ func TestAHungLoopIsNotPetted(t *testing.T) {
 	}
 }
 
-func TestADeviceThatFailsIsOpenedAgain(t *testing.T) {
+func TestFailedDeviceIsReopened(t *testing.T) {
 	d := fakeDevice{petErr: errors.New("input/output error")}
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	give(p, watchdog.Order{Pet: true})
 	if d.closed != 1 || p.Trouble() == nil {
-		t.Fatalf("closed %d, trouble %v; want the device let go and the error kept", d.closed, p.Trouble())
+		t.Fatalf("closed %d, error %v; want the device closed and the error kept", d.closed, p.Trouble())
 	}
 	d.petErr = nil
 	give(p, watchdog.Order{Pet: true})
 	if d.opened != 2 || d.pets != 1 || p.Trouble() != nil {
-		t.Errorf("opened %d, pets %d, trouble %v; want it opened again and petted", d.opened, d.pets, p.Trouble())
+		t.Errorf("opened %d, pets %d, error %v; want it opened again and petted", d.opened, d.pets, p.Trouble())
 	}
 }
 
-func TestNoGuestIsStartedBeforeTheFirstPet(t *testing.T) {
+func TestNoGuestStartsBeforeFirstPet(t *testing.T) {
 	var d fakeDevice
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -144,7 +144,7 @@ func TestNoGuestIsStartedBeforeTheFirstPet(t *testing.T) {
 	}
 }
 
-func TestAHostWithoutAWatchdogIsNeverInTrouble(t *testing.T) {
+func TestHostWithoutWatchdogReportsNoError(t *testing.T) {
 	p := NewWatchdog(nil, config.NewLive(watchdogConfig(testTimeout)), alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.DiscardHandler))
 	p.Beat("loop")()
 	var confirmed time.Duration
@@ -157,15 +157,15 @@ func TestAHostWithoutAWatchdogIsNeverInTrouble(t *testing.T) {
 	}
 }
 
-func TestAnIdleHostOpensItsWatchdogAtStartUpAndSaysSo(t *testing.T) {
+func TestOpenIdleOpensDeviceAsIdle(t *testing.T) {
 	d := fakeDevice{openErr: errors.New("no such device")}
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	if err := p.OpenIdle(); err == nil || !d.idle {
-		t.Errorf("OpenIdle() = %v, idle %v; want the device's error, and that the host was said to be idle", err, d.idle)
+		t.Errorf("OpenIdle() = %v, idle %v; want the device's error, and idle = true", err, d.idle)
 	}
 }
 
-func TestWhyTheWatchdogIsNotPettedIsLoggedOnce(t *testing.T) {
+func TestWithheldPetIsLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	d := fakeDevice{openErr: errors.New("no such device")}
 	p := newTestWatchdog(&d, &log)
@@ -178,11 +178,11 @@ func TestWhyTheWatchdogIsNotPettedIsLoggedOnce(t *testing.T) {
 	}
 	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
 	if len(lines) != 2 || !strings.Contains(lines[0], "no such device") || !strings.Contains(lines[1], "is petted") {
-		t.Errorf("log = %q; want the trouble once, then that it is petted", lines)
+		t.Errorf("log = %q; want the error once, then one line about the successful pet", lines)
 	}
 }
 
-func TestAWatchdogThatADrillLetsHangIsPettedNoMore(t *testing.T) {
+func TestHangStopsPetting(t *testing.T) {
 	var log bytes.Buffer
 	p := newTestWatchdog(&fakeDevice{}, &log)
 	give(p, watchdog.Order{Pet: true})
@@ -193,17 +193,17 @@ func TestAWatchdogThatADrillLetsHangIsPettedNoMore(t *testing.T) {
 	}
 }
 
-func TestTheDeviceFollowsTheTimeoutOfEachOrder(t *testing.T) {
+func TestDeviceFollowsRequestedTimeout(t *testing.T) {
 	const s = time.Second
 	var d fakeDevice
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	for _, tt := range []struct {
-		name           string
-		fixed          bool
-		openErr        error
-		timeout, most  time.Duration
-		pettedWith     time.Duration // 0: not petted
-		alarm, trouble bool
+		name            string
+		fixed           bool
+		openErr         error
+		timeout, most   time.Duration
+		pettedWith      time.Duration // 0: not petted
+		alarm, unusable bool
 	}{
 		{"first", false, nil, 4 * s, 4 * s, 4 * s, false, false},
 		{"longer", false, nil, 9 * s, 9 * s, 9 * s, false, false},
@@ -223,14 +223,14 @@ func TestTheDeviceFollowsTheTimeoutOfEachOrder(t *testing.T) {
 			t.Errorf("%s: %d pets, confirmed with %v; want %v", tt.name, d.pets, got, tt.pettedWith)
 		}
 		alarms := p.alarms.List()
-		if (len(alarms) == 1 && alarms[0].ID == api.AlarmWatchdogTimeout) != tt.alarm || (p.Trouble() != nil) != tt.trouble {
-			t.Errorf("%s: alarms %v, Trouble() = %v; want alarm %v, trouble %v", tt.name, alarms, p.Trouble(), tt.alarm, tt.trouble)
+		if (len(alarms) == 1 && alarms[0].ID == api.AlarmWatchdogTimeout) != tt.alarm || (p.Trouble() != nil) != tt.unusable {
+			t.Errorf("%s: alarms %v, Trouble() = %v; want alarm %v, error %v", tt.name, alarms, p.Trouble(), tt.alarm, tt.unusable)
 		}
 	}
 }
 
-// The daemon must run to receive a better configuration.
-func TestAHostWithTooSlowAWatchdogStartsAndTakesNoLeaseUntilTheConfigurationAllowsIt(t *testing.T) {
+// The daemon must still start with an unsuitable watchdog timeout, so that it can receive a corrected configuration.
+func TestSlowWatchdogBlocksLeaseButNotStart(t *testing.T) {
 	p := newTestWatchdog(&fakeDevice{timeout: time.Minute, fixed: true}, new(bytes.Buffer))
 	if err := p.OpenIdle(); err != nil || p.Trouble() == nil {
 		t.Fatalf("OpenIdle() = %v, Trouble() = %v; want nil and an error", err, p.Trouble())

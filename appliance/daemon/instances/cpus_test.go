@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-func TestServersWhoseCPUsDifferAreNamedBeforeSomebodyMovesAGuest(t *testing.T) {
+func TestDifferingCPUsNamesBlockedMoves(t *testing.T) {
 	specs := map[string]vm.Spec{"any": {Name: "any", CPU: "max"}, "same": {Name: "same", CPU: "Penryn"}}
 	server := func(flags ...string) vm.CPUs {
 		return vm.CPUs{Flags: map[string][]string{"max": flags, "Penryn": {"sse2"}}, Models: map[string]int{"Penryn": 1}}
@@ -24,7 +24,7 @@ func TestServersWhoseCPUsDifferAreNamedBeforeSomebodyMovesAGuest(t *testing.T) {
 	}
 }
 
-func TestALongListOfCPUFlagsIsCutShort(t *testing.T) {
+func TestLongFlagListIsTruncated(t *testing.T) {
 	if got, want := flagList(strings.Fields("a b c d e f g h i j")), "a, b, c, d, e, f, g, h and 2 more"; got != want {
 		t.Errorf("flagList() = %q; want %q", got, want)
 	}

@@ -20,9 +20,8 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-// stubbornMonitor is the monitor of a copy that will not continue. It counts
-// the attempts.
-func stubbornMonitor(t *testing.T, path string) *atomic.Int32 {
+// failingMonitor serves a fake QEMU monitor that rejects every command. It returns the number of attempts.
+func failingMonitor(t *testing.T, path string) *atomic.Int32 {
 	t.Helper()
 	attempts := new(atomic.Int32)
 	qmptest.Serve(t, path, func(qmptest.Command) (string, error) {
@@ -32,9 +31,9 @@ func stubbornMonitor(t *testing.T, path string) *atomic.Int32 {
 	return attempts
 }
 
-// newTestHost has no guests.
+// newTestHost returns a Host without guests.
 func newTestHost(t *testing.T) *Host {
-	dir, err := os.MkdirTemp("", "cp") // a socket's path is short
+	dir, err := os.MkdirTemp("", "cp") // t.TempDir is too long for a socket path
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,29 +55,29 @@ func newTestHost(t *testing.T) *Host {
 	})
 }
 
-func TestContinuingASourceEndsWithItsOrder(t *testing.T) {
+func TestResumeRetriesUntilDeadline(t *testing.T) {
 	h := newTestHost(t)
-	attempts := stubbornMonitor(t, filepath.Join(filepath.Dir(h.Hypervisor.MoveSocket("main1", 7)), "qmp.sock"))
+	attempts := failingMonitor(t, filepath.Join(filepath.Dir(h.Hypervisor.MoveSocket("main1", 7)), "qmp.sock"))
 	began := clock.Now()
 	h.ResumeSource(t.Context(), agent.ResumeSource{Guest: "main1", Epoch: 7, NotAfter: began + 100*time.Millisecond})
 	if took := clock.Now() - began; took < 100*time.Millisecond || took > resumeTimeout/2 {
-		t.Errorf("tried for %v; want about 100 ms, the order's time", took)
+		t.Errorf("tried for %v; want about 100 ms, the action's deadline", took)
 	}
 	if attempts.Load() < 2 {
-		t.Errorf("attempts = %d; want it tried again while the order holds", attempts.Load())
+		t.Errorf("attempts = %d; want retries until the deadline", attempts.Load())
 	}
 }
 
-func TestAnOrderToContinueThatHasEndedIsNotTried(t *testing.T) {
+func TestExpiredResumeIsNotAttempted(t *testing.T) {
 	h := newTestHost(t)
-	attempts := stubbornMonitor(t, filepath.Join(filepath.Dir(h.Hypervisor.MoveSocket("main1", 7)), "qmp.sock"))
+	attempts := failingMonitor(t, filepath.Join(filepath.Dir(h.Hypervisor.MoveSocket("main1", 7)), "qmp.sock"))
 	h.ResumeSource(t.Context(), agent.ResumeSource{Guest: "main1", Epoch: 7, NotAfter: clock.Now() - time.Millisecond})
 	if attempts.Load() != 0 {
-		t.Errorf("attempts = %d after the order's end; want 0", attempts.Load())
+		t.Errorf("attempts = %d after the deadline; want 0", attempts.Load())
 	}
 }
 
-func TestNothingIsStartedOnAHostWhoseWatchdogIsNotArmed(t *testing.T) {
+func TestNoStartWithUnarmedWatchdog(t *testing.T) {
 	h := newTestHost(t)
 	h.MayStart = func(context.Context) error { return errors.New("the watchdog is not armed") }
 	err := h.start(t.Context(), "main1", 7, clock.Now()+time.Minute, hostSettings{}, false)

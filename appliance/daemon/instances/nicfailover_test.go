@@ -11,9 +11,9 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-// A guest that a move has brought gets its card when it has run for a while, and once. What QEMU refuses
-// is tried again, but not all the time.
-func TestAGuestThatHasMovedGetsItsCard(t *testing.T) {
+// After a move, the guest's network card is hot-plugged once, after a short delay. If QEMU refuses, the hot-plug is
+// retried after a longer delay.
+func TestMovedGuestGetsItsNetworkCard(t *testing.T) {
 	h := newTestHost(t)
 	monitor, asked := h.Hypervisor.DaemonSocket("main1", 7), 0
 	qmptest.Serve(t, monitor, func(c qmptest.Command) (string, error) {
@@ -40,6 +40,6 @@ func TestAGuestThatHasMovedGetsItsCard(t *testing.T) {
 		}
 	}
 	if len(due) != 1 {
-		t.Errorf("%d copies are followed; want the one that runs", len(due))
+		t.Errorf("%d instances are tracked; want the one that runs", len(due))
 	}
 }

@@ -23,7 +23,7 @@ func (h *Host) configure(accel, bridge string, cpu int) {
 	h.FollowConfig()
 }
 
-func TestAnInstanceKeepsTheSettingsThatItWasStartedWith(t *testing.T) {
+func TestInstanceKeepsItsStartSettings(t *testing.T) {
 	h := newTestHost(t)
 	expect := func(when, guest, accel, bridge string, cpu int) {
 		t.Helper()
@@ -60,7 +60,7 @@ func TestAnInstanceKeepsTheSettingsThatItWasStartedWith(t *testing.T) {
 	}
 }
 
-func TestAGuestDoesNotMoveToAnotherAccelerator(t *testing.T) {
+func TestMoveToOtherAcceleratorIsRefused(t *testing.T) {
 	with := func(accel string) Capabilities {
 		cpus := vm.CPUs{Flags: map[string][]string{"max": {"sse2"}}, Started: map[string]string{"g": "max"}}
 		return Capabilities{Capabilities: vm.Capabilities{CPUs: cpus}, Accels: map[string]string{"g": accel}}

@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestTwoDisksUnderOneNameAreToldApart(t *testing.T) {
+func TestOtherDiskDistinguishesDevices(t *testing.T) {
 	device := func(files map[string]string) api.BlockDevice {
 		dir := t.TempDir()
 		for name, text := range files {

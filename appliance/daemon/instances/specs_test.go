@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-func TestAGuestsDisksReachTheHypervisor(t *testing.T) {
+func TestSpecOfConvertsDisks(t *testing.T) {
 	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"},
 		{Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64},
 		{Path: "rbd:vms/c", Kind: config.DiskShared, Format: "raw", CephUser: "libvirt", CephMonitors: []string{"10.1.0.9:6789"}}}}
@@ -20,11 +20,11 @@ func TestAGuestsDisksReachTheHypervisor(t *testing.T) {
 		t.Errorf("disks = %+v; want %+v", got, want)
 	}
 	if !HasLocalDisk(g) || HasLocalDisk(config.Guest{Disks: g.Disks[:1]}) {
-		t.Error("a guest is tied to its host by a local disk, and by nothing else")
+		t.Error("HasLocalDisk() must be true exactly for a guest with a local disk")
 	}
 }
 
-func TestOfASharedDiskToBeMadeItsFolderMustBeThere(t *testing.T) {
+func TestPendingSharedDiskIsCheckedByFolder(t *testing.T) {
 	g := config.Guest{Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared}, {Path: "/srv/b", Kind: config.DiskShared, Image: "debian"}, {Path: "/var/c", Kind: config.DiskLocal, Image: "debian"}}}
 	var paths []string
 	for _, d := range foldersOfLater(g).Disks {
@@ -35,7 +35,7 @@ func TestOfASharedDiskToBeMadeItsFolderMustBeThere(t *testing.T) {
 	}
 }
 
-func TestAHostLacksTheOtherHypervisor(t *testing.T) {
+func TestCheckSpecRejectsOtherHypervisor(t *testing.T) {
 	h := Host{Deps: Deps{Self: "a", Config: config.NewLive(config.Site{Hosts: []config.Host{{Name: "a", Hypervisor: config.QEMUHypervisor}}})}}
 	missing, hasDisks := h.CheckSpec(h.Config.Current().Site, config.Guest{Name: "g", Hypervisor: config.XenHypervisor})
 	if hasDisks || len(missing) != 1 || missing[0] != "it runs QEMU, and the guest is made for Xen" {

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func TestWhatFirmwareRemembersFitsIntoTheLog(t *testing.T) {
+func TestFirmwareStatePacksSmallAndRoundTrips(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
-	variables := bytes.Repeat([]byte{0xff}, 528<<10) // of OVMF, which are mostly empty
+	variables := bytes.Repeat([]byte{0xff}, 528<<10) // like OVMF's variable store, which is mostly empty
 	copy(variables[100:], "BootOrder")
 	if err := os.WriteFile(filepath.Join(from, "vars"), variables, 0o600); err != nil {
 		t.Fatal(err)
@@ -26,9 +26,9 @@ func TestWhatFirmwareRemembersFitsIntoTheLog(t *testing.T) {
 		t.Errorf("unpack(pack()) = %d bytes, %v; want the same", len(back), err)
 	}
 	if err := unpack(packed, to, []string{"other"}); err == nil {
-		t.Error("unpack() writes a file that is none of the firmware's")
+		t.Error("unpack() accepted a file that is not in the list of firmware files")
 	}
 	if err := unpack([]byte("no archive"), to, names); err == nil {
-		t.Error("unpack() takes anything")
+		t.Error("unpack() accepted an invalid archive")
 	}
 }

@@ -14,7 +14,7 @@ func newTestLoop() *Loop {
 	return New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now()))
 }
 
-func TestARenewedLeaseIsTakenBeforeWhatWaitsLonger(t *testing.T) {
+func TestLeaseReplyHasPriority(t *testing.T) {
 	l := newTestLoop()
 	ctx := context.Background()
 	for range backlog / 2 {
@@ -22,19 +22,19 @@ func TestARenewedLeaseIsTakenBeforeWhatWaitsLonger(t *testing.T) {
 	}
 	l.Post(ctx, agent.LeaseReply{Granted: true})
 	if e, ok := l.Next(ctx, nil).(agent.LeaseReply); !ok || !e.Granted {
-		t.Errorf("first of the waiting events is not the lease")
+		t.Errorf("Next() did not return the lease reply first")
 	}
 	if _, ok := l.Next(ctx, nil).(agent.GuestsObserved); !ok {
-		t.Errorf("after the lease the others do not follow")
+		t.Errorf("Next() did not return the other events after the lease reply")
 	}
 }
 
-func TestTheLoopTicksWhenNothingHappensAndEndsWithItsContext(t *testing.T) {
+func TestNextTicksWhenIdleAndEndsWithContext(t *testing.T) {
 	l := newTestLoop()
 	tick := make(chan time.Time, 1)
 	tick <- time.Now()
 	if _, ok := l.Next(context.Background(), tick).(agent.Tick); !ok {
-		t.Error("Next() without an event is no Tick")
+		t.Error("Next() without an event did not return a Tick")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -43,7 +43,7 @@ func TestTheLoopTicksWhenNothingHappensAndEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestAFullQueueHoldsTheSenderUntilItsContextEnds(t *testing.T) {
+func TestFullQueueBlocksSender(t *testing.T) {
 	l := newTestLoop()
 	for range backlog {
 		l.Post(context.Background(), agent.Tick{})

@@ -15,8 +15,8 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// A host of the test bed whose damage is played.
-func TestHardwareOfAFixtureIsReadAndJudged(t *testing.T) {
+// The test simulates a disk fault with a health fixture, as the test bed does.
+func TestFailingDiskRaisesAlarm(t *testing.T) {
 	root := t.TempDir()
 	disk := filepath.Join(root, "dev/nvme0")
 	if err := os.MkdirAll(filepath.Dir(disk), 0o755); err != nil {
@@ -32,7 +32,7 @@ func TestHardwareOfAFixtureIsReadAndJudged(t *testing.T) {
 	site := config.Site{StateDir: t.TempDir(), Health: config.Health{HealthyAfterS: 1}, Hosts: []config.Host{{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}}}
 	h := NewHardware(config.NewLive(site), "host-a", "boot-1", func(context.Context, plan.Health) {})
 	if _, _, known := h.Last(); known {
-		t.Error("a report is known before the first look")
+		t.Error("Last() returns a report before the first poll")
 	}
 	write(0)
 	if list, err := h.Read(t.Context()); err != nil || len(list) != 0 {

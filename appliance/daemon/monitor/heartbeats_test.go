@@ -13,7 +13,7 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-func TestAGuestThatMissesItsCyclesIsNoticed(t *testing.T) {
+func TestMissedHeartbeatsAreDetected(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
@@ -57,12 +57,12 @@ func TestAGuestThatMissesItsCyclesIsNoticed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if line, err := bufio.NewReader(guest).ReadString('\n'); err != nil || line != "clock locked -12\n" {
-		t.Errorf("a guest that asks for the clock is told %q, %v", line, err)
+		t.Errorf("answer to the clock query = %q, %v", line, err)
 	}
 	until(deadline.Late)
 	until(deadline.Lost)
 	if _, known := h.Of("other"); known {
-		t.Error("a guest without a heartbeat has one")
+		t.Error("Of() reports a heartbeat for a guest that has none configured")
 	}
 	setCycle(60_000)
 	if guest, err = l.Accept(); err != nil {
@@ -82,7 +82,7 @@ func TestAGuestThatMissesItsCyclesIsNoticed(t *testing.T) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatal("a copy that has ended still has a heartbeat")
+			t.Fatal("an instance that has exited still has a heartbeat")
 		}
 	}
 }

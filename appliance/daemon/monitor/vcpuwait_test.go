@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestVirtualCPUsThatWaitAreMeasured(t *testing.T) {
+func TestVCPUWaitIsMeasured(t *testing.T) {
 	proc := t.TempDir()
 	thread := func(id, comm, schedstat string) {
 		dir := filepath.Join(proc, "7", "task", id)
@@ -37,6 +37,6 @@ func TestVirtualCPUsThatWaitAreMeasured(t *testing.T) {
 	}
 	thread("9", "CPU 1/KVM\n", "nonsense\n")
 	if _, err := ReadVCPUTime(proc, 7); err == nil {
-		t.Error("ReadVCPUTime() takes nonsense")
+		t.Error("ReadVCPUTime() accepted an invalid schedstat file")
 	}
 }

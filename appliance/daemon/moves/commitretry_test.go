@@ -20,20 +20,20 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-// copyHere is the monitor of a copy that was loaded and waits.
-type copyHere struct {
+// fakeInstance is the QEMU monitor of an incoming instance that has loaded its state and is paused.
+type fakeInstance struct {
 	mu      sync.Mutex
 	status  string
-	refuses bool // `cont`
+	refuses bool // makes the `cont` command fail
 }
 
-func (c *copyHere) is() string {
+func (c *fakeInstance) is() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.status
 }
 
-func (c *copyHere) answer(command qmptest.Command) (string, error) {
+func (c *fakeInstance) answer(command qmptest.Command) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch command.Execute {
@@ -50,15 +50,15 @@ func (c *copyHere) answer(command qmptest.Command) (string, error) {
 	return "", nil
 }
 
-// arriving is a host whose destination's gateway, that script, has begun.
+// arriving is a destination host with an incoming move. A shell script acts as its gateway.
 type arriving struct {
 	*Host
-	copy    *copyHere
-	move    replicated.Move
-	results chan agent.MoveResult
+	instance *fakeInstance
+	move     replicated.Move
+	results  chan agent.MoveResult
 }
 
-// lease is granted as soon as the agent asks for one.
+// lease makes the agent request a lease and grants it.
 func (h *Host) lease(t *testing.T) {
 	t.Helper()
 	for _, a := range h.Loop.Step(agent.Tick{}) {
@@ -82,10 +82,10 @@ func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string
 	h := newTestHost(t)
 	h.Config.Current().Move.MarginMs = 20
 	h.runs(t, "read config\n"+script)
-	a := &arriving{Host: h, copy: &copyHere{status: "paused"}, results: make(chan agent.MoveResult, 1),
+	a := &arriving{Host: h, instance: &fakeInstance{status: "paused"}, results: make(chan agent.MoveResult, 1),
 		move: replicated.Move{ID: "g-2", Guest: "g", From: "host-b", To: "host-a", Epoch: 2, BudgetMs: 300, Phase: phase}}
 	h.logSays(a.move)
-	qmptest.Serve(t, h.Copies.Hypervisor.MoveSocket("g", 2), a.copy.answer)
+	qmptest.Serve(t, h.Copies.Hypervisor.MoveSocket("g", 2), a.instance.answer)
 	if err := h.runGateway(t.Context(), a.move, destination, gatewayapi.DestinationConfig{}); err != nil {
 		t.Fatal(err)
 	}
@@ -111,12 +111,12 @@ func (a *arriving) result(t *testing.T) agent.MoveResult {
 	case r := <-a.results:
 		return r
 	case <-time.After(patience):
-		t.Fatal("the agent is not told how the gateway ended")
+		t.Fatal("the agent received no result from the gateway")
 		return agent.MoveResult{}
 	}
 }
 
-// loaded waits until the gateway's word that it is ready has come.
+// loaded waits until the gateway has reported that it is ready.
 func (a *arriving) loaded(t *testing.T) {
 	t.Helper()
 	g := a.gateways.get(a.move.ID)
@@ -125,7 +125,7 @@ func (a *arriving) loaded(t *testing.T) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatal("the gateway did not say that it is ready")
+			t.Fatal("the gateway did not report that it is ready")
 		}
 	}
 }
@@ -137,79 +137,79 @@ const (
 	runsThenHangs  = "echo '{\"phase\":\"ready\",\"at_ms\":1}'\necho '{\"phase\":\"running\",\"at_ms\":2}'\nexec sleep 60\n"
 )
 
-func TestCOMMITThatIsSentAgainReplacesAGatewayThatHangs(t *testing.T) {
+func TestResentCommitReplacesHungGateway(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenHangs)
 	a.loaded(t)
 	began := time.Now()
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || !answer.Running || a.copy.is() != "running" {
-		t.Errorf("Commit() = %+v, %v, the copy is %s; want it to run", answer, err, a.copy.is())
+	if err != nil || !answer.Running || a.instance.is() != "running" {
+		t.Errorf("Commit() = %+v, %v, the instance is %s; want it to run", answer, err, a.instance.is())
 	}
 	if took := time.Since(began); took > time.Second {
 		t.Errorf("Commit() took %v; want much less than a gateway is given to end by itself", took)
 	}
 	if r := a.result(t); r.Outcome != replicated.Moved {
-		t.Errorf("the agent is told %+v; want moved, or it kills a copy that runs", r)
+		t.Errorf("the agent received %+v; want moved, or it kills a running instance", r)
 	}
 }
 
-func TestCOMMITFindsAGatewayThatDiedALittleEarlier(t *testing.T) {
+func TestResentCommitResumesAfterGatewayDied(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenDies)
 	<-a.gateways.get("g-2").Done
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || !answer.Running || a.copy.is() != "running" {
-		t.Errorf("Commit() = %+v, %v, the copy is %s; want it to run", answer, err, a.copy.is())
+	if err != nil || !answer.Running || a.instance.is() != "running" {
+		t.Errorf("Commit() = %+v, %v, the instance is %s; want it to run", answer, err, a.instance.is())
 	}
 	if r := a.result(t); r.Outcome != replicated.Moved {
-		t.Errorf("the agent is told %+v; want moved", r)
+		t.Errorf("the agent received %+v; want moved", r)
 	}
 }
 
-func TestCOMMITThatIsTooLateChangesNothing(t *testing.T) {
+func TestLateCommitChangesNothing(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenDies)
 	if r := a.result(t); r.Outcome != replicated.Failed {
-		t.Fatalf("the agent is told %+v; want failed", r)
+		t.Fatalf("the agent received %+v; want failed", r)
 	}
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || answer.Running || a.copy.is() != "paused" {
-		t.Errorf("Commit() = %+v, %v, the copy is %s; want it left: the agent may be killing it", answer, err, a.copy.is())
+	if err != nil || answer.Running || a.instance.is() != "paused" {
+		t.Errorf("Commit() = %+v, %v, the instance is %s; want it left: the agent may be killing it", answer, err, a.instance.is())
 	}
 }
 
-func TestAMoveInDoubtRunsAtADestinationThatHasLoadedIt(t *testing.T) {
+func TestInDoubtMoveResumesLoadedDestination(t *testing.T) {
 	a := newArriving(t, replicated.InDoubt, readyThenHangs)
 	a.loaded(t)
 	began := time.Now()
-	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's copy is no longer wanted"})
-	if r := a.result(t); r.Outcome != replicated.Moved || a.copy.is() != "running" || time.Since(began) > abortGrace {
-		t.Errorf("the agent is told %+v after %v, the copy is %s; want moved, running, and no grace", r, time.Since(began), a.copy.is())
+	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
+	if r := a.result(t); r.Outcome != replicated.Moved || a.instance.is() != "running" || time.Since(began) > abortGrace {
+		t.Errorf("the agent received %+v after %v, the instance is %s; want moved, running, and no grace", r, time.Since(began), a.instance.is())
 	}
 }
 
-// Under Xen nothing else tells a copy that has crashed at once from one that has not come yet.
-func TestACopyThatAMoveHasBroughtIsNotWaitedFor(t *testing.T) {
+// Under Xen, only the incoming marker distinguishes an instance that crashed on arrival from one still to arrive.
+func TestMovedInstanceIsNoLongerIncoming(t *testing.T) {
 	a := newArriving(t, replicated.InDoubt, readyThenHangs)
 	store := &a.Copies.Hypervisor.(*qemu.Runner).Store
 	if err := errors.Join(os.MkdirAll(store.Dir("g", 2), 0o700), store.MarkIncoming("g", 2)); err != nil {
 		t.Fatal(err)
 	}
 	a.loaded(t)
-	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's copy is no longer wanted"})
+	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
 	if r := a.result(t); r.Outcome != replicated.Moved || store.Instance("g", 2).Incoming {
-		t.Errorf("the agent is told %+v, and the copy counts as incoming: %v; want moved, and not", r, store.Instance("g", 2).Incoming)
+		t.Errorf("the agent received %+v, and the instance counts as incoming: %v; want moved and false", r, store.Instance("g", 2).Incoming)
 	}
 }
 
-func TestAMoveThatIsAbortedBeforeCOMMITDoesNotRunHere(t *testing.T) {
+func TestAbortBeforeCommitDoesNotResume(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenObeys)
 	a.loaded(t)
 	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "enough"})
-	if r := a.result(t); r.Outcome != replicated.Failed || a.copy.is() != "paused" {
-		t.Errorf("the agent is told %+v, the copy is %s; want failed, and paused", r, a.copy.is())
+	if r := a.result(t); r.Outcome != replicated.Failed || a.instance.is() != "paused" {
+		t.Errorf("the agent received %+v, the instance is %s; want failed, and paused", r, a.instance.is())
 	}
 }
 
-func TestAGatewayThatRunsItsGuestIsLeftAlone(t *testing.T) {
+func TestWorkingGatewayIsNotKilled(t *testing.T) {
 	a := newArriving(t, replicated.Ready, runsThenHangs)
 	a.loaded(t)
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
@@ -223,29 +223,29 @@ func TestAGatewayThatRunsItsGuestIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestACopyThatRefusesToRunIsNotReportedAsMoved(t *testing.T) {
+func TestFailedResumeIsNotReportedAsMoved(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenHangs)
-	a.copy.refuses = true
+	a.instance.refuses = true
 	a.loaded(t)
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
 	if err != nil || answer.Running || !strings.Contains(answer.Reason, "lock") {
 		t.Errorf("Commit() = %+v, %v; want QEMU's refusal", answer, err)
 	}
 	if r := a.result(t); r.Outcome != replicated.Failed {
-		t.Errorf("the agent is told %+v; want failed", r)
+		t.Errorf("the agent received %+v; want failed", r)
 	}
 }
 
-func TestAHostWithoutALeaseRunsNothingOnCOMMIT(t *testing.T) {
+func TestCommitWithoutLeaseDoesNotResume(t *testing.T) {
 	a := newArrivingWithoutLease(t, replicated.Ready, readyThenHangs)
 	a.loaded(t)
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
-	if err != nil || answer.Running || a.copy.is() != "paused" {
-		t.Errorf("Commit() = %+v, %v, the copy is %s; want it left paused", answer, err, a.copy.is())
+	if err != nil || answer.Running || a.instance.is() != "paused" {
+		t.Errorf("Commit() = %+v, %v, the instance is %s; want it left paused", answer, err, a.instance.is())
 	}
 }
 
-func TestOnlyTheSourceSaysCOMMIT(t *testing.T) {
+func TestOnlySourceMaySendCommit(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenHangs)
 	a.loaded(t)
 	for host, move := range map[string]string{"host-c": "g-2", "host-a": "g-2", "host-b": "g-3"} {
@@ -254,24 +254,24 @@ func TestOnlyTheSourceSaysCOMMIT(t *testing.T) {
 			t.Errorf("Commit() of %s by %s = %v; want a refusal", move, host, err)
 		}
 	}
-	if a.copy.is() != "paused" {
-		t.Error("the copy runs")
+	if a.instance.is() != "paused" {
+		t.Error("the instance runs")
 	}
 }
 
-func TestWithoutAMarkerThatWasSeenCOMMITIsNotSentAgain(t *testing.T) {
+func TestCommitIsNotResentWithoutMarker(t *testing.T) {
 	h := newTestHost(t)
 	m := replicated.Move{ID: "g-2", To: "host-b"}
 	dir := h.moveDir(m.ID)
 	if err := os.MkdirAll(filepath.Dir(string(dir)), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(string(dir), nil, 0o600); err != nil { // no directory: it cannot be looked for
+	if err := os.WriteFile(string(dir), nil, 0o600); err != nil { // a file instead of the directory makes the marker unreadable
 		t.Fatal(err)
 	}
 	var log strings.Builder
 	h.Log = slog.New(slog.NewTextHandler(&log, nil))
 	if h.commitAgain(t.Context(), m) || log.String() != "" {
-		t.Errorf("COMMIT was sent again: %s; want the source to stay silent", &log)
+		t.Errorf("COMMIT was sent again: %s; want nothing sent", &log)
 	}
 }

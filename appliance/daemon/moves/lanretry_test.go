@@ -7,7 +7,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
+func TestMoveIsRetriedOnceAfterLANFailure(t *testing.T) {
 	type all struct {
 		state  replicated.State
 		move   replicated.Move
@@ -19,7 +19,7 @@ func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
 		want   bool
 	}{
 		{"a LAN died", func(*all) {}, true},
-		{"the log has not closed it", func(a *all) { a.state.PastMoves = nil }, false},
+		{"the move is not marked finished yet", func(a *all) { a.state.PastMoves = nil }, false},
 		{"it was refused", func(a *all) { a.result.Outcome = gatewayapi.Refused }, false},
 		{"the guest was stopped", func(a *all) { a.result.Outcome = gatewayapi.RolledBack }, false},
 		{"it was not the link", func(a *all) { a.result.LinkBroke = false }, false},
@@ -27,7 +27,7 @@ func TestAMoveThatALANEndedIsTriedOnceMoreInItsOwnersName(t *testing.T) {
 		{"the reason reads like a retry", func(a *all) { a.move.Reason = "again over the LAN that is left: x" }, true},
 		{"a drain", func(a *all) { a.move.By.Role = replicated.RoleHost }, false},
 		{"the guest is to stop", func(a *all) { a.state.Guests["g"] = replicated.Guest{} }, false},
-		{"another move was ordered meanwhile", func(a *all) {
+		{"another move was requested meanwhile", func(a *all) {
 			g := a.state.Guests["g"]
 			g.LastMove = "g-9"
 			a.state.Guests["g"] = g

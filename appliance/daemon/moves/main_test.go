@@ -21,20 +21,19 @@ import (
 	"bumpless/migrate/link"
 )
 
-// asStranger in the environment makes the test binary a process that does
-// nothing until its standard input ends.
+// asStranger is an environment variable that makes the test binary idle until its standard input is closed.
 const asStranger = "BUMPLESS_MOVES_TEST_STRANGER"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asStranger) != "" {
 		_, _ = os.Stdout.WriteString("here\n") // the test waits for it
-		_, _ = io.Copy(io.Discard, os.Stdin)   // its end is what counts
+		_, _ = io.Copy(io.Discard, os.Stdin)   // blocks until stdin is closed
 		os.Exit(0)
 	}
 	os.Exit(m.Run())
 }
 
-// stranger starts a harmless process with these arguments. Its end closes ended.
+// stranger starts an idle process with the given arguments. ended is closed when the process exits.
 func stranger(t *testing.T, args ...string) (pid int, ended <-chan struct{}) {
 	c := exec.Command("/proc/self/exe", args...)
 	c.Env = append(os.Environ(), asStranger+"=1")
@@ -53,15 +52,14 @@ func stranger(t *testing.T, args ...string) (pid int, ended <-chan struct{}) {
 		t.Fatal(err)
 	}
 	done := make(chan struct{})
-	go func() { defer close(done); _ = c.Wait() }() // killed or not, it is gone
+	go func() { defer close(done); _ = c.Wait() }() // the exit status does not matter
 	t.Cleanup(func() { in.Close(); <-done })
 	return c.Process.Pid, done
 }
 
-// newTestHost has no peers and no log; its guests are those of the site, its gateways
-// the given script.
+// newTestHost returns a Host without peers or a Raft log. Use configure to add guests and runs to set its gateway.
 func newTestHost(t *testing.T) *Host {
-	dir, err := os.MkdirTemp("", "mv") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "mv") // a socket path is limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +81,7 @@ func newTestHost(t *testing.T) *Host {
 	return h
 }
 
-// runs the script as its gateways.
+// runs makes the host use the shell script as its gateway program.
 func (h *Host) runs(t *testing.T, script string) {
 	t.Helper()
 	h.Binary = filepath.Join(t.TempDir(), "gateway")
@@ -92,8 +90,8 @@ func (h *Host) runs(t *testing.T, script string) {
 	}
 }
 
-// logSays that there is this move, and nothing else.
-func (h *Host) logSays(m replicated.Move) {
+// setMove replaces the host's cluster state with one that contains only the move m.
+func (h *Host) setMove(m replicated.Move) {
 	h.Loop.Step(agent.StateChanged{State: replicated.State{Index: h.Loop.State().Index + 1, Moves: map[string]replicated.Move{m.Guest: m}, Guests: map[string]replicated.Guest{}}})
 }
 

@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-func TestAFormerDaemonsGatewayIsGoneWhenEndStrayReturns(t *testing.T) {
+func TestEndStrayKillsOldGateway(t *testing.T) {
 	d := moveDir(t.TempDir())
 	pid, ended := stranger(t, "gateway", "source")
 	if err := writePID(filepath.Join(string(d), "source.pid"), pid); err != nil {
@@ -34,7 +34,7 @@ func TestAFormerDaemonsGatewayIsGoneWhenEndStrayReturns(t *testing.T) {
 	}
 }
 
-func TestAProcessThatGotAGatewaysNumberIsLeftAlone(t *testing.T) {
+func TestEndStraySparesReusedPID(t *testing.T) {
 	d := moveDir(t.TempDir())
 	pid, ended := stranger(t, "something", "else")
 	if err := writePID(filepath.Join(string(d), "source.pid"), pid); err != nil {
@@ -45,12 +45,12 @@ func TestAProcessThatGotAGatewaysNumberIsLeftAlone(t *testing.T) {
 	}
 	select {
 	case <-ended:
-		t.Error("a process that is no gateway was killed")
+		t.Error("a process that is not a gateway was killed")
 	case <-time.After(50 * time.Millisecond):
 	}
 }
 
-func TestANoteOfAGatewayThatIsNoNumberIsAnError(t *testing.T) {
+func TestInvalidPIDFileIsAnError(t *testing.T) {
 	for _, text := range []string{"", "x", "0", "1", "-1"} {
 		d := moveDir(t.TempDir())
 		if err := os.WriteFile(filepath.Join(string(d), "source.pid"), []byte(text), 0o600); err != nil {
@@ -61,11 +61,11 @@ func TestANoteOfAGatewayThatIsNoNumberIsAnError(t *testing.T) {
 		}
 	}
 	if err := moveDir(t.TempDir()).endStray(context.Background(), source); err != nil {
-		t.Errorf("endStray() without a note = %v; want nil", err)
+		t.Errorf("endStray() without a PID file = %v; want nil", err)
 	}
 }
 
-func TestACommitMarkerThatCannotBeLookedForCountsAsThere(t *testing.T) {
+func TestUnreadableMarkerCountsAsCommitted(t *testing.T) {
 	dir := t.TempDir()
 	if moveDir(dir).committed(gatewayapi.CommittedMarker) {
 		t.Error("committed() in an empty directory = true; want false")
@@ -78,11 +78,11 @@ func TestACommitMarkerThatCannotBeLookedForCountsAsThere(t *testing.T) {
 		t.Error("committed() with the marker = false; want true")
 	}
 	if !moveDir(file).committed(gatewayapi.CommittedMarker) { // not a directory
-		t.Error("committed() that cannot look = false; want true")
+		t.Error("committed() with an unreadable marker = false; want true")
 	}
 }
 
-func TestASourceRunsTheCopyOfItsOrderAndBoundsItsMemory(t *testing.T) {
+func TestGatewayConfigUsesActionEpochAndRAMLimit(t *testing.T) {
 	h := newTestHost(t)
 	h.configure(func(s *config.Site) { s.Guests = []config.Guest{{Name: "g", MemoryMiB: 100}} })
 	h.configure(func(s *config.Site) { s.Move.ResumeLatencyMs = 40 })
@@ -90,7 +90,7 @@ func TestASourceRunsTheCopyOfItsOrderAndBoundsItsMemory(t *testing.T) {
 	m := replicated.Move{ID: "g-9", Guest: "g", From: "host-a", To: "host-b", Epoch: 9}
 	c := h.sourceConfig(agent.RunMove{Move: m, Epoch: 7}, vm.Capabilities{})
 	if want := h.Copies.Hypervisor.MoveSocket("g", 7); c.QMP != want {
-		t.Errorf("QMP = %s; want %s, the order's epoch", c.QMP, want)
+		t.Errorf("QMP = %s; want %s, the action's epoch", c.QMP, want)
 	}
 	if d := h.destinationConfig(m); c.ResumeLatencyMs != 40 || d.ResumeLatencyMs != 70 {
 		t.Errorf("ResumeLatencyMs = %d at the source, %d at the destination; want the site's 40, and 70 that were measured", c.ResumeLatencyMs, d.ResumeLatencyMs)
@@ -100,7 +100,7 @@ func TestASourceRunsTheCopyOfItsOrderAndBoundsItsMemory(t *testing.T) {
 	}
 }
 
-func TestAGuestsLocalDiskReachesBothGateways(t *testing.T) {
+func TestLocalDisksReachBothGateways(t *testing.T) {
 	h := newTestHost(t)
 	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"}, {Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64}}}
 	h.configure(func(s *config.Site) { s.Guests = []config.Guest{g} })
@@ -112,9 +112,9 @@ func TestAGuestsLocalDiskReachesBothGateways(t *testing.T) {
 	}
 }
 
-func TestTheRunDirectoriesOfOldMovesAreRemovedOnceTheLogDoesNotListThem(t *testing.T) {
+func TestOldUnlistedMoveDirsAreRemoved(t *testing.T) {
 	h := newTestHost(t)
-	h.logSays(replicated.Move{ID: "listed", Guest: "g"})
+	h.setMove(replicated.Move{ID: "listed", Guest: "g"})
 	now := time.Now()
 	for id, age := range map[string]time.Duration{"listed": 2 * oldMove, "old": 2 * oldMove, "new": 0} {
 		if err := h.moveDir(id).create(); err != nil {

@@ -14,13 +14,13 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// hangs is a gateway that stops the guest and says nothing more.
+// hangs is a gateway script that reports that it has stopped the guest and then hangs.
 const hangs = `read config
 echo '{"phase":"stop","at_ms":1}'
 exec sleep 60
 `
 
-func TestAGatewayThatHangsWithItsGuestStoppedEndsWithinTheBudget(t *testing.T) {
+func TestHungGatewayIsKilledWithinBudget(t *testing.T) {
 	h := newTestHost(t)
 	h.Config.Current().Move.MarginMs = 200
 	h.runs(t, hangs)
@@ -47,9 +47,9 @@ func TestAGatewayThatHangsWithItsGuestStoppedEndsWithinTheBudget(t *testing.T) {
 	t.Fatal("the gateway still keeps its guest stopped")
 }
 
-// A guest whose gateway died while it was stopped was continued only after the daemon had
-// looked at all copies of the host, one of which does not answer.
-func TestAStoppedGuestDoesNotWaitForAnotherOnesMonitor(t *testing.T) {
+// Regression test: if a gateway died while its guest was stopped, the guest was resumed only after the daemon had
+// polled all local instances, including an unresponsive one.
+func TestStoppedGuestDoesNotWaitForOtherMonitors(t *testing.T) {
 	h := newTestHost(t)
 	monitor := filepath.Join(h.Config.Current().RunDir, "g", "h.1", "qmp.sock")
 	if err := os.MkdirAll(filepath.Dir(monitor), 0o700); err != nil {
@@ -62,7 +62,7 @@ func TestAStoppedGuestDoesNotWaitForAnotherOnesMonitor(t *testing.T) {
 	defer silent.Close()
 	stranger(t, "socket,id=qmp,path="+monitor+",server=on")
 	if copies, err := h.Copies.Hypervisor.Find(); err != nil || len(copies) != 1 {
-		t.Fatalf("Find() = %v, %v; want the copy that does not answer", copies, err)
+		t.Fatalf("Find() = %v, %v; want the unresponsive instance", copies, err)
 	}
 	h.runs(t, "read config\necho '{\"phase\":\"stop\",\"at_ms\":1}'\n")
 	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 60_000}, source, gatewayapi.SourceConfig{}); err != nil {
@@ -75,19 +75,19 @@ func TestAStoppedGuestDoesNotWaitForAnotherOnesMonitor(t *testing.T) {
 		case agent.MoveResult:
 			return
 		case agent.GuestsObserved:
-			t.Fatal("the daemon looked at the other copy before it told the agent of the gateway's end")
+			t.Fatal("the daemon polled the other instance before it reported the gateway's exit")
 		}
 	}
-	t.Fatal("no word of the gateway's end")
+	t.Fatal("the gateway's exit was not reported")
 }
 
-func TestWhatTheSitesOwnCheckSaysIsAReasonOnOneLine(t *testing.T) {
+func TestBeforeStopErrorIsOneLine(t *testing.T) {
 	h := newTestHost(t)
 	h.Config.Current().Move.BeforeStop = filepath.Join(t.TempDir(), "check")
 	h.Config.Current().Move.BeforeStopMs = 300
 	for script, want := range map[string]string{
 		"#!/bin/sh\necho 'main2 is not healthy'\nexit 1\n": "move.before_stop: exit status 1: main2 is not healthy",
-		"#!/bin/sh\nexec sleep 60\n":                       "move.before_stop: it did not end within 300 ms (move.before_stop_ms)",
+		"#!/bin/sh\nexec sleep 60\n":                       "move.before_stop: the program did not end within 300 ms (move.before_stop_ms)",
 	} {
 		if err := os.WriteFile(h.Config.Current().Move.BeforeStop, []byte(script), 0o700); err != nil {
 			t.Fatal(err)
@@ -98,8 +98,8 @@ func TestWhatTheSitesOwnCheckSaysIsAReasonOnOneLine(t *testing.T) {
 	}
 }
 
-// A drain goes on when the partner is back. What a person ordered is over, and says why.
-func TestAMoveThatAPartnerIsInTheWayOfIsRepeatedWhenNobodyOrderedIt(t *testing.T) {
+// A drain's move is retried when the partner is back. A user's move is refused with the reason and not retried.
+func TestPartnerBlockRetriesOnlyAutomaticMoves(t *testing.T) {
 	for role, want := range map[string]replicated.Outcome{replicated.RoleHost: replicated.Failed, "ENGINEER": replicated.Refused} {
 		h := newTestHost(t)
 		h.MayStop = func(context.Context, replicated.Move) error { return errors.New("its partner main2 is in test") }
@@ -119,7 +119,7 @@ echo '{"result":{"outcome":"refused","reason":"its partner main2 is in test"}}'
 			result, _ = e.(agent.MoveResult)
 		}
 		if result.Outcome != want || result.Why != "its partner main2 is in test" {
-			t.Errorf("ordered by %s: %+v; want %s, with the partner's name", role, result, want)
+			t.Errorf("requested by %s: %+v; want %s, with the partner's name", role, result, want)
 		}
 	}
 }

@@ -13,27 +13,27 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// notes is a gateway that writes down what it is told, until that ends.
+// notes is a gateway script that records its PID and its input lines in files.
 const notes = `echo $$ >>%[1]s/pids
 while read line; do echo "$$ $line" >>%[1]s/lines; done
 `
 
 var coming = replicated.Move{ID: "m", Guest: "g", From: "host-a", To: "host-b", Epoch: 3, Phase: replicated.Preparing, BudgetMs: 300}
 
-// expecting is a node with a copy of g, which has the process id, whose log knows the
-// move; its gateways write to dir.
+// expecting returns a host with an instance of guest g and a pending move of it. Its gateways write to dir, and pid
+// is the instance's process ID.
 func expecting(t *testing.T) (h *Host, dir string, pid int) {
 	t.Helper()
 	h, dir = newTestHost(t), t.TempDir()
 	h.runs(t, fmt.Sprintf(notes, dir))
 	socket := h.Copies.Hypervisor.MoveSocket("g", 2)
 	pid, _ = stranger(t, "socket,id=qmp,path="+filepath.Join(filepath.Dir(socket), "qmp"))
-	h.logSays(coming)
+	h.setMove(coming)
 	t.Cleanup(h.Abandon)
 	return h, dir, pid
 }
 
-// within patience the file has so many lines.
+// linesOf waits until the file has the wanted number of lines and returns them.
 func linesOf(t *testing.T, path string, want int) []string {
 	t.Helper()
 	for limit := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
@@ -48,41 +48,41 @@ func linesOf(t *testing.T, path string, want int) []string {
 	}
 }
 
-func TestAMoveBeginsWithTheGatewayThatExpectsIt(t *testing.T) {
+func TestMoveUsesPrestartedGateway(t *testing.T) {
 	h, dir, pid := expecting(t)
 	done := make(chan struct{})
 	go func() { defer close(done); h.ExpectMove(t.Context(), agent.ExpectMove{Move: coming, Epoch: 2}) }()
 	defer func() { <-done }()
 	first := linesOf(t, filepath.Join(dir, "lines"), 1)[0]
 	if want := fmt.Sprintf(`{"expected_pid":%d}`, pid); !strings.HasSuffix(first, want) {
-		t.Errorf("the gateway is told %s; want %s", first, want)
+		t.Errorf("the gateway's first input is %s; want %s", first, want)
 	}
 	if err := h.runGateway(t.Context(), coming, source, gatewayapi.SourceConfig{Move: "m"}); err != nil {
 		t.Fatal(err)
 	}
 	lines := linesOf(t, filepath.Join(dir, "lines"), 2)
 	if !strings.Contains(lines[1], `"move":"m"`) {
-		t.Errorf("then it is told %s; want its configuration", lines[1])
+		t.Errorf("the gateway's second input is %s; want its configuration", lines[1])
 	}
 	linesOf(t, filepath.Join(dir, "pids"), 1)
 }
 
-func TestAGatewayThatExpectsAMoveEndsWithIt(t *testing.T) {
+func TestPrestartedGatewayEndsWithMove(t *testing.T) {
 	h, dir, _ := expecting(t)
 	done := make(chan struct{})
 	go func() { defer close(done); h.ExpectMove(t.Context(), agent.ExpectMove{Move: coming, Epoch: 2}) }()
 	linesOf(t, filepath.Join(dir, "lines"), 1)
 	over := coming
 	over.Phase = replicated.Finished
-	h.logSays(over)
+	h.setMove(over)
 	ends(t, done)
 	if g := h.expected.begin("m"); g != nil {
 		t.Error("a gateway that was ended would be handed the next move")
 	}
 }
 
-// The log may say nothing for long, as on a host that is cut off.
-func TestAGatewayThatExpectsAMoveEndsWhenTheDestinationTakesTooLong(t *testing.T) {
+// The cluster state may not change for a long time, for example on an isolated host.
+func TestPrestartedGatewayEndsOnPrepareTimeout(t *testing.T) {
 	h, dir, _ := expecting(t)
 	h.PrepareTimeout = time.Second
 	done := make(chan struct{})
@@ -100,8 +100,8 @@ func ends(t *testing.T, done <-chan struct{}) {
 	}
 }
 
-// A gateway that has died, or an order that comes late, costs a move nothing.
-func TestAMoveBeginsWithoutAGatewayThatExpectsIt(t *testing.T) {
+// A move is not affected by a prestarted gateway that has died, or by a late ExpectMove action.
+func TestMoveWorksWithoutPrestartedGateway(t *testing.T) {
 	h, dir, _ := expecting(t)
 	dead, err := spawnGateway("/bin/true", source, dir)
 	if err != nil {

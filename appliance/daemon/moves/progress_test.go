@@ -9,14 +9,14 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestWhoWatchesLateIsToldFromTheStart(t *testing.T) {
+func TestLateWatcherGetsEarlierLines(t *testing.T) {
 	var h ProgressHub
 	h.Publish(api.Progress{Move: "m1", Phase: "connecting"})
 	h.Publish(api.Progress{Move: "m2", Phase: "connecting"})
-	said, more, stop := h.watch("m1")
+	past, more, stop := h.watch("m1")
 	defer stop()
-	if len(said) != 1 || said[0].Move != "m1" {
-		t.Errorf("said = %+v; want the one line of m1", said)
+	if len(past) != 1 || past[0].Move != "m1" {
+		t.Errorf("past = %+v; want the one line of m1", past)
 	}
 	h.Publish(api.Progress{Move: "m1", Phase: "streaming"})
 	if p := <-more; p.Phase != "streaming" {
@@ -24,19 +24,19 @@ func TestWhoWatchesLateIsToldFromTheStart(t *testing.T) {
 	}
 }
 
-func TestASlowWatcherMissesLinesAndHoldsNobodyUp(t *testing.T) {
+func TestSlowWatcherDoesNotBlockPublish(t *testing.T) {
 	var h ProgressHub
 	_, more, stop := h.watch("m")
 	defer stop()
 	for range watcherBacklog + 10 {
-		h.Publish(api.Progress{Move: "m"}) // returns although nobody reads
+		h.Publish(api.Progress{Move: "m"}) // must not block without a reader
 	}
 	if len(more) != watcherBacklog {
 		t.Errorf("lines that wait = %d; want %d", len(more), watcherBacklog)
 	}
 }
 
-func TestWhoStoppedWatchingIsForgotten(t *testing.T) {
+func TestStoppedWatcherIsRemoved(t *testing.T) {
 	var h ProgressHub
 	_, more, stop := h.watch("m")
 	stop()
@@ -46,7 +46,7 @@ func TestWhoStoppedWatchingIsForgotten(t *testing.T) {
 	}
 }
 
-func TestWhatIsKeptOfMovesIsBoundedAndKeepsTheResult(t *testing.T) {
+func TestHistoryIsBoundedAndKeepsResult(t *testing.T) {
 	var h ProgressHub
 	for i := range keptMoves + 3 {
 		for range keptLines + 5 {
@@ -66,7 +66,7 @@ func TestWhatIsKeptOfMovesIsBoundedAndKeepsTheResult(t *testing.T) {
 	}
 }
 
-func TestFollowingAMoveEndsWithItsResult(t *testing.T) {
+func TestLocalProgressEndsWithResult(t *testing.T) {
 	h := newTestHost(t)
 	h.Progress.Publish(api.Progress{Move: "m", Phase: "connecting"})
 	h.Progress.Publish(api.Progress{Move: "m", Phase: "ended", Result: json.RawMessage("{}")})

@@ -10,13 +10,13 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-func TestHowLongAGuestIsNotHeardOutlivesTheDaemon(t *testing.T) {
+func TestResumeLatenciesSurviveRestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "resume-latency.json")
 	known := func(guest string) bool { return guest != "gone" }
 	var w, again ResumeLatencies
 	err := w.Open(path)
 	if err != nil || w.Keep("g", 40) != 40 {
-		t.Fatalf("a new host keeps %d ms, %v; want the site's", w.Keep("g", 40), err)
+		t.Fatalf("a new host reserves %d ms, %v; want the site's", w.Keep("g", 40), err)
 	}
 	for _, ms := range []int{90, 110, 1 << 40} {
 		if err := w.Add("gone", 5, known); err != nil {
@@ -28,11 +28,11 @@ func TestHowLongAGuestIsNotHeardOutlivesTheDaemon(t *testing.T) {
 	}
 	err = again.Open(path)
 	if err != nil || again.Keep("g", 40) != 110 || again.Keep("another", 40) != 40 || len(again.guests) != 1 {
-		t.Errorf("a new daemon keeps %d ms of %v, %v; want 110", again.Keep("g", 40), again.guests, err)
+		t.Errorf("a new daemon reserves %d ms of %v, %v; want 110", again.Keep("g", 40), again.guests, err)
 	}
 }
 
-func TestTwoSlowMovesDoNotKeepAGuestFromAHostForGood(t *testing.T) {
+func TestSlowResumeLatenciesExpire(t *testing.T) {
 	var w ResumeLatencies
 	if err := w.Open(filepath.Join(t.TempDir(), "resume-latency.json")); err != nil {
 		t.Fatal(err)
@@ -45,17 +45,17 @@ func TestTwoSlowMovesDoNotKeepAGuestFromAHostForGood(t *testing.T) {
 		}
 	}
 	if ms := w.Keep("g", 100); ms != 400 {
-		t.Errorf("then it keeps %d ms; want 400", ms)
+		t.Errorf("then it reserves %d ms; want 400", ms)
 	}
 	if now = now.Add(latencyLifetime); w.Keep("g", 100) != 100 {
-		t.Errorf("%v later it keeps %d ms; want the site's 100", latencyLifetime, w.Keep("g", 100))
+		t.Errorf("%v later it reserves %d ms; want the site's 100", latencyLifetime, w.Keep("g", 100))
 	}
 	if now = now.Add(-2 * latencyLifetime); w.Keep("g", 100) != 400 {
-		t.Errorf("with a clock that was set back it keeps %d ms; want 400", w.Keep("g", 100))
+		t.Errorf("with a clock that was set back it reserves %d ms; want 400", w.Keep("g", 100))
 	}
 }
 
-func TestAFileThatIsNotUnderstoodCostsNoMove(t *testing.T) {
+func TestInvalidLatencyFileDoesNotBlockMoves(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"cut off":         {`{"version":1,"guests":{"g":[{"ms":1`, "unexpected end"},
 		"no JSON":         {"\x00\x00\x00", "invalid character"},
@@ -73,12 +73,12 @@ func TestAFileThatIsNotUnderstoodCostsNoMove(t *testing.T) {
 			t.Errorf("%s: %v; want %q and the file", name, err, c.want)
 		}
 		if err := w.Add("g", 7, func(string) bool { return true }); err != nil || w.Keep("g", 3) != 3 {
-			t.Errorf("%s: then %v; it keeps %d ms, want 3", name, err, w.Keep("g", 3))
+			t.Errorf("%s: then %v; it reserves %d ms, want 3", name, err, w.Keep("g", 3))
 		}
 	}
 }
 
-// FuzzResumeLatencies: any file is read or refused, and what was read keeps what a budget can.
+// FuzzResumeLatencies checks that any file is either rejected or yields latencies within the valid range.
 func FuzzResumeLatencies(f *testing.F) {
 	f.Add([]byte(`{"version":1,"guests":{"g":[{"ms":1,"at":1800000000},{"ms":2}],"h":[{"ms":-1},{"ms":99999999999,"at":-5}]}}`))
 	f.Add([]byte(`{"version":1,"guests":{"g":null}}`))
@@ -89,7 +89,7 @@ func FuzzResumeLatencies(f *testing.F) {
 		}
 		for g := range w.guests {
 			if ms := w.Keep(g, 0); ms < 0 || ms > gatewayapi.MaxResumeLatencyMs {
-				t.Errorf("%q keeps %d ms of %v", g, ms, w.guests[g])
+				t.Errorf("%q reserves %d ms of %v", g, ms, w.guests[g])
 			}
 		}
 	})

@@ -9,8 +9,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// A guest under Xen learns from others under Xen only: what devices cost QEMU says nothing of xl.
-func TestAFirstMoveIsExpectedToTakeWhatOthersTookUnderItsHypervisor(t *testing.T) {
+// The estimate for a Xen guest uses only other Xen guests, because QEMU's device times do not predict those of xl.
+func TestFirstMoveEstimateUsesSameHypervisor(t *testing.T) {
 	h := newTestHost(t)
 	guests := map[string]replicated.Guest{}
 	for name, hypervisor := range map[string]string{"q1": "", "q2": "", "x1": "xen", "x2": "xen"} {

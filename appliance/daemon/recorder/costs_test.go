@@ -10,7 +10,7 @@ import (
 	"bumpless/ha/plan"
 )
 
-func TestAGuestsMovesTellWhatTheNextOneCosts(t *testing.T) {
+func TestCostsAreMedianOfRecentMoves(t *testing.T) {
 	var list []audit.Record
 	add := func(guest, outcome string, silence float64, bytes int) {
 		l := audit.OnBus(guest, 300)
@@ -18,7 +18,7 @@ func TestAGuestsMovesTellWhatTheNextOneCosts(t *testing.T) {
 		list = append(list, audit.Record{ID: fmt.Sprint(len(list)), Kind: audit.Move, BeganMs: int64(len(list)), Outcome: outcome, Limits: l,
 			Figures: json.RawMessage(fmt.Sprintf(`{"link_bytes":%d}`, bytes))})
 	}
-	add("scada", "moved", 290, 900<<20) // it was busier then
+	add("scada", "moved", 290, 900<<20) // an old move with a heavier workload
 	for i := range 5 {
 		add("scada", "moved", float64(100+i), (40+i)<<20)
 	}

@@ -10,12 +10,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// site in which guest g runs on that host, in that copy.
-func site(index uint64, host string, copy uint64, change ...func(*replicated.State)) replicated.State {
+// site returns a cluster state in which guest g runs on host with the given instance epoch.
+func site(index uint64, host string, epoch uint64, change ...func(*replicated.State)) replicated.State {
 	s := replicated.NewState()
 	s.Index = index
 	s.Hosts["a"], s.Hosts["b"] = replicated.Host{Name: "a", Service: replicated.InService}, replicated.Host{Name: "b", Service: replicated.InService}
-	g := replicated.Guest{WantRunning: true, Owner: host, Instance: copy}
+	g := replicated.Guest{WantRunning: true, Owner: host, Instance: epoch}
 	g.Name = "g"
 	s.Guests["g"] = g
 	for _, f := range change {
@@ -57,7 +57,7 @@ func unwanted(s *replicated.State) {
 	s.Guests["g"] = g
 }
 
-func TestWhatHappenedIsFoundInTheLog(t *testing.T) {
+func TestWatchDetectsEvents(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		states []replicated.State
@@ -65,9 +65,9 @@ func TestWhatHappenedIsFoundInTheLog(t *testing.T) {
 	}{
 		{"nothing", []replicated.State{site(4, "a", 1), site(5, "a", 1)}, nil},
 		{"a move", []replicated.State{site(4, "a", 1), site(5, "a", 1, moving), site(6, "b", 2, moved(plan.CauseUser))}, []string{"move: move g-2"}},
-		{"a move between two looks", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseUser))}, []string{"move: move g-2"}},
+		{"a move between two polls", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseUser))}, []string{"move: move g-2"}},
 		{"an evacuation", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseEvacuation))}, []string{"evacuation: move g-2"}},
-		{"what was before the daemon", []replicated.State{site(6, "b", 2, moved(plan.CauseUser)), site(7, "b", 2, moved(plan.CauseUser))}, nil},
+		{"a move before the daemon started", []replicated.State{site(6, "b", 2, moved(plan.CauseUser)), site(7, "b", 2, moved(plan.CauseUser))}, nil},
 		{"a drain", []replicated.State{site(4, "a", 1), site(5, "a", 1, serves(replicated.Draining)), site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance))}, []string{"move: move g-2", "drain: drain a 7"}},
 		{"a failover", []replicated.State{site(4, "a", 1), site(5, "", 1), site(6, "b", 2, started(plan.CauseFailover))}, []string{"failover: start g 2"}},
 		{"a crash", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseCrash))}, []string{"failover: start g 2"}},
@@ -90,7 +90,7 @@ func TestWhatHappenedIsFoundInTheLog(t *testing.T) {
 	}
 }
 
-func TestAUsersReasonDoesNotMakeAMoveAnEvacuation(t *testing.T) {
+func TestReasonTextDoesNotMakeAnEvacuation(t *testing.T) {
 	withReason := func(s *replicated.State) { s.PastMoves[0].Reason = "evacuate the room for painting" }
 	var w watch
 	w.see(site(4, "a", 1), 0)
@@ -100,7 +100,7 @@ func TestAUsersReasonDoesNotMakeAMoveAnEvacuation(t *testing.T) {
 	}
 }
 
-func TestTheHostThatMeasuredSignsFirst(t *testing.T) {
+func TestMeasuringHostSignsFirst(t *testing.T) {
 	ms := 1.0
 	r := audit.Record{Limits: []audit.Limit{{By: "witness", Measured: &ms}}, Hosts: []audit.Host{{Name: "a", Release: "1", UnderTest: true}, {Name: "b", Release: "1"}, {Name: "c"}, {Name: "witness", Release: "1"}}}
 	if got := seconds(r, "b"); !slices.Equal(got, []string{"witness", "a"}) {

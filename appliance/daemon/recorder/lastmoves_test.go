@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/audit"
 )
 
-func TestTheLastMovesOfAGuestAreFoundInTheRecords(t *testing.T) {
+func TestLastMovesReadsRecords(t *testing.T) {
 	store, err := audit.Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestTheLastMovesOfAGuestAreFoundInTheRecords(t *testing.T) {
 		guest string
 		most  int
 		want  string
-	}{{"g", 5, "[3 2]"}, {"g", 1, "[3]"}, {"", 5, "[4 3 2]"}, {"nobody", 5, "[]"}} {
+	}{{"g", 5, "[3 2]"}, {"g", 1, "[3]"}, {"", 5, "[4 3 2]"}, {"unknown", 5, "[]"}} {
 		stops := []float64{}
 		for _, m := range r.LastMoves(func(guest string) bool { return c.guest == "" || c.guest == guest }, c.most, 45*day) {
 			stops = append(stops, m.StopMs)

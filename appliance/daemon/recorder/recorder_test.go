@@ -24,7 +24,7 @@ import (
 	"bumpless/migrate/link"
 )
 
-// hosts of a site on the loopback interface: each has a recorder, and answers the others.
+// hosts is a test site on the loopback interface. Each host has a recorder and an API server.
 type hosts struct {
 	t    *testing.T
 	dir  string
@@ -32,7 +32,7 @@ type hosts struct {
 	port map[string]int
 }
 
-// backend answers for a recorder only.
+// backend wraps a recorder's Measure handler to add fake measurements.
 type backend struct {
 	r *Recorder
 }
@@ -42,7 +42,7 @@ func (b backend) Measure(ctx context.Context, q api.MeasureRequest) (api.Measure
 	if b.r.Self != "witness" {
 		return a, err
 	}
-	silence := 42.125 // it alone hears the station bus
+	silence := 42.125 // in this test, only the witness receives frames
 	for _, g := range q.Guests {
 		a.Measured = append(a.Measured, audit.Measurement{Host: "witness", Guest: g, Frames: 100, BlackoutMs: &silence, Instances: 1})
 	}
@@ -121,12 +121,12 @@ func (h *hosts) write(by string) audit.Record {
 	return r
 }
 
-// A record by a host under test is signed by the one that measured, and every host has it.
-func TestARecordIsMeasuredSignedAndHandedOut(t *testing.T) {
+// A record written by a host under test is also signed by the host that measured, and reaches every host.
+func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 	h := newHosts(t)
 	first, second := h.write("host-a"), h.write("host-a")
 	if l := second.Limits[0]; l.By != "witness" || *l.Measured != 42.125 || second.Number != 2 || first.Chain != second.Chain {
-		t.Errorf("the second record is %s, its silence %v by %s; want number 2, 42.125 ms by the witness", second.ID, l, l.By)
+		t.Errorf("the second record is %s, its blackout %v by %s; want number 2, 42.125 ms by the witness", second.ID, l, l.By)
 	}
 	for name, r := range h.all {
 		var list []audit.Envelope
@@ -144,7 +144,7 @@ func TestARecordIsMeasuredSignedAndHandedOut(t *testing.T) {
 	}
 }
 
-func TestAHostSignsOnlyWhatItHasMeasured(t *testing.T) {
+func TestHostSignsOnlyItsOwnMeasurements(t *testing.T) {
 	h := newHosts(t)
 	h.write("host-a")
 	store := h.all["host-a"].Store
@@ -166,7 +166,7 @@ func TestAHostSignsOnlyWhatItHasMeasured(t *testing.T) {
 		t.Errorf("Sign() of a limit with an invented measurement = %v; want a refusal", err)
 	}
 	forged.Limits = nil
-	if err := ask("host-b", forged); err == nil || !strings.Contains(err.Error(), "host-b cannot have it signed") {
+	if err := ask("host-b", forged); err == nil || !strings.Contains(err.Error(), "host-b may not request a signature") {
 		t.Errorf("Sign() of another host's record = %v; want a refusal", err)
 	}
 	if err := ask("host-a", forged); err != nil {
@@ -174,9 +174,9 @@ func TestAHostSignsOnlyWhatItHasMeasured(t *testing.T) {
 	}
 }
 
-// Records of before a new authority, for example: a host that joins later must get what came
-// after them, and not be told of the same ones for ever.
-func TestRecordsThatCannotBeKeptDoNotHideLaterOnes(t *testing.T) {
+// A host may reject some records, for example those signed under a previous CA. It must still get the later records
+// instead of fetching the rejected ones forever.
+func TestRejectedRecordsDoNotBlockLaterOnes(t *testing.T) {
 	h, other := newHosts(t), newHosts(t)
 	store := h.all["host-a"].Store
 	write := func(by *Recorder, at int64) audit.Envelope {

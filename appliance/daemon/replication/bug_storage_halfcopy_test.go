@@ -21,10 +21,10 @@ type oneGuest struct {
 
 func (h oneGuest) Spec(string) (vm.Spec, bool) { return h.spec, true }
 
-// The power was cut when a new copy had taken the old one's place, and its mark was not removed yet,
-// or that had not reached the disk. The next copy is begun, and not ended. Then the guest starts here.
+// The power fails after a new replica has replaced the old one, but before the removal of the marker file is durable.
+// The next replica is started but not finished. Then the guest starts on this host.
 func TestAHalfMadeCopyNeverTakesThePlaceOfAWholeOne(t *testing.T) {
-	dir, err := os.MkdirTemp("", "rp") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "rp") // a socket path is limited to 108 bytes
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	disk := vm.Disk{Path: filepath.Join(dir, "disk"), Format: "raw", Local: true, Replicated: true, SizeMiB: 1}
@@ -40,6 +40,6 @@ func TestAHalfMadeCopyNeverTakesThePlaceOfAWholeOne(t *testing.T) {
 	must(t, err)
 	must(t, p.Release("g")) // as after `guest use-replica`
 	if got, _ := os.ReadFile(disk.Path); string(got) != "whole" {
-		t.Errorf("the guest is started on %.5q; want the whole copy", got)
+		t.Errorf("the guest is started on %.5q; want the complete replica", got)
 	}
 }

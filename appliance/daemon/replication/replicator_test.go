@@ -7,7 +7,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestTheCopyStaysWhereItIsIfThatHostCanTakeTheGuest(t *testing.T) {
+func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
 	server := func(service replicated.Service) replicated.Host {
 		return replicated.Host{Role: replicated.Server, Service: service}
 	}
@@ -19,9 +19,9 @@ func TestTheCopyStaysWhereItIsIfThatHostCanTakeTheGuest(t *testing.T) {
 		group, was, preferred, failed string
 		want                          string
 	}{
-		{"the first that can", "", "", "", "", "b"},
-		{"where it was", "", "c", "b", "", "c"},
-		{"where the guest would like to be", "", "", "c", "", "c"},
+		{"the first suitable server", "", "", "", "", "b"},
+		{"the current replica's server", "", "c", "b", "", "c"},
+		{"the preferred host", "", "", "c", "", "c"},
 		{"never on the guest's own host", "", "a", "a", "", "b"},
 		{"never where its partner is", "bay", "b", "", "", "c"},
 		{"not on a host that is drained", "", "d", "", "", "b"},
@@ -35,12 +35,12 @@ func TestTheCopyStaysWhereItIsIfThatHostCanTakeTheGuest(t *testing.T) {
 	}
 }
 
-func TestTheDisksOfAGuestThatIsPausedByOrderAreCopied(t *testing.T) {
-	for _, ordered := range []bool{true, false} {
-		g := replicated.Guest{WantRunning: true, Owner: "a", Instance: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: ordered}}
+func TestGuestPausedByUserIsReplicated(t *testing.T) {
+	for _, byUser := range []bool{true, false} {
+		g := replicated.Guest{WantRunning: true, Owner: "a", Instance: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: byUser}}
 		s := replicated.State{Guests: map[string]replicated.Guest{"g": g}}
-		if got := wants(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != ordered {
-			t.Errorf("wants() = %v for a guest that is paused, by order: %v", got, ordered)
+		if got := wants(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != byUser {
+			t.Errorf("wants() = %v for a paused guest (paused by a user: %v)", got, byUser)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 
 const diskBytes = 8 << 20
 
-// storage is QEMU's block layer without a guest: its disk d0 is written to over NBD.
+// storage starts qemu-storage-daemon with one disk, d0, and returns the paths of its QMP and NBD sockets.
 func storage(t *testing.T, dir string) (monitor, disk string) {
 	t.Helper()
 	image := filepath.Join(dir, "disk")
@@ -52,10 +52,10 @@ func storage(t *testing.T, dir string) (monitor, disk string) {
 	}
 }
 
-// The other host is lost in the middle of the guest's writes: they wait, none fails, and QEMU
-// lives. When the log has been told they go on, and the mirror is ended.
-func TestWritesWaitForALostHostAndGoOnWithoutIt(t *testing.T) {
-	dir, err := os.MkdirTemp("", "rp") // short: a socket's path has 108 bytes
+// The other host is lost while the guest is writing. The writes must wait without failing, and QEMU must survive.
+// Once the replica is marked out of sync, the writes complete and the mirror can be ended.
+func TestWritesWaitForLostHostThenContinue(t *testing.T) {
+	dir, err := os.MkdirTemp("", "rp") // a socket path is limited to 108 bytes
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	monitor, disk := storage(t, dir)
@@ -123,7 +123,7 @@ func TestWritesWaitForALostHostAndGoOnWithoutIt(t *testing.T) {
 	select {
 	case <-broken:
 	case <-ctx.Done():
-		t.Fatal("nobody is told that the other host is lost")
+		t.Fatal("the loss of the other host was not reported")
 	}
 	if waited := time.Since(began); waited > bound.lost+2*time.Second {
 		t.Errorf("the other host is given up after %v; want %v", waited, bound.lost)
@@ -137,6 +137,6 @@ func TestWritesWaitForALostHostAndGoOnWithoutIt(t *testing.T) {
 func same(t *testing.T, a, b string) {
 	t.Helper()
 	if out, err := exec.Command("cmp", a, b).CombinedOutput(); err != nil {
-		t.Errorf("after writes that were answered: %v: %s", err, out)
+		t.Errorf("the replica differs after acknowledged writes: %v: %s", err, out)
 	}
 }

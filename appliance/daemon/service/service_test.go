@@ -41,7 +41,7 @@ func (j *journal) expect(t *testing.T, want ...string) {
 	j.lines = nil
 }
 
-func TestAFailedServiceIsRestartedWithBackoff(t *testing.T) {
+func TestFailedServiceRestartsWithBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
 		start, runs := time.Now(), 0
@@ -64,7 +64,7 @@ func TestAFailedServiceIsRestartedWithBackoff(t *testing.T) {
 	})
 }
 
-func TestACriticalServiceThatEndsIsReported(t *testing.T) {
+func TestCriticalServiceExitIsReported(t *testing.T) {
 	for want, result := range map[string]error{"service api: broken": errors.New("broken"), "service api ended unexpectedly": nil} {
 		s := Start([]Service{{Name: "api", Critical: true, Run: func(context.Context) error { return result }}}, ignoreHealth, discard)
 		if err := <-s.Failed(); err.Error() != want {
@@ -74,7 +74,7 @@ func TestACriticalServiceThatEndsIsReported(t *testing.T) {
 	}
 }
 
-func TestStopWaitsForAllServicesAndNamesThoseThatOverrun(t *testing.T) {
+func TestStopWaitsAndReportsOverruns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
 		var log strings.Builder
@@ -143,7 +143,7 @@ func TestForEachFollowsItsKeys(t *testing.T) {
 	})
 }
 
-func TestRequireNamesAMissingDependency(t *testing.T) {
+func TestRequireNamesMissingDependency(t *testing.T) {
 	type deps struct {
 		Name   string
 		Peer   func()

@@ -88,7 +88,7 @@ func (h *host) edit(state replicated.State, old, new string) replicated.State {
 	return h.commit(state, Command(h.edited(state, old, new)))
 }
 
-func TestADaemonStartsWithTheLastAppliedRevisionAndIgnoresOlderOnes(t *testing.T) {
+func TestStartUsesLastAppliedRevision(t *testing.T) {
 	h := newHost(t)
 	first := h.firstRevision("log-1")
 	second := h.edit(first, "margin_ms: 30", "margin_ms: 40")
@@ -109,7 +109,7 @@ func TestADaemonStartsWithTheLastAppliedRevisionAndIgnoresOlderOnes(t *testing.T
 	}
 }
 
-func TestTheConfigurationOfARecoveredLogWinsEvenIfItIsOlder(t *testing.T) {
+func TestRecoveredLogWinsEvenIfOlder(t *testing.T) {
 	h := newHost(t)
 	recovered := h.firstRevision("log-1")
 	lost := h.edit(recovered, "margin_ms: 30", "margin_ms: 40")
@@ -123,7 +123,7 @@ func TestTheConfigurationOfARecoveredLogWinsEvenIfItIsOlder(t *testing.T) {
 	}
 }
 
-func TestARevisionThatCannotBeReadRaisesAnAlarmAndStartsNoGuestFromAnOldDefinition(t *testing.T) {
+func TestUnreadableRevisionAlarmsAndBlocksGuest(t *testing.T) {
 	h := newHost(t)
 	state := h.firstRevision("log-1")
 	s := h.start()
@@ -138,7 +138,7 @@ func TestARevisionThatCannotBeReadRaisesAnAlarmAndStartsNoGuestFromAnOldDefiniti
 	}
 }
 
-func TestAChangedWatchdogWaitsForTheNextStart(t *testing.T) {
+func TestWatchdogChangeWaitsForRestart(t *testing.T) {
 	h := newHost(t)
 	state := h.edit(h.firstRevision("log-1"), "/dev/watchdog", "/dev/watchdog1")
 	for _, want := range []struct {
@@ -153,7 +153,7 @@ func TestAChangedWatchdogWaitsForTheNextStart(t *testing.T) {
 	}
 }
 
-func TestABrokenHostFileAndAFailedSaveAreAlarms(t *testing.T) {
+func TestBrokenHostFileAndFailedSaveRaiseAlarms(t *testing.T) {
 	h := newHost(t)
 	must(t, os.WriteFile(h.options.HostFile, []byte("site: ["), 0o644))
 	s := h.start()
@@ -170,7 +170,7 @@ func TestABrokenHostFileAndAFailedSaveAreAlarms(t *testing.T) {
 	}
 }
 
-func TestAHostWithoutAConfigurationAsksItsPeers(t *testing.T) {
+func TestHostWithoutConfigAsksPeers(t *testing.T) {
 	h := newHost(t)
 	must(t, errors.Join(os.RemoveAll(h.site.StateDir), os.RemoveAll(h.site.RunDir)))
 	h.options.Fetch = func(_ context.Context, _ config.Local, _ string, p config.Peer) (config.Site, error) {
@@ -185,7 +185,7 @@ func TestAHostWithoutAConfigurationAsksItsPeers(t *testing.T) {
 	}
 }
 
-func TestTheSameConfigurationGivesAnEmptyCommand(t *testing.T) {
+func TestUnchangedConfigGivesEmptyCommand(t *testing.T) {
 	h := newHost(t)
 	old, _ := h.edited(h.firstRevision("log-1"), "", "")
 	if c := Command(old, h.site); c.Settings != "" || len(c.Define)+len(c.Remove) > 0 {
@@ -193,7 +193,7 @@ func TestTheSameConfigurationGivesAnEmptyCommand(t *testing.T) {
 	}
 }
 
-func TestCheckRefusesWhatDaemonsCouldNotRunWith(t *testing.T) {
+func TestCheckRejectsUnusableConfig(t *testing.T) {
 	h := newHost(t)
 	state := h.firstRevision("log-1")
 	running := state.Guests["main1"]
@@ -214,7 +214,7 @@ func TestCheckRefusesWhatDaemonsCouldNotRunWith(t *testing.T) {
 	}
 }
 
-func TestTheAlarmOfAChangedWatchdogAsksForAReboot(t *testing.T) {
+func TestWatchdogChangeAlarmAsksForReboot(t *testing.T) {
 	h := newHost(t)
 	h.start().Follow(h.edit(h.firstRevision("log-1"), "/dev/watchdog", "/dev/watchdog1"))
 	if alarms := h.options.Alarms.List(); len(alarms) != 1 || !strings.Contains(alarms[0].Text, "`bumpless drain host-a`, then reboot") {
@@ -222,7 +222,7 @@ func TestTheAlarmOfAChangedWatchdogAsksForAReboot(t *testing.T) {
 	}
 }
 
-func TestAfterALostLogAGuestWithLocalDisksStaysStopped(t *testing.T) {
+func TestLocalDiskGuestStaysStoppedAfterLostLog(t *testing.T) {
 	site := newHost(t).site
 	site.Guests[0].Disks, site.Guests[1].Disks = []config.Disk{{Kind: config.DiskLocal, Path: "/srv/a.img"}}, nil
 	for revision, want := range map[int]bool{0: true, 7: false} {
@@ -233,7 +233,7 @@ func TestAfterALostLogAGuestWithLocalDisksStaysStopped(t *testing.T) {
 	}
 }
 
-func TestARevisionWithoutThisHostDoesNotPreventTheNextStart(t *testing.T) {
+func TestRevisionWithoutThisHostIsNotSaved(t *testing.T) {
 	h := newHost(t)
 	s := h.start()
 	var err error

@@ -11,11 +11,11 @@ import (
 	"bumpless/appliance/vm"
 )
 
-func TestADiskThatCannotKeepSnapshotsIsRefusedWithWhatWouldHelp(t *testing.T) {
+func TestUnsupportedDiskIsRefusedWithAdvice(t *testing.T) {
 	shared := vm.Disk{Path: "/a", Format: "qcow2"}
 	for _, c := range []struct {
 		disk vm.Disk
-		want string // "" when it can
+		want string // empty if the disk supports snapshots
 	}{
 		{vm.Disk{Path: "/b", Format: "qcow2"}, ""},
 		{vm.Disk{Path: "/b", Format: "raw", CD: true, ReadOnly: true}, ""},
@@ -31,13 +31,13 @@ func TestADiskThatCannotKeepSnapshotsIsRefusedWithWhatWouldHelp(t *testing.T) {
 	if _, err := keeping(vm.Spec{Name: "prot1"}, ""); err == nil {
 		t.Error("a guest without disks can have a snapshot; want it refused")
 	}
-	if _, err := keeping(vm.Spec{Name: "prot2", Disks: []vm.Disk{{Path: "/dev/sdb", Format: "raw"}}}, "xen"); err == nil || !strings.Contains(err.Error(), "tools of their storage") {
+	if _, err := keeping(vm.Spec{Name: "prot2", Disks: []vm.Disk{{Path: "/dev/sdb", Format: "raw"}}}, "xen"); err == nil || !strings.Contains(err.Error(), "the storage's own tools") {
 		t.Errorf("keeping() of a guest under Xen = %v; want a refusal that names its storage", err)
 	}
 }
 
-// Of a stopped guest all disks have the snapshot, or none.
-func TestASnapshotOfAStoppedGuestIsOfAllItsDisks(t *testing.T) {
+// A snapshot of a stopped guest is created on all of its disks or on none.
+func TestOfflineSnapshotCoversAllDisksOrNone(t *testing.T) {
 	dir, ctx, tool := t.TempDir(), t.Context(), closed("qemu-img")
 	var disks []disk
 	for _, name := range []string{"a,b.qcow2", "c.qcow2"} {
@@ -65,7 +65,7 @@ func TestASnapshotOfAStoppedGuestIsOfAllItsDisks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all := found(); len(all) != 1 || len(all[0].Missing) != 1 || fits(api.PeerSnapshotRequest{Change: restore, SnapshotRequest: api.SnapshotRequest{Name: "good"}}, all) == nil {
-		t.Errorf("one disk has lost it: %+v; want it found, and not restored", all)
+		t.Errorf("snapshot missing on one disk: %+v; want it listed but not restorable", all)
 	}
 	if err := tool.restore(ctx, disks[1:], "good"); err != nil {
 		t.Error(err)

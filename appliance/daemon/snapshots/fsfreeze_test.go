@@ -18,27 +18,27 @@ import (
 	"bumpless/ha/agent"
 )
 
-// inside is a guest with an agent.
-type inside struct {
+// fakeGuest is a guest with a fake guest agent. It also implements Hypervisor.
+type fakeGuest struct {
 	socket string
-	slow   time.Duration // that a freeze takes
+	slow   time.Duration // duration of a freeze
 
 	mu     sync.Mutex
 	frozen bool
 	asked  []string
-	clock  time.Duration // ahead of the host's
+	clock  time.Duration // offset of the guest's clock from the host's
 }
 
-func (g *inside) Spec(string) (vm.Spec, bool)        { return vm.Spec{Agent: true}, true }
-func (g *inside) DaemonSocket(string, uint64) string { return "" }
-func (g *inside) AgentSocket(string, uint64) string  { return g.socket }
-func (g *inside) Find() ([]vm.Instance, error) {
+func (g *fakeGuest) Spec(string) (vm.Spec, bool)        { return vm.Spec{Agent: true}, true }
+func (g *fakeGuest) DaemonSocket(string, uint64) string { return "" }
+func (g *fakeGuest) AgentSocket(string, uint64) string  { return g.socket }
+func (g *fakeGuest) Find() ([]vm.Instance, error) {
 	return []vm.Instance{{Guest: "scada", Epoch: 2, Arrived: true}}, nil
 }
 
-func newInside(t *testing.T) *inside {
+func newFakeGuest(t *testing.T) *fakeGuest {
 	t.Helper()
-	g := &inside{socket: filepath.Join(t.TempDir(), "a")}
+	g := &fakeGuest{socket: filepath.Join(t.TempDir(), "a")}
 	l, err := net.Listen("unix", g.socket)
 	if err != nil {
 		t.Fatal(err)
@@ -50,13 +50,13 @@ func newInside(t *testing.T) *inside {
 			if err != nil {
 				return
 			}
-			g.serve(c) // one after the other, as QEMU does
+			g.serve(c) // one connection at a time, like QEMU
 		}
 	}()
 	return g
 }
 
-func (g *inside) serve(c net.Conn) {
+func (g *fakeGuest) serve(c net.Conn) {
 	defer c.Close()
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		var q struct {
@@ -73,7 +73,7 @@ func (g *inside) serve(c net.Conn) {
 	}
 }
 
-func (g *inside) answer(command string, arguments map[string]int64) string {
+func (g *fakeGuest) answer(command string, arguments map[string]int64) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.asked = append(g.asked, command)
@@ -96,7 +96,7 @@ func (g *inside) answer(command string, arguments map[string]int64) string {
 	return "{\"return\": {}}\n"
 }
 
-func (g *inside) isFrozen() bool {
+func (g *fakeGuest) isFrozen() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.frozen
@@ -109,19 +109,19 @@ func newTestService(t *testing.T, h Hypervisor) *Service {
 		}}}
 }
 
-func TestAGuestsFileSystemsAreStillForTheMomentAndNeverAfterwards(t *testing.T) {
+func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		what        string
 		slow, takes time.Duration
 		fails       error
-		why         string // "": they were still all the time
+		why         string // empty if the file systems stay frozen throughout
 	}{
 		{what: "a snapshot"},
 		{what: "a snapshot that fails", fails: errors.New("no space")},
 		{what: "a snapshot that takes long", takes: 300 * time.Millisecond, why: "longer than the guest's budget"},
-		{what: "a guest that takes long to write what waits", slow: 300 * time.Millisecond, why: "no guest agent answers in time"},
+		{what: "a guest that is slow to flush its writes", slow: 300 * time.Millisecond, why: "no guest agent answers in time"},
 	} {
-		g := newInside(t)
+		g := newFakeGuest(t)
 		g.slow = c.slow
 		during, atLimit := false, false
 		_, why, err := newTestService(t, g).still(context.Background(), "scada", 2, 100*time.Millisecond, func() error {
@@ -134,21 +134,21 @@ func TestAGuestsFileSystemsAreStillForTheMomentAndNeverAfterwards(t *testing.T) 
 			t.Errorf("%s: still() = %v, %v; want %q, %v", c.what, why, err, c.why, c.fails)
 		}
 		if g.isFrozen() || c.slow == 0 && !during || c.takes > 0 && atLimit {
-			t.Errorf("%s: frozen at its begin %v, behind the limit %v, afterwards %v; want only the first", c.what, during, atLimit, g.isFrozen())
+			t.Errorf("%s: frozen at the start %v, after the limit %v, afterwards %v; want only the first", c.what, during, atLimit, g.isFrozen())
 		}
 	}
 }
 
-func TestWithoutAnAgentTheSnapshotIsTakenAllTheSame(t *testing.T) {
+func TestSnapshotIsTakenWithoutAgent(t *testing.T) {
 	done := false
-	_, why, err := newTestService(t, &inside{socket: "/none"}).still(context.Background(), "scada", 2, time.Second, func() error { done = true; return nil })
+	_, why, err := newTestService(t, &fakeGuest{socket: "/none"}).still(context.Background(), "scada", 2, time.Second, func() error { done = true; return nil })
 	if !done || why == nil || err != nil {
-		t.Errorf("still() = %v, %v, done %v; want it done, and why the guest was not still", why, err, done)
+		t.Errorf("still() = %v, %v, done %v; want it done, and a reason why the guest was not frozen", why, err, done)
 	}
 }
 
-func TestAGuestThatArrivesIsThawedAndItsClockIsSet(t *testing.T) {
-	g := newInside(t)
+func TestMovedGuestIsThawedAndClockSet(t *testing.T) {
+	g := newFakeGuest(t)
 	g.frozen, g.clock = true, -45*time.Millisecond
 	s := newTestService(t, g)
 	s.look(t.Context(), "scada", 2)

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestAnOperatorCannotRunADisruptiveDrillThroughEitherEndpoint(t *testing.T) {
+func TestOperatorCannotRunDisruptiveDrill(t *testing.T) {
 	mux := api.NewMux(slog.New(slog.DiscardHandler))
 	new(Runner).Register(mux)
 	conn := mux.As(api.Caller{Name: "olga", Role: api.Operator})

@@ -216,7 +216,7 @@ func TestE2EARollbackDoesNotStartAGuestOnOutdatedDisks(t *testing.T) {
 	}
 
 	c.shell(hostA, "mv "+image+".old "+image)
-	c.expect("no part of the site", hostA, "guest", "remove", "prot2")
+	c.expect("removed from the site", hostA, "guest", "remove", "prot2")
 	c.expectRefusal("those of its preferred host are older", hostA, "config", "rollback")
 }
 

@@ -30,7 +30,7 @@ func TestE2ESnapshotSurvivesMoveAndIsRestored(t *testing.T) {
 	}
 
 	c.diskVerified(hostA)
-	if out, err := run(hostB, "guest", "snapshot", guest1, "before"); err != nil || !strings.Contains(out, "held still for") {
+	if out, err := run(hostB, "guest", "snapshot", guest1, "before"); err != nil || !strings.Contains(out, "frozen for") {
 		t.Fatalf("guest snapshot = %q, %v; want the length of the pause", out, err)
 	}
 	if last := c.move(hostB); last.Outcome != "moved" {

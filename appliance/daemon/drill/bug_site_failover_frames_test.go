@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/audit"
 )
 
-// neverBoots starts the killed guest anew at once. The new copy never sends a frame.
+// neverBoots is a fake site that restarts a killed guest immediately. The new instance never sends a frame.
 type neverBoots struct {
 	site
 	killed *time.Time
@@ -23,7 +23,7 @@ func (s neverBoots) InjectFault(context.Context, string, api.FaultRequest) error
 	return nil
 }
 
-// Measurements of the last while: the old copy's frames, and the silence since.
+// Measurements returns the old instance's frames within the period, and the blackout since it was killed.
 func (s neverBoots) Measurements(_ context.Context, last time.Duration, _ []string) ([]audit.Host, []audit.Measurement) {
 	silent := time.Since(*s.killed)
 	ms := float64(silent.Milliseconds())
@@ -53,8 +53,8 @@ func TestAFailoverDrillDoesNotPassByTheFramesOfTheKilledCopy(t *testing.T) {
 	select {
 	case last := <-ends:
 		if last.Outcome == "passed" {
-			t.Errorf("%q, %v after the kill; the guest has not been heard since", last.Text, time.Since(*s.killed).Round(time.Millisecond))
+			t.Errorf("%q, %v after the kill; the guest has sent no frame since", last.Text, time.Since(*s.killed).Round(time.Millisecond))
 		}
-	case <-time.After(6 * time.Second): // it still waits for the guest, as it should
+	case <-time.After(6 * time.Second): // the drill correctly keeps waiting for the guest
 	}
 }

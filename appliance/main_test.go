@@ -109,7 +109,7 @@ func TestTheHolderIsWiredAndIsNotEndedBySIGTERM(t *testing.T) {
 	}
 	var holder *exec.Cmd
 	h := device.Holder{Socket: dir + "/s", Device: path, Timeout: time.Second, Start: func() error {
-		holder = program(fencing.HolderVerb, dir+"/s", path)
+		holder = program(fencing.HolderCommand, dir+"/s", path)
 		return holder.Start()
 	}}
 	const want = "is it a watchdog?"

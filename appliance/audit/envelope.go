@@ -114,8 +114,8 @@ func (e Envelope) Digest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// signed returns the bytes that a signature covers, in DSSE's pre-authentication encoding.
-func (e Envelope) signed() []byte {
+// signedBytes returns the bytes that a signature covers, in DSSE's pre-authentication encoding.
+func (e Envelope) signedBytes() []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "DSSEv1 %d %s %d ", len(e.PayloadType), e.PayloadType, len(e.Payload))
 	b.Write(e.Payload)
@@ -144,7 +144,7 @@ func LoadSigner(cert, key string) (*Signer, error) {
 
 // Sign returns this host's signature of the envelope's payload.
 func (s *Signer) Sign(e Envelope) (Signature, error) {
-	sum := sha256.Sum256(e.signed())
+	sum := sha256.Sum256(e.signedBytes())
 	sig, err := s.key.Sign(rand.Reader, sum[:], crypto.SHA256)
 	if err != nil {
 		return Signature{}, fmt.Errorf("sign a record: %w", err)
@@ -157,9 +157,9 @@ const hostRole = "HOST"
 
 // Signers returns the names of the hosts that signed the envelope. It returns an error if any signature is invalid.
 func (e Envelope) Signers(authority *x509.CertPool) (hosts []string, err error) {
-	sum := sha256.Sum256(e.signed())
+	sum := sha256.Sum256(e.signedBytes())
 	for i, s := range e.Signatures {
-		host, err := s.by(sum[:], authority)
+		host, err := s.verify(sum[:], authority)
 		if err != nil {
 			return nil, fmt.Errorf("signature %d: %w", i+1, err)
 		}
@@ -170,14 +170,14 @@ func (e Envelope) Signers(authority *x509.CertPool) (hosts []string, err error) 
 	return hosts, nil
 }
 
-// always is the fixed time at which certificates are verified; see dateless.
-var always = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+// verifyTime is the fixed time at which certificates are verified; see dateless.
+var verifyTime = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// dateless returns a copy of c that is valid at the time always. Expiry is ignored because records outlive the
+// withoutExpiry returns a copy of c that is valid at the time always. Expiry is ignored because records outlive the
 // certificates that signed them, and because a host's clock may be wrong.
-func dateless(c *x509.Certificate) *x509.Certificate {
+func withoutExpiry(c *x509.Certificate) *x509.Certificate {
 	copied := *c
-	copied.NotBefore, copied.NotAfter = always, always
+	copied.NotBefore, copied.NotAfter = verifyTime, verifyTime
 	return &copied
 }
 
@@ -196,18 +196,18 @@ func Authority(file string) (*x509.CertPool, error) {
 		return nil, fmt.Errorf("read the certificate %s: %w", file, err)
 	}
 	pool := x509.NewCertPool()
-	pool.AddCert(dateless(c))
+	pool.AddCert(withoutExpiry(c))
 	return pool, nil
 }
 
-// by verifies the signature of the digest sum and returns the name of the host that signed.
-func (s Signature) by(sum []byte, authority *x509.CertPool) (string, error) {
+// verify verifies the signature of the digest sum and returns the name of the host that signed.
+func (s Signature) verify(sum []byte, authority *x509.CertPool) (string, error) {
 	c, err := x509.ParseCertificate(s.Certificate)
 	if err != nil {
 		return "", fmt.Errorf("parse the signer's certificate: %w", err)
 	}
 	name := c.Subject.CommonName
-	if _, err := dateless(c).Verify(x509.VerifyOptions{Roots: authority, CurrentTime: always, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+	if _, err := withoutExpiry(c).Verify(x509.VerifyOptions{Roots: authority, CurrentTime: verifyTime, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 		return "", fmt.Errorf("the certificate of %.80q was not issued by this site's CA: %w", name, err)
 	}
 	if !slices.Equal(c.Subject.OrganizationalUnit, []string{hostRole}) {

@@ -114,9 +114,9 @@ const (
 	Instances = "instances" // number of instances of the guest that were sending at the same time
 )
 
-// OnBus returns the station bus limits of a guest: a blackout of at most silenceMs, and at most one instance.
-func OnBus(guest string, silenceMs int) []Limit {
-	return []Limit{{Metric: Blackout, Guest: guest, Max: float64(silenceMs), Unit: "ms"}, {Metric: Instances, Guest: guest, Max: 1}}
+// OnBus returns the station bus limits of a guest: a blackout of at most blackoutMs, and at most one instance.
+func OnBus(guest string, blackoutMs int) []Limit {
+	return []Limit{{Metric: Blackout, Guest: guest, Max: float64(blackoutMs), Unit: "ms"}, {Metric: Instances, Guest: guest, Max: 1}}
 }
 
 // Fill sets l.Measured and l.By from the hosts' measurements. For a blackout, it prefers a host that is not under
@@ -137,8 +137,8 @@ func (l *Limit) Fill(hosts []Host, measured []Measurement) {
 	}
 }
 
-// Founded reports whether the record contains the measurement that the limit's value was taken from.
-func (r Record) Founded(l Limit) bool {
+// SupportsLimit reports whether the record contains the measurement that the limit's value was taken from.
+func (r Record) SupportsLimit(l Limit) bool {
 	return l.Measured == nil || slices.ContainsFunc(r.Measured, func(m Measurement) bool {
 		switch {
 		case m.Host != l.By || m.Guest != l.Guest:

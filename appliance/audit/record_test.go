@@ -179,7 +179,7 @@ func TestStoreSurvivesDamageWithoutReusingNumbers(t *testing.T) {
 	}
 	_ = open(t, dir)
 	store = open(t, dir) // damaged files must also count after a second restart
-	if list := store.List(); len(list) != 1 || len(store.Damaged()) != 1 || !store.Of("one") || store.Of("two") {
+	if list := store.List(); len(list) != 1 || len(store.Damaged()) != 1 || !store.HasEvent("one") || store.HasEvent("two") {
 		t.Errorf("after damage: %d records, set aside %q; want the first one, and the second one set aside", len(list), store.Damaged())
 	}
 	third := s.write(store, 3, "three")

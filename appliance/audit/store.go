@@ -61,7 +61,7 @@ func Open(dir string) (*Store, error) {
 	aside, asideErr := os.ReadDir(filepath.Join(dir, damagedDir))
 	for _, f := range aside {
 		s.damaged = append(s.damaged, f.Name())
-		s.count(strings.TrimSuffix(f.Name(), ".json"))
+		s.noteNumber(strings.TrimSuffix(f.Name(), ".json"))
 	}
 	if err = errors.Join(err, asideErr); err != nil {
 		return s, fmt.Errorf("read the folder of records: %w", err)
@@ -76,7 +76,7 @@ func (s *Store) Damaged() []string {
 	return slices.Clone(s.damaged)
 }
 
-func (s *Store) count(id string) {
+func (s *Store) noteNumber(id string) {
 	if chain, n, ok := splitID(id); ok {
 		s.highest[chain] = max(s.highest[chain], n)
 	}
@@ -98,14 +98,14 @@ func (s *Store) load(name string) {
 		_ = os.Rename(filepath.Join(s.dir, name), filepath.Join(s.dir, damagedDir, name))
 		return
 	}
-	s.keep(r, e.Digest(), size)
+	s.index(r, e.Digest(), size)
 }
 
-func (s *Store) keep(r Record, digest string, size int64) {
+func (s *Store) index(r Record, digest string, size int64) {
 	r.Steps, r.Measured, r.Figures = nil, nil, nil // kept only on disk, to save memory
 	s.known[r.ID] = entry{r, digest, size}
 	s.bytes += size
-	s.count(r.ID)
+	s.noteNumber(r.ID)
 }
 
 func (s *Store) path(id string) string { return filepath.Join(s.dir, id+".json") }
@@ -156,8 +156,8 @@ func (s *Store) list() []Record {
 	return list
 }
 
-// Of reports whether the store has a record of the given cluster event.
-func (s *Store) Of(event string) bool {
+// HasEvent reports whether the store has a record of the given cluster event.
+func (s *Store) HasEvent(event string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.known {
@@ -168,12 +168,12 @@ func (s *Store) Of(event string) bool {
 	return false
 }
 
-// Newest returns the highest record number of each chain. If whole is set, it stops at the first gap in each chain.
-func (s *Store) Newest(whole bool) map[string]int {
+// Newest returns the highest record number of each chain. If contiguous is set, it stops at the first gap in each chain.
+func (s *Store) Newest(contiguous bool) map[string]int {
 	newest := map[string]int{}
 	for _, r := range s.List() {
 		n, begun := newest[r.Chain]
-		if !whole || !begun || r.Number == n+1 {
+		if !contiguous || !begun || r.Number == n+1 {
 			newest[r.Chain] = max(n, r.Number)
 		}
 	}
@@ -215,14 +215,14 @@ func (s *Store) Add(e Envelope) error {
 	if err := atomicfile.Write(s.path(r.ID), b, 0o644); err != nil {
 		return fmt.Errorf("write record %s: %w", r.ID, err)
 	}
-	s.keep(r, e.Digest(), int64(len(b)))
-	s.makeRoom()
+	s.index(r, e.Digest(), int64(len(b)))
+	s.evictOldest()
 	return nil
 }
 
-// makeRoom deletes the oldest records until the store is within its limits. It keeps the newest record of each
+// evictOldest deletes the oldest records until the store is within its limits. It keeps the newest record of each
 // chain, because the next record needs its digest.
-func (s *Store) makeRoom() {
+func (s *Store) evictOldest() {
 	if len(s.known) <= maxRecords && s.bytes <= maxStored {
 		return
 	}
@@ -249,7 +249,7 @@ func (s *Store) next(r *Record) {
 		}
 	}
 	if r.Chain = last.Chain; r.Chain == "" {
-		r.Chain = r.Writer + "-" + mark()
+		r.Chain = r.Writer + "-" + chainSuffix()
 	}
 	r.Previous, r.Number = "", s.highest[r.Chain]+1
 	for _, e := range s.known {
@@ -260,8 +260,8 @@ func (s *Store) next(r *Record) {
 	r.Version, r.ID = Version, idOf(r.Chain, r.Number)
 }
 
-// mark returns a random suffix for a chain name. A host that has lost its disk starts a new chain with a new suffix.
-func mark() string {
+// chainSuffix returns a random suffix for a chain name. A host that has lost its disk starts a new chain with a new suffix.
+func chainSuffix() string {
 	b := make([]byte, 3)
 	rand.Read(b) // documented never to fail
 	return strings.ToLower(base32.StdEncoding.EncodeToString(b)[:4])

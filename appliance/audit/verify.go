@@ -34,8 +34,8 @@ func (r Report) Sound() bool {
 	return len(r.Missing) == 0 && !slices.ContainsFunc(r.Records, func(c Checked) bool { return c.Problem != "" })
 }
 
-// signersWanted is the number of signatures that a record needs: the writer's and a second host's.
-const signersWanted = 2
+// requiredSigners is the number of signatures that a record needs: the writer's and a second host's.
+const requiredSigners = 2
 
 // Verify checks the signatures and hash chains of the envelopes. It works offline and needs only the site's CA.
 func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
@@ -57,7 +57,7 @@ func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
 		report.Records = append(report.Records, inspect(e, r, authority))
 	}
 	slices.SortStableFunc(report.Records, func(a, b Checked) int { return cmp.Compare(a.EndedMs, b.EndedMs) })
-	report.Missing = append(report.Missing, holes(report.Records, digests)...)
+	report.Missing = append(report.Missing, chainGaps(report.Records, digests)...)
 	return report, nil
 }
 
@@ -70,19 +70,19 @@ func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
 		c.Problem = err.Error()
 	case !slices.Contains(c.SignedBy, r.Writer):
 		c.Problem = "host " + r.Writer + ", which wrote it, has not signed it"
-	case len(c.SignedBy) < signersWanted:
+	case len(c.SignedBy) < requiredSigners:
 		c.Problem = "only host " + r.Writer + " has signed it: no second host has seen it"
 	default:
-		c.Problem = unfounded(r, c.SignedBy)
+		c.Problem = unsupportedLimit(r, c.SignedBy)
 	}
 	return c
 }
 
-// unfounded describes the first limit whose value is not backed by a signer's measurement, or returns "".
-func unfounded(r Record, signedBy []string) string {
+// unsupportedLimit describes the first limit whose value is not backed by a signer's measurement, or returns "".
+func unsupportedLimit(r Record, signedBy []string) string {
 	for _, l := range r.Limits {
 		switch {
-		case !r.Founded(l):
+		case !r.SupportsLimit(l):
 			return fmt.Sprintf("it has no measurement of host %s for %s of guest %s", l.By, l.Metric, l.Guest)
 		case l.Measured != nil && !slices.Contains(signedBy, l.By):
 			return fmt.Sprintf("host %s, which measured %s of guest %s, has not signed it", l.By, l.Metric, l.Guest)
@@ -91,8 +91,8 @@ func unfounded(r Record, signedBy []string) string {
 	return ""
 }
 
-// holes describes the missing and replaced records in each chain.
-func holes(list []Checked, digests map[string]string) (missing []string) {
+// chainGaps describes the missing and replaced records in each chain.
+func chainGaps(list []Checked, digests map[string]string) (missing []string) {
 	chains := map[string]map[int]Record{}
 	for _, c := range list {
 		if chains[c.Chain] == nil {
@@ -117,12 +117,12 @@ func holes(list []Checked, digests map[string]string) (missing []string) {
 	return missing
 }
 
-// maxGiven is the maximum number of envelopes that Read accepts.
-const maxGiven = 100_000
+// maxReported is the maximum number of envelopes that Read accepts.
+const maxEnvelopes = 100_000
 
 // Read decodes a stream of envelopes in the format of `bumpless records export`.
 func Read(in io.Reader) (list []Envelope, err error) {
-	one := &bounded{in: in}
+	one := &limitedReader{in: in}
 	d := json.NewDecoder(one)
 	for {
 		var e Envelope
@@ -133,20 +133,20 @@ func Read(in io.Reader) (list []Envelope, err error) {
 			return list, nil
 		case err != nil:
 			return list, fmt.Errorf("record %d: %w", len(list)+1, err)
-		case len(list) == maxGiven:
-			return list, fmt.Errorf("more than %d records", maxGiven)
+		case len(list) == maxEnvelopes:
+			return list, fmt.Errorf("more than %d records", maxEnvelopes)
 		}
 		list = append(list, e)
 	}
 }
 
-// bounded limits the bytes read for one envelope, because the JSON decoder buffers the entire value in memory.
-type bounded struct {
+// limitedReader limits the bytes read for one envelope, because the JSON decoder buffers the entire value in memory.
+type limitedReader struct {
 	in   io.Reader
 	left int
 }
 
-func (b *bounded) Read(p []byte) (int, error) {
+func (b *limitedReader) Read(p []byte) (int, error) {
 	if b.left <= 0 {
 		return 0, fmt.Errorf("more than %d bytes", maxFile)
 	}

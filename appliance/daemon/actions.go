@@ -49,7 +49,7 @@ func (d *Daemon) do(a agent.Action) {
 	case agent.PetWatchdog:
 		d.pet(a)
 	case agent.WithholdWatchdog:
-		d.watchdog.Order(watchdog.Order{Why: a.Why, At: clock.Now()})
+		d.watchdog.Submit(watchdog.Order{Why: a.Why, At: clock.Now()})
 	case agent.AskLease:
 		run(func(ctx context.Context) { d.cluster.AskLease(ctx, a) })
 	case agent.GrantLease:
@@ -79,7 +79,7 @@ func (d *Daemon) do(a agent.Action) {
 	case agent.AbortMove:
 		run(func(ctx context.Context) { d.moves.AbortMove(ctx, a) })
 	case agent.Propose:
-		run(func(ctx context.Context) { d.cluster.CarryProposal(ctx, a) })
+		run(func(ctx context.Context) { d.cluster.SubmitProposal(ctx, a) })
 	case agent.ReadPower:
 		run(func(ctx context.Context) { d.fences.ReadPower(ctx, a) })
 	case agent.Fence:
@@ -104,5 +104,5 @@ func (d *Daemon) pet(a agent.PetWatchdog) {
 			})
 		}
 	}
-	d.watchdog.Order(o)
+	d.watchdog.Submit(o)
 }

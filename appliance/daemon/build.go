@@ -98,28 +98,28 @@ func (d *Daemon) buildCluster() error {
 	// The agent gets its other settings from applyConfig, before its first cluster state.
 	d.loop = loop.New(agent.New(agent.Config{Self: d.self.Name, Role: role, Timing: d.site.Timing.Agent(), Boot: d.machine.boot}, clock.Now()))
 	d.cluster = cluster.New(cluster.Deps{
-		Log:             d.log,
-		Config:          d.config.Live,
-		Self:            d.self.Name,
-		Role:            role,
-		TLS:             tls,
-		Raft:            d.raft,
-		Loop:            d.loop,
-		Boot:            d.machine.boot,
-		Hardware:        d.machine.hardware,
-		WatchdogTrouble: d.watchdog.Trouble,
-		Alarms:          d.alarms,
+		Log:         d.log,
+		Config:      d.config.Live,
+		Self:        d.self.Name,
+		Role:        role,
+		TLS:         tls,
+		Raft:        d.raft,
+		Loop:        d.loop,
+		Boot:        d.machine.boot,
+		Hardware:    d.machine.hardware,
+		WatchdogErr: d.watchdog.Err,
+		Alarms:      d.alarms,
 	})
 	d.fences = fencing.NewFences(fencing.FencesDeps{
-		Log:     d.log,
-		Loop:    d.loop,
-		Config:  d.config.Live,
-		Self:    d.self.Name,
-		Alarms:  d.alarms,
-		Answers: d.cluster.Answers,
-		Confirm: d.raft.Confirm,
-		Term:    d.raft.Term,
-		Members: d.raft.Members,
+		Log:       d.log,
+		Loop:      d.loop,
+		Config:    d.config.Live,
+		Self:      d.self.Name,
+		Alarms:    d.alarms,
+		Reachable: d.cluster.Reachable,
+		Confirm:   d.raft.Confirm,
+		Term:      d.raft.Term,
+		Members:   d.raft.Members,
 		SleepAt: func(ctx context.Context, host string) error {
 			_, err := api.PeerSleep.Call(ctx, d.cluster.Peer(host), api.Nothing{})
 			return err
@@ -156,7 +156,7 @@ func (d *Daemon) buildGuests() {
 		Hypervisor:   d.hypervisor,
 		MayStart:     d.watchdog.MayStart,
 		ReleaseDisks: d.partner.Release,
-		Say:          d.propose,
+		Propose:      d.propose,
 		Peer:         d.cluster.Peer,
 		ResumeLatencyMs: func(guest string) int {
 			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
@@ -174,12 +174,12 @@ func (d *Daemon) buildGuests() {
 		Binary:          d.binary,
 		PrepareTimeout:  d.site.Timing.Agent().PrepareTimeout,
 		TLS:             d.certs.forGateway,
-		Copies:          d.instances,
+		Instances:       d.instances,
 		ResumeLatencies: resumeLatencies,
 		MayStop:         d.mayStop,
 		EndReplica:      d.replicas.Suspend,
 		Peer:            d.cluster.Peer,
-		Order:           d.cluster.Order,
+		Submit:          d.cluster.Submit,
 		LastMoves: func(of func(guest string) bool, n int) []gatewayapi.Result {
 			return d.recorder.LastMoves(of, n, time.Now().UnixMilli())
 		},
@@ -200,9 +200,9 @@ func (d *Daemon) buildDisks() {
 		Self:       d.self.Name,
 		Hypervisor: d.hypervisor,
 		State:      d.loop.State,
-		Copies:     d.observed,
+		Instances:  d.observed,
 		Peer:       d.cluster.Peer,
-		Say:        d.propose,
+		Propose:    d.propose,
 		Alarms:     d.alarms,
 	})
 	d.snapshots = snapshots.New(snapshots.Deps{
@@ -212,7 +212,7 @@ func (d *Daemon) buildDisks() {
 		Hypervisor:   d.hypervisor,
 		Cluster:      d.cluster,
 		State:        d.loop.State,
-		Copies:       d.observed,
+		Instances:    d.observed,
 		ClockIsRight: snapshots.ClockIsRight,
 	})
 }
@@ -220,40 +220,40 @@ func (d *Daemon) buildDisks() {
 // buildControl constructs the parts that carry out users' requests.
 func (d *Daemon) buildControl() {
 	d.control = control.New(control.Deps{
-		Log:      d.log,
-		Loop:     d.loop,
-		Raft:     d.raft,
-		Config:   d.config.Live,
-		Self:     d.self.Name,
-		Cert:     d.certs.files.Cert,
-		Binary:   d.binary,
-		Cluster:  d.cluster,
-		Copies:   d.instances,
-		Moves:    d.moves,
-		Power:    d.fences,
-		Recorder: d.recorder,
-		Alarms:   d.alarms,
-		Hardware: d.hardware,
-		CPUs:     d.cpus,
-		Heard:    d.streams,
-		VCPUs:    d.vcpus,
-		Beats:    d.heartbeats,
+		Log:           d.log,
+		Loop:          d.loop,
+		Raft:          d.raft,
+		Config:        d.config.Live,
+		Self:          d.self.Name,
+		Cert:          d.certs.files.Cert,
+		Binary:        d.binary,
+		Cluster:       d.cluster,
+		Instances:     d.instances,
+		Moves:         d.moves,
+		Power:         d.fences,
+		Recorder:      d.recorder,
+		Alarms:        d.alarms,
+		Hardware:      d.hardware,
+		CPUs:          d.cpus,
+		StreamMonitor: d.streams,
+		VCPUs:         d.vcpus,
+		Heartbeats:    d.heartbeats,
 	})
 	d.drills = runner.New(runner.Deps{
-		Log:      d.log,
-		Loop:     d.loop,
-		Raft:     d.raft,
-		Config:   d.config.Live,
-		Self:     d.self.Name,
-		Boot:     d.machine.boot,
-		Binary:   d.binary,
-		Orders:   d.control,
-		Cluster:  d.cluster,
-		Copies:   d.instances,
-		Power:    d.fences,
-		Recorder: d.recorder,
-		Alarms:   d.alarms,
-		Hang:     d.watchdog.Hang,
+		Log:       d.log,
+		Loop:      d.loop,
+		Raft:      d.raft,
+		Config:    d.config.Live,
+		Self:      d.self.Name,
+		Boot:      d.machine.boot,
+		Binary:    d.binary,
+		UserAPI:   d.control,
+		Cluster:   d.cluster,
+		Instances: d.instances,
+		Power:     d.fences,
+		Recorder:  d.recorder,
+		Alarms:    d.alarms,
+		Hang:      d.watchdog.Hang,
 	})
 }
 
@@ -271,5 +271,5 @@ func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.
 func (d *Daemon) propose(ctx context.Context, key string, c replicated.Command) {
 	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: d.self.Name, Role: replicated.RoleHost}, d.machine.boot
-	d.cluster.CarryProposal(ctx, agent.Propose{ProposalKey: key, Command: c})
+	d.cluster.SubmitProposal(ctx, agent.Propose{ProposalKey: key, Command: c})
 }

@@ -37,8 +37,8 @@ func (c *certificates) revocations() []replicated.Revocation {
 	return nil
 }
 
-// note stores the current revocation list and reports whether it has grown.
-func (c *certificates) note(list []replicated.Revocation) (more bool) {
+// setRevoked stores the current revocation list and reports whether it has grown.
+func (c *certificates) setRevoked(list []replicated.Revocation) (more bool) {
 	more = len(list) > len(c.revocations())
 	c.revoked.Store(&list)
 	return more

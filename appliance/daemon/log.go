@@ -43,7 +43,7 @@ func (d *Daemon) followLog(ctx context.Context) {
 				return
 			}
 			if u.State != nil {
-				if d.certs.note(u.State.Revocations) {
+				if d.certs.setRevoked(u.State.Revocations) {
 					d.raft.Reconnect() // existing connections may use the revoked certificate
 				}
 				d.config.Follow(*u.State) // first: the actions for this state need its configuration

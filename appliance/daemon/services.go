@@ -33,14 +33,14 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 
 		{Name: "alarms", Run: infallible(d.control.WatchAlarms)},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
-		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Every: time.Minute, Limit: 10 * time.Second})},
+		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		// The first comparison waits, because the guests need the CPUs when the daemon starts.
-		{Name: "cpu-models", Run: d.poll(d.cpus, alarm.Schedule{First: 10 * time.Second, Every: 30 * time.Second, Limit: time.Minute})},
+		{Name: "cpu-models", Run: d.poll(d.cpus, alarm.Schedule{First: 10 * time.Second, Interval: 30 * time.Second, Timeout: time.Minute})},
 
 		{Name: "blackouts", Run: d.presence.Run},
 		{Name: "records", Run: d.recorder.Run},
 		{Name: "record-sync", Run: infallible(d.recorder.CatchUp)},
-		{Name: "move-costs", Run: infallible(d.recorder.TellCosts)},
+		{Name: "move-costs", Run: infallible(d.recorder.PublishCosts)},
 		{Name: "drills", Run: d.drills.Run},
 		{Name: "drill-schedule", Run: infallible(d.drills.RunSchedule)},
 		{Name: "orphaned-drills", Run: infallible(d.drills.EndOrphanedDrills)},
@@ -60,7 +60,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 func (d *Daemon) guestServices() []service.Service {
 	busBridge := func() string { return d.config.Host(d.self.Name).BusBridge }
 	bridges := monitor.NewBridges(d.instances.Bridges, busBridge, d.instances.OnBridge, d.alarms, d.log)
-	load := monitor.NewLoad(d.config.Live, d.self.Name, d.instances.Processes, d.cluster.TellLoad)
+	load := monitor.NewLoad(d.config.Live, d.self.Name, d.instances.Processes, d.cluster.PublishLoad)
 	return []service.Service{
 		{Name: "instances", Run: infallible(d.instances.ObserveRegularly), Critical: true},
 		{Name: "moves", Run: d.moves.Run, Critical: true},
@@ -76,8 +76,8 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "streams", Run: d.streams.Run},
 		{Name: "heartbeats", Run: d.heartbeats.Run},
 		{Name: "load", Run: load.Run},
-		{Name: "vcpu-wait", Run: d.poll(d.vcpus, alarm.Schedule{First: time.Second, Every: 5 * time.Second, Limit: 5 * time.Second})},
-		{Name: "guest-settings", Run: d.poll(instances.OutdatedSettings{Host: d.instances}, alarm.Schedule{Every: time.Second, Limit: 5 * time.Second})},
+		{Name: "vcpu-wait", Run: d.poll(d.vcpus, alarm.Schedule{First: time.Second, Interval: 5 * time.Second, Timeout: 5 * time.Second})},
+		{Name: "guest-settings", Run: d.poll(instances.OutdatedSettings{Host: d.instances}, alarm.Schedule{Interval: time.Second, Timeout: 5 * time.Second})},
 	}
 }
 

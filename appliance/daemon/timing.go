@@ -7,15 +7,15 @@ import (
 	"bumpless/ha/plan"
 )
 
-// WaitingPeriod explains how the site's failover delay is composed. The error lists each timing constraint that the
+// ExplainFailoverDelay explains how the site's failover delay is composed. The error lists each timing constraint that the
 // configuration violates. Run performs the same check.
-func WaitingPeriod(s config.Site) (string, error) {
+func ExplainFailoverDelay(s config.Site) (string, error) {
 	t := s.Timing.Agent()
 	return t.ExplainFailoverDelay(), t.Validate()
 }
 
-// WaitingPeriodS returns the site's failover delay in seconds.
-func WaitingPeriodS(s config.Site) float64 {
+// FailoverDelayS returns the site's failover delay in seconds.
+func FailoverDelayS(s config.Site) float64 {
 	return s.Timing.Agent().FailoverDelay().Seconds()
 }
 

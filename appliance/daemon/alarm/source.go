@@ -20,21 +20,21 @@ type Source interface {
 
 // Schedule defines when a Source is polled.
 type Schedule struct {
-	First time.Duration // delay before the first reading
-	Every time.Duration // delay between the end of one reading and the start of the next
-	Limit time.Duration // timeout of one reading, after which the source counts as hung
+	First    time.Duration // delay before the first reading
+	Interval time.Duration // delay between the end of one reading and the start of the next
+	Timeout  time.Duration // timeout of one reading, after which the source counts as hung
 }
 
 // Watch polls s until ctx ends, and returns then even if s hangs. While s hangs, its last alarms stay active.
 func (r *Registry) Watch(ctx context.Context, s Source, t Schedule) {
 	var last []api.Alarm
-	for pause := t.First; clock.Pause(ctx, pause); pause = t.Every {
-		reading := begin(ctx, s, t.Limit)
+	for pause := t.First; clock.Pause(ctx, pause); pause = t.Interval {
+		reading := startRead(ctx, s, t.Timeout)
 		select {
 		case last = <-reading:
-		case <-time.After(t.Limit + limitGrace):
+		case <-time.After(t.Timeout + limitGrace):
 			last = slices.DeleteFunc(last, func(a api.Alarm) bool { return a.ID == api.AlarmSourceUnreadable })
-			r.Set(s.Name(), append(last, unreadable(s, fmt.Sprintf("it has not answered within %v", t.Limit)))...)
+			r.Set(s.Name(), append(last, unreadable(s, fmt.Sprintf("it has not answered within %v", t.Timeout)))...)
 			select {
 			case last = <-reading: // a late reading is still valid
 			case <-ctx.Done():
@@ -51,8 +51,8 @@ func (r *Registry) Watch(ctx context.Context, s Source, t Schedule) {
 // limitGrace is the extra time that a source gets to return after its context has expired.
 const limitGrace = 100 * time.Millisecond
 
-// begin reads s on its own goroutine, so that a source that hangs blocks nothing else.
-func begin(ctx context.Context, s Source, limit time.Duration) <-chan []api.Alarm {
+// startRead reads s on its own goroutine, so that a source that hangs blocks nothing else.
+func startRead(ctx context.Context, s Source, limit time.Duration) <-chan []api.Alarm {
 	reading := make(chan []api.Alarm, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, limit)

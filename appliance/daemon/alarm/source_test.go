@@ -31,7 +31,7 @@ func TestWatchKeepsAlarmsOfHungSource(t *testing.T) {
 		s := make(scripted)
 		defer close(s)
 		r := NewRegistry("a", slog.New(slog.DiscardHandler))
-		go r.Watch(t.Context(), s, Schedule{Every: time.Second, Limit: time.Minute})
+		go r.Watch(t.Context(), s, Schedule{Interval: time.Second, Timeout: time.Minute})
 		slow := []api.Alarm{api.NewAlarm(api.AlarmLogDisk, api.Subject{}, "slow")}
 		check := func(when, want string) {
 			t.Helper()

@@ -8,20 +8,20 @@ import (
 	"bumpless/appliance/api"
 )
 
-// silenceWait is the timeout for asking the leader about last contacts. It is short because operators request the
+// lastContactTimeout is the timeout for asking the leader about last contacts. It is short because operators request the
 // status during faults, when the leader may be unreachable.
-const silenceWait = 500 * time.Millisecond
+const lastContactTimeout = 500 * time.Millisecond
 
-// SilentServers returns the servers that the leader has had no contact with for longer than a lease. It returns nil
+// UnreachableServers returns the servers that the leader has had no contact with for longer than a lease. It returns nil
 // if the leader is unreachable.
-func (m *Member) SilentServers(ctx context.Context, leader string) []string {
-	return longerThan(m.timing().Lease, m.Silences(ctx, leader), leader)
+func (m *Member) UnreachableServers(ctx context.Context, leader string) []string {
+	return longerThan(m.timing().Lease, m.LastContacts(ctx, leader), leader)
 }
 
 // longerThan returns the sorted names of the hosts, other than the leader, whose last contact is older than a lease.
 // These hosts cannot hold a valid lease.
-func longerThan(lease time.Duration, silences map[string]float64, leader string) (list []string) {
-	for name, silent := range silences {
+func longerThan(lease time.Duration, lastContacts map[string]float64, leader string) (list []string) {
+	for name, silent := range lastContacts {
 		if name != leader && silent > lease.Seconds() {
 			list = append(list, name)
 		}
@@ -30,9 +30,9 @@ func longerThan(lease time.Duration, silences map[string]float64, leader string)
 	return list
 }
 
-// Silences returns the seconds since the leader's last contact with each server. It returns nil if the leader is
+// LastContacts returns the seconds since the leader's last contact with each server. It returns nil if the leader is
 // unreachable, or if this host is the Raft leader but its agent has not confirmed the leadership.
-func (m *Member) Silences(ctx context.Context, leader string) map[string]float64 {
+func (m *Member) LastContacts(ctx context.Context, leader string) map[string]float64 {
 	if view := m.Loop.View(); view.Leader {
 		list := map[string]float64{}
 		for host, silent := range view.LastLeaseAge {
@@ -43,7 +43,7 @@ func (m *Member) Silences(ctx context.Context, leader string) map[string]float64
 	if leader == "" || leader == m.Self {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, silenceWait)
+	ctx, cancel := context.WithTimeout(ctx, lastContactTimeout)
 	defer cancel()
 	s, err := api.GetStatus.Call(ctx, m.Peer(leader), api.Nothing{})
 	if err != nil {

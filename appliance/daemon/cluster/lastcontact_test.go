@@ -60,12 +60,12 @@ func TestFollowerAsksLeaderForLastContacts(t *testing.T) {
 		m := newTestMember(t)
 		c.fake.peerOf(t, m, "host-b")
 		began := time.Now()
-		got, known := m.Silences(context.Background(), c.leader)["host-a"]
+		got, known := m.LastContacts(context.Background(), c.leader)["host-a"]
 		if known != c.known || known && got != long {
 			t.Errorf("%s: last contact with host-a = %v, known %v; want known %v", c.what, got, known, c.known)
 		}
 		if took := time.Since(began); took > patience {
-			t.Errorf("%s: Silences() took %v", c.what, took)
+			t.Errorf("%s: LastContacts() took %v", c.what, took)
 		}
 	}
 }

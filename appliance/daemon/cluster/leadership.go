@@ -10,10 +10,10 @@ import (
 // WatchLeadership transfers the leadership if this host is the leader but fails to serve the other hosts. It runs
 // outside the agent loop, because the fault may be that the loop hangs.
 func (m *Member) WatchLeadership(ctx context.Context) {
-	judge := agent.NewSuccession(m.Self, m.timing())
+	succession := agent.NewSuccession(m.Self, m.timing())
 	for clock.Pause(ctx, m.timing().PetInterval/2) {
 		var h agent.Handover
-		if judge, h = judge.WithTiming(m.timing()).Judge(clock.Now(), m.Raft.Term(), m.neighbours.all()); h == (agent.Handover{}) {
+		if succession, h = succession.WithTiming(m.timing()).Judge(clock.Now(), m.Raft.Term(), m.neighbours.all()); h == (agent.Handover{}) {
 			continue
 		}
 		m.Log.Warn("transferring the leadership to another host", "to", h.To, "reason", h.Why)

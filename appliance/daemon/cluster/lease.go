@@ -16,13 +16,13 @@ type leaseAnswer struct {
 	granted bool
 	decided bool // the leader's agent either granted or refused the lease
 	index   uint64
-	why     string
+	reason  string
 	terms   agent.Terms
 }
 
-// leaseDesk holds the lease requests that are waiting for the decision of the leader's agent. The same request may
+// leaseWaiters holds the lease requests that are waiting for the decision of the leader's agent. The same request may
 // arrive over several routes, so each request can have several waiters.
-type leaseDesk struct {
+type leaseWaiters struct {
 	mu      sync.Mutex
 	waiting map[string][]chan leaseAnswer
 }
@@ -31,7 +31,7 @@ func leaseKey(host string, askedAt time.Duration) string {
 	return fmt.Sprintf("%s/%d", host, askedAt)
 }
 
-func (d *leaseDesk) wait(host string, askedAt time.Duration) (<-chan leaseAnswer, func()) {
+func (d *leaseWaiters) wait(host string, askedAt time.Duration) (<-chan leaseAnswer, func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.waiting == nil {
@@ -49,7 +49,7 @@ func (d *leaseDesk) wait(host string, askedAt time.Duration) (<-chan leaseAnswer
 	}
 }
 
-func (d *leaseDesk) answer(host string, askedAt time.Duration, a leaseAnswer) {
+func (d *leaseWaiters) answer(host string, askedAt time.Duration, a leaseAnswer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, ch := range d.waiting[leaseKey(host, askedAt)] {
@@ -65,7 +65,7 @@ func (d *leaseDesk) answer(host string, askedAt time.Duration, a leaseAnswer) {
 func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest) leaseAnswer {
 	index, err := m.Raft.Confirm(ctx)
 	if err != nil {
-		return leaseAnswer{why: err.Error()}
+		return leaseAnswer{reason: err.Error()}
 	}
 	answer, forget := m.leases.wait(host, r.AskedAt)
 	defer forget()
@@ -75,7 +75,7 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 	case a := <-answer:
 		return a
 	case <-ctx.Done():
-		return leaseAnswer{why: "the leader did not decide in time"}
+		return leaseAnswer{reason: "the leader did not decide in time"}
 	}
 }
 
@@ -105,7 +105,7 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 		return api.PeerLease.Call(ctx, m.Peer(leader), r)
 	}
 	a := m.serveLease(ctx, host, r)
-	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.why, Terms: a.terms}, nil
+	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.reason, Terms: a.terms}, nil
 }
 
 // Grant responds to a lease request that the agent has granted.
@@ -115,5 +115,5 @@ func (m *Member) Grant(a agent.GrantLease) {
 
 // Refuse responds to a lease request that the agent has refused.
 func (m *Member) Refuse(a agent.RefuseLease) {
-	m.leases.answer(a.Host, a.AskedAt, leaseAnswer{decided: true, why: a.Why})
+	m.leases.answer(a.Host, a.AskedAt, leaseAnswer{decided: true, reason: a.Why})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestLeaseAnswerReachesMatchingRequest(t *testing.T) {
-	var d leaseDesk
+	var d leaseWaiters
 	first, forgetFirst := d.wait("host-a", time.Second)
 	defer forgetFirst()
 	later, forgetLater := d.wait("host-a", 2*time.Second)
@@ -30,18 +30,18 @@ func TestLeaseAnswerReachesMatchingRequest(t *testing.T) {
 }
 
 func TestFirstLeaseAnswerWins(t *testing.T) {
-	var d leaseDesk
+	var d leaseWaiters
 	answer, forget := d.wait("host-a", time.Second)
 	defer forget()
-	d.answer("host-a", time.Second, leaseAnswer{why: "no quorum"})
+	d.answer("host-a", time.Second, leaseAnswer{reason: "no quorum"})
 	d.answer("host-a", time.Second, leaseAnswer{granted: true}) // must not block either
-	if a := <-answer; a.granted || a.why != "no quorum" {
+	if a := <-answer; a.granted || a.reason != "no quorum" {
 		t.Errorf("answer = %+v; want the refusal that came first", a)
 	}
 }
 
 func TestLeaseAnswerWithoutWaiterIsDropped(t *testing.T) {
-	var d leaseDesk
+	var d leaseWaiters
 	_, forget := d.wait("host-a", time.Second)
 	forget()
 	d.answer("host-a", time.Second, leaseAnswer{granted: true})

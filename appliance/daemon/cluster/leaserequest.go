@@ -18,7 +18,7 @@ const relayAfter = 300 * time.Millisecond
 // AskLease requests this host's lease and posts the response to the agent. If there is no response, it posts nothing.
 // The agent then retries, and each lease counts from the time of its own request.
 func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
-	if m.WatchdogTrouble() != nil {
+	if m.WatchdogErr() != nil {
 		return // a host without a watchdog must not run guests; the watchdog has reported the fault
 	}
 	bounded, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
@@ -28,10 +28,10 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	if leader := m.Raft.Leader(); leader == m.Self {
 		got = m.serveLease(bounded, m.Self, request)
 	} else {
-		desks := leaseDesks{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(bounded context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
+		routes := leaseRoutes{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(bounded context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 			return api.PeerLease.Call(bounded, m.Peer(host), r)
 		}}
-		answer, err := desks.lease(bounded, request)
+		answer, err := routes.lease(bounded, request)
 		if err != nil {
 			if !m.leaseFailing.Swap(true) {
 				m.Log.Warn("lease requests are failing; this host cannot run guests once its lease expires",
@@ -39,7 +39,7 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 			}
 			return
 		}
-		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, why: answer.Reason, terms: answer.Terms}
+		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, reason: answer.Reason, terms: answer.Terms}
 	}
 	if m.leaseFailing.Swap(false) {
 		m.Log.Info("lease requests are answered again")
@@ -47,11 +47,11 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	if got.decided {
 		m.neighbours.answered(a.AskedAt)
 	}
-	m.Loop.Post(ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.why, Terms: got.terms})
+	m.Loop.Post(ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.reason, Terms: got.terms})
 }
 
-// leaseDesks lists the hosts through which this host can request a lease.
-type leaseDesks struct {
+// leaseRoutes lists the hosts through which this host can request a lease.
+type leaseRoutes struct {
 	relayAfter time.Duration
 	leader     string   // empty if no leader is known
 	others     []string // every other host, the leader included
@@ -61,7 +61,7 @@ type leaseDesks struct {
 // lease sends the request to the leader. If the leader is unknown or slow, it also asks the other hosts to relay the
 // request, because the network may be cut only between this host and the leader. It returns the first grant.
 // Without a grant it returns a refusal, preferably from a leader.
-func (d leaseDesks) lease(ctx context.Context, r api.LeaseRequest) (api.LeaseAnswer, error) {
+func (d leaseRoutes) lease(ctx context.Context, r api.LeaseRequest) (api.LeaseAnswer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type reply struct {

@@ -10,7 +10,7 @@ import (
 
 func TestNoLeaseRequestWithBrokenWatchdog(t *testing.T) {
 	m := newTestMember(t) // has no Raft log, so a lease request would panic
-	m.WatchdogTrouble = func() error { return errors.New("input/output error") }
+	m.WatchdogErr = func() error { return errors.New("input/output error") }
 	m.AskLease(t.Context(), agent.AskLease{AskedAt: clock.Now()})
 	m.Loop.Post(t.Context(), agent.Tick{})
 	if e, ok := m.Loop.Next(t.Context(), nil).(agent.Tick); !ok {

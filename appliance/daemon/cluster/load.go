@@ -14,8 +14,8 @@ type ownLoad struct {
 	atMs int64 // time of the sample on this host's clock; identifies the sample
 }
 
-// TellLoad publishes this host's load to the local agent and, through ping responses, to the leader.
-func (m *Member) TellLoad(ctx context.Context, load plan.HostLoad) {
+// PublishLoad publishes this host's load to the local agent and, through ping responses, to the leader.
+func (m *Member) PublishLoad(ctx context.Context, load plan.HostLoad) {
 	m.load.Store(&ownLoad{load, time.Now().UnixMilli()})
 	m.Loop.Post(ctx, agent.LoadMeasured{Host: m.Self, Load: load})
 }

@@ -27,17 +27,17 @@ type Deps struct {
 	// See replicated.AdmitBoot.
 	Boot     string
 	Hardware func() []string
-	// WatchdogTrouble returns the error that prevents petting this host's watchdog, or nil.
-	WatchdogTrouble func() error
-	Alarms          *alarm.Registry
+	// WatchdogErr returns the error that prevents petting this host's watchdog, or nil.
+	WatchdogErr func() error
+	Alarms      *alarm.Registry
 }
 
 // Member represents this host in the cluster and communicates with the other hosts.
 type Member struct {
 	Deps
 	peers      peers
-	gate       *orderGate
-	leases     leaseDesk
+	gate       *commandGate
+	leases     leaseWaiters
 	load       atomic.Pointer[ownLoad]
 	neighbours neighbours
 
@@ -48,7 +48,7 @@ type Member struct {
 // New returns a Member. The Raft log must be open. New panics if a dependency is missing.
 func New(d Deps) *Member {
 	m := &Member{Deps: service.Require(d)}
-	m.gate = m.newOrderGate()
+	m.gate = m.newCommandGate()
 	return m
 }
 

@@ -15,7 +15,7 @@ import (
 // neighbours stores the latest ping response of each other host.
 type neighbours struct {
 	mu      sync.Mutex
-	said    map[string]agent.Neighbour
+	latest  map[string]agent.Neighbour
 	decided time.Duration // send time of the latest lease request that a leader granted or refused
 }
 
@@ -33,20 +33,20 @@ func (n *neighbours) unanswered(now, interval time.Duration) time.Duration {
 	return max(0, now-n.decided-interval)
 }
 
-func (n *neighbours) heard(host string, at time.Duration, p api.Pong) {
+func (n *neighbours) recordPong(host string, at time.Duration, p api.Pong) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.said == nil {
-		n.said = map[string]agent.Neighbour{}
+	if n.latest == nil {
+		n.latest = map[string]agent.Neighbour{}
 	}
-	n.said[host] = agent.Neighbour{HeardAt: at, Asks: p.RequestsLeases, Unanswered: p.Unanswered, Reaches: p.Reachable}
+	n.latest[host] = agent.Neighbour{HeardAt: at, Asks: p.RequestsLeases, Unanswered: p.Unanswered, Reaches: p.Reachable}
 }
 
 func (n *neighbours) all() map[string]agent.Neighbour {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	list := make(map[string]agent.Neighbour, len(n.said))
-	for host, s := range n.said {
+	list := make(map[string]agent.Neighbour, len(n.latest))
+	for host, s := range n.latest {
 		list[host] = s
 	}
 	return list
@@ -57,7 +57,7 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 	began, loadAt := clock.Now(), int64(0)
 	for {
 		if pong, err := m.ping(ctx, host); err == nil {
-			m.neighbours.heard(host, clock.Now(), pong)
+			m.neighbours.recordPong(host, clock.Now(), pong)
 			if pong.Load != nil && pong.LoadAtMs != loadAt {
 				loadAt = pong.LoadAtMs
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
@@ -70,15 +70,15 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 	}
 }
 
-// pathIsDead is how long a path must be unresponsive before an alarm is raised. It is shorter than the restart of a
+// deadPathTimeout is how long a path must be unresponsive before an alarm is raised. It is shorter than the restart of a
 // switch, but longer than brief frame loss.
-const pathIsDead = 10 * time.Second
+const deadPathTimeout = 10 * time.Second
 
-// deadPaths returns an alarm for each LAN on which the host has been unreachable for longer than pathIsDead. If the
+// deadPaths returns an alarm for each LAN on which the host has been unreachable for longer than deadPathTimeout. If the
 // host is unreachable on all LANs, it returns a single alarm for the host, and only if the host is a voter.
 func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (alarms []api.Alarm) {
 	for i, p := range paths {
-		if p.LastContactS == nil && watched > pathIsDead || p.LastContactS != nil && *p.LastContactS > pathIsDead.Seconds() {
+		if p.LastContactS == nil && watched > deadPathTimeout || p.LastContactS != nil && *p.LastContactS > deadPathTimeout.Seconds() {
 			alarms = append(alarms, api.NewAlarm(api.AlarmLANPathLost, api.Subject{Host: host, Component: api.LANName(i)},
 				"no answer from "+p.Address+": check the cable, the switch and the addresses of that LAN"))
 		}
@@ -100,8 +100,8 @@ func (m *Member) ping(ctx context.Context, host string) (api.Pong, error) {
 	return m.Peer(host).Ping(ctx)
 }
 
-// Answers reports whether the host's daemon responds to a ping right now.
-func (m *Member) Answers(ctx context.Context, host string) bool {
+// Reachable reports whether the host's daemon responds to a ping right now.
+func (m *Member) Reachable(ctx context.Context, host string) bool {
 	if host == m.Self {
 		return true
 	}
@@ -122,7 +122,7 @@ func (m *Member) Ping(context.Context, string) (api.Pong, error) {
 			pong.Reachable = append(pong.Reachable, p.Host)
 		}
 	}
-	if pong.RequestsLeases = m.Role == replicated.Server && m.WatchdogTrouble() == nil; pong.RequestsLeases {
+	if pong.RequestsLeases = m.Role == replicated.Server && m.WatchdogErr() == nil; pong.RequestsLeases {
 		pong.Unanswered = m.neighbours.unanswered(clock.Now(), m.timing().AskInterval())
 	}
 	return pong, nil

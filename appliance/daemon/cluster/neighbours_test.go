@@ -39,8 +39,8 @@ func TestDeadPathsRaiseLANOrHostAlarm(t *testing.T) {
 	}
 }
 
-// desksAsked records which hosts received a lease request, and whether they were asked to relay it.
-type desksAsked struct {
+// askedHosts records which hosts received a lease request, and whether they were asked to relay it.
+type askedHosts struct {
 	mu    sync.Mutex
 	hosts []string
 }
@@ -68,8 +68,8 @@ func TestLeaseRequestIsRelayedWhenLeaderFails(t *testing.T) {
 		{"no leader is known", "", fails, late, granted, []string{"b relays", "c relays"}},
 		{"the leader refuses", "b", at(refused), at(api.LeaseAnswer{Reason: "knows no leader"}), refused, []string{"b", "c relays"}},
 	} {
-		var a desksAsked
-		d := leaseDesks{relayAfter: relayAfter, leader: tt.leader, others: []string{"b", "c"}, ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
+		var a askedHosts
+		d := leaseRoutes{relayAfter: relayAfter, leader: tt.leader, others: []string{"b", "c"}, ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 			a.mu.Lock()
 			a.hosts = append(a.hosts, host+map[bool]string{true: " relays"}[r.Forward])
 			a.mu.Unlock()

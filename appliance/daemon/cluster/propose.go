@@ -16,23 +16,23 @@ import (
 // ProposeTimeout is the timeout of a Raft proposal. After a timeout, the agent treats the outcome as unknown.
 const ProposeTimeout = 5 * time.Second
 
-// errNotEntered marks a proposal that was definitely not appended to the Raft log.
-var errNotEntered = errors.New("the command was not appended to the Raft log")
+// errNotAppended marks a proposal that was definitely not appended to the Raft log.
+var errNotAppended = errors.New("the command was not appended to the Raft log")
 
-// CarryProposal proposes a Raft command for the agent. It reports a failure to the agent only if the failure is
+// SubmitProposal proposes a Raft command for the agent. It reports a failure to the agent only if the failure is
 // certain, which means that the command was rejected or never appended.
-func (m *Member) CarryProposal(ctx context.Context, a agent.Propose) {
+func (m *Member) SubmitProposal(ctx context.Context, a agent.Propose) {
 	bounded, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
 	a.Command.By.AtMs = time.Now().UnixMilli()
-	result, err := m.enter(bounded, a.Command, a.LocalOnly)
+	result, err := m.submit(bounded, a.Command, a.LocalOnly)
 	var failed agent.ProposalFailed
 	switch {
 	case err == nil && result.OK():
 		return
 	case err == nil:
 		failed = agent.ProposalFailed{Key: a.ProposalKey, Code: result.Code, Why: result.Text}
-	case errors.Is(err, errNotEntered):
+	case errors.Is(err, errNotAppended):
 		failed = agent.ProposalFailed{Key: a.ProposalKey, Why: err.Error()}
 	default:
 		m.Log.Warn("the outcome of a Raft proposal is unknown", "key", a.ProposalKey, "error", err)
@@ -42,33 +42,33 @@ func (m *Member) CarryProposal(ctx context.Context, a agent.Propose) {
 	m.Loop.Post(ctx, failed)
 }
 
-// enter proposes c locally if this host is the leader or localOnly is set. Otherwise it forwards c to the leader.
-func (m *Member) enter(ctx context.Context, c replicated.Command, localOnly bool) (replicated.Result, error) {
+// submit proposes c locally if this host is the leader or localOnly is set. Otherwise it forwards c to the leader.
+func (m *Member) submit(ctx context.Context, c replicated.Command, localOnly bool) (replicated.Result, error) {
 	leader := m.Raft.Leader()
 	switch {
 	case leader == m.Self || localOnly:
-		r, err := m.gate.enter(ctx, c)
+		r, err := m.gate.submit(ctx, c)
 		if errors.Is(err, raftlog.ErrNotLeader) {
-			err = fmt.Errorf("%w: %w", errNotEntered, err)
+			err = fmt.Errorf("%w: %w", errNotAppended, err)
 		}
 		return r, err
 	case leader == "":
-		return replicated.Result{}, fmt.Errorf("%w: %s", errNotEntered, raftlog.NoLeader(len(m.Config.Current().Hosts)))
+		return replicated.Result{}, fmt.Errorf("%w: %s", errNotAppended, raftlog.NoLeader(len(m.Config.Current().Hosts)))
 	}
-	return m.enterThrough(ctx, leader, c)
+	return m.forward(ctx, leader, c)
 }
 
-func (m *Member) enterThrough(ctx context.Context, leader string, c replicated.Command) (replicated.Result, error) {
+func (m *Member) forward(ctx context.Context, leader string, c replicated.Command) (replicated.Result, error) {
 	b, err := c.Encode()
 	if err != nil {
-		return replicated.Result{}, fmt.Errorf("%w: %w", errNotEntered, err)
+		return replicated.Result{}, fmt.Errorf("%w: %w", errNotAppended, err)
 	}
 	answer, err := api.PeerPropose.Call(ctx, m.Peer(leader), api.ProposeRequest{Command: b})
 	if err != nil {
 		return replicated.Result{}, err
 	}
 	if answer.NotAppended {
-		return replicated.Result{}, fmt.Errorf("%w: %s", errNotEntered, answer.Reason)
+		return replicated.Result{}, fmt.Errorf("%w: %s", errNotAppended, answer.Reason)
 	}
 	if answer.Reason != "" {
 		return replicated.Result{}, errors.New(answer.Reason)
@@ -91,9 +91,9 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 	if !replicated.MayForward(m.Raft.State(), host, c) {
 		return api.ProposeAnswer{}, &api.Refusal{Code: "permission-denied", Text: "host " + host + " may not propose this command"}
 	}
-	result, err := m.enter(ctx, c, true)
+	result, err := m.submit(ctx, c, true)
 	switch {
-	case errors.Is(err, errNotEntered):
+	case errors.Is(err, errNotAppended):
 		return api.ProposeAnswer{NotAppended: true, Reason: err.Error()}, nil
 	case err != nil:
 		return api.ProposeAnswer{Reason: err.Error()}, nil

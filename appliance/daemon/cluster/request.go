@@ -12,13 +12,13 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Order proposes a user's Raft command and waits until this host has applied it. If the command is rejected, the
+// Submit proposes a user's Raft command and waits until this host has applied it. If the command is rejected, the
 // error is an *api.Refusal with the reason.
-func (m *Member) Order(ctx context.Context, c replicated.Command) error {
+func (m *Member) Submit(ctx context.Context, c replicated.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
 	defer cancel()
-	r, err := acrossElection(ctx, func() (replicated.Result, error) { return m.enter(ctx, c, false) })
-	if errors.Is(err, errNotEntered) {
+	r, err := acrossElection(ctx, func() (replicated.Result, error) { return m.submit(ctx, c, false) })
+	if errors.Is(err, errNotAppended) {
 		return &api.Refusal{Code: "no-leader", Text: err.Error()}
 	}
 	if err != nil {
@@ -27,25 +27,25 @@ func (m *Member) Order(ctx context.Context, c replicated.Command) error {
 	if refused := r.Err(); refused != nil {
 		return Refusal(refused)
 	}
-	m.applied(ctx, r.Index)
+	m.awaitApplied(ctx, r.Index)
 	return nil
 }
 
-// acrossElection calls submit until the command has reached a leader's log, for up to leaderWait. A user's
+// acrossElection calls submit until the command has reached a leader's log, for up to leaderTimeout. A user's
 // request therefore survives a change of the leader. A command whose fate is unknown is never repeated.
 func acrossElection(ctx context.Context, submit func() (replicated.Result, error)) (replicated.Result, error) {
 	const retryInterval = 50 * time.Millisecond
-	for end := time.Now().Add(leaderWait); ; {
+	for end := time.Now().Add(leaderTimeout); ; {
 		r, err := submit()
-		if !errors.Is(err, errNotEntered) || time.Now().After(end) || !clock.Pause(ctx, retryInterval) {
+		if !errors.Is(err, errNotAppended) || time.Now().After(end) || !clock.Pause(ctx, retryInterval) {
 			return r, err
 		}
 	}
 }
 
-// StateForOrder returns the newest cluster state for validating a user's request. It fails if there is no leader,
+// StateForRequest returns the newest cluster state for validating a user's request. It fails if there is no leader,
 // so that a dry run reports the same error as the real request.
-func (m *Member) StateForOrder(ctx context.Context) (replicated.State, error) {
+func (m *Member) StateForRequest(ctx context.Context) (replicated.State, error) {
 	hadLeader := m.Raft.Leader() != ""
 	state := m.NewestState(ctx)
 	if hadLeader && m.Raft.Leader() == "" { // the leader changed just now
@@ -65,16 +65,16 @@ func (m *Member) NewestState(ctx context.Context) replicated.State {
 	defer cancel()
 	if leader := m.AwaitLeader(ctx); leader != "" && leader != m.Self {
 		if s, err := api.GetStatus.Call(ctx, m.Peer(leader), api.Nothing{}); err == nil {
-			m.applied(ctx, s.Index)
+			m.awaitApplied(ctx, s.Index)
 		}
 	}
 	return m.Loop.State()
 }
 
-// AwaitLeader waits until a leader is known and returns its name, or "" after leaderWait or when ctx ends. A host
+// AwaitLeader waits until a leader is known and returns its name, or "" after leaderTimeout or when ctx ends. A host
 // that has just restarted knows nothing about the cluster until the leader contacts it.
 func (m *Member) AwaitLeader(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	for {
 		if leader := m.Raft.Leader(); leader != "" {
@@ -88,9 +88,9 @@ func (m *Member) AwaitLeader(ctx context.Context) string {
 	}
 }
 
-// applied waits until this host has applied the Raft log up to index, so that callers can read their own writes.
+// awaitApplied waits until this host has applied the Raft log up to index, so that callers can read their own writes.
 // If ctx ends first, the command remains committed.
-func (m *Member) applied(ctx context.Context, index uint64) {
+func (m *Member) awaitApplied(ctx context.Context, index uint64) {
 	for m.Loop.State().Index < index {
 		select {
 		case <-time.After(appliedPoll):
@@ -101,8 +101,8 @@ func (m *Member) applied(ctx context.Context, index uint64) {
 }
 
 const (
-	appliedPoll = 5 * time.Millisecond
-	leaderWait  = 2 * time.Second // long enough for several elections
+	appliedPoll   = 5 * time.Millisecond
+	leaderTimeout = 2 * time.Second // long enough for several elections
 )
 
 // Refusal converts a *replicated.Refusal to an *api.Refusal. It returns other errors unchanged.

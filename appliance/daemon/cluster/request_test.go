@@ -16,8 +16,8 @@ func TestRequestIsRetriedOnlyIfNotAppended(t *testing.T) {
 		lasting time.Duration
 		want    error
 	}{
-		"a change of the leader": {errNotEntered, leaderWait / 2, nil},
-		"no quorum":              {errNotEntered, time.Hour, errNotEntered},
+		"a change of the leader": {errNotAppended, leaderTimeout / 2, nil},
+		"no quorum":              {errNotAppended, time.Hour, errNotAppended},
 		"an unknown outcome":     {unknown, time.Millisecond, unknown},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestRequestIsRetriedOnlyIfNotAppended(t *testing.T) {
 				}
 				return replicated.Result{}, nil
 			})
-			if !errors.Is(err, c.want) || time.Since(began) > 2*leaderWait {
+			if !errors.Is(err, c.want) || time.Since(began) > 2*leaderTimeout {
 				t.Errorf("%s: acrossElection() = %v after %v; want %v", name, err, time.Since(began), c.want)
 			}
 		})

@@ -8,27 +8,27 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// orderGate serialises, on the leader, the commands that take hosts out of service. Otherwise two commands could each
+// commandGate serialises, on the leader, the commands that take hosts out of service. Otherwise two commands could each
 // pass the check against the same old state, and together remove too many hosts.
-type orderGate struct {
+type commandGate struct {
 	mu sync.Mutex
 
-	term    func() uint64           // the term in which this host leads, or 0
-	state   func() replicated.State // the state after the commands applied so far
-	silent  func() []string         // the hosts that this leader has lost contact with
-	propose func(context.Context, replicated.Command) (replicated.Result, error)
+	term        func() uint64           // the term in which this host leads, or 0
+	state       func() replicated.State // the state after the commands applied so far
+	unreachable func() []string         // the hosts that this leader has lost contact with
+	propose     func(context.Context, replicated.Command) (replicated.Result, error)
 	// mayLeave returns an error if the Raft cluster cannot afford to lose the host.
 	mayLeave func(host string) error
-	wait     time.Duration // timeout of a proposal
+	timeout  time.Duration // timeout of a proposal
 }
 
-func (m *Member) newOrderGate() *orderGate {
-	return &orderGate{term: m.Raft.Term, state: m.Raft.State, propose: m.Raft.Propose, mayLeave: m.Raft.MayLeave, wait: m.Config.Current().Timing.Patience(ProposeTimeout),
-		silent: func() []string { return m.SilentServers(context.Background(), m.Self) }}
+func (m *Member) newCommandGate() *commandGate {
+	return &commandGate{term: m.Raft.Term, state: m.Raft.State, propose: m.Raft.Propose, mayLeave: m.Raft.MayLeave, timeout: m.Config.Current().Timing.Patience(ProposeTimeout),
+		unreachable: func() []string { return m.UnreachableServers(context.Background(), m.Self) }}
 }
 
-// enter checks a command and proposes it to the local Raft node.
-func (a *orderGate) enter(ctx context.Context, c replicated.Command) (replicated.Result, error) {
+// submit checks a command and proposes it to the local Raft node.
+func (a *commandGate) submit(ctx context.Context, c replicated.Command) (replicated.Result, error) {
 	term := a.term()
 	if c.SetMaintenance == nil && c.RemoveHost == nil || term == 0 {
 		return a.propose(ctx, c) // on a follower, the error names the leader
@@ -36,9 +36,9 @@ func (a *orderGate) enter(ctx context.Context, c replicated.Command) (replicated
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// The caller may disconnect before the command is applied. Keep waiting, because the next command must see it.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.wait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.timeout)
 	defer cancel()
-	if refused := replicated.Admit(a.state(), a.silent(), c); refused != nil {
+	if refused := replicated.Admit(a.state(), a.unreachable(), c); refused != nil {
 		return replicated.Result{Version: replicated.CommandVersion, Code: refused.Code, Text: refused.Text}, nil
 	}
 	if c.RemoveHost != nil {

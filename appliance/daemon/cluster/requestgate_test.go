@@ -11,24 +11,24 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// leading is an orderGate backed by an in-memory state machine that takes 10 ms to apply a command.
-type leading struct {
-	orderGate
+// fakeLeader is an commandGate backed by an in-memory state machine that takes 10 ms to apply a command.
+type fakeLeader struct {
+	commandGate
 	mu        sync.Mutex
 	log       replicated.State
 	committed []replicated.Command
 }
 
-func newLeading(hosts ...string) *leading {
-	l := &leading{log: replicated.NewState()}
-	l.wait = ProposeTimeout
+func newFakeLeader(hosts ...string) *fakeLeader {
+	l := &fakeLeader{log: replicated.NewState()}
+	l.timeout = ProposeTimeout
 	for _, name := range hosts {
 		l.log.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
 	}
 	l.term = func() uint64 { return 7 }
-	l.silent = func() []string { return nil }
+	l.unreachable = func() []string { return nil }
 	l.state = func() replicated.State { l.mu.Lock(); defer l.mu.Unlock(); return l.log }
-	l.orderGate.propose = func(ctx context.Context, c replicated.Command) (replicated.Result, error) {
+	l.commandGate.propose = func(ctx context.Context, c replicated.Command) (replicated.Result, error) {
 		time.Sleep(10 * time.Millisecond)
 		if ctx.Err() != nil {
 			return replicated.Result{}, ctx.Err()
@@ -48,7 +48,7 @@ func drainCommand(host string) replicated.Command {
 }
 
 func TestLeaderAcceptsOnlyOneOfConcurrentDrains(t *testing.T) {
-	l := newLeading("host-a", "host-b", "host-c")
+	l := newFakeLeader("host-a", "host-b", "host-c")
 	gone, leave := context.WithCancel(context.Background())
 	leave() // simulate callers that disconnect before their command is applied
 	var wait sync.WaitGroup
@@ -57,9 +57,9 @@ func TestLeaderAcceptsOnlyOneOfConcurrentDrains(t *testing.T) {
 		wait.Add(1)
 		go func() {
 			defer wait.Done()
-			r, err := l.enter(gone, drainCommand(host))
+			r, err := l.submit(gone, drainCommand(host))
 			if err != nil {
-				t.Errorf("enter(drain %s) = %v; want an answer", host, err)
+				t.Errorf("submit(drain %s) = %v; want an answer", host, err)
 			}
 			results[i] = r
 		}()
@@ -77,17 +77,17 @@ func TestLeaderAcceptsOnlyOneOfConcurrentDrains(t *testing.T) {
 }
 
 func TestDrainCheckCountsUnreachableHosts(t *testing.T) {
-	l := newLeading("host-a", "host-b", "witness")
-	l.silent = func() []string { return []string{"host-a"} }
-	r, err := l.enter(context.Background(), drainCommand("witness"))
+	l := newFakeLeader("host-a", "host-b", "witness")
+	l.unreachable = func() []string { return []string{"host-a"} }
+	r, err := l.submit(context.Background(), drainCommand("witness"))
 	if err != nil || r.Code != replicated.NoQuorum || !strings.Contains(r.Text, "host-a not answering") {
-		t.Errorf("enter(drain witness) = %+v, %v; want it refused since host-a does not answer", r, err)
+		t.Errorf("submit(drain witness) = %+v, %v; want it refused since host-a does not answer", r, err)
 	}
 }
 
 func TestHostIsUnreachableAfterOneLease(t *testing.T) {
-	silences := map[string]float64{"host-a": 60, "host-c": 4, "host-b": 5, "host-d": 3}
-	if got, want := longerThan(3*time.Second, silences, "host-a"), []string{"host-b", "host-c"}; !slices.Equal(got, want) {
+	lastContacts := map[string]float64{"host-a": 60, "host-c": 4, "host-b": 5, "host-d": 3}
+	if got, want := longerThan(3*time.Second, lastContacts, "host-a"), []string{"host-b", "host-c"}; !slices.Equal(got, want) {
 		t.Errorf("longerThan() = %q; want %q", got, want)
 	}
 }

@@ -29,18 +29,18 @@ type Deps struct {
 	Cert   string // file of this host's certificate
 	Binary string // this program, for latency measurements
 
-	Cluster  *cluster.Member
-	Copies   *instances.Host
-	Moves    *moves.Host
-	Power    *fencing.Fences
-	Recorder *recorder.Recorder
+	Cluster   *cluster.Member
+	Instances *instances.Host
+	Moves     *moves.Host
+	Power     *fencing.Fences
+	Recorder  *recorder.Recorder
 
-	Alarms   *alarm.Registry
-	Hardware *monitor.Hardware
-	CPUs     *instances.CPUComparison
-	Heard    *stationbus.Monitor // observes the guests' streams on the station bus
-	VCPUs    *monitor.VCPUWait   // measures how long local vCPUs wait for a CPU
-	Beats    *monitor.Heartbeats
+	Alarms        *alarm.Registry
+	Hardware      *monitor.Hardware
+	CPUs          *instances.CPUComparison
+	StreamMonitor *stationbus.Monitor // observes the guests' streams on the station bus
+	VCPUs         *monitor.VCPUWait   // measures how long local vCPUs wait for a CPU
+	Heartbeats    *monitor.Heartbeats
 }
 
 // Backend handles users' requests, from the local socket and from the network API.

@@ -35,7 +35,7 @@ const maxEditAttempts = 5
 // first, the edit is applied to that one; e.apply decides whether this is a conflict.
 func (b *Backend) changeConfig(ctx context.Context, by api.Caller, e configEdit) (api.ConfigResult, error) {
 	for attempt := 1; ; attempt++ {
-		state, err := b.Cluster.StateForOrder(ctx)
+		state, err := b.Cluster.StateForRequest(ctx)
 		if err != nil {
 			return api.ConfigResult{}, err
 		}
@@ -44,7 +44,7 @@ func (b *Backend) changeConfig(ctx context.Context, by api.Caller, e configEdit)
 			return result, err
 		}
 		var refusal *api.Refusal
-		err = b.Cluster.Order(ctx, c)
+		err = b.Cluster.Submit(ctx, c)
 		if errors.As(err, &refusal) && refusal.Code == string(replicated.Stale) && attempt < maxEditAttempts {
 			continue
 		}
@@ -96,7 +96,7 @@ func (b *Backend) prepareEdit(ctx context.Context, state replicated.State, by ap
 		r.Notes = append(r.Notes, notes...)
 	}
 	r.Notes = slices.Concat(r.Notes, budgetNotes(old, next), hostNotes(state, old, next))
-	c = replicated.Command{Version: replicated.CommandVersion, By: order(by), SetConfig: set}
+	c = replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetConfig: set}
 	return c, r, cluster.Refusal(replicated.Check(state, c).Err())
 }
 

@@ -11,13 +11,13 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// checkMovesEvery is how soon automatic moves take an updated QEMU or a replaced CPU into account.
-const checkMovesEvery = time.Minute
+// checkMovesInterval is how soon automatic moves take an updated QEMU or a replaced CPU into account.
+const checkMovesInterval = time.Minute
 
 // CheckMoves periodically asks the hosts which moves they would refuse, so that automatic moves choose a destination
 // that accepts the guest. It is active only on the leader, and returns when ctx ends.
 func (b *Backend) CheckMoves(ctx context.Context) {
-	for pause := checkMovesEvery / 4; clock.Pause(ctx, pause); pause = checkMovesEvery {
+	for pause := checkMovesInterval / 4; clock.Pause(ctx, pause); pause = checkMovesInterval {
 		state := b.Loop.State()
 		if !b.Loop.View().Leader || len(state.Moves) > 0 { // leave the CPUs to a running move
 			continue
@@ -39,7 +39,7 @@ func (p *preflight) refused(state replicated.State) map[plan.Route]string {
 			if h.Role != replicated.Server || h.Service != replicated.InService || h.Name == g.Owner || p.of(h.Name).err != nil {
 				continue
 			}
-			var partner *unable
+			var partner *partnerNotReadyError
 			if _, err := p.check(g, h.Name); err != nil && !errors.As(err, &partner) {
 				list[plan.Route{Guest: g.Name, From: g.Owner, To: h.Name}] = err.Error()
 			}

@@ -59,7 +59,7 @@ func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyCon
 }
 
 func (b *Backend) rollbackConfig(ctx context.Context, by api.Caller, r api.RollbackConfigRequest) (api.ConfigResult, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.ConfigResult{}, err
 	}

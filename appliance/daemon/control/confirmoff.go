@@ -54,8 +54,8 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 	return api.Accepted{Text: fmt.Sprintf("host %s counts as switched off, and may be switched on again; these guests will be started on other hosts if possible: %s", r.Host, names)}, nil
 }
 
-// goneEvery is the interval at which awaitGone polls the cluster state.
-const goneEvery = 5 * time.Millisecond
+// gonePollInterval is the interval at which awaitGone polls the cluster state.
+const gonePollInterval = 5 * time.Millisecond
 
 // awaitGone waits until the cluster state lists no guest instance on the host.
 func (b *Backend) awaitGone(ctx context.Context, host string) error {
@@ -66,7 +66,7 @@ func (b *Backend) awaitGone(ctx context.Context, host string) error {
 			return nil
 		}
 		select {
-		case <-time.After(goneEvery):
+		case <-time.After(gonePollInterval):
 		case <-ctx.Done():
 			return fmt.Errorf("the confirmation may or may not have been committed; keep host %s off and check `bumpless events`: %w", host, ctx.Err())
 		}

@@ -11,27 +11,27 @@ import (
 )
 
 const (
-	consolePause = 60 * time.Millisecond
-	// ownerWait is the delay before the console reconnects to a guest that is moving or starting.
-	ownerWait = 200 * time.Millisecond
+	consolePollInterval = 60 * time.Millisecond
+	// reconnectDelay is the delay before the console reconnects to a guest that is moving or starting.
+	reconnectDelay = 200 * time.Millisecond
 )
 
 // Console handles api.WatchConsole. It follows the guest from host to host.
-func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
+func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, send func(api.ConsoleLine)) error {
 	if r.Local {
-		return b.consoleHere(ctx, r, tell)
+		return b.consoleHere(ctx, r, send)
 	}
 	// Use the newest state, because the guest may just have been added through another host.
 	if _, known := b.Cluster.NewestState(ctx).Guests[r.Guest]; !known {
 		return refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	}
 	b.Log.Info("console", "guest", r.Guest, "by", by.Name, "role", by.Role)
-	told := ""
+	announced := ""
 	for ctx.Err() == nil {
 		owner := b.Loop.State().Guests[r.Guest].Owner
-		if owner != "" && owner != told {
-			told = owner
-			tell(api.ConsoleLine{Host: owner})
+		if owner != "" && owner != announced {
+			announced = owner
+			send(api.ConsoleLine{Host: owner})
 		}
 		if owner == "" && r.NoFollow {
 			return refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
@@ -40,7 +40,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			here := api.ConsoleRequest{Guest: r.Guest, NoFollow: r.NoFollow, Local: true}
 			pass := func(l api.ConsoleLine) {
 				if len(l.Text) > 0 {
-					tell(api.ConsoleLine{Text: l.Text})
+					send(api.ConsoleLine{Text: l.Text})
 				}
 			}
 			var err error
@@ -51,23 +51,23 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			}
 			if r.NoFollow {
 				if err == nil {
-					tell(api.ConsoleLine{Final: true})
+					send(api.ConsoleLine{Final: true})
 				}
 				return err
 			}
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(ownerWait):
+		case <-time.After(reconnectDelay):
 		}
 	}
 	return nil
 }
 
 // consoleHere streams the console of the local instance until it exits or is no longer the guest's current instance.
-func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
+func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, send func(api.ConsoleLine)) error {
 	epoch := b.Loop.State().Guests[r.Guest].Instance
-	line, err := b.Copies.Serial(r.Guest, epoch)
+	line, err := b.Instances.Serial(r.Guest, epoch)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell fu
 	for ctx.Err() == nil {
 		text, next, err := line.Since(ctx, from)
 		if len(text) > 0 {
-			tell(api.ConsoleLine{Text: text})
+			send(api.ConsoleLine{Text: text})
 		}
 		from = next
 		g := b.Loop.State().Guests[r.Guest]
@@ -86,12 +86,12 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, tell fu
 			return err
 		}
 		if err != nil || r.NoFollow || g.Owner != b.Self || g.Instance != epoch {
-			tell(api.ConsoleLine{Final: true})
+			send(api.ConsoleLine{Final: true})
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(consolePause):
+		case <-time.After(consolePollInterval):
 		}
 	}
 	return nil
@@ -104,7 +104,7 @@ func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (a
 	case "":
 		return api.Nothing{}, refuse(replicated.NotRunning, "guest %s does not run", r.Guest)
 	case b.Self:
-		line, err := b.Copies.Serial(r.Guest, g.Instance)
+		line, err := b.Instances.Serial(r.Guest, g.Instance)
 		if err != nil {
 			return api.Nothing{}, err
 		}

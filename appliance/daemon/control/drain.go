@@ -11,16 +11,16 @@ import (
 
 // Drain handles api.Drain. It validates the command against the cluster state before it plans any moves.
 func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Force: r.Force}}
+	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Force: r.Force}}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	// The leader repeats this check, unless it runs an older release.
-	if refused := replicated.Admit(state, b.Cluster.SilentServers(ctx, b.Raft.Leader()), c); refused != nil {
+	if refused := replicated.Admit(state, b.Cluster.UnreachableServers(ctx, b.Raft.Leader()), c); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	moves, stay, err := b.drainPlan(ctx, state, r.Host)
@@ -32,7 +32,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(moves), len(stay))
 		return a, nil
 	}
-	if err := b.Cluster.Order(ctx, c); err != nil {
+	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
 	a.Text = "host " + r.Host + " is taken out of service; " + drainText(len(moves), len(stay))
@@ -44,8 +44,8 @@ func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) 
 	if r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "resume does not accept force"}
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, Reason: r.Reason}}
-	state, err := b.Cluster.StateForOrder(ctx)
+	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, Reason: r.Reason}}
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
@@ -55,7 +55,7 @@ func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) 
 	if r.DryRun {
 		return api.Accepted{Text: "would take host " + r.Host + " back into service"}, nil
 	}
-	if err := b.Cluster.Order(ctx, c); err != nil {
+	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
 	return api.Accepted{Text: "host " + r.Host + " is in service"}, nil

@@ -23,8 +23,8 @@ func (b *Backend) drainPlan(ctx context.Context, state replicated.State, host st
 			return nil, nil, err
 		}
 		for _, e := range list {
-			if why := staysBehind(g, e, preflight); why != "" {
-				stay = append(stay, fmt.Sprintf("guest %s stays: %s", g.Name, why))
+			if reason := staysBehind(g, e, preflight); reason != "" {
+				stay = append(stay, fmt.Sprintf("guest %s stays: %s", g.Name, reason))
 			} else {
 				moves = append(moves, fmt.Sprintf("guest %s moves to %s: %s", g.Name, e.To, e.Reason))
 			}
@@ -35,12 +35,12 @@ func (b *Backend) drainPlan(ctx context.Context, state replicated.State, host st
 
 // staysBehind returns the reason why the planner or the hosts would refuse to move the guest, or "".
 func staysBehind(g replicated.Guest, e plan.Explanation, a *preflight) string {
-	why, passes := e.Stays(true)
+	reason, passes := e.Stays(true)
 	if passes {
 		return ""
 	}
-	if why != "" {
-		return why
+	if reason != "" {
+		return reason
 	}
 	if _, err := a.move(g, e.To); err != nil {
 		return err.Error()

@@ -12,8 +12,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// outlookEvery is the interval at which an idle drain is checked for a stall.
-const outlookEvery = 500 * time.Millisecond
+// stallCheckInterval is the interval at which an idle drain is checked for a stall.
+const stallCheckInterval = 500 * time.Millisecond
 
 // stalled returns the reason why none of the guests left on a draining host can move. It returns "" if a guest may
 // still move, or if explain has no answer.
@@ -31,14 +31,14 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 			return ""
 		}
 		e, known := explain(g.Name)
-		why, passes := e.Stays(false)
-		if !known || passes || why == "" {
+		reason, passes := e.Stays(false)
+		if !known || passes || reason == "" {
 			return ""
 		}
-		if ordered, _ := e.Stays(true); ordered != why {
+		if ifRepeated, _ := e.Stays(true); ifRepeated != reason {
 			again = ", or until the drain is requested again"
 		}
-		left = append(left, fmt.Sprintf("guest %s stays (%s)", g.Name, why))
+		left = append(left, fmt.Sprintf("guest %s stays (%s)", g.Name, reason))
 	}
 	if len(left) == 0 {
 		return ""
@@ -59,17 +59,17 @@ func (b *Backend) outlook(ctx context.Context) func(guest string) (plan.Explanat
 	}
 }
 
-// lasting debounces a condition that can be briefly true, for example before all hosts have contacted a new leader.
-type lasting struct {
+// debouncer debounces a condition that can be briefly true, for example before all hosts have contacted a new leader.
+type debouncer struct {
 	since time.Time // zero while the condition is false
 }
 
-func (l *lasting) is(so bool, at time.Time, least time.Duration) bool {
+func (l *debouncer) update(active bool, at time.Time, least time.Duration) bool {
 	switch {
-	case !so:
+	case !active:
 		l.since = time.Time{}
 	case l.since.IsZero():
 		l.since = at
 	}
-	return so && at.Sub(l.since) >= least
+	return active && at.Sub(l.since) >= least
 }

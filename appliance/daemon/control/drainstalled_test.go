@@ -57,15 +57,15 @@ func TestStalledDrainReportsReason(t *testing.T) {
 }
 
 func TestBriefStallDoesNotEndDrain(t *testing.T) {
-	var l lasting
+	var l debouncer
 	at := time.Unix(0, 0)
 	for _, c := range []struct {
 		after time.Duration
 		so    bool
 		want  bool
 	}{{0, true, false}, {2 * time.Second, true, false}, {2500 * time.Millisecond, false, false}, {4 * time.Second, true, false}, {7 * time.Second, true, true}} {
-		if got := l.is(c.so, at.Add(c.after), 3*time.Second); got != c.want {
-			t.Errorf("after %v: is(%v) = %v; want %v", c.after, c.so, got, c.want)
+		if got := l.update(c.so, at.Add(c.after), 3*time.Second); got != c.want {
+			t.Errorf("after %v: update(%v) = %v; want %v", c.after, c.so, got, c.want)
 		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"bumpless/appliance/config"
 )
 
-// mayGive returns an error if a user other than an engineer gives a guest access to new host files. QEMU opens these
+// checkHostFiles returns an error if a user other than an engineer gives a guest access to new host files. QEMU opens these
 // files as root, so a guest could otherwise read and write a host's key or system disk.
-func mayGive(by api.Caller, was, g config.Guest) error {
+func checkHostFiles(by api.Caller, was, g config.Guest) error {
 	had := filesOf(was)
 	fresh := slices.DeleteFunc(filesOf(g), func(f string) bool { return slices.Contains(had, f) })
 	if by.Role == api.Engineer || len(fresh) == 0 {

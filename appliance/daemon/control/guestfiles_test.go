@@ -31,9 +31,9 @@ func TestOnlyEngineerMayAttachHostFiles(t *testing.T) {
 		{"an operator switches to another Ceph user", api.Operator, with(inCeph), with(asAdmin), `rbd:vms/g (user "admin"`},
 		{"an engineer adds a guest", api.Engineer, config.Guest{}, with(disk), ""},
 	} {
-		err := mayGive(api.Caller{Name: "jo", Role: c.role}, c.was, c.g)
+		err := checkHostFiles(api.Caller{Name: "jo", Role: c.role}, c.was, c.g)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: mayGive() = %v; want %q", c.name, err, c.want)
+			t.Errorf("%s: checkHostFiles() = %v; want %q", c.name, err, c.want)
 		}
 	}
 }

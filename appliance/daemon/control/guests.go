@@ -51,7 +51,7 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 		case r.Guest == "" && known && !same:
 			return site, refuse(replicated.AlreadyExists, "guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
 		}
-		a.Text = defined(state, site.WithGuest(g), r, g, g.Starts() && !r.Off)
+		a.Text = definitionMessage(state, site.WithGuest(g), r, g, g.Starts() && !r.Off)
 		return site.WithGuest(g), nil
 	}
 	result, err := b.changeConfig(ctx, by, configEdit{apply: edit, stopped: r.Off, choosesDisks: r.Guest == "", dryRun: r.DryRun})
@@ -68,7 +68,7 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api.Caller, old, next config.Site, define *replicated.DefineGuest, e configEdit) ([]string, error) {
 	g, _ := next.Guest(define.Name)
 	was, known := old.Guest(g.Name)
-	if err := mayGive(by, was, g); err != nil {
+	if err := checkHostFiles(by, was, g); err != nil {
 		return nil, err
 	}
 	// The state does not know where the local disks of a stopped guest are if it gets them back, as in a rollback.
@@ -77,7 +77,7 @@ func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api
 	if len(config.Diff(old.WithoutGuests(), next.WithoutGuests())) > 0 {
 		ask.Site = string(next.YAML())
 	}
-	notes, err := b.whoCanRun(ctx, state, g, define, ask, e.choosesDisks)
+	notes, err := b.checkServers(ctx, state, g, define, ask, e.choosesDisks)
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +87,8 @@ func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api
 	return notes, nil
 }
 
-// defined returns the message that describes the effect of a new guest definition.
-func defined(s replicated.State, next config.Site, r api.GuestRequest, g config.Guest, starts bool) string {
+// definitionMessage returns the message that describes the effect of a new guest definition.
+func definitionMessage(s replicated.State, next config.Site, r api.GuestRequest, g config.Guest, starts bool) string {
 	switch running := len(s.Guests[g.Name].MayRun) > 0; {
 	case r.Guest != "" && running && !keepsHardware(s, next, g.Name):
 		return fmt.Sprintf("guest %s is changed; changes of its hardware wait for its next start: `bumpless restart %s`", g.Name, g.Name)
@@ -100,9 +100,9 @@ func defined(s replicated.State, next config.Site, r api.GuestRequest, g config.
 	return fmt.Sprintf("guest %s is part of the site: `bumpless start %s` starts it", g.Name, g.Name)
 }
 
-// whoCanRun asks each server whether it can run the guest, and fails if none can. It places a new guest with local
+// checkServers asks each server whether it can run the guest, and fails if none can. It places a new guest with local
 // disks on the host that has the disk files. In a dry run, disks still to be created from an image may be missing.
-func (b *Backend) whoCanRun(ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest,
+func (b *Backend) checkServers(ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest,
 	ask api.CheckGuestRequest, choosesDisks bool) (plan []string, err error) {
 	var able, withDisks, written []string
 	devices := map[string]api.GuestCheck{} // by host
@@ -206,9 +206,9 @@ func unfitDisks(host, guest string, check api.GuestCheck, starts bool) error {
 	return nil
 }
 
-// lacks returns an error if the host is missing a prerequisite of the guest. It returns nil for an unreachable host,
+// checkPrerequisites returns an error if the host is missing a prerequisite of the guest. It returns nil for an unreachable host,
 // whose daemon repeats the check when the move arrives.
-func (b *Backend) lacks(ctx context.Context, host string, g replicated.Guest) error {
+func (b *Backend) checkPrerequisites(ctx context.Context, host string, g replicated.Guest) error {
 	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: g.Runs()})
 	if err != nil || len(check.Missing) == 0 {
 		return nil
@@ -217,10 +217,10 @@ func (b *Backend) lacks(ctx context.Context, host string, g replicated.Guest) er
 }
 
 func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestRequest) (api.GuestCheck, error) {
-	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.AskWait))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.CapabilitiesTimeout))
 	defer cancel()
 	if host == b.Self {
-		return b.Copies.CheckGuest(ctx, r)
+		return b.Instances.CheckGuest(ctx, r)
 	}
 	return api.PeerCheckGuest.Call(ctx, b.Cluster.Peer(host), r)
 }
@@ -240,11 +240,11 @@ func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestAct
 
 // useReplica handles an operator's decision to restart a lost guest from an outdated replica of its disks.
 func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActionRequest) (api.Accepted, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), UseReplica: &replicated.UseReplica{Guest: r.Guest}}
+	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), UseReplica: &replicated.UseReplica{Guest: r.Guest}}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
@@ -254,7 +254,7 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActi
 		a.Text = "dry run: " + a.Text
 		return a, nil
 	}
-	return a, b.Cluster.Order(ctx, c)
+	return a, b.Cluster.Submit(ctx, c)
 }
 
 // Definition handles api.GetDefinition.

@@ -13,8 +13,8 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// healthWait is the timeout for fetching another host's health report.
-const healthWait = 3 * time.Second
+// healthTimeout is the timeout for fetching another host's health report.
+const healthTimeout = 3 * time.Second
 
 // Health handles api.GetHealth. It asks each host for the state of its own hardware.
 func (b *Backend) Health(ctx context.Context, r api.HealthRequest) ([]api.HostHealth, error) {
@@ -43,7 +43,7 @@ func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
 		}
 		return api.HostHealth{Host: host, Report: r, AgeS: age.Seconds()}
 	}
-	ctx, cancel := context.WithTimeout(ctx, healthWait)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	list, err := api.GetHealth.Call(ctx, b.Cluster.Peer(host), api.HealthRequest{Host: host})
 	switch {
@@ -55,6 +55,6 @@ func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
 	return list[0]
 }
 
-func unknownHealth(host, why string) api.HostHealth {
-	return api.HostHealth{Host: host, Reason: why, Report: health.Report{State: health.Unknown, Findings: []health.Finding{}, Healthy: []health.Finding{}, Sources: []health.SourceStatus{}}}
+func unknownHealth(host, reason string) api.HostHealth {
+	return api.HostHealth{Host: host, Reason: reason, Report: health.Report{State: health.Unknown, Findings: []health.Finding{}, Healthy: []health.Finding{}, Sources: []health.SourceStatus{}}}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Latency handles api.MeasureLatency. It forwards the request to the host whose CPUs are to be measured.
-func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, tell func(api.LatencyLine)) error {
+func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, send func(api.LatencyLine)) error {
 	if r.Seconds < 1 || r.Seconds > api.MaxLatencySeconds {
 		return refuse(replicated.Malformed, "%d seconds, want 1 to %d", r.Seconds, api.MaxLatencySeconds)
 	}
@@ -24,14 +24,14 @@ func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyReque
 		return refuse(replicated.NotFound, "no host %q: the hosts are %s", r.Host, strings.Join(hosts, ", "))
 	}
 	if r.Host != b.Self {
-		return api.MeasureLatency.Call(ctx, b.Cluster.Peer(r.Host), r, tell)
+		return api.MeasureLatency.Call(ctx, b.Cluster.Peer(r.Host), r, send)
 	}
 	b.Log.Info("latency", "seconds", r.Seconds, "by", by.Name, "role", by.Role)
-	tell(api.LatencyLine{Phase: "measure"})
+	send(api.LatencyLine{Phase: "measure"})
 	self, _ := b.Config.Current().Host(b.Self) // this host is always in its own configuration
 	cpus, err := b.measureLatency(ctx, self.GuestCPUs, r.Seconds)
 	if err == nil {
-		tell(api.LatencyLine{Phase: "done", CPUs: cpus, Final: true})
+		send(api.LatencyLine{Phase: "done", CPUs: cpus, Final: true})
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 			return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("--absent %s: no other host has that name; the other hosts are %s", host, strings.Join(b.Cluster.Others(), ", "))}
 		}
 	}
-	unheard, err := begin(ctx, raftlog.BeginOptions{Absent: r.Absent, DryRun: r.DryRun})
+	unreachable, err := begin(ctx, raftlog.BeginOptions{Absent: r.Absent, DryRun: r.DryRun})
 	var refused *raftlog.Refusal
 	if errors.As(err, &refused) {
 		return api.Accepted{}, &api.Refusal{Code: "membership", Text: refused.Text}
@@ -46,7 +46,7 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	if len(unheard) > 0 || recovery {
+	if len(unreachable) > 0 || recovery {
 		done += fmt.Sprintf(". No guest is started before the failover delay of %v is over", b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
 	}
 	// A script's next command needs the first revision of the configuration, which the leader commits.
@@ -95,11 +95,11 @@ func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRe
 
 // changeMembers checks and proposes the command that fill completes. fill returns the text of the response.
 func (b *Backend) changeMembers(ctx context.Context, by api.Caller, r api.MemberRequest, fill func(replicated.State, *replicated.Command) (string, error)) (api.Accepted, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by)}
+	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by)}
 	text, err := fill(state, &c)
 	if err != nil {
 		return api.Accepted{}, err
@@ -110,7 +110,7 @@ func (b *Backend) changeMembers(ctx context.Context, by api.Caller, r api.Member
 	if r.DryRun {
 		return api.Accepted{Text: "dry run: " + text}, nil
 	}
-	return api.Accepted{Text: text}, b.Cluster.Order(ctx, c)
+	return api.Accepted{Text: text}, b.Cluster.Submit(ctx, c)
 }
 
 // switchedOff returns an error if the host still responds, because a running machine must not be replaced.

@@ -10,13 +10,13 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func order(by api.Caller) replicated.Requester {
+func requester(by api.Caller) replicated.Requester {
 	return replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}
 }
 
 // Move handles api.Move.
 func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
@@ -31,19 +31,19 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	if r.Drill {
 		cause = plan.CauseDrill
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
+	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
 		Guest: g.Name, To: r.To, Epoch: g.Epoch, Cause: cause, Reason: r.Reason, Force: r.Force}}
 	if refused := replicated.Check(state, c); !refused.OK() {
 		return api.Accepted{}, &api.Refusal{Code: string(refused.Code), Text: refused.Text + b.alsoBlocked(ctx, r, refused.Code)}
 	}
-	if err := b.lacks(ctx, r.To, g); err != nil {
+	if err := b.checkPrerequisites(ctx, r.To, g); err != nil {
 		return api.Accepted{}, err
 	}
 	latency, err := b.newPreflight(ctx).move(g, r.To)
-	if _, is := err.(*unanswered); is {
+	if _, is := err.(*busUnreachableError); is {
 		return api.Accepted{}, &api.Refusal{Code: "bus-unreachable", Text: err.Error()}
 	}
-	if _, is := err.(*unable); is && !r.Force {
+	if _, is := err.(*partnerNotReadyError); is && !r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; fix that first (see `bumpless streams`), or an ENGINEER may pass --force", g.Name, err)}
 	} else if is {
 		err = nil
@@ -54,15 +54,15 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	if r.DryRun {
 		return api.Accepted{Text: fmt.Sprintf("would move guest %s from %s to %s within %s", g.Name, g.Owner, r.To, budgetText(g.BudgetMs, latency))}, nil
 	}
-	if err := b.Cluster.Order(ctx, c); err != nil {
+	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
 	return api.Accepted{Move: c.BeginMove.ID, Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To)}, nil
 }
 
 // alsoBlocked describes any further obstacles to a refused move, so that the operator can fix them all at once.
-func (b *Backend) alsoBlocked(ctx context.Context, r api.MoveRequest, told replicated.Code) (text string) {
-	if told == replicated.NotRunning {
+func (b *Backend) alsoBlocked(ctx context.Context, r api.MoveRequest, refusedCode replicated.Code) (text string) {
+	if refusedCode == replicated.NotRunning {
 		return "" // the other reasons would apply to a start, not to a move
 	}
 	list, err := b.explain(ctx, r.Guest)
@@ -70,7 +70,7 @@ func (b *Backend) alsoBlocked(ctx context.Context, r api.MoveRequest, told repli
 		return "" // the refusal is valid without these details
 	}
 	for _, reason := range list[0].Against(r.To) {
-		if reason.Name != string(told) && !reason.Overridable {
+		if reason.Name != string(refusedCode) && !reason.Overridable {
 			text += "; besides, " + reason.String()
 		}
 	}

@@ -19,28 +19,28 @@ type powerHandler = func(context.Context, api.Caller, api.PowerRequest) (api.Acc
 
 func (b *Backend) setPower(to replicated.Power) powerHandler {
 	return func(ctx context.Context, by api.Caller, r api.PowerRequest) (api.Accepted, error) {
-		state, err := b.Cluster.StateForOrder(ctx)
+		state, err := b.Cluster.StateForRequest(ctx)
 		if err != nil {
 			return api.Accepted{}, err
 		}
 		set := replicated.SetPower{Guest: r.Guest, To: to, GraceMs: r.GraceMs}
-		c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetPower: &set}
+		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetPower: &set}
 		if refused := replicated.Check(state, c).Err(); refused != nil {
 			return api.Accepted{}, cluster.Refusal(refused)
 		}
-		return b.submitPower(ctx, c, powered(state.Guests[r.Guest], set), r.DryRun)
+		return b.submitPower(ctx, c, powerMessage(state.Guests[r.Guest], set), r.DryRun)
 	}
 }
 
 func (b *Backend) setPause(on bool) powerHandler {
 	return func(ctx context.Context, by api.Caller, r api.PowerRequest) (api.Accepted, error) {
-		state, err := b.Cluster.StateForOrder(ctx)
+		state, err := b.Cluster.StateForRequest(ctx)
 		if err != nil {
 			return api.Accepted{}, err
 		}
 		g := state.Guests[r.Guest]
 		set := replicated.SetPause{Guest: r.Guest, Instance: g.Instance, On: on}
-		c := replicated.Command{Version: replicated.CommandVersion, By: order(by), SetPause: &set}
+		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetPause: &set}
 		if refused := replicated.Check(state, c).Err(); refused != nil {
 			return api.Accepted{}, cluster.Refusal(refused)
 		}
@@ -49,7 +49,7 @@ func (b *Backend) setPause(on bool) powerHandler {
 				return api.Accepted{}, err
 			}
 		}
-		return b.submitPower(ctx, c, paused(g, on), r.DryRun)
+		return b.submitPower(ctx, c, pauseMessage(g, on), r.DryRun)
 	}
 }
 
@@ -58,7 +58,7 @@ func (b *Backend) submitPower(ctx context.Context, c replicated.Command, text st
 	if dryRun {
 		return api.Accepted{Text: "dry run: " + text}, nil
 	}
-	return api.Accepted{Text: text}, b.Cluster.Order(ctx, c)
+	return api.Accepted{Text: text}, b.Cluster.Submit(ctx, c)
 }
 
 // mayPause checks with the hosts that the guest's partners are running and able to trip right now. The cluster
@@ -74,7 +74,7 @@ func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replic
 
 // runsOn reports whether the host confirms that it is running the guest.
 func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.AskWait))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.CapabilitiesTimeout))
 	defer cancel()
 	status := b.Status
 	if host != b.Self {
@@ -86,8 +86,8 @@ func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
 	return err == nil && slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Name == guest && g.LocalState == string(agent.Running) })
 }
 
-// powered returns the message that describes the effect of a start, stop or restart request.
-func powered(g replicated.Guest, r replicated.SetPower) string {
+// powerMessage returns the message that describes the effect of a start, stop or restart request.
+func powerMessage(g replicated.Guest, r replicated.SetPower) string {
 	how := "is killed"
 	if r.GraceMs > 0 {
 		how = fmt.Sprintf("is asked to shut down, and killed after %v", time.Duration(r.GraceMs)*time.Millisecond)
@@ -105,8 +105,8 @@ func powered(g replicated.Guest, r replicated.SetPower) string {
 	return fmt.Sprintf("guest %s %s, and is started again on host %s", g.Name, how, g.Owner)
 }
 
-// paused returns the message that describes the effect of a pause or unpause request.
-func paused(g replicated.Guest, on bool) string {
+// pauseMessage returns the message that describes the effect of a pause or unpause request.
+func pauseMessage(g replicated.Guest, on bool) string {
 	switch {
 	case on && g.Paused():
 		return "guest " + g.Name + " is paused already"

@@ -31,11 +31,11 @@ type answer struct {
 }
 
 func (b *Backend) newPreflight(ctx context.Context) *preflight {
-	return &preflight{specs: b.Copies.Hypervisor.AllSpecs(), servers: b.Config.Current().Servers(), marginMs: b.Config.Current().Move.MarginMs, fixedMs: b.Moves.FixedMs, timing: b.Config.Current().Timing.Agent(), answers: map[string]answer{},
+	return &preflight{specs: b.Instances.Hypervisor.AllSpecs(), servers: b.Config.Current().Servers(), marginMs: b.Config.Current().Move.MarginMs, fixedMs: b.Moves.FixedMs, timing: b.Config.Current().Timing.Agent(), answers: map[string]answer{},
 		ask: func(host string) (instances.Capabilities, error) {
-			ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.AskWait))
+			ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.CapabilitiesTimeout))
 			defer cancel()
-			return b.Copies.CapabilitiesOf(ctx, host)
+			return b.Instances.CapabilitiesOf(ctx, host)
 		}}
 }
 
@@ -47,13 +47,13 @@ func (p *preflight) of(host string) answer {
 	return p.answers[host]
 }
 
-// unanswered is the error for a destination from which the guest could not communicate with the station bus.
-type unanswered struct{ error }
+// busUnreachableError is the error for a destination from which the guest could not communicate with the station bus.
+type busUnreachableError struct{ error }
 
 // move is like check, but also reserves the guest's memory on the destination for later checks.
 func (p *preflight) move(g replicated.Guest, to string) (resumeLatencyMs int, err error) {
 	resumeLatencyMs, err = p.check(g, to)
-	if partner := (*unable)(nil); err == nil || errors.As(err, &partner) {
+	if partner := (*partnerNotReadyError)(nil); err == nil || errors.As(err, &partner) {
 		there := p.answers[to]
 		there.PromisedMiB += p.specs[g.Name].NeedMiB()
 		p.answers[to] = there
@@ -87,7 +87,7 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 		return 0, fmt.Errorf("host %s: %w", to, err)
 	}
 	if err := bridge.Refusal(here.Bridge, there.Bridge); err != nil {
-		return 0, &unanswered{fmt.Errorf("host %s: %w", to, err)}
+		return 0, &busUnreachableError{fmt.Errorf("host %s: %w", to, err)}
 	}
 	resumeLatencyMs = there.ResumeLatencyMs[g.Name]
 	if err := gatewayapi.CheckResumeLatency(to, g.BudgetMs, p.marginMs, resumeLatencyMs); err != nil {
@@ -96,8 +96,8 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if err := gatewayapi.CheckFixed(g.BudgetMs, p.marginMs, resumeLatencyMs, p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}
-	if why := here.PartnersNotReady[g.Name]; why != "" { // checked last, because --force can override it
-		return resumeLatencyMs, &unable{errors.New(why)}
+	if reason := here.PartnersNotReady[g.Name]; reason != "" { // checked last, because --force can override it
+		return resumeLatencyMs, &partnerNotReadyError{errors.New(reason)}
 	}
 	return resumeLatencyMs, nil
 }
@@ -108,8 +108,8 @@ func (p *preflight) pause(g replicated.Guest) error {
 	if here.err != nil {
 		return fmt.Errorf("guest %s is not paused: its host %s does not answer: %w", g.Name, g.Owner, here.err)
 	}
-	if why := here.PartnersNotReady[g.Name]; why != "" {
-		return refuse(replicated.PartnerDown, "guest %s is not paused: %s", g.Name, why)
+	if reason := here.PartnersNotReady[g.Name]; reason != "" {
+		return refuse(replicated.PartnerDown, "guest %s is not paused: %s", g.Name, reason)
 	}
 	return nil
 }

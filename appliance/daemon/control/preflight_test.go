@@ -21,7 +21,7 @@ func twoHosts() map[string]instances.Capabilities {
 	return map[string]instances.Capabilities{"host-a": {Capabilities: can}, "host-b": {Capabilities: can, ResumeLatencyMs: map[string]int{"prot1": 90}}}
 }
 
-func asked(hosts map[string]instances.Capabilities) *preflight {
+func newTestPreflight(hosts map[string]instances.Capabilities) *preflight {
 	spec := func(name string) vm.Spec {
 		return vm.Spec{Name: name, Machine: "q35", CPU: "max", MemoryMiB: 600}
 	}
@@ -80,7 +80,7 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 	} {
 		hosts := twoHosts()
 		c.change(hosts)
-		latency, err := asked(hosts).move(prot("prot1", c.budgetMs), "host-b")
+		latency, err := newTestPreflight(hosts).move(prot("prot1", c.budgetMs), "host-b")
 		if c.want == "" && (err != nil || latency != 90) {
 			t.Errorf("%s: resume latency = %d ms, %v; want 90", name, latency, err)
 		}
@@ -91,7 +91,7 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 }
 
 func TestPreflightReservesMemoryAcrossMoves(t *testing.T) {
-	a := asked(twoHosts())
+	a := newTestPreflight(twoHosts())
 	for _, c := range []struct{ guest, want string }{{"prot1", ""}, {"prot2", "1000 MiB are free here, of which 664 MiB are reserved for other guests"}} {
 		_, err := a.move(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: c.guest, BudgetMs: 300}, Owner: "host-a"}, "host-b")
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -119,7 +119,7 @@ func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 	state := replicated.State{
 		Hosts:  map[string]replicated.Host{"host-a": server("host-a"), "host-b": server("host-b"), "host-c": server("host-c"), "host-d": server("host-d")},
 		Guests: map[string]replicated.Guest{"prot1": {GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 300}, Owner: "host-a"}, "prot2": {GuestSpec: replicated.GuestSpec{Name: "prot2"}}}}
-	list := asked(hosts).refused(state)
+	list := newTestPreflight(hosts).refused(state)
 	if why := list[plan.Route{Guest: "prot1", From: "host-a", To: "host-b"}]; len(list) != 1 || !strings.Contains(why, "here is 10.1.0") {
 		t.Errorf("refused() = %v; want host-b's QEMU alone", list)
 	}
@@ -130,7 +130,7 @@ func TestXenMoveOverBudgetIsRefusedEarly(t *testing.T) {
 	for name, ms := range map[string]int{"host-a": 400, "host-b": 600} {
 		hosts[name] = instances.Capabilities{Capabilities: vm.Capabilities{XenVersion: "4.17.7", SwitchoverMs: ms, FreeMiB: 1000}}
 	}
-	a := asked(hosts)
+	a := newTestPreflight(hosts)
 	a.fixedMs = func(name string, at vm.Capabilities) int { return at.DevicesMs(a.specs[name]) }
 	g := replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 500, Hypervisor: "xen"}, Owner: "host-a"}
 	if _, err := a.check(g, "host-b"); err == nil || !strings.Contains(err.Error(), "the guest's stop takes 600 ms") || !strings.Contains(err.Error(), "needs a budget of 630 ms") {
@@ -151,7 +151,7 @@ func TestPauseNeedsPartnersReadyToTrip(t *testing.T) {
 	a.PartnersNotReady = map[string]string{"prot1": "prot2 is in test"}
 	hosts["host-a"] = a
 	for host, want := range map[string]bool{"host-a": false, "host-b": true, "silent": false} {
-		if err := asked(hosts).pause(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1"}, Owner: host}); (err == nil) != want {
+		if err := newTestPreflight(hosts).pause(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1"}, Owner: host}); (err == nil) != want {
 			t.Errorf("pause() on %s = %v; want it allowed: %v", host, err, want)
 		}
 	}

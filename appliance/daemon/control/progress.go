@@ -10,28 +10,28 @@ import (
 )
 
 const (
-	pollEvery = 50 * time.Millisecond
+	pollInterval = 50 * time.Millisecond
 	// lineBacklog is the number of buffered progress lines. A slow client blocks its connection, not the gateway.
 	lineBacklog = 256
-	// resultWait is how long to wait for the source host's statistics after the cluster state shows the outcome.
-	resultWait = time.Second
+	// resultTimeout is how long to wait for the source host's statistics after the cluster state shows the outcome.
+	resultTimeout = time.Second
 )
 
 // Progress handles api.WatchProgress.
-func (b *Backend) Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
+func (b *Backend) Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error {
 	if r.Host != "" {
-		return b.followDrain(ctx, r.Host, tell)
+		return b.followDrain(ctx, r.Host, send)
 	}
 	m, err := b.awaitMove(ctx, r.Move)
 	if err != nil {
 		return err
 	}
-	last, err := b.followMove(ctx, m, tell)
+	last, err := b.followMove(ctx, m, send)
 	if err != nil {
 		return err
 	}
 	last.Final = true
-	tell(last)
+	send(last)
 	return nil
 }
 
@@ -45,7 +45,7 @@ func (b *Backend) awaitMove(ctx context.Context, id string) (replicated.Move, er
 			return replicated.Move{}, &api.Refusal{Code: "not-found", Text: "no move " + id + " is known: see `bumpless events`"}
 		}
 		select {
-		case <-time.After(pollEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return replicated.Move{}, ctx.Err()
 		}
@@ -53,7 +53,7 @@ func (b *Backend) awaitMove(ctx context.Context, id string) (replicated.Move, er
 }
 
 // followMove streams the progress of a move until it has finished. It returns the last line instead of sending it.
-func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(api.Progress)) (api.Progress, error) {
+func (b *Backend) followMove(ctx context.Context, m replicated.Move, send func(api.Progress)) (api.Progress, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lines := make(chan api.Progress, lineBacklog)
@@ -63,7 +63,7 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 	}
 	var result *api.Progress
 	phase, ended := replicated.Phase(""), time.Time{}
-	poll := time.NewTicker(pollEvery)
+	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	for {
 		select {
@@ -73,21 +73,21 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 				result = &p
 				continue
 			}
-			tell(p)
+			send(p)
 		case <-poll.C:
 			is, ok := b.Loop.State().FindMove(m.ID)
 			if ok && is.Phase != phase {
 				phase = is.Phase
 				// The Ready phase is not reported, because the source's gateway sends its own progress next.
 				if phase == replicated.Preparing || phase == replicated.InDoubt {
-					tell(line(string(phase)))
+					send(line(string(phase)))
 				}
 			}
 			if ok && is.Phase == replicated.Finished {
 				if ended.IsZero() {
 					ended = time.Now()
 				}
-				if result == nil && time.Since(ended) < resultWait {
+				if result == nil && time.Since(ended) < resultTimeout {
 					continue
 				}
 				last := line("finished")
@@ -96,7 +96,7 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 					last.Result = result.Result
 				}
 				if is.Outcome == replicated.Moved {
-					last.FirstFrame = b.heardAt(ctx, m)
+					last.FirstFrame = b.firstFrame(ctx, m)
 				}
 				return last, nil
 			}
@@ -106,18 +106,18 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, tell func(a
 	}
 }
 
-// heardAt returns the destination's report of the guest's first frame after a move, or nil if there is no report.
-func (b *Backend) heardAt(ctx context.Context, m replicated.Move) (heard *api.FirstFrame) {
-	ctx, cancel := context.WithTimeout(ctx, stationbus.FirstFrameWait+resultWait)
+// firstFrame returns the destination's report of the guest's first frame after a move, or nil if there is no report.
+func (b *Backend) firstFrame(ctx context.Context, m replicated.Move) (first *api.FirstFrame) {
+	ctx, cancel := context.WithTimeout(ctx, stationbus.FirstFrameWait+resultTimeout)
 	defer cancel()
 	// The stream always ends with a context error, so the error is ignored.
 	_ = b.linesOf(m.To)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
 		if p.FirstFrame != nil {
-			heard = p.FirstFrame
+			first = p.FirstFrame
 			cancel()
 		}
 	})
-	return heard
+	return first
 }
 
 // linesOf returns a function that streams the progress of a move from the gateway on the given host.
@@ -145,12 +145,12 @@ func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan
 
 // followDrain streams the progress of every move off the host. It returns when the host is empty, or when the drain
 // has been stalled for the length of a lease.
-func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Progress)) error {
-	told := map[string]bool{}
+func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Progress)) error {
+	reported := map[string]bool{}
 	for _, m := range b.Loop.State().PastMoves {
-		told[m.ID] = true
+		reported[m.ID] = true
 	}
-	var still lasting
+	var stall debouncer
 	asked := time.Time{}
 	for {
 		state := b.Loop.State()
@@ -160,41 +160,41 @@ func (b *Backend) followDrain(ctx context.Context, host string, tell func(api.Pr
 		}
 		followed := false
 		for _, m := range append(movesOf(state), state.PastMoves...) {
-			if m.From != host || told[m.ID] {
+			if m.From != host || reported[m.ID] {
 				continue
 			}
-			told[m.ID], followed = true, true
-			last, err := b.followMove(ctx, m, tell)
+			reported[m.ID], followed = true, true
+			last, err := b.followMove(ctx, m, send)
 			if err != nil {
 				return err
 			}
-			tell(last)
+			send(last)
 		}
 		if followed {
-			still = lasting{}
+			stall = debouncer{}
 			continue
 		}
 		if h.Service != replicated.Draining {
-			tell(api.Progress{AtMs: time.Now().UnixMilli(), From: host, Phase: string(h.Service), Final: true, Reason: drained(state, h)})
+			send(api.Progress{AtMs: time.Now().UnixMilli(), From: host, Phase: string(h.Service), Final: true, Reason: drainResultMessage(state, h)})
 			return nil
 		}
-		if at := time.Now(); at.Sub(asked) >= outlookEvery {
-			why := stalled(state, host, b.outlook(ctx))
-			if asked = time.Now(); still.is(why != "", at, b.Config.Current().Timing.Agent().Lease) {
-				tell(api.Progress{AtMs: at.UnixMilli(), From: host, Phase: string(h.Service), Outcome: "refused", Reason: why, Final: true})
+		if at := time.Now(); at.Sub(asked) >= stallCheckInterval {
+			reason := stalled(state, host, b.outlook(ctx))
+			if asked = time.Now(); stall.update(reason != "", at, b.Config.Current().Timing.Agent().Lease) {
+				send(api.Progress{AtMs: at.UnixMilli(), From: host, Phase: string(h.Service), Outcome: "refused", Reason: reason, Final: true})
 				return nil
 			}
 		}
 		select {
-		case <-time.After(pollEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// drained returns the final message of a finished drain.
-func drained(s replicated.State, h replicated.Host) string {
+// drainResultMessage returns the final message of a finished drain.
+func drainResultMessage(s replicated.State, h replicated.Host) string {
 	if h.Service != replicated.Maintenance {
 		return "host " + h.Name + " is in service"
 	}

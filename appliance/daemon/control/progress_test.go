@@ -13,13 +13,13 @@ import (
 func TestMoveResultIncludesFirstFrame(t *testing.T) {
 	b := &Backend{Deps: Deps{Self: "host-a", Moves: &moves.Host{}}}
 	b.Moves.Progress.Publish(api.Progress{Move: "main1-4", Phase: "first-frame", FirstFrame: &api.FirstFrame{Received: true, AfterMs: 23}})
-	if got := b.heardAt(context.Background(), replicated.Move{ID: "main1-4", To: "host-a"}); got == nil || got.AfterMs != 23 {
-		t.Errorf("heardAt() = %+v; want 23 ms", got)
+	if got := b.firstFrame(context.Background(), replicated.Move{ID: "main1-4", To: "host-a"}); got == nil || got.AfterMs != 23 {
+		t.Errorf("firstFrame() = %+v; want 23 ms", got)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if got := b.heardAt(ctx, replicated.Move{ID: "main1-5", To: "host-a"}); got != nil {
-		t.Errorf("heardAt() of a move of which nothing is known = %+v; want nil", got)
+	if got := b.firstFrame(ctx, replicated.Move{ID: "main1-5", To: "host-a"}); got != nil {
+		t.Errorf("firstFrame() of a move of which nothing is known = %+v; want nil", got)
 	}
 }
 
@@ -29,12 +29,12 @@ func TestDrainResultWarnsAboutQuorum(t *testing.T) {
 		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.Maintenance}
 	}
 	out("host-a")
-	if got, want := drained(s, s.Hosts["host-a"]), "host host-a runs no guest and can be switched off; no other host may fail until it is back"; got != want {
-		t.Errorf("drained() = %q; want %q", got, want)
+	if got, want := drainResultMessage(s, s.Hosts["host-a"]), "host host-a runs no guest and can be switched off; no other host may fail until it is back"; got != want {
+		t.Errorf("drainResultMessage() = %q; want %q", got, want)
 	}
 	out("witness")
-	got := drained(s, s.Hosts["witness"])
+	got := drainResultMessage(s, s.Hosts["witness"])
 	if strings.Contains(got, "can be switched off") || !strings.Contains(got, "with host-a out of service too, 1 of 3 hosts would be left in service and 2 are needed") {
-		t.Errorf("drained() with host-a also drained = %q; want a reason not to switch the host off", got)
+		t.Errorf("drainResultMessage() with host-a also drained = %q; want a reason not to switch the host off", got)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // resizeGuest edits the sizes in a guest's definition.
 func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRequest) (api.Accepted, error) {
-	state, err := b.Cluster.StateForOrder(ctx)
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
@@ -40,7 +40,7 @@ func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRe
 	}
 	text := g.YAML()
 	for _, host := range neededHosts(state.Guests[g.Name]) {
-		if err := b.lacks(ctx, host, replicated.Guest{GuestSpec: replicated.GuestSpec{Name: g.Name}, Definition: string(text)}); err != nil {
+		if err := b.checkPrerequisites(ctx, host, replicated.Guest{GuestSpec: replicated.GuestSpec{Name: g.Name}, Definition: string(text)}); err != nil {
 			return api.Accepted{}, err
 		}
 	}

@@ -18,8 +18,8 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are stopped. "+
 			"Give it a new one first (`bumpless pki host`) and restart its daemon; or pass --force if a stolen key is the greater risk", host)}
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: order(by), RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason}}
-	state, err := b.Cluster.StateForOrder(ctx)
+	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason}}
+	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
@@ -29,7 +29,7 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 	if r.DryRun {
 		return api.Accepted{Text: "would revoke the certificate " + serial + " for good"}, nil
 	}
-	if err := b.Cluster.Order(ctx, c); err != nil {
+	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
 	return api.Accepted{Text: "the certificate " + serial + " is revoked for good"}, nil

@@ -35,7 +35,7 @@ func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWrit
 		host, _ := b.Config.Current().Host(g.Owner) // a host that is not in the configuration has no addresses
 		return rpc.OpenOverLAN(ctx, b.Cluster.Peer(g.Owner), api.OpenScreen, api.GuestNameRequest{Guest: g.Name}, len(host.Addresses()))
 	}
-	screen, err := b.Copies.Screen(g.Name, g.Instance)
+	screen, err := b.Instances.Screen(g.Name, g.Instance)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, refuse(replicated.NotAllowed, "guest %s has no screen: write `display: true` into its definition (`bumpless guest edit %s`), then `bumpless restart %s`", g.Name, g.Name, g.Name)
 	}

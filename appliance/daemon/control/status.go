@@ -23,13 +23,13 @@ import (
 // Status handles api.GetStatus.
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	leader := b.Raft.Leader()
-	silences := b.Cluster.Silences(ctx, leader)
+	lastContacts := b.Cluster.LastContacts(ctx, leader)
 	agent := b.Loop.Snapshot() // taken after Silences, which is slow if the leader is unreachable
 	view, state := agent.View(clock.Now()), agent.State()
-	hosts, guests := statusLists(state, view, silences)
+	hosts, guests := statusLists(state, view, lastContacts)
 	for i, g := range guests {
 		if g.WantRunning && g.Owner == b.Self && g.LocalState == "" {
-			guests[i].StartError = b.Copies.DoesNotStart(g.Name, g.Epoch)
+			guests[i].StartError = b.Instances.StartError(g.Name, g.Epoch)
 		}
 	}
 	votes := b.Raft.Votes()
@@ -47,7 +47,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		FailoverDelayS: b.Loop.Snapshot().TimingBound().FailoverDelay().Seconds(),
 		FailoverDelay:  b.Loop.Snapshot().TimingBound().ExplainFailoverDelay(),
 		Alarms:         b.Alarms.List(),
-		Notes:          slices.Concat(drillOn(state), stranded(agent), machineNotes(api.MachineNotes)),
+		Notes:          slices.Concat(drillNotes(state), stranded(agent), machineNotes(api.MachineNotes)),
 		Hosts:          hosts,
 		Paths:          b.Cluster.Paths(),
 		Guests:         guests,
@@ -63,7 +63,7 @@ func machineNotes(path string) []string {
 }
 
 // statusLists returns the hosts and guests sorted by name. The slices are never nil, so they never encode as JSON null.
-func statusLists(state replicated.State, view agent.View, silences map[string]float64) ([]api.HostStatus, []api.Guest) {
+func statusLists(state replicated.State, view agent.View, lastContacts map[string]float64) ([]api.HostStatus, []api.Guest) {
 	hosts, guests := []api.HostStatus{}, []api.Guest{}
 	for _, h := range state.Hosts {
 		line := api.HostStatus{Name: h.Name, Role: string(h.Role), Service: cmp.Or(string(h.Sleep), string(h.Service)), MemoryMiB: h.MemoryMiB}
@@ -71,7 +71,7 @@ func statusLists(state replicated.State, view agent.View, silences map[string]fl
 			line.FreeMemoryMiB = state.FreeMiB(h.Name, "")
 			line.Health = string(cmp.Or(h.Health.State, plan.Unknown))
 		}
-		if s, known := silences[h.Name]; known {
+		if s, known := lastContacts[h.Name]; known {
 			line.LastContactS = &s
 		}
 		hosts = append(hosts, line)
@@ -134,8 +134,8 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 		if differ := b.CPUs.Of(name); differ != "" {
 			text += "; " + differ
 		}
-		if why := b.whyNotStarted(ctx, r, agent.State().Guests[name]); why != "" {
-			text = "it does not start on " + agent.State().Guests[name].Owner + ": " + why + "; " + text
+		if reason := b.startError(ctx, r, agent.State().Guests[name]); reason != "" {
+			text = "it does not start on " + agent.State().Guests[name].Owner + ": " + reason + "; " + text
 		}
 		if g := agent.State().Guests[name]; g.Hypervisor == config.XenHypervisor {
 			text += "; " + xenBudget(g, b.checked.Load())
@@ -145,14 +145,14 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 	return list, nil
 }
 
-// whyNotStarted returns the start error from the guest's host. It returns "" if the request is for all guests, if the
+// startError returns the start error from the guest's host. It returns "" if the request is for all guests, if the
 // guest is running, or if its host does not respond within a second.
-func (b *Backend) whyNotStarted(ctx context.Context, r api.ExplainRequest, g replicated.Guest) string {
+func (b *Backend) startError(ctx context.Context, r api.ExplainRequest, g replicated.Guest) string {
 	switch {
 	case r.Guest == "" || !g.WantRunning || g.Owner == "":
 		return ""
 	case g.Owner == b.Self:
-		return b.Copies.DoesNotStart(g.Name, g.Instance)
+		return b.Instances.StartError(g.Name, g.Instance)
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -244,8 +244,8 @@ func stranded(a agent.Agent) (list []string) {
 	return list
 }
 
-// drillOn returns a status note about the running drill, if there is one.
-func drillOn(s replicated.State) []string {
+// drillNotes returns a status note about the running drill, if there is one.
+func drillNotes(s replicated.State) []string {
 	if d := s.Drill; d.On() {
 		return []string{fmt.Sprintf("drill %s is running on host %s, requested by %s", d, d.Runner, d.RequestedBy.Name)}
 	}

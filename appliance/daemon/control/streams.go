@@ -11,8 +11,8 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// unable is the error for a guest whose partner is not confirmed to be able to trip.
-type unable struct{ error }
+// partnerNotReadyError is the error for a guest whose partner is not confirmed to be able to trip.
+type partnerNotReadyError struct{ error }
 
 // Streams handles api.ListStreams.
 func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
@@ -24,15 +24,15 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 		if r.Guest != "" && g.Name != r.Guest {
 			continue
 		}
-		heard := b.Heard.Guest(g.Name)
-		line := api.GuestStreams{Guest: g.Name, ReadyToTrip: deadline.Able(g.Name, heard) == "", Streams: []api.StreamStatus{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
-		if beat, here := b.Beats.Of(g.Name); here {
-			heard = append(heard, beat)
+		streams := b.StreamMonitor.Guest(g.Name)
+		line := api.GuestStreams{Guest: g.Name, ReadyToTrip: deadline.Able(g.Name, streams) == "", Streams: []api.StreamStatus{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
+		if beat, here := b.Heartbeats.Of(g.Name); here {
+			streams = append(streams, beat)
 		}
-		for _, s := range heard {
+		for _, s := range streams {
 			line.Streams = append(line.Streams, streamLine(s, false))
 		}
-		for _, s := range b.Heard.PartnerOutside(g.Name) {
+		for _, s := range b.StreamMonitor.PartnerOutside(g.Name) {
 			line.Streams = append(line.Streams, streamLine(s, true))
 		}
 		list = append(list, line)

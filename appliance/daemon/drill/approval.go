@@ -16,9 +16,9 @@ type Approvals struct {
 
 // Waiting is a drill request that is waiting for approval.
 type Waiting struct {
-	ID    string
-	By    api.Caller // the user who requested the drill
-	Order api.DrillRequest
+	ID      string
+	By      api.Caller // the user who requested the drill
+	Request api.DrillRequest
 	// Approved receives the approving user, at most once.
 	Approved chan api.Caller
 }
@@ -27,7 +27,7 @@ type Waiting struct {
 func (a *Approvals) Ask(by api.Caller, r api.DrillRequest) *Waiting {
 	id := make([]byte, 3)
 	rand.Read(id) // documented never to fail
-	w := &Waiting{ID: hex.EncodeToString(id), By: by, Order: r, Approved: make(chan api.Caller, 1)}
+	w := &Waiting{ID: hex.EncodeToString(id), By: by, Request: r, Approved: make(chan api.Caller, 1)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.waiting == nil {
@@ -44,9 +44,9 @@ func (a *Approvals) End(w *Waiting) {
 	delete(a.waiting, w.ID)
 }
 
-// Look returns the waiting drill with the given ID for approval by the given user. Users cannot approve their own
+// Lookup returns the waiting drill with the given ID for approval by the given user. Users cannot approve their own
 // drills. They are compared by name, so using another certificate or role makes no difference.
-func (a *Approvals) Look(id string, by api.Caller) (*Waiting, error) {
+func (a *Approvals) Lookup(id string, by api.Caller) (*Waiting, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w, waits := a.waiting[id]

@@ -17,13 +17,13 @@ func TestDrillIsApprovedOnceByAnotherUser(t *testing.T) {
 		}
 	}
 	w := a.Ask(anna, api.DrillRequest{Kind: "move", Target: "main1"})
-	_, err := a.Look("0", ben)
+	_, err := a.Lookup("0", ben)
 	refused("an unknown ID", err, "not-found")
-	_, err = a.Look(w.ID, api.Caller{Name: "anna", Role: api.Engineer})
+	_, err = a.Lookup(w.ID, api.Caller{Name: "anna", Role: api.Engineer})
 	refused("anna with another role", err, "not-approved")
-	found, err := a.Look(w.ID, ben)
-	if err != nil || found.Order.Target != "main1" {
-		t.Fatalf("Look() = %+v, %v; want anna's drill", found, err)
+	found, err := a.Lookup(w.ID, ben)
+	if err != nil || found.Request.Target != "main1" {
+		t.Fatalf("Lookup() = %+v, %v; want anna's drill", found, err)
 	}
 	if err := a.Approve(w, ben); err != nil {
 		t.Fatal(err)

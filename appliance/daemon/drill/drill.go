@@ -20,10 +20,10 @@ type Site interface {
 	// Hold takes the site-wide drill lock until end is called. If the lock is lost, held is cancelled with ErrLost
 	// and another host finishes the drill.
 	Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error)
-	// PartnerTrouble returns the reason why a partner of the guest is not confirmed to be working, or "".
-	PartnerTrouble(ctx context.Context, guest string) string
+	// PartnerProblem returns the reason why a partner of the guest is not confirmed to be working, or "".
+	PartnerProblem(ctx context.Context, guest string) string
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
-	Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
+	Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
 	Fences(ctx context.Context) ([]api.Fence, error)
 	// SwitchPower switches a host on or off at its fence device, and waits until the device confirms the state.
 	SwitchPower(ctx context.Context, host string, on bool) error
@@ -59,12 +59,12 @@ var kinds = map[string]func(ctx context.Context, d *drill) (plan, error){
 // drill is the state of a drill that is being planned or run.
 type drill struct {
 	Site
-	by     api.Caller
-	order  api.DrillRequest
-	status api.Status // the site's status when the drill was planned
-	tell   func(api.DrillLine)
-	steps  []audit.Step
-	began  time.Duration
+	by      api.Caller
+	request api.DrillRequest
+	status  api.Status // the site's status when the drill was planned
+	onLine  func(api.DrillLine)
+	steps   []audit.Step
+	began   time.Duration
 }
 
 func refuse(code, format string, args ...any) error {
@@ -73,21 +73,21 @@ func refuse(code, format string, args ...any) error {
 
 // Run plans and runs a drill, and sends its progress to the callback. The final line contains the drill's outcome.
 // Run returns an error only if the drill was refused or its record could not be written.
-func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
-	d := &drill{Site: s, by: by, order: r, tell: tell}
+func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+	d := &drill{Site: s, by: by, request: r, onLine: send}
 	p, err := d.plan(ctx)
 	if err != nil {
 		return err
 	}
 	if r.DryRun {
-		d.say("plan", "%s", p.text)
+		d.report("plan", "%s", p.text)
 		for _, step := range p.steps {
-			d.say("plan", "%s", step)
+			d.report("plan", "%s", step)
 		}
 		for _, l := range p.limits {
-			d.say("plan", "limit: %s", l)
+			d.report("plan", "limit: %s", l)
 		}
-		tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "finished", Text: "nothing was done", Outcome: "planned", Final: true})
+		send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "finished", Text: "nothing was done", Outcome: "planned", Final: true})
 		return nil
 	}
 	held, end, err := s.Hold(ctx, by, r)
@@ -101,24 +101,24 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, tell fu
 	d.began = clock.Now()
 	began := time.Now()
 	d.step("%s", p.text)
-	outcome, why := d.conduct(held, p)
-	clock.Pause(ctx, settle)
+	outcome, reason := d.execute(held, p)
+	clock.Pause(ctx, settleTime)
 	after, _ := s.Status(ctx) // on error, the record omits the final placement
-	rec, err := s.Write(ctx, audit.Draft{Since: d.began - listenBefore, Guests: p.guests, UnderTest: p.hosts, Record: audit.Record{
+	rec, err := s.Write(ctx, audit.Draft{Since: d.began - baselinePeriod, Guests: p.guests, UnderTest: p.hosts, Record: audit.Record{
 		Kind: audit.Drill, Drill: Name(r.Kind, r.Target), BeganMs: began.UnixMilli(), EndedMs: time.Now().UnixMilli(), Text: "drill " + r.Kind + " " + r.Target + ": " + p.text,
 		RequestedBy: audit.User{Name: by.Name, Role: by.Role}, Reason: r.Reason, Claim: p.claim, Limits: p.limits,
-		Before: places(d.status), After: places(after), Steps: d.steps, Outcome: outcome, OutcomeReason: why}})
+		Before: places(d.status), After: places(after), Steps: d.steps, Outcome: outcome, OutcomeReason: reason}})
 	if err != nil {
 		return fmt.Errorf("the drill %s, but its record could not be written: %w", outcome, err)
 	}
 	if broken := rec.Broken(); len(broken) > 0 && outcome == "passed" {
-		outcome, why = "failed", strings.Join(broken, "; ")
+		outcome, reason = "failed", strings.Join(broken, "; ")
 	}
 	text := "the drill " + outcome
-	if why != "" {
-		text += ": " + why
+	if reason != "" {
+		text += ": " + reason
 	}
-	tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "finished", Text: text, Outcome: outcome, Record: rec.ID, Final: true})
+	send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "finished", Text: text, Outcome: outcome, Record: rec.ID, Final: true})
 	return nil
 }
 
@@ -127,11 +127,11 @@ var ErrLost = errors.New("this host has lost contact with the cluster; another h
 
 func lost(held context.Context) bool { return errors.Is(context.Cause(held), ErrLost) }
 
-// conduct runs the planned drill, restores the site, and returns the outcome with its reason.
-func (d *drill) conduct(held context.Context, p plan) (outcome, why string) {
+// execute runs the planned drill, restores the site, and returns the outcome with its reason.
+func (d *drill) execute(held context.Context, p plan) (outcome, reason string) {
 	outcome = "passed"
 	if err := p.run(held, d); err != nil {
-		outcome, why = "aborted", err.Error()
+		outcome, reason = "aborted", err.Error()
 		d.step("aborted: %v", err)
 	}
 	if lost(held) {
@@ -139,31 +139,31 @@ func (d *drill) conduct(held context.Context, p plan) (outcome, why string) {
 		return "aborted", ErrLost.Error()
 	}
 	if err := p.restore(held, d); err != nil {
-		if why != "" {
-			why += "; "
+		if reason != "" {
+			reason += "; "
 		}
-		outcome, why = "aborted", why+"not restored: "+err.Error()
+		outcome, reason = "aborted", reason+"not restored: "+err.Error()
 		d.step("not restored: %v", err)
 	}
-	return outcome, why
+	return outcome, reason
 }
 
 const (
-	// settle is the wait after the last step, because a guest is slower for a while after a move.
-	settle = 2 * time.Second
-	// listenBefore is how much traffic before the drill is measured, to learn each guest's normal frame interval.
-	listenBefore = 3 * time.Second
+	// settleTime is the wait after the last step, because a guest is slower for a while after a move.
+	settleTime = 2 * time.Second
+	// baselinePeriod is how much traffic before the drill is measured, to learn each guest's normal frame interval.
+	baselinePeriod = 3 * time.Second
 )
 
 func (d *drill) plan(ctx context.Context) (plan, error) {
-	planOf, known := kinds[d.order.Kind]
+	planOf, known := kinds[d.request.Kind]
 	if !known {
-		return plan{}, refuse("malformed", "no drill is called %.40q: the kinds are move, link, failover, power and hang", d.order.Kind)
+		return plan{}, refuse("malformed", "no drill is called %.40q: the kinds are move, link, failover, power and hang", d.request.Kind)
 	}
-	if len(d.order.Reason) > audit.MaxNote { // refuse now; otherwise writing the record would fail after the drill
-		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed", len(d.order.Reason), audit.MaxNote)
+	if len(d.request.Reason) > audit.MaxNote { // refuse now; otherwise writing the record would fail after the drill
+		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed", len(d.request.Reason), audit.MaxNote)
 	}
-	if d.order.Force && d.by.Role != api.Engineer {
+	if d.request.Force && d.by.Role != api.Engineer {
 		return plan{}, refuse("permission-denied", "%s has the role %s: forcing a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
 	}
 	if err := d.requireRedundancy(ctx); err != nil {
@@ -176,16 +176,16 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	return p, d.allowed(ctx, p)
 }
 
-// ComesBack is the time allowed for a host that has just returned to become reachable on every LAN.
-const ComesBack = 4 * time.Second
+// ReconnectTimeout is the time allowed for a host that has just returned to become reachable on every LAN.
+const ReconnectTimeout = 4 * time.Second
 
-// requireRedundancy updates d.status, and refuses the drill unless the site is fully redundant within ComesBack.
+// requireRedundancy updates d.status, and refuses the drill unless the site is fully redundant within ReconnectTimeout.
 func (d *drill) requireRedundancy(ctx context.Context) (err error) {
-	for end := clock.Now() + ComesBack; ; {
+	for end := clock.Now() + ReconnectTimeout; ; {
 		if d.status, err = d.Status(ctx); err != nil || d.status.Redundancy.Redundant {
 			return err
 		}
-		if clock.Now() > end || !clock.Pause(ctx, lookEvery) {
+		if clock.Now() > end || !clock.Pause(ctx, pollInterval) {
 			return refuse("not-redundant", "no drill while the site is not fully redundant: %s", d.status.Redundancy.Missing())
 		}
 	}
@@ -198,26 +198,26 @@ func (d *drill) allowed(ctx context.Context, p plan) error {
 		return refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s", d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
 	}
 	for _, name := range p.guests {
-		if why := d.PartnerTrouble(ctx, name); why != "" {
-			return refuse("partner-down", "no drill with guest %s: %s", name, why)
+		if reason := d.PartnerProblem(ctx, name); reason != "" {
+			return refuse("partner-down", "no drill with guest %s: %s", name, reason)
 		}
 	}
 	for _, name := range p.down {
 		g, _ := guest(d.status, name)
-		if !d.order.Force && !slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool { return x.Name != name && x.Group != "" && x.Group == g.Group && x.WantRunning }) {
+		if !d.request.Force && !slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool { return x.Name != name && x.Group != "" && x.Group == g.Group && x.WantRunning }) {
 			return refuse("partner-down", "guest %s has no partner, so its function is unavailable until it runs again; pass --force to accept that", name)
 		}
 	}
 	return nil
 }
 
-func (d *drill) say(phase, format string, args ...any) {
-	d.tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: phase, Text: fmt.Sprintf(format, args...)})
+func (d *drill) report(phase, format string, args ...any) {
+	d.onLine(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: phase, Text: fmt.Sprintf(format, args...)})
 }
 
 // step reports a step of the drill to the user and adds it to the record.
 func (d *drill) step(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	d.steps = append(d.steps, audit.Step{AtMs: time.Now().UnixMilli(), Text: text})
-	d.say("step", "%s", text)
+	d.report("step", "%s", text)
 }

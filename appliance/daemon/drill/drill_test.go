@@ -18,12 +18,12 @@ func fresh() *float64 { s := 0.1; return &s }
 // fakeSite completes moves immediately and returns preset measurements.
 type fakeSite struct {
 	api.Status
-	silenceMs float64
-	outcome   string
-	trouble   string
-	busy      error // returned by Hold, as if another drill were running
-	moves     []string
-	written   []audit.Draft
+	blackoutMs     float64
+	outcome        string
+	partnerProblem string
+	busy           error // returned by Hold, as if another drill were running
+	moves          []string
+	written        []audit.Draft
 }
 
 // paths returns the paths to a host, given the seconds since the last contact on each LAN.
@@ -39,7 +39,7 @@ func newFakeSite() *fakeSite {
 	server := func(name string) api.HostStatus {
 		return api.HostStatus{Name: name, Role: "server", Service: "in-service", Votes: true, LastContactS: fresh()}
 	}
-	return &fakeSite{silenceMs: 90, outcome: "moved", Status: api.Status{Host: "w", Leader: "w", FailoverDelayS: 10,
+	return &fakeSite{blackoutMs: 90, outcome: "moved", Status: api.Status{Host: "w", Leader: "w", FailoverDelayS: 10,
 		Hosts:  []api.HostStatus{server("a"), server("b"), {Name: "w", Role: "witness", Service: "in-service", Votes: true}},
 		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}}}}
 }
@@ -55,7 +55,7 @@ func (s site) Status(context.Context) (api.Status, error) {
 func (s site) Hold(ctx context.Context, _ api.Caller, _ api.DrillRequest) (context.Context, func(), error) {
 	return ctx, func() {}, s.busy
 }
-func (s site) PartnerTrouble(context.Context, string) string               { return s.trouble }
+func (s site) PartnerProblem(context.Context, string) string               { return s.partnerProblem }
 func (s site) Fences(context.Context) ([]api.Fence, error)                 { return nil, nil }
 func (s site) SwitchPower(context.Context, string, bool) error             { return nil }
 func (s site) InjectFault(context.Context, string, api.FaultRequest) error { return nil }
@@ -70,13 +70,13 @@ func (s site) Move(_ context.Context, _ api.Caller, r api.MoveRequest) (api.Acce
 	return api.Accepted{Move: fmt.Sprintf("g-%d", len(s.moves))}, nil
 }
 
-func (s site) Progress(_ context.Context, _ api.ProgressRequest, tell func(api.Progress)) error {
-	tell(api.Progress{Outcome: s.outcome, Final: true})
+func (s site) Progress(_ context.Context, _ api.ProgressRequest, send func(api.Progress)) error {
+	send(api.Progress{Outcome: s.outcome, Final: true})
 	return nil
 }
 
 func (s site) Measurements(context.Context, time.Duration, []string) ([]audit.Host, []audit.Measurement) {
-	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", BlackoutMs: &s.silenceMs, Instances: 1, Frames: 100}}
+	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", BlackoutMs: &s.blackoutMs, Instances: 1, Frames: 100}}
 }
 
 func (s site) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
@@ -106,7 +106,7 @@ func TestMoveDrillGoesThereAndBackOrAborts(t *testing.T) {
 		why     string
 	}{
 		{"as promised", func(*fakeSite) {}, "passed", "b a", ""},
-		{"blackout too long", func(f *fakeSite) { f.silenceMs = 301 }, "aborted", "b", "301 ms, at most 300 ms"},
+		{"blackout too long", func(f *fakeSite) { f.blackoutMs = 301 }, "aborted", "b", "301 ms, at most 300 ms"},
 		{"rolled back", func(f *fakeSite) { f.outcome = "rolled-back" }, "aborted", "b", "rolled-back"},
 	} {
 		f := newFakeSite()
@@ -135,7 +135,7 @@ func TestUnsafeDrillIsRefused(t *testing.T) {
 		{"the host's other LAN is dead", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0, 60)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
 		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
 		{"no host has another LAN", func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
-		{"a partner sends no frames", func(f *fakeSite) { f.trouble = "no frames" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
+		{"a partner sends no frames", func(f *fakeSite) { f.partnerProblem = "no frames" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
 		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "not-found"},
 		{"no such drill", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "flood", Target: "g"}, "malformed"},
 		{"the reason is too long for a record", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},

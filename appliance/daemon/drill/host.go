@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// bootLimit is the time allowed for a guest to boot, in addition to the failover delay.
-	bootLimit = time.Minute
-	// returnWait is the time allowed for a server to reboot and rejoin. Some servers run a long memory test.
-	returnWait = 15 * time.Minute
-	lookEvery  = 500 * time.Millisecond
+	// bootTimeout is the time allowed for a guest to boot, in addition to the failover delay.
+	bootTimeout = time.Minute
+	// rejoinTimeout is the time allowed for a server to reboot and rejoin. Some servers run a long memory test.
+	rejoinTimeout = 15 * time.Minute
+	pollInterval  = 500 * time.Millisecond
 )
 
 func planPower(ctx context.Context, d *drill) (plan, error) {
-	host := d.order.Target
+	host := d.request.Target
 	fences, err := d.Fences(ctx)
 	if err != nil {
 		return plan{}, err
@@ -34,35 +34,35 @@ func planPower(ctx context.Context, d *drill) (plan, error) {
 		if err := d.SwitchPower(ctx, host, false); err != nil {
 			return err
 		}
-		return d.taken(ctx, host)
+		return d.awaitFailover(ctx, host)
 	}
 	p.restore = func(ctx context.Context, d *drill) error {
 		if err := d.SwitchPower(ctx, host, true); err != nil {
 			return err
 		}
-		return d.whole(ctx, host)
+		return d.awaitRejoin(ctx, host)
 	}
 	return p, err
 }
 
 func planHang(_ context.Context, d *drill) (plan, error) {
-	host := d.order.Target
+	host := d.request.Target
 	p, err := planLoss(d, "the watchdog of host "+host+" is not petted any more, and resets it")
 	p.run = func(ctx context.Context, d *drill) error {
 		d.step("host %s stops petting its watchdog", host)
 		if err := d.InjectFault(ctx, host, api.FaultRequest{By: d.by, Fault: "hang"}); err != nil {
 			return err
 		}
-		return d.taken(ctx, host)
+		return d.awaitFailover(ctx, host)
 	}
-	p.restore = func(ctx context.Context, d *drill) error { return d.whole(ctx, host) }
+	p.restore = func(ctx context.Context, d *drill) error { return d.awaitRejoin(ctx, host) }
 	return p, err
 }
 
 // planLoss plans a drill in which an entire host fails.
 func planLoss(d *drill, text string) (plan, error) {
-	host := d.order.Target
-	guests, err := on(d.status, host)
+	host := d.request.Target
+	guests, err := guestsOn(d.status, host)
 	if err != nil {
 		return plan{}, err
 	}
@@ -73,9 +73,9 @@ func planLoss(d *drill, text string) (plan, error) {
 	for _, g := range guests {
 		p.down = append(p.down, g.Name)
 		p.guests = append(p.guests, g.Name)
-		most := int(d.status.FailoverDelayS*1000) + int(bootLimit.Milliseconds())
-		if !takeable(d.status, g) { // the guest can restart only after its host is back
-			most += int(returnWait.Milliseconds())
+		most := int(d.status.FailoverDelayS*1000) + int(bootTimeout.Milliseconds())
+		if !canFailOver(d.status, g) { // the guest can restart only after its host is back
+			most += int(rejoinTimeout.Milliseconds())
 			p.steps = append(p.steps, fmt.Sprintf("guest %s is down until host %s is back: its partner runs on the only other server", g.Name, host))
 		} else {
 			p.steps = append(p.steps, fmt.Sprintf("guest %s is started elsewhere, and moved back afterwards", g.Name))
@@ -85,8 +85,8 @@ func planLoss(d *drill, text string) (plan, error) {
 	return p, nil
 }
 
-// takeable reports whether the guest can fail over, which needs another server in service that runs no partner of it.
-func takeable(s api.Status, g api.Guest) bool {
+// canFailOver reports whether the guest can fail over, which needs another server in service that runs no partner of it.
+func canFailOver(s api.Status, g api.Guest) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 		return h.Role == "server" && h.Name != g.Owner && h.Service == "in-service" &&
 			!slices.ContainsFunc(s.Guests, func(x api.Guest) bool { return g.Group != "" && x.Group == g.Group && x.Owner == h.Name })
@@ -104,15 +104,15 @@ func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api
 				return nil
 			}
 		}
-		if !clock.Pause(ctx, lookEvery) {
+		if !clock.Pause(ctx, pollInterval) {
 			return fmt.Errorf("after %v %s", limit, last)
 		}
 	}
 }
 
-// taken waits until the host is unreachable, its guests have failed over, and they send frames on the station bus.
-func (d *drill) taken(ctx context.Context, host string) error {
-	limit := time.Duration(d.status.FailoverDelayS*float64(time.Second)) + bootLimit
+// awaitFailover waits until the host is unreachable, its guests have failed over, and they send frames on the station bus.
+func (d *drill) awaitFailover(ctx context.Context, host string) error {
+	limit := time.Duration(d.status.FailoverDelayS*float64(time.Second)) + bootTimeout
 	err := d.await(ctx, limit, func(s api.Status) string {
 		if slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 			return h.Name == host && h.LastContactS != nil && *h.LastContactS < freshS
@@ -125,9 +125,9 @@ func (d *drill) taken(ctx context.Context, host string) error {
 		return err
 	}
 	d.step("host %s is unreachable", host)
-	guests, _ := on(d.status, host)
+	guests, _ := guestsOn(d.status, host)
 	for _, g := range guests {
-		if !takeable(d.status, g) {
+		if !canFailOver(d.status, g) {
 			continue
 		}
 		err := d.await(ctx, limit, func(s api.Status) string {
@@ -148,9 +148,9 @@ func (d *drill) taken(ctx context.Context, host string) error {
 	return nil
 }
 
-// whole waits until the site is fully redundant again, and then moves the host's guests back.
-func (d *drill) whole(ctx context.Context, host string) error {
-	if err := d.await(ctx, returnWait, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
+// awaitRejoin waits until the site is fully redundant again, and then moves the host's guests back.
+func (d *drill) awaitRejoin(ctx context.Context, host string) error {
+	if err := d.await(ctx, rejoinTimeout, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
 		return err
 	}
 	d.step("host %s has rejoined the cluster", host)
@@ -158,7 +158,7 @@ func (d *drill) whole(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	guests, _ := on(d.status, host)
+	guests, _ := guestsOn(d.status, host)
 	for _, g := range guests {
 		if now, _ := guest(s, g.Name); now.Owner == host {
 			continue

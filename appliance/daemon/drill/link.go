@@ -15,8 +15,8 @@ import (
 const linkDown = 10 * time.Second
 
 func planLink(_ context.Context, d *drill) (plan, error) {
-	host := d.order.Target
-	guests, err := on(d.status, host)
+	host := d.request.Target
+	guests, err := guestsOn(d.status, host)
 	if err != nil {
 		return plan{}, err
 	}
@@ -34,9 +34,9 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 				return err
 			}
 			d.step("%s of host %s is down", lan, host)
-			clock.Pause(ctx, linkDown+settle)
+			clock.Pause(ctx, linkDown+settleTime)
 			for _, g := range guests {
-				if err := d.isAt(ctx, g.Name, host); err != nil {
+				if err := d.checkOwner(ctx, g.Name, host); err != nil {
 					return err
 				}
 			}

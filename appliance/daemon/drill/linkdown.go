@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LinkVerb is the subcommand that takes a network interface down for a number of seconds. It runs as a separate
+// LinkCommand is the subcommand that takes a network interface down for a number of seconds. It runs as a separate
 // process, so the interface comes back even if the daemon dies.
-const LinkVerb = "drill-link"
+const LinkCommand = "drill-link"
 
 // maxLinkDown is the longest time in seconds for which an interface may be taken down.
 const maxLinkDown = 60
@@ -86,7 +86,7 @@ func TakeLinkDown(binary, address string, seconds int) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(binary, LinkVerb, name, strconv.Itoa(seconds))
+	cmd := exec.Command(binary, LinkCommand, name, strconv.Itoa(seconds))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -97,8 +97,8 @@ func TakeLinkDown(binary, address string, seconds int) error {
 	}
 	text, err := io.ReadAll(io.LimitReader(out, 4096))
 	go func() { _ = cmd.Wait() }() // reap the process; any error has already arrived on its stdout
-	if said := strings.TrimSpace(string(text)); said != "" {
-		return errors.New(said)
+	if output := strings.TrimSpace(string(text)); output != "" {
+		return errors.New(output)
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func interfaceOf(a netip.Addr) (string, error) {
 	return "", fmt.Errorf("no interface has the address %s", a)
 }
 
-// LinkMain is the entry point of the LinkVerb subcommand. It returns the exit status.
+// LinkMain is the entry point of the LinkCommand subcommand. It returns the exit status.
 func LinkMain(name, seconds string) int {
 	if HoldLinkDown(name, seconds, os.Stdout) != nil {
 		return 1

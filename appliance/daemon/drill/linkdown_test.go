@@ -14,7 +14,7 @@ import (
 const insideVariable = "BUMPLESS_DRILL_TEST_INSIDE"
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 4 && os.Args[1] == LinkVerb { // dispatch the subcommand like the real binary
+	if len(os.Args) == 4 && os.Args[1] == LinkCommand { // dispatch the subcommand like the real binary
 		os.Exit(LinkMain(os.Args[2], os.Args[3]))
 	}
 	os.Exit(m.Run())

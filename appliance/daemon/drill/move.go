@@ -11,7 +11,7 @@ import (
 )
 
 func planMove(ctx context.Context, d *drill) (plan, error) {
-	g, err := runs(d.status, d.order.Target)
+	g, err := runningGuest(d.status, d.request.Target)
 	if err != nil {
 		return plan{}, err
 	}
@@ -31,7 +31,7 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 		},
 		// If the guest exceeded its budget or failed to move back, do not interrupt it again. An operator should
 		// investigate first.
-		restore: func(ctx context.Context, d *drill) error { return d.isAt(ctx, g.Name, g.Owner) }}, nil
+		restore: func(ctx context.Context, d *drill) error { return d.checkOwner(ctx, g.Name, g.Owner) }}, nil
 }
 
 // destination returns the first server to which a dry run of the move succeeds.
@@ -48,12 +48,12 @@ func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
 	return "", err
 }
 
-// moveWait is the timeout of a drill's move. It is longer than the site's own limit for a move.
-const moveWait = 15 * time.Minute
+// moveTimeout is the timeout of a drill's move. It is longer than the site's own limit for a move.
+const moveTimeout = 15 * time.Minute
 
 // move moves the guest and measures its blackout. It returns an error if the move fails or exceeds a limit.
 func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	began := clock.Now()
 	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Drill: true})
@@ -67,9 +67,9 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	if last.Outcome != "moved" {
 		return fmt.Errorf("move %s of guest %s to %s: %s: %s", a.Move, g.Name, to, last.Outcome, last.Reason)
 	}
-	clock.Pause(ctx, settle)
+	clock.Pause(ctx, settleTime)
 	limits := audit.OnBus(g.Name, g.BudgetMs)
-	hosts, measured := d.Measurements(ctx, clock.Now()-began+listenBefore, []string{g.Name})
+	hosts, measured := d.Measurements(ctx, clock.Now()-began+baselinePeriod, []string{g.Name})
 	for i := range limits {
 		limits[i].Fill(hosts, measured)
 		if limits[i].Measured != nil && !limits[i].Kept() {
@@ -80,8 +80,8 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	return nil
 }
 
-// isAt returns an error unless the named guest is on the given host.
-func (d *drill) isAt(ctx context.Context, name, host string) error {
+// checkOwner returns an error unless the named guest is on the given host.
+func (d *drill) checkOwner(ctx context.Context, name, host string) error {
 	s, err := d.Status(ctx)
 	if err != nil {
 		return err

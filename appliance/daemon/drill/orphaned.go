@@ -15,24 +15,24 @@ type Orphaned struct {
 	Kind, Target string
 	By           api.Caller // the user who requested the drill
 	BeganMs      int64      // Unix time, on the clock of the host that started the drill
-	Conductor    string     // the host that was running the drill when it or its daemon failed
+	Runner       string     // the host that was running the drill when it or its daemon failed
 }
 
 const (
-	// powerWait is how long to keep trying to switch a host on, because its fence device may be slow.
-	powerWait  = 2 * time.Minute
-	powerPause = 5 * time.Second
+	// powerOnTimeout is how long to keep trying to switch a host on, because its fence device may be slow.
+	powerOnTimeout  = 2 * time.Minute
+	powerRetryDelay = 5 * time.Second
 )
 
 // End finishes an orphaned drill. It undoes the injected fault and writes the record. Guests stay where they are,
 // because their original placement was lost with the runner.
 func (l Orphaned) End(ctx context.Context, s Site) error {
-	d := &drill{Site: s, by: l.By, tell: func(api.DrillLine) {}}
-	d.step("host %s was lost while running the drill; another daemon is finishing it", l.Conductor)
+	d := &drill{Site: s, by: l.By, onLine: func(api.DrillLine) {}}
+	d.step("host %s was lost while running the drill; another daemon is finishing it", l.Runner)
 	began := clock.Now() - time.Since(time.UnixMilli(l.BeganMs))
-	why := "host " + l.Conductor + ", which ran the drill, was lost"
-	if err := d.putBack(ctx, l); err != nil {
-		why += "; not restored: " + err.Error()
+	reason := "host " + l.Runner + ", which ran the drill, was lost"
+	if err := d.undoFault(ctx, l); err != nil {
+		reason += "; not restored: " + err.Error()
 		d.step("not restored: %v", err)
 	}
 	if lost(ctx) {
@@ -42,10 +42,10 @@ func (l Orphaned) End(ctx context.Context, s Site) error {
 	if err != nil {
 		return err
 	}
-	draft := audit.Draft{Since: began - listenBefore, UnderTest: []string{l.Conductor}, Record: audit.Record{
+	draft := audit.Draft{Since: began - baselinePeriod, UnderTest: []string{l.Runner}, Record: audit.Record{
 		Kind: audit.Drill, Drill: Name(l.Kind, l.Target), BeganMs: l.BeganMs, EndedMs: time.Now().UnixMilli(), Text: "drill " + Name(l.Kind, l.Target) + " was ended after its runner failed",
 		RequestedBy: audit.User{Name: l.By.Name, Role: l.By.Role}, Claim: "no guest runs twice, even if a drill is interrupted",
-		After: places(after), Steps: d.steps, Outcome: "aborted", OutcomeReason: why}}
+		After: places(after), Steps: d.steps, Outcome: "aborted", OutcomeReason: reason}}
 	if _, isGuest := guest(after, l.Target); !isGuest {
 		draft.UnderTest = append(draft.UnderTest, l.Target)
 	}
@@ -59,8 +59,8 @@ func (l Orphaned) End(ctx context.Context, s Site) error {
 	return err
 }
 
-// putBack switches the target host on again after a power drill, and waits until the target is redundant again.
-func (d *drill) putBack(ctx context.Context, l Orphaned) error {
+// undoFault switches the target host on again after a power drill, and waits until the target is redundant again.
+func (d *drill) undoFault(ctx context.Context, l Orphaned) error {
 	if l.Kind == "power" {
 		if err := d.switchOn(ctx, l.Target); err != nil {
 			return err
@@ -68,7 +68,7 @@ func (d *drill) putBack(ctx context.Context, l Orphaned) error {
 		d.step("host %s is switched on", l.Target)
 	}
 	// Wait only for the drill's target. The host that ran the drill may stay down for longer.
-	err := d.await(ctx, returnWait, func(s api.Status) string {
+	err := d.await(ctx, rejoinTimeout, func(s api.Status) string {
 		for _, reason := range s.Redundancy.Reasons {
 			if reason.Subject.Host == l.Target {
 				return reason.Text
@@ -83,12 +83,12 @@ func (d *drill) putBack(ctx context.Context, l Orphaned) error {
 }
 
 func (d *drill) switchOn(ctx context.Context, host string) error {
-	for end := clock.Now() + powerWait; ; {
+	for end := clock.Now() + powerOnTimeout; ; {
 		err := d.SwitchPower(ctx, host, true)
 		if err == nil {
 			return nil
 		}
-		if clock.Now() > end || !clock.Pause(ctx, powerPause) {
+		if clock.Now() > end || !clock.Pause(ctx, powerRetryDelay) {
 			return fmt.Errorf("switch host %s on: %w", host, err)
 		}
 	}

@@ -46,8 +46,8 @@ func guest(s api.Status, name string) (api.Guest, bool) {
 	return api.Guest{}, false
 }
 
-// runs returns the named guest, or an error if the guest is unknown or not running.
-func runs(s api.Status, name string) (api.Guest, error) {
+// runningGuest returns the named guest, or an error if the guest is unknown or not running.
+func runningGuest(s api.Status, name string) (api.Guest, error) {
 	g, known := guest(s, name)
 	if !known {
 		return g, refuse("not-found", "no guest %.80q: see `bumpless guests`", name)
@@ -58,8 +58,8 @@ func runs(s api.Status, name string) (api.Guest, error) {
 	return g, nil
 }
 
-// on returns the guests that run on the given server, or an error if there is no such server.
-func on(s api.Status, host string) (list []api.Guest, err error) {
+// guestsOn returns the guests that run on the given server, or an error if there is no such server.
+func guestsOn(s api.Status, host string) (list []api.Guest, err error) {
 	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Role == "server" }) {
 		return nil, refuse("not-found", "no server %.80q: see `bumpless status`", host)
 	}

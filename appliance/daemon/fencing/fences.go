@@ -29,8 +29,8 @@ type FencesDeps struct {
 	Config *config.Live
 	Self   string // this host
 	Alarms *alarm.Registry
-	// Answers reports whether the host's daemon responds right now.
-	Answers func(ctx context.Context, host string) bool
+	// Reachable reports whether the host's daemon responds right now.
+	Reachable func(ctx context.Context, host string) bool
 	// Confirm checks with a quorum that this host is still the leader.
 	Confirm func(context.Context) (uint64, error)
 	Term    func() uint64 // the term in which this host leads, or 0
@@ -63,20 +63,20 @@ type fenceDevice struct {
 
 // Timeouts of one operation on a fence device. An operation makes several calls, each with its own retries.
 const (
-	readPowerWait = 4 * time.Second
-	fenceWait     = 15 * time.Second
+	readPowerTimeout = 4 * time.Second
+	fenceTimeout     = 15 * time.Second
 )
 
 // Polling intervals of a fence device, so that operators learn of a broken device before it is needed. An unusable
 // device is polled often. A usable one is polled just often enough to keep its session open.
 const (
-	tryFenceOften = 5 * time.Second
-	tryFenceEvery = time.Minute
+	fastPollInterval = 5 * time.Second
+	pollInterval     = time.Minute
 )
 
-// mostSessions is the maximum number of sessions that the hosts keep open on one device. Many BMCs allow four, and
+// maxSessions is the maximum number of sessions that the hosts keep open on one device. Many BMCs allow four, and
 // one is left for operators and sensors. In a larger site, only the leader keeps its session open.
-const mostSessions = 3
+const maxSessions = 3
 
 // devices returns the fence devices of the current configuration, by host. A device whose settings have changed is
 // a new device: it proves nothing until it has read "on" while its host answered. A device that cannot be opened is
@@ -119,7 +119,7 @@ func (fs *Fences) Run(ctx context.Context) error {
 	fs.restore(ctx)
 	devices := func() []*fenceDevice { return slices.Collect(maps.Values(fs.devices())) }
 	service.ForEach(ctx, time.Second, devices, func(ctx context.Context, d *fenceDevice) {
-		fs.try(ctx, d)
+		fs.poll(ctx, d)
 		fs.Alarms.Set("fence of " + d.host.Name)
 	})
 	return nil
@@ -127,7 +127,7 @@ func (fs *Fences) Run(ctx context.Context) error {
 
 // read returns the device's power state, and whether a reading of "off" can be trusted as proof.
 func (d *fenceDevice) read(ctx context.Context) api.Fence {
-	ctx, cancel := context.WithTimeout(ctx, readPowerWait)
+	ctx, cancel := context.WithTimeout(ctx, readPowerTimeout)
 	defer cancel()
 	began := time.Now()
 	power, err := d.device.Power(ctx)
@@ -135,7 +135,7 @@ func (d *fenceDevice) read(ctx context.Context) api.Fence {
 	switch {
 	case err != nil:
 		f.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
-	case !d.proves():
+	case !d.verified():
 		f.Reason = "the device has not read \"on\" yet while the host was reachable; if this persists, it may belong to another machine"
 	default:
 		f.Usable = true
@@ -143,25 +143,25 @@ func (d *fenceDevice) read(ctx context.Context) api.Fence {
 	return f
 }
 
-func (d *fenceDevice) proves() bool {
+func (d *fenceDevice) verified() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.record.Proves()
 }
 
-// try polls a device until ctx ends, and raises an alarm while the device is unusable.
-func (fs *Fences) try(ctx context.Context, d *fenceDevice) {
+// poll polls a device until ctx ends, and raises an alarm while the device is unusable.
+func (fs *Fences) poll(ctx context.Context, d *fenceDevice) {
 	defer d.device.Close()
 	for ctx.Err() == nil {
 		f := d.read(ctx)
-		if fs.Answers(ctx, d.host.Name) {
+		if fs.Reachable(ctx, d.host.Name) {
 			d.mu.Lock()
 			d.record.Note(fence.Power(f.Power))
 			d.mu.Unlock()
-			f.Usable = f.Power != string(fence.Unknown) && d.proves()
+			f.Usable = f.Power != string(fence.Unknown) && d.verified()
 		}
 		fs.setAlarm(ctx, f)
-		if len(fs.Config.Current().Hosts) > mostSessions && fs.Term() == 0 {
+		if len(fs.Config.Current().Hosts) > maxSessions && fs.Term() == 0 {
 			d.device.Close()
 		}
 		fs.pause(ctx, d, f.Usable)
@@ -171,12 +171,12 @@ func (fs *Fences) try(ctx context.Context, d *fenceDevice) {
 // pause waits until the next poll of the device. The wait is short while the device is unverified, for example
 // after its host was switched off.
 func (fs *Fences) pause(ctx context.Context, d *fenceDevice, usable bool) {
-	for waited := time.Duration(0); ctx.Err() == nil && waited < tryFenceEvery; waited += tryFenceOften {
+	for waited := time.Duration(0); ctx.Err() == nil && waited < pollInterval; waited += fastPollInterval {
 		select {
-		case <-time.After(tryFenceOften):
+		case <-time.After(fastPollInterval):
 		case <-ctx.Done():
 		}
-		if !usable || !d.proves() {
+		if !usable || !d.verified() {
 			return
 		}
 	}
@@ -218,10 +218,10 @@ func (d *fenceDevice) reads(tookMs float64) string {
 // Fence switches a host off. It does nothing if the device is unverified, because it might control another machine.
 func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 	d, ok := fs.devices()[a.Host]
-	if !ok || !d.proves() {
+	if !ok || !d.verified() {
 		return
 	}
-	bounded, cancel := context.WithTimeout(ctx, fenceWait)
+	bounded, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
 	began := time.Now()
 	was, err := fence.TurnOff(bounded, d.device, func() error { return fs.mayStillFence(bounded, a, d) })
@@ -285,7 +285,7 @@ func (fs *Fences) SwitchOn(ctx context.Context, a agent.SwitchOn) {
 	if !ok {
 		return
 	}
-	bounded, cancel := context.WithTimeout(ctx, fenceWait)
+	bounded, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
 	if err := fence.TurnOn(bounded, d.device); err != nil {
 		fs.Log.Warn("cannot switch the host on again", "host", a.Host, "error", err)

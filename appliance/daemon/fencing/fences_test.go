@@ -62,9 +62,9 @@ func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 	log := slog.New(slog.DiscardHandler)
 	d := &fenceDevice{host: config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}}, device: f}
 	return &Fences{opened: map[string]*fenceDevice{"host-b": d}, FencesDeps: FencesDeps{Log: log, Self: "host-a", Alarms: alarm.NewRegistry("host-a", log),
-		Loop:    loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
-		Config:  config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}}}),
-		Answers: func(context.Context, string) bool { return true }}}, d
+		Loop:      loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
+		Config:    config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}}}),
+		Reachable: func(context.Context, string) bool { return true }}}, d
 }
 
 // postedEvents returns the events posted to the agent since the last call.
@@ -110,7 +110,7 @@ func TestBrokenFenceRaisesAlarm(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	try := func() {
-		go func() { defer close(done); fs.try(ctx, d) }()
+		go func() { defer close(done); fs.poll(ctx, d) }()
 	}
 	try()
 	for end := time.Now().Add(patience); len(fs.Alarms.List()) == 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
@@ -186,10 +186,10 @@ func TestOnlyLeaderKeepsSessionInLargeSite(t *testing.T) {
 		fs.Config.Current().Hosts = make([]config.Host, c.hosts)
 		fs.Term = func() uint64 { return c.term }
 		read := make(chan struct{})
-		fs.Answers = func(context.Context, string) bool { close(read); return true }
+		fs.Reachable = func(context.Context, string) bool { close(read); return true }
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { defer close(done); fs.try(ctx, d) }()
+		go func() { defer close(done); fs.poll(ctx, d) }()
 		<-read
 		cancel()
 		<-done // try closes the device once more when it returns
@@ -208,7 +208,7 @@ func TestFenceDevicesFollowTheConfiguration(t *testing.T) {
 		t.Errorf("after host-c was added: device of host-b kept = %v, Wakes() = %v; want it kept, and host-c", got == d, fs.Wakes())
 	}
 	configure(config.Host{Name: "host-b", Fence: config.Fence{Kind: fence.KindExec, Program: "/bin/true"}})
-	if got := fs.devices()["host-b"]; got == nil || got.proves() {
+	if got := fs.devices()["host-b"]; got == nil || got.verified() {
 		t.Errorf("a reconfigured device = %+v; want one that proves nothing yet", got)
 	}
 	if err := fs.mayStillFence(t.Context(), agent.Fence{Host: "host-b"}, d); err == nil {

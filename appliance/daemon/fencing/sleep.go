@@ -18,10 +18,10 @@ func (fs *Fences) PowerDown(ctx context.Context, a agent.PowerDown) {
 	case !ok:
 		fs.askToSleep(ctx, a)
 		return
-	case !d.proves():
+	case !d.verified():
 		return // the agent retries, and the unverified device already raises an alarm
 	}
-	bounded, cancel := context.WithTimeout(ctx, fenceWait)
+	bounded, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
 	began := time.Now()
 	_, err := fence.TurnOff(bounded, d.device, func() error { return fs.mayPowerDown(bounded, a) })

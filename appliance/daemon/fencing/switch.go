@@ -12,10 +12,10 @@ import (
 // restarts while the host is off, the next daemon switches the host on.
 func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
 	d, ok := fs.devices()[host]
-	if !ok || !on && !d.proves() { // switching the wrong machine on is harmless
+	if !ok || !on && !d.verified() { // switching the wrong machine on is harmless
 		return fmt.Errorf("host %s has no fence device that can be used", host)
 	}
-	ctx, cancel := context.WithTimeout(ctx, fenceWait)
+	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
 	if on {
 		if err := fence.TurnOn(ctx, d.device); err != nil {

@@ -68,15 +68,15 @@ func sendMagic(port string, to net.HardwareAddr) error {
 		return err
 	}
 	defer c.Close()
-	everybody := ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} // broadcast, because switches have forgotten the sleeping port
-	return c.Send(ether.Frame{Dst: everybody, Src: c.Address(), EtherType: fence.MagicEtherType, Payload: fence.MagicPacket(to)})
+	broadcast := ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} // broadcast, because switches have forgotten the sleeping port
+	return c.Send(ether.Frame{Dst: broadcast, Src: c.Address(), EtherType: fence.MagicEtherType, Payload: fence.MagicPacket(to)})
 }
 
 // askToSleep asks an idle host to switch itself off. The agent repeats the request while the host is reachable.
 func (fs *Fences) askToSleep(ctx context.Context, a agent.PowerDown) {
-	ctx, cancel := context.WithTimeout(ctx, fenceWait)
+	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
-	if fs.wakeMAC(a.Host) == nil || !fs.Answers(ctx, a.Host) {
+	if fs.wakeMAC(a.Host) == nil || !fs.Reachable(ctx, a.Host) {
 		return
 	}
 	err := fs.mayPowerDown(ctx, a)
@@ -88,15 +88,15 @@ func (fs *Fences) askToSleep(ctx context.Context, a agent.PowerDown) {
 	}
 }
 
-// answerWait delays the power-off, so that the response to the leader is sent first.
-const answerWait = time.Second
+// powerOffDelay delays the power-off, so that the response to the leader is sent first.
+const powerOffDelay = time.Second
 
 // Sleep switches this host off after the leader has emptied it. It refuses if the host could not be woken again.
 func (fs *Fences) Sleep() error {
 	if err := fs.maySleep(); err != nil {
 		return &api.Refusal{Code: "busy", Text: fmt.Sprintf("host %s stays on: %v", fs.Self, err)}
 	}
-	time.AfterFunc(answerWait, func() {
+	time.AfterFunc(powerOffDelay, func() {
 		if err := fs.maySleep(); err != nil {
 			fs.Log.Warn("power saving was cancelled; this host stays on", "error", err)
 			return

@@ -11,11 +11,11 @@ import (
 // A host that is asked to switch itself off checks the conditions itself instead of trusting the request.
 func TestHostSleepsOnlyIfEmptyAndWakeable(t *testing.T) {
 	fs, _ := newTestFences(t, &fakeFence{})
-	is := func(sleep replicated.Sleep, copies ...agent.Observed) {
+	is := func(sleep replicated.Sleep, found ...agent.Observed) {
 		s := replicated.NewState()
 		s.Hosts["host-a"] = replicated.Host{Name: "host-a", Role: replicated.Server, Service: replicated.Maintenance, Sleep: sleep}
 		fs.Loop.Step(agent.StateChanged{State: s})
-		fs.Loop.Step(agent.GuestsObserved{Copies: copies})
+		fs.Loop.Step(agent.GuestsObserved{Copies: found})
 	}
 	refuses := func(want string) {
 		t.Helper()

@@ -50,9 +50,9 @@ type Watchdog struct {
 	// most recent non-zero MaxTimeout of a command.
 	kept, allowed time.Duration
 	broken        error  // error of the last pet, or nil if it succeeded
-	said          string // last logged reason for withholding the pet, or "" for a successful pet
-	told          bool   // whether a state has been logged yet
-	hangs         string // if set, a drill has permanently stopped the petting for this reason
+	loggedReason  string // last logged reason for withholding the pet, or "" for a successful pet
+	logged        bool   // whether a state has been logged yet
+	hangReason    string // if set, a drill has permanently stopped the petting for this reason
 }
 
 // NewWatchdog returns a Watchdog that uses the device from open. It does not pet the device until Run is called.
@@ -93,15 +93,15 @@ func (p *Watchdog) MayStart(ctx context.Context) error {
 	defer cancel()
 	select {
 	case <-p.first:
-		return p.Trouble()
+		return p.Err()
 	case <-ctx.Done():
 	}
-	return errors.Join(errors.New("this host's watchdog is not armed: nothing would stop the guest when the host hangs"), p.Trouble())
+	return errors.Join(errors.New("this host's watchdog is not armed: nothing would stop the guest when the host hangs"), p.Err())
 }
 
-// Trouble returns why this host must not ask for a lease, or nil: the last pet failed, or the device keeps a timeout
+// Err returns why this host must not ask for a lease, or nil: the last pet failed, or the device keeps a timeout
 // that no lease would allow.
-func (p *Watchdog) Trouble() error {
+func (p *Watchdog) Err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if configured := p.configuredTimeout(); p.broken == nil && p.kept > max(p.allowed, configured) {
@@ -119,8 +119,8 @@ func (p *Watchdog) Beat(part string) func() {
 	}
 }
 
-// Order submits a watchdog command without blocking. It replaces any command that has not been executed yet.
-func (p *Watchdog) Order(o watchdog.Order) {
+// Submit submits a watchdog command without blocking. It replaces any command that has not been executed yet.
+func (p *Watchdog) Submit(o watchdog.Order) {
 	p.mu.Lock()
 	p.newest = o
 	if o.MaxTimeout != 0 {
@@ -141,12 +141,12 @@ func (p *Watchdog) Run(ctx context.Context) {
 			return
 		case <-p.wake:
 		}
-		p.once()
+		p.executeNewest()
 	}
 }
 
-// once executes the newest command. On a host without a watchdog, such as a witness, it only confirms the pet.
-func (p *Watchdog) once() {
+// executeNewest executes the newest command. On a host without a watchdog, such as a witness, it only confirms the pet.
+func (p *Watchdog) executeNewest() {
 	d, o := p.decide()
 	if p.open == nil {
 		if d.Pet && o.Done != nil {
@@ -155,17 +155,17 @@ func (p *Watchdog) once() {
 		return
 	}
 	if d.Pet {
-		d = p.tryOn(d, o)
+		d = p.pet(d, o)
 	}
-	p.say(d.Why)
+	p.logChange(d.Why)
 }
 
 // decide returns whether to pet now. It reads the clock afresh, because the command may have waited for the device.
 func (p *Watchdog) decide() (watchdog.Decision, watchdog.Order) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hangs != "" {
-		return watchdog.Decision{Why: p.hangs}, p.newest
+	if p.hangReason != "" {
+		return watchdog.Decision{Why: p.hangReason}, p.newest
 	}
 	// The agent loop sends a command on every tick. On a healthy host, the gap never reaches half the timeout.
 	age := p.newest.Timeout / 2
@@ -174,14 +174,14 @@ func (p *Watchdog) decide() (watchdog.Decision, watchdog.Order) {
 }
 
 // Hang permanently stops petting the watchdog, to simulate a hung daemon. The watchdog then resets the host.
-func (p *Watchdog) Hang(why string) {
+func (p *Watchdog) Hang(reason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.hangs = why
+	p.hangReason = reason
 }
 
-// tryOn pets the device. It opens the device first if it is not open, or needs another timeout.
-func (p *Watchdog) tryOn(d watchdog.Decision, o watchdog.Order) watchdog.Decision {
+// pet pets the device. It opens the device first if it is not open, or needs another timeout.
+func (p *Watchdog) pet(d watchdog.Decision, o watchdog.Order) watchdog.Decision {
 	var err error
 	if p.needsOpening(o.Timeout) {
 		if err = p.reopen(o.Timeout, o.NotAfter, false); p.device != nil {
@@ -197,9 +197,9 @@ func (p *Watchdog) tryOn(d watchdog.Decision, o watchdog.Order) watchdog.Decisio
 	}
 	if err != nil {
 		d = watchdog.Decision{Why: "the pet failed, so this host will be reset: " + err.Error()}
-		p.letGo()
+		p.closeDevice()
 	}
-	p.note(d.Pet, err)
+	p.recordResult(d.Pet, err)
 	if d.Pet && o.Done != nil {
 		o.Done(p.longestTimeout())
 	}
@@ -222,7 +222,7 @@ func (p *Watchdog) reopen(timeout, notAfter time.Duration, idle bool) error {
 	p.asked, p.askedAt = timeout, clock.Now()
 	next, err := p.open(timeout, notAfter, idle)
 	if err == nil {
-		p.letGo()
+		p.closeDevice()
 		p.device, p.unanswered = next, 0
 	} else {
 		p.unanswered = max(p.unanswered, timeout)
@@ -244,15 +244,15 @@ func (p *Watchdog) reopen(timeout, notAfter time.Duration, idle bool) error {
 	return err
 }
 
-// letGo closes the device but leaves it armed. The next command opens it again.
-func (p *Watchdog) letGo() {
+// release closes the device but leaves it armed. The next command opens it again.
+func (p *Watchdog) closeDevice() {
 	if p.device != nil {
 		_ = p.device.Close() // the device is broken or being replaced
 		p.device = nil
 	}
 }
 
-func (p *Watchdog) note(petted bool, err error) {
+func (p *Watchdog) recordResult(petted bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.broken = err
@@ -266,15 +266,15 @@ func (p *Watchdog) note(petted bool, err error) {
 	}
 }
 
-// say logs whether the watchdog is being petted, but only when that state or its reason changes.
-func (p *Watchdog) say(why string) {
-	if p.told && why == p.said {
+// logChange logs whether the watchdog is being petted, but only when that state or its reason changes.
+func (p *Watchdog) logChange(reason string) {
+	if p.logged && reason == p.loggedReason {
 		return
 	}
-	p.told, p.said = true, why
-	if why == "" {
+	p.logged, p.loggedReason = true, reason
+	if reason == "" {
 		p.log.Info("the watchdog is petted")
 		return
 	}
-	p.log.Warn("the watchdog is not petted", "reason", why)
+	p.log.Warn("the watchdog is not petted", "reason", reason)
 }

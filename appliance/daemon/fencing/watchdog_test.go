@@ -71,8 +71,8 @@ func newTestWatchdog(d *fakeDevice, log *bytes.Buffer) *Watchdog {
 // give submits a watchdog command and executes it synchronously.
 func give(p *Watchdog, o watchdog.Order) {
 	o.At, o.Timeout = clock.Now(), cmp.Or(o.Timeout, testTimeout)
-	p.Order(o)
-	p.once()
+	p.Submit(o)
+	p.executeNewest()
 }
 
 func TestDeviceIsOpenedByFirstPet(t *testing.T) {
@@ -113,13 +113,13 @@ func TestFailedDeviceIsReopened(t *testing.T) {
 	d := fakeDevice{petErr: errors.New("input/output error")}
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	give(p, watchdog.Order{Pet: true})
-	if d.closed != 1 || p.Trouble() == nil {
-		t.Fatalf("closed %d, error %v; want the device closed and the error kept", d.closed, p.Trouble())
+	if d.closed != 1 || p.Err() == nil {
+		t.Fatalf("closed %d, error %v; want the device closed and the error kept", d.closed, p.Err())
 	}
 	d.petErr = nil
 	give(p, watchdog.Order{Pet: true})
-	if d.opened != 2 || d.pets != 1 || p.Trouble() != nil {
-		t.Errorf("opened %d, pets %d, error %v; want it opened again and petted", d.opened, d.pets, p.Trouble())
+	if d.opened != 2 || d.pets != 1 || p.Err() != nil {
+		t.Errorf("opened %d, pets %d, error %v; want it opened again and petted", d.opened, d.pets, p.Err())
 	}
 }
 
@@ -152,7 +152,7 @@ func TestHostWithoutWatchdogReportsNoError(t *testing.T) {
 	if confirmed != testTimeout {
 		t.Errorf("confirmed timeout = %v; want %v", confirmed, testTimeout)
 	}
-	if err := errors.Join(p.OpenIdle(), p.MayStart(context.Background()), p.Trouble()); err != nil {
+	if err := errors.Join(p.OpenIdle(), p.MayStart(context.Background()), p.Err()); err != nil {
 		t.Errorf("a witness without a watchdog: %v; want nil", err)
 	}
 }
@@ -223,8 +223,8 @@ func TestDeviceFollowsRequestedTimeout(t *testing.T) {
 			t.Errorf("%s: %d pets, confirmed with %v; want %v", tt.name, d.pets, got, tt.pettedWith)
 		}
 		alarms := p.alarms.List()
-		if (len(alarms) == 1 && alarms[0].ID == api.AlarmWatchdogTimeout) != tt.alarm || (p.Trouble() != nil) != tt.unusable {
-			t.Errorf("%s: alarms %v, Trouble() = %v; want alarm %v, error %v", tt.name, alarms, p.Trouble(), tt.alarm, tt.unusable)
+		if (len(alarms) == 1 && alarms[0].ID == api.AlarmWatchdogTimeout) != tt.alarm || (p.Err() != nil) != tt.unusable {
+			t.Errorf("%s: alarms %v, Err() = %v; want alarm %v, error %v", tt.name, alarms, p.Err(), tt.alarm, tt.unusable)
 		}
 	}
 }
@@ -232,11 +232,11 @@ func TestDeviceFollowsRequestedTimeout(t *testing.T) {
 // The daemon must still start with an unsuitable watchdog timeout, so that it can receive a corrected configuration.
 func TestSlowWatchdogBlocksLeaseButNotStart(t *testing.T) {
 	p := newTestWatchdog(&fakeDevice{timeout: time.Minute, fixed: true}, new(bytes.Buffer))
-	if err := p.OpenIdle(); err != nil || p.Trouble() == nil {
-		t.Fatalf("OpenIdle() = %v, Trouble() = %v; want nil and an error", err, p.Trouble())
+	if err := p.OpenIdle(); err != nil || p.Err() == nil {
+		t.Fatalf("OpenIdle() = %v, Err() = %v; want nil and an error", err, p.Err())
 	}
 	p.config.Set(&config.Snapshot{Site: watchdogConfig(time.Minute)})
-	if err := p.Trouble(); err != nil {
-		t.Errorf("with a configured timeout of 1m, Trouble() = %v; want nil", err)
+	if err := p.Err(); err != nil {
+		t.Errorf("with a configured timeout of 1m, Err() = %v; want nil", err)
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"bumpless/watchdog/device"
 )
 
-// HolderVerb is the subcommand that keeps the watchdog device open (see device.Hold). Its arguments are the paths of
+// HolderCommand is the subcommand that keeps the watchdog device open (see device.Hold). Its arguments are the paths of
 // a socket and of the device.
-const HolderVerb = "watchdog-holder"
+const HolderCommand = "watchdog-holder"
 
 // WatchdogOf returns the Opener of this host's watchdog, or nil if it has none. binary is the path of this program.
 func WatchdogOf(w config.Watchdog, runDir, binary string) Opener {
@@ -50,7 +50,7 @@ func startHolder(binary, socket, device string) error {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(binary, HolderVerb, socket, device)
+	cmd := exec.Command(binary, HolderCommand, socket, device)
 	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {

@@ -64,8 +64,8 @@ type Capabilities struct {
 	PartnersNotReady map[string]string `json:"partners_not_ready,omitempty"`
 }
 
-// AskWait is the timeout for fetching a host's capabilities.
-const AskWait = 5 * time.Second
+// CapabilitiesTimeout is the timeout for fetching a host's capabilities.
+const CapabilitiesTimeout = 5 * time.Second
 
 // CapabilitiesOf returns the capabilities of the named host, which may be this host.
 func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities, err error) {
@@ -129,7 +129,7 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 	}
 	asked := g
 	if r.DisksPending {
-		asked = foldersOfLater(g)
+		asked = withPendingDiskFolders(g)
 	}
 	missing, hasDisks := h.CheckSpec(site, asked)
 	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, SpecOf(site, self, g)
@@ -158,9 +158,9 @@ func missingBinary(site config.Site, self config.Host) []string {
 	return []string{}
 }
 
-// foldersOfLater replaces the path of each shared disk that is still to be created from an image with its directory,
+// withPendingDiskFolders replaces the path of each shared disk that is still to be created from an image with its directory,
 // so that the check verifies that the storage is mounted. Local disks only need free space.
-func foldersOfLater(g config.Guest) config.Guest {
+func withPendingDiskFolders(g config.Guest) config.Guest {
 	g.Disks = slices.Clone(g.Disks)
 	for i, d := range g.Disks {
 		if d.Image != "" && d.Kind == config.DiskShared {

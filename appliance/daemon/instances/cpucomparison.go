@@ -29,15 +29,15 @@ type CPUComparison struct {
 // NewCPUComparison returns a CPUComparison that asks the servers through h.
 func NewCPUComparison(h *Host) *CPUComparison { return &CPUComparison{host: h} }
 
-// compareCPUsEvery is the interval between comparisons, because a server may come back with a different CPU.
-const compareCPUsEvery = 10 * time.Minute
+// cpuCompareInterval is the interval between comparisons, because a server may come back with a different CPU.
+const cpuCompareInterval = 10 * time.Minute
 
 // Name implements alarm.Source.
 func (c *CPUComparison) Name() string { return "CPU models" }
 
 // Read implements alarm.Source. While a server is unreachable, it returns the previous result and retries on each call.
 func (c *CPUComparison) Read(ctx context.Context) (list []api.Alarm, err error) {
-	if s := c.host.Config.Current(); s != c.of || time.Since(c.compared) > compareCPUsEvery {
+	if s := c.host.Config.Current(); s != c.of || time.Since(c.compared) > cpuCompareInterval {
 		if servers, err := c.ask(ctx); err == nil {
 			specs := maps.Clone(c.host.Hypervisor.AllSpecs())
 			maps.DeleteFunc(specs, func(name string, _ vm.Spec) bool {
@@ -73,7 +73,7 @@ func (c *CPUComparison) ask(ctx context.Context) (map[string]vm.CPUs, error) {
 		if h, known := c.host.Config.Current().Host(host); known && h.Hypervisor != config.QEMUHypervisor {
 			continue
 		}
-		within, cancel := context.WithTimeout(ctx, AskWait)
+		within, cancel := context.WithTimeout(ctx, CapabilitiesTimeout)
 		a, err := c.host.CapabilitiesOf(within, host)
 		cancel()
 		if err == nil && a.CPUs.Problem != "" {

@@ -24,7 +24,7 @@ func KeepsCPU(spec vm.Spec, from, to Capabilities, advice func() string) error {
 	if started := from.CPUs.Started[spec.Name]; started == spec.CPU {
 		help = advice()
 	} else {
-		help = fmt.Sprintf("it runs with cpu %s, but the configuration now specifies %s; %s", started, spec.CPU, startAnew)
+		help = fmt.Sprintf("it runs with cpu %s, but the configuration now specifies %s; %s", started, spec.CPU, restartAdvice)
 	}
 	return fmt.Errorf("guest %s was started with CPU flags that it would lose here (%s), and would crash: %s", spec.Name, flagList(lost), help)
 }
@@ -38,7 +38,7 @@ func flagList(flags []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(flags[:most], ", "), len(flags)-most)
 }
 
-const startAnew = "the guest gets that model when it is shut down and started again"
+const restartAdvice = "the guest gets that model when it is shut down and started again"
 
 // CommonCPU returns advice on which CPU model to configure so that guests can move between all the given servers.
 func CommonCPU(servers []vm.CPUs) string {
@@ -46,5 +46,5 @@ func CommonCPU(servers []vm.CPUs) string {
 	if model == "" {
 		return "these servers have no CPU model of QEMU in common"
 	}
-	return fmt.Sprintf("set guests[].cpu to %s, which all servers have; %s", model, startAnew)
+	return fmt.Sprintf("set guests[].cpu to %s, which all servers have; %s", model, restartAdvice)
 }

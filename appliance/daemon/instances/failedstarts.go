@@ -15,8 +15,8 @@ type failedStarts struct {
 }
 
 type failedStart struct {
-	epoch uint64
-	why   string
+	epoch  uint64
+	reason string
 }
 
 func (f *failedStarts) set(guest string, epoch uint64, err error) {
@@ -32,19 +32,19 @@ func (f *failedStarts) set(guest string, epoch uint64, err error) {
 	f.last[guest] = failedStart{epoch, reasonOf(err)}
 }
 
-// DoesNotStart returns the reason why the guest's instance with the given epoch failed to start on this host, or "".
+// StartError returns the reason why the guest's instance with the given epoch failed to start on this host, or "".
 // The host retries with a new epoch.
-func (h *Host) DoesNotStart(guest string, epoch uint64) string {
+func (h *Host) StartError(guest string, epoch uint64) string {
 	h.failed.mu.Lock()
 	defer h.failed.mu.Unlock()
 	if last := h.failed.last[guest]; last.epoch == epoch {
-		return last.why
+		return last.reason
 	}
 	return ""
 }
 
-// longestReason is the maximum length in bytes of a start error, so that it fits in a table row.
-const longestReason = 300
+// maxReasonBytes is the maximum length in bytes of a start error, so that it fits in a table row.
+const maxReasonBytes = 300
 
 // reasonOf shortens a start error to one line. It keeps the end, because QEMU prints the offending argument first
 // and the cause last.
@@ -53,8 +53,8 @@ func reasonOf(err error) string {
 		return vm.ErrDiskInUse.Error() + ": shut that down (`virsh list` shows those of libvirt)"
 	}
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	if len(text) > longestReason {
-		text = "... " + strings.ToValidUTF8(text[len(text)-longestReason:], "")
+	if len(text) > maxReasonBytes {
+		text = "... " + strings.ToValidUTF8(text[len(text)-maxReasonBytes:], "")
 	}
 	return text
 }

@@ -29,8 +29,8 @@ type Deps struct {
 	ReleaseDisks func(guest string) error
 	// ResumeLatencyMs returns the part of the guest's budget that is reserved for resuming on this host.
 	ResumeLatencyMs func(guest string) int
-	// Say proposes a Raft command in this host's name. key identifies the proposal while it is in flight.
-	Say func(ctx context.Context, key string, c replicated.Command)
+	// Propose proposes a Raft command in this host's name. key identifies the proposal while it is in flight.
+	Propose func(ctx context.Context, key string, c replicated.Command)
 	// PartnersNotReady returns, by guest, the reason why one of its partners is not confirmed able to trip.
 	PartnersNotReady func(ctx context.Context, guests []string) map[string]string
 	// Peer returns the API client for another host's daemon.

@@ -63,19 +63,19 @@ func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter ti
 func (h *Host) start(ctx context.Context, guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool) error {
 	ctx, cancel := h.within(ctx, StartTimeout)
 	defer cancel()
-	copies, err := h.Hypervisor.Find()
+	existing, err := h.Hypervisor.Find()
 	if err != nil {
 		return err
 	}
-	for _, c := range copies {
+	for _, c := range existing {
 		if c.Guest == guest {
 			return fmt.Errorf("process %d of epoch %d still exists here", c.PID, c.Epoch)
 		}
 	}
-	if said, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only cleans up after dead instances
+	if output, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only cleans up after dead instances
 		return err
-	} else if said != "" {
-		h.Log.Info("QEMU output of the previous instance", "guest", guest, "text", said)
+	} else if output != "" {
+		h.Log.Info("QEMU output of the previous instance", "guest", guest, "text", output)
 	}
 	if err := h.MayStart(ctx); err != nil {
 		return err
@@ -192,13 +192,13 @@ func (h *Host) Observe(ctx context.Context) {
 	asked := clock.Now()
 	bounded, cancel := context.WithTimeout(ctx, h.lease())
 	defer cancel()
-	copies, err := h.look(bounded)
+	existing, err := h.listInstances(bounded)
 	if err != nil {
 		h.Log.Error("cannot list the guest instances on this host", "error", err)
 		return
 	}
-	h.releaseSettings(asked, copies)
-	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Copies: copies})
+	h.releaseSettings(asked, existing)
+	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Copies: existing})
 }
 
 // ObserveRegularly calls Observe eight times per lease until ctx ends.
@@ -225,15 +225,15 @@ var statuses = map[vm.State]agent.Status{
 	vm.Running: agent.Running, vm.Paused: agent.Paused, vm.Incoming: agent.Incoming, vm.Unclear: agent.Unclear,
 }
 
-// look returns the state of every instance that has a live process on this host.
-func (h *Host) look(ctx context.Context) ([]agent.Observed, error) {
-	copies, err := h.Hypervisor.Find()
+// listInstances returns the state of every instance that has a live process on this host.
+func (h *Host) listInstances(ctx context.Context) ([]agent.Observed, error) {
+	existing, err := h.Hypervisor.Find()
 	if err != nil {
 		return nil, err
 	}
-	list := make([]agent.Observed, len(copies))
+	list := make([]agent.Observed, len(existing))
 	var wait sync.WaitGroup
-	for i, c := range copies {
+	for i, c := range existing {
 		wait.Go(func() {
 			list[i] = agent.Observed{Guest: c.Guest, Epoch: c.Epoch, PID: c.PID, Status: statuses[h.Hypervisor.Look(ctx, c)], RunsIsolated: c.RunsIsolated}
 		})
@@ -244,8 +244,8 @@ func (h *Host) look(ctx context.Context) ([]agent.Observed, error) {
 
 // Alive returns the names of the guests that have a live process on this host.
 func Alive(h vm.Hypervisor) (list []string, err error) {
-	copies, err := h.Find()
-	for _, c := range copies {
+	existing, err := h.Find()
+	for _, c := range existing {
 		list = append(list, c.Guest)
 	}
 	return list, err

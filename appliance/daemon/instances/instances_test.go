@@ -49,7 +49,7 @@ func newTestHost(t *testing.T) *Host {
 		MayStart:         func(context.Context) error { return nil },
 		ReleaseDisks:     func(string) error { return nil },
 		ResumeLatencyMs:  func(string) int { return 0 },
-		Say:              func(context.Context, string, replicated.Command) {},
+		Propose:          func(context.Context, string, replicated.Command) {},
 		PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
 		Peer:             rpc.NewAbsentClient,
 	})

@@ -8,24 +8,24 @@ import (
 )
 
 const (
-	// cardWait is the delay between first seeing a guest run and hot-plugging its network cards, so that the
+	// cardDelay is the delay between first seeing a guest run and hot-plugging its network cards, so that the
 	// hot-plug does not add to the blackout of the move.
-	cardWait  = time.Second
-	cardAgain = 30 * time.Second // delay before a failed hot-plug is retried
-	cardTime  = 20 * time.Second // timeout of a hot-plug in QEMU
+	cardDelay      = time.Second
+	cardRetryDelay = 30 * time.Second // delay before a failed hot-plug is retried
+	cardTimeout    = 20 * time.Second // timeout of a hot-plug in QEMU
 )
 
-// copyID identifies one instance of a guest.
-type copyID struct {
+// instanceID identifies one instance of a guest.
+type instanceID struct {
 	guest string
 	epoch uint64
 }
 
 // PlugInRegularly hot-plugs this host's pass-through network cards into guests that have moved here, until ctx ends.
 func (h *Host) PlugInRegularly(ctx context.Context) {
-	ticker := time.NewTicker(cardWait / 2)
+	ticker := time.NewTicker(cardDelay / 2)
 	defer ticker.Stop()
-	due := map[copyID]time.Time{}
+	due := map[instanceID]time.Time{}
 	for {
 		due = h.plugIn(ctx, h.Loop.View().Instances, due, time.Now())
 		select {
@@ -37,19 +37,19 @@ func (h *Host) PlugInRegularly(ctx context.Context) {
 }
 
 // plugIn hot-plugs the cards of the instances that are due. It returns the next due time of each running instance.
-func (h *Host) plugIn(ctx context.Context, copies []agent.Observed, due map[copyID]time.Time, now time.Time) map[copyID]time.Time {
-	next := map[copyID]time.Time{}
-	for _, c := range copies {
+func (h *Host) plugIn(ctx context.Context, found []agent.Observed, due map[instanceID]time.Time, now time.Time) map[instanceID]time.Time {
+	next := map[instanceID]time.Time{}
+	for _, c := range found {
 		if c.Status != agent.Running {
 			continue
 		}
-		id := copyID{c.Guest, c.Epoch}
+		id := instanceID{c.Guest, c.Epoch}
 		at, seen := due[id]
 		switch {
 		case !seen:
-			at = now.Add(cardWait)
+			at = now.Add(cardDelay)
 		case !now.Before(at) && !h.plugInCards(ctx, id):
-			at = now.Add(cardAgain)
+			at = now.Add(cardRetryDelay)
 		}
 		next[id] = at
 	}
@@ -57,8 +57,8 @@ func (h *Host) plugIn(ctx context.Context, copies []agent.Observed, due map[copy
 }
 
 // plugInCards hot-plugs the network cards of one instance and reports whether it succeeded.
-func (h *Host) plugInCards(ctx context.Context, c copyID) bool {
-	ctx, cancel := context.WithTimeout(ctx, cardTime)
+func (h *Host) plugInCards(ctx context.Context, c instanceID) bool {
+	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
 	defer cancel()
 	err := h.Hypervisor.PlugIn(ctx, c.guest, c.epoch)
 	if err != nil {

@@ -29,11 +29,11 @@ func TestMovedGuestGetsItsNetworkCard(t *testing.T) {
 		t.Fatal(err)
 	}
 	running := []agent.Observed{{Guest: "main1", Epoch: 7, Status: agent.Running}, {Guest: "other", Epoch: 1, Status: agent.Incoming}}
-	due, began := map[copyID]time.Time{}, time.Now()
+	due, began := map[instanceID]time.Time{}, time.Now()
 	for _, step := range []struct {
 		after time.Duration
 		want  int // times that QEMU was asked
-	}{{0, 0}, {cardWait - 1, 0}, {cardWait, 1}, {cardWait + cardAgain - 1, 1}, {cardWait + cardAgain, 2}, {time.Hour, 2}} {
+	}{{0, 0}, {cardDelay - 1, 0}, {cardDelay, 1}, {cardDelay + cardRetryDelay - 1, 1}, {cardDelay + cardRetryDelay, 2}, {time.Hour, 2}} {
 		due = h.plugIn(t.Context(), running, due, began.Add(step.after))
 		if asked != step.want {
 			t.Fatalf("%v after the guest was first seen QEMU was asked %d times; want %d", step.after, asked, step.want)

@@ -27,11 +27,11 @@ func TestSpecOfConvertsDisks(t *testing.T) {
 func TestPendingSharedDiskIsCheckedByFolder(t *testing.T) {
 	g := config.Guest{Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared}, {Path: "/srv/b", Kind: config.DiskShared, Image: "debian"}, {Path: "/var/c", Kind: config.DiskLocal, Image: "debian"}}}
 	var paths []string
-	for _, d := range foldersOfLater(g).Disks {
+	for _, d := range withPendingDiskFolders(g).Disks {
 		paths = append(paths, d.Path)
 	}
 	if want := []string{"/srv/a", "/srv", "/var/c"}; !slices.Equal(paths, want) || g.Disks[1].Path != "/srv/b" {
-		t.Errorf("foldersOfLater() = %q, want %q, and the guest %+v unchanged", paths, want, g)
+		t.Errorf("withPendingDiskFolders() = %q, want %q, and the guest %+v unchanged", paths, want, g)
 	}
 }
 

@@ -24,8 +24,8 @@ import (
 // A guest's UEFI variables and TPM state are files on its host. A move transfers them. For a failover, they are also
 // stored in the cluster state.
 
-// variablesEvery is the polling interval of the firmware files. They change on installs, updates and some boots.
-const variablesEvery = 10 * time.Second
+// variablesInterval is the polling interval of the firmware files. They change on installs, updates and some boots.
+const variablesInterval = 10 * time.Second
 
 // maxVariables is the maximum size of one firmware file in bytes. OVMF's variable store is 528 KiB.
 const maxVariables = 4 << 20
@@ -33,7 +33,7 @@ const maxVariables = 4 << 20
 // KeepVariables saves the UEFI variables and TPM state of local guests to the cluster state whenever they change,
 // until ctx ends.
 func (h *Host) KeepVariables(ctx context.Context) {
-	for seen := map[string]time.Time{}; clock.Pause(ctx, variablesEvery); {
+	for seen := map[string]time.Time{}; clock.Pause(ctx, variablesInterval); {
 		state := h.Loop.State()
 		for _, c := range h.Loop.View().Instances {
 			g, spec := state.Guests[c.Guest], h.Hypervisor.AllSpecs()[c.Guest]
@@ -70,7 +70,7 @@ func (h *Host) keepVariables(ctx context.Context, g replicated.Guest, s vm.Spec)
 	if len(packed) > replicated.MaxVariables {
 		return fmt.Errorf("the compressed firmware files have %d bytes, but the cluster state allows at most %d", len(packed), replicated.MaxVariables)
 	}
-	h.Say(ctx, "variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed}})
+	h.Propose(ctx, "variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed}})
 	return nil
 }
 

@@ -44,8 +44,8 @@ func (b *Bridges) Keep(ctx context.Context) error {
 // Listen checks that the frames of the guests reach the station bus, until ctx ends.
 func (b *Bridges) Listen(ctx context.Context) error {
 	service.ForEach(ctx, bridgesInterval, func() []string { return []string{b.bus()} }, func(ctx context.Context, name string) {
-		defer b.reportUnheard(nil)
-		h := bridge.ReachabilityMonitor{Bridge: name, Guests: func() []bridge.Guest { return b.guests(name) }, Report: b.reportUnheard, Log: b.log}
+		defer b.reportMissingFrames(nil)
+		h := bridge.ReachabilityMonitor{Bridge: name, Guests: func() []bridge.Guest { return b.guests(name) }, Report: b.reportMissingFrames, Log: b.log}
 		h.Run(ctx)
 	})
 	return nil
@@ -68,7 +68,7 @@ func (b *Bridges) reportBridge(name string, problems []bridge.Problem) {
 	b.alarms.Set("bridge "+name, alarms...)
 }
 
-func (b *Bridges) reportUnheard(byGuest map[string]bridge.Problem) {
+func (b *Bridges) reportMissingFrames(byGuest map[string]bridge.Problem) {
 	var alarms []api.Alarm
 	for guest, p := range byGuest {
 		alarms = append(alarms, api.NewAlarm(api.AlarmGuestNotHeard, api.Subject{Guest: guest}, p.String()))

@@ -19,8 +19,8 @@ type Certificates struct {
 	reminded time.Time
 }
 
-// remindEvery is the interval at which an unresolved certificate problem is logged again.
-const remindEvery = 24 * time.Hour
+// remindInterval is the interval at which an unresolved certificate problem is logged again.
+const remindInterval = 24 * time.Hour
 
 var certificateAlarms = map[pki.Validity]api.AlarmID{
 	pki.ExpiresSoon: api.AlarmCertificateEnds,
@@ -38,7 +38,7 @@ func (c *Certificates) Read(context.Context) (list []api.Alarm, err error) {
 	if c.reminded.IsZero() {
 		c.reminded = now // the registry logs new alarms
 	}
-	remind := now.Sub(c.reminded) >= remindEvery
+	remind := now.Sub(c.reminded) >= remindInterval
 	if remind {
 		c.reminded = now
 	}

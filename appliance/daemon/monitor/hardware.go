@@ -22,7 +22,7 @@ type Hardware struct {
 	host     string
 	onHealth func(context.Context, plan.Health)
 
-	looking sync.Mutex // serialises polls; guards poller and tracker
+	pollMu  sync.Mutex // serialises polls; guards poller and tracker
 	poller  *sensors.Poller
 	tracker *health.Tracker
 
@@ -46,7 +46,7 @@ func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Cont
 		tracker:  health.NewTracker(site.Health.Rules(), time.Duration(site.Health.HealthyAfterS)*time.Second),
 		memory:   healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
 	}
-	h.memory.recall(h.tracker)
+	h.memory.restore(h.tracker)
 	return h
 }
 
@@ -70,7 +70,7 @@ func (h *Hardware) Name() string { return "hardware" }
 
 // Read implements Source.
 func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
-	r := h.look(ctx)
+	r := h.poll(ctx)
 	facts := plan.Health{State: plan.HealthState(r.State)}
 	for _, f := range r.Findings {
 		// The finding leaves out the measured value, so that it changes in the Raft log only when its cause does.
@@ -91,15 +91,15 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 	return list, nil
 }
 
-// look polls all sensors and returns the new health report. It takes at most sensors.Limit.
-func (h *Hardware) look(ctx context.Context) health.Report {
-	h.looking.Lock()
-	defer h.looking.Unlock()
+// poll polls all sensors and returns the new health report. It takes at most sensors.Limit.
+func (h *Hardware) poll(ctx context.Context) health.Report {
+	h.pollMu.Lock()
+	defer h.pollMu.Unlock()
 	h.configure()
 	readings := h.poller.Poll(ctx)
 	now := time.Now()
 	r := h.tracker.Judge(readings, now)
-	h.memory.keep(h.tracker, r.State, now)
+	h.memory.save(h.tracker, r.State, now)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.report, h.at = r, now
@@ -139,7 +139,7 @@ func linksOf(cfg *config.Live, host string) func() []sensors.Link {
 func (h *Hardware) Run(ctx context.Context, r *alarm.Registry) error {
 	interval := func(s *config.Snapshot) time.Duration { return time.Duration(s.Health.PollS) * time.Second }
 	return config.Follow(ctx, h.config, interval, func(ctx context.Context, poll time.Duration) error {
-		r.Watch(ctx, h, alarm.Schedule{First: min(poll, 2*time.Second), Every: poll, Limit: 2 * sensors.Limit})
+		r.Watch(ctx, h, alarm.Schedule{First: min(poll, 2*time.Second), Interval: poll, Timeout: 2 * sensors.Limit})
 		return nil
 	})
 }

@@ -63,7 +63,7 @@ func TestThresholdsAndTheBMCFollowTheConfiguration(t *testing.T) {
 		next.Health.Thresholds = []config.Threshold{{Rule: "nvme_used", Degraded: degradedFrom}}
 		next.Hosts = []config.Host{{Name: "host-a", Fence: config.Fence{Kind: fenceKind}}}
 		cfg.Set(&next)
-		r := h.look(t.Context())
+		r := h.poll(t.Context())
 		return slices.ContainsFunc(r.Findings, func(f health.Finding) bool { return f.Rule == "nvme_used" }),
 			slices.ContainsFunc(r.Sources, func(s health.SourceStatus) bool { return s.Name == "redfish" })
 	}

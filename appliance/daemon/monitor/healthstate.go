@@ -17,11 +17,11 @@ type healthMemory struct {
 	at         time.Time    // time of the last write
 }
 
-// keepEvery is the minimum interval between writes while the host's health state is unchanged.
-const keepEvery = time.Minute
+// saveInterval is the minimum interval between writes while the host's health state is unchanged.
+const saveInterval = time.Minute
 
-func (m *healthMemory) keep(t *health.Tracker, state health.State, now time.Time) {
-	if state == m.state && now.Sub(m.at) < keepEvery {
+func (m *healthMemory) save(t *health.Tracker, state health.State, now time.Time) {
+	if state == m.state && now.Sub(m.at) < saveInterval {
 		return
 	}
 	m.state, m.at = state, now
@@ -30,7 +30,7 @@ func (m *healthMemory) keep(t *health.Tracker, state health.State, now time.Time
 	}
 }
 
-func (m *healthMemory) recall(t *health.Tracker) {
+func (m *healthMemory) restore(t *health.Tracker) {
 	f, err := os.Open(m.path)
 	if err != nil {
 		return

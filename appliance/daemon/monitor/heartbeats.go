@@ -44,21 +44,21 @@ type heartbeat struct {
 
 // beats is the heartbeat state of one instance.
 type beats struct {
-	stream deadline.Stream
-	looked time.Duration
+	stream    deadline.Stream
+	checkedAt time.Duration
 }
 
 const (
-	heartbeatsEvery = time.Second // interval at which new instances are detected
-	// beatsLives is the number of consecutive missed cycles after which a guest has missed its deadline.
-	beatsLives = 3
-	// beatWait is the read timeout. It lets the reader notice when it was itself scheduled late.
-	beatWait = 50 * time.Millisecond
+	heartbeatsInterval = time.Second // interval at which new instances are detected
+	// maxMissedCycles is the number of consecutive missed cycles after which a guest has missed its deadline.
+	maxMissedCycles = 3
+	// readTimeout is the read timeout. It lets the reader notice when it was itself scheduled late.
+	readTimeout = 50 * time.Millisecond
 )
 
 // Run supervises the heartbeats until ctx ends.
 func (h *Heartbeats) Run(ctx context.Context) error {
-	service.ForEach(ctx, heartbeatsEvery, h.wanted, h.follow)
+	service.ForEach(ctx, heartbeatsInterval, h.wanted, h.follow)
 	return nil
 }
 
@@ -80,11 +80,11 @@ func (h *Heartbeats) follow(ctx context.Context, of heartbeat) {
 	}
 	defer conn.Close()
 	expected := deadline.Expected{Kind: deadline.Heartbeat, Ref: "cycle of " + of.cycle.String(), MaxTime: of.cycle}
-	b := &beats{looked: clock.Now(), stream: deadline.Watch(expected, clock.Now())}
+	b := &beats{checkedAt: clock.Now(), stream: deadline.Watch(expected, clock.Now())}
 	h.mu.Lock()
 	h.beats[of.guest] = b
 	h.mu.Unlock()
-	h.read(ctx, conn, b, beatsLives*of.cycle)
+	h.read(ctx, conn, b, maxMissedCycles*of.cycle)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.beats[of.guest] == b {
@@ -98,20 +98,20 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives ti
 	buffer := make([]byte, 4096)
 	for ctx.Err() == nil {
 		from := clock.Now()
-		_ = conn.SetReadDeadline(time.Now().Add(beatWait)) // if the connection is closed, Read fails too
+		_ = conn.SetReadDeadline(time.Now().Add(readTimeout)) // if the connection is closed, Read fails too
 		n, err := conn.Read(buffer)
 		now := clock.Now()
 		h.mu.Lock()
 		switch {
 		case n > 0:
 			b.stream.Receive(now, deadline.Frame{Lives: lives})
-			b.looked = now
+			b.checkedAt = now
 			if bytes.Contains(buffer[:n], []byte("clock\n")) {
-				answers.Go(func() { h.tellClock(ctx, conn) })
+				answers.Go(func() { h.sendClock(ctx, conn) })
 			}
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			b.looked = from
-			if late := now - from - beatWait; late > beatWait/10 {
+			b.checkedAt = from
+			if late := now - from - readTimeout; late > readTimeout/10 {
 				b.stream.Starved(late)
 			}
 		}
@@ -122,18 +122,18 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives ti
 	}
 }
 
-// tellClock answers a guest's "clock" query with one line. The state is sent only on request, because unrequested
+// sendClock answers a guest's "clock" query with one line. The state is sent only on request, because unrequested
 // lines would be stale when read. If the guest does not read its answers, further ones are dropped.
-func (h *Heartbeats) tellClock(ctx context.Context, guest net.Conn) {
-	ctx, cancel := context.WithTimeout(ctx, clockWait)
+func (h *Heartbeats) sendClock(ctx context.Context, guest net.Conn) {
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 	line := "clock " + h.clockState(ctx) + "\n"
-	_ = guest.SetWriteDeadline(time.Now().Add(beatWait)) // if the connection is closed, Write fails too
+	_ = guest.SetWriteDeadline(time.Now().Add(readTimeout)) // if the connection is closed, Write fails too
 	_, _ = guest.Write([]byte(line))
 }
 
-// clockWait is the timeout for querying ptp4l.
-const clockWait = time.Second
+// clockTimeout is the timeout for querying ptp4l.
+const clockTimeout = time.Second
 
 // Of returns the guest's heartbeat status. It reports false if the guest does not run here or has no heartbeat.
 func (h *Heartbeats) Of(guest string) (deadline.Result, bool) {
@@ -143,5 +143,5 @@ func (h *Heartbeats) Of(guest string) (deadline.Result, bool) {
 	if b == nil {
 		return deadline.Result{}, false
 	}
-	return b.stream.Judge(b.looked), true
+	return b.stream.Judge(b.checkedAt), true
 }

@@ -23,7 +23,7 @@ func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
 	if err != nil {
 		h.Log.Warn("the move may not stop the guest; the guest keeps running here", "move", m.ID, "error", err)
 		if g := h.gateways.get(m.ID); g != nil {
-			g.notNow.Store(passes)
+			g.blocked.Store(passes)
 			g.Refuse(err.Error()) // if the gateway has died, followGateway reports that
 		}
 		return
@@ -31,10 +31,10 @@ func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
 	h.Loop.Post(ctx, agent.MoveAsksToStop{Move: m.ID})
 }
 
-// notNow returns the outcome of a move that is temporarily blocked by a partner or a protection event. An automatic
+// blocked returns the outcome of a move that is temporarily blocked by a partner or a protection event. An automatic
 // move counts as failed, so that it is retried after a delay. A refused move would not be retried until there is a
 // new request or a host or guest changes.
-func notNow(m replicated.Move) replicated.Outcome {
+func blockedOutcome(m replicated.Move) replicated.Outcome {
 	if m.By.Role == replicated.RoleHost {
 		return replicated.Failed
 	}

@@ -29,18 +29,18 @@ import (
 // The source would then resume from a state that predates what the destination did. The agent kills the instance
 // only after the gateway's exit is reported, and that report is delayed until the outcome here is settled.
 const (
-	againWait   = time.Second     // timeout of the request to the destination daemon
-	runWait     = time.Second     // timeout for resuming the instance
-	commitGrace = 2 * time.Second // timeout for handling the entire request
+	resendTimeout = time.Second     // timeout of the request to the destination daemon
+	resumeTimeout = time.Second     // timeout for resuming the instance
+	commitGrace   = 2 * time.Second // timeout for handling the entire request
 )
 
-// commitAgain resends COMMIT through the destination daemon and reports whether the guest runs there. This is safe
+// resendCommit resends COMMIT through the destination daemon and reports whether the guest runs there. This is safe
 // only if the commit marker definitely exists, so any error in reading the marker prevents it.
-func (h *Host) commitAgain(ctx context.Context, m replicated.Move) bool {
+func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 	if _, err := os.Lstat(filepath.Join(string(h.moveDir(m.ID)), gatewayapi.CommittedMarker)); err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, againWait)
+	ctx, cancel := context.WithTimeout(ctx, resendTimeout)
 	defer cancel()
 	answer, err := api.PeerCommit.Call(ctx, h.Peer(m.To), api.CommitRequest{Move: m.ID})
 	if err != nil {
@@ -66,8 +66,8 @@ func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (ap
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitGrace)
 	defer cancel()
-	runs, why := g.arrival.Settle(ctx, g.Kill)
-	return api.CommitAnswer{Running: runs, Reason: why}, nil
+	runs, reason := g.arrival.Settle(ctx, g.Kill)
+	return api.CommitAnswer{Running: runs, Reason: reason}, nil
 }
 
 // ran reports whether the guest has run on this destination, according to the cluster state or a local observation.
@@ -89,7 +89,7 @@ func (h *Host) runIncoming(ctx context.Context, m replicated.Move) error {
 	if h.underXen(m) {
 		return errors.New("xl destroyed the instance when the migration process exited")
 	}
-	ctx, cancel := context.WithTimeout(ctx, runWait)
+	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
-	return qemu.RunLoaded(ctx, h.Copies.Hypervisor.MoveSocket(m.Guest, m.Epoch))
+	return qemu.RunLoaded(ctx, h.Instances.Hypervisor.MoveSocket(m.Guest, m.Epoch))
 }

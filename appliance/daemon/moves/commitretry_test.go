@@ -84,8 +84,8 @@ func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string
 	h.runs(t, "read config\n"+script)
 	a := &arriving{Host: h, instance: &fakeInstance{status: "paused"}, results: make(chan agent.MoveResult, 1),
 		move: replicated.Move{ID: "g-2", Guest: "g", From: "host-b", To: "host-a", Epoch: 2, BudgetMs: 300, Phase: phase}}
-	h.logSays(a.move)
-	qmptest.Serve(t, h.Copies.Hypervisor.MoveSocket("g", 2), a.instance.answer)
+	h.setMove(a.move)
+	qmptest.Serve(t, h.Instances.Hypervisor.MoveSocket("g", 2), a.instance.answer)
 	if err := h.runGateway(t.Context(), a.move, destination, gatewayapi.DestinationConfig{}); err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestInDoubtMoveResumesLoadedDestination(t *testing.T) {
 // Under Xen, only the incoming marker distinguishes an instance that crashed on arrival from one still to arrive.
 func TestMovedInstanceIsNoLongerIncoming(t *testing.T) {
 	a := newArriving(t, replicated.InDoubt, readyThenHangs)
-	store := &a.Copies.Hypervisor.(*qemu.Runner).Store
+	store := &a.Instances.Hypervisor.(*qemu.Runner).Store
 	if err := errors.Join(os.MkdirAll(store.Dir("g", 2), 0o700), store.MarkIncoming("g", 2)); err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +271,7 @@ func TestCommitIsNotResentWithoutMarker(t *testing.T) {
 	}
 	var log strings.Builder
 	h.Log = slog.New(slog.NewTextHandler(&log, nil))
-	if h.commitAgain(t.Context(), m) || log.String() != "" {
+	if h.resendCommit(t.Context(), m) || log.String() != "" {
 		t.Errorf("COMMIT was sent again: %s; want nothing sent", &log)
 	}
 }

@@ -16,8 +16,8 @@ type gatewayProcess struct {
 	*supervise.Gateway
 	// arrival tracks whether the incoming guest has resumed. It is nil on the source.
 	arrival *supervise.Takeover
-	// notNow is true if stopping the guest was refused for a temporary reason.
-	notNow atomic.Bool
+	// blocked is true if stopping the guest was refused for a temporary reason.
+	blocked atomic.Bool
 }
 
 // spawnGateway starts a gateway process, which then waits for its configuration.

@@ -26,7 +26,7 @@ type Deps struct {
 	// PrepareTimeout is how long the agent waits for a destination to be ready.
 	PrepareTimeout  time.Duration
 	TLS             func() link.Files
-	Copies          *instances.Host
+	Instances       *instances.Host
 	ResumeLatencies *ResumeLatencies
 	// MayStop returns nil once the guest may be stopped for the move, which means that its partners are able to trip
 	// and no protection event is being retransmitted. It may block for several seconds.
@@ -37,8 +37,8 @@ type Deps struct {
 	EndReplica func(ctx context.Context, guest string) error
 	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
-	// Order proposes a Raft command on behalf of a user.
-	Order func(context.Context, replicated.Command) error
+	// Submit proposes a Raft command on behalf of a user.
+	Submit func(context.Context, replicated.Command) error
 }
 
 // Host runs the gateways of this host's moves.

@@ -11,8 +11,8 @@ import (
 // retryPoll is the interval at which tryAgain polls the cluster state.
 const retryPoll = 5 * time.Millisecond
 
-// againWithin is how long to wait for a failed move to be marked finished in the cluster state.
-const againWithin = 30 * time.Second
+// retryTimeout is how long to wait for a failed move to be marked finished in the cluster state.
+const retryTimeout = 30 * time.Second
 
 // retryOverOtherLAN returns the command that repeats a user's move after one of two LANs failed, and whether to
 // propose it. A move is retried once, in the same user's name. A drain retries its own moves. The new move avoids
@@ -33,12 +33,12 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 
 // tryAgain waits until the cluster state shows the move as failed, and then requests it again.
 func (h *Host) tryAgain(ctx context.Context, m replicated.Move, r gatewayapi.Result) {
-	ctx, cancel := context.WithTimeout(ctx, againWithin)
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		if c, ok := retryOverOtherLAN(h.Loop.State(), m, r); ok {
 			h.Log.Info("a LAN failure ended the move; it is tried once more", "move", m.ID, "as", c.BeginMove.ID, "reason", r.Reason)
-			if err := h.Order(ctx, c); err != nil {
+			if err := h.Submit(ctx, c); err != nil {
 				h.Log.Warn("cannot retry the move; the guest stays on this host", "move", m.ID, "error", err)
 			}
 			return

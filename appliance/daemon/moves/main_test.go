@@ -21,11 +21,11 @@ import (
 	"bumpless/migrate/link"
 )
 
-// asStranger is an environment variable that makes the test binary idle until its standard input is closed.
-const asStranger = "BUMPLESS_MOVES_TEST_STRANGER"
+// idleProcessEnv is an environment variable that makes the test binary idle until its standard input is closed.
+const idleProcessEnv = "BUMPLESS_MOVES_TEST_STRANGER"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asStranger) != "" {
+	if os.Getenv(idleProcessEnv) != "" {
 		_, _ = os.Stdout.WriteString("here\n") // the test waits for it
 		_, _ = io.Copy(io.Discard, os.Stdin)   // blocks until stdin is closed
 		os.Exit(0)
@@ -33,10 +33,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// stranger starts an idle process with the given arguments. ended is closed when the process exits.
-func stranger(t *testing.T, args ...string) (pid int, ended <-chan struct{}) {
+// startIdleProcess starts an idle process with the given arguments. ended is closed when the process exits.
+func startIdleProcess(t *testing.T, args ...string) (pid int, ended <-chan struct{}) {
 	c := exec.Command("/proc/self/exe", args...)
-	c.Env = append(os.Environ(), asStranger+"=1")
+	c.Env = append(os.Environ(), idleProcessEnv+"=1")
 	in, err := c.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -70,10 +70,10 @@ func newTestHost(t *testing.T) *Host {
 	h := &Host{Deps: Deps{Log: log, Loop: l, Self: self, Config: cfg, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
 		LastMoves:  func(func(string) bool, int) []gatewayapi.Result { return nil },
 		EndReplica: func(context.Context, string) error { return nil },
-		Copies: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil),
+		Instances: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil),
 			MayStart:         func(context.Context) error { return nil },
 			ResumeLatencyMs:  func(string) int { return 0 },
-			Say:              func(context.Context, string, replicated.Command) {},
+			Propose:          func(context.Context, string, replicated.Command) {},
 			PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
 			Peer:             rpc.NewAbsentClient,
 		})}}
@@ -102,5 +102,5 @@ func (h *Host) configure(change func(*config.Site)) {
 	next := *h.Config.Current()
 	change(&next.Site)
 	h.Config.Set(&next)
-	h.Copies.FollowConfig()
+	h.Instances.FollowConfig()
 }

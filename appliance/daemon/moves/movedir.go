@@ -25,8 +25,8 @@ func (h *Host) moveDir(id string) moveDir {
 	return moveDir(filepath.Join(h.Config.Current().RunDir, "moves", id))
 }
 
-// oldMove is the age at which a move's run directory is removed, unless the cluster state still lists the move.
-const oldMove = time.Hour
+// moveDirMaxAge is the age at which a move's run directory is removed, unless the cluster state still lists the move.
+const moveDirMaxAge = time.Hour
 
 // removeOldMoves deletes the run directories of old moves, because they occupy the host's memory (tmpfs).
 func (h *Host) removeOldMoves(now time.Time) {
@@ -34,7 +34,7 @@ func (h *Host) removeOldMoves(now time.Time) {
 	for _, d := range dirs {
 		_, listed := h.Loop.State().FindMove(d.Name())
 		info, err := d.Info()
-		if listed || err != nil || now.Sub(info.ModTime()) < oldMove {
+		if listed || err != nil || now.Sub(info.ModTime()) < moveDirMaxAge {
 			continue
 		}
 		if err := os.RemoveAll(string(h.moveDir(d.Name()))); err != nil {

@@ -17,7 +17,7 @@ import (
 
 func TestEndStrayKillsOldGateway(t *testing.T) {
 	d := moveDir(t.TempDir())
-	pid, ended := stranger(t, "gateway", "source")
+	pid, ended := startIdleProcess(t, "gateway", "source")
 	if err := writePID(filepath.Join(string(d), "source.pid"), pid); err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestEndStrayKillsOldGateway(t *testing.T) {
 
 func TestEndStraySparesReusedPID(t *testing.T) {
 	d := moveDir(t.TempDir())
-	pid, ended := stranger(t, "something", "else")
+	pid, ended := startIdleProcess(t, "something", "else")
 	if err := writePID(filepath.Join(string(d), "source.pid"), pid); err != nil {
 		t.Fatal(err)
 	}
@@ -86,10 +86,10 @@ func TestGatewayConfigUsesActionEpochAndRAMLimit(t *testing.T) {
 	h := newTestHost(t)
 	h.configure(func(s *config.Site) { s.Guests = []config.Guest{{Name: "g", MemoryMiB: 100}} })
 	h.configure(func(s *config.Site) { s.Move.ResumeLatencyMs = 40 })
-	h.Copies.ResumeLatencyMs = func(string) int { return 70 }
+	h.Instances.ResumeLatencyMs = func(string) int { return 70 }
 	m := replicated.Move{ID: "g-9", Guest: "g", From: "host-a", To: "host-b", Epoch: 9}
 	c := h.sourceConfig(agent.RunMove{Move: m, Epoch: 7}, vm.Capabilities{})
-	if want := h.Copies.Hypervisor.MoveSocket("g", 7); c.QMP != want {
+	if want := h.Instances.Hypervisor.MoveSocket("g", 7); c.QMP != want {
 		t.Errorf("QMP = %s; want %s, the action's epoch", c.QMP, want)
 	}
 	if d := h.destinationConfig(m); c.ResumeLatencyMs != 40 || d.ResumeLatencyMs != 70 {
@@ -104,7 +104,7 @@ func TestLocalDisksReachBothGateways(t *testing.T) {
 	h := newTestHost(t)
 	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"}, {Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64}}}
 	h.configure(func(s *config.Site) { s.Guests = []config.Guest{g} })
-	h.Copies.ResumeLatencyMs = func(string) int { return 0 }
+	h.Instances.ResumeLatencyMs = func(string) int { return 0 }
 	m := replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Epoch: 2}
 	source, destination := h.sourceConfig(agent.RunMove{Move: m, Epoch: 1}, vm.Capabilities{}).LocalDisks, h.destinationConfig(m).LocalDisks
 	if want := []string{"d1"}; !slices.Equal(source, want) || !slices.Equal(destination, want) {
@@ -116,7 +116,7 @@ func TestOldUnlistedMoveDirsAreRemoved(t *testing.T) {
 	h := newTestHost(t)
 	h.setMove(replicated.Move{ID: "listed", Guest: "g"})
 	now := time.Now()
-	for id, age := range map[string]time.Duration{"listed": 2 * oldMove, "old": 2 * oldMove, "new": 0} {
+	for id, age := range map[string]time.Duration{"listed": 2 * moveDirMaxAge, "old": 2 * moveDirMaxAge, "new": 0} {
 		if err := h.moveDir(id).create(); err != nil {
 			t.Fatal(err)
 		}

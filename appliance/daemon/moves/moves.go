@@ -25,7 +25,7 @@ const (
 // memory is sent.
 func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
-	err := h.Copies.StartIncoming(ctx, m, a.NotAfter)
+	err := h.Instances.StartIncoming(ctx, m, a.NotAfter)
 	if err == nil {
 		err = h.runGateway(ctx, m, destination, h.destinationConfig(m))
 	}
@@ -39,10 +39,10 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	bounded, cancel := context.WithTimeout(ctx, instances.StartTimeout)
 	defer cancel()
-	here, err := h.Copies.Hypervisor.Probe(bounded)
+	here, err := h.Instances.Hypervisor.Probe(bounded)
 	if err == nil {
 		// The moves of a drain have not been through the checks of a user's move request.
-		if err := here.CheckOutgoing(h.Copies.Hypervisor.AllSpecs()[a.Move.Guest]); err != nil {
+		if err := here.CheckOutgoing(h.Instances.Hypervisor.AllSpecs()[a.Move.Guest]); err != nil {
 			h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Refused, Why: err.Error()})
 			return
 		}
@@ -50,12 +50,12 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	if err := h.MayStop(ctx, a.Move); err != nil { // check early, to avoid sending the memory for nothing
 		h.Log.Warn("the move is not started; the guest keeps running here", "move", a.Move.ID, "error", err)
 		h.expected.ended(a.Move.ID)
-		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: notNow(a.Move), Why: err.Error()})
+		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: blockedOutcome(a.Move), Why: err.Error()})
 		return
 	}
 	err = h.EndReplica(bounded, a.Move.Guest)
 	if err == nil {
-		err = h.Copies.Hypervisor.MarkRan(a.Move.Guest, a.Epoch)
+		err = h.Instances.Hypervisor.MarkRan(a.Move.Guest, a.Epoch)
 	}
 	if err == nil {
 		err = h.runGateway(ctx, a.Move, source, h.sourceConfig(a, here))
@@ -73,13 +73,13 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	if err := dir.create(); err != nil {
 		return err
 	}
-	f := following{move: m, role: role}
-	f.again = supervise.NewCommitRetry(func() bool { return h.commitAgain(ctx, m) })
-	unheard := func() { h.commitUnheard(m, f.again) }
+	f := supervision{move: m, role: role}
+	f.again = supervise.NewCommitRetry(func() bool { return h.resendCommit(ctx, m) })
+	onTimeout := func() { h.onCommitTimeout(m, f.again) }
 	if h.underXen(m) {
-		unheard = func() {} // COMMIT cannot be resent under Xen; see Commit
+		onTimeout = func() {} // COMMIT cannot be resent under Xen; see Commit
 	}
-	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.endSilentGateway(m) }, unheard)
+	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.killHungGateway(m) }, onTimeout)
 	if h.underXen(m) {
 		f.guard.LetRollBack(xen.EndWait + time.Second)
 	}
@@ -100,7 +100,7 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 			arrives.Saw(e)
 			f.listener.Saw(e)
 		}
-		h.gatewaySaid(ctx, m, role, e)
+		h.onGatewayEvent(ctx, m, role, e)
 	})
 	if err != nil {
 		f.listener.Close()
@@ -113,7 +113,7 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 }
 
 func (h *Host) underXen(m replicated.Move) bool {
-	domain, _ := h.Copies.Hypervisor.Domain(m.Guest, m.Epoch)
+	domain, _ := h.Instances.Hypervisor.Domain(m.Guest, m.Epoch)
 	return domain != ""
 }
 
@@ -127,8 +127,8 @@ func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error
 	return spawnGateway(h.Binary, role, string(h.moveDir(m.ID)))
 }
 
-// following holds the state that the daemon needs to supervise one gateway.
-type following struct {
+// supervision holds the state that the daemon needs to supervise one gateway.
+type supervision struct {
 	move     replicated.Move
 	role     string
 	guard    *supervise.StopTimer
@@ -136,9 +136,9 @@ type following struct {
 	listener *stationbus.FrameListener // used on the destination; may be nil
 }
 
-// commitUnheard handles a source gateway that has waited too long for RUNNING. It resends COMMIT through the daemons.
+// onCommitTimeout handles a source gateway that has waited too long for RUNNING. It resends COMMIT through the daemons.
 // If that fails too, it kills the gateway, so that the leader can resolve the move.
-func (h *Host) commitUnheard(m replicated.Move, again *supervise.CommitRetry) {
+func (h *Host) onCommitTimeout(m replicated.Move, again *supervise.CommitRetry) {
 	runs, g := again.Answered(), h.gateways.get(m.ID)
 	switch {
 	case g == nil:
@@ -149,9 +149,9 @@ func (h *Host) commitUnheard(m replicated.Move, again *supervise.CommitRetry) {
 	}
 }
 
-// endSilentGateway kills a source gateway that has kept its guest stopped for the entire budget, or that does not
+// killHungGateway kills a source gateway that has kept its guest stopped for the entire budget, or that does not
 // exit although the guest runs on the destination. followGateway then reports the exit to the agent.
-func (h *Host) endSilentGateway(m replicated.Move) {
+func (h *Host) killHungGateway(m replicated.Move) {
 	if g := h.gateways.get(m.ID); g != nil {
 		g.Kill() // kill before logging, so that a blocked logger cannot keep the guest stopped
 		h.Log.Warn("the migration process did not answer in time and was killed", "move", m.ID, "budget_ms", m.BudgetMs)
@@ -159,7 +159,7 @@ func (h *Host) endSilentGateway(m replicated.Move) {
 }
 
 // followGateway waits for the gateway to exit and reports the outcome of the move to the agent.
-func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following) {
+func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervision) {
 	select {
 	case <-g.Done:
 	case <-ctx.Done():
@@ -174,8 +174,8 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following
 	if r.Outcome == "" {
 		r.Outcome = replicated.Failed
 	}
-	if r.Outcome == replicated.Refused && g.notNow.Load() {
-		r.Outcome = notNow(f.move)
+	if r.Outcome == replicated.Refused && g.blocked.Load() {
+		r.Outcome = blockedOutcome(f.move)
 	}
 	if f.role == source {
 		h.sourceEnded(f, &r)
@@ -188,21 +188,21 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f following
 	// The agent needs an observation made after the gateway's exit. Skip it if the guest stays here: the guest may
 	// still be stopped, and an observation takes seconds if a QEMU is unresponsive.
 	if !stays {
-		h.Copies.Observe(ctx)
+		h.Instances.Observe(ctx)
 	}
 	h.Loop.Post(ctx, r)
 	h.Log.Info("gateway ended", "move", f.move.ID, "side", f.role, "outcome", r.Outcome, "committed", r.Committed, "reason", r.Why)
 	if g.Garbled != nil {
 		h.Log.Warn("cannot parse the output of the migration process", "move", f.move.ID, "error", g.Garbled)
 	}
-	h.Copies.Observe(ctx)
+	h.Instances.Observe(ctx)
 	if f.role == source && g.Result != nil && g.Result.LinkBroke {
 		h.tryAgain(ctx, f.move, *g.Result)
 	}
 	h.removeOldMoves(time.Now())
 }
 
-func (h *Host) sourceEnded(f following, r *agent.MoveResult) {
+func (h *Host) sourceEnded(f supervision, r *agent.MoveResult) {
 	r.Committed = r.Outcome != replicated.Moved && h.moveDir(f.move.ID).committed(gatewayapi.CommittedMarker)
 	if r.Committed && f.again.Soon() {
 		r.Outcome, r.Committed, r.Why = replicated.Moved, false, "the destination's daemon confirms that the guest runs there: "+r.Why
@@ -210,15 +210,15 @@ func (h *Host) sourceEnded(f following, r *agent.MoveResult) {
 }
 
 func (h *Host) destinationEnded(ctx context.Context, a *supervise.Takeover, m replicated.Move, r *agent.MoveResult) {
-	runs, why := a.End(ctx, r.Outcome == replicated.Moved, func() error { return h.runIncoming(ctx, m) })
+	runs, reason := a.End(ctx, r.Outcome == replicated.Moved, func() error { return h.runIncoming(ctx, m) })
 	if !runs {
-		r.Why += "; " + why
+		r.Why += "; " + reason
 		return
 	}
 	if r.Outcome != replicated.Moved {
 		r.Outcome, r.Why = replicated.Moved, "the destination's daemon resumed the guest: "+r.Why
 	}
-	if err := h.Copies.Hypervisor.MarkRan(m.Guest, m.Epoch); err != nil { // the next observation marks a live instance anyway
+	if err := h.Instances.Hypervisor.MarkRan(m.Guest, m.Epoch); err != nil { // the next observation marks a live instance anyway
 		h.Log.Warn("cannot mark the moved instance as running; it still counts as incoming", "move", m.ID, "error", err)
 	}
 }
@@ -256,10 +256,10 @@ func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 	}
 	r := agent.MoveResult{Move: a.Move, Outcome: replicated.Failed, Committed: dir.committed(gatewayapi.CommittedMarker), Why: a.Why}
 	if r.Committed {
-		h.Copies.Observe(ctx)
+		h.Instances.Observe(ctx)
 	}
 	h.Loop.Post(ctx, r)
-	h.Copies.Observe(ctx)
+	h.Instances.Observe(ctx)
 }
 
 func (h *Host) inDoubt(move string) bool {

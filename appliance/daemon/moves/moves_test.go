@@ -60,9 +60,9 @@ func TestStoppedGuestDoesNotWaitForOtherMonitors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	stranger(t, "socket,id=qmp,path="+monitor+",server=on")
-	if copies, err := h.Copies.Hypervisor.Find(); err != nil || len(copies) != 1 {
-		t.Fatalf("Find() = %v, %v; want the unresponsive instance", copies, err)
+	startIdleProcess(t, "socket,id=qmp,path="+monitor+",server=on")
+	if found, err := h.Instances.Hypervisor.Find(); err != nil || len(found) != 1 {
+		t.Fatalf("Find() = %v, %v; want the unresponsive instance", found, err)
 	}
 	h.runs(t, "read config\necho '{\"phase\":\"stop\",\"at_ms\":1}'\n")
 	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 60_000}, source, gatewayapi.SourceConfig{}); err != nil {

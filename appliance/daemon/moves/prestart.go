@@ -83,7 +83,7 @@ const expectPoll = 200 * time.Millisecond
 // harmless. The move then only has less information about the guest's writes.
 func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	move := a.Move.ID
-	if domain, _ := h.Copies.Hypervisor.Domain(a.Move.Guest, a.Epoch); domain != "" {
+	if domain, _ := h.Instances.Hypervisor.Domain(a.Move.Guest, a.Epoch); domain != "" {
 		return // Xen's gateways cannot read the guest's memory
 	}
 	g, err := h.expected.start(move, func() (*gatewayProcess, error) { return h.spawnExpected(a) })
@@ -133,11 +133,11 @@ func (h *Host) spawnExpected(a agent.ExpectMove) (*gatewayProcess, error) {
 
 // pidOf returns the process ID of the guest's local instance with the given epoch.
 func (h *Host) pidOf(guest string, epoch uint64) (int, error) {
-	copies, err := h.Copies.Hypervisor.Find()
+	found, err := h.Instances.Hypervisor.Find()
 	if err != nil {
 		return 0, err
 	}
-	for _, c := range copies {
+	for _, c := range found {
 		if c.Guest == guest && c.Epoch == epoch {
 			return c.PID, nil
 		}

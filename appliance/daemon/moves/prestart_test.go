@@ -26,8 +26,8 @@ func expecting(t *testing.T) (h *Host, dir string, pid int) {
 	t.Helper()
 	h, dir = newTestHost(t), t.TempDir()
 	h.runs(t, fmt.Sprintf(notes, dir))
-	socket := h.Copies.Hypervisor.MoveSocket("g", 2)
-	pid, _ = stranger(t, "socket,id=qmp,path="+filepath.Join(filepath.Dir(socket), "qmp"))
+	socket := h.Instances.Hypervisor.MoveSocket("g", 2)
+	pid, _ = startIdleProcess(t, "socket,id=qmp,path="+filepath.Join(filepath.Dir(socket), "qmp"))
 	h.setMove(coming)
 	t.Cleanup(h.Abandon)
 	return h, dir, pid

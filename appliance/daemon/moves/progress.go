@@ -30,7 +30,7 @@ type ProgressHub struct {
 }
 
 // watch returns the move's past progress lines, a channel with the future lines of all moves, and a stop function.
-func (h *ProgressHub) watch(move string) (said []api.Progress, more <-chan api.Progress, stop func()) {
+func (h *ProgressHub) watch(move string) (past []api.Progress, more <-chan api.Progress, stop func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.watchers == nil {
@@ -38,7 +38,7 @@ func (h *ProgressHub) watch(move string) (said []api.Progress, more <-chan api.P
 	}
 	ch := make(chan api.Progress, watcherBacklog)
 	h.watchers[ch] = true
-	return append(said, h.kept[move]...), ch, func() {
+	return append(past, h.kept[move]...), ch, func() {
 		h.mu.Lock()
 		delete(h.watchers, ch)
 		h.mu.Unlock()
@@ -75,21 +75,21 @@ func (h *ProgressHub) keep(p api.Progress) {
 }
 
 // LocalProgress handles api.PeerProgress. It streams the progress of this host's gateway until the move ends.
-func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error {
-	said, more, stop := h.Progress.watch(r.Move)
+func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, onLine func(api.Progress)) error {
+	past, more, stop := h.Progress.watch(r.Move)
 	defer stop()
 	for {
-		for _, p := range said {
+		for _, p := range past {
 			p.Final = p.Result != nil
-			if tell(p); p.Final {
+			if onLine(p); p.Final {
 				return nil
 			}
 		}
 		select {
 		case p := <-more:
-			said = nil
+			past = nil
 			if p.Move == r.Move {
-				said = []api.Progress{p}
+				past = []api.Progress{p}
 			}
 		case <-ctx.Done():
 			return ctx.Err()
@@ -97,8 +97,8 @@ func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, tell fu
 	}
 }
 
-// gatewaySaid handles one event from a gateway.
-func (h *Host) gatewaySaid(ctx context.Context, m replicated.Move, role string, e gatewayapi.Event) {
+// onGatewayEvent handles one event from a gateway.
+func (h *Host) onGatewayEvent(ctx context.Context, m replicated.Move, role string, e gatewayapi.Event) {
 	switch {
 	case role == destination:
 		if len(e.Addresses) > 0 {
@@ -128,10 +128,10 @@ func (h *Host) gatewaySaid(ctx context.Context, m replicated.Move, role string, 
 
 // listenFor starts listening for the first frame of an incoming guest. On error it logs a warning and returns nil.
 func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
-	tell := func(heard api.FirstFrame) {
-		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "first-frame", FirstFrame: &heard})
+	onLine := func(first api.FirstFrame) {
+		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "first-frame", FirstFrame: &first})
 	}
-	l, err := stationbus.ListenFor(h.tasks.Go, h.Config.Host(h.Self).BusBridge, h.Copies.BusMAC(m.Guest), tell, func(ms int) { h.heard(m, ms) })
+	l, err := stationbus.ListenFor(h.tasks.Go, h.Config.Host(h.Self).BusBridge, h.Instances.BusMAC(m.Guest), onLine, func(ms int) { h.recordResumeLatency(m, ms) })
 	if err != nil {
 		h.Log.Warn("the resume latency of a move will not be measured", "move", m.ID, "error", err)
 		return nil
@@ -139,10 +139,10 @@ func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	return l
 }
 
-// heard records the resume latency of a move: the time in ms from the guest's resume to its first frame.
-func (h *Host) heard(m replicated.Move, ms int) {
+// recordResumeLatency records the resume latency of a move: the time in ms from the guest's resume to its first frame.
+func (h *Host) recordResumeLatency(m replicated.Move, ms int) {
 	h.Log.Info("the guest has sent its first frame after the move", "move", m.ID, "guest", m.Guest, "resume_latency_ms", ms)
-	known := func(guest string) bool { _, ok := h.Copies.Hypervisor.Spec(guest); return ok }
+	known := func(guest string) bool { _, ok := h.Instances.Hypervisor.Spec(guest); return ok }
 	if err := h.ResumeLatencies.Add(m.Guest, ms, known); err != nil {
 		h.Log.Warn("cannot save the resume latency; the next move may reserve too little of its budget", "error", err)
 	}

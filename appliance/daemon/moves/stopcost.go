@@ -15,7 +15,7 @@ const learnFrom = 5
 // never moved, it uses the moves of other guests with the same hypervisor.
 func (h *Host) FixedMs(name string, at vm.Capabilities) int {
 	guests := h.Loop.State().Guests
-	devices := at.DevicesMs(h.Copies.Hypervisor.AllSpecs()[name])
+	devices := at.DevicesMs(h.Instances.Hypervisor.AllSpecs()[name])
 	factor, known := gatewayapi.ExpectedStopFactor(h.LastMoves(func(other string) bool { return other == name }, learnFrom))
 	if !known {
 		alike := func(other string) bool { return guests[other].Hypervisor == guests[name].Hypervisor }

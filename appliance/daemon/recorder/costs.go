@@ -14,26 +14,26 @@ import (
 )
 
 const (
-	costsEvery = 10 * time.Second
-	// costsOf is the number of recent moves per guest that are used. Older moves may reflect a different workload.
-	costsOf = 5
+	costsInterval = 10 * time.Second
+	// movesPerCost is the number of recent moves per guest that are used. Older moves may reflect a different workload.
+	movesPerCost = 5
 )
 
-// TellCosts posts the measured costs of each guest's recent moves to the agent, which uses them to plan moves.
+// PublishCosts posts the measured costs of each guest's recent moves to the agent, which uses them to plan moves.
 // It returns when ctx ends.
-func (r *Recorder) TellCosts(ctx context.Context) {
+func (r *Recorder) PublishCosts(ctx context.Context) {
 	newest := ""
-	for clock.Pause(ctx, costsEvery) {
+	for clock.Pause(ctx, costsInterval) {
 		list := r.Store.List()
 		if len(list) > 0 && list[len(list)-1].ID != newest {
 			newest = list[len(list)-1].ID
-			r.Loop.Post(ctx, agent.MovesMeasured{Costs: costs(list, r.whole)})
+			r.Loop.Post(ctx, agent.MovesMeasured{Costs: costs(list, r.loadRecord)})
 		}
 	}
 }
 
-// whole loads a complete record from the store. Store.List returns only the record's header fields.
-func (r *Recorder) whole(id string) (audit.Record, error) {
+// loadRecord loads a complete record from the store. Store.List returns only the record's header fields.
+func (r *Recorder) loadRecord(id string) (audit.Record, error) {
 	e, err := r.Store.Get(id)
 	if err != nil {
 		return audit.Record{}, err
@@ -42,14 +42,14 @@ func (r *Recorder) whole(id string) (audit.Record, error) {
 }
 
 // costs returns the median blackout and transfer size of each guest's recent successful moves.
-func costs(list []audit.Record, whole func(id string) (audit.Record, error)) map[string]plan.MoveCost {
+func costs(list []audit.Record, load func(id string) (audit.Record, error)) map[string]plan.MoveCost {
 	pauses, sizes := map[string][]int{}, map[string][]int{}
 	list = slices.SortedFunc(slices.Values(list), func(a, b audit.Record) int { return int(b.BeganMs - a.BeganMs) })
 	for _, head := range list {
-		if head.Outcome != string(replicated.Moved) || len(head.Limits) == 0 || len(pauses[head.Limits[0].Guest]) == costsOf {
+		if head.Outcome != string(replicated.Moved) || len(head.Limits) == 0 || len(pauses[head.Limits[0].Guest]) == movesPerCost {
 			continue
 		}
-		r, err := whole(head.ID)
+		r, err := load(head.ID)
 		var figures struct {
 			LinkBytes int64 `json:"link_bytes"`
 		}

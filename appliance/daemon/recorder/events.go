@@ -13,19 +13,19 @@ import (
 
 // event is a move, drain or failover that needs a record. Its times are on the monotonic clock (clock.Now).
 type event struct {
-	key       string // identifies the event on every host
-	kind      audit.Kind
-	began     time.Duration
-	ended     time.Duration
-	by        replicated.Requester
-	cause     plan.Cause
-	reason    string
-	guests    []string // the affected guests
-	hosts     []string // the hosts under test
-	before    []audit.Place
-	from      uint64          // Raft index of the first entry about the event
-	move      replicated.Move // set for a move
-	to, taken string          // for a failover, the guest's new host and its failed host
+	key          string // identifies the event on every host
+	kind         audit.Kind
+	began        time.Duration
+	ended        time.Duration
+	by           replicated.Requester
+	cause        plan.Cause
+	reason       string
+	guests       []string // the affected guests
+	hosts        []string // the hosts under test
+	before       []audit.Place
+	from         uint64          // Raft index of the first entry about the event
+	move         replicated.Move // set for a move
+	to, lostHost string          // for a failover, the guest's new host and its failed host
 }
 
 // watch detects events by comparing successive cluster states.
@@ -44,8 +44,8 @@ type beginning struct {
 	guests []string // for a drain, the guests on the host
 }
 
-// see returns the events that have finished since the previous state. The first state produces no events.
-func (w *watch) see(s replicated.State, now time.Duration) (list []event) {
+// update returns the events that have finished since the previous state. The first state produces no events.
+func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 	if !w.begun {
 		w.past, w.moves, w.empty, w.runs = map[string]bool{}, map[string]beginning{}, map[string]beginning{}, map[string]replicated.Guest{}
 	}
@@ -120,7 +120,7 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 			w.runs[name] = g
 			if ran && g.Instance != was.Instance && g.LastMove == "" && g.StartCause.Unplanned() {
 				list = append(list, event{key: fmt.Sprintf("start %s %d", name, g.Instance), kind: audit.Failover, cause: g.StartCause, began: now, ended: now, guests: []string{name},
-					hosts: []string{was.Owner}, before: []audit.Place{{Guest: name, Host: was.Owner}}, from: g.InstanceIndex, taken: was.Owner, to: g.Owner})
+					hosts: []string{was.Owner}, before: []audit.Place{{Guest: name, Host: was.Owner}}, from: g.InstanceIndex, lostHost: was.Owner, to: g.Owner})
 			}
 		}
 	}

@@ -80,7 +80,7 @@ func TestWatchDetectsEvents(t *testing.T) {
 		var w watch
 		var got []string
 		for i, s := range c.states {
-			for _, e := range w.see(s, time.Duration(i)*time.Second) {
+			for _, e := range w.update(s, time.Duration(i)*time.Second) {
 				got = append(got, string(e.kind)+": "+e.key)
 			}
 		}
@@ -93,17 +93,17 @@ func TestWatchDetectsEvents(t *testing.T) {
 func TestReasonTextDoesNotMakeAnEvacuation(t *testing.T) {
 	withReason := func(s *replicated.State) { s.PastMoves[0].Reason = "evacuate the room for painting" }
 	var w watch
-	w.see(site(4, "a", 1), 0)
-	events := w.see(site(6, "b", 2, moved(plan.CauseUser), withReason), 1)
+	w.update(site(4, "a", 1), 0)
+	events := w.update(site(6, "b", 2, moved(plan.CauseUser), withReason), 1)
 	if len(events) != 1 || events[0].kind != audit.Move || events[0].cause != plan.CauseUser {
-		t.Errorf("see() = %+v; want one event of kind %q with the cause %q", events, audit.Move, plan.CauseUser)
+		t.Errorf("update() = %+v; want one event of kind %q with the cause %q", events, audit.Move, plan.CauseUser)
 	}
 }
 
 func TestMeasuringHostSignsFirst(t *testing.T) {
 	ms := 1.0
 	r := audit.Record{Limits: []audit.Limit{{By: "witness", Measured: &ms}}, Hosts: []audit.Host{{Name: "a", Release: "1", UnderTest: true}, {Name: "b", Release: "1"}, {Name: "c"}, {Name: "witness", Release: "1"}}}
-	if got := seconds(r, "b"); !slices.Equal(got, []string{"witness", "a"}) {
-		t.Errorf("seconds() = %q; want the witness, then host a, and none that did not answer", got)
+	if got := cosigners(r, "b"); !slices.Equal(got, []string{"witness", "a"}) {
+		t.Errorf("cosigners() = %q; want the witness, then host a, and none that did not answer", got)
 	}
 }

@@ -8,16 +8,16 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// forgetMoves is the age in ms after which a move's statistics are ignored. Hosts and guests change, and a guest
+// maxMoveAgeMs is the age in ms after which a move's statistics are ignored. Hosts and guests change, and a guest
 // whose moves are refused because of old statistics would never be measured again.
-const forgetMoves = 30 * 24 * 3600 * 1000
+const maxMoveAgeMs = 30 * 24 * 3600 * 1000
 
 // LastMoves returns the statistics of the newest n moves of the matching guests. It works on any host.
 func (r *Recorder) LastMoves(of func(guest string) bool, n int, nowMs int64) (list []gatewayapi.Result) {
 	all := r.Store.List()
 	slices.Reverse(all)
 	for _, known := range all {
-		if len(list) == n || nowMs-known.EndedMs > forgetMoves {
+		if len(list) == n || nowMs-known.EndedMs > maxMoveAgeMs {
 			break
 		}
 		if known.Kind != audit.Move && known.Kind != audit.Evacuation || !about(known, of) {
@@ -28,7 +28,7 @@ func (r *Recorder) LastMoves(of func(guest string) bool, n int, nowMs int64) (li
 			continue // the store has just deleted this record to make room
 		}
 		var figures gatewayapi.Result
-		if whole, err := e.Record(); err == nil && len(whole.Figures) > 0 && json.Unmarshal(whole.Figures, &figures) == nil {
+		if record, err := e.Record(); err == nil && len(record.Figures) > 0 && json.Unmarshal(record.Figures, &figures) == nil {
 			list = append(list, figures)
 		}
 	}

@@ -14,23 +14,23 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// given holds the measurements that this host has recently reported. It refuses to sign any others as its own.
-type given struct {
+// reportedSet holds the measurements that this host has recently reported. It refuses to sign any others as its own.
+type reportedSet struct {
 	mu   sync.Mutex
 	list []audit.Measurement
 }
 
-// maxGiven is the number of measurements remembered, enough for several queries about all guests of a site.
-const maxGiven = 1024
+// maxReported is the number of measurements remembered, enough for several queries about all guests of a site.
+const maxReported = 1024
 
-func (g *given) note(list []audit.Measurement) {
+func (g *reportedSet) note(list []audit.Measurement) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.list = append(g.list, list...)
-	g.list = slices.Clone(g.list[max(0, len(g.list)-maxGiven):])
+	g.list = slices.Clone(g.list[max(0, len(g.list)-maxReported):])
 }
 
-func (g *given) has(m audit.Measurement) bool {
+func (g *reportedSet) has(m audit.Measurement) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.ContainsFunc(g.list, func(x audit.Measurement) bool { return reflect.DeepEqual(x, m) })
@@ -39,7 +39,7 @@ func (g *given) has(m audit.Measurement) bool {
 // Measure handles api.PeerMeasure.
 func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
 	a := api.MeasureAnswer{Host: r.Facts(), Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, q.Guests)}
-	r.given.note(a.Measured)
+	r.reported.note(a.Measured)
 	return a, nil
 }
 
@@ -59,12 +59,12 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 		return refuse("record %s of site %.80q was written by %s, so host %s may not request a signature for it", rec.ID, rec.Site, rec.Writer, host)
 	}
 	for _, m := range rec.Measured {
-		if m.Host == r.Self && !r.given.has(m) {
+		if m.Host == r.Self && !r.reported.has(m) {
 			return refuse("record %s has a measurement of guest %s that host %s has not made", rec.ID, m.Guest, r.Self)
 		}
 	}
 	for _, l := range rec.Limits {
-		if l.By == r.Self && !rec.Founded(l) {
+		if l.By == r.Self && !rec.SupportsLimit(l) {
 			return refuse("record %s has a value for %s of guest %s that host %s has not made", rec.ID, l.Metric, l.Guest, r.Self)
 		}
 	}
@@ -106,17 +106,17 @@ func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envel
 }
 
 const (
-	catchUpEvery = 20 * time.Second
-	// wholeEvery is the number of catch-up rounds between searches for gaps inside the chains.
-	wholeEvery = 180
+	catchUpInterval = 20 * time.Second
+	// gapSearchRounds is the number of catch-up rounds between searches for gaps inside the chains.
+	gapSearchRounds = 180
 )
 
 // CatchUp asks the other hosts in turn for records that this one does not have, until ctx ends.
 func (r *Recorder) CatchUp(ctx context.Context) {
 	c := catcher{r, map[string]int{}}
-	for n := 0; clock.Pause(ctx, catchUpEvery); n++ {
+	for n := 0; clock.Pause(ctx, catchUpInterval); n++ {
 		if others := r.Others(); len(others) > 0 {
-			c.ask(ctx, others[n%len(others)], n%wholeEvery < len(others))
+			c.ask(ctx, others[n%len(others)], n%gapSearchRounds < len(others))
 		}
 	}
 }
@@ -128,13 +128,13 @@ type catcher struct {
 	refused map[string]int
 }
 
-// ask fetches the records that are newer than the local ones from a host. If whole is set, it starts at the first gap.
-func (c catcher) ask(ctx context.Context, host string, whole bool) {
-	newest := c.Store.Newest(whole)
+// ask fetches the records that are newer than the local ones from a host. If fillGaps is set, it starts at the first gap.
+func (c catcher) ask(ctx context.Context, host string, fillGaps bool) {
+	newest := c.Store.Newest(fillGaps)
 	for chain, n := range c.refused {
 		newest[chain] = max(newest[chain], n)
 	}
-	asking, cancel := context.WithTimeout(ctx, askWait)
+	asking, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	list, err := api.PeerMissedRecords.Call(asking, c.Peer(host), api.MissedRequest{Newest: newest})
 	if err != nil {

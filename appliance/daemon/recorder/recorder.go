@@ -37,31 +37,31 @@ type Deps struct {
 	Signer    *audit.Signer `dep:"optional"` // nil if this host has no usable key
 	Authority *x509.CertPool
 	// Progress replays the progress of a finished move, like api.WatchProgress.
-	Progress func(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
+	Progress func(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
 }
 
 // Recorder writes and stores audit records. Every host tracks events, but only the leader writes their records.
 type Recorder struct {
 	Deps
 
-	writing sync.Mutex // serialises writes, because each record contains the previous one's hash
-	given   given
-	tasks   service.Tasks
+	writing  sync.Mutex // serialises writes, because each record contains the previous one's hash
+	reported reportedSet
+	tasks    service.Tasks
 }
 
 // New returns a Recorder. It panics if a dependency is missing.
 func New(d Deps) *Recorder { return &Recorder{Deps: service.Require(d)} }
 
 const (
-	lookEvery = 250 * time.Millisecond
-	// settle is how long after a move a blackout is still attributed to it, because the guest's caches are cold.
-	settle = 3 * time.Second
-	// heardWait is how long to wait for a restarted guest's first frame on the station bus.
-	heardWait = 3 * time.Minute
-	// forget is the age at which an event is dropped if no leader has written its record.
-	forget = 10 * time.Minute
-	// listenBefore is how much traffic before a move is measured, to learn the guest's normal frame interval.
-	listenBefore = 3 * time.Second
+	pollInterval = 250 * time.Millisecond
+	// settleTime is how long after a move a blackout is still attributed to it, because the guest's caches are cold.
+	settleTime = 3 * time.Second
+	// firstFrameTimeout is how long to wait for a restarted guest's first frame on the station bus.
+	firstFrameTimeout = 3 * time.Minute
+	// maxEventAge is the age at which an event is dropped if no leader has written its record.
+	maxEventAge = 10 * time.Minute
+	// baselinePeriod is how much traffic before a move is measured, to learn the guest's normal frame interval.
+	baselinePeriod = 3 * time.Second
 )
 
 // Run watches the cluster state until ctx ends. While this host is the leader, it writes a record for each event.
@@ -69,11 +69,11 @@ func (r *Recorder) Run(ctx context.Context) error {
 	var w watch
 	var pending []event
 	r.Facts() // compute the program's digest once, at start-up
-	for clock.Pause(ctx, lookEvery) {
+	for clock.Pause(ctx, pollInterval) {
 		now := clock.Now()
-		pending = append(pending, w.see(r.Loop.State(), now)...)
-		pending = slices.DeleteFunc(pending, func(e event) bool { return now-e.ended > forget || r.Store.Of(e.key) })
-		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settle {
+		pending = append(pending, w.update(r.Loop.State(), now)...)
+		pending = slices.DeleteFunc(pending, func(e event) bool { return now-e.ended > maxEventAge || r.Store.HasEvent(e.key) })
+		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settleTime {
 			e := pending[0]
 			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) }) // a failover's record waits for the guest to boot
 			pending = pending[1:]
@@ -92,7 +92,7 @@ func (r *Recorder) record(ctx context.Context, e event) {
 func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
-	d := audit.Draft{Since: e.began - listenBefore, Guests: e.guests, UnderTest: e.hosts, Record: audit.Record{Kind: e.kind, BeganMs: began.UnixMilli(), Event: e.key,
+	d := audit.Draft{Since: e.began - baselinePeriod, Guests: e.guests, UnderTest: e.hosts, Record: audit.Record{Kind: e.kind, BeganMs: began.UnixMilli(), Event: e.key,
 		RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role}, Cause: string(e.cause), Reason: e.reason, Before: e.before, Steps: steps(s, e)}}
 	for _, g := range e.guests {
 		d.Limits = append(d.Limits, audit.OnBus(g, s.Guests[g].BudgetMs)...)
@@ -114,7 +114,7 @@ func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
 	d.Text = fmt.Sprintf("guest %s moves from %s to %s", m.Guest, m.From, m.To)
 	d.Claim = "a planned move interrupts the guest for no longer than its budget, and only one instance runs"
 	d.Outcome, d.OutcomeReason = string(m.Outcome), m.OutcomeReason
-	ctx, cancel := context.WithTimeout(ctx, followWait)
+	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
 	err := r.Progress(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
 		if len(p.Result) > 0 {
@@ -130,8 +130,8 @@ func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
 	slices.SortStableFunc(d.Steps, func(a, b audit.Step) int { return int(a.AtMs - b.AtMs) })
 }
 
-// followWait is the timeout for fetching the gateways' progress lines of a finished move.
-const followWait = 10 * time.Second
+// progressTimeout is the timeout for fetching the gateways' progress lines of a finished move.
+const progressTimeout = 10 * time.Second
 
 func (r *Recorder) drainDraft(d *audit.Draft, e event) {
 	d.Text = "host " + e.hosts[0] + " is taken out of service"
@@ -149,27 +149,27 @@ func (r *Recorder) drainDraft(d *audit.Draft, e event) {
 // failoverDraft completes the record of a failover. It waits until the guest has booted and sends frames again.
 func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 	guest := e.guests[0]
-	d.Text = fmt.Sprintf("guest %s is restarted on %s: its instance on %s was lost", guest, e.to, e.taken)
+	d.Text = fmt.Sprintf("guest %s is restarted on %s: its instance on %s was lost", guest, e.to, e.lostHost)
 	d.Claim = "a guest whose instance is lost is restarted, and never runs twice"
 	// The host was unreachable for up to the failover delay before the failover was committed.
 	timing := r.Loop.Snapshot().TimingBound()
-	d.Since = e.began - timing.FailoverDelay() - timing.Lease - listenBefore
+	d.Since = e.began - timing.FailoverDelay() - timing.Lease - baselinePeriod
 	d.BeganMs -= (timing.FailoverDelay() + timing.Lease).Milliseconds()
 	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.Metric == audit.Blackout })
-	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the guest sent no frames on the station bus within %v", heardWait)
-	if r.AwaitHeard(ctx, guest, heardWait) {
+	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the guest sent no frames on the station bus within %v", firstFrameTimeout)
+	if r.AwaitFirstFrame(ctx, guest, firstFrameTimeout) {
 		d.Outcome, d.OutcomeReason = "restored", ""
 	}
 }
 
-// AwaitHeard reports whether any host receives a frame from the guest on the station bus within limit.
-func (r *Recorder) AwaitHeard(ctx context.Context, guest string, limit time.Duration) bool {
+// AwaitFirstFrame reports whether any host receives a frame from the guest on the station bus within limit.
+func (r *Recorder) AwaitFirstFrame(ctx context.Context, guest string, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		_, measured := r.Measurements(ctx, listenBefore, []string{guest})
+		_, measured := r.Measurements(ctx, baselinePeriod, []string{guest})
 		for _, m := range measured {
-			if m.Frames > 0 && m.LastFrameMs < float64(listenBefore.Milliseconds()) {
+			if m.Frames > 0 && m.LastFrameMs < float64(baselinePeriod.Milliseconds()) {
 				return true
 			}
 		}

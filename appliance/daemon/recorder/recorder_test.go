@@ -46,7 +46,7 @@ func (b backend) Measure(ctx context.Context, q api.MeasureRequest) (api.Measure
 	for _, g := range q.Guests {
 		a.Measured = append(a.Measured, audit.Measurement{Host: "witness", Guest: g, Frames: 100, BlackoutMs: &silence, Instances: 1})
 	}
-	b.r.given.note(a.Measured)
+	b.r.reported.note(a.Measured)
 	return a, err
 }
 

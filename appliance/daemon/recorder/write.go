@@ -13,13 +13,13 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// askWait is the timeout of a request to another host.
-const askWait = 3 * time.Second
+// peerTimeout is the timeout of a request to another host.
+const peerTimeout = 3 * time.Second
 
 // Measurements collects every host's measurements of the guests over the last ago. An unreachable host appears in
 // hosts with only its name.
 func (r *Recorder) Measurements(ctx context.Context, ago time.Duration, guests []string) (hosts []audit.Host, measured []audit.Measurement) {
-	ctx, cancel := context.WithTimeout(ctx, askWait)
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -70,7 +70,7 @@ func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	}
 	written, err := e.Record()
 	r.Log.Info("record", "id", written.ID, "text", written.Summary())
-	r.handOut(ctx, e)
+	r.distribute(ctx, e)
 	return written, err
 }
 
@@ -83,12 +83,12 @@ func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.R
 		return nil
 	}
 	list = append(list, own)
-	for _, host := range seconds(rec, r.Self) {
+	for _, host := range cosigners(rec, r.Self) {
 		counts := slices.ContainsFunc(rec.Limits, func(l audit.Limit) bool { return l.By == host })
 		if len(list) > 1 && !counts {
 			break // the hosts that measured come first, so the rest are not needed
 		}
-		ctx, cancel := context.WithTimeout(ctx, askWait)
+		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 		s, err := api.PeerSignRecord.Call(ctx, r.Peer(host), e)
 		cancel()
 		if err == nil {
@@ -100,9 +100,9 @@ func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.R
 	return list
 }
 
-// seconds returns the other hosts that can sign the record, best first: hosts whose measurements are used, then
+// cosigners returns the other hosts that can sign the record, best first: hosts whose measurements are used, then
 // hosts that are not under test, then the rest.
-func seconds(rec audit.Record, self string) (hosts []string) {
+func cosigners(rec audit.Record, self string) (hosts []string) {
 	for _, l := range rec.Limits {
 		if l.By != "" && !slices.Contains(hosts, l.By) {
 			hosts = append(hosts, l.By)
@@ -118,9 +118,9 @@ func seconds(rec audit.Record, self string) (hosts []string) {
 	return slices.DeleteFunc(hosts, func(h string) bool { return h == self })
 }
 
-// handOut sends a record to all other hosts. A host that misses it fetches it later.
-func (r *Recorder) handOut(ctx context.Context, e audit.Envelope) {
-	ctx, cancel := context.WithTimeout(ctx, askWait)
+// distribute sends a record to all other hosts. A host that misses it fetches it later.
+func (r *Recorder) distribute(ctx context.Context, e audit.Envelope) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, host := range r.Others() {

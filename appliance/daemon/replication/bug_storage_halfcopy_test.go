@@ -30,7 +30,7 @@ func TestAHalfMadeCopyNeverTakesThePlaceOfAWholeOne(t *testing.T) {
 	disk := vm.Disk{Path: filepath.Join(dir, "disk"), Format: "raw", Local: true, Replicated: true, SizeMiB: 1}
 	spec := vm.Spec{Name: "g", StateDir: dir, Disks: []vm.Disk{disk}}
 	must(t, os.WriteFile(disk.Path, []byte("whole"), 0o600))
-	must(t, writeMark(wholeMark(spec)))
+	must(t, writeMark(commitMarker(spec)))
 	p := NewPartner(PartnerDeps{Self: "b", Config: config.NewLive(config.Site{RunDir: dir}), Hypervisor: oneGuest{spec: spec},
 		State: func() replicated.State {
 			return replicated.State{Guests: map[string]replicated.Guest{"g": {Owner: "a"}}}

@@ -12,5 +12,5 @@ func (p *Partner) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerOpenReplica, func(ctx context.Context, by api.Caller, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
 		return p.Disk(ctx, by.Name, r)
 	})
-	api.Handle(mux, api.PeerCommitReplica, api.FromHost(p.DisksWhole))
+	api.Handle(mux, api.PeerCommitReplica, api.FromHost(p.CommitReplica))
 }

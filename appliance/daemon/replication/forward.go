@@ -42,13 +42,13 @@ func closeBoth(a, b io.Closer) {
 	_ = b.Close()
 }
 
-// pass copies data until the reader or the writer fails. It calls came before it writes each chunk.
-func pass(to io.Writer, from io.Reader, came func()) {
+// pass copies data until the reader or the writer fails. It calls onData before it writes each chunk.
+func pass(to io.Writer, from io.Reader, onData func()) {
 	buffer := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buffer)
 		if n > 0 {
-			came()
+			onData()
 			if _, err := to.Write(buffer[:n]); err != nil {
 				return
 			}

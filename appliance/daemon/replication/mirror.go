@@ -29,26 +29,26 @@ type mirror struct {
 }
 
 const (
-	// monitorWait is the timeout of one QMP command. It is short because other clients wait for the monitor.
-	monitorWait = 900 * time.Millisecond
-	copyPoll    = time.Second
-	bindPoll    = 20 * time.Millisecond
+	// monitorTimeout is the timeout of one QMP command. It is short because other clients wait for the monitor.
+	monitorTimeout = 900 * time.Millisecond
+	copyPoll       = time.Second
+	bindPoll       = 20 * time.Millisecond
 )
 
-var errPlace = errors.New("the guest no longer runs on this host, or is being moved")
+var errGuestGone = errors.New("the guest no longer runs on this host, or is being moved")
 
 // run keeps the replica in sync until it is lost or ctx ends, after which the guest runs without a replica. If the
 // daemon context ends, run leaves the mirror jobs in place for the next daemon.
 func (m *mirror) run(ctx, daemon context.Context) error {
 	g := m.keeper.State().Guests[m.guest]
 	m.claimed = claim{g.Epoch, g.Replica.Index} // a previous daemon's report may still be in flight
-	goesOn := g.Replica.InSync && g.Replica.Host == m.to
-	if err := m.listen(ctx, goesOn); err != nil {
+	inSync := g.Replica.InSync && g.Replica.Host == m.to
+	if err := m.listen(ctx, inSync); err != nil {
 		return err
 	}
 	defer m.close()
 	err := error(nil)
-	if !goesOn {
+	if !inSync {
 		err = m.begin(ctx)
 	}
 	if err == nil {
@@ -63,7 +63,7 @@ func (m *mirror) run(ctx, daemon context.Context) error {
 
 // monitor runs one command on the guest's QEMU.
 func (m *mirror) monitor(ctx context.Context, do func(context.Context, *qemu.Replicator) error) error {
-	ctx, cancel := context.WithTimeout(ctx, monitorWait)
+	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	r, err := qemu.NewReplicator(ctx, m.keeper.Hypervisor.DaemonSocket(m.guest, m.epoch))
 	if err != nil {
@@ -73,8 +73,8 @@ func (m *mirror) monitor(ctx context.Context, do func(context.Context, *qemu.Rep
 	return do(ctx, r)
 }
 
-// listen opens a socket for each of QEMU's mirror jobs. goesOn means that a previous daemon left the jobs in sync.
-func (m *mirror) listen(ctx context.Context, goesOn bool) error {
+// listen opens a socket for each of QEMU's mirror jobs. inSync means that a previous daemon left the jobs in sync.
+func (m *mirror) listen(ctx context.Context, inSync bool) error {
 	for i, node := range m.nodes {
 		var size int64
 		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) (err error) {
@@ -92,7 +92,7 @@ func (m *mirror) listen(ctx context.Context, goesOn bool) error {
 		}
 		t := &target{listener: l, size: uint64(size), stage: api.DiskBegin, broken: m.broken,
 			open: func(ctx context.Context, stage string) (rpc.ByteStream, error) { return m.open(ctx, i, stage) }}
-		if t.bound.Store(goesOn); goesOn {
+		if t.bound.Store(inSync); inSync {
 			t.stage = api.DiskComplete
 		}
 		m.targets = append(m.targets, t)
@@ -129,7 +129,7 @@ func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStre
 	if err != nil {
 		return s, err
 	}
-	if err := s.Socket.EndAfter(bound.answer); err != nil {
+	if err := s.Socket.EndAfter(syncTimeouts.answer); err != nil {
 		_ = s.Close()
 		return s, err
 	}
@@ -150,8 +150,8 @@ func (p *pacedStream) Close() error {
 
 // begin creates a new replica and returns when it is in sync.
 func (m *mirror) begin(ctx context.Context) error {
-	if !m.say(ctx, false) {
-		return errPlace
+	if !m.reportStatus(ctx, false) {
+		return errGuestGone
 	}
 	m.dropTargets()
 	// End any mirror jobs that a previous daemon left.
@@ -180,8 +180,8 @@ func (m *mirror) begin(ctx context.Context) error {
 	for _, t := range m.targets {
 		t.enter(api.DiskComplete)
 	}
-	if !m.say(ctx, true) {
-		return errPlace
+	if !m.reportStatus(ctx, true) {
+		return errGuestGone
 	}
 	m.keeper.Log.Info("the replica of a guest's disks is in sync", "guest", m.guest, "on", m.to, "took", time.Since(began).Round(time.Millisecond))
 	return nil
@@ -207,11 +207,11 @@ func (m *mirror) copied(ctx context.Context) error {
 }
 
 // poll queries QEMU until the condition is true, the other host is lost, or ctx ends.
-func (m *mirror) poll(ctx context.Context, pause time.Duration, so func(context.Context, *qemu.Replicator) (bool, error)) error {
+func (m *mirror) poll(ctx context.Context, pause time.Duration, condition func(context.Context, *qemu.Replicator) (bool, error)) error {
 	for {
 		done := false
 		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) (err error) {
-			done, err = so(ctx, r)
+			done, err = condition(ctx, r)
 			return err
 		})
 		if err != nil || done {
@@ -241,7 +241,7 @@ func (m *mirror) watch(ctx context.Context) error {
 		case <-ticker.C:
 		}
 		if !m.keeper.runs(m.guest, m.epoch) {
-			return errPlace
+			return errGuestGone
 		}
 		if service := m.keeper.State().Hosts[m.to].Service; service != replicated.InService {
 			return fmt.Errorf("host %s is out of service", m.to)
@@ -258,7 +258,7 @@ func (m *mirror) dropTargets() {
 // end stops the mirror jobs. It first marks the replica out of sync. Until that is committed, no write may complete
 // that the replica lacks. There is nothing to stop if the guest's QEMU has exited or the guest has run elsewhere.
 func (m *mirror) end(ctx context.Context) {
-	if !m.keeper.runs(m.guest, m.epoch) || !m.say(ctx, false) {
+	if !m.keeper.runs(m.guest, m.epoch) || !m.reportStatus(ctx, false) {
 		return
 	}
 	m.dropTargets()
@@ -268,6 +268,6 @@ func (m *mirror) end(ctx context.Context) {
 			return
 		}
 		m.keeper.Log.Warn("cannot stop the mirror of a guest's disks; retrying", "guest", m.guest, "error", err)
-		clock.Pause(ctx, monitorWait)
+		clock.Pause(ctx, monitorTimeout)
 	}
 }

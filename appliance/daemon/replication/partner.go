@@ -39,9 +39,9 @@ func refuse(code replicated.Code, format string, args ...any) error {
 	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
 }
 
-// mayCopy returns the guest's spec if host may write its replicas. That host must own the guest, and the guest must
+// checkSender returns the guest's spec if host may write its replicas. That host must own the guest, and the guest must
 // not have an instance here.
-func (p *Partner) mayCopy(host, name string) (vm.Spec, error) {
+func (p *Partner) checkSender(host, name string) (vm.Spec, error) {
 	g := p.State().Guests[name]
 	spec, known := p.Hypervisor.Spec(name)
 	if _, here := g.MayRun[p.Self]; here || g.Owner != host || !known {
@@ -50,14 +50,14 @@ func (p *Partner) mayCopy(host, name string) (vm.Spec, error) {
 	return spec, nil
 }
 
-// copyPath returns the path of a disk's replica while the replica is still incomplete.
-func copyPath(d vm.Disk) string { return d.Path + ".copy" }
+// partialPath returns the path of a disk's replica while the replica is still incomplete.
+func partialPath(d vm.Disk) string { return d.Path + ".copy" }
 
 // Disk handles api.PeerOpenReplica.
 func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	spec, err := p.mayCopy(host, r.Guest)
+	spec, err := p.checkSender(host, r.Guest)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (fun
 	key := r.Guest + "-" + node
 	p.end(key) // stop the server of an earlier, lost connection
 	if r.Stage != api.DiskComplete {
-		d.Path = copyPath(d)
+		d.Path = partialPath(d)
 	}
 	if r.Stage == api.DiskBegin {
 		if err := vm.MakeImage(d, vm.ImageTool(p.Config.Current().QEMU.Binary)); err != nil {
@@ -102,19 +102,19 @@ func (p *Partner) end(key string) {
 	}
 }
 
-// wholeMark returns the path of a marker file that exists while a guest's complete new replicas replace the old
+// commitMarker returns the path of a marker file that exists while a guest's complete new replicas replace the old
 // images. The marker makes the replacement atomic across all disks, even after a power cut.
-func wholeMark(s vm.Spec) string { return filepath.Join(s.StateDir, "copy-whole") }
+func commitMarker(s vm.Spec) string { return filepath.Join(s.StateDir, "copy-whole") }
 
-// DisksWhole handles api.PeerCommitReplica.
-func (p *Partner) DisksWhole(_ context.Context, host string, r api.GuestNameRequest) (api.Nothing, error) {
+// CommitReplica handles api.PeerCommitReplica.
+func (p *Partner) CommitReplica(_ context.Context, host string, r api.GuestNameRequest) (api.Nothing, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	spec, err := p.mayCopy(host, r.Guest)
+	spec, err := p.checkSender(host, r.Guest)
 	if err != nil {
 		return api.Nothing{}, err
 	}
-	return api.Nothing{}, takePlace(spec, true)
+	return api.Nothing{}, replaceImages(spec, true)
 }
 
 // Release stops replication into the guest's disks on this host, before the guest starts or moves here.
@@ -128,14 +128,14 @@ func (p *Partner) Release(name string) error {
 	for i := range spec.Disks {
 		p.end(name + "-" + vm.Node(i))
 	}
-	return takePlace(spec, false)
+	return replaceImages(spec, false)
 }
 
-// takePlace replaces the old images with the new replicas. If whole is false, it only finishes a replacement that
+// replaceImages replaces the old images with the new replicas. If complete is false, it only finishes a replacement that
 // was interrupted.
-func takePlace(s vm.Spec, whole bool) error {
-	mark := wholeMark(s)
-	if whole {
+func replaceImages(s vm.Spec, complete bool) error {
+	mark := commitMarker(s)
+	if complete {
 		if err := os.MkdirAll(s.StateDir, 0o700); err != nil {
 			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
 		}
@@ -149,7 +149,7 @@ func takePlace(s vm.Spec, whole bool) error {
 		if !d.Replicated {
 			continue
 		}
-		if err := rename(copyPath(d), d.Path); err != nil {
+		if err := rename(partialPath(d), d.Path); err != nil {
 			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
 		}
 	}

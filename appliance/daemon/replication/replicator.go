@@ -33,11 +33,11 @@ type KeeperDeps struct {
 	Self       string // name of this host
 	Hypervisor Hypervisor
 	State      func() replicated.State
-	Copies     func() []agent.Observed // returns the instances on this host
+	Instances  func() []agent.Observed // returns the instances on this host
 	Peer       func(host string) *rpc.Client
-	// Say proposes a Raft command in this host's name.
-	Say    func(ctx context.Context, key string, c replicated.Command)
-	Alarms *alarm.Registry
+	// Propose proposes a Raft command in this host's name.
+	Propose func(ctx context.Context, key string, c replicated.Command)
+	Alarms  *alarm.Registry
 }
 
 // Keeper replicates the disks of this host's guests to other hosts.
@@ -65,8 +65,8 @@ type running struct {
 
 // The minimum and maximum delay before a lost replica is created again.
 const (
-	firstPause = 5 * time.Second
-	mostPause  = time.Minute
+	minRetryDelay = 5 * time.Second
+	maxRetryDelay = time.Minute
 )
 
 // Run checks every second which guests need a replica and starts their mirrors, until ctx ends.
@@ -79,7 +79,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			return k.tasks.Run(ctx)
 		case <-ticker.C:
 		}
-		for _, c := range k.Copies() {
+		for _, c := range k.Instances() {
 			if spec, _ := k.Hypervisor.Spec(c.Guest); len(spec.ReplicatedNodes()) > 0 {
 				k.begin(c, spec.ReplicatedNodes())
 			}
@@ -87,9 +87,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// wants reports whether the instance needs a replica. It must be the guest's current instance on this host, running
+// needsReplica reports whether the instance needs a replica. It must be the guest's current instance on this host, running
 // or paused by a user, and not moving.
-func wants(s replicated.State, self string, c agent.Observed) bool {
+func needsReplica(s replicated.State, self string, c agent.Observed) bool {
 	g := s.Guests[c.Guest]
 	_, moving := s.Moves[c.Guest]
 	settled := c.Status == agent.Running || c.Status == agent.Paused && g.Paused()
@@ -100,7 +100,7 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.State() // read under the lock, so that it shows any move that Suspend was called for
-	if !wants(s, k.Self, c) {
+	if !needsReplica(s, k.Self, c) {
 		return
 	}
 	r := k.mirrors[c.Guest]
@@ -121,9 +121,9 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	next := &running{epoch: c.Epoch, to: to, cancel: cancel, done: make(chan struct{}), pause: firstPause}
+	next := &running{epoch: c.Epoch, to: to, cancel: cancel, done: make(chan struct{}), pause: minRetryDelay}
 	if r != nil && r.epoch == c.Epoch {
-		next.pause = min(2*r.pause, mostPause)
+		next.pause = min(2*r.pause, maxRetryDelay)
 	}
 	if k.mirrors == nil {
 		k.mirrors = map[string]*running{}
@@ -150,10 +150,10 @@ func (k *Keeper) keep(ctx, daemon context.Context, m *mirror, r *running) {
 	began := time.Now()
 	err := m.run(ctx, daemon)
 	r.next = time.Now().Add(r.pause)
-	if time.Since(began) > mostPause {
-		r.pause = firstPause / 2
+	if time.Since(began) > maxRetryDelay {
+		r.pause = minRetryDelay / 2
 	}
-	if errors.Is(err, context.Canceled) || errors.Is(err, errPlace) || err == nil || !k.runs(m.guest, m.epoch) {
+	if errors.Is(err, context.Canceled) || errors.Is(err, errGuestGone) || err == nil || !k.runs(m.guest, m.epoch) {
 		r.next = time.Time{} // the mirror was cancelled or the guest has ended, which is not a fault
 		k.clearAlarm(m.guest)
 		return
@@ -173,7 +173,7 @@ func (k *Keeper) clearAlarm(guest string) { k.Alarms.Set("replica/" + guest) }
 func (k *Keeper) progress(m *mirror, part float64) {
 	if part < 1 {
 		k.raiseAlarm(api.AlarmReplicaSyncing, m.guest, fmt.Sprintf("guest %s: its disks are being copied to host %s, and are on this host only until then", m.guest, m.to))
-	} else if told(k.State().Guests[m.guest], m.to, true, m.claimed) {
+	} else if statusCommitted(k.State().Guests[m.guest], m.to, true, m.claimed) {
 		k.clearAlarm(m.guest)
 	}
 }
@@ -229,5 +229,5 @@ func (k *Keeper) Suspend(ctx context.Context, guest string) error {
 
 // runs reports whether the guest's instance with the given epoch has a process on this host.
 func (k *Keeper) runs(guest string, epoch uint64) bool {
-	return slices.ContainsFunc(k.Copies(), func(c agent.Observed) bool { return c.Guest == guest && c.Epoch == epoch })
+	return slices.ContainsFunc(k.Instances(), func(c agent.Observed) bool { return c.Guest == guest && c.Epoch == epoch })
 }

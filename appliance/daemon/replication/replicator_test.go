@@ -39,8 +39,8 @@ func TestGuestPausedByUserIsReplicated(t *testing.T) {
 	for _, byUser := range []bool{true, false} {
 		g := replicated.Guest{WantRunning: true, Owner: "a", Instance: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: byUser}}
 		s := replicated.State{Guests: map[string]replicated.Guest{"g": g}}
-		if got := wants(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != byUser {
-			t.Errorf("wants() = %v for a paused guest (paused by a user: %v)", got, byUser)
+		if got := needsReplica(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != byUser {
+			t.Errorf("needsReplica() = %v for a paused guest (paused by a user: %v)", got, byUser)
 		}
 	}
 }

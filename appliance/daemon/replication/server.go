@@ -23,8 +23,8 @@ type server struct {
 	once    sync.Once
 }
 
-// serverWait is the timeout for qemu-nbd to open an image.
-const serverWait = 5 * time.Second
+// serverTimeout is the timeout for qemu-nbd to open an image.
+const serverTimeout = 5 * time.Second
 
 // serveImage starts qemu-nbd for an image and connects to it. The server acknowledges a write only once it is on the
 // medium (directsync), because QEMU's mirror does not forward the guest's flushes.
@@ -32,15 +32,15 @@ func serveImage(ctx context.Context, socket, path, format, name string) (*server
 	if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("serve disk %s: %w", path, err)
 	}
-	said := &tail{}
+	output := &outputBuffer{}
 	c := exec.Command("qemu-nbd", "--socket="+socket, "--format="+format, "--export-name="+name, "--cache=directsync", "--discard=unmap", path)
-	c.Stdout, c.Stderr = said, said
+	c.Stdout, c.Stderr = output, output
 	if err := c.Start(); err != nil {
 		return nil, fmt.Errorf("serve disk %s: %w: install the package qemu-utils", path, err)
 	}
 	s := &server{process: c.Process, gone: make(chan struct{})}
 	go func() { _ = c.Wait(); close(s.gone) }() // the process's output explains any failure
-	ctx, cancel := context.WithTimeout(ctx, serverWait)
+	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	for {
 		var d net.Dialer
@@ -50,7 +50,7 @@ func serveImage(ctx context.Context, socket, path, format, name string) (*server
 		}
 		select {
 		case <-s.gone:
-			return nil, fmt.Errorf("serve disk %s: qemu-nbd ended: %s", path, said)
+			return nil, fmt.Errorf("serve disk %s: qemu-nbd ended: %s", path, output)
 		case <-ctx.Done():
 			s.end()
 			return nil, fmt.Errorf("serve disk %s: qemu-nbd does not answer: %w", path, err)
@@ -70,20 +70,20 @@ func (s *server) end() {
 	<-s.gone
 }
 
-// tail keeps the first 500 bytes of a process's output for error messages.
-type tail struct {
+// outputBuffer keeps the first 500 bytes of a process's output for error messages.
+type outputBuffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (t *tail) Write(b []byte) (int, error) {
+func (t *outputBuffer) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.text = append(t.text, b[:min(len(b), 500-len(t.text))]...)
 	return len(b), nil
 }
 
-func (t *tail) String() string {
+func (t *outputBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(t.text)

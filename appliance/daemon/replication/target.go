@@ -13,19 +13,19 @@ import (
 	"bumpless/migrate/nbd"
 )
 
-// waits holds the timeouts for the host that stores a replica.
-type waits struct {
+// timeouts holds the timeouts for the host that stores a replica.
+type timeouts struct {
 	open   time.Duration // for connecting
 	answer time.Duration // for one response
 	lost   time.Duration // total time before the other host counts as lost
 }
 
 var (
-	// bound applies to synchronous replication, in which the guest waits. It leaves time for a restart of the other
+	// syncTimeouts applies to synchronous replication, in which the guest waits. It leaves time for a restart of the other
 	// host's daemon or a switch to the other LAN.
-	bound = waits{open: 2 * time.Second, answer: 3 * time.Second, lost: 4 * time.Second}
-	// copying applies during the initial copy, in which the guest does not wait.
-	copying = waits{open: 15 * time.Second, answer: 15 * time.Second, lost: 2 * time.Minute}
+	syncTimeouts = timeouts{open: 2 * time.Second, answer: 3 * time.Second, lost: 4 * time.Second}
+	// copyTimeouts applies during the initial copy, in which the guest does not wait.
+	copyTimeouts = timeouts{open: 15 * time.Second, answer: 15 * time.Second, lost: 2 * time.Minute}
 )
 
 // retryPause is the delay between two connection attempts.
@@ -50,11 +50,11 @@ type target struct {
 	lost     time.Time // start of the current outage; used only by answer
 }
 
-func (t *target) waits() waits {
+func (t *target) timeouts() timeouts {
 	if t.bound.Load() {
-		return bound
+		return syncTimeouts
 	}
-	return copying
+	return copyTimeouts
 }
 
 // serve accepts QEMU's connections and handles them one at a time.
@@ -83,7 +83,7 @@ func (t *target) answer(qemu net.Conn) {
 		if t.lost.IsZero() {
 			t.lost = time.Now()
 		}
-		if time.Since(t.lost) > t.waits().lost {
+		if time.Since(t.lost) > t.timeouts().lost {
 			t.broken(err)
 		}
 		time.Sleep(retryPause)
@@ -112,7 +112,7 @@ func (t *target) connect() (rpc.ByteStream, error) {
 	if s, is := t.takeReady(); is {
 		return s, nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), t.waits().open)
+	ctx, cancel := context.WithTimeout(context.Background(), t.timeouts().open)
 	defer cancel()
 	stage := t.at()
 	remote, err := t.open(ctx, stage)
@@ -142,8 +142,8 @@ func (t *target) pass(qemu net.Conn, remote rpc.ByteStream) {
 		_ = remote.Close()
 	}
 	began := time.Now()
-	waited := forward(qemu, remote, t.waits().answer)
-	if time.Since(began) > t.waits().lost {
+	waited := forward(qemu, remote, t.timeouts().answer)
+	if time.Since(began) > t.timeouts().lost {
 		t.lost = time.Time{}
 	}
 	if t.lost.IsZero() {

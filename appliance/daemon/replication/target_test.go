@@ -125,8 +125,8 @@ func TestWritesWaitForLostHostThenContinue(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatal("the loss of the other host was not reported")
 	}
-	if waited := time.Since(began); waited > bound.lost+2*time.Second {
-		t.Errorf("the other host is given up after %v; want %v", waited, bound.lost)
+	if waited := time.Since(began); waited > syncTimeouts.lost+2*time.Second {
+		t.Errorf("the other host is given up after %v; want %v", waited, syncTimeouts.lost)
 	}
 	target.drop()
 	must(t, guest.Wait())

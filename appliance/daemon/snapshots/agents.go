@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// bootWait is how long to wait for a guest agent's first response, since the guest may be booting.
-	bootWait  = 3 * time.Minute
-	bootPause = 5 * time.Second
-	// late is the smallest clock error that is corrected. Every move stops a guest for longer than this.
-	late = 5 * time.Millisecond
+	// bootTimeout is how long to wait for a guest agent's first response, since the guest may be booting.
+	bootTimeout    = 3 * time.Minute
+	bootRetryDelay = 5 * time.Second
+	// minClockError is the smallest clock error that is corrected. Every move stops a guest for longer than this.
+	minClockError = 5 * time.Millisecond
 )
 
 // Run checks each running instance that has a guest agent once, until ctx ends. It thaws file systems that were left
@@ -33,21 +33,21 @@ func (s *Service) Run(ctx context.Context) error {
 			return s.tasks.Run(ctx)
 		case <-ticker.C:
 		}
-		for _, c := range s.Copies() {
+		for _, c := range s.Instances() {
 			if spec, _ := s.Hypervisor.Spec(c.Guest); spec.Agent && c.Status == agent.Running && seen[c.Guest] != c.Epoch {
 				seen[c.Guest] = c.Epoch
-				s.tasks.Go(func(ctx context.Context) { s.look(ctx, c.Guest, c.Epoch) })
+				s.tasks.Go(func(ctx context.Context) { s.checkAgent(ctx, c.Guest, c.Epoch) })
 			}
 		}
 	}
 }
 
-func (s *Service) look(ctx context.Context, guest string, epoch uint64) {
-	for end := time.Now().Add(bootWait); time.Now().Before(end) && ctx.Err() == nil && s.runs(guest, epoch); clock.Pause(ctx, bootPause) {
-		trying, cancel := context.WithTimeout(ctx, thawWait)
+func (s *Service) checkAgent(ctx context.Context, guest string, epoch uint64) {
+	for end := time.Now().Add(bootTimeout); time.Now().Before(end) && ctx.Err() == nil && s.runs(guest, epoch); clock.Pause(ctx, bootRetryDelay) {
+		trying, cancel := context.WithTimeout(ctx, thawTimeout)
 		a, err := qga.Dial(trying, s.Hypervisor.AgentSocket(guest, epoch))
 		if err == nil {
-			err = s.tend(trying, a, guest, epoch)
+			err = s.thawAndSetClock(trying, a, guest, epoch)
 			a.Close()
 		}
 		cancel()
@@ -57,11 +57,11 @@ func (s *Service) look(ctx context.Context, guest string, epoch uint64) {
 	}
 }
 
-func (s *Service) tend(ctx context.Context, a *qga.Client, guest string, epoch uint64) error {
+func (s *Service) thawAndSetClock(ctx context.Context, a *qga.Client, guest string, epoch uint64) error {
 	frozen, err := isFrozen(ctx, a)
 	if frozen && !s.isHeld(guest) {
 		s.Log.Warn("the guest's file systems were left frozen; thawing them", "guest", guest)
-		err = thawed(ctx, a)
+		err = thawOnce(ctx, a)
 	}
 	if err != nil || !s.arrived(guest, epoch) {
 		return err
@@ -71,7 +71,7 @@ func (s *Service) tend(ctx context.Context, a *qga.Client, guest string, epoch u
 		return nil
 	}
 	offset, uncertain, err := a.Offset(ctx)
-	if err != nil || offset.Abs() < late+uncertain {
+	if err != nil || offset.Abs() < minClockError+uncertain {
 		return err
 	}
 	s.Log.Info("set the guest's clock after its move", "guest", guest, "was_off_by", offset)
@@ -80,9 +80,9 @@ func (s *Service) tend(ctx context.Context, a *qga.Client, guest string, epoch u
 
 // arrived reports whether the instance came to this host through a move.
 func (s *Service) arrived(guest string, epoch uint64) bool {
-	copies, err := s.Hypervisor.Find()
-	i := slices.IndexFunc(copies, func(c vm.Instance) bool { return c.Guest == guest && c.Epoch == epoch })
-	return err == nil && i >= 0 && copies[i].Arrived
+	found, err := s.Hypervisor.Find()
+	i := slices.IndexFunc(found, func(c vm.Instance) bool { return c.Guest == guest && c.Epoch == epoch })
+	return err == nil && i >= 0 && found[i].Arrived
 }
 
 // ClockIsRight reports whether this host's clock is synchronised (adjtimex(2)).

@@ -22,8 +22,8 @@ type disk struct {
 	node string // block node name in the guest's QEMU
 }
 
-// keeping returns the guest's writable disks. It fails unless all of them support snapshots.
-func keeping(s vm.Spec, hypervisor string) (list []disk, err error) {
+// snapshotDisks returns the guest's writable disks. It fails unless all of them support snapshots.
+func snapshotDisks(s vm.Spec, hypervisor string) (list []disk, err error) {
 	if hypervisor == config.XenHypervisor {
 		return nil, refuse("missing-prerequisite", "guest %s runs under Xen, and its disks are devices without snapshots: run `bumpless stop %s`, and take the snapshot with the storage's own tools", s.Name, s.Name)
 	}
@@ -89,10 +89,10 @@ func having(disks []disk, tables [][]entry, name string) (list []disk) {
 	return list
 }
 
-// open implements images for a running guest, through its QEMU monitor.
-type open struct{ *qmp.Client }
+// openImages implements images for a running guest, through its QEMU monitor.
+type openImages struct{ *qmp.Client }
 
-func (q open) list(ctx context.Context, disks []disk) ([][]entry, error) {
+func (q openImages) list(ctx context.Context, disks []disk) ([][]entry, error) {
 	var nodes []struct {
 		Name  string `json:"node-name"`
 		Image struct {
@@ -115,7 +115,7 @@ func (q open) list(ctx context.Context, disks []disk) ([][]entry, error) {
 
 // take snapshots all disks at the same instant. QEMU blocks the guest's writes meanwhile, and undoes the transaction
 // if any disk fails.
-func (q open) take(ctx context.Context, disks []disk, name string) error {
+func (q openImages) take(ctx context.Context, disks []disk, name string) error {
 	var actions []any
 	for _, d := range disks {
 		actions = append(actions, map[string]any{"type": "blockdev-snapshot-internal-sync", "data": map[string]string{"device": d.node, "name": name}})
@@ -123,17 +123,17 @@ func (q open) take(ctx context.Context, disks []disk, name string) error {
 	return q.Execute(ctx, "transaction", map[string]any{"actions": actions}, nil)
 }
 
-func (q open) remove(ctx context.Context, disks []disk, name string) (err error) {
+func (q openImages) remove(ctx context.Context, disks []disk, name string) (err error) {
 	for _, d := range disks {
 		err = errors.Join(err, q.Execute(ctx, "blockdev-snapshot-delete-internal-sync", map[string]string{"device": d.node, "name": name}, nil))
 	}
 	return err
 }
 
-// closed implements images for a stopped guest. Its value is the path of qemu-img.
-type closed string
+// closedImages implements images for a stopped guest. Its value is the path of qemu-img.
+type closedImages string
 
-func (tool closed) list(ctx context.Context, disks []disk) ([][]entry, error) {
+func (tool closedImages) list(ctx context.Context, disks []disk) ([][]entry, error) {
 	tables := make([][]entry, len(disks))
 	for i, d := range disks {
 		out, err := tool.run(ctx, "info", "-f", "qcow2", "--output=json", d.path)
@@ -151,7 +151,7 @@ func (tool closed) list(ctx context.Context, disks []disk) ([][]entry, error) {
 	return tables, nil
 }
 
-func (tool closed) take(ctx context.Context, disks []disk, name string) error {
+func (tool closedImages) take(ctx context.Context, disks []disk, name string) error {
 	for i, d := range disks {
 		if err := tool.snapshot(ctx, "-c", name, d); err != nil {
 			return errors.Join(err, tool.remove(ctx, disks[:i], name))
@@ -160,7 +160,7 @@ func (tool closed) take(ctx context.Context, disks []disk, name string) error {
 	return nil
 }
 
-func (tool closed) remove(ctx context.Context, disks []disk, name string) (err error) {
+func (tool closedImages) remove(ctx context.Context, disks []disk, name string) (err error) {
 	for _, d := range disks {
 		err = errors.Join(err, tool.snapshot(ctx, "-d", name, d))
 	}
@@ -168,7 +168,7 @@ func (tool closed) remove(ctx context.Context, disks []disk, name string) (err e
 }
 
 // restore reverts the disks to the named snapshot. It is safe to repeat after a failure.
-func (tool closed) restore(ctx context.Context, disks []disk, name string) error {
+func (tool closedImages) restore(ctx context.Context, disks []disk, name string) error {
 	for _, d := range disks {
 		if err := tool.snapshot(ctx, "-a", name, d); err != nil {
 			return err
@@ -177,12 +177,12 @@ func (tool closed) restore(ctx context.Context, disks []disk, name string) error
 	return nil
 }
 
-func (tool closed) snapshot(ctx context.Context, flag, name string, d disk) error {
+func (tool closedImages) snapshot(ctx context.Context, flag, name string, d disk) error {
 	_, err := tool.run(ctx, "snapshot", "--image-opts", flag, name, "driver=qcow2,file.filename="+strings.ReplaceAll(d.path, ",", ",,"))
 	return err
 }
 
-func (tool closed) run(ctx context.Context, words ...string) ([]byte, error) {
+func (tool closedImages) run(ctx context.Context, words ...string) ([]byte, error) {
 	var errs strings.Builder
 	c := exec.CommandContext(ctx, string(tool), words...)
 	c.Stderr = &errs

@@ -23,22 +23,22 @@ func TestUnsupportedDiskIsRefusedWithAdvice(t *testing.T) {
 		{vm.Disk{Path: "rbd:vms/b", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "b"}}, "`rbd snap create vms/b@NAME`"},
 		{vm.Disk{Path: "/b", Format: "qcow2", Local: true}, "bumpless image add /b"},
 	} {
-		list, err := keeping(vm.Spec{Name: "scada", Disks: []vm.Disk{shared, c.disk}}, "")
+		list, err := snapshotDisks(vm.Spec{Name: "scada", Disks: []vm.Disk{shared, c.disk}}, "")
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("keeping(%+v) = %v, %v; want %q", c.disk, list, err, c.want)
+			t.Errorf("snapshotDisks(%+v) = %v, %v; want %q", c.disk, list, err, c.want)
 		}
 	}
-	if _, err := keeping(vm.Spec{Name: "prot1"}, ""); err == nil {
+	if _, err := snapshotDisks(vm.Spec{Name: "prot1"}, ""); err == nil {
 		t.Error("a guest without disks can have a snapshot; want it refused")
 	}
-	if _, err := keeping(vm.Spec{Name: "prot2", Disks: []vm.Disk{{Path: "/dev/sdb", Format: "raw"}}}, "xen"); err == nil || !strings.Contains(err.Error(), "the storage's own tools") {
-		t.Errorf("keeping() of a guest under Xen = %v; want a refusal that names its storage", err)
+	if _, err := snapshotDisks(vm.Spec{Name: "prot2", Disks: []vm.Disk{{Path: "/dev/sdb", Format: "raw"}}}, "xen"); err == nil || !strings.Contains(err.Error(), "the storage's own tools") {
+		t.Errorf("snapshotDisks() of a guest under Xen = %v; want a refusal that names its storage", err)
 	}
 }
 
 // A snapshot of a stopped guest is created on all of its disks or on none.
 func TestOfflineSnapshotCoversAllDisksOrNone(t *testing.T) {
-	dir, ctx, tool := t.TempDir(), t.Context(), closed("qemu-img")
+	dir, ctx, tool := t.TempDir(), t.Context(), closedImages("qemu-img")
 	var disks []disk
 	for _, name := range []string{"a,b.qcow2", "c.qcow2"} {
 		d := disk{path: filepath.Join(dir, name)}
@@ -64,7 +64,7 @@ func TestOfflineSnapshotCoversAllDisksOrNone(t *testing.T) {
 	if err := tool.remove(ctx, disks[:1], "good"); err != nil {
 		t.Fatal(err)
 	}
-	if all := found(); len(all) != 1 || len(all[0].Missing) != 1 || fits(api.PeerSnapshotRequest{Change: restore, SnapshotRequest: api.SnapshotRequest{Name: "good"}}, all) == nil {
+	if all := found(); len(all) != 1 || len(all[0].Missing) != 1 || checkRequest(api.PeerSnapshotRequest{Change: restore, SnapshotRequest: api.SnapshotRequest{Name: "good"}}, all) == nil {
 		t.Errorf("snapshot missing on one disk: %+v; want it listed but not restorable", all)
 	}
 	if err := tool.restore(ctx, disks[1:], "good"); err != nil {

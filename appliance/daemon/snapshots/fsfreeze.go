@@ -12,28 +12,28 @@ import (
 )
 
 const (
-	// agentWait is the timeout for reaching the guest agent, which responds within milliseconds if it is installed.
-	agentWait = time.Second
-	thawWait  = 3 * time.Second // timeout of one attempt
-	thawPause = 200 * time.Millisecond
+	// agentTimeout is the timeout for reaching the guest agent, which responds within milliseconds if it is installed.
+	agentTimeout   = time.Second
+	thawTimeout    = 3 * time.Second // timeout of one attempt
+	thawRetryDelay = 200 * time.Millisecond
 )
 
-// still freezes the guest's file systems while do runs, for at most limit. It calls do even if freezing fails.
-// why is the reason if the file systems were not frozen throughout, and err is the result of do.
-func (s *Service) still(ctx context.Context, guest string, epoch uint64, limit time.Duration, do func() error) (held time.Duration, why, err error) {
-	finding, cancel := context.WithTimeout(ctx, agentWait)
+// withFrozenFS freezes the guest's file systems while do runs, for at most limit. It calls do even if freezing fails.
+// freezeErr is the reason if the file systems were not frozen throughout, and err is the result of do.
+func (s *Service) withFrozenFS(ctx context.Context, guest string, epoch uint64, limit time.Duration, do func() error) (held time.Duration, freezeErr, err error) {
+	finding, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
-	agent, why := qga.Dial(finding, s.Hypervisor.AgentSocket(guest, epoch))
-	if why != nil {
-		return 0, why, do()
+	agent, freezeErr := qga.Dial(finding, s.Hypervisor.AgentSocket(guest, epoch))
+	if freezeErr != nil {
+		return 0, freezeErr, do()
 	}
 	began := time.Now()
 	freezing, cancel := context.WithDeadline(ctx, began.Add(limit))
 	defer cancel()
 	var count int
-	why = agent.Call(freezing, "guest-fsfreeze-freeze", nil, &count)
-	if why == nil && count == 0 {
-		why = errors.New("the guest has no file system that can be frozen")
+	freezeErr = agent.Call(freezing, "guest-fsfreeze-freeze", nil, &count)
+	if freezeErr == nil && count == 0 {
+		freezeErr = errors.New("the guest has no file system that can be frozen")
 	}
 	thaw := sync.OnceFunc(func() { // runs as a task, so that cancelling the request cannot stop it
 		done := make(chan struct{})
@@ -42,11 +42,11 @@ func (s *Service) still(ctx context.Context, guest string, epoch uint64, limit t
 	})
 	timer := time.AfterFunc(time.Until(began.Add(limit)), thaw)
 	err = do()
-	if !timer.Stop() && why == nil {
-		why = fmt.Errorf("it took longer than the guest's budget of %v", limit)
+	if !timer.Stop() && freezeErr == nil {
+		freezeErr = fmt.Errorf("it took longer than the guest's budget of %v", limit)
 	}
 	thaw()
-	return time.Since(began), why, err
+	return time.Since(began), freezeErr, err
 }
 
 // thaw retries until the guest agent confirms that the file systems are thawed, or the instance is gone. A guest
@@ -55,8 +55,8 @@ func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epo
 	for {
 		err := errors.New("no agent")
 		if agent != nil {
-			ctx, cancel := context.WithTimeout(ctx, thawWait)
-			err = thawed(ctx, agent)
+			ctx, cancel := context.WithTimeout(ctx, thawTimeout)
+			err = thawOnce(ctx, agent)
 			cancel()
 			agent.Close()
 		}
@@ -64,15 +64,15 @@ func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epo
 			return
 		}
 		s.Log.Error("the guest's file systems are still frozen, so it cannot write; retrying the thaw", "guest", guest, "error", err)
-		clock.Pause(ctx, thawPause)
-		ctx, cancel := context.WithTimeout(ctx, thawWait)
+		clock.Pause(ctx, thawRetryDelay)
+		ctx, cancel := context.WithTimeout(ctx, thawTimeout)
 		agent, _ = qga.Dial(ctx, s.Hypervisor.AgentSocket(guest, epoch)) // on error, the loop retries
 		cancel()
 	}
 }
 
-// thawed sends the thaw command, which queues behind any unanswered freeze, and verifies the result.
-func thawed(ctx context.Context, agent *qga.Client) error {
+// thawOnce sends the thaw command, which queues behind any unanswered freeze, and verifies the result.
+func thawOnce(ctx context.Context, agent *qga.Client) error {
 	if err := agent.Send(ctx, "guest-fsfreeze-thaw"); err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func (g *fakeGuest) isFrozen() bool {
 
 func newTestService(t *testing.T, h Hypervisor) *Service {
 	return &Service{Deps: Deps{Log: slog.New(slog.DiscardHandler), Hypervisor: h, ClockIsRight: func() bool { return true },
-		Copies: func() []agent.Observed {
+		Instances: func() []agent.Observed {
 			return []agent.Observed{{Guest: "scada", Epoch: 2, Status: agent.Running}}
 		}}}
 }
@@ -124,14 +124,14 @@ func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
 		g := newFakeGuest(t)
 		g.slow = c.slow
 		during, atLimit := false, false
-		_, why, err := newTestService(t, g).still(context.Background(), "scada", 2, 100*time.Millisecond, func() error {
+		_, why, err := newTestService(t, g).withFrozenFS(context.Background(), "scada", 2, 100*time.Millisecond, func() error {
 			during = g.isFrozen()
 			time.Sleep(c.takes)
 			atLimit = g.isFrozen()
 			return c.fails
 		})
 		if !errors.Is(err, c.fails) || (why == nil) != (c.why == "") || why != nil && !strings.Contains(why.Error(), c.why) {
-			t.Errorf("%s: still() = %v, %v; want %q, %v", c.what, why, err, c.why, c.fails)
+			t.Errorf("%s: withFrozenFS() = %v, %v; want %q, %v", c.what, why, err, c.why, c.fails)
 		}
 		if g.isFrozen() || c.slow == 0 && !during || c.takes > 0 && atLimit {
 			t.Errorf("%s: frozen at the start %v, after the limit %v, afterwards %v; want only the first", c.what, during, atLimit, g.isFrozen())
@@ -141,9 +141,9 @@ func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
 
 func TestSnapshotIsTakenWithoutAgent(t *testing.T) {
 	done := false
-	_, why, err := newTestService(t, &fakeGuest{socket: "/none"}).still(context.Background(), "scada", 2, time.Second, func() error { done = true; return nil })
+	_, why, err := newTestService(t, &fakeGuest{socket: "/none"}).withFrozenFS(context.Background(), "scada", 2, time.Second, func() error { done = true; return nil })
 	if !done || why == nil || err != nil {
-		t.Errorf("still() = %v, %v, done %v; want it done, and a reason why the guest was not frozen", why, err, done)
+		t.Errorf("withFrozenFS() = %v, %v, done %v; want it done, and a reason why the guest was not frozen", why, err, done)
 	}
 }
 
@@ -151,12 +151,12 @@ func TestMovedGuestIsThawedAndClockSet(t *testing.T) {
 	g := newFakeGuest(t)
 	g.frozen, g.clock = true, -45*time.Millisecond
 	s := newTestService(t, g)
-	s.look(t.Context(), "scada", 2)
-	if g.isFrozen() || g.clock.Abs() > late {
+	s.checkAgent(t.Context(), "scada", 2)
+	if g.isFrozen() || g.clock.Abs() > minClockError {
 		t.Errorf("after its arrival the guest is frozen: %v, its clock off by %v", g.isFrozen(), g.clock)
 	}
 	g.clock, s.ClockIsRight = -time.Second, func() bool { return false }
-	if s.look(t.Context(), "scada", 2); g.clock != -time.Second {
+	if s.checkAgent(t.Context(), "scada", 2); g.clock != -time.Second {
 		t.Error("a host whose own clock is not synchronised has set the guest's")
 	}
 }

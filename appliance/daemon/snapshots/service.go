@@ -36,7 +36,7 @@ type Deps struct {
 	Hypervisor Hypervisor
 	Cluster    *cluster.Member
 	State      func() replicated.State
-	Copies     func() []agent.Observed // returns the instances on this host
+	Instances  func() []agent.Observed // returns the instances on this host
 	// ClockIsRight reports whether this host's clock is synchronised.
 	ClockIsRight func() bool
 }
@@ -54,21 +54,21 @@ type Service struct {
 // New returns a Service. It panics if a dependency is missing.
 func New(d Deps) *Service { return &Service{Deps: service.Require(d)} }
 
-// goodName matches valid snapshot names. They start with a letter, because qemu-img treats a number as a snapshot ID.
-var goodName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
+// validName matches valid snapshot names. They start with a letter, because qemu-img treats a number as a snapshot ID.
+var validName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
 
 // change takes, restores or removes a snapshot for a user.
 func (s *Service) change(ctx context.Context, by api.Caller, r api.PeerSnapshotRequest) (done api.SnapshotDone, err error) {
-	if !goodName.MatchString(r.Name) {
+	if !validName.MatchString(r.Name) {
 		return done, refuse(replicated.Malformed, "snapshot %.80q: want a letter, and then up to 63 letters, digits, dots, dashes or underscores", r.Name)
 	}
-	state, err := s.Cluster.StateForOrder(ctx)
+	state, err := s.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return done, err
 	}
-	order := replicated.Command{Version: replicated.CommandVersion, By: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+	command := replicated.Command{Version: replicated.CommandVersion, By: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
 		RequestSnapshot: &replicated.RequestSnapshot{Guest: r.Guest, Change: replicated.SnapshotChange(r.Change), Name: r.Name}}
-	if refused := replicated.Check(state, order).Err(); refused != nil {
+	if refused := replicated.Check(state, command).Err(); refused != nil {
 		return done, cluster.Refusal(refused)
 	}
 	host, err := s.place(state.Guests[r.Guest])
@@ -80,7 +80,7 @@ func (s *Service) change(ctx context.Context, by api.Caller, r api.PeerSnapshotR
 	if done, err = s.at(ctx, host, trial); err != nil || r.DryRun {
 		return done, err
 	}
-	if err := s.Cluster.Order(ctx, order); err != nil {
+	if err := s.Cluster.Submit(ctx, command); err != nil {
 		return api.SnapshotDone{}, err
 	}
 	return s.at(ctx, host, r)
@@ -125,17 +125,17 @@ func (s *Service) at(ctx context.Context, host string, r api.PeerSnapshotRequest
 	return api.PeerSnapshot.Call(ctx, s.Cluster.Peer(host), r)
 }
 
-// reach returns the guest's disks and the means to access them, which is QEMU if the guest runs here and otherwise
+// openDisks returns the guest's disks and the means to access them, which is QEMU if the guest runs here and otherwise
 // qemu-img. epoch is 0 for a stopped guest. The caller must call end.
-func (s *Service) reach(ctx context.Context, name string) (list []disk, at images, epoch uint64, end func(), err error) {
+func (s *Service) openDisks(ctx context.Context, name string) (list []disk, at images, epoch uint64, end func(), err error) {
 	end = func() {}
 	spec, _ := s.Hypervisor.Spec(name)
 	g := s.State().Guests[name]
-	if list, err = keeping(spec, g.Hypervisor); err != nil {
+	if list, err = snapshotDisks(spec, g.Hypervisor); err != nil {
 		return nil, nil, 0, end, err
 	}
 	if len(g.MayRun) == 0 {
-		return list, closed(vm.ImageTool(s.Config.Current().QEMU.Binary)), 0, end, nil
+		return list, closedImages(vm.ImageTool(s.Config.Current().QEMU.Binary)), 0, end, nil
 	}
 	if g.Owner != s.Self || !s.runs(name, g.Instance) {
 		return nil, nil, 0, end, refuse(replicated.Stale, "guest %s does not run on host %s now: check `bumpless guests` and try again", name, s.Self)
@@ -144,12 +144,12 @@ func (s *Service) reach(ctx context.Context, name string) (list []disk, at image
 	if err != nil {
 		return nil, nil, 0, end, err
 	}
-	return list, open{monitor}, g.Instance, func() { monitor.Close() }, nil
+	return list, openImages{monitor}, g.Instance, func() { monitor.Close() }, nil
 }
 
 // SnapshotsHere handles api.PeerListSnapshots.
 func (s *Service) SnapshotsHere(ctx context.Context, r api.GuestNameRequest) ([]api.Snapshot, error) {
-	disks, at, _, end, err := s.reach(ctx, r.Guest)
+	disks, at, _, end, err := s.openDisks(ctx, r.Guest)
 	if err != nil {
 		return nil, err
 	}
@@ -166,8 +166,8 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 	if !s.hold(r.Guest) {
 		return done, refuse(replicated.Busy, "another snapshot of guest %s is under way", r.Guest)
 	}
-	defer s.letGo(r.Guest)
-	disks, at, epoch, end, err := s.reach(ctx, r.Guest)
+	defer s.release(r.Guest)
+	disks, at, epoch, end, err := s.openDisks(ctx, r.Guest)
 	if err != nil {
 		return done, err
 	}
@@ -176,10 +176,10 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 	if err != nil {
 		return done, err
 	}
-	if err := fits(r, merge(disks, tables)); err != nil {
+	if err := checkRequest(r, merge(disks, tables)); err != nil {
 		return done, err
 	}
-	done.Text = says(r)
+	done.Text = resultMessage(r)
 	if r.DryRun {
 		done.Text = "dry run: " + done.Text
 		return done, nil
@@ -193,7 +193,7 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 		if epoch != 0 {
 			return done, refuse(replicated.MayStillRun, "guest %s runs: `bumpless stop %s` first", r.Guest, r.Guest)
 		}
-		err = closed(vm.ImageTool(s.Config.Current().QEMU.Binary)).restore(ctx, disks, r.Name)
+		err = closedImages(vm.ImageTool(s.Config.Current().QEMU.Binary)).restore(ctx, disks, r.Name)
 	}
 	if err != nil {
 		return api.SnapshotDone{}, fmt.Errorf("%s snapshot %s of guest %s: %w", r.Change, r.Name, r.Guest, err)
@@ -211,17 +211,17 @@ func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []d
 	if _, moving := state.Moves[r.Guest]; moving {
 		return refuse(replicated.Moving, "guest %s is being moved: try again when the move has ended", r.Guest)
 	}
-	why := fmt.Errorf("the guest has no port for a guest agent: set `agent: true` (`bumpless guest edit %s`)", r.Guest)
+	freezeErr := fmt.Errorf("the guest has no port for a guest agent: set `agent: true` (`bumpless guest edit %s`)", r.Guest)
 	var held time.Duration
 	var err error
 	if spec, _ := s.Hypervisor.Spec(r.Guest); spec.Agent {
-		held, why, err = s.still(ctx, r.Guest, epoch, config.Ms(state.Guests[r.Guest].BudgetMs), do)
+		held, freezeErr, err = s.withFrozenFS(ctx, r.Guest, epoch, config.Ms(state.Guests[r.Guest].BudgetMs), do)
 	} else {
 		err = do()
 	}
-	if why != nil {
-		done.NotFrozen = why.Error()
-		done.Text += fmt.Sprintf("; its file systems were not frozen, so they are in the same state as after a power cut: %v", why)
+	if freezeErr != nil {
+		done.NotFrozen = freezeErr.Error()
+		done.Text += fmt.Sprintf("; its file systems were not frozen, so they are in the same state as after a power cut: %v", freezeErr)
 	} else {
 		done.FrozenMs = float64(held.Microseconds()) / 1000
 		done.Text += fmt.Sprintf("; its file systems were frozen for %v", held.Round(100*time.Microsecond))
@@ -229,8 +229,8 @@ func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []d
 	return err
 }
 
-// fits returns an error if the request conflicts with the guest's existing snapshots.
-func fits(r api.PeerSnapshotRequest, all []api.Snapshot) error {
+// checkRequest returns an error if the request conflicts with the guest's existing snapshots.
+func checkRequest(r api.PeerSnapshotRequest, all []api.Snapshot) error {
 	i := slices.IndexFunc(all, func(s api.Snapshot) bool { return s.Name == r.Name })
 	switch {
 	case i >= 0 && r.Change == take:
@@ -245,7 +245,7 @@ func fits(r api.PeerSnapshotRequest, all []api.Snapshot) error {
 	return nil
 }
 
-func says(r api.PeerSnapshotRequest) string {
+func resultMessage(r api.PeerSnapshotRequest) string {
 	switch r.Change {
 	case restore:
 		return fmt.Sprintf("guest %s's disks are as in snapshot %s; what was written since is gone", r.Guest, r.Name)
@@ -256,7 +256,7 @@ func says(r api.PeerSnapshotRequest) string {
 }
 
 func (s *Service) runs(guest string, epoch uint64) bool {
-	return slices.ContainsFunc(s.Copies(), func(c agent.Observed) bool {
+	return slices.ContainsFunc(s.Instances(), func(c agent.Observed) bool {
 		return c.Guest == guest && c.Epoch == epoch && c.Status == agent.Running
 	})
 }
@@ -275,7 +275,7 @@ func (s *Service) hold(guest string) bool {
 	return true
 }
 
-func (s *Service) letGo(guest string) {
+func (s *Service) release(guest string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.held, guest)
@@ -290,7 +290,7 @@ func (s *Service) isHeld(guest string) bool {
 // MayStop waits for a running snapshot to finish, because a move must not stop a guest with frozen file systems.
 // Later snapshots are refused, since the cluster state shows the move.
 func (s *Service) MayStop(ctx context.Context, guest string) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*thawWait)
+	ctx, cancel := context.WithTimeout(ctx, 2*thawTimeout)
 	defer cancel()
 	for s.isHeld(guest) {
 		select {

@@ -12,7 +12,7 @@ import (
 )
 
 // cephTimeout is the timeout for Ceph operations. It is shorter than the timeout of a host that is waiting for this
-// host's answer (instances.AskWait).
+// host's answer (instances.CapabilitiesTimeout).
 const cephTimeout = 3 * time.Second
 
 // Look checks that this host can open the image. It runs the qemu-img at tool, which has the same drivers as QEMU and

@@ -15,13 +15,13 @@ import (
 // it through any host. Scheduled drills need no approval, because they are part of the configuration, whose hash is
 // in the record.
 
-// secondPerson waits until a second user approves the drill, if approval is required. The request is cancelled if
+// awaitApproval waits until a second user approves the drill, if approval is required. The request is cancelled if
 // the requester disconnects.
-func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) (approved replicated.Requester, err error) {
+func (c *Runner) awaitApproval(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) (approved replicated.Requester, err error) {
 	if c.Config.Current().DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
 		return approved, nil
 	}
-	if err := c.rehearse(ctx, by, r, tell); err != nil {
+	if err := c.dryRun(ctx, by, r, send); err != nil {
 		return approved, err
 	}
 	w := c.approvals.Ask(by, r)
@@ -31,12 +31,12 @@ func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillReq
 		drill.Name(r.Kind, r.Target), by.Name, time.Now().Add(limit).Format(time.TimeOnly), w.ID, c.Self)
 	c.Alarms.Set("approval "+w.ID, api.NewAlarm(api.AlarmDrillAwaitsApproval, api.Subject{Component: w.ID}, text))
 	defer c.Alarms.Set("approval " + w.ID)
-	tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "waiting", Text: text, Approve: w.ID + "@" + c.Self})
+	send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "waiting", Text: text, Approve: w.ID + "@" + c.Self})
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
 	case p := <-w.Approved:
-		tell(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "step", Text: fmt.Sprintf("%s (%s) approved the drill", p.Name, p.Role)})
+		send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "step", Text: fmt.Sprintf("%s (%s) approved the drill", p.Name, p.Role)})
 		return replicated.Requester{Name: p.Name, Role: p.Role, AtMs: time.Now().UnixMilli()}, nil
 	case <-timer.C:
 		return approved, &api.Refusal{Code: "not-approved", Text: fmt.Sprintf("the drill was not approved within %v (drill_approval_s): nothing was done", limit)}
@@ -45,12 +45,12 @@ func (c *Runner) secondPerson(ctx context.Context, by api.Caller, r api.DrillReq
 	}
 }
 
-// rehearse sends the drill's plan to the callback. It returns an error if the user could not run the drill now.
-func (c *Runner) rehearse(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
+// dryRun sends the drill's plan to the callback. It returns an error if the user could not run the drill now.
+func (c *Runner) dryRun(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
 	r.DryRun = true
-	return drill.Run(ctx, conducted{Runner: c, Orders: c.Orders}, by, r, func(l api.DrillLine) {
+	return drill.Run(ctx, drillSite{Runner: c, UserAPI: c.UserAPI}, by, r, func(l api.DrillLine) {
 		if !l.Final {
-			tell(l)
+			send(l)
 		}
 	})
 }
@@ -70,18 +70,18 @@ func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a a
 	if err := api.RunDrill.Allow(r.By); err != nil {
 		return a, err
 	}
-	w, err := c.approvals.Look(r.ID, r.By)
+	w, err := c.approvals.Lookup(r.ID, r.By)
 	if err != nil {
 		return a, err
 	}
-	if err := w.Order.Endpoint().Allow(r.By); err != nil {
+	if err := w.Request.Endpoint().Allow(r.By); err != nil {
 		return a, err
 	}
-	err = c.rehearse(ctx, r.By, w.Order, func(l api.DrillLine) { a.Plan = append(a.Plan, l.Text) })
+	err = c.dryRun(ctx, r.By, w.Request, func(l api.DrillLine) { a.Plan = append(a.Plan, l.Text) })
 	if err != nil {
 		return a, err
 	}
-	what := fmt.Sprintf("drill %s, requested by %s (%s)", drill.Name(w.Order.Kind, w.Order.Target), w.By.Name, w.By.Role)
+	what := fmt.Sprintf("drill %s, requested by %s (%s)", drill.Name(w.Request.Kind, w.Request.Target), w.By.Name, w.By.Role)
 	if r.DryRun {
 		a.Text = what + ", would begin"
 		return a, nil

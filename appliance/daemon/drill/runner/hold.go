@@ -13,26 +13,26 @@ import (
 
 // Hold takes the site-wide drill lock in the cluster state. held is cancelled with drill.ErrLost if this host cannot
 // renew the lock in time. The leader then finishes the drill.
-func (c conducted) Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error) {
-	state, err := c.Cluster.StateForOrder(ctx)
+func (c drillSite) Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error) {
+	state, err := c.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	held, end, err = c.hold(ctx, replicated.HoldDrill{Number: state.Drill.Number + 1, Kind: r.Kind, Target: r.Target, Approved: c.approved,
 		RequestedBy: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}})
 	if err == nil {
-		c.knownEverywhere(ctx)
+		c.awaitAllApplied(ctx)
 	}
 	return held, end, err
 }
 
-// knownWait is the timeout for all hosts to apply the start of a drill.
-const knownWait = 3 * time.Second
+// applyTimeout is the timeout for all hosts to apply the start of a drill.
+const applyTimeout = 3 * time.Second
 
-// knownEverywhere waits until every host, not only a quorum, has applied the start of the drill. If the drill goes
+// awaitAllApplied waits until every host, not only a quorum, has applied the start of the drill. If the drill goes
 // wrong and a single host survives, that host must know which host to switch on again.
-func (c conducted) knownEverywhere(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, knownWait)
+func (c drillSite) awaitAllApplied(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	state := c.Cluster.NewestState(ctx)
 	for name := range state.Hosts {
@@ -45,9 +45,9 @@ func (c conducted) knownEverywhere(ctx context.Context) {
 	}
 }
 
-func (c conducted) hold(ctx context.Context, h replicated.HoldDrill) (held context.Context, end func(), err error) {
+func (c drillSite) hold(ctx context.Context, h replicated.HoldDrill) (held context.Context, end func(), err error) {
 	asked := clock.Now()
-	if err := c.Cluster.Order(ctx, c.asHost(replicated.Command{HoldDrill: &h})); err != nil {
+	if err := c.Cluster.Submit(ctx, c.asHost(replicated.Command{HoldDrill: &h})); err != nil {
 		return nil, nil, err
 	}
 	held, lose := context.WithCancelCause(ctx)
@@ -58,7 +58,7 @@ func (c conducted) hold(ctx context.Context, h replicated.HoldDrill) (held conte
 		defer close(done)
 		for clock.Pause(renewing, replicated.DrillRenewal) {
 			asked := clock.Now()
-			err := c.Cluster.Order(renewing, c.asHost(replicated.Command{HoldDrill: &h}))
+			err := c.Cluster.Submit(renewing, c.asHost(replicated.Command{HoldDrill: &h}))
 			if refused := (*api.Refusal)(nil); errors.As(err, &refused) && refused.Code == string(replicated.Busy) {
 				lose(drill.ErrLost) // the leader has taken over the drill
 				return
@@ -87,7 +87,7 @@ func (c *Runner) asHost(entry replicated.Command) replicated.Command {
 }
 
 func (c *Runner) endDrill(ctx context.Context, number uint64) {
-	if err := c.Cluster.Order(ctx, c.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: number}})); err != nil {
+	if err := c.Cluster.Submit(ctx, c.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: number}})); err != nil {
 		c.Log.Info("the end of the drill is not committed yet; will retry", "error", err)
 	}
 }
@@ -112,7 +112,7 @@ func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 }
 
 func (c *Runner) endOrphaned(ctx context.Context) {
-	state, err := c.Cluster.StateForOrder(ctx) // a restarted daemon sees outdated states while it replays the Raft log
+	state, err := c.Cluster.StateForRequest(ctx) // a restarted daemon sees outdated states while it replays the Raft log
 	d := state.Drill
 	switch {
 	case err != nil || d.Runner != c.Self:
@@ -121,17 +121,17 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 		c.endDrill(ctx, d.Number)
 		return
 	}
-	held, end, err := conducted{c, c.Orders, d.Approved}.hold(ctx, replicated.HoldDrill{Number: d.Number, Kind: d.Kind, Target: d.Target, RequestedBy: d.RequestedBy, Approved: d.Approved})
+	held, end, err := drillSite{c, c.UserAPI, d.Approved}.hold(ctx, replicated.HoldDrill{Number: d.Number, Kind: d.Kind, Target: d.Target, RequestedBy: d.RequestedBy, Approved: d.Approved})
 	if err != nil {
 		return
 	}
 	defer end()
-	lost := drill.Orphaned{Kind: d.Kind, Target: d.Target, By: api.Caller{Name: d.RequestedBy.Name, Role: d.RequestedBy.Role}, BeganMs: d.RequestedBy.AtMs, Conductor: d.Orphaned}
-	if lost.Conductor == "" {
-		lost.Conductor = c.Self
+	lost := drill.Orphaned{Kind: d.Kind, Target: d.Target, By: api.Caller{Name: d.RequestedBy.Name, Role: d.RequestedBy.Role}, BeganMs: d.RequestedBy.AtMs, Runner: d.Orphaned}
+	if lost.Runner == "" {
+		lost.Runner = c.Self
 	}
-	c.Log.Warn("finishing a drill whose runner has failed", "drill", d.String(), "runner", lost.Conductor)
-	if err := lost.End(held, conducted{c, c.Orders, d.Approved}); err != nil {
+	c.Log.Warn("finishing a drill whose runner has failed", "drill", d.String(), "runner", lost.Runner)
+	if err := lost.End(held, drillSite{c, c.UserAPI, d.Approved}); err != nil {
 		c.Log.Warn("cannot write the record of an orphaned drill", "drill", d.String(), "error", err)
 	}
 }

@@ -26,11 +26,11 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Orders is the part of the user API that drills call. control.Backend implements it.
-type Orders interface {
+// UserAPI is the part of the user API that drills call. control.Backend implements it.
+type UserAPI interface {
 	Status(ctx context.Context) (api.Status, error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
-	Progress(ctx context.Context, r api.ProgressRequest, tell func(api.Progress)) error
+	Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
 	Fences(ctx context.Context) ([]api.Fence, error)
 }
 
@@ -44,14 +44,14 @@ type Deps struct {
 	Boot   string // ID of the current boot; see replicated.AdmitBoot
 	Binary string // path of this program, which link drills run as a separate process
 
-	Orders   Orders
-	Cluster  *cluster.Member
-	Copies   *instances.Host
-	Power    *fencing.Fences
-	Recorder *recorder.Recorder
-	Alarms   *alarm.Registry
+	UserAPI   UserAPI
+	Cluster   *cluster.Member
+	Instances *instances.Host
+	Power     *fencing.Fences
+	Recorder  *recorder.Recorder
+	Alarms    *alarm.Registry
 	// Hang permanently stops petting this host's watchdog, which then resets the host.
-	Hang func(why string)
+	Hang func(reason string)
 }
 
 // Runner runs the drills that are requested on this host. It also injects local faults for other hosts' drills.
@@ -74,8 +74,8 @@ func (c *Runner) Run(ctx context.Context) error { return c.tasks.Run(ctx) }
 const lineBacklog = 256
 
 // Drill handles api.RunDrill and api.RunDisruptiveDrill. Once started, a drill continues if the client disconnects.
-func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
-	approved, err := c.secondPerson(ctx, by, r, tell)
+func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+	approved, err := c.awaitApproval(ctx, by, r, send)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, t
 	lines, ended := make(chan api.DrillLine, lineBacklog), make(chan error, 1)
 	c.tasks.Go(func(ctx context.Context) {
 		defer c.drilling.Unlock()
-		ended <- drill.Run(ctx, conducted{c, c.Orders, approved}, by, r, func(l api.DrillLine) {
+		ended <- drill.Run(ctx, drillSite{c, c.UserAPI, approved}, by, r, func(l api.DrillLine) {
 			select {
 			case lines <- l:
 			default: // the client is not reading; drop the line
@@ -96,18 +96,18 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, t
 		select {
 		case l := <-lines:
 			if !l.Final {
-				tell(l)
+				send(l)
 				continue
 			}
 			select { // wait for the cleanup, because the client may request the next drill immediately
 			case <-ended:
 			case <-ctx.Done():
 			}
-			tell(l)
+			send(l)
 			return nil
 		case err := <-ended:
 			for len(lines) > 0 {
-				tell(<-lines)
+				send(<-lines)
 			}
 			return err
 		case <-ctx.Done():
@@ -116,30 +116,30 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, t
 	}
 }
 
-// conducted implements drill.Site for one drill.
-type conducted struct {
+// drillSite implements drill.Site for one drill.
+type drillSite struct {
 	*Runner
-	Orders
+	UserAPI
 	approved replicated.Requester // the approving user, if the site requires approval
 }
 
-var _ drill.Site = conducted{}
+var _ drill.Site = drillSite{}
 
-// partnerHeard is the maximum age of a partner's last frame on the station bus.
-const partnerHeard = 3 * time.Second
+// partnerMaxFrameAge is the maximum age of a partner's last frame on the station bus.
+const partnerMaxFrameAge = 3 * time.Second
 
-// PartnerTrouble asks the guest's host to check the partners' streams, as it does before a move. For a partner
+// PartnerProblem asks the guest's host to check the partners' streams, as it does before a move. For a partner
 // without configured streams, any recent frame is enough.
-func (c conducted) PartnerTrouble(ctx context.Context, guest string) string {
+func (c drillSite) PartnerProblem(ctx context.Context, guest string) string {
 	s := c.Loop.State()
-	asking, cancel := context.WithTimeout(ctx, instances.AskWait)
+	asking, cancel := context.WithTimeout(ctx, instances.CapabilitiesTimeout)
 	defer cancel()
-	can, err := c.Copies.CapabilitiesOf(asking, s.Guests[guest].Owner)
+	can, err := c.Instances.CapabilitiesOf(asking, s.Guests[guest].Owner)
 	if err != nil {
 		return "cannot get the state of its partners from its host: " + err.Error()
 	}
-	if why := can.PartnersNotReady[guest]; why != "" {
-		return why
+	if reason := can.PartnersNotReady[guest]; reason != "" {
+		return reason
 	}
 	group := s.Guests[guest].Group
 	for _, p := range s.Guests {
@@ -149,12 +149,12 @@ func (c conducted) PartnerTrouble(ctx context.Context, guest string) string {
 		if p.Owner == "" {
 			return "its partner " + p.Name + " does not run"
 		}
-		heard := 0
-		_, measured := c.Recorder.Measurements(ctx, partnerHeard, []string{p.Name})
+		frames := 0
+		_, measured := c.Recorder.Measurements(ctx, partnerMaxFrameAge, []string{p.Name})
 		for _, m := range measured {
-			heard += m.Frames
+			frames += m.Frames
 		}
-		if heard == 0 {
+		if frames == 0 {
 			return "the station bus carries no frames from its partner " + p.Name
 		}
 	}
@@ -162,16 +162,16 @@ func (c conducted) PartnerTrouble(ctx context.Context, guest string) string {
 }
 
 // Status returns the status after catching up with the leader, because a guest may have just been started.
-func (c conducted) Status(ctx context.Context) (api.Status, error) {
+func (c drillSite) Status(ctx context.Context) (api.Status, error) {
 	c.Cluster.NewestState(ctx)
-	return c.Orders.Status(ctx)
+	return c.UserAPI.Status(ctx)
 }
 
-func (c conducted) SwitchPower(ctx context.Context, host string, on bool) error {
+func (c drillSite) SwitchPower(ctx context.Context, host string, on bool) error {
 	return c.Power.Switch(ctx, host, on)
 }
 
-func (c conducted) InjectFault(ctx context.Context, host string, r api.FaultRequest) error {
+func (c drillSite) InjectFault(ctx context.Context, host string, r api.FaultRequest) error {
 	if host == c.Self {
 		_, err := c.InjectLocalFault(ctx, c.Self, r)
 		return err
@@ -180,11 +180,11 @@ func (c conducted) InjectFault(ctx context.Context, host string, r api.FaultRequ
 	return err
 }
 
-func (c conducted) Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement) {
+func (c drillSite) Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement) {
 	return c.Recorder.Measurements(ctx, ago, guests)
 }
 
-func (c conducted) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
+func (c drillSite) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 	if a := c.approved; a.Name != "" {
 		d.Record.ApprovedBy = &audit.User{Name: a.Name, Role: a.Role}
 	}
@@ -217,7 +217,7 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 		if g.Owner != c.Self {
 			return api.Nothing{}, &api.Refusal{Code: string(replicated.NotRunning), Text: fmt.Sprintf("guest %.80q does not run on host %s", r.Guest, c.Self)}
 		}
-		c.Copies.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{Guest: g.Name, Epoch: g.Instance, Why: "a drill by " + r.By.Name})
+		c.Instances.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{Guest: g.Name, Epoch: g.Instance, Why: "a drill by " + r.By.Name})
 		return api.Nothing{}, nil
 	}
 	return api.Nothing{}, errors.New("unknown fault " + r.Fault)
@@ -229,7 +229,7 @@ func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, secon
 	mayFail := func() bool {
 		return drill.LANMayFail(lan, slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool { return !hosts[to.Host].HasVote() }))
 	}
-	for end := clock.Now() + drill.ComesBack; !mayFail() && clock.Now() < end && clock.Pause(ctx, 100*time.Millisecond); {
+	for end := clock.Now() + drill.ReconnectTimeout; !mayFail() && clock.Now() < end && clock.Pause(ctx, 100*time.Millisecond); {
 	}
 	if !mayFail() {
 		return &api.Refusal{Code: "not-redundant", Text: fmt.Sprintf("without that LAN, host %s would not reach a majority of the hosts: check whether another drill is running", c.Self)}

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	scheduleEvery = time.Minute
-	// drillAgain is the delay before a refused drill is retried. The cause may be gone before its window closes.
-	drillAgain = 10 * time.Minute
+	scheduleInterval = time.Minute
+	// retryDelay is the delay before a refused drill is retried. The cause may be gone before its window closes.
+	retryDelay = 10 * time.Minute
 )
 
 // RunSchedule runs the configured drills at the host that leads, until ctx ends.
 func (c *Runner) RunSchedule(ctx context.Context) {
 	var previous []config.Drill
-	for pause := scheduleEvery; clock.Pause(ctx, pause); {
-		pause = scheduleEvery
+	for pause := scheduleInterval; clock.Pause(ctx, pause); {
+		pause = scheduleInterval
 		drills := c.Config.Current().Drills
 		for _, d := range previous {
 			if !slices.Contains(drills, d) {
@@ -45,7 +45,7 @@ func (c *Runner) RunSchedule(ctx context.Context) {
 		if err != nil {
 			text := "the scheduled drill " + name + " was not done: " + err.Error()
 			c.Alarms.Set("drill "+name, api.NewAlarm(api.AlarmDrillNotDone, api.Subject{Component: name}, text))
-			pause = drillAgain
+			pause = retryDelay
 			continue
 		}
 		c.Alarms.Set("drill " + name)

@@ -19,7 +19,10 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 		Guests: func() ([]string, error) { return instances.Alive(hypervisor) },
 		TLS:    tls, Logger: d.log.With("part", "raft"), Election: config.Ms(d.site.Timing.ElectionMs)}
 	for _, h := range d.site.Hosts {
-		cfg.Peers = append(cfg.Peers, raftlog.Peer{ID: h.Name, Addresses: lan.WithPort(h.ControlAddresses(), h.RaftPort)})
+		cfg.Peers = append(cfg.Peers, raftlog.Peer{
+			ID:        h.Name,
+			Addresses: lan.WithPort(h.ControlAddresses(), h.RaftPort),
+		})
 	}
 	l, err := lan.Listen(lan.WithPort(d.self.ControlAddresses(), d.self.RaftPort), cfg.Logger)
 	if err != nil {
@@ -65,7 +68,11 @@ func (d *Daemon) followLog(ctx context.Context) {
 // applyConfig passes a new configuration to the parts that must have it before the agent acts on it.
 func (d *Daemon) applyConfig(ctx context.Context, s *config.Snapshot) {
 	d.instances.FollowConfig()
-	d.loop.Post(ctx, agent.SettingsChanged{Fences: d.fences.Any(), Wakes: d.fences.Wakes(), Automation: automation(s.Automation)})
+	d.loop.Post(ctx, agent.SettingsChanged{
+		Fences:     d.fences.Any(),
+		Wakes:      d.fences.Wakes(),
+		Automation: automation(s.Automation),
+	})
 }
 
 // followElectionTimeout gives Raft the configured election timeout until ctx ends.

@@ -35,7 +35,14 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
 		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		// The first comparison waits, because the guests need the CPUs when the daemon starts.
-		{Name: "cpu-models", Run: d.poll(d.cpus, alarm.Schedule{First: 10 * time.Second, Interval: 30 * time.Second, Timeout: time.Minute})},
+		{
+			Name: "cpu-models",
+			Run: d.poll(d.cpus, alarm.Schedule{
+				First:    10 * time.Second,
+				Interval: 30 * time.Second,
+				Timeout:  time.Minute,
+			}),
+		},
 
 		{Name: "blackouts", Run: d.presence.Run},
 		{Name: "records", Run: d.recorder.Run},
@@ -76,8 +83,21 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "streams", Run: d.streams.Run},
 		{Name: "heartbeats", Run: d.heartbeats.Run},
 		{Name: "load", Run: load.Run},
-		{Name: "vcpu-wait", Run: d.poll(d.vcpus, alarm.Schedule{First: time.Second, Interval: 5 * time.Second, Timeout: 5 * time.Second})},
-		{Name: "guest-settings", Run: d.poll(instances.OutdatedSettings{Host: d.instances}, alarm.Schedule{Interval: time.Second, Timeout: 5 * time.Second})},
+		{
+			Name: "vcpu-wait",
+			Run: d.poll(d.vcpus, alarm.Schedule{
+				First:    time.Second,
+				Interval: 5 * time.Second,
+				Timeout:  5 * time.Second,
+			}),
+		},
+		{
+			Name: "guest-settings",
+			Run: d.poll(instances.OutdatedSettings{Host: d.instances}, alarm.Schedule{
+				Interval: time.Second,
+				Timeout:  5 * time.Second,
+			}),
+		},
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// ExplainFailoverDelay explains how the site's failover delay is composed. The error lists each timing constraint that the
-// configuration violates. Run performs the same check.
+// ExplainFailoverDelay explains how the site's failover delay is composed. The error lists each timing constraint that
+// the configuration violates. Run performs the same check.
 func ExplainFailoverDelay(s config.Site) (string, error) {
 	t := s.Timing.Agent()
 	return t.ExplainFailoverDelay(), t.Validate()
@@ -25,5 +25,10 @@ func automation(a config.Automation) plan.Automation {
 	for situation, mode := range a.Modes() {
 		modes[plan.Situation(situation)] = plan.Mode(mode)
 	}
-	return plan.Automation{Modes: modes, RestoreAfter: time.Duration(a.RestoreAfterS) * time.Second, LoadLasts: time.Duration(a.SustainedLoadS) * time.Second, PartnersMayShare: a.PartnersMayShare}
+	return plan.Automation{
+		Modes:            modes,
+		RestoreAfter:     time.Duration(a.RestoreAfterS) * time.Second,
+		LoadLasts:        time.Duration(a.SustainedLoadS) * time.Second,
+		PartnersMayShare: a.PartnersMayShare,
+	}
 }

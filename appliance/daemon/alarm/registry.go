@@ -56,7 +56,8 @@ func (r *Registry) Set(source string, alarms ...api.Alarm) {
 		a.SinceMs = cmp.Or(old.SinceMs, a.SinceMs, time.Now().UnixMilli())
 		r.active[k] = a
 		if !wasActive || old.Priority != a.Priority {
-			r.log.Warn("alarm raised", "id", a.ID, "subject", a.Subject.String(), "priority", a.Priority, "text", a.Text)
+			r.log.Warn("alarm raised", "id", a.ID, "subject", a.Subject.String(), "priority", a.Priority, "text",
+				a.Text)
 		}
 	}
 	for _, a := range sorted(before) {
@@ -95,7 +96,8 @@ func (r *Registry) List() []api.Alarm {
 func sorted(alarms map[key]api.Alarm) []api.Alarm {
 	list := slices.AppendSeq([]api.Alarm{}, maps.Values(alarms))
 	slices.SortFunc(list, func(a, b api.Alarm) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Subject.String(), b.Subject.String()))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.ID, b.ID),
+			cmp.Compare(a.Subject.String(), b.Subject.String()))
 	})
 	return list
 }

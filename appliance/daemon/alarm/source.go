@@ -67,5 +67,6 @@ func startRead(ctx context.Context, s Source, limit time.Duration) <-chan []api.
 }
 
 func unreadable(s Source, reason string) api.Alarm {
-	return api.NewAlarm(api.AlarmSourceUnreadable, api.Subject{Component: s.Name()}, "cannot monitor "+s.Name()+": "+reason)
+	return api.NewAlarm(api.AlarmSourceUnreadable, api.Subject{Component: s.Name()},
+		"cannot monitor "+s.Name()+": "+reason)
 }

@@ -52,7 +52,8 @@ func (a *Approvals) Lookup(id string, by api.Caller) (*Waiting, error) {
 	w, waits := a.waiting[id]
 	switch {
 	case !waits:
-		return nil, refuse("not-found", "no drill %.20q is waiting for approval: it has started, timed out, or its requester has disconnected", id)
+		return nil, refuse("not-found",
+			"no drill %.20q is waiting for approval: it has started, timed out, or its requester has disconnected", id)
 	case w.By.Name == by.Name:
 		return nil, refuse("not-approved", "%s requested the drill, so a different user must approve it", by.Name)
 	}

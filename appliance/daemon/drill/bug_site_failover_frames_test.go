@@ -24,10 +24,20 @@ func (s neverBoots) InjectFault(context.Context, string, api.FaultRequest) error
 }
 
 // Measurements returns the old instance's frames within the period, and the blackout since it was killed.
-func (s neverBoots) Measurements(_ context.Context, last time.Duration, _ []string) ([]audit.Host, []audit.Measurement) {
+func (s neverBoots) Measurements(
+	_ context.Context, last time.Duration, _ []string,
+) ([]audit.Host, []audit.Measurement) {
 	silent := time.Since(*s.killed)
 	ms := float64(silent.Milliseconds())
-	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", BlackoutMs: &ms, Instances: 1, Frames: max(0, int((last-silent)/(10*time.Millisecond)))}}
+	return []audit.Host{{Name: "w"}}, []audit.Measurement{
+		{
+			Host:       "w",
+			Guest:      "g",
+			BlackoutMs: &ms,
+			Instances:  1,
+			Frames:     max(0, int((last-silent)/(10*time.Millisecond))),
+		},
+	}
 }
 
 func (s neverBoots) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
@@ -44,16 +54,18 @@ func TestAFailoverDrillDoesNotPassByTheFramesOfTheKilledCopy(t *testing.T) {
 	s := neverBoots{site{newFakeSite()}, new(time.Time)}
 	ends := make(chan api.DrillLine, 1)
 	go func() {
-		_ = Run(ctx, s, api.Caller{Name: "eva", Role: api.Engineer}, api.DrillRequest{Kind: "failover", Target: "g", Force: true}, func(l api.DrillLine) {
-			if l.Final {
-				ends <- l
-			}
-		})
+		_ = Run(ctx, s, api.Caller{Name: "eva", Role: api.Engineer},
+			api.DrillRequest{Kind: "failover", Target: "g", Force: true}, func(l api.DrillLine) {
+				if l.Final {
+					ends <- l
+				}
+			})
 	}()
 	select {
 	case last := <-ends:
 		if last.Outcome == "passed" {
-			t.Errorf("%q, %v after the kill; the guest has sent no frame since", last.Text, time.Since(*s.killed).Round(time.Millisecond))
+			t.Errorf("%q, %v after the kill; the guest has sent no frame since", last.Text,
+				time.Since(*s.killed).Round(time.Millisecond))
 		}
 	case <-time.After(6 * time.Second): // the drill correctly keeps waiting for the guest
 	}

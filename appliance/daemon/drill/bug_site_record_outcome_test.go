@@ -30,7 +30,8 @@ func TestDrillRecordMatchesReportedOutcome(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // makes all pauses return immediately
 	var last api.DrillLine
-	err := Run(ctx, unmeasuredSite{site{f}}, api.Caller{Name: "eva", Role: api.Operator}, api.DrillRequest{Kind: "move", Target: "g"}, func(l api.DrillLine) { last = l })
+	err := Run(ctx, unmeasuredSite{site{f}}, api.Caller{Name: "eva", Role: api.Operator},
+		api.DrillRequest{Kind: "move", Target: "g"}, func(l api.DrillLine) { last = l })
 	if err != nil || len(f.written) != 1 {
 		t.Fatalf("Run() = %v, with %d records; want one", err, len(f.written))
 	}

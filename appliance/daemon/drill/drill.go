@@ -87,7 +87,13 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 		for _, l := range p.limits {
 			d.report("plan", "limit: %s", l)
 		}
-		send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "finished", Text: "nothing was done", Outcome: "planned", Final: true})
+		send(api.DrillLine{
+			AtMs:    time.Now().UnixMilli(),
+			Phase:   "finished",
+			Text:    "nothing was done",
+			Outcome: "planned",
+			Final:   true,
+		})
 		return nil
 	}
 	held, end, err := s.Hold(ctx, by, r)
@@ -104,10 +110,27 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 	outcome, reason := d.execute(held, p)
 	clock.Pause(ctx, settleTime)
 	after, _ := s.Status(ctx) // on error, the record omits the final placement
-	rec, err := s.Write(ctx, audit.Draft{Since: d.began - baselinePeriod, Guests: p.guests, UnderTest: p.hosts, Record: audit.Record{
-		Kind: audit.Drill, Drill: Name(r.Kind, r.Target), BeganMs: began.UnixMilli(), EndedMs: time.Now().UnixMilli(), Text: "drill " + r.Kind + " " + r.Target + ": " + p.text,
-		RequestedBy: audit.User{Name: by.Name, Role: by.Role}, Reason: r.Reason, Claim: p.claim, Limits: p.limits,
-		Before: places(d.status), After: places(after), Steps: d.steps, Outcome: outcome, OutcomeReason: reason}})
+	rec, err := s.Write(ctx, audit.Draft{
+		Since:     d.began - baselinePeriod,
+		Guests:    p.guests,
+		UnderTest: p.hosts,
+		Record: audit.Record{
+			Kind:          audit.Drill,
+			Drill:         Name(r.Kind, r.Target),
+			BeganMs:       began.UnixMilli(),
+			EndedMs:       time.Now().UnixMilli(),
+			Text:          "drill " + r.Kind + " " + r.Target + ": " + p.text,
+			RequestedBy:   audit.User{Name: by.Name, Role: by.Role},
+			Reason:        r.Reason,
+			Claim:         p.claim,
+			Limits:        p.limits,
+			Before:        places(d.status),
+			After:         places(after),
+			Steps:         d.steps,
+			Outcome:       outcome,
+			OutcomeReason: reason,
+		},
+	})
 	if err != nil {
 		return fmt.Errorf("the drill %s, but its record could not be written: %w", outcome, err)
 	}
@@ -118,7 +141,14 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 	if reason != "" {
 		text += ": " + reason
 	}
-	send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "finished", Text: text, Outcome: outcome, Record: rec.ID, Final: true})
+	send(api.DrillLine{
+		AtMs:    time.Now().UnixMilli(),
+		Phase:   "finished",
+		Text:    text,
+		Outcome: outcome,
+		Record:  rec.ID,
+		Final:   true,
+	})
 	return nil
 }
 
@@ -158,13 +188,16 @@ const (
 func (d *drill) plan(ctx context.Context) (plan, error) {
 	planOf, known := kinds[d.request.Kind]
 	if !known {
-		return plan{}, refuse("malformed", "no drill is called %.40q: the kinds are move, link, failover, power and hang", d.request.Kind)
+		return plan{}, refuse("malformed",
+			"no drill is called %.40q: the kinds are move, link, failover, power and hang", d.request.Kind)
 	}
 	if len(d.request.Reason) > audit.MaxNote { // refuse now; otherwise writing the record would fail after the drill
-		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed", len(d.request.Reason), audit.MaxNote)
+		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed",
+			len(d.request.Reason), audit.MaxNote)
 	}
 	if d.request.Force && d.by.Role != api.Engineer {
-		return plan{}, refuse("permission-denied", "%s has the role %s: forcing a drill needs the role %s", d.by.Name, d.by.Role, api.Engineer)
+		return plan{}, refuse("permission-denied", "%s has the role %s: forcing a drill needs the role %s", d.by.Name,
+			d.by.Role, api.Engineer)
 	}
 	if err := d.requireRedundancy(ctx); err != nil {
 		return plan{}, err
@@ -186,7 +219,8 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 			return err
 		}
 		if clock.Now() > end || !clock.Pause(ctx, pollInterval) {
-			return refuse("not-redundant", "no drill while the site is not fully redundant: %s", d.status.Redundancy.Missing())
+			return refuse("not-redundant", "no drill while the site is not fully redundant: %s",
+				d.status.Redundancy.Missing())
 		}
 	}
 }
@@ -195,7 +229,8 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 // the need for a partner.
 func (d *drill) allowed(ctx context.Context, p plan) error {
 	if len(p.down) > 0 && d.by.Role != api.Engineer {
-		return refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s", d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
+		return refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s",
+			d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
 	}
 	for _, name := range p.guests {
 		if reason := d.PartnerProblem(ctx, name); reason != "" {
@@ -204,8 +239,13 @@ func (d *drill) allowed(ctx context.Context, p plan) error {
 	}
 	for _, name := range p.down {
 		g, _ := guest(d.status, name)
-		if !d.request.Force && !slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool { return x.Name != name && x.Group != "" && x.Group == g.Group && x.WantRunning }) {
-			return refuse("partner-down", "guest %s has no partner, so its function is unavailable until it runs again; pass --force to accept that", name)
+		if !d.request.Force &&
+			!slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool {
+				return x.Name != name && x.Group != "" && x.Group == g.Group && x.WantRunning
+			}) {
+			return refuse("partner-down",
+				"guest %s has no partner, so its function is unavailable until it runs again; "+
+					"pass --force to accept that", name)
 		}
 	}
 	return nil

@@ -40,7 +40,11 @@ func newFakeSite() *fakeSite {
 		return api.HostStatus{Name: name, Role: "server", Service: "in-service", Votes: true, LastContactS: fresh()}
 	}
 	return &fakeSite{blackoutMs: 90, outcome: "moved", Status: api.Status{Host: "w", Leader: "w", FailoverDelayS: 10,
-		Hosts:  []api.HostStatus{server("a"), server("b"), {Name: "w", Role: "witness", Service: "in-service", Votes: true}},
+		Hosts: []api.HostStatus{
+			server("a"),
+			server("b"),
+			{Name: "w", Role: "witness", Service: "in-service", Votes: true},
+		},
 		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}}}}
 }
 
@@ -76,7 +80,9 @@ func (s site) Progress(_ context.Context, _ api.ProgressRequest, send func(api.P
 }
 
 func (s site) Measurements(context.Context, time.Duration, []string) ([]audit.Host, []audit.Measurement) {
-	return []audit.Host{{Name: "w"}}, []audit.Measurement{{Host: "w", Guest: "g", BlackoutMs: &s.blackoutMs, Instances: 1, Frames: 100}}
+	return []audit.Host{{Name: "w"}}, []audit.Measurement{
+		{Host: "w", Guest: "g", BlackoutMs: &s.blackoutMs, Instances: 1, Frames: 100},
+	}
 }
 
 func (s site) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
@@ -112,8 +118,10 @@ func TestMoveDrillGoesThereAndBackOrAborts(t *testing.T) {
 		f := newFakeSite()
 		c.change(f)
 		last, err := run(t, f, api.Operator, api.DrillRequest{Kind: "move", Target: "g"})
-		if err != nil || last.Outcome != c.outcome || strings.Join(f.moves, " ") != c.moves || !strings.Contains(last.Text, c.why) || last.Record == "" {
-			t.Errorf("%s: %+v, %v, moves to %v; want %s after moves to %s, and a record", c.name, last, err, f.moves, c.outcome, c.moves)
+		if err != nil || last.Outcome != c.outcome || strings.Join(f.moves, " ") != c.moves ||
+			!strings.Contains(last.Text, c.why) || last.Record == "" {
+			t.Errorf("%s: %+v, %v, moves to %v; want %s after moves to %s, and a record", c.name, last, err, f.moves,
+				c.outcome, c.moves)
 		}
 		if len(f.written) != 1 || f.written[0].Outcome != c.outcome && c.outcome != "failed" {
 			t.Errorf("%s: %d records; want one with the drill's outcome", c.name, len(f.written))
@@ -129,21 +137,36 @@ func TestUnsafeDrillIsRefused(t *testing.T) {
 		r      api.DrillRequest
 		code   string
 	}{
-		{"a host is out of service", func(f *fakeSite) { f.Hosts[1].Service = "maintenance" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
-		{"a host is unreachable", func(f *fakeSite) { f.Hosts[1].LastContactS = nil }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
-		{"the witness is off, so losing a host would lose the quorum", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("b", 0, 0), paths("w", 60, 60)} }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a", Force: true}, "not-redundant"},
-		{"the host's other LAN is dead", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0, 60)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
-		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
-		{"no host has another LAN", func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} }, api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
-		{"a partner sends no frames", func(f *fakeSite) { f.partnerProblem = "no frames" }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
+		{"a host is out of service", func(f *fakeSite) { f.Hosts[1].Service = "maintenance" }, api.Operator,
+			api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
+		{"a host is unreachable", func(f *fakeSite) { f.Hosts[1].LastContactS = nil }, api.Operator,
+			api.DrillRequest{Kind: "move", Target: "g"}, "not-redundant"},
+		{"the witness is off, so losing a host would lose the quorum",
+			func(f *fakeSite) { f.Paths = []api.HostPaths{paths("b", 0, 0), paths("w", 60, 60)} }, api.Engineer,
+			api.DrillRequest{Kind: "hang", Target: "a", Force: true}, "not-redundant"},
+		{"the host's other LAN is dead", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0, 60)} },
+			api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
+		{"the host has no other LAN", func(f *fakeSite) { f.Paths = []api.HostPaths{paths("a", 0), paths("b", 0, 0)} },
+			api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
+		{"no host has another LAN",
+			func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} },
+			api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
+		{"a partner sends no frames", func(f *fakeSite) { f.partnerProblem = "no frames" }, api.Operator,
+			api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
 		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "not-found"},
 		{"no such drill", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "flood", Target: "g"}, "malformed"},
-		{"the reason is too long for a record", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
-		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"}, "permission-denied"},
-		{"the guest has no partner", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "failover", Target: "g"}, "partner-down"},
-		{"a host runs a drill of its own failure", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer, api.DrillRequest{Kind: "hang", Target: "a"}, "wrong-host"},
-		{"another drill is running", func(f *fakeSite) { f.busy = &api.Refusal{Code: "busy"} }, api.Operator, api.DrillRequest{Kind: "move", Target: "g"}, "busy"},
-		{"no fence device", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "power", Target: "a", Force: true}, "not-redundant"},
+		{"the reason is too long for a record", func(*fakeSite) {}, api.Operator,
+			api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
+		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"},
+			"permission-denied"},
+		{"the guest has no partner", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "failover", Target: "g"},
+			"partner-down"},
+		{"a host runs a drill of its own failure", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer,
+			api.DrillRequest{Kind: "hang", Target: "a"}, "wrong-host"},
+		{"another drill is running", func(f *fakeSite) { f.busy = &api.Refusal{Code: "busy"} }, api.Operator,
+			api.DrillRequest{Kind: "move", Target: "g"}, "busy"},
+		{"no fence device", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "power", Target: "a", Force: true},
+			"not-redundant"},
 	} {
 		f := newFakeSite()
 		c.change(f)

@@ -13,11 +13,20 @@ func planFailover(_ context.Context, d *drill) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
-	return plan{text: fmt.Sprintf("the instance of guest %s on %s is killed", g.Name, g.Owner), claim: "a guest that dies is restarted within the time limit, and never runs twice",
-		hosts: []string{g.Owner}, guests: []string{g.Name}, down: []string{g.Name}, limits: audit.OnBus(g.Name, int(bootTimeout.Milliseconds())),
-		steps: []string{"the guest is restarted on the same host"},
+	return plan{
+		text:   fmt.Sprintf("the instance of guest %s on %s is killed", g.Name, g.Owner),
+		claim:  "a guest that dies is restarted within the time limit, and never runs twice",
+		hosts:  []string{g.Owner},
+		guests: []string{g.Name},
+		down:   []string{g.Name},
+		limits: audit.OnBus(g.Name, int(bootTimeout.Milliseconds())),
+		steps:  []string{"the guest is restarted on the same host"},
 		run: func(ctx context.Context, d *drill) error {
-			if err := d.InjectFault(ctx, g.Owner, api.FaultRequest{By: d.by, Fault: "failover", Guest: g.Name}); err != nil {
+			if err := d.InjectFault(ctx, g.Owner, api.FaultRequest{
+				By:    d.by,
+				Fault: "failover",
+				Guest: g.Name,
+			}); err != nil {
 				return err
 			}
 			d.step("the instance on %s was killed", g.Owner)
@@ -35,5 +44,6 @@ func planFailover(_ context.Context, d *drill) (plan, error) {
 				return "the station bus carries no frames from guest " + g.Name
 			})
 		},
-		restore: func(ctx context.Context, d *drill) error { return d.checkOwner(ctx, g.Name, g.Owner) }}, nil
+		restore: func(ctx context.Context, d *drill) error { return d.checkOwner(ctx, g.Name, g.Owner) },
+	}, nil
 }

@@ -26,7 +26,9 @@ func planPower(ctx context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if !slices.ContainsFunc(fences, func(f api.Fence) bool { return f.Host == host && f.Usable }) {
-		return plan{}, refuse("not-redundant", "host %.80s has no fence device that can be used (see `bumpless fence`): run `bumpless drill hang` to reset it through its watchdog instead", host)
+		return plan{}, refuse("not-redundant",
+			"host %.80s has no fence device that can be used (see `bumpless fence`): "+
+				"run `bumpless drill hang` to reset it through its watchdog instead", host)
 	}
 	p, err := planLoss(d, "host "+host+" is switched off and on again by its fence device")
 	p.run = func(ctx context.Context, d *drill) error {
@@ -67,16 +69,24 @@ func planLoss(d *drill, text string) (plan, error) {
 		return plan{}, err
 	}
 	if d.status.Host == host {
-		return plan{}, refuse("wrong-host", "host %s cannot run a drill of its own failure: start the drill on another host, by logging in there or with --host", host)
+		return plan{}, refuse("wrong-host",
+			"host %s cannot run a drill of its own failure: start the drill on another host, "+
+				"by logging in there or with --host", host)
 	}
-	p := plan{text: text, hosts: []string{host}, claim: "the guests of a failed host restart elsewhere within the time limit, and never run twice"}
+	p := plan{
+		text:  text,
+		hosts: []string{host},
+		claim: "the guests of a failed host restart elsewhere within the time limit, and never run twice",
+	}
 	for _, g := range guests {
 		p.down = append(p.down, g.Name)
 		p.guests = append(p.guests, g.Name)
 		most := int(d.status.FailoverDelayS*1000) + int(bootTimeout.Milliseconds())
 		if !canFailOver(d.status, g) { // the guest can restart only after its host is back
 			most += int(rejoinTimeout.Milliseconds())
-			p.steps = append(p.steps, fmt.Sprintf("guest %s is down until host %s is back: its partner runs on the only other server", g.Name, host))
+			p.steps = append(p.steps,
+				fmt.Sprintf("guest %s is down until host %s is back: its partner runs on the only other server", g.Name,
+					host))
 		} else {
 			p.steps = append(p.steps, fmt.Sprintf("guest %s is started elsewhere, and moved back afterwards", g.Name))
 		}
@@ -85,11 +95,14 @@ func planLoss(d *drill, text string) (plan, error) {
 	return p, nil
 }
 
-// canFailOver reports whether the guest can fail over, which needs another server in service that runs no partner of it.
+// canFailOver reports whether the guest can fail over, which needs another server in service that runs no partner of
+// it.
 func canFailOver(s api.Status, g api.Guest) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 		return h.Role == "server" && h.Name != g.Owner && h.Service == "in-service" &&
-			!slices.ContainsFunc(s.Guests, func(x api.Guest) bool { return g.Group != "" && x.Group == g.Group && x.Owner == h.Name })
+			!slices.ContainsFunc(s.Guests, func(x api.Guest) bool {
+				return g.Group != "" && x.Group == g.Group && x.Owner == h.Name
+			})
 	})
 }
 
@@ -110,7 +123,8 @@ func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api
 	}
 }
 
-// awaitFailover waits until the host is unreachable, its guests have failed over, and they send frames on the station bus.
+// awaitFailover waits until the host is unreachable, its guests have failed over, and they send frames on the station
+// bus.
 func (d *drill) awaitFailover(ctx context.Context, host string) error {
 	limit := time.Duration(d.status.FailoverDelayS*float64(time.Second)) + bootTimeout
 	err := d.await(ctx, limit, func(s api.Status) string {

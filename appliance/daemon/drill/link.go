@@ -21,16 +21,25 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if oneLAN(d.status, host) {
-		return plan{}, refuse("not-redundant", "host %s has one LAN only, and would lose its guests if that LAN were taken down", host)
+		return plan{}, refuse("not-redundant",
+			"host %s has one LAN only, and would lose its guests if that LAN were taken down", host)
 	}
-	p := plan{text: fmt.Sprintf("each LAN of host %s is down for %v, one at a time", host, linkDown), claim: "guests run on undisturbed when a LAN fails", hosts: []string{host}}
+	p := plan{
+		text:  fmt.Sprintf("each LAN of host %s is down for %v, one at a time", host, linkDown),
+		claim: "guests run on undisturbed when a LAN fails",
+		hosts: []string{host},
+	}
 	for _, g := range guests {
 		p.guests = append(p.guests, g.Name)
 		p.limits = append(p.limits, audit.OnBus(g.Name, g.BudgetMs)...)
 	}
 	p.run = func(ctx context.Context, d *drill) error {
 		for _, lan := range []string{"lan_a", "lan_b"} {
-			if err := d.InjectFault(ctx, host, api.FaultRequest{By: d.by, Fault: lan, Seconds: int(linkDown.Seconds())}); err != nil {
+			if err := d.InjectFault(ctx, host, api.FaultRequest{
+				By:      d.by,
+				Fault:   lan,
+				Seconds: int(linkDown.Seconds()),
+			}); err != nil {
 				return err
 			}
 			d.step("%s of host %s is down", lan, host)
@@ -40,7 +49,9 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 					return err
 				}
 			}
-			if err := d.await(ctx, time.Minute, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
+			if err := d.await(ctx, time.Minute, func(s api.Status) string {
+				return s.Redundancy.Missing()
+			}); err != nil {
 				return err
 			}
 			d.step("%s of host %s is up again", lan, host)

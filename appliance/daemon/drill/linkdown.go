@@ -80,7 +80,8 @@ func TakeLinkDown(binary, address string, seconds int) error {
 		return fmt.Errorf("the host has no such LAN: %w", err)
 	}
 	if a.Unmap().Is6() {
-		return fmt.Errorf("the LAN's address %s is an IPv6 address, which Linux removes when the interface goes down: pull the cable instead", a)
+		return fmt.Errorf("the LAN's address %s is an IPv6 address, which Linux removes when the interface goes "+
+			"down: pull the cable instead", a)
 	}
 	name, err := interfaceOf(a)
 	if err != nil {

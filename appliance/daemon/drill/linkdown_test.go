@@ -24,14 +24,22 @@ func TestLinkComesBackUpAutomatically(t *testing.T) {
 	if os.Getenv(insideVariable) == "" {
 		cmd := exec.Command("/proc/self/exe", "-test.run", t.Name(), "-test.v")
 		cmd.Env = append(os.Environ(), insideVariable+"=1")
-		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWUSER, Pdeathsig: syscall.SIGKILL,
-			UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}, GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}}
+		cmd.SysProcAttr = &syscall.SysProcAttr{
+			Cloneflags:  syscall.CLONE_NEWNET | syscall.CLONE_NEWUSER,
+			Pdeathsig:   syscall.SIGKILL,
+			UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
+			GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
+		}
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS") {
 			t.Fatalf("%v: %s", err, out)
 		}
 		return
 	}
-	for _, line := range []string{"link add lan0 type veth peer name lan1", "addr add 10.9.9.1/24 dev lan0", "link set lan0 up"} {
+	for _, line := range []string{
+		"link add lan0 type veth peer name lan1",
+		"addr add 10.9.9.1/24 dev lan0",
+		"link set lan0 up",
+	} {
 		if out, err := exec.Command("ip", strings.Fields(line)...).CombinedOutput(); err != nil {
 			t.Fatalf("ip %s: %v: %s (package iproute2: run `make deps`)", line, err, out)
 		}
@@ -51,7 +59,11 @@ func TestLinkComesBackUpAutomatically(t *testing.T) {
 			t.Fatal("the interface stays down")
 		}
 	}
-	for address, want := range map[string]string{"10.9.9.2": "no interface has", "": "no such LAN", "fe80::1": "pull the cable"} {
+	for address, want := range map[string]string{
+		"10.9.9.2": "no interface has",
+		"":         "no such LAN",
+		"fe80::1":  "pull the cable",
+	} {
 		if err := TakeLinkDown("/proc/self/exe", address, 1); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("TakeLinkDown(%q) = %v; want %q", address, err, want)
 		}

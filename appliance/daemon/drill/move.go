@@ -20,7 +20,8 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	return plan{text: fmt.Sprintf("guest %s moves from %s to %s and back", g.Name, g.Owner, to),
-		claim: fmt.Sprintf("a planned move never interrupts guest %s for longer than its budget, and only one instance runs", g.Name),
+		claim: fmt.Sprintf("a planned move never interrupts guest %s for longer than its budget, "+
+			"and only one instance runs", g.Name),
 		hosts: []string{g.Owner, to}, guests: []string{g.Name}, limits: audit.OnBus(g.Name, g.BudgetMs),
 		steps: []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
 		run: func(ctx context.Context, d *drill) error {
@@ -87,7 +88,8 @@ func (d *drill) checkOwner(ctx context.Context, name, host string) error {
 		return err
 	}
 	if g, _ := guest(s, name); g.Owner != host {
-		return fmt.Errorf("guest %s is left on %q: find the cause, then run `bumpless move %s %s`", name, g.Owner, name, host)
+		return fmt.Errorf("guest %s is left on %q: find the cause, then run `bumpless move %s %s`", name, g.Owner, name,
+			host)
 	}
 	return nil
 }

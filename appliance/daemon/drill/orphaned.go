@@ -43,9 +43,18 @@ func (l Orphaned) End(ctx context.Context, s Site) error {
 		return err
 	}
 	draft := audit.Draft{Since: began - baselinePeriod, UnderTest: []string{l.Runner}, Record: audit.Record{
-		Kind: audit.Drill, Drill: Name(l.Kind, l.Target), BeganMs: l.BeganMs, EndedMs: time.Now().UnixMilli(), Text: "drill " + Name(l.Kind, l.Target) + " was ended after its runner failed",
-		RequestedBy: audit.User{Name: l.By.Name, Role: l.By.Role}, Claim: "no guest runs twice, even if a drill is interrupted",
-		After: places(after), Steps: d.steps, Outcome: "aborted", OutcomeReason: reason}}
+		Kind:          audit.Drill,
+		Drill:         Name(l.Kind, l.Target),
+		BeganMs:       l.BeganMs,
+		EndedMs:       time.Now().UnixMilli(),
+		Text:          "drill " + Name(l.Kind, l.Target) + " was ended after its runner failed",
+		RequestedBy:   audit.User{Name: l.By.Name, Role: l.By.Role},
+		Claim:         "no guest runs twice, even if a drill is interrupted",
+		After:         places(after),
+		Steps:         d.steps,
+		Outcome:       "aborted",
+		OutcomeReason: reason,
+	}}
 	if _, isGuest := guest(after, l.Target); !isGuest {
 		draft.UnderTest = append(draft.UnderTest, l.Target)
 	}

@@ -50,7 +50,8 @@ func (h *Host) beforeStop(ctx context.Context, m replicated.Move) error {
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, m.Guest, m.From, m.To).CombinedOutput()
 	if ctx.Err() != nil {
-		return fmt.Errorf("move.before_stop: the program did not end within %d ms (move.before_stop_ms)", h.Config.Current().Move.BeforeStopMs)
+		return fmt.Errorf("move.before_stop: the program did not end within %d ms (move.before_stop_ms)",
+			h.Config.Current().Move.BeforeStopMs)
 	}
 	if err != nil {
 		return fmt.Errorf("move.before_stop: %w: %.200s", err, bytes.TrimSpace(out))

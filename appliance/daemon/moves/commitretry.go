@@ -46,7 +46,8 @@ func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 	if err != nil {
 		answer.Reason = err.Error()
 	}
-	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "running", answer.Running, "reason", answer.Reason)
+	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "running", answer.Running,
+		"reason", answer.Reason)
 	return answer.Running
 }
 
@@ -55,14 +56,23 @@ func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)
 	if !ok || m.From != host || m.To != h.Self {
-		return api.CommitAnswer{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self)}
+		return api.CommitAnswer{}, &api.Refusal{
+			Code: "permission-denied",
+			Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self),
+		}
 	}
 	if h.underXen(m) { // xl may be resuming the guest, and destroys it if the gateway is killed
-		return api.CommitAnswer{Running: h.ran(m), Reason: "under Xen only the migration process can resume the guest; the leader will resolve the move"}, nil
+		return api.CommitAnswer{
+			Running: h.ran(m),
+			Reason:  "under Xen only the migration process can resume the guest; the leader will resolve the move",
+		}, nil
 	}
 	g := h.gateways.get(r.Move)
 	if g == nil || g.arrival == nil || !g.arrival.Commit() {
-		return api.CommitAnswer{Running: h.ran(m), Reason: "the migration process on the destination has exited; the leader will resolve the move"}, nil
+		return api.CommitAnswer{
+			Running: h.ran(m),
+			Reason:  "the migration process on the destination has exited; the leader will resolve the move",
+		}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitGrace)
 	defer cancel()

@@ -83,7 +83,15 @@ func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string
 	h.Config.Current().Move.MarginMs = 20
 	h.runs(t, "read config\n"+script)
 	a := &arriving{Host: h, instance: &fakeInstance{status: "paused"}, results: make(chan agent.MoveResult, 1),
-		move: replicated.Move{ID: "g-2", Guest: "g", From: "host-b", To: "host-a", Epoch: 2, BudgetMs: 300, Phase: phase}}
+		move: replicated.Move{
+			ID:       "g-2",
+			Guest:    "g",
+			From:     "host-b",
+			To:       "host-a",
+			Epoch:    2,
+			BudgetMs: 300,
+			Phase:    phase,
+		}}
 	h.setMove(a.move)
 	qmptest.Serve(t, h.Instances.Hypervisor.MoveSocket("g", 2), a.instance.answer)
 	if err := h.runGateway(t.Context(), a.move, destination, gatewayapi.DestinationConfig{}); err != nil {
@@ -134,7 +142,8 @@ const (
 	readyThenHangs = "echo '{\"phase\":\"ready\",\"at_ms\":1}'\nexec sleep 60\n"
 	readyThenDies  = "echo '{\"phase\":\"ready\",\"at_ms\":1}'\nexit 1\n"
 	readyThenObeys = "echo '{\"phase\":\"ready\",\"at_ms\":1}'\nread abort\nexit 1\n"
-	runsThenHangs  = "echo '{\"phase\":\"ready\",\"at_ms\":1}'\necho '{\"phase\":\"running\",\"at_ms\":2}'\nexec sleep 60\n"
+	runsThenHangs  = "echo '{\"phase\":\"ready\",\"at_ms\":1}'\necho '{\"phase\":\"running\",\"at_ms\":2}'\nexec " +
+		"sleep 60\n"
 )
 
 func TestResentCommitReplacesHungGateway(t *testing.T) {
@@ -172,7 +181,8 @@ func TestLateCommitChangesNothing(t *testing.T) {
 	}
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
 	if err != nil || answer.Running || a.instance.is() != "paused" {
-		t.Errorf("Commit() = %+v, %v, the instance is %s; want it left: the agent may be killing it", answer, err, a.instance.is())
+		t.Errorf("Commit() = %+v, %v, the instance is %s; want it left: the agent may be killing it", answer, err,
+			a.instance.is())
 	}
 }
 
@@ -181,8 +191,10 @@ func TestInDoubtMoveResumesLoadedDestination(t *testing.T) {
 	a.loaded(t)
 	began := time.Now()
 	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
-	if r := a.result(t); r.Outcome != replicated.Moved || a.instance.is() != "running" || time.Since(began) > abortGrace {
-		t.Errorf("the agent received %+v after %v, the instance is %s; want moved, running, and no grace", r, time.Since(began), a.instance.is())
+	if r := a.result(t); r.Outcome != replicated.Moved || a.instance.is() != "running" ||
+		time.Since(began) > abortGrace {
+		t.Errorf("the agent received %+v after %v, the instance is %s; want moved, running, and no grace", r,
+			time.Since(began), a.instance.is())
 	}
 }
 
@@ -196,7 +208,8 @@ func TestMovedInstanceIsNoLongerIncoming(t *testing.T) {
 	a.loaded(t)
 	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
 	if r := a.result(t); r.Outcome != replicated.Moved || store.Instance("g", 2).Incoming {
-		t.Errorf("the agent received %+v, and the instance counts as incoming: %v; want moved and false", r, store.Instance("g", 2).Incoming)
+		t.Errorf("the agent received %+v, and the instance counts as incoming: %v; want moved and false", r,
+			store.Instance("g", 2).Incoming)
 	}
 }
 
@@ -266,7 +279,8 @@ func TestCommitIsNotResentWithoutMarker(t *testing.T) {
 	if err := os.MkdirAll(filepath.Dir(string(dir)), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(string(dir), nil, 0o600); err != nil { // a file instead of the directory makes the marker unreadable
+	// A file instead of the directory makes the marker unreadable.
+	if err := os.WriteFile(string(dir), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var log strings.Builder

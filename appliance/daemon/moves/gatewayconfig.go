@@ -20,10 +20,21 @@ func (h *Host) deltaCacheMiB(name string) int {
 
 func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig {
 	domain, interfaces := h.Instances.Hypervisor.Domain(m.Guest, m.Epoch)
-	return gatewayapi.DestinationConfig{Move: m.ID, Guest: m.Guest, QMP: h.Instances.Hypervisor.MoveSocket(m.Guest, m.Epoch), Domain: domain, Interfaces: interfaces, TLS: h.TLS(),
-		Peer: m.From, Listen: lan.WithPort(h.Config.Host(h.Self).Addresses(), 0), RAMBytes: h.Instances.RAMBytes(m.Guest), TimeoutS: h.Config.Current().Move.TimeoutS + 60,
+	return gatewayapi.DestinationConfig{
+		Move:            m.ID,
+		Guest:           m.Guest,
+		QMP:             h.Instances.Hypervisor.MoveSocket(m.Guest, m.Epoch),
+		Domain:          domain,
+		Interfaces:      interfaces,
+		TLS:             h.TLS(),
+		Peer:            m.From,
+		Listen:          lan.WithPort(h.Config.Host(h.Self).Addresses(), 0),
+		RAMBytes:        h.Instances.RAMBytes(m.Guest),
+		TimeoutS:        h.Config.Current().Move.TimeoutS + 60,
 		ResumeLatencyMs: h.Instances.ResumeLatencyMs(m.Guest),
-		LocalDisks:      h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes(), DeltaCacheMiB: h.deltaCacheMiB(m.Guest)}
+		LocalDisks:      h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes(),
+		DeltaCacheMiB:   h.deltaCacheMiB(m.Guest),
+	}
 }
 
 // sourceConfig returns the configuration of the source gateway. here holds this host's capabilities. The instance's
@@ -31,8 +42,29 @@ func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig
 func (h *Host) sourceConfig(a agent.RunMove, here vm.Capabilities) gatewayapi.SourceConfig {
 	m, move := a.Move, h.Config.Current().Move
 	domain, _ := h.Instances.Hypervisor.Domain(m.Guest, a.Epoch)
-	return gatewayapi.SourceConfig{Move: m.ID, Guest: m.Guest, QMP: h.Instances.Hypervisor.MoveSocket(m.Guest, a.Epoch), Domain: domain, RunDir: string(h.moveDir(m.ID)),
-		Policy: move.Policy, TLS: h.TLS(), Peer: m.To, Addresses: m.Addresses, LANs: rpc.Limits(h.Config.Current().Links), RAMBytes: h.Instances.RAMBytes(m.Guest),
-		FixedMs: h.FixedMs(m.Guest, here), DevicesMs: here.DevicesMs(h.Instances.Hypervisor.AllSpecs()[m.Guest]), BudgetMs: m.BudgetMs, MarginMs: move.MarginMs, ResumeLatencyMs: move.ResumeLatencyMs, Connections: move.Connections, TimeoutS: move.TimeoutS, AskToStop: true, CommitAgain: domain == "",
-		LocalDisks: h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes(), WrittenDisks: h.Instances.Hypervisor.AllSpecs()[m.Guest].WrittenDisks(), DeltaCacheMiB: h.deltaCacheMiB(m.Guest)}
+	return gatewayapi.SourceConfig{
+		Move:            m.ID,
+		Guest:           m.Guest,
+		QMP:             h.Instances.Hypervisor.MoveSocket(m.Guest, a.Epoch),
+		Domain:          domain,
+		RunDir:          string(h.moveDir(m.ID)),
+		Policy:          move.Policy,
+		TLS:             h.TLS(),
+		Peer:            m.To,
+		Addresses:       m.Addresses,
+		LANs:            rpc.Limits(h.Config.Current().Links),
+		RAMBytes:        h.Instances.RAMBytes(m.Guest),
+		FixedMs:         h.FixedMs(m.Guest, here),
+		DevicesMs:       here.DevicesMs(h.Instances.Hypervisor.AllSpecs()[m.Guest]),
+		BudgetMs:        m.BudgetMs,
+		MarginMs:        move.MarginMs,
+		ResumeLatencyMs: move.ResumeLatencyMs,
+		Connections:     move.Connections,
+		TimeoutS:        move.TimeoutS,
+		AskToStop:       true,
+		CommitAgain:     domain == "",
+		LocalDisks:      h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes(),
+		WrittenDisks:    h.Instances.Hypervisor.AllSpecs()[m.Guest].WrittenDisks(),
+		DeltaCacheMiB:   h.deltaCacheMiB(m.Guest),
+	}
 }

@@ -25,8 +25,12 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 	if past, known := s.FindMove(m.ID); known {
 		ended = past.Phase == replicated.Finished && past.Outcome == replicated.Failed
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: m.By, BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
-		To: m.To, Epoch: g.Epoch, Cause: m.Cause, Retry: true, Reason: m.Reason}}
+	c := replicated.Command{
+		Version: replicated.CommandVersion,
+		By:      m.By,
+		BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
+			To: m.To, Epoch: g.Epoch, Cause: m.Cause, Retry: true, Reason: m.Reason},
+	}
 	// Do not override a request that was made for the guest in the meantime.
 	return c, ended && g.LastMove == m.ID && g.Owner == m.From && g.WantRunning
 }
@@ -37,7 +41,8 @@ func (h *Host) tryAgain(ctx context.Context, m replicated.Move, r gatewayapi.Res
 	defer cancel()
 	for ctx.Err() == nil {
 		if c, ok := retryOverOtherLAN(h.Loop.State(), m, r); ok {
-			h.Log.Info("a LAN failure ended the move; it is tried once more", "move", m.ID, "as", c.BeginMove.ID, "reason", r.Reason)
+			h.Log.Info("a LAN failure ended the move; it is tried once more", "move", m.ID, "as", c.BeginMove.ID,
+				"reason", r.Reason)
 			if err := h.Submit(ctx, c); err != nil {
 				h.Log.Warn("cannot retry the move; the guest stays on this host", "move", m.ID, "error", err)
 			}

@@ -33,8 +33,18 @@ func TestMoveIsRetriedOnceAfterLANFailure(t *testing.T) {
 			a.state.Guests["g"] = g
 		}, false},
 	} {
-		a := all{move: replicated.Move{ID: "g-4", Guest: "g", From: "host-a", To: "host-b", Epoch: 4, Cause: "user", By: replicated.Requester{Name: "jo", Role: "OPERATOR"}},
-			result: gatewayapi.Result{Outcome: gatewayapi.Failed, LinkBroke: true}}
+		a := all{
+			move: replicated.Move{
+				ID:    "g-4",
+				Guest: "g",
+				From:  "host-a",
+				To:    "host-b",
+				Epoch: 4,
+				Cause: "user",
+				By:    replicated.Requester{Name: "jo", Role: "OPERATOR"},
+			},
+			result: gatewayapi.Result{Outcome: gatewayapi.Failed, LinkBroke: true},
+		}
 		ended := a.move
 		ended.Phase, ended.Outcome = replicated.Finished, replicated.Failed
 		g := replicated.Guest{Owner: "host-a", Epoch: 4, LastMove: "g-4", WantRunning: true}
@@ -45,7 +55,9 @@ func TestMoveIsRetriedOnceAfterLANFailure(t *testing.T) {
 		if ok != c.want {
 			t.Errorf("%s: tried again: %v; want %v", c.name, ok, c.want)
 		}
-		if b := got.BeginMove; ok && (b.ID != "g-5" || b.To != "host-b" || b.Epoch != 4 || !b.Retry || b.Cause != a.move.Cause || b.Reason != a.move.Reason || got.By != a.move.By) {
+		if b := got.BeginMove; ok &&
+			(b.ID != "g-5" || b.To != "host-b" || b.Epoch != 4 || !b.Retry || b.Cause != a.move.Cause ||
+				b.Reason != a.move.Reason || got.By != a.move.By) {
 			t.Errorf("%s: %+v by %+v; want move g-5 to host-b by jo", c.name, *b, got.By)
 		}
 	}

@@ -67,16 +67,32 @@ func newTestHost(t *testing.T) *Host {
 	log, self, timing := slog.New(slog.DiscardHandler), "host-a", agent.DefaultTiming()
 	cfg := config.NewLive(config.Site{Timing: config.Timing(timing.Replicated()), RunDir: dir})
 	l := loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now()))
-	h := &Host{Deps: Deps{Log: log, Loop: l, Self: self, Config: cfg, PrepareTimeout: timing.PrepareTimeout, TLS: func() link.Files { return link.Files{} }, ResumeLatencies: &ResumeLatencies{},
-		LastMoves:  func(func(string) bool, int) []gatewayapi.Result { return nil },
-		EndReplica: func(context.Context, string) error { return nil },
-		Instances: instances.New(instances.Deps{ReleaseDisks: func(string) error { return nil }, Log: log, Loop: l, Config: cfg, Self: self, Hypervisor: instances.NewHypervisor(cfg, self, nil),
-			MayStart:         func(context.Context) error { return nil },
-			ResumeLatencyMs:  func(string) int { return 0 },
-			Propose:          func(context.Context, string, replicated.Command) {},
-			PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
-			Peer:             rpc.NewAbsentClient,
-		})}}
+	h := &Host{
+		Deps: Deps{
+			Log:             log,
+			Loop:            l,
+			Self:            self,
+			Config:          cfg,
+			PrepareTimeout:  timing.PrepareTimeout,
+			TLS:             func() link.Files { return link.Files{} },
+			ResumeLatencies: &ResumeLatencies{},
+			LastMoves:       func(func(string) bool, int) []gatewayapi.Result { return nil },
+			EndReplica:      func(context.Context, string) error { return nil },
+			Instances: instances.New(instances.Deps{
+				ReleaseDisks:     func(string) error { return nil },
+				Log:              log,
+				Loop:             l,
+				Config:           cfg,
+				Self:             self,
+				Hypervisor:       instances.NewHypervisor(cfg, self, nil),
+				MayStart:         func(context.Context) error { return nil },
+				ResumeLatencyMs:  func(string) int { return 0 },
+				Propose:          func(context.Context, string, replicated.Command) {},
+				PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
+				Peer:             rpc.NewAbsentClient,
+			}),
+		},
+	}
 	go h.Run(t.Context())
 	return h
 }
@@ -92,7 +108,13 @@ func (h *Host) runs(t *testing.T, script string) {
 
 // setMove replaces the host's cluster state with one that contains only the move m.
 func (h *Host) setMove(m replicated.Move) {
-	h.Loop.Step(agent.StateChanged{State: replicated.State{Index: h.Loop.State().Index + 1, Moves: map[string]replicated.Move{m.Guest: m}, Guests: map[string]replicated.Guest{}}})
+	h.Loop.Step(agent.StateChanged{
+		State: replicated.State{
+			Index:  h.Loop.State().Index + 1,
+			Moves:  map[string]replicated.Move{m.Guest: m},
+			Guests: map[string]replicated.Guest{},
+		},
+	})
 }
 
 const patience = 5 * time.Second

@@ -93,20 +93,29 @@ func TestGatewayConfigUsesActionEpochAndRAMLimit(t *testing.T) {
 		t.Errorf("QMP = %s; want %s, the action's epoch", c.QMP, want)
 	}
 	if d := h.destinationConfig(m); c.ResumeLatencyMs != 40 || d.ResumeLatencyMs != 70 {
-		t.Errorf("ResumeLatencyMs = %d at the source, %d at the destination; want the site's 40, and 70 that were measured", c.ResumeLatencyMs, d.ResumeLatencyMs)
+		t.Errorf("ResumeLatencyMs = %d at the source, %d at the destination; want the site's 40, "+
+			"and 70 that were measured", c.ResumeLatencyMs, d.ResumeLatencyMs)
 	}
 	if want := uint64(100+512+64) << 20; c.RAMBytes != want || h.destinationConfig(m).RAMBytes != want {
-		t.Errorf("RAMBytes = %d at the source, %d at the destination; want %d at both", c.RAMBytes, h.destinationConfig(m).RAMBytes, want)
+		t.Errorf("RAMBytes = %d at the source, %d at the destination; want %d at both", c.RAMBytes,
+			h.destinationConfig(m).RAMBytes, want)
 	}
 }
 
 func TestLocalDisksReachBothGateways(t *testing.T) {
 	h := newTestHost(t)
-	g := config.Guest{Name: "g", Disks: []config.Disk{{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"}, {Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64}}}
+	g := config.Guest{
+		Name: "g",
+		Disks: []config.Disk{
+			{Path: "/srv/a", Kind: config.DiskShared, Format: "qcow2"},
+			{Path: "/var/b", Kind: config.DiskLocal, Format: "raw", SizeMiB: 64},
+		},
+	}
 	h.configure(func(s *config.Site) { s.Guests = []config.Guest{g} })
 	h.Instances.ResumeLatencyMs = func(string) int { return 0 }
 	m := replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Epoch: 2}
-	source, destination := h.sourceConfig(agent.RunMove{Move: m, Epoch: 1}, vm.Capabilities{}).LocalDisks, h.destinationConfig(m).LocalDisks
+	source, destination := h.sourceConfig(agent.RunMove{Move: m, Epoch: 1},
+		vm.Capabilities{}).LocalDisks, h.destinationConfig(m).LocalDisks
 	if want := []string{"d1"}; !slices.Equal(source, want) || !slices.Equal(destination, want) {
 		t.Errorf("the gateways get %v and %v; want the local disk, %v", source, destination, want)
 	}

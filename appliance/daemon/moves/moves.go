@@ -79,7 +79,8 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	if h.underXen(m) {
 		onTimeout = func() {} // COMMIT cannot be resent under Xen; see Commit
 	}
-	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.killHungGateway(m) }, onTimeout)
+	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.killHungGateway(m) },
+		onTimeout)
 	if h.underXen(m) {
 		f.guard.LetRollBack(xen.EndWait + time.Second)
 	}
@@ -167,7 +168,11 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervisi
 	}
 	f.guard.Ended()
 	f.listener.Close()
-	r := agent.MoveResult{Move: f.move.ID, Outcome: replicated.Failed, Why: "the migration process exited without reporting a result"}
+	r := agent.MoveResult{
+		Move:    f.move.ID,
+		Outcome: replicated.Failed,
+		Why:     "the migration process exited without reporting a result",
+	}
 	if g.Result != nil {
 		r.Outcome, r.Why = outcomes[g.Result.Outcome], g.Result.Reason
 	}
@@ -191,7 +196,8 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervisi
 		h.Instances.Observe(ctx)
 	}
 	h.Loop.Post(ctx, r)
-	h.Log.Info("gateway ended", "move", f.move.ID, "side", f.role, "outcome", r.Outcome, "committed", r.Committed, "reason", r.Why)
+	h.Log.Info("gateway ended", "move", f.move.ID, "side", f.role, "outcome", r.Outcome, "committed", r.Committed,
+		"reason", r.Why)
 	if g.Garbled != nil {
 		h.Log.Warn("cannot parse the output of the migration process", "move", f.move.ID, "error", g.Garbled)
 	}
@@ -205,7 +211,8 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervisi
 func (h *Host) sourceEnded(f supervision, r *agent.MoveResult) {
 	r.Committed = r.Outcome != replicated.Moved && h.moveDir(f.move.ID).committed(gatewayapi.CommittedMarker)
 	if r.Committed && f.again.Soon() {
-		r.Outcome, r.Committed, r.Why = replicated.Moved, false, "the destination's daemon confirms that the guest runs there: "+r.Why
+		r.Outcome, r.Committed, r.Why = replicated.Moved, false, "the destination's daemon confirms that the guest "+
+			"runs there: "+r.Why
 	}
 }
 
@@ -218,14 +225,18 @@ func (h *Host) destinationEnded(ctx context.Context, a *supervise.Takeover, m re
 	if r.Outcome != replicated.Moved {
 		r.Outcome, r.Why = replicated.Moved, "the destination's daemon resumed the guest: "+r.Why
 	}
-	if err := h.Instances.Hypervisor.MarkRan(m.Guest, m.Epoch); err != nil { // the next observation marks a live instance anyway
+	// The next observation marks a live instance anyway.
+	if err := h.Instances.Hypervisor.MarkRan(m.Guest, m.Epoch); err != nil {
 		h.Log.Warn("cannot mark the moved instance as running; it still counts as incoming", "move", m.ID, "error", err)
 	}
 }
 
 var outcomes = map[gatewayapi.Outcome]replicated.Outcome{
-	gatewayapi.Moved: replicated.Moved, gatewayapi.RolledBack: replicated.RolledBack, gatewayapi.Refused: replicated.Refused,
-	gatewayapi.Failed: replicated.Failed, gatewayapi.InDoubt: replicated.Failed,
+	gatewayapi.Moved:      replicated.Moved,
+	gatewayapi.RolledBack: replicated.RolledBack,
+	gatewayapi.Refused:    replicated.Refused,
+	gatewayapi.Failed:     replicated.Failed,
+	gatewayapi.InDoubt:    replicated.Failed,
 }
 
 // AbortMove stops this host's gateway of the move. It checks the commit marker only afterwards, because a live
@@ -254,7 +265,12 @@ func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 			return // the agent retries
 		}
 	}
-	r := agent.MoveResult{Move: a.Move, Outcome: replicated.Failed, Committed: dir.committed(gatewayapi.CommittedMarker), Why: a.Why}
+	r := agent.MoveResult{
+		Move:      a.Move,
+		Outcome:   replicated.Failed,
+		Committed: dir.committed(gatewayapi.CommittedMarker),
+		Why:       a.Why,
+	}
 	if r.Committed {
 		h.Instances.Observe(ctx)
 	}

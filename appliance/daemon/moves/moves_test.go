@@ -25,7 +25,8 @@ func TestHungGatewayIsKilledWithinBudget(t *testing.T) {
 	h.Config.Current().Move.MarginMs = 200
 	h.runs(t, hangs)
 	began := time.Now()
-	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000}, source, gatewayapi.SourceConfig{}); err != nil {
+	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000}, source,
+		gatewayapi.SourceConfig{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -39,7 +40,8 @@ func TestHungGatewayIsKilledWithinBudget(t *testing.T) {
 		if r, ok := e.(agent.MoveResult); ok {
 			took := time.Since(began)
 			if r.Outcome != replicated.Failed || r.Committed || took < 800*time.Millisecond {
-				t.Errorf("result = %+v after %v; want failed, not committed, and not before the gateway's own deadline", r, took)
+				t.Errorf("result = %+v after %v; want failed, not committed, and not before the gateway's own deadline",
+					r, took)
 			}
 			return
 		}
@@ -65,7 +67,8 @@ func TestStoppedGuestDoesNotWaitForOtherMonitors(t *testing.T) {
 		t.Fatalf("Find() = %v, %v; want the unresponsive instance", found, err)
 	}
 	h.runs(t, "read config\necho '{\"phase\":\"stop\",\"at_ms\":1}'\n")
-	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 60_000}, source, gatewayapi.SourceConfig{}); err != nil {
+	if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 60_000}, source,
+		gatewayapi.SourceConfig{}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -87,7 +90,8 @@ func TestBeforeStopErrorIsOneLine(t *testing.T) {
 	h.Config.Current().Move.BeforeStopMs = 300
 	for script, want := range map[string]string{
 		"#!/bin/sh\necho 'main2 is not healthy'\nexit 1\n": "move.before_stop: exit status 1: main2 is not healthy",
-		"#!/bin/sh\nexec sleep 60\n":                       "move.before_stop: the program did not end within 300 ms (move.before_stop_ms)",
+		"#!/bin/sh\nexec sleep 60\n": "move.before_stop: the program did not end within 300 ms " +
+			"(move.before_stop_ms)",
 	} {
 		if err := os.WriteFile(h.Config.Current().Move.BeforeStop, []byte(script), 0o700); err != nil {
 			t.Fatal(err)
@@ -100,7 +104,10 @@ func TestBeforeStopErrorIsOneLine(t *testing.T) {
 
 // A drain's move is retried when the partner is back. A user's move is refused with the reason and not retried.
 func TestPartnerBlockRetriesOnlyAutomaticMoves(t *testing.T) {
-	for role, want := range map[string]replicated.Outcome{replicated.RoleHost: replicated.Failed, "ENGINEER": replicated.Refused} {
+	for role, want := range map[string]replicated.Outcome{
+		replicated.RoleHost: replicated.Failed,
+		"ENGINEER":          replicated.Refused,
+	} {
 		h := newTestHost(t)
 		h.MayStop = func(context.Context, replicated.Move) error { return errors.New("its partner main2 is in test") }
 		h.runs(t, `read config
@@ -109,7 +116,9 @@ echo '{"phase":"about-to-stop"}'
 read answer
 echo '{"result":{"outcome":"refused","reason":"its partner main2 is in test"}}'
 `)
-		if err := h.runGateway(t.Context(), replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000, By: replicated.Requester{Role: role}}, source, gatewayapi.SourceConfig{}); err != nil {
+		if err := h.runGateway(t.Context(),
+			replicated.Move{ID: "m", Guest: "g", BudgetMs: 1000, By: replicated.Requester{Role: role}}, source,
+			gatewayapi.SourceConfig{}); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), patience)

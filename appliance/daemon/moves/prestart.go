@@ -88,7 +88,8 @@ func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	}
 	g, err := h.expected.start(move, func() (*gatewayProcess, error) { return h.spawnExpected(a) })
 	if err != nil {
-		h.Log.Warn("cannot start the migration process early; the move continues without that", "move", move, "error", err)
+		h.Log.Warn("cannot start the migration process early; the move continues without that", "move", move, "error",
+			err)
 	}
 	if g == nil {
 		return

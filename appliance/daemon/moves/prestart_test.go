@@ -18,7 +18,15 @@ const notes = `echo $$ >>%[1]s/pids
 while read line; do echo "$$ $line" >>%[1]s/lines; done
 `
 
-var coming = replicated.Move{ID: "m", Guest: "g", From: "host-a", To: "host-b", Epoch: 3, Phase: replicated.Preparing, BudgetMs: 300}
+var coming = replicated.Move{
+	ID:       "m",
+	Guest:    "g",
+	From:     "host-a",
+	To:       "host-b",
+	Epoch:    3,
+	Phase:    replicated.Preparing,
+	BudgetMs: 300,
+}
 
 // expecting returns a host with an instance of guest g and a pending move of it. Its gateways write to dir, and pid
 // is the instance's process ID.

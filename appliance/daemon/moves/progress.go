@@ -111,13 +111,28 @@ func (h *Host) onGatewayEvent(ctx context.Context, m replicated.Move, role strin
 	case e.Phase == gatewayapi.AskingStop:
 		h.tasks.Go(func(ctx context.Context) { h.askBeforeStop(ctx, m) })
 	case e.Unreachable != "":
-		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To, "reason", e.Unreachable)
+		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To,
+			"reason", e.Unreachable)
 		return
 	}
-	p := api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: string(e.Phase)}
+	p := api.Progress{
+		AtMs:  time.Now().UnixMilli(),
+		Move:  m.ID,
+		Guest: m.Guest,
+		From:  m.From,
+		To:    m.To,
+		Phase: string(e.Phase),
+	}
 	if e.Pass != nil {
-		p.Pass = &api.Pass{Number: e.Pass.Number, Pages: e.Pass.Pages, HeldBytes: e.Pass.HeldBytes, QueuedBytes: e.Pass.QueuedBytes,
-			LinkBytes: e.Pass.LinkBytes, LinkBytesPerS: e.Pass.LinkBytesPerS, EstimateMs: e.Pass.EstimateMs}
+		p.Pass = &api.Pass{
+			Number:        e.Pass.Number,
+			Pages:         e.Pass.Pages,
+			HeldBytes:     e.Pass.HeldBytes,
+			QueuedBytes:   e.Pass.QueuedBytes,
+			LinkBytes:     e.Pass.LinkBytes,
+			LinkBytesPerS: e.Pass.LinkBytesPerS,
+			EstimateMs:    e.Pass.EstimateMs,
+		}
 	}
 	if e.Result != nil {
 		p.Phase, p.Outcome, p.Reason = "ended", string(e.Result.Outcome), e.Result.Reason
@@ -129,9 +144,18 @@ func (h *Host) onGatewayEvent(ctx context.Context, m replicated.Move, role strin
 // listenFor starts listening for the first frame of an incoming guest. On error it logs a warning and returns nil.
 func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	onLine := func(first api.FirstFrame) {
-		h.Progress.Publish(api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: "first-frame", FirstFrame: &first})
+		h.Progress.Publish(api.Progress{
+			AtMs:       time.Now().UnixMilli(),
+			Move:       m.ID,
+			Guest:      m.Guest,
+			From:       m.From,
+			To:         m.To,
+			Phase:      "first-frame",
+			FirstFrame: &first,
+		})
 	}
-	l, err := stationbus.ListenFor(h.tasks.Go, h.Config.Host(h.Self).BusBridge, h.Instances.BusMAC(m.Guest), onLine, func(ms int) { h.recordResumeLatency(m, ms) })
+	l, err := stationbus.ListenFor(h.tasks.Go, h.Config.Host(h.Self).BusBridge, h.Instances.BusMAC(m.Guest), onLine,
+		func(ms int) { h.recordResumeLatency(m, ms) })
 	if err != nil {
 		h.Log.Warn("the resume latency of a move will not be measured", "move", m.ID, "error", err)
 		return nil
@@ -141,7 +165,8 @@ func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 
 // recordResumeLatency records the resume latency of a move: the time in ms from the guest's resume to its first frame.
 func (h *Host) recordResumeLatency(m replicated.Move, ms int) {
-	h.Log.Info("the guest has sent its first frame after the move", "move", m.ID, "guest", m.Guest, "resume_latency_ms", ms)
+	h.Log.Info("the guest has sent its first frame after the move", "move", m.ID, "guest", m.Guest, "resume_latency_ms",
+		ms)
 	known := func(guest string) bool { _, ok := h.Instances.Hypervisor.Spec(guest); return ok }
 	if err := h.ResumeLatencies.Add(m.Guest, ms, known); err != nil {
 		h.Log.Warn("cannot save the resume latency; the next move may reserve too little of its budget", "error", err)

@@ -83,7 +83,8 @@ func (w *ResumeLatencies) read(r io.Reader) error {
 	}
 	for guest, list := range file.Guests {
 		for _, m := range list {
-			w.guests[guest] = append(w.guests[guest], resumeLatency{max(0, min(m.Ms, gatewayapi.MaxResumeLatencyMs)), m.At})
+			w.guests[guest] = append(w.guests[guest],
+				resumeLatency{max(0, min(m.Ms, gatewayapi.MaxResumeLatencyMs)), m.At})
 		}
 	}
 	return nil

@@ -60,8 +60,9 @@ func TestInvalidLatencyFileDoesNotBlockMoves(t *testing.T) {
 		"cut off":         {`{"version":1,"guests":{"g":[{"ms":1`, "unexpected end"},
 		"no JSON":         {"\x00\x00\x00", "invalid character"},
 		"another version": {`{"version":2,"guests":{"g":[]}}`, "version 2, this release understands 1"},
-		"too long":        {`{"version":1,"guests":{` + strings.Repeat(" ", maxLatencyFile) + `}}`, "more than 65536 bytes"},
-		"no numbers":      {`{"version":1,"guests":{"g":["soon"]}}`, "cannot unmarshal"},
+		"too long": {`{"version":1,"guests":{` + strings.Repeat(" ", maxLatencyFile) + `}}`,
+			"more than 65536 bytes"},
+		"no numbers": {`{"version":1,"guests":{"g":["soon"]}}`, "cannot unmarshal"},
 	} {
 		path := filepath.Join(t.TempDir(), "resume-latency.json")
 		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {

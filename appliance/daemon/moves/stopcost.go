@@ -16,7 +16,8 @@ const learnFrom = 5
 func (h *Host) FixedMs(name string, at vm.Capabilities) int {
 	guests := h.Loop.State().Guests
 	devices := at.DevicesMs(h.Instances.Hypervisor.AllSpecs()[name])
-	factor, known := gatewayapi.ExpectedStopFactor(h.LastMoves(func(other string) bool { return other == name }, learnFrom))
+	factor, known := gatewayapi.ExpectedStopFactor(h.LastMoves(func(other string) bool { return other == name },
+		learnFrom))
 	if !known {
 		alike := func(other string) bool { return guests[other].Hypervisor == guests[name].Hypervisor }
 		factor, _ = gatewayapi.ExpectedStopFactor(h.LastMoves(alike, learnFrom))

@@ -34,7 +34,8 @@ func (s *Service) Run(ctx context.Context) error {
 		case <-ticker.C:
 		}
 		for _, c := range s.Instances() {
-			if spec, _ := s.Hypervisor.Spec(c.Guest); spec.Agent && c.Status == agent.Running && seen[c.Guest] != c.Epoch {
+			if spec, _ := s.Hypervisor.Spec(c.Guest); spec.Agent && c.Status == agent.Running &&
+				seen[c.Guest] != c.Epoch {
 				seen[c.Guest] = c.Epoch
 				s.tasks.Go(func(ctx context.Context) { s.checkAgent(ctx, c.Guest, c.Epoch) })
 			}
@@ -43,7 +44,8 @@ func (s *Service) Run(ctx context.Context) error {
 }
 
 func (s *Service) checkAgent(ctx context.Context, guest string, epoch uint64) {
-	for end := time.Now().Add(bootTimeout); time.Now().Before(end) && ctx.Err() == nil && s.runs(guest, epoch); clock.Pause(ctx, bootRetryDelay) {
+	for end := time.Now().Add(bootTimeout); time.Now().Before(end) && ctx.Err() == nil &&
+		s.runs(guest, epoch); clock.Pause(ctx, bootRetryDelay) {
 		trying, cancel := context.WithTimeout(ctx, thawTimeout)
 		a, err := qga.Dial(trying, s.Hypervisor.AgentSocket(guest, epoch))
 		if err == nil {
@@ -67,7 +69,8 @@ func (s *Service) thawAndSetClock(ctx context.Context, a *qga.Client, guest stri
 		return err
 	}
 	if !s.ClockIsRight() {
-		s.Log.Warn("the guest's clock is behind after its move, and cannot be corrected because this host's clock is not synchronised", "guest", guest)
+		s.Log.Warn("the guest's clock is behind after its move, and cannot be corrected because this host's clock is "+
+			"not synchronised", "guest", guest)
 		return nil
 	}
 	offset, uncertain, err := a.Offset(ctx)

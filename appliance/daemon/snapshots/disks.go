@@ -25,18 +25,29 @@ type disk struct {
 // snapshotDisks returns the guest's writable disks. It fails unless all of them support snapshots.
 func snapshotDisks(s vm.Spec, hypervisor string) (list []disk, err error) {
 	if hypervisor == config.XenHypervisor {
-		return nil, refuse("missing-prerequisite", "guest %s runs under Xen, and its disks are devices without snapshots: run `bumpless stop %s`, and take the snapshot with the storage's own tools", s.Name, s.Name)
+		return nil, refuse("missing-prerequisite",
+			"guest %s runs under Xen, and its disks are devices without snapshots: run `bumpless stop %s`, "+
+				"and take the snapshot with the storage's own tools", s.Name, s.Name)
 	}
 	for i, d := range s.Disks {
 		switch {
 		case d.ReadOnly:
 			continue
 		case d.Local:
-			return nil, refuse("missing-prerequisite", "disk %s of guest %s is local, and a move would not transfer its snapshots. Make it `kind: shared`, or stop the guest and save the disk as an image: `bumpless image add %s --name NAME`", d.Path, s.Name, d.Path)
+			return nil, refuse("missing-prerequisite",
+				"disk %s of guest %s is local, and a move would not transfer its snapshots. Make it `kind: shared`, "+
+					"or stop the guest and save the disk as an image: `bumpless image add %s --name NAME`", d.Path,
+				s.Name, d.Path)
 		case d.Ceph != nil:
-			return nil, refuse("missing-prerequisite", "disk %s of guest %s is in Ceph, which has its own snapshots: stop the guest, then run `rbd snap create %s@NAME`; to restore, stop the guest and run `rbd snap rollback`", d.Path, s.Name, d.Ceph)
+			return nil, refuse("missing-prerequisite",
+				"disk %s of guest %s is in Ceph, which has its own snapshots: stop the guest, "+
+					"then run `rbd snap create %s@NAME`; to restore, stop the guest and run `rbd snap rollback`",
+				d.Path, s.Name, d.Ceph)
 		case d.Format != "qcow2":
-			return nil, refuse("missing-prerequisite", "disk %s of guest %s is %s, which has no snapshots: stop the guest, convert the disk with `qemu-img convert -O qcow2`, and set `format: qcow2` (`bumpless guest edit %s`)", d.Path, s.Name, d.Format, s.Name)
+			return nil, refuse("missing-prerequisite",
+				"disk %s of guest %s is %s, which has no snapshots: stop the guest, "+
+					"convert the disk with `qemu-img convert -O qcow2`, and set `format: qcow2` "+
+					"(`bumpless guest edit %s`)", d.Path, s.Name, d.Format, s.Name)
 		}
 		list = append(list, disk{d.Path, vm.Node(i)})
 	}
@@ -118,14 +129,19 @@ func (q openImages) list(ctx context.Context, disks []disk) ([][]entry, error) {
 func (q openImages) take(ctx context.Context, disks []disk, name string) error {
 	var actions []any
 	for _, d := range disks {
-		actions = append(actions, map[string]any{"type": "blockdev-snapshot-internal-sync", "data": map[string]string{"device": d.node, "name": name}})
+		actions = append(actions, map[string]any{
+			"type": "blockdev-snapshot-internal-sync",
+			"data": map[string]string{"device": d.node, "name": name},
+		})
 	}
 	return q.Execute(ctx, "transaction", map[string]any{"actions": actions}, nil)
 }
 
 func (q openImages) remove(ctx context.Context, disks []disk, name string) (err error) {
 	for _, d := range disks {
-		err = errors.Join(err, q.Execute(ctx, "blockdev-snapshot-delete-internal-sync", map[string]string{"device": d.node, "name": name}, nil))
+		err = errors.Join(err,
+			q.Execute(ctx, "blockdev-snapshot-delete-internal-sync", map[string]string{"device": d.node, "name": name},
+				nil))
 	}
 	return err
 }
@@ -178,7 +194,8 @@ func (tool closedImages) restore(ctx context.Context, disks []disk, name string)
 }
 
 func (tool closedImages) snapshot(ctx context.Context, flag, name string, d disk) error {
-	_, err := tool.run(ctx, "snapshot", "--image-opts", flag, name, "driver=qcow2,file.filename="+strings.ReplaceAll(d.path, ",", ",,"))
+	_, err := tool.run(ctx, "snapshot", "--image-opts", flag, name,
+		"driver=qcow2,file.filename="+strings.ReplaceAll(d.path, ",", ",,"))
 	return err
 }
 

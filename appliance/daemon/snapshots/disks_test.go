@@ -20,7 +20,10 @@ func TestUnsupportedDiskIsRefusedWithAdvice(t *testing.T) {
 		{vm.Disk{Path: "/b", Format: "qcow2"}, ""},
 		{vm.Disk{Path: "/b", Format: "raw", CD: true, ReadOnly: true}, ""},
 		{vm.Disk{Path: "/b", Format: "raw"}, "qemu-img convert"},
-		{vm.Disk{Path: "rbd:vms/b", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "b"}}, "`rbd snap create vms/b@NAME`"},
+		{
+			vm.Disk{Path: "rbd:vms/b", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "b"}},
+			"`rbd snap create vms/b@NAME`",
+		},
 		{vm.Disk{Path: "/b", Format: "qcow2", Local: true}, "bumpless image add /b"},
 	} {
 		list, err := snapshotDisks(vm.Spec{Name: "scada", Disks: []vm.Disk{shared, c.disk}}, "")
@@ -31,7 +34,8 @@ func TestUnsupportedDiskIsRefusedWithAdvice(t *testing.T) {
 	if _, err := snapshotDisks(vm.Spec{Name: "prot1"}, ""); err == nil {
 		t.Error("a guest without disks can have a snapshot; want it refused")
 	}
-	if _, err := snapshotDisks(vm.Spec{Name: "prot2", Disks: []vm.Disk{{Path: "/dev/sdb", Format: "raw"}}}, "xen"); err == nil || !strings.Contains(err.Error(), "the storage's own tools") {
+	if _, err := snapshotDisks(vm.Spec{Name: "prot2", Disks: []vm.Disk{{Path: "/dev/sdb", Format: "raw"}}},
+		"xen"); err == nil || !strings.Contains(err.Error(), "the storage's own tools") {
 		t.Errorf("snapshotDisks() of a guest under Xen = %v; want a refusal that names its storage", err)
 	}
 }
@@ -42,7 +46,8 @@ func TestOfflineSnapshotCoversAllDisksOrNone(t *testing.T) {
 	var disks []disk
 	for _, name := range []string{"a,b.qcow2", "c.qcow2"} {
 		d := disk{path: filepath.Join(dir, name)}
-		if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", d.path, "1M").CombinedOutput(); err != nil {
+		if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", d.path,
+			"1M").CombinedOutput(); err != nil {
 			t.Fatalf("qemu-img: %v: %s", err, out)
 		}
 		disks = append(disks, d)
@@ -64,7 +69,9 @@ func TestOfflineSnapshotCoversAllDisksOrNone(t *testing.T) {
 	if err := tool.remove(ctx, disks[:1], "good"); err != nil {
 		t.Fatal(err)
 	}
-	if all := found(); len(all) != 1 || len(all[0].Missing) != 1 || checkRequest(api.PeerSnapshotRequest{Change: restore, SnapshotRequest: api.SnapshotRequest{Name: "good"}}, all) == nil {
+	if all := found(); len(all) != 1 || len(all[0].Missing) != 1 ||
+		checkRequest(api.PeerSnapshotRequest{Change: restore, SnapshotRequest: api.SnapshotRequest{Name: "good"}},
+			all) == nil {
 		t.Errorf("snapshot missing on one disk: %+v; want it listed but not restorable", all)
 	}
 	if err := tool.restore(ctx, disks[1:], "good"); err != nil {

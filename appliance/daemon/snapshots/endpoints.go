@@ -24,7 +24,9 @@ func (s *Service) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerSnapshot, api.IgnoreCaller(s.SnapshotHere))
 }
 
-func (s *Service) handler(change string) func(context.Context, api.Caller, api.SnapshotRequest) (api.SnapshotDone, error) {
+func (s *Service) handler(
+	change string,
+) func(context.Context, api.Caller, api.SnapshotRequest) (api.SnapshotDone, error) {
 	return func(ctx context.Context, by api.Caller, r api.SnapshotRequest) (api.SnapshotDone, error) {
 		return s.change(ctx, by, api.PeerSnapshotRequest{SnapshotRequest: r, Change: change})
 	}

@@ -20,7 +20,9 @@ const (
 
 // withFrozenFS freezes the guest's file systems while do runs, for at most limit. It calls do even if freezing fails.
 // freezeErr is the reason if the file systems were not frozen throughout, and err is the result of do.
-func (s *Service) withFrozenFS(ctx context.Context, guest string, epoch uint64, limit time.Duration, do func() error) (held time.Duration, freezeErr, err error) {
+func (s *Service) withFrozenFS(
+	ctx context.Context, guest string, epoch uint64, limit time.Duration, do func() error,
+) (held time.Duration, freezeErr, err error) {
 	finding, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	agent, freezeErr := qga.Dial(finding, s.Hypervisor.AgentSocket(guest, epoch))
@@ -63,7 +65,8 @@ func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epo
 		if err == nil || ctx.Err() != nil || !s.runs(guest, epoch) {
 			return
 		}
-		s.Log.Error("the guest's file systems are still frozen, so it cannot write; retrying the thaw", "guest", guest, "error", err)
+		s.Log.Error("the guest's file systems are still frozen, so it cannot write; retrying the thaw", "guest", guest,
+			"error", err)
 		clock.Pause(ctx, thawRetryDelay)
 		ctx, cancel := context.WithTimeout(ctx, thawTimeout)
 		agent, _ = qga.Dial(ctx, s.Hypervisor.AgentSocket(guest, epoch)) // on error, the loop retries

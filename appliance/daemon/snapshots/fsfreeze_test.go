@@ -103,10 +103,12 @@ func (g *fakeGuest) isFrozen() bool {
 }
 
 func newTestService(t *testing.T, h Hypervisor) *Service {
-	return &Service{Deps: Deps{Log: slog.New(slog.DiscardHandler), Hypervisor: h, ClockIsRight: func() bool { return true },
-		Instances: func() []agent.Observed {
-			return []agent.Observed{{Guest: "scada", Epoch: 2, Status: agent.Running}}
-		}}}
+	return &Service{
+		Deps: Deps{Log: slog.New(slog.DiscardHandler), Hypervisor: h, ClockIsRight: func() bool { return true },
+			Instances: func() []agent.Observed {
+				return []agent.Observed{{Guest: "scada", Epoch: 2, Status: agent.Running}}
+			}},
+	}
 }
 
 func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
@@ -119,31 +121,40 @@ func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
 		{what: "a snapshot"},
 		{what: "a snapshot that fails", fails: errors.New("no space")},
 		{what: "a snapshot that takes long", takes: 300 * time.Millisecond, why: "longer than the guest's budget"},
-		{what: "a guest that is slow to flush its writes", slow: 300 * time.Millisecond, why: "no guest agent answers in time"},
+		{
+			what: "a guest that is slow to flush its writes",
+			slow: 300 * time.Millisecond,
+			why:  "no guest agent answers in time",
+		},
 	} {
 		g := newFakeGuest(t)
 		g.slow = c.slow
 		during, atLimit := false, false
-		_, why, err := newTestService(t, g).withFrozenFS(context.Background(), "scada", 2, 100*time.Millisecond, func() error {
-			during = g.isFrozen()
-			time.Sleep(c.takes)
-			atLimit = g.isFrozen()
-			return c.fails
-		})
-		if !errors.Is(err, c.fails) || (why == nil) != (c.why == "") || why != nil && !strings.Contains(why.Error(), c.why) {
+		_, why, err := newTestService(t, g).withFrozenFS(context.Background(), "scada", 2, 100*time.Millisecond,
+			func() error {
+				during = g.isFrozen()
+				time.Sleep(c.takes)
+				atLimit = g.isFrozen()
+				return c.fails
+			})
+		if !errors.Is(err, c.fails) || (why == nil) != (c.why == "") ||
+			why != nil && !strings.Contains(why.Error(), c.why) {
 			t.Errorf("%s: withFrozenFS() = %v, %v; want %q, %v", c.what, why, err, c.why, c.fails)
 		}
 		if g.isFrozen() || c.slow == 0 && !during || c.takes > 0 && atLimit {
-			t.Errorf("%s: frozen at the start %v, after the limit %v, afterwards %v; want only the first", c.what, during, atLimit, g.isFrozen())
+			t.Errorf("%s: frozen at the start %v, after the limit %v, afterwards %v; want only the first", c.what,
+				during, atLimit, g.isFrozen())
 		}
 	}
 }
 
 func TestSnapshotIsTakenWithoutAgent(t *testing.T) {
 	done := false
-	_, why, err := newTestService(t, &fakeGuest{socket: "/none"}).withFrozenFS(context.Background(), "scada", 2, time.Second, func() error { done = true; return nil })
+	_, why, err := newTestService(t, &fakeGuest{socket: "/none"}).withFrozenFS(context.Background(), "scada", 2,
+		time.Second, func() error { done = true; return nil })
 	if !done || why == nil || err != nil {
-		t.Errorf("withFrozenFS() = %v, %v, done %v; want it done, and a reason why the guest was not frozen", why, err, done)
+		t.Errorf("withFrozenFS() = %v, %v, done %v; want it done, and a reason why the guest was not frozen", why, err,
+			done)
 	}
 }
 

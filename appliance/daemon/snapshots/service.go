@@ -58,16 +58,26 @@ func New(d Deps) *Service { return &Service{Deps: service.Require(d)} }
 var validName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
 
 // change takes, restores or removes a snapshot for a user.
-func (s *Service) change(ctx context.Context, by api.Caller, r api.PeerSnapshotRequest) (done api.SnapshotDone, err error) {
+func (s *Service) change(
+	ctx context.Context, by api.Caller, r api.PeerSnapshotRequest,
+) (done api.SnapshotDone, err error) {
 	if !validName.MatchString(r.Name) {
-		return done, refuse(replicated.Malformed, "snapshot %.80q: want a letter, and then up to 63 letters, digits, dots, dashes or underscores", r.Name)
+		return done, refuse(replicated.Malformed,
+			"snapshot %.80q: want a letter, and then up to 63 letters, digits, dots, dashes or underscores", r.Name)
 	}
 	state, err := s.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return done, err
 	}
-	command := replicated.Command{Version: replicated.CommandVersion, By: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
-		RequestSnapshot: &replicated.RequestSnapshot{Guest: r.Guest, Change: replicated.SnapshotChange(r.Change), Name: r.Name}}
+	command := replicated.Command{
+		Version: replicated.CommandVersion,
+		By:      replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+		RequestSnapshot: &replicated.RequestSnapshot{
+			Guest:  r.Guest,
+			Change: replicated.SnapshotChange(r.Change),
+			Name:   r.Name,
+		},
+	}
 	if refused := replicated.Check(state, command).Err(); refused != nil {
 		return done, cluster.Refusal(refused)
 	}
@@ -109,7 +119,8 @@ func (s *Service) place(g replicated.Guest) (string, error) {
 	case runs:
 		return g.Owner, nil
 	case len(g.MayRun) > 0:
-		return "", refuse(replicated.MayStillRun, "guest %s may still run on a host that does not answer: see `bumpless explain %s`", g.Name, g.Name)
+		return "", refuse(replicated.MayStillRun,
+			"guest %s may still run on a host that does not answer: see `bumpless explain %s`", g.Name, g.Name)
 	case slices.Contains(s.Config.Current().Servers(), s.Self):
 		return s.Self, nil
 	case slices.Contains(s.Config.Current().Servers(), g.Preferred):
@@ -127,7 +138,9 @@ func (s *Service) at(ctx context.Context, host string, r api.PeerSnapshotRequest
 
 // openDisks returns the guest's disks and the means to access them, which is QEMU if the guest runs here and otherwise
 // qemu-img. epoch is 0 for a stopped guest. The caller must call end.
-func (s *Service) openDisks(ctx context.Context, name string) (list []disk, at images, epoch uint64, end func(), err error) {
+func (s *Service) openDisks(
+	ctx context.Context, name string,
+) (list []disk, at images, epoch uint64, end func(), err error) {
 	end = func() {}
 	spec, _ := s.Hypervisor.Spec(name)
 	g := s.State().Guests[name]
@@ -138,7 +151,8 @@ func (s *Service) openDisks(ctx context.Context, name string) (list []disk, at i
 		return list, closedImages(vm.ImageTool(s.Config.Current().QEMU.Binary)), 0, end, nil
 	}
 	if g.Owner != s.Self || !s.runs(name, g.Instance) {
-		return nil, nil, 0, end, refuse(replicated.Stale, "guest %s does not run on host %s now: check `bumpless guests` and try again", name, s.Self)
+		return nil, nil, 0, end, refuse(replicated.Stale,
+			"guest %s does not run on host %s now: check `bumpless guests` and try again", name, s.Self)
 	}
 	monitor, err := qmp.Dial(ctx, s.Hypervisor.DaemonSocket(name, g.Instance))
 	if err != nil {
@@ -202,7 +216,9 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 }
 
 // take takes a snapshot. If the guest is running and has a guest agent, its file systems are frozen meanwhile.
-func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []disk, at images, epoch uint64, done *api.SnapshotDone) error {
+func (s *Service) take(
+	ctx context.Context, r api.PeerSnapshotRequest, disks []disk, at images, epoch uint64, done *api.SnapshotDone,
+) error {
 	do := func() error { return at.take(ctx, disks, r.Name) }
 	if epoch == 0 {
 		return do()
@@ -211,7 +227,8 @@ func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []d
 	if _, moving := state.Moves[r.Guest]; moving {
 		return refuse(replicated.Moving, "guest %s is being moved: try again when the move has ended", r.Guest)
 	}
-	freezeErr := fmt.Errorf("the guest has no port for a guest agent: set `agent: true` (`bumpless guest edit %s`)", r.Guest)
+	freezeErr := fmt.Errorf("the guest has no port for a guest agent: set `agent: true` (`bumpless guest edit %s`)",
+		r.Guest)
 	var held time.Duration
 	var err error
 	if spec, _ := s.Hypervisor.Spec(r.Guest); spec.Agent {
@@ -221,7 +238,8 @@ func (s *Service) take(ctx context.Context, r api.PeerSnapshotRequest, disks []d
 	}
 	if freezeErr != nil {
 		done.NotFrozen = freezeErr.Error()
-		done.Text += fmt.Sprintf("; its file systems were not frozen, so they are in the same state as after a power cut: %v", freezeErr)
+		done.Text += fmt.Sprintf("; its file systems were not frozen, so they are in the same state as after a power "+
+			"cut: %v", freezeErr)
 	} else {
 		done.FrozenMs = float64(held.Microseconds()) / 1000
 		done.Text += fmt.Sprintf("; its file systems were frozen for %v", held.Round(100*time.Microsecond))
@@ -234,13 +252,16 @@ func checkRequest(r api.PeerSnapshotRequest, all []api.Snapshot) error {
 	i := slices.IndexFunc(all, func(s api.Snapshot) bool { return s.Name == r.Name })
 	switch {
 	case i >= 0 && r.Change == take:
-		return refuse(replicated.AlreadyExists, "guest %s has a snapshot %s already: choose another name, or remove it", r.Guest, r.Name)
+		return refuse(replicated.AlreadyExists, "guest %s has a snapshot %s already: choose another name, or remove it",
+			r.Guest, r.Name)
 	case r.Change == take:
 		return nil
 	case i < 0:
-		return refuse(replicated.NotFound, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest, r.Name, r.Guest)
+		return refuse(replicated.NotFound, "guest %s has no snapshot %s: see `bumpless guest snapshots %s`", r.Guest,
+			r.Name, r.Guest)
 	case len(all[i].Missing) > 0 && r.Change == restore:
-		return refuse("missing-prerequisite", "snapshot %s of guest %s lacks %s, so it cannot be restored on all disks", r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
+		return refuse("missing-prerequisite", "snapshot %s of guest %s lacks %s, so it cannot be restored on all disks",
+			r.Name, r.Guest, strings.Join(all[i].Missing, " and "))
 	}
 	return nil
 }

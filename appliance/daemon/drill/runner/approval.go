@@ -17,7 +17,9 @@ import (
 
 // awaitApproval waits until a second user approves the drill, if approval is required. The request is cancelled if
 // the requester disconnects.
-func (c *Runner) awaitApproval(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) (approved replicated.Requester, err error) {
+func (c *Runner) awaitApproval(
+	ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine),
+) (approved replicated.Requester, err error) {
 	if c.Config.Current().DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
 		return approved, nil
 	}
@@ -27,7 +29,8 @@ func (c *Runner) awaitApproval(ctx context.Context, by api.Caller, r api.DrillRe
 	w := c.approvals.Ask(by, r)
 	defer c.approvals.End(w)
 	limit := time.Duration(c.Config.Current().DrillApprovalS) * time.Second
-	text := fmt.Sprintf("drill %s, requested by %s, waits until %s for another user to run `bumpless drill approve %s@%s`",
+	text := fmt.Sprintf("drill %s, requested by %s, waits until %s for another user to run "+
+		"`bumpless drill approve %s@%s`",
 		drill.Name(r.Kind, r.Target), by.Name, time.Now().Add(limit).Format(time.TimeOnly), w.ID, c.Self)
 	c.Alarms.Set("approval "+w.ID, api.NewAlarm(api.AlarmDrillAwaitsApproval, api.Subject{Component: w.ID}, text))
 	defer c.Alarms.Set("approval " + w.ID)
@@ -36,10 +39,17 @@ func (c *Runner) awaitApproval(ctx context.Context, by api.Caller, r api.DrillRe
 	defer timer.Stop()
 	select {
 	case p := <-w.Approved:
-		send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "step", Text: fmt.Sprintf("%s (%s) approved the drill", p.Name, p.Role)})
+		send(api.DrillLine{
+			AtMs:  time.Now().UnixMilli(),
+			Phase: "step",
+			Text:  fmt.Sprintf("%s (%s) approved the drill", p.Name, p.Role),
+		})
 		return replicated.Requester{Name: p.Name, Role: p.Role, AtMs: time.Now().UnixMilli()}, nil
 	case <-timer.C:
-		return approved, &api.Refusal{Code: "not-approved", Text: fmt.Sprintf("the drill was not approved within %v (drill_approval_s): nothing was done", limit)}
+		return approved, &api.Refusal{
+			Code: "not-approved",
+			Text: fmt.Sprintf("the drill was not approved within %v (drill_approval_s): nothing was done", limit),
+		}
 	case <-ctx.Done():
 		return approved, ctx.Err()
 	}
@@ -81,7 +91,8 @@ func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a a
 	if err != nil {
 		return a, err
 	}
-	what := fmt.Sprintf("drill %s, requested by %s (%s)", drill.Name(w.Request.Kind, w.Request.Target), w.By.Name, w.By.Role)
+	what := fmt.Sprintf("drill %s, requested by %s (%s)", drill.Name(w.Request.Kind, w.Request.Target), w.By.Name,
+		w.By.Role)
 	if r.DryRun {
 		a.Text = what + ", would begin"
 		return a, nil

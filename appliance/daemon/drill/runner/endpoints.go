@@ -10,9 +10,14 @@ import (
 // Register adds the handlers of drills to mux.
 func (c *Runner) Register(mux *api.Mux) {
 	for _, e := range []api.Watch[api.DrillRequest, api.DrillLine]{api.RunDrill, api.RunDisruptiveDrill} {
-		api.Handle(mux, e, func(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+		api.Handle(mux, e, func(
+			ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine),
+		) error {
 			if r.Endpoint() != e {
-				return &api.Refusal{Code: "malformed", Text: fmt.Sprintf("%s does not run a drill of the kind %.40q", e.Name, r.Kind)}
+				return &api.Refusal{
+					Code: "malformed",
+					Text: fmt.Sprintf("%s does not run a drill of the kind %.40q", e.Name, r.Kind),
+				}
 			}
 			return c.Drill(ctx, by, r, send)
 		})

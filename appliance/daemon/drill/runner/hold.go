@@ -13,13 +13,20 @@ import (
 
 // Hold takes the site-wide drill lock in the cluster state. held is cancelled with drill.ErrLost if this host cannot
 // renew the lock in time. The leader then finishes the drill.
-func (c drillSite) Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error) {
+func (c drillSite) Hold(
+	ctx context.Context, by api.Caller, r api.DrillRequest,
+) (held context.Context, end func(), err error) {
 	state, err := c.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	held, end, err = c.hold(ctx, replicated.HoldDrill{Number: state.Drill.Number + 1, Kind: r.Kind, Target: r.Target, Approved: c.approved,
-		RequestedBy: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()}})
+	held, end, err = c.hold(ctx, replicated.HoldDrill{
+		Number:      state.Drill.Number + 1,
+		Kind:        r.Kind,
+		Target:      r.Target,
+		Approved:    c.approved,
+		RequestedBy: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+	})
 	if err == nil {
 		c.awaitAllApplied(ctx)
 	}
@@ -81,13 +88,18 @@ func (c drillSite) hold(ctx context.Context, h replicated.HoldDrill) (held conte
 }
 
 func (c *Runner) asHost(entry replicated.Command) replicated.Command {
-	entry.Version, entry.By = replicated.CommandVersion, replicated.Requester{Name: c.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}
+	entry.Version, entry.By = replicated.CommandVersion, replicated.Requester{
+		Name: c.Self,
+		Role: replicated.RoleHost,
+		AtMs: time.Now().UnixMilli(),
+	}
 	entry.Boot = c.Boot
 	return entry
 }
 
 func (c *Runner) endDrill(ctx context.Context, number uint64) {
-	if err := c.Cluster.Submit(ctx, c.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: number}})); err != nil {
+	if err := c.Cluster.Submit(ctx,
+		c.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: number}})); err != nil {
 		c.Log.Info("the end of the drill is not committed yet; will retry", "error", err)
 	}
 }
@@ -112,7 +124,8 @@ func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 }
 
 func (c *Runner) endOrphaned(ctx context.Context) {
-	state, err := c.Cluster.StateForRequest(ctx) // a restarted daemon sees outdated states while it replays the Raft log
+	// A restarted daemon sees outdated states while it replays the Raft log.
+	state, err := c.Cluster.StateForRequest(ctx)
 	d := state.Drill
 	switch {
 	case err != nil || d.Runner != c.Self:
@@ -121,12 +134,24 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 		c.endDrill(ctx, d.Number)
 		return
 	}
-	held, end, err := drillSite{c, c.UserAPI, d.Approved}.hold(ctx, replicated.HoldDrill{Number: d.Number, Kind: d.Kind, Target: d.Target, RequestedBy: d.RequestedBy, Approved: d.Approved})
+	held, end, err := drillSite{c, c.UserAPI, d.Approved}.hold(ctx, replicated.HoldDrill{
+		Number:      d.Number,
+		Kind:        d.Kind,
+		Target:      d.Target,
+		RequestedBy: d.RequestedBy,
+		Approved:    d.Approved,
+	})
 	if err != nil {
 		return
 	}
 	defer end()
-	lost := drill.Orphaned{Kind: d.Kind, Target: d.Target, By: api.Caller{Name: d.RequestedBy.Name, Role: d.RequestedBy.Role}, BeganMs: d.RequestedBy.AtMs, Runner: d.Orphaned}
+	lost := drill.Orphaned{
+		Kind:    d.Kind,
+		Target:  d.Target,
+		By:      api.Caller{Name: d.RequestedBy.Name, Role: d.RequestedBy.Role},
+		BeganMs: d.RequestedBy.AtMs,
+		Runner:  d.Orphaned,
+	}
 	if lost.Runner == "" {
 		lost.Runner = c.Self
 	}
@@ -141,6 +166,7 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 func (c *Runner) returnPower(ctx context.Context) {
 	if d := c.Loop.State().Drill; d.On() && d.Kind == "power" && d.Target != c.Self {
 		err := c.Power.Switch(ctx, d.Target, true)
-		c.Log.Warn("the site has no leader during a power drill; switching the drill's host on again", "host", d.Target, "error", err)
+		c.Log.Warn("the site has no leader during a power drill; switching the drill's host on again", "host", d.Target,
+			"error", err)
 	}
 }

@@ -180,7 +180,9 @@ func (c drillSite) InjectFault(ctx context.Context, host string, r api.FaultRequ
 	return err
 }
 
-func (c drillSite) Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement) {
+func (c drillSite) Measurements(
+	ctx context.Context, ago time.Duration, guests []string,
+) ([]audit.Host, []audit.Measurement) {
 	return c.Recorder.Measurements(ctx, ago, guests)
 }
 
@@ -197,7 +199,8 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 	if err := api.RunDrill.Allow(r.By); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
 		return api.Nothing{}, err
 	}
-	c.Log.Warn("injecting a fault for a drill", "fault", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role, "from", host)
+	c.Log.Warn("injecting a fault for a drill", "fault", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role,
+		"from", host)
 	self, _ := c.Config.Current().Host(c.Self)
 	switch r.Fault {
 	case "lan_a":
@@ -206,7 +209,11 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 		return api.Nothing{}, c.takeLANDown(ctx, 1, self.LanB, r.Seconds)
 	}
 	if r.By.Role != api.Engineer {
-		return api.Nothing{}, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("%s has the role %s: a drill that stops guests needs the role %s", r.By.Name, r.By.Role, api.Engineer)}
+		return api.Nothing{}, &api.Refusal{
+			Code: "permission-denied",
+			Text: fmt.Sprintf("%s has the role %s: a drill that stops guests needs the role %s", r.By.Name, r.By.Role,
+				api.Engineer),
+		}
 	}
 	switch r.Fault {
 	case "hang":
@@ -215,9 +222,16 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 	case "failover":
 		g := c.Loop.State().Guests[r.Guest]
 		if g.Owner != c.Self {
-			return api.Nothing{}, &api.Refusal{Code: string(replicated.NotRunning), Text: fmt.Sprintf("guest %.80q does not run on host %s", r.Guest, c.Self)}
+			return api.Nothing{}, &api.Refusal{
+				Code: string(replicated.NotRunning),
+				Text: fmt.Sprintf("guest %.80q does not run on host %s", r.Guest, c.Self),
+			}
 		}
-		c.Instances.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{Guest: g.Name, Epoch: g.Instance, Why: "a drill by " + r.By.Name})
+		c.Instances.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{
+			Guest: g.Name,
+			Epoch: g.Instance,
+			Why:   "a drill by " + r.By.Name,
+		})
 		return api.Nothing{}, nil
 	}
 	return api.Nothing{}, errors.New("unknown fault " + r.Fault)
@@ -227,12 +241,18 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, seconds int) error {
 	hosts := c.Loop.State().Hosts
 	mayFail := func() bool {
-		return drill.LANMayFail(lan, slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool { return !hosts[to.Host].HasVote() }))
+		return drill.LANMayFail(lan,
+			slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool { return !hosts[to.Host].HasVote() }))
 	}
-	for end := clock.Now() + drill.ReconnectTimeout; !mayFail() && clock.Now() < end && clock.Pause(ctx, 100*time.Millisecond); {
+	for end := clock.Now() + drill.ReconnectTimeout; !mayFail() && clock.Now() < end &&
+		clock.Pause(ctx, 100*time.Millisecond); {
 	}
 	if !mayFail() {
-		return &api.Refusal{Code: "not-redundant", Text: fmt.Sprintf("without that LAN, host %s would not reach a majority of the hosts: check whether another drill is running", c.Self)}
+		return &api.Refusal{
+			Code: "not-redundant",
+			Text: fmt.Sprintf("without that LAN, host %s would not reach a majority of the hosts: "+
+				"check whether another drill is running", c.Self),
+		}
 	}
 	return drill.TakeLinkDown(c.Binary, address, seconds)
 }

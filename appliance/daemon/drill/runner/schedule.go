@@ -39,9 +39,10 @@ func (c *Runner) RunSchedule(ctx context.Context) {
 		}
 		name := drill.Name(d.Kind, d.Target)
 		by := api.Caller{Name: c.Self, Role: replicated.RoleHost}
-		err := c.Drill(ctx, by, api.DrillRequest{Kind: d.Kind, Target: d.Target, Reason: "schedule"}, func(l api.DrillLine) {
-			c.Log.Info("drill", "name", name, "text", l.Text)
-		})
+		err := c.Drill(ctx, by, api.DrillRequest{Kind: d.Kind, Target: d.Target, Reason: "schedule"},
+			func(l api.DrillLine) {
+				c.Log.Info("drill", "name", name, "text", l.Text)
+			})
 		if err != nil {
 			text := "the scheduled drill " + name + " was not done: " + err.Error()
 			c.Alarms.Set("drill "+name, api.NewAlarm(api.AlarmDrillNotDone, api.Subject{Component: name}, text))

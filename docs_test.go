@@ -182,10 +182,10 @@ hosts: [{name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 64, bus_
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := daemon.WaitingPeriod(s); err != nil {
+		if _, err := daemon.ExplainFailoverDelay(s); err != nil {
 			t.Error(err)
 		}
-		row += fmt.Sprintf(" **%.2f s** |", daemon.WaitingPeriodS(s))
+		row += fmt.Sprintf(" **%.2f s** |", daemon.FailoverDelayS(s))
 	}
 	if !strings.Contains(text, row) {
 		t.Errorf("failover.md lacks the row %q", row)

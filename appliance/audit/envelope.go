@@ -100,7 +100,8 @@ func (e Envelope) Record() (Record, error) {
 		return Record{}, fmt.Errorf("read a record: %w", err)
 	}
 	if s.Type != statementType || s.PredicateType != predicateType {
-		return Record{}, fmt.Errorf("read a record: unsupported statement type %.80q or predicate type %.80q", s.Type, s.PredicateType)
+		return Record{}, fmt.Errorf("read a record: unsupported statement type %.80q or predicate type %.80q", s.Type,
+			s.PredicateType)
 	}
 	if err := s.Predicate.check(); err != nil {
 		return Record{}, fmt.Errorf("read a record: %w", err)
@@ -207,7 +208,11 @@ func (s Signature) verify(sum []byte, authority *x509.CertPool) (string, error) 
 		return "", fmt.Errorf("parse the signer's certificate: %w", err)
 	}
 	name := c.Subject.CommonName
-	if _, err := withoutExpiry(c).Verify(x509.VerifyOptions{Roots: authority, CurrentTime: verifyTime, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+	if _, err := withoutExpiry(c).Verify(x509.VerifyOptions{
+		Roots:       authority,
+		CurrentTime: verifyTime,
+		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	}); err != nil {
 		return "", fmt.Errorf("the certificate of %.80q was not issued by this site's CA: %w", name, err)
 	}
 	if !slices.Equal(c.Subject.OrganizationalUnit, []string{hostRole}) {

@@ -116,7 +116,10 @@ const (
 
 // OnBus returns the station bus limits of a guest: a blackout of at most blackoutMs, and at most one instance.
 func OnBus(guest string, blackoutMs int) []Limit {
-	return []Limit{{Metric: Blackout, Guest: guest, Max: float64(blackoutMs), Unit: "ms"}, {Metric: Instances, Guest: guest, Max: 1}}
+	return []Limit{
+		{Metric: Blackout, Guest: guest, Max: float64(blackoutMs), Unit: "ms"},
+		{Metric: Instances, Guest: guest, Max: 1},
+	}
 }
 
 // Fill sets l.Measured and l.By from the hosts' measurements. For a blackout, it prefers a host that is not under
@@ -162,7 +165,8 @@ func (l Limit) String() string {
 	if l.Guest != "" {
 		what += " of guest " + l.Guest
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s: %s, at most %s %s", what, strings.TrimSpace(measured), number(l.Max), l.Unit))
+	return strings.TrimSpace(fmt.Sprintf("%s: %s, at most %s %s", what, strings.TrimSpace(measured), number(l.Max),
+		l.Unit))
 }
 
 func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

@@ -66,7 +66,15 @@ func (s site) by(signers ...*Signer) func(Envelope) []Signature {
 
 func (s site) write(store *Store, at int64, text string) Envelope {
 	s.t.Helper()
-	e, err := store.Write(Record{Site: "north", Writer: "host-a", Kind: Move, BeganMs: at, EndedMs: at, Text: text, Event: text}, s.by(s.a, s.b))
+	e, err := store.Write(Record{
+		Site:    "north",
+		Writer:  "host-a",
+		Kind:    Move,
+		BeganMs: at,
+		EndedMs: at,
+		Text:    text,
+		Event:   text,
+	}, s.by(s.a, s.b))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -124,7 +132,8 @@ func TestVerifyDetectsMissingAndChangedRecords(t *testing.T) {
 		{"a changed one", []Envelope{list[0], changed, list[2]}, "the record was changed"},
 		{"signed by one host", []Envelope{alone}, "only host host-a has signed it"},
 		{"signed by a user", []Envelope{byUser}, "is not a host"},
-		{"of another site", []Envelope{newSite(t).write(open(t, t.TempDir()), 1, "x")}, "was not issued by this site's CA"},
+		{"of another site", []Envelope{newSite(t).write(open(t, t.TempDir()), 1, "x")},
+			"was not issued by this site's CA"},
 	} {
 		if got := report(c.given...); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: Verify() reports %q; want %q", c.name, got, c.want)
@@ -137,8 +146,13 @@ func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 	s := newSite(t)
 	value := 42.0
 	measured := func(by string) Record {
-		return Record{Site: "north", Writer: "host-a", Kind: Move, Measured: []Measurement{{Host: by, Guest: "g", BlackoutMs: &value}},
-			Limits: []Limit{{Metric: Blackout, Guest: "g", Max: 300, Measured: &value, By: by}}}
+		return Record{
+			Site:     "north",
+			Writer:   "host-a",
+			Kind:     Move,
+			Measured: []Measurement{{Host: by, Guest: "g", BlackoutMs: &value}},
+			Limits:   []Limit{{Metric: Blackout, Guest: "g", Max: 300, Measured: &value, By: by}},
+		}
 	}
 	invented := measured("host-b")
 	invented.Measured = nil
@@ -147,7 +161,8 @@ func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 		record     Record
 	}{
 		{"measured by a signer", "", measured("host-b")},
-		{"measured by a host that did not sign", "host host-c, which measured blackout of guest g, has not signed it", measured("host-c")},
+		{"measured by a host that did not sign", "host host-c, which measured blackout of guest g, has not signed it",
+			measured("host-c")},
 		{"without its measurement", "it has no measurement of host host-b for blackout of guest g", invented},
 	} {
 		e, err := open(t, t.TempDir()).Write(c.record, s.by(s.a, s.b))
@@ -155,7 +170,8 @@ func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 			t.Fatal(err)
 		}
 		r, err := Verify([]Envelope{e}, s.authority)
-		if err != nil || (r.Records[0].Problem == "") != (c.want == "") || !strings.Contains(r.Records[0].Problem, c.want) {
+		if err != nil || (r.Records[0].Problem == "") != (c.want == "") ||
+			!strings.Contains(r.Records[0].Problem, c.want) {
 			t.Errorf("%s: Verify() reports %q, %v; want %q", c.name, r.Records[0].Problem, err, c.want)
 		}
 	}
@@ -179,8 +195,10 @@ func TestStoreSurvivesDamageWithoutReusingNumbers(t *testing.T) {
 	}
 	_ = open(t, dir)
 	store = open(t, dir) // damaged files must also count after a second restart
-	if list := store.List(); len(list) != 1 || len(store.Damaged()) != 1 || !store.HasEvent("one") || store.HasEvent("two") {
-		t.Errorf("after damage: %d records, set aside %q; want the first one, and the second one set aside", len(list), store.Damaged())
+	if list := store.List(); len(list) != 1 || len(store.Damaged()) != 1 || !store.HasEvent("one") ||
+		store.HasEvent("two") {
+		t.Errorf("after damage: %d records, set aside %q; want the first one, and the second one set aside", len(list),
+			store.Damaged())
 	}
 	third := s.write(store, 3, "three")
 	report, err := Verify([]Envelope{first, third}, s.authority)
@@ -211,8 +229,15 @@ func TestStoreKeepsRecordsUnchangedAndEvictsOldest(t *testing.T) {
 
 func TestUnmeasuredLimitCountsAsBroken(t *testing.T) {
 	value := 12.5
-	r := Record{Limits: []Limit{{Metric: Blackout, Max: 300, Unit: "ms", Measured: &value}, {Metric: Instances, Max: 1}, {Metric: Blackout, Max: 12, Unit: "ms", Measured: &value}}}
-	if got := r.Broken(); len(got) != 2 || !strings.Contains(got[0], "not measured") || !strings.Contains(got[1], "12.5 ms, at most 12 ms") {
+	r := Record{
+		Limits: []Limit{
+			{Metric: Blackout, Max: 300, Unit: "ms", Measured: &value},
+			{Metric: Instances, Max: 1},
+			{Metric: Blackout, Max: 12, Unit: "ms", Measured: &value},
+		},
+	}
+	if got := r.Broken(); len(got) != 2 || !strings.Contains(got[0], "not measured") ||
+		!strings.Contains(got[1], "12.5 ms, at most 12 ms") {
 		t.Errorf("Broken() = %q; want the second and the third", got)
 	}
 }
@@ -220,8 +245,12 @@ func TestUnmeasuredLimitCountsAsBroken(t *testing.T) {
 func TestFillPrefersHostNotUnderTest(t *testing.T) {
 	ms := func(f float64) *float64 { return &f }
 	hosts := []Host{{Name: "host-a", UnderTest: true}, {Name: "host-b", UnderTest: true}, {Name: "witness"}}
-	measured := []Measurement{{Host: "host-a", Guest: "g", BlackoutMs: ms(90), Instances: 1}, {Host: "witness", Guest: "g", BlackoutMs: ms(110)},
-		{Host: "host-b", Guest: "g", BlackoutMs: ms(95), Instances: 2}, {Host: "witness", Guest: "other", BlackoutMs: ms(999), Instances: 9}}
+	measured := []Measurement{
+		{Host: "host-a", Guest: "g", BlackoutMs: ms(90), Instances: 1},
+		{Host: "witness", Guest: "g", BlackoutMs: ms(110)},
+		{Host: "host-b", Guest: "g", BlackoutMs: ms(95), Instances: 2},
+		{Host: "witness", Guest: "other", BlackoutMs: ms(999), Instances: 9},
+	}
 	l := OnBus("g", 300)
 	for i := range l {
 		l[i].Fill(hosts, measured)
@@ -236,13 +265,32 @@ func TestFillPrefersHostNotUnderTest(t *testing.T) {
 
 func TestPageShowsProblemsAndEscapesHTML(t *testing.T) {
 	value := 412.0
-	r := Report{Missing: []string{"record x is missing"}, Records: []Checked{{SignedBy: []string{"host-a", "witness"}, Record: Record{ID: "host-a-abcd-1", Text: "<script>x</script>",
-		Limits: []Limit{{Metric: Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"}}, Measured: []Measurement{{Host: "witness", Guest: "g", GapMs: 412.5}}}}}}
+	r := Report{
+		Missing: []string{"record x is missing"},
+		Records: []Checked{
+			{SignedBy: []string{"host-a", "witness"}, Record: Record{
+				ID:   "host-a-abcd-1",
+				Text: "<script>x</script>",
+				Limits: []Limit{
+					{Metric: Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"},
+				},
+				Measured: []Measurement{{Host: "witness", Guest: "g", GapMs: 412.5}},
+			}},
+		},
+	}
 	var page bytes.Buffer
 	if err := Page(&page, r, "Checked today."); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"record x is missing", "missing or invalid", "412 ms", "not kept", "Signed by host-a, witness", "&lt;script&gt;", "sends too seldom"} {
+	for _, want := range []string{
+		"record x is missing",
+		"missing or invalid",
+		"412 ms",
+		"not kept",
+		"Signed by host-a, witness",
+		"&lt;script&gt;",
+		"sends too seldom",
+	} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page does not contain %q", want)
 		}
@@ -270,7 +318,15 @@ func (z *zeros) Read(b []byte) (int, error) {
 
 // FuzzRead checks that Read and Verify never panic on arbitrary input.
 func FuzzRead(f *testing.F) {
-	r := Record{Version: 1, ID: "host-a-abcd-1", Chain: "host-a-abcd", Number: 1, Writer: "host-a", Kind: Note, About: "host-a-abcd-1"}
+	r := Record{
+		Version: 1,
+		ID:      "host-a-abcd-1",
+		Chain:   "host-a-abcd",
+		Number:  1,
+		Writer:  "host-a",
+		Kind:    Note,
+		About:   "host-a-abcd-1",
+	}
 	e, err := seal(r)
 	if err != nil {
 		f.Fatal(err)

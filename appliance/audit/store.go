@@ -151,7 +151,8 @@ func (s *Store) list() []Record {
 		list = append(list, e.Record)
 	}
 	slices.SortFunc(list, func(a, b Record) int {
-		return cmp.Or(cmp.Compare(a.EndedMs, b.EndedMs), strings.Compare(a.Chain, b.Chain), cmp.Compare(a.Number, b.Number))
+		return cmp.Or(cmp.Compare(a.EndedMs, b.EndedMs), strings.Compare(a.Chain, b.Chain),
+			cmp.Compare(a.Number, b.Number))
 	})
 	return list
 }
@@ -168,7 +169,8 @@ func (s *Store) HasEvent(event string) bool {
 	return false
 }
 
-// Newest returns the highest record number of each chain. If contiguous is set, it stops at the first gap in each chain.
+// Newest returns the highest record number of each chain. If contiguous is set, it stops at the first gap in each
+// chain.
 func (s *Store) Newest(contiguous bool) map[string]int {
 	newest := map[string]int{}
 	for _, r := range s.List() {
@@ -260,7 +262,8 @@ func (s *Store) next(r *Record) {
 	r.Version, r.ID = Version, idOf(r.Chain, r.Number)
 }
 
-// chainSuffix returns a random suffix for a chain name. A host that has lost its disk starts a new chain with a new suffix.
+// chainSuffix returns a random suffix for a chain name. A host that has lost its disk starts a new chain with a new
+// suffix.
 func chainSuffix() string {
 	b := make([]byte, 3)
 	rand.Read(b) // documented never to fail

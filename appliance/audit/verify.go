@@ -50,7 +50,10 @@ func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
 		if known, twice := digests[r.ID]; twice && known == digest {
 			continue // an identical duplicate, for example from a second file
 		} else if twice {
-			report.Records = append(report.Records, Checked{Record: r, Problem: "another record has the same ID but different content"})
+			report.Records = append(report.Records, Checked{
+				Record:  r,
+				Problem: "another record has the same ID but different content",
+			})
 			continue
 		}
 		digests[r.ID] = digest
@@ -108,9 +111,12 @@ func chainGaps(list []Checked, digests map[string]string) (missing []string) {
 			case n == before+2:
 				missing = append(missing, "record "+idOf(chain, before+1)+" is missing")
 			case n > before+1:
-				missing = append(missing, fmt.Sprintf("records %s to %s are missing", idOf(chain, before+1), idOf(chain, n-1)))
+				missing = append(missing,
+					fmt.Sprintf("records %s to %s are missing", idOf(chain, before+1), idOf(chain, n-1)))
 			case chains[chain][n].Previous != digests[idOf(chain, before)]:
-				missing = append(missing, fmt.Sprintf("record %s does not follow %s: one of them was replaced", idOf(chain, n), idOf(chain, before)))
+				missing = append(missing,
+					fmt.Sprintf("record %s does not follow %s: one of them was replaced", idOf(chain, n),
+						idOf(chain, before)))
 			}
 		}
 	}

@@ -37,7 +37,13 @@ import (
 func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 	d = &Daemon{log: o.Log.With("host", o.Host)}
 	d.alarms = alarm.NewRegistry(o.Host, d.log)
-	d.config, err = siteconfig.Open(ctx, siteconfig.Options{HostFile: o.HostFile, Self: o.Host, Fetch: fetchConfig, Alarms: d.alarms, Log: d.log})
+	d.config, err = siteconfig.Open(ctx, siteconfig.Options{
+		HostFile: o.HostFile,
+		Self:     o.Host,
+		Fetch:    fetchConfig,
+		Alarms:   d.alarms,
+		Log:      d.log,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +72,8 @@ func (d *Daemon) prepareHost() (err error) {
 	if err := fencing.LockMemory(); err != nil {
 		d.log.Warn("cannot lock the daemon's memory; it may miss deadlines under memory pressure", "error", err)
 	}
-	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing", d.site.Timing.Agent().ExplainFailoverDelay())
+	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing",
+		d.site.Timing.Agent().ExplainFailoverDelay())
 	for _, g := range d.site.Guests {
 		if err := d.site.Timing.Agent().CoversStop(g.BudgetMs); err != nil {
 			d.log.Warn("this guest cannot be moved", "guest", g.Name, "reason", err)
@@ -94,9 +101,15 @@ func (d *Daemon) buildCluster() error {
 	if d.raft, err = d.openLog(tls, d.hypervisor); err != nil {
 		return err
 	}
-	d.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(d.self.Watchdog, d.site.RunDir, d.binary), d.config.Live, d.alarms, d.log)
+	d.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(d.self.Watchdog, d.site.RunDir, d.binary), d.config.Live,
+		d.alarms, d.log)
 	// The agent gets its other settings from applyConfig, before its first cluster state.
-	d.loop = loop.New(agent.New(agent.Config{Self: d.self.Name, Role: role, Timing: d.site.Timing.Agent(), Boot: d.machine.boot}, clock.Now()))
+	d.loop = loop.New(agent.New(agent.Config{
+		Self:   d.self.Name,
+		Role:   role,
+		Timing: d.site.Timing.Agent(),
+		Boot:   d.machine.boot,
+	}, clock.Now()))
 	d.cluster = cluster.New(cluster.Deps{
 		Log:         d.log,
 		Config:      d.config.Live,
@@ -133,12 +146,14 @@ func (d *Daemon) buildMonitors() {
 	d.streams = stationbus.NewMonitor(d.config.Live, d.self.Name, d.log)
 	d.presence = stationbus.NewPresence(d.config.Live, d.self.Name, d.log)
 	d.vcpus = monitor.NewVCPUWait(d.observed)
-	d.heartbeats = monitor.NewHeartbeats(d.config.Live, d.observed, d.hypervisor.HeartbeatSocket, func(ctx context.Context) string {
-		return sensors.PTPState(ctx, d.self.HealthFixture)
-	})
-	d.hardware = monitor.NewHardware(d.config.Live, d.self.Name, d.machine.boot, func(ctx context.Context, h plan.Health) {
-		d.loop.Post(ctx, agent.HealthObserved{Health: h})
-	})
+	d.heartbeats = monitor.NewHeartbeats(d.config.Live, d.observed, d.hypervisor.HeartbeatSocket,
+		func(ctx context.Context) string {
+			return sensors.PTPState(ctx, d.self.HealthFixture)
+		})
+	d.hardware = monitor.NewHardware(d.config.Live, d.self.Name, d.machine.boot,
+		func(ctx context.Context, h plan.Health) {
+			d.loop.Post(ctx, agent.HealthObserved{Health: h})
+		})
 }
 
 // buildGuests constructs the parts that run and move guests and keep their disks.
@@ -270,6 +285,9 @@ func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.
 func (d *Daemon) propose(ctx context.Context, key string, c replicated.Command) {
-	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: d.self.Name, Role: replicated.RoleHost}, d.machine.boot
+	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{
+		Name: d.self.Name,
+		Role: replicated.RoleHost,
+	}, d.machine.boot
 	d.cluster.SubmitProposal(ctx, agent.Propose{ProposalKey: key, Command: c})
 }

@@ -16,7 +16,8 @@ func TestEveryEndpointHasHandler(t *testing.T) {
 }
 
 func TestMissingHandlerPreventsStart(t *testing.T) {
-	if _, err := newMux(slog.New(slog.DiscardHandler), control.Machine{}); err == nil || !strings.Contains(err.Error(), "host/drain") {
+	if _, err := newMux(slog.New(slog.DiscardHandler), control.Machine{}); err == nil ||
+		!strings.Contains(err.Error(), "host/drain") {
 		t.Errorf("newMux() = %v; want an error that names host/drain", err)
 	}
 }

@@ -34,11 +34,15 @@ func CheckValidity(now time.Time, file string) (Validity, string) {
 	case err != nil:
 		return Unreadable, fmt.Sprintf("%v: a restart of the daemon would fail", err)
 	case now.Before(c.NotBefore):
-		return NotYetValid, fmt.Sprintf("this host's clock is before %s, the first day of the certificate %s. Guests keep running. Correct the clock", c.NotBefore.UTC().Format(day), file)
+		return NotYetValid, fmt.Sprintf("this host's clock is before %s, the first day of the certificate %s. "+
+			"Guests keep running. Correct the clock", c.NotBefore.UTC().Format(day), file)
 	case now.After(c.NotAfter):
-		return Expired, fmt.Sprintf("the certificate %s expired on %s, according to this host's clock. Guests keep running. Issue a new one (`bumpless pki`), or correct the clock", file, c.NotAfter.UTC().Format(day))
+		return Expired, fmt.Sprintf("the certificate %s expired on %s, according to this host's clock. "+
+			"Guests keep running. Issue a new one (`bumpless pki`), or correct the clock", file,
+			c.NotAfter.UTC().Format(day))
 	case now.Add(warnBefore).After(c.NotAfter):
-		return ExpiresSoon, fmt.Sprintf("the certificate %s expires on %s: issue a new one (`bumpless pki`)", file, c.NotAfter.UTC().Format(day))
+		return ExpiresSoon, fmt.Sprintf("the certificate %s expires on %s: issue a new one (`bumpless pki`)", file,
+			c.NotAfter.UTC().Format(day))
 	}
 	return Valid, ""
 }

@@ -20,7 +20,11 @@ func site(t *testing.T) (dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, err := range []error{a.Host("host-a", net.IPv4(10, 1, 0, 1)), a.Host("host-b"), a.Operator("kim", "OPERATOR")} {
+	for _, err := range []error{
+		a.Host("host-a", net.IPv4(10, 1, 0, 1)),
+		a.Host("host-b"),
+		a.Operator("kim", "OPERATOR"),
+	} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +47,13 @@ func end(t *testing.T, dir, name string) *tls.Config {
 	if !pool.AppendCertsFromPEM(pem) {
 		t.Fatal("ca.crt holds no certificate")
 	}
-	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13}
+	return &tls.Config{
+		Certificates: []tls.Certificate{pair},
+		RootCAs:      pool,
+		ClientCAs:    pool,
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+		MinVersion:   tls.VersionTLS13,
+	}
 }
 
 // handshake performs a TLS handshake and returns the error at each end. The client expects the name serverName.
@@ -93,12 +103,17 @@ func TestHandshakeNeedsMutualAuthentication(t *testing.T) {
 		{"by address", end(t, ours, "host-b"), end(t, ours, "host-a"), "10.1.0.1", "", ""},
 		{"an operator and a host", end(t, ours, "kim"), end(t, ours, "host-a"), "host-a", "", ""},
 		{"a stranger's client", end(t, strangers, "host-a"), end(t, ours, "host-b"), "host-b", "unknown authority", ""},
-		{"a stranger's client that trusts us", trusting(end(t, strangers, "host-a"), end(t, ours, "host-a")), end(t, ours, "host-b"), "host-b", "unknown certificate authority", "unknown authority"},
-		{"a stranger's server", end(t, ours, "host-a"), trusting(end(t, strangers, "host-b"), end(t, ours, "host-b")), "host-b", "unknown authority", "bad certificate"},
-		{"another host's name", end(t, ours, "host-a"), end(t, ours, "host-b"), "host-c", "valid for host-b, not host-c", "bad certificate"},
-		{"another host's address", end(t, ours, "host-b"), end(t, ours, "host-a"), "10.1.0.2", "not 10.1.0.2", "bad certificate"},
+		{"a stranger's client that trusts us", trusting(end(t, strangers, "host-a"), end(t, ours, "host-a")),
+			end(t, ours, "host-b"), "host-b", "unknown certificate authority", "unknown authority"},
+		{"a stranger's server", end(t, ours, "host-a"), trusting(end(t, strangers, "host-b"), end(t, ours, "host-b")),
+			"host-b", "unknown authority", "bad certificate"},
+		{"another host's name", end(t, ours, "host-a"), end(t, ours, "host-b"), "host-c",
+			"valid for host-b, not host-c", "bad certificate"},
+		{"another host's address", end(t, ours, "host-b"), end(t, ours, "host-a"), "10.1.0.2", "not 10.1.0.2",
+			"bad certificate"},
 		{"an operator who serves", end(t, ours, "host-a"), end(t, ours, "kim"), "kim", "x509", "bad certificate"},
-		{"a client without a certificate", anonymous, end(t, ours, "host-b"), "host-b", "certificate required", "didn't provide a certificate"},
+		{"a client without a certificate", anonymous, end(t, ours, "host-b"), "host-b", "certificate required",
+			"didn't provide a certificate"},
 	} {
 		atClient, atServer := handshake(t, c.client, c.server, c.name)
 		if !errorMatches(atClient, c.wantClient) || c.wantServer != "" && !errorMatches(atServer, c.wantServer) {
@@ -153,7 +168,15 @@ func TestKeysAreReadableOnlyByOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, want := range map[string]os.FileMode{".": os.ModeDir | 0o700, "ca.key": 0o600, "host-a.key": 0o600, "kim.key": 0o600, "ca.crt": 0o644, "host-a.crt": 0o644, "kim.crt": 0o644} {
+	for name, want := range map[string]os.FileMode{
+		".":          os.ModeDir | 0o700,
+		"ca.key":     0o600,
+		"host-a.key": 0o600,
+		"kim.key":    0o600,
+		"ca.crt":     0o644,
+		"host-a.crt": 0o644,
+		"kim.crt":    0o644,
+	} {
 		info, err := os.Stat(filepath.Join(dir, name))
 		if err != nil || info.Mode() != want {
 			t.Errorf("%s has mode %v, %v; want %v", name, info.Mode(), err, want)
@@ -191,7 +214,8 @@ func TestOpenReportsIncompleteCA(t *testing.T) {
 	} {
 		dir := site(t)
 		c.spoil(t, dir)
-		if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "open the site's CA") || !strings.Contains(err.Error(), c.want) {
+		if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "open the site's CA") ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: Open() = %v; want %q", what, err, c.want)
 		}
 	}
@@ -226,7 +250,22 @@ func TestInvalidNamesAndRolesAreRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"", "ca", "CA", ".", "..", "a/b", "../x", "/x", "-x", ".x", "a b", "a\x00b", "é", strings.Repeat("x", 65)} {
+	for _, name := range []string{
+		"",
+		"ca",
+		"CA",
+		".",
+		"..",
+		"a/b",
+		"../x",
+		"/x",
+		"-x",
+		".x",
+		"a b",
+		"a\x00b",
+		"é",
+		strings.Repeat("x", 65),
+	} {
 		for what, err := range map[string]error{"Host": a.Host(name), "Operator": a.Operator(name, "VIEWER")} {
 			want := map[string]string{"Host": "invalid host name", "Operator": "cannot be a name"}[what]
 			if name == "ca" {
@@ -245,7 +284,9 @@ func TestInvalidNamesAndRolesAreRejected(t *testing.T) {
 		if role == "" {
 			continue
 		}
-		if got := read(t, filepath.Join(dir, "op-"+strings.ToLower(role)+".crt")).Subject.OrganizationalUnit; len(got) != 1 || got[0] != role {
+		if got := read(t,
+			filepath.Join(dir, "op-"+strings.ToLower(role)+".crt")).Subject.OrganizationalUnit; len(got) != 1 ||
+			got[0] != role {
 			t.Errorf("role = %v; want %s", got, role)
 		}
 	}
@@ -257,7 +298,8 @@ func TestInvalidNamesAndRolesAreRejected(t *testing.T) {
 func TestCertificateLifetimesAndSerials(t *testing.T) {
 	dir := site(t)
 	ca, host := read(t, filepath.Join(dir, "ca.crt")), read(t, filepath.Join(dir, "host-a.crt"))
-	if now := time.Now(); host.NotBefore.After(now) || host.NotAfter.Before(now.AddDate(leafYears, 0, -1)) || ca.NotAfter.Before(host.NotAfter) {
+	if now := time.Now(); host.NotBefore.After(now) || host.NotAfter.Before(now.AddDate(leafYears, 0, -1)) ||
+		ca.NotAfter.Before(host.NotAfter) {
 		t.Errorf("host %v to %v, authority to %v", host.NotBefore, host.NotAfter, ca.NotAfter)
 	}
 	if ca.SerialNumber.Cmp(host.SerialNumber) == 0 || ca.SerialNumber.Sign() <= 0 {

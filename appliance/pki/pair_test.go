@@ -15,7 +15,8 @@ func TestFailedPairLeavesNoFiles(t *testing.T) {
 			t.Errorf("Pair(%q) has left %v, %v", wrong, list, err)
 		}
 	}
-	if files, err := Pair(dir, [2]string{"10.0.1.2", "fd00::2"}); err != nil || len(files) != 2 || files[1] != dir+"/fd00..2.crt" {
+	if files, err := Pair(dir, [2]string{"10.0.1.2", "fd00::2"}); err != nil || len(files) != 2 ||
+		files[1] != dir+"/fd00..2.crt" {
 		t.Errorf("Pair() = %q, %v; want the two certificates", files, err)
 	}
 }

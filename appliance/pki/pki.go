@@ -62,7 +62,8 @@ func Init(dir, site string) (*Authority, error) {
 	}
 	for _, file := range []string{"ca.crt", "ca.key"} {
 		if _, err := os.Lstat(filepath.Join(dir, file)); err == nil {
-			return nil, fmt.Errorf("create the site's CA: %s already contains a CA, and replacing it would invalidate every certificate of the site: use another folder", dir)
+			return nil, fmt.Errorf("create the site's CA: %s already contains a CA, "+
+				"and replacing it would invalidate every certificate of the site: use another folder", dir)
 		}
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -133,7 +134,8 @@ func Private(path string) error {
 		return err
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return fmt.Errorf("%s can be read by others (mode %04o): if you are sure that it was not copied, `chmod 600` it; otherwise create a new CA", path, mode)
+		return fmt.Errorf("%s can be read by others (mode %04o): if you are sure that it was not copied, "+
+			"`chmod 600` it; otherwise create a new CA", path, mode)
 	}
 	return nil
 }
@@ -172,7 +174,8 @@ func (a *Authority) Operator(name, role string) error {
 
 func (a *Authority) issue(name, role string, names []string, addresses []net.IP) error {
 	if !validName.MatchString(name) || strings.EqualFold(name, "ca") {
-		return fmt.Errorf("issue a certificate: %q cannot be a name: use 1 to 64 letters, digits, dots, underscores or dashes, starting with a letter or digit; ca is reserved", name)
+		return fmt.Errorf("issue a certificate: %q cannot be a name: use 1 to 64 letters, digits, dots, "+
+			"underscores or dashes, starting with a letter or digit; ca is reserved", name)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -189,7 +192,9 @@ func (a *Authority) issue(name, role string, names []string, addresses []net.IP)
 }
 
 // certify signs a certificate for the public key and returns it in DER encoding.
-func (a *Authority) certify(name, role string, names []string, addresses []net.IP, key *ecdsa.PublicKey) ([]byte, error) {
+func (a *Authority) certify(
+	name, role string, names []string, addresses []net.IP, key *ecdsa.PublicKey,
+) ([]byte, error) {
 	now := a.Now()
 	usage := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if role == HostRole || role == relayRole {

@@ -22,7 +22,11 @@ func TestHostCertificateHasBothUsagesAndRole(t *testing.T) {
 	pool.AddCert(a.cert)
 	c := read(t, filepath.Join(dir, "host-a.crt"))
 	for _, use := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
-		if _, err := c.Verify(x509.VerifyOptions{DNSName: "host-a", Roots: pool, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
+		if _, err := c.Verify(x509.VerifyOptions{
+			DNSName:   "host-a",
+			Roots:     pool,
+			KeyUsages: []x509.ExtKeyUsage{use},
+		}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -42,7 +46,10 @@ func TestOperatorCertificateCannotServe(t *testing.T) {
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
-	_, err = read(t, filepath.Join(dir, "kim.crt")).Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+	_, err = read(t, filepath.Join(dir, "kim.crt")).Verify(x509.VerifyOptions{
+		Roots:     pool,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	})
 	if err == nil {
 		t.Error("an operator's certificate can pose as a server")
 	}
@@ -65,7 +72,8 @@ func TestKeysAreNeverReplaced(t *testing.T) {
 		t.Errorf("a second host: %v; want a refusal", err)
 	}
 	// Unlike the error for a host, this error must not suggest removing the existing files.
-	if _, err := Init(dir, "again"); err == nil || !strings.Contains(err.Error(), "use another folder") || strings.Contains(err.Error(), "remove") {
+	if _, err := Init(dir, "again"); err == nil || !strings.Contains(err.Error(), "use another folder") ||
+		strings.Contains(err.Error(), "remove") {
 		t.Errorf("a second authority: %v; want a refusal", err)
 	}
 	if after, _ := os.ReadFile(filepath.Join(dir, "host-a.key")); string(after) != string(before) {

@@ -29,7 +29,11 @@ func Request(dir, name string, addresses ...net.IP) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("request the certificate of %s: %w", name, err)
 	}
-	template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, IPAddresses: addresses}
+	template := &x509.CertificateRequest{
+		Subject:     pkix.Name{CommonName: name},
+		DNSNames:    []string{name},
+		IPAddresses: addresses,
+	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, template, key)
 	if err != nil {
 		return "", fmt.Errorf("request the certificate of %s: %w", name, err)
@@ -115,7 +119,8 @@ func CheckCertificate(dir, name string, text []byte) error {
 		return err
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) || cert.Subject.CommonName != name {
-		return fmt.Errorf("this certificate of %.64q does not belong to the request of %s", cert.Subject.CommonName, name)
+		return fmt.Errorf("this certificate of %.64q does not belong to the request of %s", cert.Subject.CommonName,
+			name)
 	}
 	return nil
 }

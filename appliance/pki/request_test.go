@@ -36,7 +36,8 @@ func TestSignIssuesCertificateForRequest(t *testing.T) {
 	}
 	block, _ := pem.Decode(text)
 	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil || cert.Subject.OrganizationalUnit[0] != HostRole || !cert.IPAddresses[0].Equal(net.IPv4(10, 1, 0, 1)) || cert.IsCA {
+	if err != nil || cert.Subject.OrganizationalUnit[0] != HostRole ||
+		!cert.IPAddresses[0].Equal(net.IPv4(10, 1, 0, 1)) || cert.IsCA {
 		t.Errorf("the certificate is %+v, %v; want one of a host", cert.Subject, err)
 	}
 	if _, err := os.Stat(filepath.Join(site, "host-a.key")); err == nil {
@@ -56,7 +57,9 @@ func TestSignRejectsInvalidRequests(t *testing.T) {
 	block, _ := pem.Decode([]byte(request))
 	block.Bytes[len(block.Bytes)-1] ^= 1
 	for text, want := range map[string]string{
-		"": "BEGIN CERTIFICATE REQUEST", string(pem.EncodeToMemory(block)): "sign a request: ", strings.Repeat("x", maxRequest+1): "at most",
+		"":                                "BEGIN CERTIFICATE REQUEST",
+		string(pem.EncodeToMemory(block)): "sign a request: ",
+		strings.Repeat("x", maxRequest+1): "at most",
 	} {
 		if _, err := a.Sign([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Sign(%.40q) = %v; want %q", text, err, want)
@@ -76,10 +79,12 @@ func TestCertificateForOtherKeyIsRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := CheckCertificate(t.TempDir(), "host-a", text); err == nil || !strings.Contains(err.Error(), "does not belong") {
+	if err := CheckCertificate(t.TempDir(), "host-a", text); err == nil ||
+		!strings.Contains(err.Error(), "does not belong") {
 		t.Errorf("CheckCertificate() = %v; want it refused", err)
 	}
-	if err := CheckCertificate(a.dir, "ca", text); err == nil || !strings.Contains(err.Error(), "not a CA certificate") {
+	if err := CheckCertificate(a.dir, "ca", text); err == nil ||
+		!strings.Contains(err.Error(), "not a CA certificate") {
 		t.Errorf("CheckCertificate(ca) = %v; want it refused", err)
 	}
 }

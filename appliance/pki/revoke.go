@@ -40,8 +40,13 @@ func (a *Authority) Revoke(certificate *x509.Certificate) (string, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("revoke the certificate of %s: read %s: %w", name, path, err)
 	}
-	if !slices.ContainsFunc(next.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(certificate.SerialNumber) == 0 }) {
-		next.RevokedCertificateEntries = append(next.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: certificate.SerialNumber, RevocationTime: now})
+	if !slices.ContainsFunc(next.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool {
+		return e.SerialNumber.Cmp(certificate.SerialNumber) == 0
+	}) {
+		next.RevokedCertificateEntries = append(next.RevokedCertificateEntries, x509.RevocationListEntry{
+			SerialNumber:   certificate.SerialNumber,
+			RevocationTime: now,
+		})
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, next, a.cert, a.key)
 	if err == nil {

@@ -8,12 +8,12 @@ import (
 	"bumpless/appliance/api"
 )
 
-// lastContactTimeout is the timeout for asking the leader about last contacts. It is short because operators request the
-// status during faults, when the leader may be unreachable.
+// lastContactTimeout is the timeout for asking the leader about last contacts. It is short because operators request
+// the status during faults, when the leader may be unreachable.
 const lastContactTimeout = 500 * time.Millisecond
 
-// UnreachableServers returns the servers that the leader has had no contact with for longer than a lease. It returns nil
-// if the leader is unreachable.
+// UnreachableServers returns the servers that the leader has had no contact with for longer than a lease. It returns
+// nil if the leader is unreachable.
 func (m *Member) UnreachableServers(ctx context.Context, leader string) []string {
 	return longerThan(m.timing().Lease, m.LastContacts(ctx, leader), leader)
 }

@@ -51,11 +51,13 @@ func TestFollowerAsksLeaderForLastContacts(t *testing.T) {
 		fake   leaderFake
 		known  bool
 	}{
-		{"the leader knows", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &long}}}}, true},
+		{"the leader knows", "host-b",
+			leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &long}}}}, true},
 		{"the leader hangs", "host-b", leaderFake{hangs: true}, false},
 		{"the leader cannot be reached", "host-c", leaderFake{}, false},
 		{"no leader", "", leaderFake{}, false},
-		{"an older leader reports -1", "host-b", leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &unknown}}}}, false},
+		{"an older leader reports -1", "host-b",
+			leaderFake{status: api.Status{Hosts: []api.HostStatus{{Name: "host-a", LastContactS: &unknown}}}}, false},
 	} {
 		m := newTestMember(t)
 		c.fake.peerOf(t, m, "host-b")

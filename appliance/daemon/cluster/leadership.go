@@ -13,7 +13,8 @@ func (m *Member) WatchLeadership(ctx context.Context) {
 	succession := agent.NewSuccession(m.Self, m.timing())
 	for clock.Pause(ctx, m.timing().PetInterval/2) {
 		var h agent.Handover
-		if succession, h = succession.WithTiming(m.timing()).Judge(clock.Now(), m.Raft.Term(), m.neighbours.all()); h == (agent.Handover{}) {
+		if succession, h = succession.WithTiming(m.timing()).Judge(clock.Now(), m.Raft.Term(),
+			m.neighbours.all()); h == (agent.Handover{}) {
 			continue
 		}
 		m.Log.Warn("transferring the leadership to another host", "to", h.To, "reason", h.Why)

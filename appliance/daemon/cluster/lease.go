@@ -43,7 +43,9 @@ func (d *leaseWaiters) wait(host string, askedAt time.Duration) (<-chan leaseAns
 	return ch, func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.waiting[key] = slices.DeleteFunc(d.waiting[key], func(c chan leaseAnswer) bool { return c == ch }); len(d.waiting[key]) == 0 {
+		if d.waiting[key] = slices.DeleteFunc(d.waiting[key], func(c chan leaseAnswer) bool {
+			return c == ch
+		}); len(d.waiting[key]) == 0 {
 			delete(d.waiting, key)
 		}
 	}
@@ -69,8 +71,15 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 	}
 	answer, forget := m.leases.wait(host, r.AskedAt)
 	defer forget()
-	m.Loop.Post(ctx, agent.LeaseRequested{Host: host, AskedAt: r.AskedAt, Verified: true, Index: index, Boot: r.Boot, Hardware: r.Hardware,
-		WatchdogTimeout: r.WatchdogTimeout})
+	m.Loop.Post(ctx, agent.LeaseRequested{
+		Host:            host,
+		AskedAt:         r.AskedAt,
+		Verified:        true,
+		Index:           index,
+		Boot:            r.Boot,
+		Hardware:        r.Hardware,
+		WatchdogTimeout: r.WatchdogTimeout,
+	})
 	select {
 	case a := <-answer:
 		return a
@@ -105,7 +114,13 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 		return api.PeerLease.Call(ctx, m.Peer(leader), r)
 	}
 	a := m.serveLease(ctx, host, r)
-	return api.LeaseAnswer{Granted: a.granted, Decided: a.decided, Index: a.index, Reason: a.reason, Terms: a.terms}, nil
+	return api.LeaseAnswer{
+		Granted: a.granted,
+		Decided: a.decided,
+		Index:   a.index,
+		Reason:  a.reason,
+		Terms:   a.terms,
+	}, nil
 }
 
 // Grant responds to a lease request that the agent has granted.

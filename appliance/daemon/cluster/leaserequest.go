@@ -23,14 +23,24 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	}
 	bounded, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
 	defer cancel()
-	request := api.LeaseRequest{AskedAt: a.AskedAt, Boot: m.Boot, Hardware: m.Hardware(), WatchdogTimeout: a.WatchdogTimeout}
+	request := api.LeaseRequest{
+		AskedAt:         a.AskedAt,
+		Boot:            m.Boot,
+		Hardware:        m.Hardware(),
+		WatchdogTimeout: a.WatchdogTimeout,
+	}
 	var got leaseAnswer
 	if leader := m.Raft.Leader(); leader == m.Self {
 		got = m.serveLease(bounded, m.Self, request)
 	} else {
-		routes := leaseRoutes{relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4), leader: leader, others: m.Others(), ask: func(bounded context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
-			return api.PeerLease.Call(bounded, m.Peer(host), r)
-		}}
+		routes := leaseRoutes{
+			relayAfter: max(relayAfter, config.Ms(m.Config.Current().Timing.ElectionMs)/4),
+			leader:     leader,
+			others:     m.Others(),
+			ask: func(bounded context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
+				return api.PeerLease.Call(bounded, m.Peer(host), r)
+			},
+		}
 		answer, err := routes.lease(bounded, request)
 		if err != nil {
 			if !m.leaseFailing.Swap(true) {
@@ -39,7 +49,13 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 			}
 			return
 		}
-		got = leaseAnswer{granted: answer.Granted, decided: answer.Decided, index: answer.Index, reason: answer.Reason, terms: answer.Terms}
+		got = leaseAnswer{
+			granted: answer.Granted,
+			decided: answer.Decided,
+			index:   answer.Index,
+			reason:  answer.Reason,
+			terms:   answer.Terms,
+		}
 	}
 	if m.leaseFailing.Swap(false) {
 		m.Log.Info("lease requests are answered again")
@@ -47,7 +63,13 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	if got.decided {
 		m.neighbours.answered(a.AskedAt)
 	}
-	m.Loop.Post(ctx, agent.LeaseReply{AskedAt: a.AskedAt, Granted: got.granted, Index: got.index, Why: got.reason, Terms: got.terms})
+	m.Loop.Post(ctx, agent.LeaseReply{
+		AskedAt: a.AskedAt,
+		Granted: got.granted,
+		Index:   got.index,
+		Why:     got.reason,
+		Terms:   got.terms,
+	})
 }
 
 // leaseRoutes lists the hosts through which this host can request a lease.

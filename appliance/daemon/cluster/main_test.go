@@ -17,6 +17,15 @@ const patience = 5 * time.Second
 // newTestMember returns a Member without a Raft log or peers.
 func newTestMember(t *testing.T) *Member {
 	timing := agent.DefaultTiming()
-	return &Member{Deps: Deps{Log: slog.New(slog.DiscardHandler), Config: config.NewLive(config.Site{Timing: config.Timing(timing.Replicated())}), Self: "host-a", Role: replicated.Server,
-		Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing}, clock.Now())), WatchdogErr: func() error { return nil }}}
+	return &Member{
+		Deps: Deps{
+			Log:    slog.New(slog.DiscardHandler),
+			Config: config.NewLive(config.Site{Timing: config.Timing(timing.Replicated())}),
+			Self:   "host-a",
+			Role:   replicated.Server,
+			Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing},
+				clock.Now())),
+			WatchdogErr: func() error { return nil },
+		},
+	}
 }

@@ -39,7 +39,12 @@ func (n *neighbours) recordPong(host string, at time.Duration, p api.Pong) {
 	if n.latest == nil {
 		n.latest = map[string]agent.Neighbour{}
 	}
-	n.latest[host] = agent.Neighbour{HeardAt: at, Asks: p.RequestsLeases, Unanswered: p.Unanswered, Reaches: p.Reachable}
+	n.latest[host] = agent.Neighbour{
+		HeardAt:    at,
+		Asks:       p.RequestsLeases,
+		Unanswered: p.Unanswered,
+		Reaches:    p.Reachable,
+	}
 }
 
 func (n *neighbours) all() map[string]agent.Neighbour {
@@ -63,24 +68,27 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
 			}
 		}
-		m.Alarms.Set("paths to "+host, deadPaths(host, m.Raft.Votes()[host], m.Peer(host).Paths(), clock.Now()-began)...)
+		m.Alarms.Set("paths to "+host,
+			deadPaths(host, m.Raft.Votes()[host], m.Peer(host).Paths(), clock.Now()-began)...)
 		if !clock.Pause(ctx, m.timing().PetInterval) {
 			return
 		}
 	}
 }
 
-// deadPathTimeout is how long a path must be unresponsive before an alarm is raised. It is shorter than the restart of a
-// switch, but longer than brief frame loss.
+// deadPathTimeout is how long a path must be unresponsive before an alarm is raised. It is shorter than the restart of
+// a switch, but longer than brief frame loss.
 const deadPathTimeout = 10 * time.Second
 
-// deadPaths returns an alarm for each LAN on which the host has been unreachable for longer than deadPathTimeout. If the
-// host is unreachable on all LANs, it returns a single alarm for the host, and only if the host is a voter.
+// deadPaths returns an alarm for each LAN on which the host has been unreachable for longer than deadPathTimeout. If
+// the host is unreachable on all LANs, it returns a single alarm for the host, and only if the host is a voter.
 func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (alarms []api.Alarm) {
 	for i, p := range paths {
-		if p.LastContactS == nil && watched > deadPathTimeout || p.LastContactS != nil && *p.LastContactS > deadPathTimeout.Seconds() {
-			alarms = append(alarms, api.NewAlarm(api.AlarmLANPathLost, api.Subject{Host: host, Component: api.LANName(i)},
-				"no answer from "+p.Address+": check the cable, the switch and the addresses of that LAN"))
+		if p.LastContactS == nil && watched > deadPathTimeout ||
+			p.LastContactS != nil && *p.LastContactS > deadPathTimeout.Seconds() {
+			alarms = append(alarms,
+				api.NewAlarm(api.AlarmLANPathLost, api.Subject{Host: host, Component: api.LANName(i)},
+					"no answer from "+p.Address+": check the cable, the switch and the addresses of that LAN"))
 		}
 	}
 	switch {

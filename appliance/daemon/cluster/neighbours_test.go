@@ -27,7 +27,8 @@ func TestDeadPathsRaiseLANOrHostAlarm(t *testing.T) {
 		{"the host has not answered yet", nil, nil, time.Second, ""},
 	} {
 		got := ""
-		for _, a := range deadPaths("w", true, []api.PathStatus{{Address: "a", LastContactS: tt.a}, {Address: "b", LastContactS: tt.b}}, tt.watched) {
+		for _, a := range deadPaths("w", true,
+			[]api.PathStatus{{Address: "a", LastContactS: tt.a}, {Address: "b", LastContactS: tt.b}}, tt.watched) {
 			got += string(a.ID) + " " + a.Subject.String()
 		}
 		if got != tt.want {
@@ -46,7 +47,10 @@ type askedHosts struct {
 }
 
 func TestLeaseRequestIsRelayedWhenLeaderFails(t *testing.T) {
-	granted, refused := api.LeaseAnswer{Granted: true, Decided: true, Index: 7}, api.LeaseAnswer{Decided: true, Reason: "being declared stopped"}
+	granted, refused := api.LeaseAnswer{Granted: true, Decided: true, Index: 7}, api.LeaseAnswer{
+		Decided: true,
+		Reason:  "being declared stopped",
+	}
 	never := func(ctx context.Context) (api.LeaseAnswer, error) { <-ctx.Done(); return api.LeaseAnswer{}, ctx.Err() }
 	at := func(a api.LeaseAnswer) func(context.Context) (api.LeaseAnswer, error) {
 		return func(context.Context) (api.LeaseAnswer, error) { return a, nil }
@@ -66,18 +70,24 @@ func TestLeaseRequestIsRelayedWhenLeaderFails(t *testing.T) {
 		{"the leader hangs", "b", never, at(granted), granted, []string{"b", "c relays"}},
 		{"the leader is not reached", "b", fails, at(granted), granted, []string{"b", "c relays"}},
 		{"no leader is known", "", fails, late, granted, []string{"b relays", "c relays"}},
-		{"the leader refuses", "b", at(refused), at(api.LeaseAnswer{Reason: "knows no leader"}), refused, []string{"b", "c relays"}},
+		{"the leader refuses", "b", at(refused), at(api.LeaseAnswer{Reason: "knows no leader"}), refused,
+			[]string{"b", "c relays"}},
 	} {
 		var a askedHosts
-		d := leaseRoutes{relayAfter: relayAfter, leader: tt.leader, others: []string{"b", "c"}, ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
-			a.mu.Lock()
-			a.hosts = append(a.hosts, host+map[bool]string{true: " relays"}[r.Forward])
-			a.mu.Unlock()
-			if host == "b" {
-				return tt.b(ctx)
-			}
-			return tt.c(ctx)
-		}}
+		d := leaseRoutes{
+			relayAfter: relayAfter,
+			leader:     tt.leader,
+			others:     []string{"b", "c"},
+			ask: func(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
+				a.mu.Lock()
+				a.hosts = append(a.hosts, host+map[bool]string{true: " relays"}[r.Forward])
+				a.mu.Unlock()
+				if host == "b" {
+					return tt.b(ctx)
+				}
+				return tt.c(ctx)
+			},
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		got, err := d.lease(ctx, api.LeaseRequest{AskedAt: time.Second})
 		cancel()

@@ -34,7 +34,8 @@ func (m *Member) Peer(host string) *rpc.Client {
 	addresses, port := splitPorts(m.Loop.State().Hosts[host].APIAddresses)
 	if h, ok := site.Host(host); ok && host != m.Self && (len(addresses) == 0 || h.APIPort == port) {
 		configured := h.ControlAddresses()
-		addresses = slices.Concat(configured, slices.DeleteFunc(addresses, func(a string) bool { return slices.Contains(configured, a) }))
+		addresses = slices.Concat(configured,
+			slices.DeleteFunc(addresses, func(a string) bool { return slices.Contains(configured, a) }))
 		port = h.APIPort
 	}
 	if len(addresses) == 0 {

@@ -21,7 +21,11 @@ func TestPeersFollowTheConfiguration(t *testing.T) {
 	configure := func(hosts ...config.Host) {
 		m.Config.Set(&config.Snapshot{Site: config.Site{Hosts: append(hosts, config.Host{Name: m.Self})}})
 	}
-	b, c := config.Host{Name: "host-b", LanA: "127.0.0.2", APIPort: 7002}, config.Host{Name: "host-c", LanA: "127.0.0.3", APIPort: 7002}
+	b, c := config.Host{
+		Name:    "host-b",
+		LanA:    "127.0.0.2",
+		APIPort: 7002,
+	}, config.Host{Name: "host-c", LanA: "127.0.0.3", APIPort: 7002}
 	configure(b)
 	before := m.Peer("host-b")
 	configure(b, c)

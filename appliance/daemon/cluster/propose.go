@@ -53,7 +53,8 @@ func (m *Member) submit(ctx context.Context, c replicated.Command, localOnly boo
 		}
 		return r, err
 	case leader == "":
-		return replicated.Result{}, fmt.Errorf("%w: %s", errNotAppended, raftlog.NoLeader(len(m.Config.Current().Hosts)))
+		return replicated.Result{}, fmt.Errorf("%w: %s", errNotAppended,
+			raftlog.NoLeader(len(m.Config.Current().Hosts)))
 	}
 	return m.forward(ctx, leader, c)
 }
@@ -89,7 +90,10 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 		return api.ProposeAnswer{}, &api.Refusal{Code: "malformed", Text: err.Error()}
 	}
 	if !replicated.MayForward(m.Raft.State(), host, c) {
-		return api.ProposeAnswer{}, &api.Refusal{Code: "permission-denied", Text: "host " + host + " may not propose this command"}
+		return api.ProposeAnswer{}, &api.Refusal{
+			Code: "permission-denied",
+			Text: "host " + host + " may not propose this command",
+		}
 	}
 	result, err := m.submit(ctx, c, true)
 	switch {

@@ -23,8 +23,14 @@ type commandGate struct {
 }
 
 func (m *Member) newCommandGate() *commandGate {
-	return &commandGate{term: m.Raft.Term, state: m.Raft.State, propose: m.Raft.Propose, mayLeave: m.Raft.MayLeave, timeout: m.Config.Current().Timing.Patience(ProposeTimeout),
-		unreachable: func() []string { return m.UnreachableServers(context.Background(), m.Self) }}
+	return &commandGate{
+		term:        m.Raft.Term,
+		state:       m.Raft.State,
+		propose:     m.Raft.Propose,
+		mayLeave:    m.Raft.MayLeave,
+		timeout:     m.Config.Current().Timing.Patience(ProposeTimeout),
+		unreachable: func() []string { return m.UnreachableServers(context.Background(), m.Self) },
+	}
 }
 
 // submit checks a command and proposes it to the local Raft node.
@@ -43,7 +49,11 @@ func (a *commandGate) submit(ctx context.Context, c replicated.Command) (replica
 	}
 	if c.RemoveHost != nil {
 		if err := a.mayLeave(c.RemoveHost.Host); err != nil {
-			return replicated.Result{Version: replicated.CommandVersion, Code: replicated.NoQuorum, Text: err.Error()}, nil
+			return replicated.Result{
+				Version: replicated.CommandVersion,
+				Code:    replicated.NoQuorum,
+				Text:    err.Error(),
+			}, nil
 		}
 	}
 	c.Term = term // reject the command if another leader has appended entries since the check

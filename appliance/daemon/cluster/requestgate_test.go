@@ -44,7 +44,10 @@ func newFakeLeader(hosts ...string) *fakeLeader {
 }
 
 func drainCommand(host string) replicated.Command {
-	return replicated.Command{By: replicated.Requester{Name: "olga", Role: "OPERATOR"}, SetMaintenance: &replicated.SetMaintenance{Host: host, On: true}}
+	return replicated.Command{
+		By:             replicated.Requester{Name: "olga", Role: "OPERATOR"},
+		SetMaintenance: &replicated.SetMaintenance{Host: host, On: true},
+	}
 }
 
 func TestLeaderAcceptsOnlyOneOfConcurrentDrains(t *testing.T) {
@@ -72,7 +75,8 @@ func TestLeaderAcceptsOnlyOneOfConcurrentDrains(t *testing.T) {
 		}
 	}
 	if refused != 2 || len(l.committed) != 1 || l.committed[0].Term != 7 {
-		t.Errorf("results %+v, committed %+v; want one drain committed, in term 7, and two refused", results, l.committed)
+		t.Errorf("results %+v, committed %+v; want one drain committed, in term 7, and two refused", results,
+			l.committed)
 	}
 }
 
@@ -87,7 +91,8 @@ func TestDrainCheckCountsUnreachableHosts(t *testing.T) {
 
 func TestHostIsUnreachableAfterOneLease(t *testing.T) {
 	lastContacts := map[string]float64{"host-a": 60, "host-c": 4, "host-b": 5, "host-d": 3}
-	if got, want := longerThan(3*time.Second, lastContacts, "host-a"), []string{"host-b", "host-c"}; !slices.Equal(got, want) {
+	if got, want := longerThan(3*time.Second, lastContacts,
+		"host-a"), []string{"host-b", "host-c"}; !slices.Equal(got, want) {
 		t.Errorf("longerThan() = %q; want %q", got, want)
 	}
 }

@@ -43,7 +43,8 @@ func hostAlarm(id api.AlarmID, prefix, text string) []api.Alarm {
 }
 
 func leaseAlarms(view agent.View) []api.Alarm {
-	alarms := hostAlarm(api.AlarmWatchdogWithheld, "the watchdog is not petted and will reset this host: ", view.Withheld)
+	alarms := hostAlarm(api.AlarmWatchdogWithheld, "the watchdog is not petted and will reset this host: ",
+		view.Withheld)
 	if !view.Leased {
 		alarms = append(alarms, hostAlarm(api.AlarmNoLease, "no lease: ", view.LeaseRefused)...)
 	}
@@ -76,7 +77,8 @@ func stateAlarms(s replicated.State, self string) (alarms []api.Alarm) {
 	}
 	for _, g := range s.Guests {
 		if g.Paused() {
-			text := fmt.Sprintf("guest %s was paused by %s: `bumpless unpause %[1]s` resumes it", g.Name, g.Pause.By.Name)
+			text := fmt.Sprintf("guest %s was paused by %s: `bumpless unpause %[1]s` resumes it", g.Name,
+				g.Pause.By.Name)
 			a := api.NewAlarm(api.AlarmGuestPaused, api.Subject{Guest: g.Name}, text)
 			a.SinceMs = g.Pause.By.AtMs
 			alarms = append(alarms, a)

@@ -27,11 +27,14 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		{"watchdog", leaseAlarms(agent.View{Withheld: "x"}), []string{"urgent host.watchdog-withheld "}},
 		{"healthy log", raftAlarms(raftlog.Health{}, "a"), nil},
 		{"no leader", raftAlarms(raftlog.Health{Waiting: "x"}, ""), []string{"urgent site.no-leader "}},
-		{"joining", raftAlarms(raftlog.Health{Waiting: "x", Disk: "x"}, "a"), []string{"high log.waiting ", "high log.disk "}},
+		{"joining", raftAlarms(raftlog.Health{Waiting: "x", Disk: "x"}, "a"),
+			[]string{"high log.waiting ", "high log.disk "}},
 		{"own hardware", stateAlarms(sick("a", "fan", plan.Degraded), "a"), nil},
 		{"degraded", stateAlarms(sick("b", "fan", plan.Degraded), "a"), []string{"low hardware.fan b/x"}},
-		{"degraded LAN", stateAlarms(sick("b", "lan_link", plan.Degraded), "a"), []string{"high hardware.lan_link b/x"}},
-		{"failing", stateAlarms(sick("b", "nvme_damage", plan.Failing), "a"), []string{"high hardware.nvme_damage b/x"}},
+		{"degraded LAN", stateAlarms(sick("b", "lan_link", plan.Degraded), "a"),
+			[]string{"high hardware.lan_link b/x"}},
+		{"failing", stateAlarms(sick("b", "nvme_damage", plan.Failing), "a"),
+			[]string{"high hardware.nvme_damage b/x"}},
 	} {
 		var got []string
 		for _, a := range tt.alarms {

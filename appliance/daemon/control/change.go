@@ -54,7 +54,9 @@ func (b *Backend) changeConfig(ctx context.Context, by api.Caller, e configEdit)
 }
 
 // prepareEdit returns the Raft command of an edit, and what the command would change.
-func (b *Backend) prepareEdit(ctx context.Context, state replicated.State, by api.Caller, e configEdit) (c replicated.Command, r api.ConfigResult, err error) {
+func (b *Backend) prepareEdit(
+	ctx context.Context, state replicated.State, by api.Caller, e configEdit,
+) (c replicated.Command, r api.ConfigResult, err error) {
 	old, err := newestConfig(state)
 	if err != nil {
 		return c, r, err
@@ -77,7 +79,8 @@ func (b *Backend) prepareEdit(ctx context.Context, state replicated.State, by ap
 	// This daemon still uses the addresses of its start, as its peers may: two changes in a row, without
 	// restarts in between, must not replace all of a host's addresses either.
 	if err := next.CheckAddresses(b.Config.Current().Site, state.IsMember); err != nil {
-		return c, r, refuse(replicated.NotAllowed, "restart the daemons for the previous change of addresses first: %v", err)
+		return c, r, refuse(replicated.NotAllowed, "restart the daemons for the previous change of addresses first: %v",
+			err)
 	}
 	if err := b.checkBinary(ctx, old, next); err != nil {
 		return c, r, err
@@ -110,7 +113,10 @@ func keepsHardware(state replicated.State, next config.Site, guest string) bool 
 // newestConfig returns the configuration of state.
 func newestConfig(state replicated.State) (config.Site, error) {
 	if state.Config.Revision == 0 {
-		return config.Site{}, &api.Refusal{Code: "no-leader", Text: "the cluster has no configuration yet: run `bumpless init` once, or repeat the command"}
+		return config.Site{}, &api.Refusal{
+			Code: "no-leader",
+			Text: "the cluster has no configuration yet: run `bumpless init` once, or repeat the command",
+		}
 	}
 	return siteconfig.Read(state, state.Config.Revision)
 }
@@ -124,7 +130,8 @@ func (b *Backend) checkBinary(ctx context.Context, old, next config.Site) error 
 	for _, host := range old.Servers() {
 		check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Site: string(next.YAML())})
 		if err == nil && len(check.Missing) > 0 {
-			return refuse("missing-prerequisite", "host %s could not start guests: %s", host, strings.Join(check.Missing, "; "))
+			return refuse("missing-prerequisite", "host %s could not start guests: %s", host,
+				strings.Join(check.Missing, "; "))
 		}
 	}
 	return nil
@@ -145,8 +152,10 @@ func budgetNotes(old, next config.Site) (notes []string) {
 
 func budgetProblem(s config.Site, g config.Guest) string {
 	if kept := s.Move.MarginMs + s.Move.ResumeLatencyMs; g.BudgetMs <= kept {
-		return fmt.Sprintf("a budget of %d ms is too small: %d ms are reserved for move.margin_ms, and %d ms for the resume latency "+
-			"until moves have measured it; set the budget to more than %d", g.BudgetMs, s.Move.MarginMs, s.Move.ResumeLatencyMs, kept)
+		return fmt.Sprintf("a budget of %d ms is too small: %d ms are reserved for move.margin_ms, "+
+			"and %d ms for the resume latency "+
+			"until moves have measured it; set the budget to more than %d", g.BudgetMs, s.Move.MarginMs,
+			s.Move.ResumeLatencyMs, kept)
 	}
 	if err := s.Timing.Agent().CoversStop(g.BudgetMs); err != nil {
 		return err.Error()

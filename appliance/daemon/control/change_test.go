@@ -21,14 +21,17 @@ func TestConfigChangeNotesItsConsequences(t *testing.T) {
 		want string // in the notes; "" for none
 	}{
 		{func(s *config.Site) { s.Move.Connections++ }, ""},
-		{func(s *config.Site) { s.Move.ResumeLatencyMs = 290 }, "guest main1 cannot be moved: a budget of 300 ms is too small"},
-		{func(s *config.Site) { s.Timing.LeaseMs, s.Timing.PetIntervalMs = 400, 100 }, "guest main1 cannot be moved: a budget of 300 ms is too long"},
+		{func(s *config.Site) { s.Move.ResumeLatencyMs = 290 },
+			"guest main1 cannot be moved: a budget of 300 ms is too small"},
+		{func(s *config.Site) { s.Timing.LeaseMs, s.Timing.PetIntervalMs = 400, 100 },
+			"guest main1 cannot be moved: a budget of 300 ms is too long"},
 		{func(s *config.Site) { s.Hosts[0].Watchdog.Path = "/dev/watchdog1" }, "`bumpless drain host-a`, then reboot"},
 	} {
 		old, next := example(), example()
 		c.edit(&next)
 		notes := strings.Join(append(budgetNotes(old, next), hostNotes(replicated.State{}, old, next)...), "\n")
-		if (notes == "") != (c.want == "") || !strings.Contains(notes, c.want) || strings.Contains(notes, "guests keep running") {
+		if (notes == "") != (c.want == "") || !strings.Contains(notes, c.want) ||
+			strings.Contains(notes, "guests keep running") {
 			t.Errorf("notes for %v = %q; want %q", config.Diff(old, next), notes, c.want)
 		}
 	}

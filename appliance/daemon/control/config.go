@@ -58,7 +58,9 @@ func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyCon
 		}})
 }
 
-func (b *Backend) rollbackConfig(ctx context.Context, by api.Caller, r api.RollbackConfigRequest) (api.ConfigResult, error) {
+func (b *Backend) rollbackConfig(
+	ctx context.Context, by api.Caller, r api.RollbackConfigRequest,
+) (api.ConfigResult, error) {
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.ConfigResult{}, err
@@ -66,7 +68,8 @@ func (b *Backend) rollbackConfig(ctx context.Context, by api.Caller, r api.Rollb
 	if r.Revision == 0 { // pin the base, so that a concurrent change cannot alter which revision is "the previous one"
 		r.Base = cmp.Or(r.Base, int(state.Config.Revision))
 		if r.Base == 1 {
-			return api.ConfigResult{}, refuse(replicated.NotFound, "revision 1 is the first configuration: there is nothing to roll back")
+			return api.ConfigResult{}, refuse(replicated.NotFound,
+				"revision 1 is the first configuration: there is nothing to roll back")
 		}
 		r.Revision = r.Base - 1
 	}
@@ -90,8 +93,10 @@ func mayReplace(old, next config.Site, o api.ConfigOptions) error {
 	}
 	for _, base := range []int{next.Revision, o.Base} {
 		if base != 0 && base != old.Revision {
-			return refuse(replicated.Stale, "the change is based on revision %d, but revision %d is in force, and nothing was changed: "+
-				"repeat your change on the output of `bumpless config show`, or delete the file's revision line to overwrite", base, old.Revision)
+			return refuse(replicated.Stale,
+				"the change is based on revision %d, but revision %d is in force, and nothing was changed: "+
+					"repeat your change on the output of `bumpless config show`, "+
+					"or delete the file's revision line to overwrite", base, old.Revision)
 		}
 	}
 	var removed []string

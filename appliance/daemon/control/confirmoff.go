@@ -30,18 +30,28 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 		return api.Accepted{}, err
 	}
 	if r.Force {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "confirm-off does not accept force"}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.Malformed),
+			Text: "confirm-off does not accept force",
+		}
 	}
 	guests, refused := b.Loop.Snapshot().CheckConfirmOff(clock.Now(), r.Host)
 	if refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	if power, has := b.Power.Power(ctx, r.Host); has && power == fence.On {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.MayStillRun), Text: fmt.Sprintf("the fence device of host %s reads \"on\": check that you switched off the right host", r.Host)}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.MayStillRun),
+			Text: fmt.Sprintf("the fence device of host %s reads \"on\": check that you switched off the right host",
+				r.Host),
+		}
 	}
 	names := strings.Join(guests, ", ")
 	if r.DryRun {
-		return api.Accepted{Text: fmt.Sprintf("would count host %s as switched off; these guests would be started on other hosts if possible: %s", r.Host, names)}, nil
+		return api.Accepted{
+			Text: fmt.Sprintf("would count host %s as switched off; these guests would be started on other hosts if "+
+				"possible: %s", r.Host, names),
+		}, nil
 	}
 	detail := fmt.Sprintf("%s (%s)", r.By.Name, r.By.Role)
 	if r.Reason != "" {
@@ -51,7 +61,10 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 	if err := b.awaitGone(ctx, r.Host); err != nil {
 		return api.Accepted{}, err
 	}
-	return api.Accepted{Text: fmt.Sprintf("host %s counts as switched off, and may be switched on again; these guests will be started on other hosts if possible: %s", r.Host, names)}, nil
+	return api.Accepted{
+		Text: fmt.Sprintf("host %s counts as switched off, and may be switched on again; "+
+			"these guests will be started on other hosts if possible: %s", r.Host, names),
+	}, nil
 }
 
 // gonePollInterval is the interval at which awaitGone polls the cluster state.
@@ -68,7 +81,8 @@ func (b *Backend) awaitGone(ctx context.Context, host string) error {
 		select {
 		case <-time.After(gonePollInterval):
 		case <-ctx.Done():
-			return fmt.Errorf("the confirmation may or may not have been committed; keep host %s off and check `bumpless events`: %w", host, ctx.Err())
+			return fmt.Errorf("the confirmation may or may not have been committed; "+
+				"keep host %s off and check `bumpless events`: %w", host, ctx.Err())
 		}
 	}
 }

@@ -34,7 +34,8 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			send(api.ConsoleLine{Host: owner})
 		}
 		if owner == "" && r.NoFollow {
-			return refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
+			return refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
+				r.Guest)
 		}
 		if owner != "" {
 			here := api.ConsoleRequest{Guest: r.Guest, NoFollow: r.NoFollow, Local: true}
@@ -80,7 +81,8 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, send fu
 		from = next
 		g := b.Loop.State().Guests[r.Guest]
 		if r.NoFollow && errors.Is(err, fs.ErrNotExist) {
-			return refuse(replicated.NotRunning, "guest %s is being started on %s: try again in a moment", r.Guest, b.Self)
+			return refuse(replicated.NotRunning, "guest %s is being started on %s: try again in a moment", r.Guest,
+				b.Self)
 		}
 		if err != nil && r.NoFollow {
 			return err

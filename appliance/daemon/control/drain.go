@@ -15,7 +15,11 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Force: r.Force}}
+	c := replicated.Command{
+		Version:        replicated.CommandVersion,
+		By:             requester(by),
+		SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Force: r.Force},
+	}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
@@ -44,7 +48,11 @@ func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) 
 	if r.Force {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "resume does not accept force"}
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetMaintenance: &replicated.SetMaintenance{Host: r.Host, Reason: r.Reason}}
+	c := replicated.Command{
+		Version:        replicated.CommandVersion,
+		By:             requester(by),
+		SetMaintenance: &replicated.SetMaintenance{Host: r.Host, Reason: r.Reason},
+	}
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
@@ -77,5 +85,6 @@ func drainText(moving, staying int) string {
 	case moving == 0:
 		return guests(staying, "stay")
 	}
-	return guests(moving, "move") + ", " + fmt.Sprintf("%d %s", staying, map[bool]string{true: "stays", false: "stay"}[staying == 1])
+	return guests(moving, "move") + ", " +
+		fmt.Sprintf("%d %s", staying, map[bool]string{true: "stays", false: "stay"}[staying == 1])
 }

@@ -11,7 +11,9 @@ import (
 )
 
 // drainPlan returns one line for each guest that a drain of the host would move or leave in place.
-func (b *Backend) drainPlan(ctx context.Context, state replicated.State, host string) (moves, stay []string, err error) {
+func (b *Backend) drainPlan(
+	ctx context.Context, state replicated.State, host string,
+) (moves, stay []string, err error) {
 	preflight := b.newPreflight(ctx)
 	for _, name := range slices.Sorted(maps.Keys(state.Guests)) {
 		g := state.Guests[name]

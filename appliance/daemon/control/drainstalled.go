@@ -44,7 +44,8 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 		return ""
 	}
 	slices.Sort(left)
-	return fmt.Sprintf("%s: the drain waits until that changes%s; `bumpless resume %s` cancels it", strings.Join(left, ", "), again, host)
+	return fmt.Sprintf("%s: the drain waits until that changes%s; `bumpless resume %s` cancels it",
+		strings.Join(left, ", "), again, host)
 }
 
 // outlook returns a function that fetches the leader's explanation for a guest. The function reports false without a

@@ -15,7 +15,14 @@ func draining() replicated.State {
 	a := s.Hosts["host-a"]
 	a.Service = replicated.Draining
 	s.Hosts["host-a"] = a
-	s.Guests["prot1"] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1", Group: "bay-1"}, WantRunning: true, Owner: "host-a", Epoch: 3, Instance: 3, MayRun: map[string]uint64{"host-a": 3}}
+	s.Guests["prot1"] = replicated.Guest{
+		GuestSpec:   replicated.GuestSpec{Name: "prot1", Group: "bay-1"},
+		WantRunning: true,
+		Owner:       "host-a",
+		Epoch:       3,
+		Instance:    3,
+		MayRun:      map[string]uint64{"host-a": 3},
+	}
 	return s
 }
 
@@ -32,13 +39,22 @@ func TestStalledDrainReportsReason(t *testing.T) {
 		want    string // empty if the drain is not stalled
 	}{
 		{"a guest that moves next", func(*replicated.State) {}, toB, false, ""},
-		{"no host can take it", func(*replicated.State) {}, plan.Explanation{Reason: "no host can take guest prot1: host-b: out of service"}, false,
-			"guest prot1 stays (no host can take guest prot1: host-b: out of service): the drain waits until that changes; `bumpless resume host-a` cancels it"},
-		{"its partner is down", func(*replicated.State) {}, blocked(plan.Reason{Text: "its partner prot2 in group bay-1 does not run"}), false, "guest prot1 stays (its partner prot2 in group bay-1 does not run"},
-		{"its move was refused", func(*replicated.State) {}, blocked(plan.Reason{Text: "move prot1-3 was refused: needs 84 ms", Overridable: true}), false,
-			"guest prot1 stays (move prot1-3 was refused: needs 84 ms): the drain waits until that changes, or until the drain is requested again; `bumpless resume host-a` cancels it"},
-		{"its partner moves", func(*replicated.State) {}, blocked(plan.Reason{Text: "its partner is being moved", Transient: true}), false, ""},
-		{"another guest moves", func(s *replicated.State) { s.Moves["scada"] = replicated.Move{ID: "scada-2", Guest: "scada"} }, plan.Explanation{Reason: "no host can take it"}, false, ""},
+		{"no host can take it", func(*replicated.State) {},
+			plan.Explanation{Reason: "no host can take guest prot1: host-b: out of service"}, false,
+			"guest prot1 stays (no host can take guest prot1: host-b: out of service): " +
+				"the drain waits until that changes; `bumpless resume host-a` cancels it"},
+		{"its partner is down", func(*replicated.State) {},
+			blocked(plan.Reason{Text: "its partner prot2 in group bay-1 does not run"}), false,
+			"guest prot1 stays (its partner prot2 in group bay-1 does not run"},
+		{"its move was refused", func(*replicated.State) {},
+			blocked(plan.Reason{Text: "move prot1-3 was refused: needs 84 ms", Overridable: true}), false,
+			"guest prot1 stays (move prot1-3 was refused: needs 84 ms): the drain waits until that changes, " +
+				"or until the drain is requested again; `bumpless resume host-a` cancels it"},
+		{"its partner moves", func(*replicated.State) {},
+			blocked(plan.Reason{Text: "its partner is being moved", Transient: true}), false, ""},
+		{"another guest moves",
+			func(s *replicated.State) { s.Moves["scada"] = replicated.Move{ID: "scada-2", Guest: "scada"} },
+			plan.Explanation{Reason: "no host can take it"}, false, ""},
 		{"the guest is being stopped", func(s *replicated.State) {
 			g := s.Guests["prot1"]
 			g.WantRunning = false
@@ -63,7 +79,13 @@ func TestBriefStallDoesNotEndDrain(t *testing.T) {
 		after time.Duration
 		so    bool
 		want  bool
-	}{{0, true, false}, {2 * time.Second, true, false}, {2500 * time.Millisecond, false, false}, {4 * time.Second, true, false}, {7 * time.Second, true, true}} {
+	}{
+		{0, true, false},
+		{2 * time.Second, true, false},
+		{2500 * time.Millisecond, false, false},
+		{4 * time.Second, true, false},
+		{7 * time.Second, true, true},
+	} {
 		if got := l.update(c.so, at.Add(c.after), 3*time.Second); got != c.want {
 			t.Errorf("after %v: update(%v) = %v; want %v", c.after, c.so, got, c.want)
 		}
@@ -75,8 +97,13 @@ func TestDrainTextCountsGuests(t *testing.T) {
 		moves, stay int
 		want        string
 	}{
-		{0, 0, "no guest is on it"}, {1, 0, "1 guest moves"}, {3, 0, "3 guests move"}, {0, 1, "1 guest stays"}, {0, 2, "2 guests stay"},
-		{1, 1, "1 guest moves, 1 stays"}, {2, 3, "2 guests move, 3 stay"},
+		{0, 0, "no guest is on it"},
+		{1, 0, "1 guest moves"},
+		{3, 0, "3 guests move"},
+		{0, 1, "1 guest stays"},
+		{0, 2, "2 guests stay"},
+		{1, 1, "1 guest moves, 1 stays"},
+		{2, 3, "2 guests move, 3 stay"},
 	} {
 		if got := drainText(c.moves, c.stay); got != c.want {
 			t.Errorf("drainText(%d, %d) = %q; want %q", c.moves, c.stay, got, c.want)

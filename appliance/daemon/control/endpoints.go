@@ -21,7 +21,9 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.Move, b.Move)
 	api.Handle(mux, api.Drain, b.Drain)
 	api.Handle(mux, api.Resume, b.Resume)
-	api.Handle(mux, api.WatchProgress, func(ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress)) error {
+	api.Handle(mux, api.WatchProgress, func(
+		ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress),
+	) error {
 		return b.Progress(ctx, r, send)
 	})
 

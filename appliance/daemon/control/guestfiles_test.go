@@ -25,10 +25,13 @@ func TestOnlyEngineerMayAttachHostFiles(t *testing.T) {
 		{"an operator changes the memory", api.Operator, had, with(disk), ""},
 		{"an operator removes the disk", api.Operator, had, with(), ""},
 		{"an operator adds a guest", api.Operator, config.Guest{}, with(disk), "shared raw disk /srv/g.img"},
-		{"an operator adds a host's key", api.Operator, had, with(disk, key), "(shared raw disk /etc/bumpless/pki/ca.key)"},
+		{"an operator adds a host's key", api.Operator, had, with(disk, key),
+			"(shared raw disk /etc/bumpless/pki/ca.key)"},
 		{"an operator changes the format", api.Operator, had, with(asQcow2), "shared qcow2 disk /srv/g.img"},
-		{"an operator uses a key file as the initrd", api.Operator, had, config.Guest{Kernel: "/k", Initrd: key.Path}, "initrd /etc/bumpless/pki/ca.key"},
-		{"an operator switches to another Ceph user", api.Operator, with(inCeph), with(asAdmin), `rbd:vms/g (user "admin"`},
+		{"an operator uses a key file as the initrd", api.Operator, had, config.Guest{Kernel: "/k", Initrd: key.Path},
+			"initrd /etc/bumpless/pki/ca.key"},
+		{"an operator switches to another Ceph user", api.Operator, with(inCeph), with(asAdmin),
+			`rbd:vms/g (user "admin"`},
 		{"an engineer adds a guest", api.Engineer, config.Guest{}, with(disk), ""},
 	} {
 		err := checkHostFiles(api.Caller{Name: "jo", Role: c.role}, c.was, c.g)

@@ -21,7 +21,8 @@ func refuse(code replicated.Code, format string, args ...any) error {
 
 func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
 	if r.Guest != "" { // the named guest would be left out of the check for disks in use
-		return api.Accepted{}, refuse(replicated.Malformed, "guest %.80q: the name of a new guest belongs in its definition, not in the request", r.Guest)
+		return api.Accepted{}, refuse(replicated.Malformed,
+			"guest %.80q: the name of a new guest belongs in its definition, not in the request", r.Guest)
 	}
 	return b.defineGuest(ctx, by, r)
 }
@@ -43,18 +44,26 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 		was, known := state.Guests[g.Name]
 		switch same := was.Definition == string(g.YAML()); {
 		case r.Guest != "" && g.Name != r.Guest:
-			return site, refuse(replicated.Malformed, "the definition names guest %s, not %s: a guest cannot be renamed", g.Name, r.Guest)
+			return site, refuse(replicated.Malformed,
+				"the definition names guest %s, not %s: a guest cannot be renamed", g.Name, r.Guest)
 		case r.Guest != "" && !known:
 			return site, refuse(replicated.Stale, "guest %s was removed in the meantime", g.Name)
 		case r.Guest != "" && !same && r.PrevIndex != was.Defined:
-			return site, refuse(replicated.Stale, "guest %s was changed in the meantime: review it, and repeat your change", g.Name)
+			return site, refuse(replicated.Stale,
+				"guest %s was changed in the meantime: review it, and repeat your change", g.Name)
 		case r.Guest == "" && known && !same:
-			return site, refuse(replicated.AlreadyExists, "guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
+			return site, refuse(replicated.AlreadyExists,
+				"guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
 		}
 		a.Text = definitionMessage(state, site.WithGuest(g), r, g, g.Starts() && !r.Off)
 		return site.WithGuest(g), nil
 	}
-	result, err := b.changeConfig(ctx, by, configEdit{apply: edit, stopped: r.Off, choosesDisks: r.Guest == "", dryRun: r.DryRun})
+	result, err := b.changeConfig(ctx, by, configEdit{
+		apply:        edit,
+		stopped:      r.Off,
+		choosesDisks: r.Guest == "",
+		dryRun:       r.DryRun,
+	})
 	if a.Plan = result.Notes; len(result.Changes) == 0 {
 		a.Text = "the guest already has this definition; nothing was changed"
 	} else if r.DryRun {
@@ -65,7 +74,10 @@ func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestReq
 
 // admitGuest checks a new or changed guest of the configuration next against the servers. It sets
 // define.DiskHost, and returns notes for the user.
-func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api.Caller, old, next config.Site, define *replicated.DefineGuest, e configEdit) ([]string, error) {
+func (b *Backend) admitGuest(
+	ctx context.Context, state replicated.State, by api.Caller, old, next config.Site, define *replicated.DefineGuest,
+	e configEdit,
+) ([]string, error) {
 	g, _ := next.Guest(define.Name)
 	was, known := old.Guest(g.Name)
 	if err := checkHostFiles(by, was, g); err != nil {
@@ -82,7 +94,9 @@ func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api
 		return nil, err
 	}
 	for _, partner := range next.StopNeedlessly(g, next.WithoutGuest(g.Name).Guests) {
-		notes = append(notes, fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: set when_isolated: run (`bumpless guest edit %s`)", partner, partner))
+		notes = append(notes,
+			fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: "+
+				"set when_isolated: run (`bumpless guest edit %s`)", partner, partner))
 	}
 	return notes, nil
 }
@@ -91,7 +105,8 @@ func (b *Backend) admitGuest(ctx context.Context, state replicated.State, by api
 func definitionMessage(s replicated.State, next config.Site, r api.GuestRequest, g config.Guest, starts bool) string {
 	switch running := len(s.Guests[g.Name].MayRun) > 0; {
 	case r.Guest != "" && running && !keepsHardware(s, next, g.Name):
-		return fmt.Sprintf("guest %s is changed; changes of its hardware wait for its next start: `bumpless restart %s`", g.Name, g.Name)
+		return fmt.Sprintf("guest %s is changed; changes of its hardware wait for its next start: "+
+			"`bumpless restart %s`", g.Name, g.Name)
 	case r.Guest != "":
 		return fmt.Sprintf("guest %s is changed", g.Name)
 	case starts:
@@ -102,8 +117,10 @@ func definitionMessage(s replicated.State, next config.Site, r api.GuestRequest,
 
 // checkServers asks each server whether it can run the guest, and fails if none can. It places a new guest with local
 // disks on the host that has the disk files. In a dry run, disks still to be created from an image may be missing.
-func (b *Backend) checkServers(ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest,
-	ask api.CheckGuestRequest, choosesDisks bool) (plan []string, err error) {
+func (b *Backend) checkServers(
+	ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest,
+	ask api.CheckGuestRequest, choosesDisks bool,
+) (plan []string, err error) {
 	var able, withDisks, written []string
 	devices := map[string]api.GuestCheck{} // by host
 	for _, host := range b.Config.Current().Servers() {
@@ -120,13 +137,16 @@ func (b *Backend) checkServers(ctx context.Context, state replicated.State, g co
 			continue
 		}
 		if other := otherDisks(devices, check); other != "" {
-			return plan, refuse("missing-prerequisite", "%s on %s: a disk of the kind shared must be the same on every server", other, host)
+			return plan, refuse("missing-prerequisite",
+				"%s on %s: a disk of the kind shared must be the same on every server", other, host)
 		}
 		devices[host] = check
 		able = append(able, host)
 		if check.HasDisks {
 			withDisks = append(withDisks, host)
-			written = append(written, fmt.Sprintf("%s (written to last %s)", host, time.UnixMilli(check.DisksModifiedMs).Format("2006-01-02 15:04:05 MST")))
+			written = append(written,
+				fmt.Sprintf("%s (written to last %s)", host,
+					time.UnixMilli(check.DisksModifiedMs).Format("2006-01-02 15:04:05 MST")))
 		}
 		if lacks := lacksMemory(state, host, g.Name, g.MemoryMiB); lacks != "" {
 			plan = append(plan, lacks+": it is neither started nor moved there until there is room")
@@ -147,17 +167,23 @@ func (b *Backend) checkServers(ctx context.Context, state replicated.State, g co
 	switch newer := newerDisks(devices, g.PreferredHost); {
 	case len(withDisks) == 0 && known:
 		return plan, nil
-	case len(withDisks) == 0 && ask.DisksPending && slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }):
+	case len(withDisks) == 0 && ask.DisksPending &&
+		slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }):
 		return append(plan, "its disks are made first"), nil
 	case len(withDisks) == 0:
-		return plan, refuse(replicated.DiskElsewhere, "no server has the images of guest %s's local disks: copy them to one", g.Name)
+		return plan, refuse(replicated.DiskElsewhere,
+			"no server has the images of guest %s's local disks: copy them to one", g.Name)
 	case newer != "" && !choosesDisks:
-		return plan, refuse(replicated.DiskElsewhere, "%s have images of guest %s's local disks, and those of its preferred host are older: "+
-			"set preferred_host to %s, or delete the images that are outdated", strings.Join(written, " and "), g.Name, newer)
+		return plan, refuse(replicated.DiskElsewhere,
+			"%s have images of guest %s's local disks, and those of its preferred host are older: "+
+				"set preferred_host to %s, or delete the images that are outdated", strings.Join(written, " and "),
+			g.Name, newer)
 	case slices.Contains(withDisks, g.PreferredHost):
 		define.DiskHost = g.PreferredHost
 	case len(withDisks) > 1:
-		return plan, refuse(replicated.DiskElsewhere, "%s have images of guest %s's local disks: pass --preferred-host HOST to choose which images to use", strings.Join(written, " and "), g.Name)
+		return plan, refuse(replicated.DiskElsewhere,
+			"%s have images of guest %s's local disks: pass --preferred-host HOST to choose which images to use",
+			strings.Join(written, " and "), g.Name)
 	default:
 		define.DiskHost = withDisks[0]
 	}
@@ -198,22 +224,26 @@ func otherDisks(devices map[string]api.GuestCheck, here api.GuestCheck) string {
 func unfitDisks(host, guest string, check api.GuestCheck, starts bool) error {
 	switch {
 	case len(check.DisksWrongFormat) > 0:
-		return refuse(replicated.Malformed, "on host %s %s: correct that in the guest's file", host, strings.Join(check.DisksWrongFormat, "; "))
+		return refuse(replicated.Malformed, "on host %s %s: correct that in the guest's file", host,
+			strings.Join(check.DisksWrongFormat, "; "))
 	case len(check.DisksInUse) > 0 && starts:
-		return refuse("busy", "on host %s %s: shut that down first, in libvirt by `virsh shutdown %s` and `virsh autostart --disable %s`; or pass --off, and start the guest later",
+		return refuse("busy",
+			"on host %s %s: shut that down first, in libvirt by `virsh shutdown %s` and "+
+				"`virsh autostart --disable %s`; or pass --off, and start the guest later",
 			host, strings.Join(check.DisksInUse, "; "), guest, guest)
 	}
 	return nil
 }
 
-// checkPrerequisites returns an error if the host is missing a prerequisite of the guest. It returns nil for an unreachable host,
-// whose daemon repeats the check when the move arrives.
+// checkPrerequisites returns an error if the host is missing a prerequisite of the guest. It returns nil for an
+// unreachable host, whose daemon repeats the check when the move arrives.
 func (b *Backend) checkPrerequisites(ctx context.Context, host string, g replicated.Guest) error {
 	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: g.Runs()})
 	if err != nil || len(check.Missing) == 0 {
 		return nil
 	}
-	return refuse("missing-prerequisite", "host %s cannot run guest %s: %s", host, g.Name, strings.Join(check.Missing, "; "))
+	return refuse("missing-prerequisite", "host %s cannot run guest %s: %s", host, g.Name,
+		strings.Join(check.Missing, "; "))
 }
 
 func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestRequest) (api.GuestCheck, error) {
@@ -226,12 +256,15 @@ func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestR
 }
 
 func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestActionRequest) (api.Accepted, error) {
-	_, err := b.changeConfig(ctx, by, configEdit{dryRun: r.DryRun, apply: func(_ replicated.State, site config.Site) (config.Site, error) {
-		if _, known := site.Guest(r.Guest); !known {
-			return site, cluster.Refusal(replicated.UnknownGuest(r.Guest))
-		}
-		return site.WithoutGuest(r.Guest), nil
-	}})
+	_, err := b.changeConfig(ctx, by, configEdit{
+		dryRun: r.DryRun,
+		apply: func(_ replicated.State, site config.Site) (config.Site, error) {
+			if _, known := site.Guest(r.Guest); !known {
+				return site, cluster.Refusal(replicated.UnknownGuest(r.Guest))
+			}
+			return site.WithoutGuest(r.Guest), nil
+		},
+	})
 	if r.DryRun {
 		return api.Accepted{Text: fmt.Sprintf("would remove guest %s from the site; its disks stay", r.Guest)}, err
 	}
@@ -244,12 +277,19 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActi
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), UseReplica: &replicated.UseReplica{Guest: r.Guest}}
+	c := replicated.Command{
+		Version:    replicated.CommandVersion,
+		By:         requester(by),
+		UseReplica: &replicated.UseReplica{Guest: r.Guest},
+	}
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	replica := state.Guests[r.Guest].Replica
-	a := api.Accepted{Text: fmt.Sprintf("guest %s goes on with its disks as they were on %s, on host %s", r.Guest, time.UnixMilli(replica.AtMs).Format("2006-01-02 15:04:05 MST"), replica.Host)}
+	a := api.Accepted{
+		Text: fmt.Sprintf("guest %s goes on with its disks as they were on %s, on host %s", r.Guest,
+			time.UnixMilli(replica.AtMs).Format("2006-01-02 15:04:05 MST"), replica.Host),
+	}
 	if r.DryRun {
 		a.Text = "dry run: " + a.Text
 		return a, nil
@@ -261,7 +301,14 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActi
 func (b *Backend) Definition(ctx context.Context, r api.GuestNameRequest) (api.GuestDefinition, error) {
 	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
 	if !known {
-		return api.GuestDefinition{}, refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return api.GuestDefinition{}, refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`",
+			r.Guest)
 	}
-	return api.GuestDefinition{Guest: g.Name, Text: g.Definition, Index: g.Defined, PendingRestart: g.Running != "", DiskHost: g.DiskHost}, nil
+	return api.GuestDefinition{
+		Guest:          g.Name,
+		Text:           g.Definition,
+		Index:          g.Defined,
+		PendingRestart: g.Running != "",
+		DiskHost:       g.DiskHost,
+	}, nil
 }

@@ -21,7 +21,10 @@ func (b *Backend) Health(ctx context.Context, r api.HealthRequest) ([]api.HostHe
 	hosts := append(b.Cluster.Others(), b.Self)
 	if r.Host != "" {
 		if !slices.Contains(hosts, r.Host) {
-			return nil, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no host %q: the hosts are %s", r.Host, strings.Join(hosts, ", "))}
+			return nil, &api.Refusal{
+				Code: string(replicated.NotFound),
+				Text: fmt.Sprintf("no host %q: the hosts are %s", r.Host, strings.Join(hosts, ", ")),
+			}
 		}
 		hosts = []string{r.Host}
 	}
@@ -56,5 +59,14 @@ func (b *Backend) healthOf(ctx context.Context, host string) api.HostHealth {
 }
 
 func unknownHealth(host, reason string) api.HostHealth {
-	return api.HostHealth{Host: host, Reason: reason, Report: health.Report{State: health.Unknown, Findings: []health.Finding{}, Healthy: []health.Finding{}, Sources: []health.SourceStatus{}}}
+	return api.HostHealth{
+		Host:   host,
+		Reason: reason,
+		Report: health.Report{
+			State:    health.Unknown,
+			Findings: []health.Finding{},
+			Healthy:  []health.Finding{},
+			Sources:  []health.SourceStatus{},
+		},
+	}
 }

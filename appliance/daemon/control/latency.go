@@ -45,7 +45,8 @@ func (b *Backend) measureLatency(ctx context.Context, cpus []int, seconds int) (
 	}
 	out, err := exec.CommandContext(ctx, b.Binary, args...).Output()
 	var answer struct{ Latency []latency.CPU }
-	if ended := (*exec.ExitError)(nil); err != nil && !errors.As(err, &ended) { // a non-zero exit status only means that a CPU is too slow
+	// A non-zero exit status only means that a CPU is too slow.
+	if ended := (*exec.ExitError)(nil); err != nil && !errors.As(err, &ended) {
 		return nil, fmt.Errorf("measure the latency of this host's CPUs: %w", err)
 	}
 	if err := json.Unmarshal(out, &answer); err != nil || len(answer.Latency) == 0 {

@@ -25,7 +25,10 @@ func forward[In, Out any](mux *api.Mux, e api.Endpoint[In, Out], socket string) 
 	machine := rpc.NewLocalClient(socket)
 	api.Handle(mux, e, func(ctx context.Context, _ api.Caller, in In) (out Out, err error) {
 		if _, err := os.Stat(socket); errors.Is(err, os.ErrNotExist) {
-			return out, &api.Refusal{Code: "not-appliance", Text: "this host was installed by hand: update its program in the same way"}
+			return out, &api.Refusal{
+				Code: "not-appliance",
+				Text: "this host was installed by hand: update its program in the same way",
+			}
 		}
 		return e.Call(ctx, machine, in)
 	})

@@ -26,7 +26,8 @@ func TestDaemonForwardsCallsToMachineProcess(t *testing.T) {
 	Machine{Socket: socket}.Register(daemon)
 	c, ctx := daemon.As(api.Caller{Name: "eva", Role: api.Engineer}), context.Background()
 	var r *api.Refusal
-	if _, err := api.InstallBundle.Call(ctx, c, api.InstallRequest{}); !errors.As(err, &r) || r.Code != api.NoAppliance {
+	if _, err := api.InstallBundle.Call(ctx, c, api.InstallRequest{}); !errors.As(err, &r) ||
+		r.Code != api.NoAppliance {
 		t.Errorf("InstallBundle without a machine process = %v; want it refused as no appliance", err)
 	}
 
@@ -55,7 +56,10 @@ func TestDaemonForwardsCallsToMachineProcess(t *testing.T) {
 	}
 	part := make([]byte, api.MaxBundlePart)
 	for i := range 2 {
-		if _, err := api.UploadBundle.Call(ctx, c, api.BundlePart{Offset: int64(i * api.MaxBundlePart), Data: part}); err != nil {
+		if _, err := api.UploadBundle.Call(ctx, c, api.BundlePart{
+			Offset: int64(i * api.MaxBundlePart),
+			Data:   part,
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -28,14 +28,19 @@ func (b *Backend) initCluster(recovery bool) func(context.Context, api.Caller, a
 func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery bool) (api.Accepted, error) {
 	begin, done := b.Raft.Begin, "the cluster is bootstrapped on host "+b.Self+"; the other hosts join automatically"
 	if recovery {
-		begin, done = b.Raft.Recover, "the site continues with the Raft log of host "+b.Self+"; the other hosts rejoin with empty logs. Changes that only they had are lost"
+		begin, done = b.Raft.Recover, "the site continues with the Raft log of host "+b.Self+
+			"; the other hosts rejoin with empty logs. Changes that only they had are lost"
 	}
 	if r.DryRun {
 		done = "dry run: " + done
 	}
 	for _, host := range r.Absent {
 		if !slices.Contains(b.Cluster.Others(), host) {
-			return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("--absent %s: no other host has that name; the other hosts are %s", host, strings.Join(b.Cluster.Others(), ", "))}
+			return api.Accepted{}, &api.Refusal{
+				Code: string(replicated.NotFound),
+				Text: fmt.Sprintf("--absent %s: no other host has that name; the other hosts are %s", host,
+					strings.Join(b.Cluster.Others(), ", ")),
+			}
 		}
 	}
 	unreachable, err := begin(ctx, raftlog.BeginOptions{Absent: r.Absent, DryRun: r.DryRun})
@@ -47,7 +52,8 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 		return api.Accepted{}, err
 	}
 	if len(unreachable) > 0 || recovery {
-		done += fmt.Sprintf(". No guest is started before the failover delay of %v is over", b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
+		done += fmt.Sprintf(". No guest is started before the failover delay of %v is over",
+			b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
 	}
 	// A script's next command needs the first revision of the configuration, which the leader commits.
 	wait, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))
@@ -67,7 +73,9 @@ func (b *Backend) addHost(ctx context.Context, by api.Caller, r api.MemberReques
 		if err != nil {
 			return "", err
 		}
-		c.AddHost, text = add, "host "+r.Host+" can join: give it a certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
+		c.AddHost, text = add, "host "+r.Host+
+			" can join: give it a certificate, run `bumpless setup` there with the output of `bumpless config show`, "+
+			"and start its daemon"
 		return text, nil
 	})
 }
@@ -77,7 +85,8 @@ func (b *Backend) removeHost(ctx context.Context, by api.Caller, r api.MemberReq
 		if err := b.Raft.MayLeave(r.Host); err != nil { // the leader repeats this check
 			return "", &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
 		}
-		c.RemoveHost, text = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason}, "host "+r.Host+" has no vote and gets no lease, until `bumpless host add "+r.Host+"`"
+		c.RemoveHost, text = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason}, "host "+r.Host+
+			" has no vote and gets no lease, until `bumpless host add "+r.Host+"`"
 		return text, nil
 	})
 }
@@ -88,13 +97,18 @@ func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRe
 			return "", err
 		}
 		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason}
-		text = "the old machine of host " + r.Host + " is retired: give the new one its own certificate, run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
+		text = "the old machine of host " + r.Host +
+			" is retired: give the new one its own certificate, run `bumpless setup` there with the output of " +
+			"`bumpless config show`, and start its daemon"
 		return text, nil
 	})
 }
 
 // changeMembers checks and proposes the command that fill completes. fill returns the text of the response.
-func (b *Backend) changeMembers(ctx context.Context, by api.Caller, r api.MemberRequest, fill func(replicated.State, *replicated.Command) (string, error)) (api.Accepted, error) {
+func (b *Backend) changeMembers(
+	ctx context.Context, by api.Caller, r api.MemberRequest,
+	fill func(replicated.State, *replicated.Command) (string, error),
+) (api.Accepted, error) {
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
@@ -118,7 +132,10 @@ func (b *Backend) switchedOff(ctx context.Context, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if _, err := api.GetStatus.Call(ctx, b.Cluster.Peer(host), api.Nothing{}); err == nil || host == b.Self {
-		return &api.Refusal{Code: "membership", Text: fmt.Sprintf("the machine of host %s answers: `bumpless drain %s`, then switch it off", host, host)}
+		return &api.Refusal{
+			Code: "membership",
+			Text: fmt.Sprintf("the machine of host %s answers: `bumpless drain %s`, then switch it off", host, host),
+		}
 	}
 	return nil
 }
@@ -127,8 +144,11 @@ func (b *Backend) switchedOff(ctx context.Context, host string) error {
 func hostToAdd(site config.Site, name string) (*replicated.AddHost, error) {
 	h, ok := site.Host(name)
 	if !ok {
-		return nil, &api.Refusal{Code: "membership", Text: fmt.Sprintf("the configuration has no host %s, only %s: add it with `bumpless config edit` first",
-			name, strings.Join(site.HostNames(), ", "))}
+		return nil, &api.Refusal{
+			Code: "membership",
+			Text: fmt.Sprintf("the configuration has no host %s, only %s: add it with `bumpless config edit` first",
+				name, strings.Join(site.HostNames(), ", ")),
+		}
 	}
 	return &replicated.AddHost{
 		HostSpec:     siteconfig.HostSpec(h),

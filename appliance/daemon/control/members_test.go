@@ -11,9 +11,18 @@ import (
 
 func TestHostToAddUsesConfiguration(t *testing.T) {
 	site := config.Site{Hosts: []config.Host{
-		{Name: "host-a", Role: config.Server, Hypervisor: config.XenHypervisor, LanA: "10.0.0.1", MemoryForGuestsMiB: 64, RaftPort: 7001, APIPort: 7002},
+		{
+			Name:               "host-a",
+			Role:               config.Server,
+			Hypervisor:         config.XenHypervisor,
+			LanA:               "10.0.0.1",
+			MemoryForGuestsMiB: 64,
+			RaftPort:           7001,
+			APIPort:            7002,
+		},
 	}}
-	if _, err := hostToAdd(site, "host-c"); err == nil || !strings.Contains(err.Error(), "`bumpless config edit` first") {
+	if _, err := hostToAdd(site, "host-c"); err == nil ||
+		!strings.Contains(err.Error(), "`bumpless config edit` first") {
 		t.Errorf("hostToAdd(host-c) = %v; want the remedy", err)
 	}
 	want := &replicated.AddHost{

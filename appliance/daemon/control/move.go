@@ -22,19 +22,32 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	}
 	g, ok := state.Guests[r.Guest]
 	if !ok {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no guest %q: see `bumpless guests`", r.Guest)}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.NotFound),
+			Text: fmt.Sprintf("no guest %q: see `bumpless guests`", r.Guest),
+		}
 	}
 	if r.To == "" {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: "no destination: run `move GUEST HOST`, or `drain HOST` to let the leader choose"}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.Malformed),
+			Text: "no destination: run `move GUEST HOST`, or `drain HOST` to let the leader choose",
+		}
 	}
 	cause := plan.CauseUser
 	if r.Drill {
 		cause = plan.CauseDrill
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
-		Guest: g.Name, To: r.To, Epoch: g.Epoch, Cause: cause, Reason: r.Reason, Force: r.Force}}
+	c := replicated.Command{
+		Version: replicated.CommandVersion,
+		By:      requester(by),
+		BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
+			Guest: g.Name, To: r.To, Epoch: g.Epoch, Cause: cause, Reason: r.Reason, Force: r.Force},
+	}
 	if refused := replicated.Check(state, c); !refused.OK() {
-		return api.Accepted{}, &api.Refusal{Code: string(refused.Code), Text: refused.Text + b.alsoBlocked(ctx, r, refused.Code)}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(refused.Code),
+			Text: refused.Text + b.alsoBlocked(ctx, r, refused.Code),
+		}
 	}
 	if err := b.checkPrerequisites(ctx, r.To, g); err != nil {
 		return api.Accepted{}, err
@@ -44,7 +57,11 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		return api.Accepted{}, &api.Refusal{Code: "bus-unreachable", Text: err.Error()}
 	}
 	if _, is := err.(*partnerNotReadyError); is && !r.Force {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.PartnerDown), Text: fmt.Sprintf("guest %s stays: %v; fix that first (see `bumpless streams`), or an ENGINEER may pass --force", g.Name, err)}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.PartnerDown),
+			Text: fmt.Sprintf("guest %s stays: %v; fix that first (see `bumpless streams`), "+
+				"or an ENGINEER may pass --force", g.Name, err),
+		}
 	} else if is {
 		err = nil
 	}
@@ -52,12 +69,18 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.InsufficientResources), Text: err.Error()}
 	}
 	if r.DryRun {
-		return api.Accepted{Text: fmt.Sprintf("would move guest %s from %s to %s within %s", g.Name, g.Owner, r.To, budgetText(g.BudgetMs, latency))}, nil
+		return api.Accepted{
+			Text: fmt.Sprintf("would move guest %s from %s to %s within %s", g.Name, g.Owner, r.To,
+				budgetText(g.BudgetMs, latency)),
+		}, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
-	return api.Accepted{Move: c.BeginMove.ID, Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To)}, nil
+	return api.Accepted{
+		Move: c.BeginMove.ID,
+		Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To),
+	}, nil
 }
 
 // alsoBlocked describes any further obstacles to a refused move, so that the operator can fix them all at once.

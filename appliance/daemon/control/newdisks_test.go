@@ -29,13 +29,16 @@ func TestNewGuestWithUnusableDisksIsRefused(t *testing.T) {
 
 func TestSharedPathMustBeSameDiskOnAllServers(t *testing.T) {
 	check := func(volume string) api.GuestCheck {
-		return api.GuestCheck{SharedDevices: map[string]api.BlockDevice{"/dev/vg0/scada": {SizeBytes: 1 << 30, LVM: volume}}}
+		return api.GuestCheck{
+			SharedDevices: map[string]api.BlockDevice{"/dev/vg0/scada": {SizeBytes: 1 << 30, LVM: volume}},
+		}
 	}
 	asked := map[string]api.GuestCheck{"host-a": check("a1")}
 	if got := otherDisks(asked, check("a1")); got != "" {
 		t.Errorf("otherDisks() of one volume = %q; want none", got)
 	}
-	if got := otherDisks(asked, check("b2")); !strings.Contains(got, "/dev/vg0/scada is one disk on host-a, and another one (two logical volumes") {
+	if got := otherDisks(asked, check("b2")); !strings.Contains(got,
+		"/dev/vg0/scada is one disk on host-a, and another one (two logical volumes") {
 		t.Errorf("otherDisks() of two volumes = %q; want the path and both hosts", got)
 	}
 }

@@ -54,7 +54,9 @@ func (b *Backend) setPause(on bool) powerHandler {
 }
 
 // submitPower proposes c unless dryRun is set. text describes its result.
-func (b *Backend) submitPower(ctx context.Context, c replicated.Command, text string, dryRun bool) (api.Accepted, error) {
+func (b *Backend) submitPower(
+	ctx context.Context, c replicated.Command, text string, dryRun bool,
+) (api.Accepted, error) {
 	if dryRun {
 		return api.Accepted{Text: "dry run: " + text}, nil
 	}
@@ -66,7 +68,9 @@ func (b *Backend) submitPower(ctx context.Context, c replicated.Command, text st
 func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replicated.Guest) error {
 	for _, name := range stationbus.Partners(state, g.Name) {
 		if host := state.Guests[name].Owner; !b.runsOn(ctx, name, host) {
-			return refuse(replicated.PartnerDown, "guest %s is not paused: host %s does not confirm that its partner %s runs; see `bumpless explain %s`", g.Name, host, name, name)
+			return refuse(replicated.PartnerDown,
+				"guest %s is not paused: host %s does not confirm that its partner %s runs; see `bumpless explain %s`",
+				g.Name, host, name, name)
 		}
 	}
 	return b.newPreflight(ctx).pause(g)
@@ -83,7 +87,10 @@ func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
 		}
 	}
 	s, err := status(ctx)
-	return err == nil && slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Name == guest && g.LocalState == string(agent.Running) })
+	return err == nil &&
+		slices.ContainsFunc(s.Guests, func(g api.Guest) bool {
+			return g.Name == guest && g.LocalState == string(agent.Running)
+		})
 }
 
 // powerMessage returns the message that describes the effect of a start, stop or restart request.
@@ -111,7 +118,8 @@ func pauseMessage(g replicated.Guest, on bool) string {
 	case on && g.Paused():
 		return "guest " + g.Name + " is paused already"
 	case on:
-		return fmt.Sprintf("guest %s is halted: it sends nothing, trips nothing and is not moved until `bumpless unpause %s`", g.Name, g.Name)
+		return fmt.Sprintf("guest %s is halted: it sends nothing, trips nothing and is not moved until "+
+			"`bumpless unpause %s`", g.Name, g.Name)
 	case g.Paused():
 		return "guest " + g.Name + " continues; its clock is late until it has synchronised"
 	}

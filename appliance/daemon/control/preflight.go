@@ -31,12 +31,19 @@ type answer struct {
 }
 
 func (b *Backend) newPreflight(ctx context.Context) *preflight {
-	return &preflight{specs: b.Instances.Hypervisor.AllSpecs(), servers: b.Config.Current().Servers(), marginMs: b.Config.Current().Move.MarginMs, fixedMs: b.Moves.FixedMs, timing: b.Config.Current().Timing.Agent(), answers: map[string]answer{},
+	return &preflight{
+		specs:    b.Instances.Hypervisor.AllSpecs(),
+		servers:  b.Config.Current().Servers(),
+		marginMs: b.Config.Current().Move.MarginMs,
+		fixedMs:  b.Moves.FixedMs,
+		timing:   b.Config.Current().Timing.Agent(),
+		answers:  map[string]answer{},
 		ask: func(host string) (instances.Capabilities, error) {
 			ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.CapabilitiesTimeout))
 			defer cancel()
 			return b.Instances.CapabilitiesOf(ctx, host)
-		}}
+		},
+	}
 }
 
 func (p *preflight) of(host string) answer {
@@ -93,7 +100,8 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if err := gatewayapi.CheckResumeLatency(to, g.BudgetMs, p.marginMs, resumeLatencyMs); err != nil {
 		return 0, err
 	}
-	if err := gatewayapi.CheckFixed(g.BudgetMs, p.marginMs, resumeLatencyMs, p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
+	if err := gatewayapi.CheckFixed(g.BudgetMs, p.marginMs, resumeLatencyMs,
+		p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}
 	if reason := here.PartnersNotReady[g.Name]; reason != "" { // checked last, because --force can override it

@@ -16,23 +16,43 @@ import (
 // twoHosts returns the capabilities of two hosts. host-b has enough memory for only one of the two guests.
 func twoHosts() map[string]instances.Capabilities {
 	started := map[string]string{"prot1": "max", "prot2": "max"}
-	cpus := vm.CPUs{Started: started, Flags: map[string][]string{"max": {"avx", "sse2"}}, Models: map[string]int{"Penryn": 50, "Haswell": 90}}
-	can := vm.Capabilities{CPUs: cpus, QEMUVersion: "10.0.2", Machines: []string{"q35"}, FreeMiB: 1000, GuestVersions: map[string]string{"prot1": "10.0.2", "prot2": "10.0.2"}}
-	return map[string]instances.Capabilities{"host-a": {Capabilities: can}, "host-b": {Capabilities: can, ResumeLatencyMs: map[string]int{"prot1": 90}}}
+	cpus := vm.CPUs{
+		Started: started,
+		Flags:   map[string][]string{"max": {"avx", "sse2"}},
+		Models:  map[string]int{"Penryn": 50, "Haswell": 90},
+	}
+	can := vm.Capabilities{
+		CPUs:          cpus,
+		QEMUVersion:   "10.0.2",
+		Machines:      []string{"q35"},
+		FreeMiB:       1000,
+		GuestVersions: map[string]string{"prot1": "10.0.2", "prot2": "10.0.2"},
+	}
+	return map[string]instances.Capabilities{
+		"host-a": {Capabilities: can},
+		"host-b": {Capabilities: can, ResumeLatencyMs: map[string]int{"prot1": 90}},
+	}
 }
 
 func newTestPreflight(hosts map[string]instances.Capabilities) *preflight {
 	spec := func(name string) vm.Spec {
 		return vm.Spec{Name: name, Machine: "q35", CPU: "max", MemoryMiB: 600}
 	}
-	return &preflight{specs: map[string]vm.Spec{"prot1": spec("prot1"), "prot2": spec("prot2")}, servers: []string{"host-a", "host-b"}, marginMs: 30, fixedMs: func(string, vm.Capabilities) int { return 25 }, timing: agent.DefaultTiming(), answers: map[string]answer{},
+	return &preflight{
+		specs:    map[string]vm.Spec{"prot1": spec("prot1"), "prot2": spec("prot2")},
+		servers:  []string{"host-a", "host-b"},
+		marginMs: 30,
+		fixedMs:  func(string, vm.Capabilities) int { return 25 },
+		timing:   agent.DefaultTiming(),
+		answers:  map[string]answer{},
 		ask: func(host string) (instances.Capabilities, error) {
 			a, ok := hosts[host]
 			if !ok {
 				return a, errors.New("no route")
 			}
 			return a, nil
-		}}
+		},
+	}
 }
 
 func TestPreflightReportsDestinationRefusals(t *testing.T) {
@@ -46,7 +66,8 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 	}{
 		"nothing":    {300, func(map[string]instances.Capabilities) {}, ""},
 		"the budget": {120, func(map[string]instances.Capabilities) {}, "leaves nothing of the budget of 120 ms"},
-		"the lease":  {2500, func(map[string]instances.Capabilities) {}, "timing.lease_ms: 3100, or a budget_ms of at most 2400"},
+		"the lease": {2500, func(map[string]instances.Capabilities) {},
+			"timing.lease_ms: 3100, or a budget_ms of at most 2400"},
 		"memory": {300, func(h map[string]instances.Capabilities) {
 			b := h["host-b"]
 			b.PromisedMiB = 600
@@ -56,7 +77,8 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 			b := h["host-b"]
 			b.CPUs = vm.CPUs{Flags: map[string][]string{"max": {"sse2"}}, Models: map[string]int{"Penryn": 50}}
 			h["host-b"] = b
-		}, "host host-b: guest prot1 was started with CPU flags that it would lose here (avx), and would crash: set guests[].cpu to Penryn"},
+		}, "host host-b: guest prot1 was started with CPU flags that it would lose here (avx), and would crash: " +
+			"set guests[].cpu to Penryn"},
 		"the configured CPU": {300, func(h map[string]instances.Capabilities) {
 			for _, host := range []string{"host-a", "host-b"} {
 				a := h[host]
@@ -75,8 +97,10 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 			b.QEMUVersion = "10.1.0"
 			h["host-b"] = b
 		}, "runs under QEMU 10.0.2, here is 10.1.0"},
-		"no answer":      {300, func(h map[string]instances.Capabilities) { delete(h, "host-b") }, "cannot get the capabilities of destination host host-b: no route"},
-		"no answer here": {300, func(h map[string]instances.Capabilities) { delete(h, "host-a") }, "cannot get the capabilities of source host host-a: no route"},
+		"no answer": {300, func(h map[string]instances.Capabilities) { delete(h, "host-b") },
+			"cannot get the capabilities of destination host host-b: no route"},
+		"no answer here": {300, func(h map[string]instances.Capabilities) { delete(h, "host-a") },
+			"cannot get the capabilities of source host host-a: no route"},
 	} {
 		hosts := twoHosts()
 		c.change(hosts)
@@ -92,8 +116,14 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 
 func TestPreflightReservesMemoryAcrossMoves(t *testing.T) {
 	a := newTestPreflight(twoHosts())
-	for _, c := range []struct{ guest, want string }{{"prot1", ""}, {"prot2", "1000 MiB are free here, of which 664 MiB are reserved for other guests"}} {
-		_, err := a.move(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: c.guest, BudgetMs: 300}, Owner: "host-a"}, "host-b")
+	for _, c := range []struct{ guest, want string }{
+		{"prot1", ""},
+		{"prot2", "1000 MiB are free here, of which 664 MiB are reserved for other guests"},
+	} {
+		_, err := a.move(replicated.Guest{
+			GuestSpec: replicated.GuestSpec{Name: c.guest, BudgetMs: 300},
+			Owner:     "host-a",
+		}, "host-b")
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v; want %q", c.guest, err, c.want)
 		}
@@ -101,7 +131,8 @@ func TestPreflightReservesMemoryAcrossMoves(t *testing.T) {
 }
 
 func TestDryRunShowsResumeLatency(t *testing.T) {
-	if got, want := budgetText(300, 90)+"; "+budgetText(300, 0), "300 ms, 90 of them kept for its resume latency; 300 ms"; got != want {
+	if got, want := budgetText(300, 90)+"; "+budgetText(300, 0), "300 ms, 90 of them kept for its resume "+
+		"latency; 300 ms"; got != want {
 		t.Errorf("budgetText() = %q; want %q", got, want)
 	}
 }
@@ -117,10 +148,19 @@ func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 		return replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
 	}
 	state := replicated.State{
-		Hosts:  map[string]replicated.Host{"host-a": server("host-a"), "host-b": server("host-b"), "host-c": server("host-c"), "host-d": server("host-d")},
-		Guests: map[string]replicated.Guest{"prot1": {GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 300}, Owner: "host-a"}, "prot2": {GuestSpec: replicated.GuestSpec{Name: "prot2"}}}}
+		Hosts: map[string]replicated.Host{
+			"host-a": server("host-a"),
+			"host-b": server("host-b"),
+			"host-c": server("host-c"),
+			"host-d": server("host-d"),
+		},
+		Guests: map[string]replicated.Guest{
+			"prot1": {GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 300}, Owner: "host-a"},
+			"prot2": {GuestSpec: replicated.GuestSpec{Name: "prot2"}},
+		}}
 	list := newTestPreflight(hosts).refused(state)
-	if why := list[plan.Route{Guest: "prot1", From: "host-a", To: "host-b"}]; len(list) != 1 || !strings.Contains(why, "here is 10.1.0") {
+	if why := list[plan.Route{Guest: "prot1", From: "host-a", To: "host-b"}]; len(list) != 1 ||
+		!strings.Contains(why, "here is 10.1.0") {
 		t.Errorf("refused() = %v; want host-b's QEMU alone", list)
 	}
 }
@@ -128,12 +168,18 @@ func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 func TestXenMoveOverBudgetIsRefusedEarly(t *testing.T) {
 	hosts := map[string]instances.Capabilities{}
 	for name, ms := range map[string]int{"host-a": 400, "host-b": 600} {
-		hosts[name] = instances.Capabilities{Capabilities: vm.Capabilities{XenVersion: "4.17.7", SwitchoverMs: ms, FreeMiB: 1000}}
+		hosts[name] = instances.Capabilities{
+			Capabilities: vm.Capabilities{XenVersion: "4.17.7", SwitchoverMs: ms, FreeMiB: 1000},
+		}
 	}
 	a := newTestPreflight(hosts)
 	a.fixedMs = func(name string, at vm.Capabilities) int { return at.DevicesMs(a.specs[name]) }
-	g := replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 500, Hypervisor: "xen"}, Owner: "host-a"}
-	if _, err := a.check(g, "host-b"); err == nil || !strings.Contains(err.Error(), "the guest's stop takes 600 ms") || !strings.Contains(err.Error(), "needs a budget of 630 ms") {
+	g := replicated.Guest{
+		GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 500, Hypervisor: "xen"},
+		Owner:     "host-a",
+	}
+	if _, err := a.check(g, "host-b"); err == nil || !strings.Contains(err.Error(), "the guest's stop takes 600 ms") ||
+		!strings.Contains(err.Error(), "needs a budget of 630 ms") {
 		t.Errorf("a budget of 500 ms: %v; want a refusal that names the budget", err)
 	}
 	if text := xenBudget(g, a); !strings.Contains(text, "a move to host-b needs 630 ms of its budget of 500 ms") {
@@ -151,7 +197,10 @@ func TestPauseNeedsPartnersReadyToTrip(t *testing.T) {
 	a.PartnersNotReady = map[string]string{"prot1": "prot2 is in test"}
 	hosts["host-a"] = a
 	for host, want := range map[string]bool{"host-a": false, "host-b": true, "silent": false} {
-		if err := newTestPreflight(hosts).pause(replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "prot1"}, Owner: host}); (err == nil) != want {
+		if err := newTestPreflight(hosts).pause(replicated.Guest{
+			GuestSpec: replicated.GuestSpec{Name: "prot1"},
+			Owner:     host,
+		}); (err == nil) != want {
 			t.Errorf("pause() on %s = %v; want it allowed: %v", host, err, want)
 		}
 	}

@@ -42,7 +42,10 @@ func (b *Backend) awaitMove(ctx context.Context, id string) (replicated.Move, er
 			return m, nil
 		}
 		if time.Now().After(end) {
-			return replicated.Move{}, &api.Refusal{Code: "not-found", Text: "no move " + id + " is known: see `bumpless events`"}
+			return replicated.Move{}, &api.Refusal{
+				Code: "not-found",
+				Text: "no move " + id + " is known: see `bumpless events`",
+			}
 		}
 		select {
 		case <-time.After(pollInterval):
@@ -59,7 +62,14 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, send func(a
 	lines := make(chan api.Progress, lineBacklog)
 	go b.sourceLines(ctx, m, lines)
 	line := func(phase string) api.Progress {
-		return api.Progress{AtMs: time.Now().UnixMilli(), Move: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: phase}
+		return api.Progress{
+			AtMs:  time.Now().UnixMilli(),
+			Move:  m.ID,
+			Guest: m.Guest,
+			From:  m.From,
+			To:    m.To,
+			Phase: phase,
+		}
 	}
 	var result *api.Progress
 	phase, ended := replicated.Phase(""), time.Time{}
@@ -139,7 +149,8 @@ func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		b.Log.Warn("cannot get the progress of a move from its source host", "move", m.ID, "source", m.From, "error", err)
+		b.Log.Warn("cannot get the progress of a move from its source host", "move", m.ID, "source", m.From, "error",
+			err)
 	}
 }
 
@@ -175,13 +186,26 @@ func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Pr
 			continue
 		}
 		if h.Service != replicated.Draining {
-			send(api.Progress{AtMs: time.Now().UnixMilli(), From: host, Phase: string(h.Service), Final: true, Reason: drainResultMessage(state, h)})
+			send(api.Progress{
+				AtMs:   time.Now().UnixMilli(),
+				From:   host,
+				Phase:  string(h.Service),
+				Final:  true,
+				Reason: drainResultMessage(state, h),
+			})
 			return nil
 		}
 		if at := time.Now(); at.Sub(asked) >= stallCheckInterval {
 			reason := stalled(state, host, b.outlook(ctx))
 			if asked = time.Now(); stall.update(reason != "", at, b.Config.Current().Timing.Agent().Lease) {
-				send(api.Progress{AtMs: at.UnixMilli(), From: host, Phase: string(h.Service), Outcome: "refused", Reason: reason, Final: true})
+				send(api.Progress{
+					AtMs:    at.UnixMilli(),
+					From:    host,
+					Phase:   string(h.Service),
+					Outcome: "refused",
+					Reason:  reason,
+					Final:   true,
+				})
 				return nil
 			}
 		}

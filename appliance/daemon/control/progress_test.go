@@ -12,8 +12,13 @@ import (
 
 func TestMoveResultIncludesFirstFrame(t *testing.T) {
 	b := &Backend{Deps: Deps{Self: "host-a", Moves: &moves.Host{}}}
-	b.Moves.Progress.Publish(api.Progress{Move: "main1-4", Phase: "first-frame", FirstFrame: &api.FirstFrame{Received: true, AfterMs: 23}})
-	if got := b.firstFrame(context.Background(), replicated.Move{ID: "main1-4", To: "host-a"}); got == nil || got.AfterMs != 23 {
+	b.Moves.Progress.Publish(api.Progress{
+		Move:       "main1-4",
+		Phase:      "first-frame",
+		FirstFrame: &api.FirstFrame{Received: true, AfterMs: 23},
+	})
+	if got := b.firstFrame(context.Background(), replicated.Move{ID: "main1-4", To: "host-a"}); got == nil ||
+		got.AfterMs != 23 {
 		t.Errorf("firstFrame() = %+v; want 23 ms", got)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -29,12 +34,15 @@ func TestDrainResultWarnsAboutQuorum(t *testing.T) {
 		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.Maintenance}
 	}
 	out("host-a")
-	if got, want := drainResultMessage(s, s.Hosts["host-a"]), "host host-a runs no guest and can be switched off; no other host may fail until it is back"; got != want {
+	if got, want := drainResultMessage(s, s.Hosts["host-a"]), "host host-a runs no guest and can be switched off; "+
+		"no other host may fail until it is back"; got != want {
 		t.Errorf("drainResultMessage() = %q; want %q", got, want)
 	}
 	out("witness")
 	got := drainResultMessage(s, s.Hosts["witness"])
-	if strings.Contains(got, "can be switched off") || !strings.Contains(got, "with host-a out of service too, 1 of 3 hosts would be left in service and 2 are needed") {
+	if strings.Contains(got, "can be switched off") ||
+		!strings.Contains(got,
+			"with host-a out of service too, 1 of 3 hosts would be left in service and 2 are needed") {
 		t.Errorf("drainResultMessage() with host-a also drained = %q; want a reason not to switch the host off", got)
 	}
 }

@@ -16,7 +16,10 @@ func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Enve
 	if r.ID != "" {
 		e, err := b.Recorder.Store.Get(r.ID)
 		if err != nil {
-			return nil, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID)}
+			return nil, &api.Refusal{
+				Code: string(replicated.NotFound),
+				Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID),
+			}
 		}
 		return []audit.Envelope{e}, nil
 	}
@@ -39,10 +42,16 @@ func (b *Backend) Records(_ context.Context, r api.RecordsRequest) ([]audit.Enve
 func (b *Backend) Note(ctx context.Context, by api.Caller, r api.NoteRequest) (api.Accepted, error) {
 	text := strings.TrimSpace(r.Text)
 	if text == "" || len(text) > audit.MaxNote {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.Malformed), Text: fmt.Sprintf("the note has %d bytes, but must have 1 to %d", len(text), audit.MaxNote)}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.Malformed),
+			Text: fmt.Sprintf("the note has %d bytes, but must have 1 to %d", len(text), audit.MaxNote),
+		}
 	}
 	if _, err := b.Recorder.Store.Get(r.ID); err != nil {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID)}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.NotFound),
+			Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID),
+		}
 	}
 	written, err := b.Recorder.Write(ctx, audit.Draft{Record: audit.Record{Kind: audit.Note, About: r.ID, Text: text,
 		RequestedBy: audit.User{Name: by.Name, Role: by.Role}}})

@@ -31,7 +31,10 @@ func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRe
 		return api.Accepted{}, err
 	}
 	if len(changes) == 0 {
-		return api.Accepted{Text: "the definition of guest " + g.Name + " has that size already; a running guest gets it at its next start"}, nil
+		return api.Accepted{
+			Text: "the definition of guest " + g.Name +
+				" has that size already; a running guest gets it at its next start",
+		}, nil
 	}
 	if g.MemoryMiB > was.MemoryMiB {
 		if err := hasRoom(state, state.Guests[g.Name], g.MemoryMiB); err != nil {
@@ -40,7 +43,10 @@ func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRe
 	}
 	text := g.YAML()
 	for _, host := range neededHosts(state.Guests[g.Name]) {
-		if err := b.checkPrerequisites(ctx, host, replicated.Guest{GuestSpec: replicated.GuestSpec{Name: g.Name}, Definition: string(text)}); err != nil {
+		if err := b.checkPrerequisites(ctx, host, replicated.Guest{
+			GuestSpec:  replicated.GuestSpec{Name: g.Name},
+			Definition: string(text),
+		}); err != nil {
 			return api.Accepted{}, err
 		}
 	}
@@ -65,11 +71,14 @@ func resized(g config.Guest, size api.GuestSize) (_ config.Guest, changes []stri
 		i := slices.IndexFunc(g.Disks, func(d config.Disk) bool { return d.Path == path })
 		switch {
 		case i < 0:
-			return g, nil, refuse(replicated.NotFound, "guest %s has no disk %.200q: `bumpless guest export %s` shows their paths", g.Name, path, g.Name)
+			return g, nil, refuse(replicated.NotFound,
+				"guest %s has no disk %.200q: `bumpless guest export %s` shows their paths", g.Name, path, g.Name)
 		case g.Disks[i].Kind != config.DiskLocal:
-			return g, nil, refuse(replicated.Malformed, "disk %s is not local: stop the guest, and use the storage's own tool, such as `qemu-img resize`", path)
+			return g, nil, refuse(replicated.Malformed,
+				"disk %s is not local: stop the guest, and use the storage's own tool, such as `qemu-img resize`", path)
 		case size.DisksMiB[path] < g.Disks[i].SizeMiB:
-			return g, nil, refuse(replicated.Malformed, "disk %s has %d MiB, and is not made smaller: that would lose data", path, g.Disks[i].SizeMiB)
+			return g, nil, refuse(replicated.Malformed,
+				"disk %s has %d MiB, and is not made smaller: that would lose data", path, g.Disks[i].SizeMiB)
 		}
 		set("size_mib of "+path, &g.Disks[i].SizeMiB, size.DisksMiB[path])
 	}
@@ -94,7 +103,8 @@ func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 	left, lost := 0, ""
 	for _, host := range slices.Sorted(maps.Keys(s.Hosts)) {
 		h := s.Hosts[host]
-		if h.Role != replicated.Server || h.Service == replicated.Removed || h.Hypervisor != g.Hypervisor || lacksMemory(s, host, g.Name, g.MemoryMiB) != "" {
+		if h.Role != replicated.Server || h.Service == replicated.Removed || h.Hypervisor != g.Hypervisor ||
+			lacksMemory(s, host, g.Name, g.MemoryMiB) != "" {
 			continue
 		}
 		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
@@ -104,7 +114,9 @@ func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 		}
 	}
 	if lost != "" && left < 2 {
-		return refuse(replicated.InsufficientResources, "%s: the guest could neither move nor fail over; free memory there, or accept the risk by using `bumpless guest edit %s`", lost, g.Name)
+		return refuse(replicated.InsufficientResources,
+			"%s: the guest could neither move nor fail over; free memory there, "+
+				"or accept the risk by using `bumpless guest edit %s`", lost, g.Name)
 	}
 	return nil
 }

@@ -12,7 +12,10 @@ import (
 
 func TestResizeChangesNamedSizesAndNeverShrinksDisks(t *testing.T) {
 	was := config.Guest{Name: "scada", MemoryMiB: 512, VCPUs: 1,
-		Disks: []config.Disk{{Path: "/local", Kind: config.DiskLocal, SizeMiB: 100}, {Path: "/shared", Kind: config.DiskShared}}}
+		Disks: []config.Disk{
+			{Path: "/local", Kind: config.DiskLocal, SizeMiB: 100},
+			{Path: "/shared", Kind: config.DiskShared},
+		}}
 	for want, size := range map[string]api.GuestSize{
 		"[memory_mib: from 512 to 256]":         {MemoryMiB: 256, VCPUs: 1},
 		"[vcpus: from 1 to 2]":                  {VCPUs: 2},
@@ -35,7 +38,12 @@ func TestMoreMemoryMustAllowRestartAndFailover(t *testing.T) {
 	for _, c := range []struct {
 		memoryMiB     int
 		replica, want string
-	}{{2048, "", "<nil>"}, {2048, "c", "host c has 1024 MiB"}, {2049, "", "neither move nor fail over"}, {4097, "", "host a has 4096 MiB"}} {
+	}{
+		{2048, "", "<nil>"},
+		{2048, "c", "host c has 1024 MiB"},
+		{2049, "", "neither move nor fail over"},
+		{4097, "", "host a has 4096 MiB"},
+	} {
 		g := replicated.Guest{Owner: "a", Replica: replicated.Replica{Host: c.replica}}
 		if err := hasRoom(s, g, c.memoryMiB); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("hasRoom(%d MiB, disks on %q) = %v; want %s", c.memoryMiB, c.replica, err, c.want)

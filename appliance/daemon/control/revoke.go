@@ -15,10 +15,19 @@ import (
 func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest) (api.Accepted, error) {
 	serial := strings.TrimLeft(strings.ToLower(strings.ReplaceAll(r.Serial, ":", "")), "0")
 	if host := b.userOf(serial); host != "" && !r.Force {
-		return api.Accepted{}, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are stopped. "+
-			"Give it a new one first (`bumpless pki host`) and restart its daemon; or pass --force if a stolen key is the greater risk", host)}
+		return api.Accepted{}, &api.Refusal{
+			Code: string(replicated.NotAllowed),
+			Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are "+
+				"stopped. "+
+				"Give it a new one first (`bumpless pki host`) and restart its daemon; "+
+				"or pass --force if a stolen key is the greater risk", host),
+		}
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason}}
+	c := replicated.Command{
+		Version:           replicated.CommandVersion,
+		By:                requester(by),
+		RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason},
+	}
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err

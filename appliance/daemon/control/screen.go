@@ -18,7 +18,8 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 	case !known:
 		return nil, refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	case g.Owner == "":
-		return nil, refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest, r.Guest)
+		return nil, refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
+			r.Guest)
 	case g.Owner != b.Self && by.Role == api.HostRole:
 		return nil, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
@@ -33,11 +34,14 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWriteCloser, error) {
 	if g.Owner != b.Self {
 		host, _ := b.Config.Current().Host(g.Owner) // a host that is not in the configuration has no addresses
-		return rpc.OpenOverLAN(ctx, b.Cluster.Peer(g.Owner), api.OpenScreen, api.GuestNameRequest{Guest: g.Name}, len(host.Addresses()))
+		return rpc.OpenOverLAN(ctx, b.Cluster.Peer(g.Owner), api.OpenScreen, api.GuestNameRequest{Guest: g.Name},
+			len(host.Addresses()))
 	}
 	screen, err := b.Instances.Screen(g.Name, g.Instance)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, refuse(replicated.NotAllowed, "guest %s has no screen: write `display: true` into its definition (`bumpless guest edit %s`), then `bumpless restart %s`", g.Name, g.Name, g.Name)
+		return nil, refuse(replicated.NotAllowed,
+			"guest %s has no screen: write `display: true` into its definition (`bumpless guest edit %s`), "+
+				"then `bumpless restart %s`", g.Name, g.Name, g.Name)
 	}
 	return screen, err
 }

@@ -63,10 +63,17 @@ func machineNotes(path string) []string {
 }
 
 // statusLists returns the hosts and guests sorted by name. The slices are never nil, so they never encode as JSON null.
-func statusLists(state replicated.State, view agent.View, lastContacts map[string]float64) ([]api.HostStatus, []api.Guest) {
+func statusLists(
+	state replicated.State, view agent.View, lastContacts map[string]float64,
+) ([]api.HostStatus, []api.Guest) {
 	hosts, guests := []api.HostStatus{}, []api.Guest{}
 	for _, h := range state.Hosts {
-		line := api.HostStatus{Name: h.Name, Role: string(h.Role), Service: cmp.Or(string(h.Sleep), string(h.Service)), MemoryMiB: h.MemoryMiB}
+		line := api.HostStatus{
+			Name:      h.Name,
+			Role:      string(h.Role),
+			Service:   cmp.Or(string(h.Sleep), string(h.Service)),
+			MemoryMiB: h.MemoryMiB,
+		}
 		if h.Role == replicated.Server {
 			line.FreeMemoryMiB = state.FreeMiB(h.Name, "")
 			line.Health = string(cmp.Or(h.Health.State, plan.Unknown))
@@ -85,7 +92,17 @@ func statusLists(state replicated.State, view agent.View, lastContacts map[strin
 }
 
 func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.Guest {
-	line := api.Guest{Name: g.Name, WantRunning: g.WantRunning, Paused: g.Paused(), Owner: g.Owner, Epoch: g.Instance, MemoryMiB: g.MemoryMiB, BudgetMs: g.BudgetMs, Group: g.Group, MayRun: []string{}}
+	line := api.Guest{
+		Name:        g.Name,
+		WantRunning: g.WantRunning,
+		Paused:      g.Paused(),
+		Owner:       g.Owner,
+		Epoch:       g.Instance,
+		MemoryMiB:   g.MemoryMiB,
+		BudgetMs:    g.BudgetMs,
+		Group:       g.Group,
+		MayRun:      []string{},
+	}
 	if r := g.Replica; r.Host != "" {
 		line.Replica = &api.Replica{Host: r.Host, InSync: r.InSync, SinceMs: r.AtMs}
 	}
@@ -168,13 +185,15 @@ func (b *Backend) startError(ctx context.Context, r api.ExplainRequest, g replic
 // xenBudget explains which part of a Xen guest's budget is guaranteed and how much of it xl needs. last holds the
 // hosts' latest capabilities, or is nil.
 func xenBudget(g replicated.Guest, last *preflight) string {
-	text := "under Xen, a move verifies the guest's memory and sends COMMIT within the budget, or is rolled back; the time that xl then takes to resume the guest is not bounded"
+	text := "under Xen, a move verifies the guest's memory and sends COMMIT within the budget, or is rolled back; " +
+		"the time that xl then takes to resume the guest is not bounded"
 	if last == nil {
 		return text
 	}
 	for _, host := range slices.Sorted(maps.Keys(last.answers)) {
 		if there := last.answers[host]; host != g.Owner && there.err == nil && there.XenVersion != "" {
-			text += fmt.Sprintf("; in addition to the memory transfer, a move to %s needs %d ms of its budget of %d ms", host, last.needMs(g.Name, there), g.BudgetMs)
+			text += fmt.Sprintf("; in addition to the memory transfer, a move to %s needs %d ms of its budget of %d ms",
+				host, last.needMs(g.Name, there), g.BudgetMs)
 		}
 	}
 	return text
@@ -204,7 +223,8 @@ func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 	detail, err := json.Marshal(a)
 	text := a.Lines()
 	if !b.Loop.View().Leader {
-		text = append(text, "host "+b.Self+" is not the leader, so this advice ignores which hosts are reachable and how busy they are")
+		text = append(text,
+			"host "+b.Self+" is not the leader, so this advice ignores which hosts are reachable and how busy they are")
 	}
 	return api.Advice{Situation: string(a.Situation), Text: text, Detail: detail}, err
 }

@@ -17,7 +17,10 @@ type partnerNotReadyError struct{ error }
 // Streams handles api.ListStreams.
 func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
 	if host, _ := b.Config.Current().Host(b.Self); host.Role == config.Witness {
-		return nil, &api.Refusal{Code: "wrong-host", Text: "host " + b.Self + " is a witness and does not monitor the station bus: ask a server"}
+		return nil, &api.Refusal{
+			Code: "wrong-host",
+			Text: "host " + b.Self + " is a witness and does not monitor the station bus: ask a server",
+		}
 	}
 	list := []api.GuestStreams{}
 	for _, g := range b.Config.Current().Guests {
@@ -25,7 +28,12 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 			continue
 		}
 		streams := b.StreamMonitor.Guest(g.Name)
-		line := api.GuestStreams{Guest: g.Name, ReadyToTrip: deadline.Able(g.Name, streams) == "", Streams: []api.StreamStatus{}, VCPUWaitPercent: b.VCPUs.Percent(g.Name)}
+		line := api.GuestStreams{
+			Guest:           g.Name,
+			ReadyToTrip:     deadline.Able(g.Name, streams) == "",
+			Streams:         []api.StreamStatus{},
+			VCPUWaitPercent: b.VCPUs.Percent(g.Name),
+		}
 		if beat, here := b.Heartbeats.Of(g.Name); here {
 			streams = append(streams, beat)
 		}
@@ -38,14 +46,29 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 		list = append(list, line)
 	}
 	if r.Guest != "" && len(list) == 0 {
-		return nil, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf("no guest is named %q: see `bumpless guests`", r.Guest)}
+		return nil, &api.Refusal{
+			Code: string(replicated.NotFound),
+			Text: fmt.Sprintf("no guest is named %q: see `bumpless guests`", r.Guest),
+		}
 	}
 	return list, nil
 }
 
 func streamLine(s deadline.Result, ofPartner bool) api.StreamStatus {
-	return api.StreamStatus{Kind: string(s.Kind), Ref: s.Ref, OfPartner: ofPartner, State: string(s.State), Reason: s.Why,
-		LastFrameMs: ms(s.Silence), IntervalMs: ms(s.Between), DeadlineMs: ms(s.Deadline), Frames: s.Frames, Missed: s.Missed, Late: s.Lates, Restarts: s.Restarts}
+	return api.StreamStatus{
+		Kind:        string(s.Kind),
+		Ref:         s.Ref,
+		OfPartner:   ofPartner,
+		State:       string(s.State),
+		Reason:      s.Why,
+		LastFrameMs: ms(s.Silence),
+		IntervalMs:  ms(s.Between),
+		DeadlineMs:  ms(s.Deadline),
+		Frames:      s.Frames,
+		Missed:      s.Missed,
+		Late:        s.Lates,
+		Restarts:    s.Restarts,
+	}
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

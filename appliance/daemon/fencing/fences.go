@@ -98,8 +98,16 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 		if h.Fence.Kind == "" {
 			continue
 		}
-		d, err := fence.Open(fence.Config{Host: h.Name, Kind: h.Fence.Kind, Address: h.Fence.Address, User: h.Fence.User,
-			PasswordFile: h.Fence.PasswordFile, CAFile: h.Fence.CAFile, Insecure: h.Fence.Insecure, Program: h.Fence.Program})
+		d, err := fence.Open(fence.Config{
+			Host:         h.Name,
+			Kind:         h.Fence.Kind,
+			Address:      h.Fence.Address,
+			User:         h.Fence.User,
+			PasswordFile: h.Fence.PasswordFile,
+			CAFile:       h.Fence.CAFile,
+			Insecure:     h.Fence.Insecure,
+			Program:      h.Fence.Program,
+		})
 		if err != nil {
 			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
 			continue
@@ -131,12 +139,18 @@ func (d *fenceDevice) read(ctx context.Context) api.Fence {
 	defer cancel()
 	began := time.Now()
 	power, err := d.device.Power(ctx)
-	f := api.Fence{Host: d.host.Name, Kind: d.host.Fence.Kind, Power: string(power), TookMs: float64(time.Since(began).Microseconds()) / 1000}
+	f := api.Fence{
+		Host:   d.host.Name,
+		Kind:   d.host.Fence.Kind,
+		Power:  string(power),
+		TookMs: float64(time.Since(began).Microseconds()) / 1000,
+	}
 	switch {
 	case err != nil:
 		f.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
 	case !d.verified():
-		f.Reason = "the device has not read \"on\" yet while the host was reachable; if this persists, it may belong to another machine"
+		f.Reason = "the device has not read \"on\" yet while the host was reachable; if this persists, " +
+			"it may belong to another machine"
 	default:
 		f.Usable = true
 	}
@@ -190,10 +204,14 @@ func (fs *Fences) setAlarm(ctx context.Context, f api.Fence) {
 		fs.Alarms.Set(source)
 	case f.Power == string(fence.Off):
 		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceDisagrees, subject,
-			fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\". Until this is fixed, the guests of %s fail over only after the failover delay. Check whether the device's address belongs to another machine", f.Host, f.Host)))
+			fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\". "+
+				"Until this is fixed, the guests of %s fail over only after the failover delay. "+
+				"Check whether the device's address belongs to another machine", f.Host, f.Host)))
 	default:
 		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceUnusable, subject,
-			fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, its guests are started elsewhere only after the failover delay; run `bumpless fence --status` to see the cause", f.Host)))
+			fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, "+
+				"its guests are started elsewhere only after the failover delay; "+
+				"run `bumpless fence --status` to see the cause", f.Host)))
 	}
 }
 
@@ -206,7 +224,8 @@ func (fs *Fences) ReadPower(ctx context.Context, a agent.ReadPower) {
 	f := d.read(ctx)
 	off := f.Usable && f.Power == string(fence.Off)
 	if !off {
-		fs.Log.Info("the host is unreachable, but not confirmed to be off", "host", a.Host, "power", f.Power, "reason", f.Reason)
+		fs.Log.Info("the host is unreachable, but not confirmed to be off", "host", a.Host, "power", f.Power, "reason",
+			f.Reason)
 	}
 	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
 }
@@ -229,7 +248,13 @@ func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 		fs.Log.Warn("fencing failed; the host is not confirmed to be off", "host", a.Host, "error", err)
 	}
 	restore := was == fence.On && !d.host.Fence.StayOff
-	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Restore: restore, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
+	fs.Loop.Post(ctx, agent.FenceResult{
+		Host:    a.Host,
+		AskedAt: a.AskedAt,
+		Off:     err == nil,
+		Restore: restore,
+		Detail:  d.reads(float64(time.Since(began).Milliseconds())),
+	})
 }
 
 // fencedMark returns the path of a file that exists while a host is switched off by this daemon. The file lets the
@@ -273,7 +298,8 @@ func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevi
 		return nil
 	}
 	if err := os.WriteFile(fs.fencedMark(a.Host), nil, 0o600); err != nil {
-		fs.Log.Warn("the host stays off if this daemon ends before it is switched on again", "host", a.Host, "error", err)
+		fs.Log.Warn("the host stays off if this daemon ends before it is switched on again", "host", a.Host, "error",
+			err)
 	}
 	return nil
 }
@@ -317,7 +343,12 @@ func (fs *Fences) List(ctx context.Context) []api.Fence {
 		wait.Add(1)
 		go func() {
 			defer wait.Done()
-			f := api.Fence{Host: h.Name, Kind: h.Fence.Kind, Power: string(fence.Unknown), Reason: "the configuration names no device that can be used"}
+			f := api.Fence{
+				Host:   h.Name,
+				Kind:   h.Fence.Kind,
+				Power:  string(fence.Unknown),
+				Reason: "the configuration names no device that can be used",
+			}
 			if d, ok := fs.devices()[h.Name]; ok {
 				f = d.read(ctx)
 			}

@@ -60,11 +60,28 @@ const patience = 5 * time.Second
 
 func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 	log := slog.New(slog.DiscardHandler)
-	d := &fenceDevice{host: config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}}, device: f}
-	return &Fences{opened: map[string]*fenceDevice{"host-b": d}, FencesDeps: FencesDeps{Log: log, Self: "host-a", Alarms: alarm.NewRegistry("host-a", log),
-		Loop:      loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
-		Config:    config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", Role: config.Server}, d.host, {Name: "witness", Role: config.Witness}}}),
-		Reachable: func(context.Context, string) bool { return true }}}, d
+	d := &fenceDevice{
+		host:   config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}},
+		device: f,
+	}
+	return &Fences{
+		opened: map[string]*fenceDevice{"host-b": d},
+		FencesDeps: FencesDeps{Log: log, Self: "host-a", Alarms: alarm.NewRegistry("host-a", log),
+			Loop: loop.New(agent.New(agent.Config{
+				Self:   "host-a",
+				Role:   replicated.Server,
+				Timing: agent.DefaultTiming(),
+			}, clock.Now())),
+			Config: config.NewLive(config.Site{
+				StateDir: t.TempDir(),
+				Hosts: []config.Host{
+					{Name: "host-a", Role: config.Server},
+					d.host,
+					{Name: "witness", Role: config.Witness},
+				},
+			}),
+			Reachable: func(context.Context, string) bool { return true }},
+	}, d
 }
 
 // postedEvents returns the events posted to the agent since the last call.
@@ -113,7 +130,8 @@ func TestBrokenFenceRaisesAlarm(t *testing.T) {
 		go func() { defer close(done); fs.poll(ctx, d) }()
 	}
 	try()
-	for end := time.Now().Add(patience); len(fs.Alarms.List()) == 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(patience); len(fs.Alarms.List()) == 0 &&
+		time.Now().Before(end); time.Sleep(time.Millisecond) {
 	}
 	cancel()
 	<-done
@@ -124,7 +142,8 @@ func TestBrokenFenceRaisesAlarm(t *testing.T) {
 	ctx, cancel = context.WithCancel(t.Context())
 	done = make(chan struct{})
 	try()
-	for end := time.Now().Add(patience); len(fs.Alarms.List()) > 0 && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(patience); len(fs.Alarms.List()) > 0 &&
+		time.Now().Before(end); time.Sleep(time.Millisecond) {
 	}
 	cancel()
 	<-done
@@ -158,7 +177,8 @@ func TestListIncludesHostsWithoutDevice(t *testing.T) {
 	fs, d := newTestFences(t, &fakeFence{power: fence.On})
 	d.record.Note(fence.On)
 	list := fs.List(t.Context())
-	if len(list) != 2 || list[0].Host != "host-a" || list[0].Usable || list[0].Reason == "" || !list[1].Usable || list[1].Power != "on" {
+	if len(list) != 2 || list[0].Host != "host-a" || list[0].Usable || list[0].Reason == "" || !list[1].Usable ||
+		list[1].Power != "on" {
 		t.Errorf("List() = %+v; want host-a without a device, and host-b's", list)
 	}
 }
@@ -169,7 +189,8 @@ func TestFenceFromEarlierTermIsCancelled(t *testing.T) {
 	fences, d := newTestFences(t, &fakeFence{})
 	fences.Confirm = func(context.Context) (uint64, error) { return 9, nil }
 	fences.Term = func() uint64 { return 4 }
-	if err := fences.mayStillFence(t.Context(), agent.Fence{Host: "host-b", Term: 2}, d); err == nil || !strings.Contains(err.Error(), "term 2") {
+	if err := fences.mayStillFence(t.Context(), agent.Fence{Host: "host-b", Term: 2}, d); err == nil ||
+		!strings.Contains(err.Error(), "term 2") {
 		t.Errorf("mayStillFence = %v; want it refused for its term", err)
 	}
 }
@@ -205,7 +226,8 @@ func TestFenceDevicesFollowTheConfiguration(t *testing.T) {
 	configure := func(hosts ...config.Host) { fs.Config.Set(&config.Snapshot{Site: config.Site{Hosts: hosts}}) }
 	configure(d.host, config.Host{Name: "host-c", WakeMAC: "02:00:00:00:00:03"})
 	if got := fs.devices()["host-b"]; got != d || !fs.Wakes()["host-c"] {
-		t.Errorf("after host-c was added: device of host-b kept = %v, Wakes() = %v; want it kept, and host-c", got == d, fs.Wakes())
+		t.Errorf("after host-c was added: device of host-b kept = %v, Wakes() = %v; want it kept, and host-c", got == d,
+			fs.Wakes())
 	}
 	configure(config.Host{Name: "host-b", Fence: config.Fence{Kind: fence.KindExec, Program: "/bin/true"}})
 	if got := fs.devices()["host-b"]; got == nil || got.verified() {

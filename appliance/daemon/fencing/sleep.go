@@ -28,7 +28,12 @@ func (fs *Fences) PowerDown(ctx context.Context, a agent.PowerDown) {
 	if err != nil {
 		fs.Log.Warn("cannot switch off an idle host", "host", a.Host, "error", err)
 	}
-	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: err == nil, Detail: d.reads(float64(time.Since(began).Milliseconds()))})
+	fs.Loop.Post(ctx, agent.FenceResult{
+		Host:    a.Host,
+		AskedAt: a.AskedAt,
+		Off:     err == nil,
+		Detail:  d.reads(float64(time.Since(began).Milliseconds())),
+	})
 }
 
 // mayPowerDown is the final check before an idle host is switched off, because the host may be needed again.

@@ -25,7 +25,8 @@ func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
 		return nil
 	}
 	if err := os.WriteFile(fs.fencedMark(host), nil, 0o600); err != nil {
-		return fmt.Errorf("host %s was not switched off: cannot write the marker file for switching it on again: %w", host, err)
+		return fmt.Errorf("host %s was not switched off: cannot write the marker file for switching it on again: %w",
+			host, err)
 	}
 	if _, err := fence.TurnOff(ctx, d.device, func() error { return nil }); err != nil {
 		return fmt.Errorf("switch host %s off: %w", host, err)

@@ -68,8 +68,14 @@ func sendMagic(port string, to net.HardwareAddr) error {
 		return err
 	}
 	defer c.Close()
-	broadcast := ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} // broadcast, because switches have forgotten the sleeping port
-	return c.Send(ether.Frame{Dst: broadcast, Src: c.Address(), EtherType: fence.MagicEtherType, Payload: fence.MagicPacket(to)})
+	// Broadcast, because switches have forgotten the sleeping port.
+	broadcast := ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	return c.Send(ether.Frame{
+		Dst:       broadcast,
+		Src:       c.Address(),
+		EtherType: fence.MagicEtherType,
+		Payload:   fence.MagicPacket(to),
+	})
 }
 
 // askToSleep asks an idle host to switch itself off. The agent repeats the request while the host is reachable.

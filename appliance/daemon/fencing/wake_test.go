@@ -13,7 +13,12 @@ func TestHostSleepsOnlyIfEmptyAndWakeable(t *testing.T) {
 	fs, _ := newTestFences(t, &fakeFence{})
 	is := func(sleep replicated.Sleep, found ...agent.Observed) {
 		s := replicated.NewState()
-		s.Hosts["host-a"] = replicated.Host{Name: "host-a", Role: replicated.Server, Service: replicated.Maintenance, Sleep: sleep}
+		s.Hosts["host-a"] = replicated.Host{
+			Name:    "host-a",
+			Role:    replicated.Server,
+			Service: replicated.Maintenance,
+			Sleep:   sleep,
+		}
 		fs.Loop.Step(agent.StateChanged{State: s})
 		fs.Loop.Step(agent.GuestsObserved{Copies: found})
 	}

@@ -96,7 +96,8 @@ func (p *Watchdog) MayStart(ctx context.Context) error {
 		return p.Err()
 	case <-ctx.Done():
 	}
-	return errors.Join(errors.New("this host's watchdog is not armed: nothing would stop the guest when the host hangs"), p.Err())
+	return errors.Join(errors.New(
+		"this host's watchdog is not armed: nothing would stop the guest when the host hangs"), p.Err())
 }
 
 // Err returns why this host must not ask for a lease, or nil: the last pet failed, or the device keeps a timeout
@@ -190,7 +191,9 @@ func (p *Watchdog) pet(d watchdog.Decision, o watchdog.Order) watchdog.Decision 
 		}
 	}
 	if err == nil && d.Pet && o.MaxTimeout != 0 && p.longestTimeout() > o.MaxTimeout {
-		d = watchdog.Decision{Why: fmt.Sprintf("it runs with a timeout of %v, and the lease allows %v", p.longestTimeout(), o.MaxTimeout)}
+		d = watchdog.Decision{
+			Why: fmt.Sprintf("it runs with a timeout of %v, and the lease allows %v", p.longestTimeout(), o.MaxTimeout),
+		}
 	}
 	if err == nil && d.Pet {
 		err = p.device.Pet()
@@ -231,7 +234,8 @@ func (p *Watchdog) reopen(timeout, notAfter time.Duration, idle bool) error {
 	var alarms []api.Alarm
 	if p.device != nil && (err != nil || p.device.Timeout() != timeout) {
 		kept = p.longestTimeout()
-		text := fmt.Sprintf("the watchdog runs with a timeout of %v instead of %v: set timing.watchdog_timeout_ms to a value that it supports", kept, timeout)
+		text := fmt.Sprintf("the watchdog runs with a timeout of %v instead of %v: "+
+			"set timing.watchdog_timeout_ms to a value that it supports", kept, timeout)
 		if err != nil {
 			text = fmt.Sprintf("the watchdog's timeout could not be set to %v: %v", timeout, err)
 		}

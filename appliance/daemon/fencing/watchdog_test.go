@@ -63,7 +63,8 @@ func watchdogConfig(timeout time.Duration) config.Site {
 }
 
 func newTestWatchdog(d *fakeDevice, log *bytes.Buffer) *Watchdog {
-	p := NewWatchdog(d.open, config.NewLive(watchdogConfig(testTimeout)), alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.NewTextHandler(log, nil)))
+	p := NewWatchdog(d.open, config.NewLive(watchdogConfig(testTimeout)),
+		alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.NewTextHandler(log, nil)))
 	p.Beat("loop")()
 	return p
 }
@@ -86,7 +87,8 @@ func TestDeviceIsOpenedByFirstPet(t *testing.T) {
 	give(p, watchdog.Order{Pet: true, NotAfter: limit})
 	give(p, watchdog.Order{Pet: true, NotAfter: limit})
 	if d.opened != 1 || d.pets != 2 || d.limit != limit || d.idle {
-		t.Errorf("opened %d, pets %d, limit %v, idle %v; want opened once until %v and petted twice", d.opened, d.pets, d.limit, d.idle, limit)
+		t.Errorf("opened %d, pets %d, limit %v, idle %v; want opened once until %v and petted twice", d.opened, d.pets,
+			d.limit, d.idle, limit)
 	}
 }
 
@@ -145,7 +147,8 @@ func TestNoGuestStartsBeforeFirstPet(t *testing.T) {
 }
 
 func TestHostWithoutWatchdogReportsNoError(t *testing.T) {
-	p := NewWatchdog(nil, config.NewLive(watchdogConfig(testTimeout)), alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.DiscardHandler))
+	p := NewWatchdog(nil, config.NewLive(watchdogConfig(testTimeout)),
+		alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.DiscardHandler))
 	p.Beat("loop")()
 	var confirmed time.Duration
 	give(p, watchdog.Order{Pet: true, Done: func(timeout time.Duration) { confirmed = timeout }})
@@ -188,7 +191,8 @@ func TestHangStopsPetting(t *testing.T) {
 	give(p, watchdog.Order{Pet: true})
 	p.Hang("a drill by eva")
 	give(p, watchdog.Order{Pet: true})
-	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); len(lines) != 2 || !strings.Contains(lines[1], "a drill by eva") {
+	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); len(lines) != 2 ||
+		!strings.Contains(lines[1], "a drill by eva") {
 		t.Errorf("log = %q; want one pet, and then none for the drill", lines)
 	}
 }
@@ -218,13 +222,20 @@ func TestDeviceFollowsRequestedTimeout(t *testing.T) {
 	} {
 		d.fixed, d.openErr, d.pets = tt.fixed, tt.openErr, 0
 		var got time.Duration
-		give(p, watchdog.Order{Pet: true, Timeout: tt.timeout, MaxTimeout: tt.most, Done: func(timeout time.Duration) { got = timeout }})
+		give(p, watchdog.Order{
+			Pet:        true,
+			Timeout:    tt.timeout,
+			MaxTimeout: tt.most,
+			Done:       func(timeout time.Duration) { got = timeout },
+		})
 		if got != tt.pettedWith || (d.pets == 1) != (got != 0) {
 			t.Errorf("%s: %d pets, confirmed with %v; want %v", tt.name, d.pets, got, tt.pettedWith)
 		}
 		alarms := p.alarms.List()
-		if (len(alarms) == 1 && alarms[0].ID == api.AlarmWatchdogTimeout) != tt.alarm || (p.Err() != nil) != tt.unusable {
-			t.Errorf("%s: alarms %v, Err() = %v; want alarm %v, error %v", tt.name, alarms, p.Err(), tt.alarm, tt.unusable)
+		if (len(alarms) == 1 && alarms[0].ID == api.AlarmWatchdogTimeout) != tt.alarm ||
+			(p.Err() != nil) != tt.unusable {
+			t.Errorf("%s: alarms %v, Err() = %v; want alarm %v, error %v", tt.name, alarms, p.Err(), tt.alarm,
+				tt.unusable)
 		}
 	}
 }

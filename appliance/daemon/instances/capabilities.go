@@ -41,7 +41,9 @@ func (h *Host) checkIncoming(ctx context.Context, name, from, accel string) erro
 	if err != nil {
 		return fmt.Errorf("host %s: %w", from, err)
 	}
-	if err := KeepsCPU(spec, there, here, func() string { return CommonCPU([]vm.CPUs{there.CPUs, here.CPUs}) }); err != nil {
+	if err := KeepsCPU(spec, there, here, func() string {
+		return CommonCPU([]vm.CPUs{there.CPUs, here.CPUs})
+	}); err != nil {
 		return err
 	}
 	if err := bridge.Refusal(there.Bridge, here.Bridge); err != nil {
@@ -158,8 +160,8 @@ func missingBinary(site config.Site, self config.Host) []string {
 	return []string{}
 }
 
-// withPendingDiskFolders replaces the path of each shared disk that is still to be created from an image with its directory,
-// so that the check verifies that the storage is mounted. Local disks only need free space.
+// withPendingDiskFolders replaces the path of each shared disk that is still to be created from an image with its
+// directory, so that the check verifies that the storage is mounted. Local disks only need free space.
 func withPendingDiskFolders(g config.Guest) config.Guest {
 	g.Disks = slices.Clone(g.Disks)
 	for i, d := range g.Disks {

@@ -14,7 +14,8 @@ func KeepsCPU(spec vm.Spec, from, to Capabilities, advice func() string) error {
 		return nil
 	}
 	if started, next := from.Accels[spec.Name], to.Accels[spec.Name]; started != next && started != "" && next != "" {
-		return fmt.Errorf("guest %s was started with qemu.accel %s and cannot continue with %s: restart it, or change the setting back", spec.Name, started, next)
+		return fmt.Errorf("guest %s was started with qemu.accel %s and cannot continue with %s: restart it, "+
+			"or change the setting back", spec.Name, started, next)
 	}
 	lost, err := to.CPUs.Lost(spec, from.CPUs)
 	if err != nil || len(lost) == 0 {
@@ -24,9 +25,11 @@ func KeepsCPU(spec vm.Spec, from, to Capabilities, advice func() string) error {
 	if started := from.CPUs.Started[spec.Name]; started == spec.CPU {
 		help = advice()
 	} else {
-		help = fmt.Sprintf("it runs with cpu %s, but the configuration now specifies %s; %s", started, spec.CPU, restartAdvice)
+		help = fmt.Sprintf("it runs with cpu %s, but the configuration now specifies %s; %s", started, spec.CPU,
+			restartAdvice)
 	}
-	return fmt.Errorf("guest %s was started with CPU flags that it would lose here (%s), and would crash: %s", spec.Name, flagList(lost), help)
+	return fmt.Errorf("guest %s was started with CPU flags that it would lose here (%s), and would crash: %s",
+		spec.Name, flagList(lost), help)
 }
 
 // flagList formats at most eight CPU flags, because CPUs of different vendors differ in dozens.

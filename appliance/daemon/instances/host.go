@@ -76,7 +76,13 @@ func (h *Host) OnBridge(name string) (list []bridge.Guest) {
 		for i, p := range spec.Ports {
 			address, err := ether.ParseAddr(p.MAC)
 			if err == nil && p.Bridge == name {
-				list = append(list, bridge.Guest{Name: c.Guest, Tap: h.Hypervisor.Tap(c.Guest, c.Epoch, i), Address: address, VLAN: p.VLAN, Running: c.Status == agent.Running})
+				list = append(list, bridge.Guest{
+					Name:    c.Guest,
+					Tap:     h.Hypervisor.Tap(c.Guest, c.Epoch, i),
+					Address: address,
+					VLAN:    p.VLAN,
+					Running: c.Status == agent.Running,
+				})
 			}
 		}
 	}

@@ -17,7 +17,8 @@ import (
 // miss the Xen domains and report the host as empty, and its guests would be started a second time elsewhere.
 func CheckHypervisor(self config.Host) error {
 	if self.Role == config.Server && self.Hypervisor != config.XenHypervisor && xen.IsDom0() {
-		return fmt.Errorf("this system is dom0 of Xen, but host %s is configured to run %s: set its hypervisor to xen, or boot without Xen", self.Name, self.Hypervisor)
+		return fmt.Errorf("this system is dom0 of Xen, but host %s is configured to run %s: "+
+			"set its hypervisor to xen, or boot without Xen", self.Name, self.Hypervisor)
 	}
 	return nil
 }
@@ -29,10 +30,18 @@ func NewHypervisor(cfg *config.Live, host string, log *slog.Logger) vm.Hyperviso
 		return &xen.Runner{Store: vm.Store{RunDir: s.RunDir}, Binary: xen.Program}
 	}
 	unplugged := func(guest string, err error) {
-		log.Warn("a guest is started without the station bus; it will be connected when the bridge appears", "guest", guest, "error", err)
+		log.Warn("a guest is started without the station bus; it will be connected when the bridge appears", "guest",
+			guest, "error", err)
 	}
 	groups, _ := cgroup.Own() // `bumpless doctor` reports the error
-	return &qemu.Runner{Store: vm.Store{RunDir: s.RunDir}, Binary: s.QEMU.Binary, Tested: compat.FileIn(s.StateDir), Groups: groups, Unplugged: unplugged, Log: log}
+	return &qemu.Runner{
+		Store:     vm.Store{RunDir: s.RunDir},
+		Binary:    s.QEMU.Binary,
+		Tested:    compat.FileIn(s.StateDir),
+		Groups:    groups,
+		Unplugged: unplugged,
+		Log:       log,
+	}
 }
 
 // Screen opens a VNC connection to an instance. It returns fs.ErrNotExist if the instance has no display.
@@ -49,7 +58,8 @@ func (h *Host) Serial(name string, epoch uint64) (*qemu.SerialLine, error) {
 	q, ok := h.Hypervisor.(*qemu.Runner)
 	if !ok {
 		domain, _ := h.Hypervisor.Domain(name, epoch)
-		return nil, fmt.Errorf("guest %s runs under Xen, for which console access is not supported yet: run `xl console %s` on host %s", name, domain, h.Self)
+		return nil, fmt.Errorf("guest %s runs under Xen, for which console access is not supported yet: "+
+			"run `xl console %s` on host %s", name, domain, h.Self)
 	}
 	return q.Serial(name, epoch), nil
 }

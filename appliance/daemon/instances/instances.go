@@ -60,7 +60,9 @@ func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter ti
 }
 
 // start starts an instance of the guest. It fails if the guest already has a process on this host.
-func (h *Host) start(ctx context.Context, guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool) error {
+func (h *Host) start(
+	ctx context.Context, guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool,
+) error {
 	ctx, cancel := h.within(ctx, StartTimeout)
 	defer cancel()
 	existing, err := h.Hypervisor.Find()
@@ -91,7 +93,8 @@ func (h *Host) start(ctx context.Context, guest string, epoch uint64, notAfter t
 	}
 	if !incoming {
 		if err := h.restoreVariables(guest); err != nil {
-			h.Log.Warn("the guest is started with the UEFI variables from its last run on this host, which may be outdated", "guest", guest, "error", err)
+			h.Log.Warn("the guest is started with the UEFI variables from its last run on this host, "+
+				"which may be outdated", "guest", guest, "error", err)
 		}
 	}
 	defer h.keepSettings(guest, settings)()
@@ -103,7 +106,8 @@ func (h *Host) growDisks(ctx context.Context, name string) {
 	spec, _ := h.Hypervisor.Spec(name) // an unknown guest has no disks
 	for _, d := range spec.Disks {
 		if err := vm.Grow(ctx, d, vm.ImageTool(h.Config.Current().QEMU.Binary)); err != nil {
-			h.Log.Error("a disk is smaller than its size_mib, and its guest cannot be moved", "guest", name, "disk", d.Path, "error", err)
+			h.Log.Error("a disk is smaller than its size_mib, and its guest cannot be moved", "guest", name, "disk",
+				d.Path, "error", err)
 		}
 	}
 }
@@ -126,7 +130,8 @@ func (h *Host) ShutDownGuest(ctx context.Context, a agent.ShutDownGuest) {
 	defer cancel()
 	h.Log.Info("asking the guest to shut down", "guest", a.Guest, "epoch", a.Epoch)
 	if err := h.Hypervisor.ShutDown(ctx, a.Guest, a.Epoch); err != nil {
-		h.Log.Warn("cannot ask the guest to shut down; it will be killed after the grace period", "guest", a.Guest, "error", err)
+		h.Log.Warn("cannot ask the guest to shut down; it will be killed after the grace period", "guest", a.Guest,
+			"error", err)
 	}
 }
 
@@ -171,7 +176,8 @@ func (h *Host) dropMissedFrames(name string, epoch uint64) {
 	spec, _ := h.Hypervisor.Spec(name) // an unknown guest has no ports
 	for i := range spec.Ports {
 		if err := bridge.DropQueued(h.Hypervisor.Tap(name, epoch, i)); err != nil {
-			h.Log.Warn("cannot drop queued frames; the guest may receive stale frames from its pause", "guest", name, "error", err)
+			h.Log.Warn("cannot drop queued frames; the guest may receive stale frames from its pause", "guest", name,
+				"error", err)
 		}
 	}
 }
@@ -235,7 +241,13 @@ func (h *Host) listInstances(ctx context.Context) ([]agent.Observed, error) {
 	var wait sync.WaitGroup
 	for i, c := range existing {
 		wait.Go(func() {
-			list[i] = agent.Observed{Guest: c.Guest, Epoch: c.Epoch, PID: c.PID, Status: statuses[h.Hypervisor.Look(ctx, c)], RunsIsolated: c.RunsIsolated}
+			list[i] = agent.Observed{
+				Guest:        c.Guest,
+				Epoch:        c.Epoch,
+				PID:          c.PID,
+				Status:       statuses[h.Hypervisor.Look(ctx, c)],
+				RunsIsolated: c.RunsIsolated,
+			}
 		})
 	}
 	wait.Wait()

@@ -41,8 +41,9 @@ func newTestHost(t *testing.T) *Host {
 	timing := agent.DefaultTiming()
 	self, cfg := "host-a", config.NewLive(config.Site{RunDir: dir, Timing: config.Timing(timing.Replicated())})
 	return New(Deps{
-		Log:              slog.New(slog.DiscardHandler),
-		Loop:             loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now())),
+		Log: slog.New(slog.DiscardHandler),
+		Loop: loop.New(
+			agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now())),
 		Config:           cfg,
 		Self:             self,
 		Hypervisor:       NewHypervisor(cfg, self, nil),

@@ -37,7 +37,9 @@ func (h *Host) PlugInRegularly(ctx context.Context) {
 }
 
 // plugIn hot-plugs the cards of the instances that are due. It returns the next due time of each running instance.
-func (h *Host) plugIn(ctx context.Context, found []agent.Observed, due map[instanceID]time.Time, now time.Time) map[instanceID]time.Time {
+func (h *Host) plugIn(
+	ctx context.Context, found []agent.Observed, due map[instanceID]time.Time, now time.Time,
+) map[instanceID]time.Time {
 	next := map[instanceID]time.Time{}
 	for _, c := range found {
 		if c.Status != agent.Running {
@@ -62,7 +64,8 @@ func (h *Host) plugInCards(ctx context.Context, c instanceID) bool {
 	defer cancel()
 	err := h.Hypervisor.PlugIn(ctx, c.guest, c.epoch)
 	if err != nil {
-		h.Log.Warn("cannot hot-plug the guest's network card; the guest keeps using its standby port", "guest", c.guest, "epoch", c.epoch, "error", err)
+		h.Log.Warn("cannot hot-plug the guest's network card; the guest keeps using its standby port", "guest", c.guest,
+			"epoch", c.epoch, "error", err)
 	}
 	return err == nil
 }

@@ -25,15 +25,27 @@ func TestMovedGuestGetsItsNetworkCard(t *testing.T) {
 		}
 		return "", nil
 	})
-	if err := nicfailover.Keep(filepath.Dir(monitor), []nicfailover.Card{{Address: "0000:07:10.0", Device: map[string]string{"id": "host0"}}}); err != nil {
+	if err := nicfailover.Keep(filepath.Dir(monitor), []nicfailover.Card{
+		{Address: "0000:07:10.0", Device: map[string]string{"id": "host0"}},
+	}); err != nil {
 		t.Fatal(err)
 	}
-	running := []agent.Observed{{Guest: "main1", Epoch: 7, Status: agent.Running}, {Guest: "other", Epoch: 1, Status: agent.Incoming}}
+	running := []agent.Observed{
+		{Guest: "main1", Epoch: 7, Status: agent.Running},
+		{Guest: "other", Epoch: 1, Status: agent.Incoming},
+	}
 	due, began := map[instanceID]time.Time{}, time.Now()
 	for _, step := range []struct {
 		after time.Duration
 		want  int // times that QEMU was asked
-	}{{0, 0}, {cardDelay - 1, 0}, {cardDelay, 1}, {cardDelay + cardRetryDelay - 1, 1}, {cardDelay + cardRetryDelay, 2}, {time.Hour, 2}} {
+	}{
+		{0, 0},
+		{cardDelay - 1, 0},
+		{cardDelay, 1},
+		{cardDelay + cardRetryDelay - 1, 1},
+		{cardDelay + cardRetryDelay, 2},
+		{time.Hour, 2},
+	} {
 		due = h.plugIn(t.Context(), running, due, began.Add(step.after))
 		if asked != step.want {
 			t.Fatalf("%v after the guest was first seen QEMU was asked %d times; want %d", step.after, asked, step.want)

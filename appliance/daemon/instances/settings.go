@@ -41,7 +41,8 @@ func settingsOf(s *config.Snapshot, host string) hostSettings {
 // spec returns the virtual hardware of g under these settings. All other settings are those of site.
 func (hs hostSettings) spec(site config.Site, g config.Guest) vm.Spec {
 	site.QEMU.Accel = hs.Accel
-	return SpecOf(site, config.Host{BusBridge: hs.BusBridge, Networks: hs.Networks, Devices: hs.Devices, GuestCPUs: hs.GuestCPUs}, g)
+	return SpecOf(site,
+		config.Host{BusBridge: hs.BusBridge, Networks: hs.Networks, Devices: hs.Devices, GuestCPUs: hs.GuestCPUs}, g)
 }
 
 // startedWith records the settings of the instances on this host, by guest. Each entry is also a file in
@@ -186,7 +187,8 @@ func (o OutdatedSettings) Read(context.Context) (alarms []api.Alarm, _ error) {
 		kept, exists := h.started.guests[g.Name]
 		if exists && !reflect.DeepEqual(kept.spec(s.Site, g), settingsOf(s, h.Self).spec(s.Site, g)) {
 			alarms = append(alarms, api.NewAlarm(api.AlarmGuestOldSettings, api.Subject{Guest: g.Name}, fmt.Sprintf(
-				"guest %s still runs with the accelerator, bridges, devices or CPUs that it was started with: run `bumpless restart %s`",
+				"guest %s still runs with the accelerator, bridges, devices or CPUs that it was started with: "+
+					"run `bumpless restart %s`",
 				g.Name, g.Name)))
 		}
 	}

@@ -28,7 +28,8 @@ func TestInstanceKeepsItsStartSettings(t *testing.T) {
 	expect := func(when, guest, accel, bridge string, cpu int) {
 		t.Helper()
 		if s, _ := h.Hypervisor.Spec(guest); s.Accel != accel || s.Ports[0].Bridge != bridge || s.CPUs[0] != cpu {
-			t.Errorf("%s: Spec(%s) has %s, %s, CPUs %v; want %s, %s, CPU %d", when, guest, s.Accel, s.Ports[0].Bridge, s.CPUs, accel, bridge, cpu)
+			t.Errorf("%s: Spec(%s) has %s, %s, CPUs %v; want %s, %s, CPU %d", when, guest, s.Accel, s.Ports[0].Bridge,
+				s.CPUs, accel, bridge, cpu)
 		}
 	}
 	h.configure("tcg", "br0", 1)
@@ -45,10 +46,12 @@ func TestInstanceKeepsItsStartSettings(t *testing.T) {
 	h = New(h.Deps)
 	h.releaseSettings(clock.Now(), []agent.Observed{{Guest: "main1"}})
 	expect("under the next daemon", "main1", "tcg", "br0", 1)
-	if bridges, cpus := h.Bridges(), h.GuestCPUs(); !slices.Equal(bridges, []string{"br0", "br1"}) || !slices.Equal(cpus, []int{1, 2}) {
+	if bridges, cpus := h.Bridges(), h.GuestCPUs(); !slices.Equal(bridges, []string{"br0", "br1"}) ||
+		!slices.Equal(cpus, []int{1, 2}) {
 		t.Errorf("Bridges(), GuestCPUs() = %q, %v; want the old and the new ones", bridges, cpus)
 	}
-	if got, _ := (OutdatedSettings{h}).Read(t.Context()); len(got) != 1 || got[0].ID != api.AlarmGuestOldSettings || got[0].Subject.Guest != "main1" {
+	if got, _ := (OutdatedSettings{h}).Read(t.Context()); len(got) != 1 || got[0].ID != api.AlarmGuestOldSettings ||
+		got[0].Subject.Guest != "main1" {
 		t.Errorf("Read() = %+v; want one alarm about main1", got)
 	}
 
@@ -69,7 +72,8 @@ func TestMoveToOtherAcceleratorIsRefused(t *testing.T) {
 	if err := KeepsCPU(spec, with("tcg"), with("tcg"), nil); err != nil {
 		t.Errorf("KeepsCPU(tcg to tcg) = %v; want nil", err)
 	}
-	if err := KeepsCPU(spec, with("tcg"), with("kvm"), nil); err == nil || !strings.Contains(err.Error(), "qemu.accel") {
+	if err := KeepsCPU(spec, with("tcg"), with("kvm"), nil); err == nil ||
+		!strings.Contains(err.Error(), "qemu.accel") {
 		t.Errorf("KeepsCPU(tcg to kvm) = %v; want an error that names qemu.accel", err)
 	}
 }

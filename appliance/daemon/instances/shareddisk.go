@@ -23,7 +23,8 @@ func sharedBlockDevices(s vm.Spec) map[string]api.BlockDevice {
 		if info, err := os.Stat(d.Path); err == nil && info.Mode()&os.ModeDevice != 0 {
 			var st unix.Stat_t
 			if unix.Stat(d.Path, &st) == nil {
-				devices[d.Path] = readBlockDevice(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev)))
+				devices[d.Path] = readBlockDevice(
+					fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev)))
 			}
 		}
 	}

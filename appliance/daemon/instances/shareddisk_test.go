@@ -15,7 +15,8 @@ func TestOtherDiskDistinguishesDevices(t *testing.T) {
 		dir := t.TempDir()
 		for name, text := range files {
 			path := filepath.Join(dir, name)
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text+"\n"), 0o600)); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
+				os.WriteFile(path, []byte(text+"\n"), 0o600)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -30,10 +31,13 @@ func TestOtherDiskDistinguishesDevices(t *testing.T) {
 		want string
 	}{
 		{"one LUN", lun, lun, ""},
-		{"one LUN, by several paths on one host", lun, device(map[string]string{"size": "2048", "dm/uuid": "mpath-3600508b1001c7e4a"}), ""},
+		{"one LUN, by several paths on one host", lun,
+			device(map[string]string{"size": "2048", "dm/uuid": "mpath-3600508b1001c7e4a"}), ""},
 		{"two sizes", lun, device(map[string]string{"size": "4096"}), "2097152 and 1048576 bytes"},
-		{"each host's own volume group", volume, device(map[string]string{"size": "2048", "dm/uuid": "LVM-c3d4"}), "two logical volumes"},
-		{"each host's own disk", lun, device(map[string]string{"size": "2048", "wwid": "eui.0025385"}), "eui.0025385 and naa."},
+		{"each host's own volume group", volume, device(map[string]string{"size": "2048", "dm/uuid": "LVM-c3d4"}),
+			"two logical volumes"},
+		{"each host's own disk", lun, device(map[string]string{"size": "2048", "wwid": "eui.0025385"}),
+			"eui.0025385 and naa."},
 	} {
 		if got := OtherDisk(c.one, c.other); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: OtherDisk() = %q; want %q", c.what, got, c.want)

@@ -16,18 +16,44 @@ import (
 
 // SpecOf converts a guest's definition into the hypervisor's specification for the host self.
 func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
-	spec := vm.Spec{Name: g.Name, MemoryMiB: g.MemoryMiB, HugePages: hostmem.HugePages(g.HugePages), VCPUs: g.VCPUs, Machine: g.Machine, CPU: g.CPU,
-		Accel: s.QEMU.Accel, Kernel: g.Kernel, Initrd: g.Initrd, Cmdline: g.Cmdline, CPUs: self.GuestCPUs, Processors: vm.Processors(g.CPUs),
-		Firmware: firmware.Kind(g.Firmware), TPM: g.TPM, StateDir: filepath.Join(s.StateDir, "guests", g.Name),
-		Disks: disksOf(g), DeltaCacheMiB: g.MemoryMiB * s.Move.DeltaCachePercent / 100,
-		Heartbeat: g.HeartbeatMs > 0, Display: g.Display, Agent: g.Agent, Watchdog: g.Watchdog, Windows: g.OS == config.Windows}
+	spec := vm.Spec{
+		Name:          g.Name,
+		MemoryMiB:     g.MemoryMiB,
+		HugePages:     hostmem.HugePages(g.HugePages),
+		VCPUs:         g.VCPUs,
+		Machine:       g.Machine,
+		CPU:           g.CPU,
+		Accel:         s.QEMU.Accel,
+		Kernel:        g.Kernel,
+		Initrd:        g.Initrd,
+		Cmdline:       g.Cmdline,
+		CPUs:          self.GuestCPUs,
+		Processors:    vm.Processors(g.CPUs),
+		Firmware:      firmware.Kind(g.Firmware),
+		TPM:           g.TPM,
+		StateDir:      filepath.Join(s.StateDir, "guests", g.Name),
+		Disks:         disksOf(g),
+		DeltaCacheMiB: g.MemoryMiB * s.Move.DeltaCachePercent / 100,
+		Heartbeat:     g.HeartbeatMs > 0,
+		Display:       g.Display,
+		Agent:         g.Agent,
+		Watchdog:      g.Watchdog,
+		Windows:       g.OS == config.Windows,
+	}
 	for _, device := range g.Devices {
 		if address := self.Devices[device]; address != "" { // CheckSpec reports a missing address
 			spec.Devices = append(spec.Devices, address)
 		}
 	}
 	for _, p := range g.AllPorts() {
-		spec.Ports = append(spec.Ports, vm.Port{MAC: p.MAC, Bridge: self.BridgeOf(p.Network), VLAN: p.VLAN, Model: p.Model, Vhost: p.Vhost, StandbyFor: self.Devices[p.StandbyFor]})
+		spec.Ports = append(spec.Ports, vm.Port{
+			MAC:        p.MAC,
+			Bridge:     self.BridgeOf(p.Network),
+			VLAN:       p.VLAN,
+			Model:      p.Model,
+			Vhost:      p.Vhost,
+			StandbyFor: self.Devices[p.StandbyFor],
+		})
 	}
 	return spec
 }
@@ -36,8 +62,18 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 func disksOf(g config.Guest) (list []vm.Disk) {
 	for _, d := range g.Disks {
 		cd := d.Kind == config.DiskCD
-		disk := vm.Disk{Path: d.Path, Format: d.Format, Local: d.Kind == config.DiskLocal, SizeMiB: d.SizeMiB, Replicated: d.Replicate, Bus: d.Bus, CD: cd, ReadOnly: cd}
-		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil { // the path is validated, so an error means a plain file
+		disk := vm.Disk{
+			Path:       d.Path,
+			Format:     d.Format,
+			Local:      d.Kind == config.DiskLocal,
+			SizeMiB:    d.SizeMiB,
+			Replicated: d.Replicate,
+			Bus:        d.Bus,
+			CD:         cd,
+			ReadOnly:   cd,
+		}
+		// The path is validated, so an error means a plain file.
+		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
 			disk.Ceph = &image
 		}
 		list = append(list, disk)
@@ -47,8 +83,17 @@ func disksOf(g config.Guest) (list []vm.Disk) {
 
 // Registration returns the part of a guest's definition that the cluster state needs for its decisions.
 func Registration(g config.Guest) replicated.GuestSpec {
-	return replicated.GuestSpec{Name: g.Name, MemoryMiB: g.MemoryMiB, Group: g.RedundancyGroup, BudgetMs: g.BudgetMs, Preferred: g.PreferredHost,
-		LocalDisk: HasLocalDisk(g), HostDevice: tied(g), WhenIsolated: replicated.Isolation(g.WhenIsolated), Hypervisor: LogName(g.Hypervisor)}
+	return replicated.GuestSpec{
+		Name:         g.Name,
+		MemoryMiB:    g.MemoryMiB,
+		Group:        g.RedundancyGroup,
+		BudgetMs:     g.BudgetMs,
+		Preferred:    g.PreferredHost,
+		LocalDisk:    HasLocalDisk(g),
+		HostDevice:   tied(g),
+		WhenIsolated: replicated.Isolation(g.WhenIsolated),
+		Hypervisor:   LogName(g.Hypervisor),
+	}
 }
 
 // tied reports whether the guest is tied to its host by a pass-through device that has no standby port.
@@ -75,7 +120,8 @@ func HasLocalDisk(g config.Guest) bool {
 // CheckSpec returns what this host lacks to run the guest under the settings of site.
 func (h *Host) CheckSpec(site config.Site, g config.Guest) (missing []string, hasDisks bool) {
 	self, _ := site.Host(h.Self)
-	if here, made := plan.HypervisorName(LogName(self.Hypervisor)), plan.HypervisorName(LogName(g.Hypervisor)); here != made {
+	here, made := plan.HypervisorName(LogName(self.Hypervisor)), plan.HypervisorName(LogName(g.Hypervisor))
+	if here != made {
 		return []string{fmt.Sprintf("it runs %s, and the guest is made for %s", here, made)}, false
 	}
 	for _, p := range g.AllPorts() {

@@ -37,7 +37,8 @@ func (h *Host) KeepVariables(ctx context.Context) {
 		state := h.Loop.State()
 		for _, c := range h.Loop.View().Instances {
 			g, spec := state.Guests[c.Guest], h.Hypervisor.AllSpecs()[c.Guest]
-			if c.Status != agent.Running || g.Owner != h.Self || g.Instance != c.Epoch || len(spec.FirmwareFiles()) == 0 {
+			if c.Status != agent.Running || g.Owner != h.Self || g.Instance != c.Epoch ||
+				len(spec.FirmwareFiles()) == 0 {
 				continue
 			}
 			changed := newest(spec)
@@ -45,7 +46,8 @@ func (h *Host) KeepVariables(ctx context.Context) {
 				continue
 			}
 			if err := h.keepVariables(ctx, g, spec); err != nil {
-				h.Log.Warn("cannot save the guest's UEFI variables and TPM state; they will be missing after a failover", "guest", c.Guest, "error", err)
+				h.Log.Warn("cannot save the guest's UEFI variables and TPM state; "+
+					"they will be missing after a failover", "guest", c.Guest, "error", err)
 			}
 			seen[c.Guest] = changed
 		}
@@ -68,9 +70,12 @@ func (h *Host) keepVariables(ctx context.Context, g replicated.Guest, s vm.Spec)
 		return err
 	}
 	if len(packed) > replicated.MaxVariables {
-		return fmt.Errorf("the compressed firmware files have %d bytes, but the cluster state allows at most %d", len(packed), replicated.MaxVariables)
+		return fmt.Errorf("the compressed firmware files have %d bytes, but the cluster state allows at most %d",
+			len(packed), replicated.MaxVariables)
 	}
-	h.Propose(ctx, "variables/"+g.Name, replicated.Command{KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed}})
+	h.Propose(ctx, "variables/"+g.Name, replicated.Command{
+		KeepVariables: &replicated.KeepVariables{Host: h.Self, Guest: g.Name, Instance: g.Instance, Variables: packed},
+	})
 	return nil
 }
 
@@ -126,7 +131,8 @@ func unpack(packed []byte, dir string, names []string) error {
 			return err
 		}
 		if head.Size > maxVariables || !slices.Contains(names, head.Name) {
-			return fmt.Errorf("archive entry %.60q with %d bytes is not a valid firmware file of the guest", head.Name, head.Size)
+			return fmt.Errorf("archive entry %.60q with %d bytes is not a valid firmware file of the guest", head.Name,
+				head.Size)
 		}
 		path := filepath.Join(dir, head.Name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -11,7 +11,8 @@ import (
 )
 
 func newTestLoop() *Loop {
-	return New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now()))
+	return New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()},
+		clock.Now()))
 }
 
 func TestLeaseReplyHasPriority(t *testing.T) {

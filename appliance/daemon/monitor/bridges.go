@@ -35,7 +35,12 @@ func (b *Bridges) Keep(ctx context.Context) error {
 	service.ForEach(ctx, bridgesInterval, b.names, func(ctx context.Context, name string) {
 		report := func(problems []bridge.Problem) { b.reportBridge(name, problems) }
 		defer report(nil)
-		k := bridge.Keeper{Bridge: name, Guests: func() []bridge.Guest { return b.guests(name) }, Report: report, Log: b.log}
+		k := bridge.Keeper{
+			Bridge: name,
+			Guests: func() []bridge.Guest { return b.guests(name) },
+			Report: report,
+			Log:    b.log,
+		}
 		k.Run(ctx)
 	})
 	return nil
@@ -43,11 +48,17 @@ func (b *Bridges) Keep(ctx context.Context) error {
 
 // Listen checks that the frames of the guests reach the station bus, until ctx ends.
 func (b *Bridges) Listen(ctx context.Context) error {
-	service.ForEach(ctx, bridgesInterval, func() []string { return []string{b.bus()} }, func(ctx context.Context, name string) {
-		defer b.reportMissingFrames(nil)
-		h := bridge.ReachabilityMonitor{Bridge: name, Guests: func() []bridge.Guest { return b.guests(name) }, Report: b.reportMissingFrames, Log: b.log}
-		h.Run(ctx)
-	})
+	service.ForEach(ctx, bridgesInterval, func() []string { return []string{b.bus()} },
+		func(ctx context.Context, name string) {
+			defer b.reportMissingFrames(nil)
+			h := bridge.ReachabilityMonitor{
+				Bridge: name,
+				Guests: func() []bridge.Guest { return b.guests(name) },
+				Report: b.reportMissingFrames,
+				Log:    b.log,
+			}
+			h.Run(ctx)
+		})
 	return nil
 }
 

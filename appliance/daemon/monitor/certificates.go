@@ -44,7 +44,8 @@ func (c *Certificates) Read(context.Context) (list []api.Alarm, err error) {
 	}
 	for _, file := range []string{c.Cert, c.CA} {
 		if state, text := pki.CheckValidity(now, file); state != pki.Valid {
-			list = append(list, api.NewAlarm(certificateAlarms[state], api.Subject{Component: filepath.Base(file)}, text))
+			list = append(list,
+				api.NewAlarm(certificateAlarms[state], api.Subject{Component: filepath.Base(file)}, text))
 			if remind {
 				c.Log.Warn("a certificate needs attention", "text", text)
 			}

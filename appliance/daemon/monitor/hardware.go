@@ -37,7 +37,12 @@ type Hardware struct {
 // onHealth receives the result of each poll.
 func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Context, plan.Health)) *Hardware {
 	site := cfg.Current()
-	o := sensors.Options{Root: cfg.Host(host).HealthFixture, StateDir: site.StateDir, Links: linksOf(cfg, host), Watch: true}
+	o := sensors.Options{
+		Root:     cfg.Host(host).HealthFixture,
+		StateDir: site.StateDir,
+		Links:    linksOf(cfg, host),
+		Watch:    true,
+	}
 	h := &Hardware{
 		config:   cfg,
 		host:     host,

@@ -29,7 +29,11 @@ func TestFailingDiskRaisesAlarm(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	site := config.Site{StateDir: t.TempDir(), Health: config.Health{HealthyAfterS: 1}, Hosts: []config.Host{{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}}}
+	site := config.Site{
+		StateDir: t.TempDir(),
+		Health:   config.Health{HealthyAfterS: 1},
+		Hosts:    []config.Host{{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}},
+	}
 	h := NewHardware(config.NewLive(site), "host-a", "boot-1", func(context.Context, plan.Health) {})
 	if _, _, known := h.Last(); known {
 		t.Error("Last() returns a report before the first poll")
@@ -41,7 +45,8 @@ func TestFailingDiskRaisesAlarm(t *testing.T) {
 	const readOnly = 8
 	write(readOnly)
 	list, _ := h.Read(t.Context())
-	if len(list) != 1 || list[0].ID != "hardware.nvme_damage" || list[0].Priority != api.PriorityHigh || !strings.Contains(list[0].Text, "nvme0: it can only be read") {
+	if len(list) != 1 || list[0].ID != "hardware.nvme_damage" || list[0].Priority != api.PriorityHigh ||
+		!strings.Contains(list[0].Text, "nvme0: it can only be read") {
 		t.Errorf("Read() of a disk that can only be read = %+v; want it failing", list)
 	}
 	if r, _, known := h.Last(); !known || r.State != health.Failing {
@@ -53,10 +58,14 @@ func TestThresholdsAndTheBMCFollowTheConfiguration(t *testing.T) {
 	root := t.TempDir()
 	page := make([]byte, 512)
 	page[5] = 20 // percent of the disk's life that is used
-	if err := errors.Join(os.Mkdir(filepath.Join(root, "dev"), 0o755), os.WriteFile(filepath.Join(root, "dev/nvme0"), page, 0o600)); err != nil {
+	if err := errors.Join(os.Mkdir(filepath.Join(root, "dev"), 0o755),
+		os.WriteFile(filepath.Join(root, "dev/nvme0"), page, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	cfg := config.NewLive(config.Site{StateDir: t.TempDir(), Hosts: []config.Host{{Name: "host-a", HealthFixture: root}}})
+	cfg := config.NewLive(config.Site{
+		StateDir: t.TempDir(),
+		Hosts:    []config.Host{{Name: "host-a", HealthFixture: root}},
+	})
 	h := NewHardware(cfg, "host-a", "boot-1", func(context.Context, plan.Health) {})
 	look := func(degradedFrom int, fenceKind string) (worn, asksBMC bool) {
 		next := *cfg.Current()

@@ -32,7 +32,13 @@ type Heartbeats struct {
 // heartbeat port. clockState describes this host's clock to a guest that writes the line "clock".
 func NewHeartbeats(cfg *config.Live, instances func() []agent.Observed, socket func(guest string, epoch uint64) string,
 	clockState func(context.Context) string) *Heartbeats {
-	return &Heartbeats{config: cfg, instances: instances, socket: socket, clockState: clockState, beats: map[string]*beats{}}
+	return &Heartbeats{
+		config:     cfg,
+		instances:  instances,
+		socket:     socket,
+		clockState: clockState,
+		beats:      map[string]*beats{},
+	}
 }
 
 // heartbeat identifies an instance and the cycle time that its guest's newest definition demands.

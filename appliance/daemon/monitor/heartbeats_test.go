@@ -22,12 +22,19 @@ func TestMissedHeartbeatsAreDetected(t *testing.T) {
 	defer l.Close()
 	cfg := config.NewLive(config.Site{})
 	setCycle := func(ms int) {
-		cfg.Set(&config.Snapshot{Site: config.Site{Guests: []config.Guest{{Name: "g", HeartbeatMs: ms}, {Name: "other"}}}})
+		cfg.Set(&config.Snapshot{
+			Site: config.Site{Guests: []config.Guest{{Name: "g", HeartbeatMs: ms}, {Name: "other"}}},
+		})
 	}
 	instances := func() []agent.Observed {
-		return []agent.Observed{{Guest: "g", Epoch: 2, Status: agent.Running}, {Guest: "other", Epoch: 1, Status: agent.Running}}
+		return []agent.Observed{
+			{Guest: "g", Epoch: 2, Status: agent.Running},
+			{Guest: "other", Epoch: 1, Status: agent.Running},
+		}
 	}
-	h := NewHeartbeats(cfg, instances, func(string, uint64) string { return socket }, func(context.Context) string { return "locked -12" })
+	h := NewHeartbeats(cfg, instances, func(string, uint64) string { return socket }, func(context.Context) string {
+		return "locked -12"
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { defer close(ended); h.Run(ctx) }()

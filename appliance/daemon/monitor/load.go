@@ -31,7 +31,10 @@ type Load struct {
 
 // NewLoad returns the Load of the named host. guests returns the process and the tap of each running instance.
 // report receives each sample.
-func NewLoad(cfg *config.Live, host string, guests func() map[string]vm.GuestProcess, report func(context.Context, plan.HostLoad)) *Load {
+func NewLoad(
+	cfg *config.Live, host string, guests func() map[string]vm.GuestProcess,
+	report func(context.Context, plan.HostLoad),
+) *Load {
 	return &Load{config: cfg, host: host, guests: guests, report: report}
 }
 
@@ -72,9 +75,16 @@ type guestUsage struct {
 func (u usage) since(before usage) plan.HostLoad {
 	seconds := u.at.Sub(before.at).Seconds()
 	load := func(ticks, ticksBefore, bytes, bytesBefore uint64) plan.Load {
-		return plan.Load{CPUs: rate(ticks, ticksBefore, seconds) / ticksPerSecond, MbitPerSec: rate(bytes, bytesBefore, seconds) * 8 / 1e6}
+		return plan.Load{
+			CPUs:       rate(ticks, ticksBefore, seconds) / ticksPerSecond,
+			MbitPerSec: rate(bytes, bytesBefore, seconds) * 8 / 1e6,
+		}
 	}
-	h := plan.HostLoad{Capacity: plan.Load{CPUs: float64(u.cpus), MbitPerSec: u.mbit}, All: load(u.ticks, before.ticks, u.bytes, before.bytes), Guests: map[string]plan.Load{}}
+	h := plan.HostLoad{
+		Capacity: plan.Load{CPUs: float64(u.cpus), MbitPerSec: u.mbit},
+		All:      load(u.ticks, before.ticks, u.bytes, before.bytes),
+		Guests:   map[string]plan.Load{},
+	}
 	for name, g := range u.guests {
 		if was, there := before.guests[name]; there && was.pid == g.pid {
 			h.Guests[name] = load(g.ticks, was.ticks, g.bytes, was.bytes)
@@ -103,12 +113,14 @@ func (l *Load) read(at time.Time) (usage, error) {
 	for _, address := range l.config.Host(l.host).Addresses() {
 		name := lan.Interface(address)
 		u.bytes += l.transferred(name)
-		if speed := float64(l.number(name, "speed")); speed > 0 && speed < math.MaxInt32 && (u.mbit == 0 || speed < u.mbit) {
+		if speed := float64(l.number(name, "speed")); speed > 0 && speed < math.MaxInt32 &&
+			(u.mbit == 0 || speed < u.mbit) {
 			u.mbit = speed
 		}
 	}
 	for name, g := range l.guests() {
-		stat, err := os.ReadFile(filepath.Join(l.config.Host(l.host).HealthFixture, "/proc", strconv.Itoa(g.PID), "stat"))
+		stat, err := os.ReadFile(filepath.Join(l.config.Host(l.host).HealthFixture, "/proc", strconv.Itoa(g.PID),
+			"stat"))
 		if err != nil {
 			continue // the process has exited
 		}

@@ -40,8 +40,20 @@ func TestProcessTicksHandleOddNames(t *testing.T) {
 
 func TestLoadIsUsageSinceLastSample(t *testing.T) {
 	at := time.Unix(1000, 0)
-	before := usage{at: at, ticks: 1000, bytes: 1e6, guests: map[string]guestUsage{"main1": {7, 100, 1000}, "scada": {8, 900, 0}}}
-	now := usage{at: at.Add(10 * time.Second), cpus: 4, mbit: 1000, ticks: 3000, bytes: 2e6, guests: map[string]guestUsage{"main1": {7, 600, 1000}, "scada": {9, 5, 0}}}
+	before := usage{
+		at:     at,
+		ticks:  1000,
+		bytes:  1e6,
+		guests: map[string]guestUsage{"main1": {7, 100, 1000}, "scada": {8, 900, 0}},
+	}
+	now := usage{
+		at:     at.Add(10 * time.Second),
+		cpus:   4,
+		mbit:   1000,
+		ticks:  3000,
+		bytes:  2e6,
+		guests: map[string]guestUsage{"main1": {7, 600, 1000}, "scada": {9, 5, 0}},
+	}
 	h := now.since(before)
 	if h.All.CPUs != 2 || h.All.MbitPerSec != 0.8 || h.Capacity.CPUs != 4 || h.Capacity.MbitPerSec != 1000 {
 		t.Errorf("the host's load is %+v of %+v; want 2 CPUs and 0.8 Mbit/s", h.All, h.Capacity)
@@ -66,7 +78,8 @@ func FuzzProc(f *testing.F) {
 
 func TestReadMeasuresThisMachine(t *testing.T) {
 	cfg := config.NewLive(config.Site{Hosts: []config.Host{{Name: "host-a", LanA: "127.0.0.1"}}})
-	l := NewLoad(cfg, "host-a", func() map[string]vm.GuestProcess { return map[string]vm.GuestProcess{"me": {PID: 1}} }, nil)
+	l := NewLoad(cfg, "host-a", func() map[string]vm.GuestProcess { return map[string]vm.GuestProcess{"me": {PID: 1}} },
+		nil)
 	u, err := l.read(time.Now())
 	if err != nil || u.ticks == 0 || u.cpus == 0 {
 		t.Errorf("read() = %+v, %v", u, err)

@@ -46,7 +46,8 @@ func costs(list []audit.Record, load func(id string) (audit.Record, error)) map[
 	pauses, sizes := map[string][]int{}, map[string][]int{}
 	list = slices.SortedFunc(slices.Values(list), func(a, b audit.Record) int { return int(b.BeganMs - a.BeganMs) })
 	for _, head := range list {
-		if head.Outcome != string(replicated.Moved) || len(head.Limits) == 0 || len(pauses[head.Limits[0].Guest]) == movesPerCost {
+		if head.Outcome != string(replicated.Moved) || len(head.Limits) == 0 ||
+			len(pauses[head.Limits[0].Guest]) == movesPerCost {
 			continue
 		}
 		r, err := load(head.ID)

@@ -15,8 +15,14 @@ func TestCostsAreMedianOfRecentMoves(t *testing.T) {
 	add := func(guest, outcome string, silence float64, bytes int) {
 		l := audit.OnBus(guest, 300)
 		l[0].Measured = &silence
-		list = append(list, audit.Record{ID: fmt.Sprint(len(list)), Kind: audit.Move, BeganMs: int64(len(list)), Outcome: outcome, Limits: l,
-			Figures: json.RawMessage(fmt.Sprintf(`{"link_bytes":%d}`, bytes))})
+		list = append(list, audit.Record{
+			ID:      fmt.Sprint(len(list)),
+			Kind:    audit.Move,
+			BeganMs: int64(len(list)),
+			Outcome: outcome,
+			Limits:  l,
+			Figures: json.RawMessage(fmt.Sprintf(`{"link_bytes":%d}`, bytes)),
+		})
 	}
 	add("scada", "moved", 290, 900<<20) // an old move with a heavier workload
 	for i := range 5 {

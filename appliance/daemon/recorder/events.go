@@ -47,7 +47,8 @@ type beginning struct {
 // update returns the events that have finished since the previous state. The first state produces no events.
 func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 	if !w.begun {
-		w.past, w.moves, w.empty, w.runs = map[string]bool{}, map[string]beginning{}, map[string]beginning{}, map[string]replicated.Guest{}
+		w.past, w.runs = map[string]bool{}, map[string]replicated.Guest{}
+		w.moves, w.empty = map[string]beginning{}, map[string]beginning{}
 	}
 	for _, m := range s.Moves {
 		if _, known := w.moves[m.ID]; !known {
@@ -77,8 +78,20 @@ func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 		if m.Cause == plan.CauseEvacuation {
 			kind = audit.Evacuation
 		}
-		list = append(list, event{key: "move " + m.ID, kind: kind, began: b.at, ended: now, by: m.By, cause: m.Cause, reason: m.Reason, guests: []string{m.Guest},
-			hosts: []string{m.From, m.To}, before: b.before, from: b.index, move: m})
+		list = append(list, event{
+			key:    "move " + m.ID,
+			kind:   kind,
+			began:  b.at,
+			ended:  now,
+			by:     m.By,
+			cause:  m.Cause,
+			reason: m.Reason,
+			guests: []string{m.Guest},
+			hosts:  []string{m.From, m.To},
+			before: b.before,
+			from:   b.index,
+			move:   m,
+		})
 		delete(w.moves, m.ID)
 	}
 	w.past = past
@@ -100,8 +113,18 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 			w.empty[name] = b
 		case h.Service != replicated.Draining && draining:
 			delete(w.empty, name)
-			list = append(list, event{key: fmt.Sprintf("drain %s %d", name, h.By.AtMs), kind: audit.Drain, began: b.at, ended: now, by: h.By,
-				guests: b.guests, hosts: []string{name}, before: b.before, from: b.index, to: string(h.Service)})
+			list = append(list, event{
+				key:    fmt.Sprintf("drain %s %d", name, h.By.AtMs),
+				kind:   audit.Drain,
+				began:  b.at,
+				ended:  now,
+				by:     h.By,
+				guests: b.guests,
+				hosts:  []string{name},
+				before: b.before,
+				from:   b.index,
+				to:     string(h.Service),
+			})
 		}
 	}
 	return list
@@ -119,8 +142,19 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 		default:
 			w.runs[name] = g
 			if ran && g.Instance != was.Instance && g.LastMove == "" && g.StartCause.Unplanned() {
-				list = append(list, event{key: fmt.Sprintf("start %s %d", name, g.Instance), kind: audit.Failover, cause: g.StartCause, began: now, ended: now, guests: []string{name},
-					hosts: []string{was.Owner}, before: []audit.Place{{Guest: name, Host: was.Owner}}, from: g.InstanceIndex, lostHost: was.Owner, to: g.Owner})
+				list = append(list, event{
+					key:      fmt.Sprintf("start %s %d", name, g.Instance),
+					kind:     audit.Failover,
+					cause:    g.StartCause,
+					began:    now,
+					ended:    now,
+					guests:   []string{name},
+					hosts:    []string{was.Owner},
+					before:   []audit.Place{{Guest: name, Host: was.Owner}},
+					from:     g.InstanceIndex,
+					lostHost: was.Owner,
+					to:       g.Owner,
+				})
 			}
 		}
 	}

@@ -14,7 +14,10 @@ import (
 func site(index uint64, host string, epoch uint64, change ...func(*replicated.State)) replicated.State {
 	s := replicated.NewState()
 	s.Index = index
-	s.Hosts["a"], s.Hosts["b"] = replicated.Host{Name: "a", Service: replicated.InService}, replicated.Host{Name: "b", Service: replicated.InService}
+	s.Hosts["a"], s.Hosts["b"] = replicated.Host{
+		Name:    "a",
+		Service: replicated.InService,
+	}, replicated.Host{Name: "b", Service: replicated.InService}
 	g := replicated.Guest{WantRunning: true, Owner: host, Instance: epoch}
 	g.Name = "g"
 	s.Guests["g"] = g
@@ -30,7 +33,18 @@ func moving(s *replicated.State) {
 
 func moved(cause plan.Cause) func(*replicated.State) {
 	return func(s *replicated.State) {
-		s.PastMoves = []replicated.Move{{ID: "g-2", Guest: "g", From: "a", To: "b", Index: 5, Phase: replicated.Finished, Outcome: replicated.Moved, Cause: cause}}
+		s.PastMoves = []replicated.Move{
+			{
+				ID:      "g-2",
+				Guest:   "g",
+				From:    "a",
+				To:      "b",
+				Index:   5,
+				Phase:   replicated.Finished,
+				Outcome: replicated.Moved,
+				Cause:   cause,
+			},
+		}
 		g := s.Guests["g"]
 		g.LastMove = "g-2"
 		s.Guests["g"] = g
@@ -64,16 +78,32 @@ func TestWatchDetectsEvents(t *testing.T) {
 		want   []string
 	}{
 		{"nothing", []replicated.State{site(4, "a", 1), site(5, "a", 1)}, nil},
-		{"a move", []replicated.State{site(4, "a", 1), site(5, "a", 1, moving), site(6, "b", 2, moved(plan.CauseUser))}, []string{"move: move g-2"}},
-		{"a move between two polls", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseUser))}, []string{"move: move g-2"}},
-		{"an evacuation", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseEvacuation))}, []string{"evacuation: move g-2"}},
-		{"a move before the daemon started", []replicated.State{site(6, "b", 2, moved(plan.CauseUser)), site(7, "b", 2, moved(plan.CauseUser))}, nil},
-		{"a drain", []replicated.State{site(4, "a", 1), site(5, "a", 1, serves(replicated.Draining)), site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance))}, []string{"move: move g-2", "drain: drain a 7"}},
-		{"a failover", []replicated.State{site(4, "a", 1), site(5, "", 1), site(6, "b", 2, started(plan.CauseFailover))}, []string{"failover: start g 2"}},
-		{"a crash", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseCrash))}, []string{"failover: start g 2"}},
+		{"a move", []replicated.State{site(4, "a", 1), site(5, "a", 1, moving), site(6, "b", 2, moved(plan.CauseUser))},
+			[]string{"move: move g-2"}},
+		{"a move between two polls", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseUser))},
+			[]string{"move: move g-2"}},
+		{"an evacuation", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseEvacuation))},
+			[]string{"evacuation: move g-2"}},
+		{"a move before the daemon started",
+			[]replicated.State{site(6, "b", 2, moved(plan.CauseUser)), site(7, "b", 2, moved(plan.CauseUser))}, nil},
+		{
+			"a drain",
+			[]replicated.State{
+				site(4, "a", 1),
+				site(5, "a", 1, serves(replicated.Draining)),
+				site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance)),
+			},
+			[]string{"move: move g-2", "drain: drain a 7"},
+		},
+		{"a failover",
+			[]replicated.State{site(4, "a", 1), site(5, "", 1), site(6, "b", 2, started(plan.CauseFailover))},
+			[]string{"failover: start g 2"}},
+		{"a crash", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseCrash))},
+			[]string{"failover: start g 2"}},
 		{"a requested restart", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseRestart))}, nil},
 		{"a drill", []replicated.State{site(4, "a", 1), site(5, "a", 2, started(plan.CauseDrill))}, nil},
-		{"a stop and a start between two polls", []replicated.State{site(4, "a", 1), site(7, "b", 2, started(plan.CauseUser))}, nil},
+		{"a stop and a start between two polls",
+			[]replicated.State{site(4, "a", 1), site(7, "b", 2, started(plan.CauseUser))}, nil},
 		{"a stop and a start", []replicated.State{site(4, "a", 1), site(5, "", 1, unwanted), site(6, "b", 2)}, nil},
 		{"a first start", []replicated.State{site(4, "", 0), site(5, "a", 1)}, nil},
 	} {
@@ -102,7 +132,15 @@ func TestReasonTextDoesNotMakeAnEvacuation(t *testing.T) {
 
 func TestMeasuringHostSignsFirst(t *testing.T) {
 	ms := 1.0
-	r := audit.Record{Limits: []audit.Limit{{By: "witness", Measured: &ms}}, Hosts: []audit.Host{{Name: "a", Release: "1", UnderTest: true}, {Name: "b", Release: "1"}, {Name: "c"}, {Name: "witness", Release: "1"}}}
+	r := audit.Record{
+		Limits: []audit.Limit{{By: "witness", Measured: &ms}},
+		Hosts: []audit.Host{
+			{Name: "a", Release: "1", UnderTest: true},
+			{Name: "b", Release: "1"},
+			{Name: "c"},
+			{Name: "witness", Release: "1"},
+		},
+	}
 	if got := cosigners(r, "b"); !slices.Equal(got, []string{"witness", "a"}) {
 		t.Errorf("cosigners() = %q; want the witness, then host a, and none that did not answer", got)
 	}

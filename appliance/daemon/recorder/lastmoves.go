@@ -28,7 +28,8 @@ func (r *Recorder) LastMoves(of func(guest string) bool, n int, nowMs int64) (li
 			continue // the store has just deleted this record to make room
 		}
 		var figures gatewayapi.Result
-		if record, err := e.Record(); err == nil && len(record.Figures) > 0 && json.Unmarshal(record.Figures, &figures) == nil {
+		if record, err := e.Record(); err == nil && len(record.Figures) > 0 &&
+			json.Unmarshal(record.Figures, &figures) == nil {
 			list = append(list, figures)
 		}
 	}

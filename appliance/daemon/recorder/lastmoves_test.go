@@ -15,8 +15,16 @@ func TestLastMovesReadsRecords(t *testing.T) {
 	}
 	const day = 24 * 3600 * 1000
 	write := func(kind audit.Kind, guest string, endedMs int64, stopMs int) {
-		r := audit.Record{Kind: kind, Writer: "a", EndedMs: endedMs, Limits: audit.OnBus(guest, 300), Figures: json.RawMessage(fmt.Sprintf(`{"stop_ms":%d}`, stopMs))}
-		if _, err := store.Write(r, func(audit.Envelope) []audit.Signature { return make([]audit.Signature, 1) }); err != nil {
+		r := audit.Record{
+			Kind:    kind,
+			Writer:  "a",
+			EndedMs: endedMs,
+			Limits:  audit.OnBus(guest, 300),
+			Figures: json.RawMessage(fmt.Sprintf(`{"stop_ms":%d}`, stopMs)),
+		}
+		if _, err := store.Write(r, func(audit.Envelope) []audit.Signature {
+			return make([]audit.Signature, 1)
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -32,7 +40,8 @@ func TestLastMovesReadsRecords(t *testing.T) {
 		want  string
 	}{{"g", 5, "[3 2]"}, {"g", 1, "[3]"}, {"", 5, "[4 3 2]"}, {"unknown", 5, "[]"}} {
 		stops := []float64{}
-		for _, m := range r.LastMoves(func(guest string) bool { return c.guest == "" || c.guest == guest }, c.most, 45*day) {
+		for _, m := range r.LastMoves(func(guest string) bool { return c.guest == "" || c.guest == guest }, c.most,
+			45*day) {
 			stops = append(stops, m.StopMs)
 		}
 		if got := fmt.Sprint(stops); got != c.want {

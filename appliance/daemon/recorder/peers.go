@@ -38,7 +38,10 @@ func (g *reportedSet) has(m audit.Measurement) bool {
 
 // Measure handles api.PeerMeasure.
 func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
-	a := api.MeasureAnswer{Host: r.Facts(), Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, q.Guests)}
+	a := api.MeasureAnswer{
+		Host:     r.Facts(),
+		Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, q.Guests),
+	}
 	r.reported.note(a.Measured)
 	return a, nil
 }
@@ -56,7 +59,8 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 	case r.Signer == nil:
 		return refuse("host %s has no key to sign records with", r.Self)
 	case rec.Writer != host || rec.Site != r.Config.Current().Site.Site:
-		return refuse("record %s of site %.80q was written by %s, so host %s may not request a signature for it", rec.ID, rec.Site, rec.Writer, host)
+		return refuse("record %s of site %.80q was written by %s, so host %s may not request a signature for it",
+			rec.ID, rec.Site, rec.Writer, host)
 	}
 	for _, m := range rec.Measured {
 		if m.Host == r.Self && !r.reported.has(m) {
@@ -65,7 +69,8 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 	}
 	for _, l := range rec.Limits {
 		if l.By == r.Self && !rec.SupportsLimit(l) {
-			return refuse("record %s has a value for %s of guest %s that host %s has not made", rec.ID, l.Metric, l.Guest, r.Self)
+			return refuse("record %s has a value for %s of guest %s that host %s has not made", rec.ID, l.Metric,
+				l.Guest, r.Self)
 		}
 	}
 	return r.Signer.Sign(e)
@@ -128,7 +133,8 @@ type catcher struct {
 	refused map[string]int
 }
 
-// ask fetches the records that are newer than the local ones from a host. If fillGaps is set, it starts at the first gap.
+// ask fetches the records that are newer than the local ones from a host. If fillGaps is set, it starts at the first
+// gap.
 func (c catcher) ask(ctx context.Context, host string, fillGaps bool) {
 	newest := c.Store.Newest(fillGaps)
 	for chain, n := range c.refused {

@@ -72,10 +72,13 @@ func (r *Recorder) Run(ctx context.Context) error {
 	for clock.Pause(ctx, pollInterval) {
 		now := clock.Now()
 		pending = append(pending, w.update(r.Loop.State(), now)...)
-		pending = slices.DeleteFunc(pending, func(e event) bool { return now-e.ended > maxEventAge || r.Store.HasEvent(e.key) })
+		pending = slices.DeleteFunc(pending, func(e event) bool {
+			return now-e.ended > maxEventAge || r.Store.HasEvent(e.key)
+		})
 		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settleTime {
 			e := pending[0]
-			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) }) // a failover's record waits for the guest to boot
+			// A failover's record waits for the guest to boot.
+			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) })
 			pending = pending[1:]
 		}
 	}
@@ -92,8 +95,21 @@ func (r *Recorder) record(ctx context.Context, e event) {
 func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
-	d := audit.Draft{Since: e.began - baselinePeriod, Guests: e.guests, UnderTest: e.hosts, Record: audit.Record{Kind: e.kind, BeganMs: began.UnixMilli(), Event: e.key,
-		RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role}, Cause: string(e.cause), Reason: e.reason, Before: e.before, Steps: steps(s, e)}}
+	d := audit.Draft{
+		Since:     e.began - baselinePeriod,
+		Guests:    e.guests,
+		UnderTest: e.hosts,
+		Record: audit.Record{
+			Kind:        e.kind,
+			BeganMs:     began.UnixMilli(),
+			Event:       e.key,
+			RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role},
+			Cause:       string(e.cause),
+			Reason:      e.reason,
+			Before:      e.before,
+			Steps:       steps(s, e),
+		},
+	}
 	for _, g := range e.guests {
 		d.Limits = append(d.Limits, audit.OnBus(g, s.Guests[g].BudgetMs)...)
 	}
@@ -156,7 +172,8 @@ func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 	d.Since = e.began - timing.FailoverDelay() - timing.Lease - baselinePeriod
 	d.BeganMs -= (timing.FailoverDelay() + timing.Lease).Milliseconds()
 	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.Metric == audit.Blackout })
-	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the guest sent no frames on the station bus within %v", firstFrameTimeout)
+	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the guest sent no frames on the station bus within %v",
+		firstFrameTimeout)
 	if r.AwaitFirstFrame(ctx, guest, firstFrameTimeout) {
 		d.Outcome, d.OutcomeReason = "restored", ""
 	}

@@ -44,7 +44,13 @@ func (b backend) Measure(ctx context.Context, q api.MeasureRequest) (api.Measure
 	}
 	silence := 42.125 // in this test, only the witness receives frames
 	for _, g := range q.Guests {
-		a.Measured = append(a.Measured, audit.Measurement{Host: "witness", Guest: g, Frames: 100, BlackoutMs: &silence, Instances: 1})
+		a.Measured = append(a.Measured, audit.Measurement{
+			Host:       "witness",
+			Guest:      g,
+			Frames:     100,
+			BlackoutMs: &silence,
+			Instances:  1,
+		})
 	}
 	b.r.reported.note(a.Measured)
 	return a, err
@@ -68,14 +74,19 @@ func newHosts(t *testing.T) *hosts {
 
 func (h *hosts) start(name string) {
 	h.t.Helper()
-	files := link.Files{Cert: filepath.Join(h.dir, name+".crt"), Key: filepath.Join(h.dir, name+".key"), CA: filepath.Join(h.dir, "ca.crt")}
+	files := link.Files{
+		Cert: filepath.Join(h.dir, name+".crt"),
+		Key:  filepath.Join(h.dir, name+".key"),
+		CA:   filepath.Join(h.dir, "ca.crt"),
+	}
 	tls, err := files.Load()
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	log, site := slog.New(slog.NewTextHandler(io.Discard, nil)), config.Site{Site: "north"}
 	r := &Recorder{Deps: Deps{Log: log, Config: config.NewLive(site), Self: name,
-		Loop: loop.New(agent.New(agent.Config{Self: name, Role: replicated.Server, Timing: agent.DefaultTiming()}, clock.Now())),
+		Loop: loop.New(agent.New(agent.Config{Self: name, Role: replicated.Server, Timing: agent.DefaultTiming()},
+			clock.Now())),
 		Peer: func(host string) *rpc.Client { return rpc.NewClient(host, []string{"127.0.0.1"}, h.port[host], tls) },
 		Others: func() (list []string) {
 			for other := range h.all {
@@ -114,7 +125,12 @@ func (h *hosts) start(name string) {
 func (h *hosts) write(by string) audit.Record {
 	h.t.Helper()
 	r, err := h.all[by].Write(h.t.Context(), audit.Draft{Guests: []string{"g"}, UnderTest: []string{"host-a", "host-b"},
-		Record: audit.Record{Kind: audit.Move, Text: "guest g moves", EndedMs: time.Now().UnixMilli(), Limits: audit.OnBus("g", 300)}})
+		Record: audit.Record{
+			Kind:    audit.Move,
+			Text:    "guest g moves",
+			EndedMs: time.Now().UnixMilli(),
+			Limits:  audit.OnBus("g", 300),
+		}})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -125,8 +141,10 @@ func (h *hosts) write(by string) audit.Record {
 func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 	h := newHosts(t)
 	first, second := h.write("host-a"), h.write("host-a")
-	if l := second.Limits[0]; l.By != "witness" || *l.Measured != 42.125 || second.Number != 2 || first.Chain != second.Chain {
-		t.Errorf("the second record is %s, its blackout %v by %s; want number 2, 42.125 ms by the witness", second.ID, l, l.By)
+	if l := second.Limits[0]; l.By != "witness" || *l.Measured != 42.125 || second.Number != 2 ||
+		first.Chain != second.Chain {
+		t.Errorf("the second record is %s, its blackout %v by %s; want number 2, 42.125 ms by the witness", second.ID,
+			l, l.By)
 	}
 	for name, r := range h.all {
 		var list []audit.Envelope
@@ -138,7 +156,8 @@ func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 			list = append(list, e)
 		}
 		report, err := audit.Verify(list, r.Authority)
-		if err != nil || !report.Sound() || len(report.Records) != 2 || fmt.Sprint(report.Records[0].SignedBy) != "[host-a witness]" {
+		if err != nil || !report.Sound() || len(report.Records) != 2 ||
+			fmt.Sprint(report.Records[0].SignedBy) != "[host-a witness]" {
 			t.Errorf("%s has %+v, %v; want both records, signed by host-a and the witness", name, report, err)
 		}
 	}
@@ -148,7 +167,12 @@ func TestHostSignsOnlyItsOwnMeasurements(t *testing.T) {
 	h := newHosts(t)
 	h.write("host-a")
 	store := h.all["host-a"].Store
-	forged := audit.Record{Site: "north", Writer: "host-a", Kind: audit.Move, Measured: []audit.Measurement{{Host: "witness", Guest: "g", Frames: 100, Instances: 1}}}
+	forged := audit.Record{
+		Site:     "north",
+		Writer:   "host-a",
+		Kind:     audit.Move,
+		Measured: []audit.Measurement{{Host: "witness", Guest: "g", Frames: 100, Instances: 1}},
+	}
 	ask := func(as string, r audit.Record) (err error) {
 		_, _ = store.Write(r, func(e audit.Envelope) []audit.Signature {
 			_, err = api.PeerSignRecord.Call(t.Context(), h.all[as].Peer("witness"), e)
@@ -161,12 +185,15 @@ func TestHostSignsOnlyItsOwnMeasurements(t *testing.T) {
 	}
 	forged.Measured = nil
 	value := 3.0
-	forged.Limits = []audit.Limit{{Metric: audit.Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"}}
+	forged.Limits = []audit.Limit{
+		{Metric: audit.Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"},
+	}
 	if err := ask("host-a", forged); err == nil || !strings.Contains(err.Error(), "has not made") {
 		t.Errorf("Sign() of a limit with an invented measurement = %v; want a refusal", err)
 	}
 	forged.Limits = nil
-	if err := ask("host-b", forged); err == nil || !strings.Contains(err.Error(), "host-b may not request a signature") {
+	if err := ask("host-b", forged); err == nil ||
+		!strings.Contains(err.Error(), "host-b may not request a signature") {
 		t.Errorf("Sign() of another host's record = %v; want a refusal", err)
 	}
 	if err := ask("host-a", forged); err != nil {
@@ -180,13 +207,14 @@ func TestRejectedRecordsDoNotBlockLaterOnes(t *testing.T) {
 	h, other := newHosts(t), newHosts(t)
 	store := h.all["host-a"].Store
 	write := func(by *Recorder, at int64) audit.Envelope {
-		e, err := store.Write(audit.Record{Site: "north", Writer: by.Self, Kind: audit.Move, EndedMs: at}, func(e audit.Envelope) []audit.Signature {
-			s, err := by.Signer.Sign(e)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return []audit.Signature{s}
-		})
+		e, err := store.Write(audit.Record{Site: "north", Writer: by.Self, Kind: audit.Move, EndedMs: at},
+			func(e audit.Envelope) []audit.Signature {
+				s, err := by.Signer.Sign(e)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return []audit.Signature{s}
+			})
 		if err != nil {
 			t.Fatal(err)
 		}

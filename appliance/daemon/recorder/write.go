@@ -18,7 +18,9 @@ const peerTimeout = 3 * time.Second
 
 // Measurements collects every host's measurements of the guests over the last ago. An unreachable host appears in
 // hosts with only its name.
-func (r *Recorder) Measurements(ctx context.Context, ago time.Duration, guests []string) (hosts []audit.Host, measured []audit.Measurement) {
+func (r *Recorder) Measurements(
+	ctx context.Context, ago time.Duration, guests []string,
+) (hosts []audit.Host, measured []audit.Measurement) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -43,7 +45,9 @@ func (r *Recorder) Measurements(ctx context.Context, ago time.Duration, guests [
 	}
 	all.Wait()
 	slices.SortFunc(hosts, func(a, b audit.Host) int { return strings.Compare(a.Name, b.Name) })
-	slices.SortFunc(measured, func(a, b audit.Measurement) int { return strings.Compare(a.Guest+" "+a.Host, b.Guest+" "+b.Host) })
+	slices.SortFunc(measured, func(a, b audit.Measurement) int {
+		return strings.Compare(a.Guest+" "+a.Host, b.Guest+" "+b.Host)
+	})
 	return hosts, measured
 }
 
@@ -63,7 +67,9 @@ func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 		}
 	}
 	r.writing.Lock()
-	e, err := r.Store.Write(d.Record, func(e audit.Envelope) []audit.Signature { return r.signatures(ctx, e, d.Record) })
+	e, err := r.Store.Write(d.Record, func(e audit.Envelope) []audit.Signature {
+		return r.signatures(ctx, e, d.Record)
+	})
 	r.writing.Unlock()
 	if err != nil {
 		return d.Record, err

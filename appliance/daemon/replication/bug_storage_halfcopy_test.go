@@ -31,10 +31,14 @@ func TestAHalfMadeCopyNeverTakesThePlaceOfAWholeOne(t *testing.T) {
 	spec := vm.Spec{Name: "g", StateDir: dir, Disks: []vm.Disk{disk}}
 	must(t, os.WriteFile(disk.Path, []byte("whole"), 0o600))
 	must(t, writeMark(commitMarker(spec)))
-	p := NewPartner(PartnerDeps{Self: "b", Config: config.NewLive(config.Site{RunDir: dir}), Hypervisor: oneGuest{spec: spec},
+	p := NewPartner(PartnerDeps{
+		Self:       "b",
+		Config:     config.NewLive(config.Site{RunDir: dir}),
+		Hypervisor: oneGuest{spec: spec},
 		State: func() replicated.State {
 			return replicated.State{Guests: map[string]replicated.Guest{"g": {Owner: "a"}}}
-		}})
+		},
+	})
 
 	_, err = p.Disk(context.Background(), "a", api.DiskRequest{Guest: "g", Stage: api.DiskBegin})
 	must(t, err)

@@ -9,7 +9,9 @@ import (
 
 // Register adds the handlers of the replicas on this host to mux.
 func (p *Partner) Register(mux *api.Mux) {
-	api.Handle(mux, api.PeerOpenReplica, func(ctx context.Context, by api.Caller, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
+	api.Handle(mux, api.PeerOpenReplica, func(
+		ctx context.Context, by api.Caller, r api.DiskRequest,
+	) (func(io.ReadWriteCloser), error) {
 		return p.Disk(ctx, by.Name, r)
 	})
 	api.Handle(mux, api.PeerCommitReplica, api.FromHost(p.CommitReplica))

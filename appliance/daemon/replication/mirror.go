@@ -125,7 +125,8 @@ func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStre
 	if !known {
 		return rpc.ByteStream{}, fmt.Errorf("host %s is not in this host's configuration", m.to)
 	}
-	s, err := rpc.OpenOverLAN(ctx, m.keeper.Peer(m.to), api.PeerOpenReplica, api.DiskRequest{Guest: m.guest, Disk: disk, Stage: stage}, len(host.Addresses()))
+	s, err := rpc.OpenOverLAN(ctx, m.keeper.Peer(m.to), api.PeerOpenReplica,
+		api.DiskRequest{Guest: m.guest, Disk: disk, Stage: stage}, len(host.Addresses()))
 	if err != nil {
 		return s, err
 	}
@@ -167,14 +168,17 @@ func (m *mirror) begin(ctx context.Context) error {
 	m.keeper.Log.Info("creating a replica of a guest's disks", "guest", m.guest, "to", m.to)
 	began := time.Now()
 	for _, node := range m.nodes {
-		if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.Begin(ctx, node, m.socket(node)) }); err != nil {
+		if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error {
+			return r.Begin(ctx, node, m.socket(node))
+		}); err != nil {
 			return err
 		}
 	}
 	if err := m.copied(ctx); err != nil {
 		return err
 	}
-	if _, err := api.PeerCommitReplica.Call(ctx, m.keeper.Peer(m.to), api.GuestNameRequest{Guest: m.guest}); err != nil {
+	if _, err := api.PeerCommitReplica.Call(ctx, m.keeper.Peer(m.to),
+		api.GuestNameRequest{Guest: m.guest}); err != nil {
 		return err
 	}
 	for _, t := range m.targets {
@@ -183,7 +187,8 @@ func (m *mirror) begin(ctx context.Context) error {
 	if !m.reportStatus(ctx, true) {
 		return errGuestGone
 	}
-	m.keeper.Log.Info("the replica of a guest's disks is in sync", "guest", m.guest, "on", m.to, "took", time.Since(began).Round(time.Millisecond))
+	m.keeper.Log.Info("the replica of a guest's disks is in sync", "guest", m.guest, "on", m.to, "took",
+		time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
@@ -200,14 +205,20 @@ func (m *mirror) copied(ctx context.Context) error {
 	for _, t := range m.targets {
 		t.bound.Store(true)
 	}
-	if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.Bind(ctx, m.nodes) }); err != nil {
+	if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error {
+		return r.Bind(ctx, m.nodes)
+	}); err != nil {
 		return err
 	}
-	return m.poll(ctx, bindPoll, func(ctx context.Context, r *qemu.Replicator) (bool, error) { return r.Bound(ctx, m.nodes) })
+	return m.poll(ctx, bindPoll, func(ctx context.Context, r *qemu.Replicator) (bool, error) {
+		return r.Bound(ctx, m.nodes)
+	})
 }
 
 // poll queries QEMU until the condition is true, the other host is lost, or ctx ends.
-func (m *mirror) poll(ctx context.Context, pause time.Duration, condition func(context.Context, *qemu.Replicator) (bool, error)) error {
+func (m *mirror) poll(
+	ctx context.Context, pause time.Duration, condition func(context.Context, *qemu.Replicator) (bool, error),
+) error {
 	for {
 		done := false
 		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) (err error) {

@@ -45,7 +45,9 @@ func (p *Partner) checkSender(host, name string) (vm.Spec, error) {
 	g := p.State().Guests[name]
 	spec, known := p.Hypervisor.Spec(name)
 	if _, here := g.MayRun[p.Self]; here || g.Owner != host || !known {
-		return spec, refuse(replicated.Stale, "host %s accepts no replica of guest %s's disks from host %s: the guest does not run there, or may run here", p.Self, name, host)
+		return spec, refuse(replicated.Stale,
+			"host %s accepts no replica of guest %s's disks from host %s: the guest does not run there, "+
+				"or may run here", p.Self, name, host)
 	}
 	return spec, nil
 }
@@ -66,7 +68,8 @@ func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (fun
 	}
 	d, node := spec.Disks[r.Disk], vm.Node(r.Disk)
 	if info, err := os.Stat(d.Path); err == nil && !info.Mode().IsRegular() {
-		return nil, refuse(replicated.Malformed, "disk %s is not a regular file on host %s: only image files are replicated", d.Path, p.Self)
+		return nil, refuse(replicated.Malformed,
+			"disk %s is not a regular file on host %s: only image files are replicated", d.Path, p.Self)
 	}
 	key := r.Guest + "-" + node
 	p.end(key) // stop the server of an earlier, lost connection
@@ -131,8 +134,8 @@ func (p *Partner) Release(name string) error {
 	return replaceImages(spec, false)
 }
 
-// replaceImages replaces the old images with the new replicas. If complete is false, it only finishes a replacement that
-// was interrupted.
+// replaceImages replaces the old images with the new replicas. If complete is false, it only finishes a replacement
+// that was interrupted.
 func replaceImages(s vm.Spec, complete bool) error {
 	mark := commitMarker(s)
 	if complete {

@@ -87,8 +87,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// needsReplica reports whether the instance needs a replica. It must be the guest's current instance on this host, running
-// or paused by a user, and not moving.
+// needsReplica reports whether the instance needs a replica. It must be the guest's current instance on this host,
+// running or paused by a user, and not moving.
 func needsReplica(s replicated.State, self string, c agent.Observed) bool {
 	g := s.Guests[c.Guest]
 	_, moving := s.Moves[c.Guest]
@@ -117,7 +117,9 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	}
 	to := place(s, k.Self, s.Guests[c.Guest], failed)
 	if to == "" {
-		k.raiseAlarm(api.AlarmNoReplica, c.Guest, fmt.Sprintf("guest %s: no other server can hold a replica of its disks, so it cannot fail over; return a server to service", c.Guest))
+		k.raiseAlarm(api.AlarmNoReplica, c.Guest,
+			fmt.Sprintf("guest %s: no other server can hold a replica of its disks, so it cannot fail over; "+
+				"return a server to service", c.Guest))
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -158,8 +160,11 @@ func (k *Keeper) keep(ctx, daemon context.Context, m *mirror, r *running) {
 		k.clearAlarm(m.guest)
 		return
 	}
-	k.Log.Warn("the replica of a guest's disks was lost; a new one will be created", "guest", m.guest, "on", m.to, "error", err, "next_in", r.pause)
-	k.raiseAlarm(api.AlarmReplicaBehind, m.guest, fmt.Sprintf("guest %s: the replica of its disks on host %s is not in sync, so it cannot fail over; see this host's log for the cause", m.guest, m.to))
+	k.Log.Warn("the replica of a guest's disks was lost; a new one will be created", "guest", m.guest, "on", m.to,
+		"error", err, "next_in", r.pause)
+	k.raiseAlarm(api.AlarmReplicaBehind, m.guest,
+		fmt.Sprintf("guest %s: the replica of its disks on host %s is not in sync, so it cannot fail over; "+
+			"see this host's log for the cause", m.guest, m.to))
 }
 
 // raiseAlarm replaces the alarm about the guest's replica.
@@ -172,7 +177,9 @@ func (k *Keeper) clearAlarm(guest string) { k.Alarms.Set("replica/" + guest) }
 // progress updates the alarm of a replica that is being synchronised. part runs from 0 to 1.
 func (k *Keeper) progress(m *mirror, part float64) {
 	if part < 1 {
-		k.raiseAlarm(api.AlarmReplicaSyncing, m.guest, fmt.Sprintf("guest %s: its disks are being copied to host %s, and are on this host only until then", m.guest, m.to))
+		k.raiseAlarm(api.AlarmReplicaSyncing, m.guest,
+			fmt.Sprintf("guest %s: its disks are being copied to host %s, and are on this host only until then",
+				m.guest, m.to))
 	} else if statusCommitted(k.State().Guests[m.guest], m.to, true, m.claimed) {
 		k.clearAlarm(m.guest)
 	}
@@ -183,7 +190,8 @@ func (k *Keeper) progress(m *mirror, part float64) {
 func place(s replicated.State, self string, g replicated.Guest, failed string) string {
 	var able []string
 	for name, h := range s.Hosts {
-		if name == self || h.Role != replicated.Server || h.Service != replicated.InService || h.Hypervisor != g.Hypervisor {
+		if name == self || h.Role != replicated.Server || h.Service != replicated.InService ||
+			h.Hypervisor != g.Hypervisor {
 			continue
 		}
 		partner := false
@@ -229,5 +237,7 @@ func (k *Keeper) Suspend(ctx context.Context, guest string) error {
 
 // runs reports whether the guest's instance with the given epoch has a process on this host.
 func (k *Keeper) runs(guest string, epoch uint64) bool {
-	return slices.ContainsFunc(k.Instances(), func(c agent.Observed) bool { return c.Guest == guest && c.Epoch == epoch })
+	return slices.ContainsFunc(k.Instances(), func(c agent.Observed) bool {
+		return c.Guest == guest && c.Epoch == epoch
+	})
 }

@@ -11,9 +11,21 @@ func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
 	server := func(service replicated.Service) replicated.Host {
 		return replicated.Host{Role: replicated.Server, Service: service}
 	}
-	s := replicated.State{Hosts: map[string]replicated.Host{"a": server(replicated.InService), "b": server(replicated.InService), "c": server(replicated.InService),
-		"d": server(replicated.Draining), "w": {Role: replicated.Witness, Service: replicated.InService}},
-		Guests: map[string]replicated.Guest{"partner": {GuestSpec: replicated.GuestSpec{Name: "partner", Group: "bay"}, MayRun: map[string]uint64{"b": 1}}}}
+	s := replicated.State{
+		Hosts: map[string]replicated.Host{
+			"a": server(replicated.InService),
+			"b": server(replicated.InService),
+			"c": server(replicated.InService),
+			"d": server(replicated.Draining),
+			"w": {Role: replicated.Witness, Service: replicated.InService},
+		},
+		Guests: map[string]replicated.Guest{
+			"partner": {
+				GuestSpec: replicated.GuestSpec{Name: "partner", Group: "bay"},
+				MayRun:    map[string]uint64{"b": 1},
+			},
+		},
+	}
 	for _, c := range []struct {
 		name                          string
 		group, was, preferred, failed string
@@ -28,7 +40,10 @@ func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
 		{"elsewhere after a failure", "", "b", "", "b", "c"},
 		{"there again if there is no other", "bay", "c", "", "c", "c"},
 	} {
-		g := replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "g", Group: c.group, Preferred: c.preferred}, Replica: replicated.Replica{Host: c.was}}
+		g := replicated.Guest{
+			GuestSpec: replicated.GuestSpec{Name: "g", Group: c.group, Preferred: c.preferred},
+			Replica:   replicated.Replica{Host: c.was},
+		}
 		if got := place(s, "a", g, c.failed); got != c.want {
 			t.Errorf("%s: place() = %q; want %q", c.name, got, c.want)
 		}
@@ -37,7 +52,13 @@ func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
 
 func TestGuestPausedByUserIsReplicated(t *testing.T) {
 	for _, byUser := range []bool{true, false} {
-		g := replicated.Guest{WantRunning: true, Owner: "a", Instance: 1, MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: byUser}}
+		g := replicated.Guest{
+			WantRunning: true,
+			Owner:       "a",
+			Instance:    1,
+			MayRun:      map[string]uint64{"a": 1},
+			Pause:       replicated.Pause{Instance: 1, On: byUser},
+		}
 		s := replicated.State{Guests: map[string]replicated.Guest{"g": g}}
 		if got := needsReplica(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != byUser {
 			t.Errorf("needsReplica() = %v for a paused guest (paused by a user: %v)", got, byUser)

@@ -14,7 +14,8 @@ type claim struct{ epoch, was uint64 }
 // open reports whether the claimed report could still be committed.
 func (c claim) open(g replicated.Guest) bool { return c.epoch == g.Epoch && c.was == g.Replica.Index }
 
-// statusCommitted reports whether the cluster state shows the desired replica status, and no pending report can overturn it.
+// statusCommitted reports whether the cluster state shows the desired replica status, and no pending report can
+// overturn it.
 func statusCommitted(g replicated.Guest, to string, inSync bool, c claim) bool {
 	if inSync {
 		return g.Replica.InSync && g.Replica.Host == to
@@ -28,8 +29,8 @@ const (
 	statePoll     = 5 * time.Millisecond
 )
 
-// reportStatus proposes the replica's status until it is committed. It returns false, and the caller must not proceed, if the
-// instance no longer belongs to this host or ctx ends.
+// reportStatus proposes the replica's status until it is committed. It returns false, and the caller must not proceed,
+// if the instance no longer belongs to this host or ctx ends.
 func (m *mirror) reportStatus(ctx context.Context, inSync bool) bool {
 	for ctx.Err() == nil {
 		g := m.keeper.State().Guests[m.guest]
@@ -43,8 +44,18 @@ func (m *mirror) reportStatus(ctx context.Context, inSync bool) bool {
 		if inSync {
 			m.claimed = now
 		}
-		m.keeper.Propose(ctx, "replica/"+m.guest, replicated.Command{ReportReplica: &replicated.ReportReplica{Host: m.keeper.Self, Guest: m.guest, To: m.to, InSync: inSync, Epoch: now.epoch, PrevIndex: now.was}})
-		for end := time.Now().Add(reportTimeout); now.open(m.keeper.State().Guests[m.guest]) && time.Now().Before(end) && ctx.Err() == nil; {
+		m.keeper.Propose(ctx, "replica/"+m.guest, replicated.Command{
+			ReportReplica: &replicated.ReportReplica{
+				Host:      m.keeper.Self,
+				Guest:     m.guest,
+				To:        m.to,
+				InSync:    inSync,
+				Epoch:     now.epoch,
+				PrevIndex: now.was,
+			},
+		})
+		for end := time.Now().Add(reportTimeout); now.open(m.keeper.State().Guests[m.guest]) &&
+			time.Now().Before(end) && ctx.Err() == nil; {
 			time.Sleep(statePoll)
 		}
 	}

@@ -33,7 +33,8 @@ func serveImage(ctx context.Context, socket, path, format, name string) (*server
 		return nil, fmt.Errorf("serve disk %s: %w", path, err)
 	}
 	output := &outputBuffer{}
-	c := exec.Command("qemu-nbd", "--socket="+socket, "--format="+format, "--export-name="+name, "--cache=directsync", "--discard=unmap", path)
+	c := exec.Command("qemu-nbd", "--socket="+socket, "--format="+format, "--export-name="+name, "--cache=directsync",
+		"--discard=unmap", path)
 	c.Stdout, c.Stderr = output, output
 	if err := c.Start(); err != nil {
 		return nil, fmt.Errorf("serve disk %s: %w: install the package qemu-utils", path, err)

@@ -21,8 +21,8 @@ type timeouts struct {
 }
 
 var (
-	// syncTimeouts applies to synchronous replication, in which the guest waits. It leaves time for a restart of the other
-	// host's daemon or a switch to the other LAN.
+	// syncTimeouts applies to synchronous replication, in which the guest waits. It leaves time for a restart of the
+	// other host's daemon or a switch to the other LAN.
 	syncTimeouts = timeouts{open: 2 * time.Second, answer: 3 * time.Second, lost: 4 * time.Second}
 	// copyTimeouts applies during the initial copy, in which the guest does not wait.
 	copyTimeouts = timeouts{open: 15 * time.Second, answer: 15 * time.Second, lost: 2 * time.Minute}

@@ -35,9 +35,14 @@ func storage(t *testing.T, dir string) (monitor, disk string) {
 	must(t, os.WriteFile(image, nil, 0o600))
 	must(t, os.Truncate(image, diskBytes))
 	monitor, disk = filepath.Join(dir, "qmp"), filepath.Join(dir, "nbd")
-	node, err := json.Marshal(map[string]any{"driver": "raw", "node-name": "d0", "file": map[string]any{"driver": "file", "filename": image}})
+	node, err := json.Marshal(map[string]any{
+		"driver":    "raw",
+		"node-name": "d0",
+		"file":      map[string]any{"driver": "file", "filename": image},
+	})
 	must(t, err)
-	c := exec.Command("qemu-storage-daemon", "--chardev", "socket,path="+monitor+",server=on,wait=off,id=c", "--monitor", "chardev=c", "--blockdev", string(node),
+	c := exec.Command("qemu-storage-daemon", "--chardev", "socket,path="+monitor+",server=on,wait=off,id=c",
+		"--monitor", "chardev=c", "--blockdev", string(node),
 		"--nbd-server", "addr.type=unix,addr.path="+disk, "--export", "type=nbd,id=e,node-name=d0,name=d0,writable=on")
 	c.Stderr = os.Stderr
 	must(t, c.Start())
@@ -106,7 +111,8 @@ func TestWritesWaitForLostHostThenContinue(t *testing.T) {
 	until(func(r *qemu.Replicator) (bool, error) { return r.Bound(ctx, nodes) })
 
 	write := func(depth, count int) *exec.Cmd {
-		c := exec.CommandContext(ctx, "qemu-img", "bench", "-w", "--pattern=7", "-t", "none", "-f", "raw", "-s", "4096", "-d", fmt.Sprint(depth), "-c", fmt.Sprint(count), "nbd+unix:///d0?socket="+disk)
+		c := exec.CommandContext(ctx, "qemu-img", "bench", "-w", "--pattern=7", "-t", "none", "-f", "raw", "-s", "4096",
+			"-d", fmt.Sprint(depth), "-c", fmt.Sprint(count), "nbd+unix:///d0?socket="+disk)
 		must(t, c.Start())
 		return c
 	}

@@ -65,8 +65,12 @@ func TestFailedServiceRestartsWithBackoff(t *testing.T) {
 }
 
 func TestCriticalServiceExitIsReported(t *testing.T) {
-	for want, result := range map[string]error{"service api: broken": errors.New("broken"), "service api ended unexpectedly": nil} {
-		s := Start([]Service{{Name: "api", Critical: true, Run: func(context.Context) error { return result }}}, ignoreHealth, discard)
+	for want, result := range map[string]error{
+		"service api: broken":            errors.New("broken"),
+		"service api ended unexpectedly": nil,
+	} {
+		s := Start([]Service{{Name: "api", Critical: true, Run: func(context.Context) error { return result }}},
+			ignoreHealth, discard)
 		if err := <-s.Failed(); err.Error() != want {
 			t.Errorf("Failed() delivers %q; want %q", err, want)
 		}
@@ -86,9 +90,13 @@ func TestStopWaitsAndReportsOverruns(t *testing.T) {
 				return nil
 			}
 		}
-		s := Start([]Service{{Name: "quick", Run: takes(time.Second), Critical: true}, {Name: "stuck", Run: takes(time.Hour)}},
+		s := Start([]Service{
+			{Name: "quick", Run: takes(time.Second), Critical: true},
+			{Name: "stuck", Run: takes(time.Hour)},
+		},
 			ignoreHealth, slog.New(slog.NewTextHandler(&log, nil)))
-		if got := s.Stop(2 * time.Second); !slices.Equal(got, []string{"stuck"}) || !strings.Contains(log.String(), "service=stuck") {
+		if got := s.Stop(2 * time.Second); !slices.Equal(got, []string{"stuck"}) ||
+			!strings.Contains(log.String(), "service=stuck") {
 			t.Errorf("Stop() = %q, and logs %q; want the service stuck in both", got, &log)
 		}
 		j.expect(t, "stopped after 1s")

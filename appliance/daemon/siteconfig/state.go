@@ -14,7 +14,8 @@ func Read(state replicated.State, revision uint64) (config.Site, error) {
 	settings, guests, ok := state.ConfigAt(revision)
 	if !ok {
 		newest := state.Config.Revision
-		return config.Site{}, fmt.Errorf("the cluster has no revision %d of the configuration; it keeps revisions %d to %d",
+		return config.Site{}, fmt.Errorf("the cluster has no revision %d of the configuration; "+
+			"it keeps revisions %d to %d",
 			revision, max(1, newest-uint64(len(state.Config.History))), newest)
 	}
 	return config.Parse(fmt.Sprintf("revision %d", revision), config.Join(int(revision), settings, guests))
@@ -68,7 +69,8 @@ func Check(state replicated.State, old, next config.Site) error {
 	}
 	for _, u := range next.Users {
 		if u.Password == config.Redacted {
-			return fmt.Errorf("users[%s].password is redacted: run `bumpless config show` as an ENGINEER, or set a new password", u.Name)
+			return fmt.Errorf("users[%s].password is redacted: run `bumpless config show` as an ENGINEER, "+
+				"or set a new password", u.Name)
 		}
 	}
 	for _, g := range next.Guests {
@@ -82,7 +84,8 @@ func Check(state replicated.State, old, next config.Site) error {
 		// No other guest may get its disks or MAC addresses.
 		if was := state.Guests[g.Name]; len(was.MayRun) > 0 {
 			if _, err := next.ParseGuest("running instance", []byte(was.Runs()), next.Guests); err != nil {
-				return fmt.Errorf("guest %[1]s still runs with a definition that conflicts with the new configuration; "+
+				return fmt.Errorf("guest %[1]s still runs with a definition that conflicts with the new "+
+					"configuration; "+
 					"change the guest and run `bumpless restart %[1]s` first: %[2]w", g.Name, err)
 			}
 		}

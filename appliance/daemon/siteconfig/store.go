@@ -73,7 +73,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	s.started = s.applied.Site
 	if _, ok := s.started.Host(o.Self); !ok {
 		return nil, fmt.Errorf("the configuration of site %s has no host %q: pass --host with one of %s, or run "+
-			"`bumpless setup --force` with a site file that has this host", s.started.Site, o.Self, strings.Join(s.started.HostNames(), ", "))
+			"`bumpless setup --force` with a site file that has this host", s.started.Site, o.Self,
+			strings.Join(s.started.HostNames(), ", "))
 	}
 	s.Live = config.NewLive(s.started)
 	return s, nil
@@ -94,10 +95,12 @@ func (s *Store) fetch(ctx context.Context) (config.Site, error) {
 			errs = append(errs, err)
 		}
 		if len(errs) == 0 {
-			return config.Site{}, errors.New("this host has no configuration and no peer to ask: run `bumpless setup SITE-FILE`")
+			return config.Site{}, errors.New("this host has no configuration and no peer to ask: " +
+				"run `bumpless setup SITE-FILE`")
 		}
 		if attempt%60 == 0 {
-			s.o.Log.Warn("no host sends the configuration; in a new site, run `bumpless setup SITE-FILE`", "error", errors.Join(errs...))
+			s.o.Log.Warn("no host sends the configuration; in a new site, run `bumpless setup SITE-FILE`", "error",
+				errors.Join(errs...))
 		}
 		if !clock.Pause(ctx, retryInterval) {
 			return config.Site{}, ctx.Err()
@@ -167,7 +170,8 @@ func (s *Store) apply(state replicated.State) {
 	default:
 	}
 	if old.Site.Revision != site.Revision {
-		s.o.Log.Info("applied the configuration", "revision", site.Revision, "changed_fields", len(config.Diff(old.Site, site)))
+		s.o.Log.Info("applied the configuration", "revision", site.Revision, "changed_fields",
+			len(config.Diff(old.Site, site)))
 	}
 }
 
@@ -175,7 +179,10 @@ func (s *Store) apply(state replicated.State) {
 // state, so a guest's instances must never be made from the definition of another revision.
 func (s *Store) publish(state replicated.State) {
 	applied := s.saved()
-	next := &config.Snapshot{Site: applied.Site.KeepStartupSettings(s.started, s.o.Self), Running: map[string]config.Guest{}}
+	next := &config.Snapshot{
+		Site:    applied.Site.KeepStartupSettings(s.started, s.o.Self),
+		Running: map[string]config.Guest{},
+	}
 	inSync := applied.LogID == state.Site.ID && uint64(applied.Site.Revision) == state.Config.Revision
 	if !inSync && state.Config.Revision > 0 {
 		next.Guests = nil
@@ -192,19 +199,24 @@ func (s *Store) publish(state replicated.State) {
 			next.Guests = append(next.Guests, parsed)
 		}
 		if err != nil {
-			s.o.Log.Error("cannot read a guest's definition; this host will not start the guest", "guest", name, "error", err)
+			s.o.Log.Error("cannot read a guest's definition; this host will not start the guest", "guest", name,
+				"error", err)
 			delete(next.Running, name)
-			next.Guests = slices.DeleteFunc(slices.Clone(next.Guests), func(g config.Guest) bool { return g.Name == name || g.Name == "" })
+			next.Guests = slices.DeleteFunc(slices.Clone(next.Guests), func(g config.Guest) bool {
+				return g.Name == name || g.Name == ""
+			})
 		}
 	}
 	s.Set(next)
 
 	var restart []api.Alarm
 	if applied.Site.NeedsReboot(s.started, s.o.Self) {
-		restart = append(restart, api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, config.RebootAdvice(s.o.Self)))
+		restart = append(restart,
+			api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, config.RebootAdvice(s.o.Self)))
 	} else if pending := config.Diff(next.Site.WithoutGuests(), applied.Site.WithoutGuests()); len(pending) > 0 {
 		restart = append(restart, api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, fmt.Sprintf(
-			"the change of %s takes effect when this host's daemon is restarted; restart one daemon at a time, guests keep running",
+			"the change of %s takes effect when this host's daemon is restarted; restart one daemon at a time, "+
+				"guests keep running",
 			pending[0].Field)))
 	}
 	s.o.Alarms.Set("config/restart", restart...)
@@ -246,7 +258,8 @@ func (s *Store) save() {
 	s.unsaved = true
 	s.mu.Unlock()
 	s.o.Alarms.Set("config/save", api.NewAlarm(api.AlarmConfigNotApplied, api.Subject{}, fmt.Sprintf(
-		"this host uses revision %d of the configuration but cannot save it, and would start with an older one after a reboot; "+
+		"this host uses revision %d of the configuration but cannot save it, and would start with an older one after "+
+			"a reboot; "+
 			"check its disk: %v", saved.Site.Revision, err)))
 }
 
@@ -256,7 +269,8 @@ func (s *Store) checkHostFile() {
 	l, problem, err := config.LoadLocal(s.o.HostFile)
 	if problem = errors.Join(problem, err); problem != nil {
 		s.o.Alarms.Set("config/host-file", api.NewAlarm(api.AlarmConfigLocalFile, api.Subject{}, fmt.Sprintf(
-			"the host file is invalid, so the daemon uses its last good copy; guests are not affected; correct the file: %v", problem)))
+			"the host file is invalid, so the daemon uses its last good copy; guests are not affected; "+
+				"correct the file: %v", problem)))
 		return
 	}
 	s.o.Alarms.Set("config/host-file")
@@ -310,7 +324,8 @@ func firstRevision(site config.Site) *replicated.SetConfig {
 	for i, d := range c.Define {
 		if site.Revision > 0 && d.LocalDisk && d.WantRunning {
 			c.Define[i].WantRunning = false
-			c.Comment = "restored from a lost log; guests with local disks stay stopped: delete outdated images before you start them"
+			c.Comment = "restored from a lost log; guests with local disks stay stopped: " +
+				"delete outdated images before you start them"
 		}
 	}
 	return c

@@ -147,7 +147,8 @@ func TestWatchdogChangeWaitsForRestart(t *testing.T) {
 	}{{"/dev/watchdog", []api.AlarmID{api.AlarmConfigRestartPending}}, {"/dev/watchdog1", nil}} {
 		s := h.start()
 		s.Follow(state)
-		if path, alarms := s.Host("host-a").Watchdog.Path, h.flush(s); path != want.path || !slices.Equal(alarms, want.alarms) {
+		if path, alarms := s.Host("host-a").Watchdog.Path, h.flush(s); path != want.path ||
+			!slices.Equal(alarms, want.alarms) {
 			t.Errorf("watchdog %s, alarms %v; want %v", path, alarms, want)
 		}
 	}
@@ -160,7 +161,8 @@ func TestBrokenHostFileAndFailedSaveRaiseAlarms(t *testing.T) {
 	must(t, os.RemoveAll(h.site.StateDir))
 	must(t, os.WriteFile(h.site.StateDir, nil, 0o600))
 	s.Follow(h.firstRevision("log-1"))
-	if alarms := h.flush(s); !slices.Contains(alarms, api.AlarmConfigLocalFile) || !slices.Contains(alarms, api.AlarmConfigNotApplied) {
+	if alarms := h.flush(s); !slices.Contains(alarms, api.AlarmConfigLocalFile) ||
+		!slices.Contains(alarms, api.AlarmConfigNotApplied) {
 		t.Errorf("alarms = %v; want one for the host file and one for the disk", alarms)
 	}
 	must(t, os.Remove(h.site.StateDir))
@@ -200,10 +202,16 @@ func TestCheckRejectsUnusableConfig(t *testing.T) {
 	running.MayRun = map[string]uint64{"host-a": 1}
 	state.Guests["main1"] = running
 	for want, edit := range map[string]func(*config.Site){
-		"is redacted":                  func(s *config.Site) { s.Users = []config.User{{Name: "ann", Password: config.Redacted}} },
-		"servers do not read":          func(s *config.Site) { s.Guests[1].Streams = []config.Stream{{SCD: "a.scd", IED: "A"}} },
-		"`bumpless restart main1`":     func(s *config.Site) { s.Move.MarginMs, s.Guests[0].BudgetMs = 400, 500 },
-		"is used by guest main2":       func(s *config.Site) { s.Guests[0].MAC, s.Guests[1].MAC = "52:54:00:00:00:77", s.Guests[0].MAC },
+		"is redacted": func(s *config.Site) {
+			s.Users = []config.User{{Name: "ann", Password: config.Redacted}}
+		},
+		"servers do not read": func(s *config.Site) {
+			s.Guests[1].Streams = []config.Stream{{SCD: "a.scd", IED: "A"}}
+		},
+		"`bumpless restart main1`": func(s *config.Site) { s.Move.MarginMs, s.Guests[0].BudgetMs = 400, 500 },
+		"is used by guest main2": func(s *config.Site) {
+			s.Guests[0].MAC, s.Guests[1].MAC = "52:54:00:00:00:77", s.Guests[0].MAC
+		},
 		"hosts[host-b] would be unrea": func(s *config.Site) { s.Hosts[1].APIPort++ },
 	} {
 		old, next := h.edited(state, "", "")
@@ -217,7 +225,8 @@ func TestCheckRejectsUnusableConfig(t *testing.T) {
 func TestWatchdogChangeAlarmAsksForReboot(t *testing.T) {
 	h := newHost(t)
 	h.start().Follow(h.edit(h.firstRevision("log-1"), "/dev/watchdog", "/dev/watchdog1"))
-	if alarms := h.options.Alarms.List(); len(alarms) != 1 || !strings.Contains(alarms[0].Text, "`bumpless drain host-a`, then reboot") {
+	if alarms := h.options.Alarms.List(); len(alarms) != 1 ||
+		!strings.Contains(alarms[0].Text, "`bumpless drain host-a`, then reboot") {
 		t.Errorf("alarms = %v; want one that asks for a drain and a reboot", alarms)
 	}
 }
@@ -228,7 +237,8 @@ func TestLocalDiskGuestStaysStoppedAfterLostLog(t *testing.T) {
 	for revision, want := range map[int]bool{0: true, 7: false} {
 		site.Revision = revision
 		if d := firstRevision(site).Define; d[0].WantRunning != want || !d[1].WantRunning {
-			t.Errorf("from revision %d: WantRunning = %v with a local disk, %v without; want %v, true", revision, d[0].WantRunning, d[1].WantRunning, want)
+			t.Errorf("from revision %d: WantRunning = %v with a local disk, %v without; want %v, true", revision,
+				d[0].WantRunning, d[1].WantRunning, want)
 		}
 	}
 }

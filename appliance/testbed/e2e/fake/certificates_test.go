@@ -19,7 +19,7 @@ func TestE2EInvalidCertificateDatesStopNoGuest(t *testing.T) {
 		from    time.Time
 		warning string
 	}{
-		"Ended":    {now.AddDate(-10, 0, -1), "ended on"},
+		"Ended":    {now.AddDate(-10, 0, -1), "expired on"},
 		"NotBegun": {now.AddDate(0, 0, 1), "clock is before"},
 	} {
 		t.Run(name, func(t *testing.T) {

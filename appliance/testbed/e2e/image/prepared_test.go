@@ -41,7 +41,7 @@ func prepared(t *testing.T) *Machine {
 	fillData(t, o, files)
 	m := switchOn(t, dir)
 	awaitConsole(t, m, alonePrompt)
-	eventually(t, m, "init", "log begins")
+	eventually(t, m, "init", "cluster is bootstrapped")
 	return m
 }
 

@@ -63,7 +63,7 @@ func setUpAlone(t *testing.T, m *Machine) {
 	if _, err := m.Expect(alonePrompt, patience); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, m, "init", "log begins")
+	eventually(t, m, "init", "cluster is bootstrapped")
 }
 
 func paste(t *testing.T, m *Machine, command, text string) {

@@ -1,13 +1,11 @@
-// Package watchdog decides, from what is known at one moment, whether a host's
-// watchdog is petted. It is pure.
+// Package watchdog decides whether to pet a host's hardware watchdog. It does no I/O and reads no clock.
 //
 //	            first pet                    no pet for the timeout
 //	(disarmed) -----------> armed, petted ---------------------------> reset
 //
-// The watchdog is the fence of last resort: a host that may not run guests and
-// cannot get rid of them must be reset. So it is petted only on an order that
-// is still valid, that is fresh, and while every part of the daemon that could
-// hang has said lately that it lives. Leaving the process leaves it armed.
+// The watchdog is the fence of last resort: a host that has lost the right to run guests and cannot stop them must
+// be reset. So the daemon pets only while it has a recent, unexpired permit, and while every component that could
+// hang has sent a recent heartbeat. The watchdog stays armed when the daemon exits.
 package watchdog
 
 import (
@@ -16,53 +14,52 @@ import (
 	"time"
 )
 
-// Order is the newest word of whoever holds the host's right to run guests.
+// Order is the latest decision of the daemon's main loop on whether the watchdog may be petted.
 type Order struct {
 	Pet bool
-	// NotAfter: the right ends then; 0: no limit. On the clock of now, as At.
+	// NotAfter is when the host's right to run guests expires, on the same clock as At. 0 means no limit.
 	NotAfter time.Duration
-	Why      string        // of withholding
-	At       time.Duration // when it was given
-	// Timeout is what the device is to run with. A device that keeps another one is petted only if that is no longer
-	// than MaxTimeout (0: no limit).
+	Why      string        // the reason if Pet is false
+	At       time.Duration // when the decision was made
+	// Timeout is the timeout to set on the device. A device that runs with a different timeout is petted only if
+	// that timeout is at most MaxTimeout. A MaxTimeout of 0 means no limit.
 	Timeout, MaxTimeout time.Duration
-	// Done, if not nil, is called after each pet on this order with the timeout that the device runs with.
+	// Done, if not nil, is called after each pet with the device's actual timeout.
 	Done func(timeout time.Duration)
 }
 
-// Policy says how fresh things must be.
+// Policy sets how recent a permit and the components' heartbeats must be for the watchdog to be petted.
 type Policy struct {
-	// OrderAge is the oldest order that counts: a loop that hangs gives none.
+	// OrderAge is the maximum age of a permit. An older permit means that the main loop hangs.
 	OrderAge time.Duration
-	// BeatAge is, for each part of the daemon, the longest time without a sign
-	// of life.
+	// BeatAge is the maximum time since the last heartbeat, for each component of the daemon.
 	BeatAge map[string]time.Duration
 }
 
-// Decision to pet, or why not.
+// Decision is the result of Decide: whether to pet the watchdog and, if not, the reason.
 type Decision struct {
 	Pet bool
 	Why string
 }
 
-// Decide at now, with the newest order and each part's last sign of life.
+// Decide returns whether to pet at time now, given the latest permit and each component's last heartbeat.
 func (p Policy) Decide(now time.Duration, o Order, beats map[string]time.Duration) Decision {
 	switch {
 	case !o.Pet:
 		return Decision{Why: o.Why}
 	case o.NotAfter != 0 && now > o.NotAfter:
-		return Decision{Why: "the right to run guests has ended"}
+		return Decision{Why: "this host's right to run guests has ended"}
 	case now-o.At > p.OrderAge:
-		return Decision{Why: fmt.Sprintf("no decision for %v: the daemon's loop hangs", now-o.At)}
+		return Decision{Why: fmt.Sprintf("the daemon's main loop hangs: it has made no decision for %v", now-o.At)}
 	}
 	var parts []string
 	for part := range p.BeatAge {
 		parts = append(parts, part)
 	}
-	slices.Sort(parts) // of several dead parts always the same one is named
+	slices.Sort(parts) // so that the same component is reported each time if several hang
 	for _, part := range parts {
 		if age := now - beats[part]; age > p.BeatAge[part] {
-			return Decision{Why: fmt.Sprintf("no sign of life of %s for %v", part, age)}
+			return Decision{Why: fmt.Sprintf("daemon component %s has sent no heartbeat for %v", part, age)}
 		}
 	}
 	return Decision{Pet: true}

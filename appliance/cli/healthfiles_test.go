@@ -30,7 +30,7 @@ func TestHealthOfACopyOfAMachinesFiles(t *testing.T) {
 	}
 	var out strings.Builder
 	p := Program{Out: &out, Err: &out}
-	if status := p.Main(t.Context(), []string{"health", "--root", root}); status != commands.Failed || !strings.Contains(out.String(), "failing   nvme0: it can only be read") {
+	if status := p.Main(t.Context(), []string{"health", "--root", root}); status != commands.Failed || !strings.Contains(out.String(), "failing   nvme0: the disk is read-only") {
 		t.Errorf("health --root = status %d, %s; want the disk's damage", status, &out)
 	}
 }

@@ -41,10 +41,10 @@ func TestWhatIsWrongWithARelaysOptionsIsNamed(t *testing.T) {
 		"peer = 10.0.2.2\nmax-stop = 300":    "relay.conf:2: max-stop: ",
 		"peer = 10.0.2.2\nmax-stop = 1ms":    "--max-stop: 1ms, want 20ms to 1m0s",
 		"peer = 10.0.2.2\nconnections = 0":   "--connections: 0, want 1 to 64",
-		"peer = 10.0.2.2\nports = 7-3":       "--ports: \"7-3\" is no port",
-		"peer = 10.0.2.2\nhosts = 10.0.2":    "--hosts: \"10.0.2\" is no address or network",
-		"peer = 10.0.2.2\nforward = 1=2":     "--forward: \"1=2\": say LISTEN=TARGET",
-		"peer = 10.0.2.2:x":                  "--peer: \"10.0.2.2:x\" is no host",
+		"peer = 10.0.2.2\nports = 7-3":       "--ports: \"7-3\" is not a port",
+		"peer = 10.0.2.2\nhosts = 10.0.2":    "--hosts: \"10.0.2\" is not an address or a network",
+		"peer = 10.0.2.2\nforward = 1=2":     "--forward: \"1=2\" is not of the form LISTEN=TARGET",
+		"peer = 10.0.2.2:x":                  "--peer: \"10.0.2.2:x\" is not valid; pass the host",
 		"peer = 10.0.2.2\nreserve-mbit = 10": "--reserve-mbit: 10, want 0 to 0",
 	} {
 		if status, out := relayRules(t, file); status == commands.Done || !strings.Contains(out, want) {

@@ -2,7 +2,7 @@ package ber
 
 import "math"
 
-// Append adds an element with the minimal definite length.
+// Append appends an element to dst, using the shortest definite length form.
 func Append(dst []byte, tag byte, value []byte) []byte {
 	dst = append(dst, tag)
 	dst = appendLength(dst, len(value))
@@ -24,7 +24,7 @@ func appendLength(dst []byte, n int) []byte {
 	}
 }
 
-// AppendUnsigned adds a non-negative INTEGER in the fewest bytes.
+// AppendUnsigned appends a non-negative INTEGER in the fewest bytes.
 func AppendUnsigned(dst []byte, tag byte, n uint64) []byte {
 	var buf [9]byte
 	i := len(buf)
@@ -36,14 +36,14 @@ func AppendUnsigned(dst []byte, tag byte, n uint64) []byte {
 			break
 		}
 	}
-	if buf[i]&0x80 != 0 { // would read as negative
+	if buf[i]&0x80 != 0 { // add a zero byte, or the value would be read as negative
 		i--
 		buf[i] = 0
 	}
 	return Append(dst, tag, buf[i:])
 }
 
-// AppendSigned adds an INTEGER in the fewest bytes.
+// AppendSigned appends an INTEGER in the fewest bytes.
 func AppendSigned(dst []byte, tag byte, n int64) []byte {
 	var buf [8]byte
 	for i := range buf {
@@ -56,7 +56,7 @@ func AppendSigned(dst []byte, tag byte, n int64) []byte {
 	return Append(dst, tag, buf[i:])
 }
 
-// AppendBool adds a BOOLEAN; TRUE is 0xff, as in DER.
+// AppendBool appends a BOOLEAN. TRUE is encoded as 0xff, as in DER.
 func AppendBool(dst []byte, tag byte, b bool) []byte {
 	if b {
 		return Append(dst, tag, []byte{0xff})
@@ -64,13 +64,13 @@ func AppendBool(dst []byte, tag byte, b bool) []byte {
 	return Append(dst, tag, []byte{0})
 }
 
-// AppendFloat32 adds an MMS FloatingPoint of single precision.
+// AppendFloat32 appends a single-precision MMS FloatingPoint.
 func AppendFloat32(dst []byte, tag byte, f float32) []byte {
 	n := math.Float32bits(f)
 	return Append(dst, tag, []byte{8, byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)})
 }
 
-// AppendFloat64 adds an MMS FloatingPoint of double precision.
+// AppendFloat64 appends a double-precision MMS FloatingPoint.
 func AppendFloat64(dst []byte, tag byte, f float64) []byte {
 	n := math.Float64bits(f)
 	return Append(dst, tag, []byte{11, byte(n >> 56), byte(n >> 48), byte(n >> 40), byte(n >> 32),

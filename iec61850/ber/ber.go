@@ -1,11 +1,9 @@
-// Package ber is the bounded subset of ASN.1's Basic Encoding Rules (ITU-T
-// X.690) that GOOSE and Sampled Values use: single-byte tags and definite
-// lengths.
+// Package ber implements the subset of ASN.1's Basic Encoding Rules (ITU-T X.690) that GOOSE and Sampled Values use:
+// single-byte tags and definite lengths.
 //
-// encoding/asn1 insists on DER and so refuses what devices in the field send:
-// lengths and integers that are not minimal, TRUE as 0x01, set bits in a bit
-// string's padding, floating point. Reader accepts these; an error names the
-// element's offset. Nothing is allocated for what a length only claims.
+// encoding/asn1 requires DER, and so rejects what real devices send: non-minimal lengths and integers, TRUE as 0x01,
+// set bits in a bit string's padding, and floating point. Reader accepts all of these. Errors include the element's
+// offset. No memory is allocated on the basis of a length field.
 package ber
 
 import (
@@ -16,13 +14,13 @@ import (
 	"strings"
 )
 
-// ErrTruncated: an element reaches beyond the bytes at hand.
+// ErrTruncated is returned when an element extends beyond the end of the input.
 var ErrTruncated = errors.New("truncated")
 
-// Error says where an encoding is wrong.
+// Error describes an invalid element and its position.
 type Error struct {
-	Offset int    // in bytes from the start of what was given to NewReader
-	What   string // the element
+	Offset int    // in bytes, from the start of the outermost input
+	What   string // the element's name
 	Err    error
 }
 
@@ -32,7 +30,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // Element is one tag, length and value.
 type Element struct {
 	Tag    byte
-	Offset int // of the value
+	Offset int // position of the value in the outermost input
 	Value  []byte
 }
 
@@ -43,22 +41,21 @@ type Reader struct {
 	pos  int
 }
 
-// NewReader reads the elements in data; base is added to offsets in errors.
+// NewReader returns a Reader for the elements in data. base is added to all reported offsets.
 func NewReader(data []byte, base int) *Reader { return &Reader{data: data, base: base} }
 
-// Sub reads the elements inside e.
+// Sub returns a Reader for the elements inside e.
 func (e Element) Sub() *Reader { return NewReader(e.Value, e.Offset) }
 
-// More tells whether bytes are left.
+// More reports whether unread bytes remain.
 func (r *Reader) More() bool { return r.pos < len(r.data) }
 
 func (r *Reader) fail(what string, err error) error {
 	return &Error{Offset: r.base + r.pos, What: what, Err: err}
 }
 
-// Next returns the next element. Lengths of up to four bytes are accepted, in
-// short or long form, minimal or not; the indefinite form (8.1.3.6) is not
-// used by IEC 61850 and refused.
+// Next returns the next element. It accepts the short length form, and the long form with up to four bytes, even if it
+// is not minimal. It rejects the indefinite form (X.690, 8.1.3.6), which IEC 61850 does not use.
 func (r *Reader) Next() (Element, error) {
 	rest := r.data[r.pos:]
 	if len(rest) < 2 {
@@ -66,7 +63,7 @@ func (r *Reader) Next() (Element, error) {
 	}
 	tag, length, head := rest[0], int(rest[1]), 2
 	if tag&0x1f == 0x1f {
-		return Element{}, r.fail("tag", errors.New("tags of several bytes are not used here"))
+		return Element{}, r.fail("tag", errors.New("tags of several bytes are not supported"))
 	}
 	if length&0x80 != 0 {
 		n := length & 0x7f
@@ -93,7 +90,7 @@ func (r *Reader) Next() (Element, error) {
 	return e, nil
 }
 
-// Expect returns the next element, which must bear the tag.
+// Expect returns the next element, or an error if it has a different tag. what names the element in errors.
 func (r *Reader) Expect(tag byte, what string) (Element, error) {
 	at := r.base + r.pos
 	e, err := r.Next()
@@ -166,9 +163,8 @@ func (e Element) Text(what string, limit int) (string, error) {
 	return string(e.Value), nil
 }
 
-// Printable is the value as text that can be shown and compared, whatever it
-// holds: NULs at its end are left out, as of a C string, and each other byte
-// that is not visible ASCII is written \xNN.
+// Printable returns any value as printable text. It drops trailing NULs, as in a C string, and writes each other byte
+// that is not visible ASCII as \xNN.
 func (e Element) Printable() string {
 	var text strings.Builder
 	for _, b := range bytes.TrimRight(e.Value, "\x00") {
@@ -181,7 +177,7 @@ func (e Element) Printable() string {
 	return text.String()
 }
 
-// CheckText tells why s cannot be a VisibleString of at most limit bytes.
+// CheckText returns an error unless s is a valid VisibleString of at most limit bytes.
 func CheckText(s string, limit int) error {
 	if len(s) > limit {
 		return fmt.Errorf("a string of %d bytes, at most %d are allowed", len(s), limit)

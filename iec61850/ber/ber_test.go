@@ -21,7 +21,7 @@ func element(t *testing.T, encoded []byte) Element {
 	return e
 }
 
-func TestUnsignedIsEncodedInTheFewestBytesAndReadBack(t *testing.T) {
+func TestUnsignedRoundTrip(t *testing.T) {
 	for _, c := range []struct {
 		n    uint64
 		want []byte
@@ -44,7 +44,7 @@ func TestUnsignedIsEncodedInTheFewestBytesAndReadBack(t *testing.T) {
 	}
 }
 
-func TestSignedIsEncodedInTheFewestBytesAndReadBack(t *testing.T) {
+func TestSignedRoundTrip(t *testing.T) {
 	for _, c := range []struct {
 		n    int64
 		want []byte
@@ -68,7 +68,7 @@ func TestSignedIsEncodedInTheFewestBytesAndReadBack(t *testing.T) {
 	}
 }
 
-func TestLengthsUseTheFewestBytesAndAreReadBack(t *testing.T) {
+func TestLengthRoundTrip(t *testing.T) {
 	for _, c := range []struct {
 		n    int
 		head []byte
@@ -92,7 +92,7 @@ func TestLengthsUseTheFewestBytesAndAreReadBack(t *testing.T) {
 	}
 }
 
-func TestFloatsAreReadBack(t *testing.T) {
+func TestFloatRoundTrip(t *testing.T) {
 	for _, f := range []float64{0, -1.5, 230.25, math.Inf(1)} {
 		if g, err := element(t, AppendFloat32(nil, 0x87, float32(f))).Float("f"); g != f || err != nil {
 			t.Errorf("single %v = %v, %v", f, g, err)
@@ -106,7 +106,7 @@ func TestFloatsAreReadBack(t *testing.T) {
 	}
 }
 
-func TestWhatDevicesSendIsAccepted(t *testing.T) {
+func TestAcceptsNonDER(t *testing.T) {
 	unsigned := func(e Element) (any, error) { return e.Unsigned("x", 32) }
 	signed := func(e Element) (any, error) { return e.Signed("x") }
 	boolean := func(e Element) (any, error) { return e.Bool("x") }
@@ -126,7 +126,8 @@ func TestWhatDevicesSendIsAccepted(t *testing.T) {
 		{"more leading zeros than any type has", []byte{0x85, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7}, unsigned, uint64(7)},
 		{"unsigned without its sign byte", []byte{0x86, 4, 0xff, 0xff, 0xff, 0xfe}, unsigned, uint64(1<<32 - 2)},
 		{"negative, not minimal", []byte{0x85, 4, 0xff, 0xff, 0xff, 0xfe}, signed, int64(-2)},
-		{"negative, with more than 8 bytes", []byte{0x85, 9, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfe}, signed, int64(-2)},
+		{"negative, with more than 8 bytes", []byte{0x85, 9, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfe},
+			signed, int64(-2)},
 		{"positive, with more than 8 bytes", []byte{0x85, 9, 0, 0, 0, 0, 0, 0, 0, 0, 5}, signed, int64(5)},
 	} {
 		if got, err := c.read(element(t, c.in)); got != c.want || err != nil {
@@ -135,7 +136,7 @@ func TestWhatDevicesSendIsAccepted(t *testing.T) {
 	}
 }
 
-func TestAWrongElementIsRefusedWithItsNameAndOffset(t *testing.T) {
+func TestErrorsHaveNameAndOffset(t *testing.T) {
 	expect := func(b []byte) error { _, err := NewReader(b, 100).Expect(0x80, "x"); return err }
 	value := func(read func(Element) error) func([]byte) error {
 		return func(b []byte) error {
@@ -194,7 +195,7 @@ func TestAWrongElementIsRefusedWithItsNameAndOffset(t *testing.T) {
 	}
 }
 
-func TestOffsetsCountFromTheOutermostElement(t *testing.T) {
+func TestOffsetsAreAbsolute(t *testing.T) {
 	inner := Append(AppendBool(nil, 0x83, true), 0x83, nil)
 	r := element(t, Append(nil, 0xa2, Append(nil, 0xa1, inner))).Sub()
 	e, err := r.Next()
@@ -210,8 +211,7 @@ func TestOffsetsCountFromTheOutermostElement(t *testing.T) {
 	}
 }
 
-// FuzzReader: any bytes are walked without a panic; what was read as a value
-// and is encoded again is read as the same value.
+// FuzzReader checks that no input causes a panic, and that every decoded value survives a round trip.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte{0x83, 1, 1, 0x85, 2, 0, 7, 0x87, 5, 8, 0, 0, 0, 0, 0x8a, 1, 'x'})
 	f.Add([]byte{0x80, 0x84, 0xff, 0xff, 0xff, 0xff, 0})

@@ -6,54 +6,58 @@ import (
 	"slices"
 )
 
-// maxDeviations bounds what is noted of one frame.
+// maxDeviations is the most deviations that are recorded for one frame.
 const maxDeviations = 16
 
-// Deviations are what a frame does otherwise than the standard has it, and was
-// read in spite of. A device in service cannot be mended by refusing its frames.
+// Deviations lists the ways in which a decoded frame violates the standard. Such frames are still accepted, because
+// rejecting them would not fix a device that is in service.
 type Deviations []*Error
 
-// Note keeps one; those behind the 16th are dropped.
+// Note records a deviation. Only the first 16 are kept.
 func (d *Deviations) Note(e *Error) {
 	if len(*d) < maxDeviations {
 		*d = append(*d, e)
 	}
 }
 
-// CheckLength notes a length field of the header (IEC 61850-8-1, annex C) that
-// leaves out a part of the PDU, or claims more than the frame's payload has.
+// CheckLength records a deviation if the header's length field (IEC 61850-8-1, annex C) is shorter than the PDU or
+// longer than the frame's payload.
 func (d *Deviations) CheckLength(field int, pdu Element, payload int) {
 	if end := pdu.Offset + len(pdu.Value); field < end || field > payload {
-		d.Note(&Error{Offset: 2, What: "length field", Err: fmt.Errorf("%d, the PDU ends at %d of %d bytes", field, end, payload)})
+		d.Note(&Error{
+			Offset: 2,
+			What:   "length field",
+			Err:    fmt.Errorf("%d, the PDU ends at %d of %d bytes", field, end, payload),
+		})
 	}
 }
 
-// noteError keeps an error of this package, if there is one.
+// noteError records err as a deviation if it is an *Error.
 func (d *Deviations) noteError(err error) {
 	if e, ok := errors.AsType[*Error](err); ok {
 		d.Note(e)
 	}
 }
 
-// numbers of fields that a SEQUENCE here may have, from 0.
-const numbers = 16
+// numFieldTags is the number of context-specific tags, starting at 0, that a SEQUENCE may use.
+const numFieldTags = 16
 
 var (
-	errTwice   = errors.New("the field is there twice; the first counts")
+	errTwice   = errors.New("duplicate field; the first one is used")
 	errUnknown = errors.New("an unknown field is skipped")
 	errMissing = errors.New("missing")
 )
 
-// Fields are the elements of a SEQUENCE by their context-specific tags
-// (X.690, 8.14). Their order does not matter.
+// Fields holds the elements of a SEQUENCE, indexed by their context-specific tags (X.690, 8.14). The elements may
+// appear in any sequence.
 type Fields struct {
-	at         [numbers]Element
+	at         [numFieldTags]Element
 	offset     int // of the SEQUENCE's value
 	deviations *Deviations
 }
 
-// Fields takes e apart. Unknown and repeated fields, and bytes at the end that
-// are no element, are noted and skipped.
+// Fields splits the SEQUENCE e into its fields. It skips unknown fields, duplicate fields and trailing garbage, and
+// records them in deviations.
 func (e Element) Fields(deviations *Deviations) Fields {
 	f := Fields{offset: e.Offset, deviations: deviations}
 	for r := e.Sub(); r.More(); {
@@ -64,7 +68,7 @@ func (e Element) Fields(deviations *Deviations) Fields {
 		}
 		number := field.Tag & 0x1f
 		switch {
-		case field.Tag&0xc0 != 0x80 || number >= numbers:
+		case field.Tag&0xc0 != 0x80 || number >= numFieldTags:
 			deviations.Note(&Error{Offset: field.Offset, What: "a field", Err: errUnknown})
 		case f.at[number].Tag != 0:
 			deviations.Note(&Error{Offset: field.Offset, What: "a field", Err: errTwice})
@@ -75,14 +79,13 @@ func (e Element) Fields(deviations *Deviations) Fields {
 	return f
 }
 
-// Optional returns the field with the tag, if it is there.
+// Optional returns the field with the tag, and whether it is present.
 func (f *Fields) Optional(tag byte) (Element, bool) {
-	e := f.at[tag&0x1f%numbers]
+	e := f.at[tag&0x1f%numFieldTags]
 	return e, e.Tag == tag
 }
 
-// Want is Optional for a field that the standard demands: without it the frame
-// is read all the same, and its absence noted.
+// Want is like Optional, but for a mandatory field. It records a missing field as a deviation.
 func (f *Fields) Want(tag byte, what string) (Element, bool) {
 	e, ok := f.Optional(tag)
 	if !ok {
@@ -91,8 +94,8 @@ func (f *Fields) Want(tag byte, what string) (Element, bool) {
 	return e, ok
 }
 
-// Text of a field; what is no VisibleString of at most limit bytes is noted,
-// and made printable.
+// Text returns a mandatory string field. If it is not a VisibleString of at most limit bytes, Text records a deviation
+// and returns a printable form.
 func (f *Fields) Text(tag byte, what string, limit int) string {
 	e, ok := f.Want(tag, what)
 	if !ok {
@@ -106,8 +109,8 @@ func (f *Fields) Text(tag byte, what string, limit int) string {
 	return s
 }
 
-// Unsigned of a field of at most bits bits, whatever its width; 0 where it
-// cannot be read, which is noted.
+// Unsigned returns a mandatory integer field whose value fits into the given number of bits. If the field is missing or
+// invalid, Unsigned records a deviation and returns 0.
 func (f *Fields) Unsigned(tag byte, what string, bits int) uint64 {
 	e, ok := f.Want(tag, what)
 	if !ok {
@@ -118,7 +121,7 @@ func (f *Fields) Unsigned(tag byte, what string, bits int) uint64 {
 	return n
 }
 
-// Number is Unsigned for a field without which the frame has no use.
+// Number is like Unsigned, but returns an error instead. It is for fields without which the frame is useless.
 func (f *Fields) Number(tag byte, what string, bits int) (uint64, error) {
 	e, ok := f.Optional(tag)
 	if !ok {
@@ -127,8 +130,8 @@ func (f *Fields) Number(tag byte, what string, bits int) (uint64, error) {
 	return e.Unsigned(what, bits)
 }
 
-// Uint16 of a field that may be left out, whatever its width; nil where there is
-// none, or none that can be read, which is noted.
+// Uint16 returns an optional 16-bit field, or nil if it is absent. An invalid field also yields nil, and is recorded as
+// a deviation.
 func (f *Fields) Uint16(tag byte, what string) *uint16 {
 	if _, ok := f.Optional(tag); !ok {
 		return nil
@@ -142,8 +145,8 @@ func (f *Fields) Uint16(tag byte, what string) *uint16 {
 	return &short
 }
 
-// Fixed is the value of a field that has size bytes, in the frame's memory; nil
-// when it is not there or has another size, which is noted.
+// Fixed returns an optional field of exactly size bytes, or nil if it is absent. A field of another size also yields
+// nil, and is recorded as a deviation. The result points into the frame.
 func (f *Fields) Fixed(tag byte, what string, size int) []byte {
 	e, ok := f.Optional(tag)
 	if !ok {
@@ -156,8 +159,8 @@ func (f *Fields) Fixed(tag byte, what string, size int) []byte {
 	return e.Value
 }
 
-// Flag is a BOOLEAN that is false when it is left out. One of another width than
-// a byte is noted, and true when any of its bits is set.
+// Flag returns an optional BOOLEAN field, which defaults to false. A field that is not one byte long is recorded as a
+// deviation, and is true if any bit is set.
 func (f *Fields) Flag(tag byte, what string) bool {
 	e, ok := f.Optional(tag)
 	if !ok {

@@ -1,5 +1,5 @@
-// Package ether sends and receives raw Ethernet frames with their VLAN tags.
-// It is the only room with raw sockets.
+// Package ether sends and receives raw Ethernet frames with their VLAN tags. It holds all the raw socket code for GOOSE
+// and Sampled Values.
 package ether
 
 import (
@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// MaxFrame bounds a frame without FCS, in bytes: header, VLAN tag, 1500 bytes
-// and the trailer of PRP (IEC 62439-3).
+// MaxFrame is the maximum size of a frame in bytes, without the FCS: the header, a VLAN tag, 1500 bytes of payload and
+// the PRP trailer (IEC 62439-3).
 const MaxFrame = 14 + 4 + maxPayload
 
 const maxPayload = 1500 + 6
@@ -22,7 +22,7 @@ type Addr [6]byte
 
 func (a Addr) String() string { return net.HardwareAddr(a[:]).String() }
 
-// ParseAddr reads aa:bb:cc:dd:ee:ff.
+// ParseAddr parses an address of the form aa:bb:cc:dd:ee:ff.
 func ParseAddr(s string) (Addr, error) {
 	hw, err := net.ParseMAC(s)
 	if err != nil || len(hw) != 6 {
@@ -58,19 +58,20 @@ type Frame struct {
 	VLAN      VLAN
 	EtherType uint16
 	Payload   []byte
-	// Received is the kernel's software time stamp; zero when sending.
+	// Received is the kernel's software timestamp of a received frame. It is not used for sending.
 	Received time.Time
-	// Leaving: the frame goes out by the interface at which it was heard (OpenStations).
+	// Leaving is true if the frame was captured on its way out of the interface. See OpenStations.
 	Leaving bool
 }
 
-// AppendFrame encodes the frame, without FCS.
+// AppendFrame appends the encoded frame to b, without the FCS.
 func AppendFrame(b []byte, f Frame) ([]byte, error) {
 	if f.VLAN.Priority > 7 || f.VLAN.ID > 0xfff {
 		return nil, fmt.Errorf("encode frame: VLAN priority %d or id %d is out of range", f.VLAN.Priority, f.VLAN.ID)
 	}
 	if len(f.Payload) > maxPayload {
-		return nil, fmt.Errorf("encode frame: a payload of %d bytes, at most %d are allowed", len(f.Payload), maxPayload)
+		return nil, fmt.Errorf("encode frame: a payload of %d bytes, at most %d are allowed",
+			len(f.Payload), maxPayload)
 	}
 	b = append(b, f.Dst[:]...)
 	b = append(b, f.Src[:]...)
@@ -98,7 +99,8 @@ func DecodeFrame(b []byte) (Frame, error) {
 		rest = rest[4:]
 	}
 	if len(rest) > maxPayload {
-		return Frame{}, fmt.Errorf("decode frame: a payload of %d bytes at offset %d, at most %d are allowed", len(rest), len(b)-len(rest), maxPayload)
+		return Frame{}, fmt.Errorf("decode frame: a payload of %d bytes at offset %d, at most %d are allowed",
+			len(rest), len(b)-len(rest), maxPayload)
 	}
 	f.Payload = rest
 	return f, nil

@@ -12,8 +12,13 @@ var (
 	gooseDst = Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x01}
 )
 
-func TestAFrameIsReadBack(t *testing.T) {
-	for _, vlan := range []VLAN{{}, {Present: true}, {Present: true, Priority: 4, ID: 5}, {Present: true, Priority: 7, DEI: true, ID: 4095}} {
+func TestFrameRoundTrip(t *testing.T) {
+	for _, vlan := range []VLAN{
+		{},
+		{Present: true},
+		{Present: true, Priority: 4, ID: 5},
+		{Present: true, Priority: 7, DEI: true, ID: 4095},
+	} {
 		for _, size := range []int{0, 1, maxPayload} {
 			want := Frame{Dst: gooseDst, Src: stationA, VLAN: vlan, EtherType: 0x88b8, Payload: make([]byte, size)}
 			b, err := AppendFrame(nil, want)
@@ -27,15 +32,21 @@ func TestAFrameIsReadBack(t *testing.T) {
 	}
 }
 
-func TestTheBytesAreThoseOfTheStandard(t *testing.T) {
-	b, err := AppendFrame(nil, Frame{Dst: gooseDst, Src: stationA, VLAN: VLAN{Present: true, Priority: 4, DEI: true, ID: 0x123}, EtherType: 0x88b8, Payload: []byte{9}})
+func TestFrameEncoding(t *testing.T) {
+	b, err := AppendFrame(nil, Frame{
+		Dst:       gooseDst,
+		Src:       stationA,
+		VLAN:      VLAN{Present: true, Priority: 4, DEI: true, ID: 0x123},
+		EtherType: 0x88b8,
+		Payload:   []byte{9},
+	})
 	want := []byte{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x01, 0x52, 0x54, 0, 0, 0, 1, 0x81, 0x00, 0x91, 0x23, 0x88, 0xb8, 9}
 	if err != nil || !bytes.Equal(b, want) {
 		t.Errorf("AppendFrame() = % x, %v; want % x", b, err, want)
 	}
 }
 
-func TestWhatIsNoFrameIsRefused(t *testing.T) {
+func TestRejectsInvalidFrames(t *testing.T) {
 	tagged := append(make([]byte, 12), 0x81, 0x00)
 	for _, c := range []struct {
 		in   []byte
@@ -52,14 +63,18 @@ func TestWhatIsNoFrameIsRefused(t *testing.T) {
 			t.Errorf("DecodeFrame(%d bytes) = %v; want %q", len(c.in), err, c.want)
 		}
 	}
-	for _, f := range []Frame{{VLAN: VLAN{Priority: 8}}, {VLAN: VLAN{ID: 4096}}, {Payload: make([]byte, maxPayload+1)}} {
+	for _, f := range []Frame{
+		{VLAN: VLAN{Priority: 8}},
+		{VLAN: VLAN{ID: 4096}},
+		{Payload: make([]byte, maxPayload+1)},
+	} {
 		if _, err := AppendFrame(nil, f); err == nil {
 			t.Errorf("AppendFrame(%+v) accepts it", f.VLAN)
 		}
 	}
 }
 
-func TestAddressesAreReadAndWritten(t *testing.T) {
+func TestParseAddr(t *testing.T) {
 	if a, err := ParseAddr("01:0c:cd:01:00:01"); err != nil || a != gooseDst || a.String() != "01:0c:cd:01:00:01" {
 		t.Errorf("ParseAddr() = %v, %v", a, err)
 	}
@@ -70,11 +85,11 @@ func TestAddressesAreReadAndWritten(t *testing.T) {
 	}
 }
 
-// FuzzDecodeFrame: any bytes are decoded or refused without a panic, and what
-// was decoded is encoded as the same bytes.
+// FuzzDecodeFrame checks that no input causes a panic, and that a decoded frame encodes to the same bytes.
 func FuzzDecodeFrame(f *testing.F) {
 	for _, vlan := range []VLAN{{}, {Present: true, Priority: 4}} {
-		b, err := AppendFrame(nil, Frame{Dst: gooseDst, Src: stationA, VLAN: vlan, EtherType: 0x88b8, Payload: []byte("payload")})
+		b, err := AppendFrame(nil,
+			Frame{Dst: gooseDst, Src: stationA, VLAN: vlan, EtherType: 0x88b8, Payload: []byte("payload")})
 		if err != nil {
 			f.Fatal(err)
 		}

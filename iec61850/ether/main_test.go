@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// insideVariable is set for the copy of this program that runs in a network
-// namespace of its own, where it may open raw sockets and make interfaces.
+// insideVariable is set for the child process that runs the tests in its own network namespace, where it may open raw
+// sockets and create interfaces.
 const insideVariable = "BUMPLESS_ETHER_TEST_INSIDE"
 
-// noNamespace is the exit status of a copy that cannot work in its namespace.
+// noNamespace is the child's exit status if it cannot use its network namespace.
 const noNamespace = 97
 
 func TestMain(m *testing.M) {
@@ -29,8 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runInside uses a user namespace where the kernel allows one; otherwise it
-// needs root.
+// runInside runs the tests in a new network namespace. It tries a user namespace first, and otherwise needs root.
 func runInside() int {
 	status := noNamespace
 	for _, user := range []bool{true, false} {
@@ -55,7 +54,7 @@ func runInside() int {
 		}
 	}
 	if status == noNamespace {
-		fmt.Fprintln(os.Stderr, "raw sockets are tested in a network namespace: this kernel gives none without root")
+		fmt.Fprintln(os.Stderr, "the raw socket tests need a network namespace, which this kernel allows only for root")
 	}
 	return status
 }
@@ -69,7 +68,7 @@ func ip(args ...string) error {
 
 var pairs atomic.Int32
 
-// wire makes two interfaces that are joined by a cable.
+// wire creates a veth pair and returns the names of its two interfaces.
 func wire(t *testing.T) (left, right string) {
 	t.Helper()
 	n := pairs.Add(1)
@@ -86,7 +85,7 @@ func wire(t *testing.T) (left, right string) {
 	return left, right
 }
 
-// bringUp waits for the carriers too: until then frames are dropped.
+// bringUp brings the interfaces up and waits for their carriers, because frames are dropped until then.
 func bringUp(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {

@@ -16,36 +16,36 @@ import (
 
 // Conn is a raw socket on one interface.
 type Conn struct {
-	// file gives the descriptor to the runtime's poller, which wakes Receive at
-	// its deadline and on Close, and never lets a call use a descriptor that
-	// was closed and given to somebody else.
+	// file registers the socket with the runtime's poller. That wakes Receive on its deadline and on Close, and
+	// prevents the use of a descriptor that has been closed and reused.
 	file    *os.File
 	raw     syscall.RawConn
 	name    string
 	address Addr
 	closed  atomic.Bool
 
-	// Of Receive, which one goroutine calls at a time.
+	// The fields below belong to Receive, which only one goroutine calls at a time.
 	deadline time.Time
 	buffer   []byte
 	control  []byte
-	attempt  func(fd uintptr) bool // made once, so that a frame costs no allocation
-	n, oobn  int                   // what the last attempt brought
+	attempt  func(fd uintptr) bool // created once, to avoid an allocation per frame
+	n, oobn  int                   // lengths of the last frame and of its control data
 	leaving  bool
 	err      error
 }
 
-// maxEtherTypes keeps the jumps of the filter within their 8 bits.
+// maxEtherTypes is the most EtherTypes in one filter. BPF jump offsets have only 8 bits.
 const maxEtherTypes = 64
 
-// receiveBuffer holds 2 s of 20 streams at 4800/s: a reader may be stalled.
+// receiveBuffer is the socket buffer size in bytes. It holds 2 s of 20 streams at 4800 frames/s, in case the reader
+// stalls.
 const receiveBuffer = 32 << 20
 
-// Open opens the interface for frames of the given EtherTypes; all multicast is
-// let in. Without EtherTypes it only sends.
+// Open opens a raw socket on the interface that receives frames of the given EtherTypes, for all multicast addresses.
+// Without EtherTypes the Conn can only send.
 //
-// The socket is bound to every protocol and filtered in the kernel, because one
-// bound to 0x88b8 gets tagged frames with the tag silently lost.
+// The socket is bound to all protocols and uses a kernel filter. A socket that is bound to 0x88b8 would receive tagged
+// frames without their VLAN tag.
 func Open(name string, etherTypes ...uint16) (*Conn, error) {
 	if len(etherTypes) > maxEtherTypes {
 		return nil, fmt.Errorf("open interface %s: %d EtherTypes, at most %d", name, len(etherTypes), maxEtherTypes)
@@ -53,24 +53,24 @@ func Open(name string, etherTypes ...uint16) (*Conn, error) {
 	return openWith(name, program(etherTypes), true)
 }
 
-// Direction of frames through a port of a bridge.
+// Direction is the direction in which frames pass through a bridge port.
 type Direction bool
 
-// Directions: into the bridge, or out of it.
+// In selects frames that enter the bridge, and Out selects frames that leave it.
 const (
 	In  Direction = false
 	Out Direction = true
 )
 
-// OpenPort listens at a port of a bridge to one station. A port passes every frame in
-// any case, so that nothing of the interface is changed; the kernel logs each change.
+// OpenPort captures the frames from one source address on a bridge port, in one direction. It does not enable
+// all-multicast mode. A bridge port receives every frame anyway, and the kernel would log each mode change.
 func OpenPort(name string, src Addr, to Direction) (*Conn, error) {
 	return openWith(name, portProgram(src, to), false)
 }
 
-// OpenStreams listens at a port of a bridge to what is sent to one of the addresses, in both
-// directions. Without addresses, or with more than maxAddresses, it hears every frame of the
-// EtherTypes. Nothing of the interface is changed, as in OpenPort.
+// OpenStreams captures the frames to the given destination addresses on a bridge port, in both directions. With no
+// addresses, or more than 512, it captures all frames of the EtherTypes instead. Like OpenPort, it does not change the
+// interface's mode.
 func OpenStreams(name string, to []Addr, etherTypes ...uint16) (*Conn, error) {
 	return openWith(name, streamsProgram(to, etherTypes), false)
 }
@@ -109,7 +109,7 @@ func attachFilter(fd int, filter []unix.SockFilter) error {
 	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog)
 }
 
-// maxAddresses keeps a filter below the kernel's 4096 instructions.
+// maxAddresses is the most addresses in one filter, so that it stays below the kernel's limit of 4096 instructions.
 const maxAddresses = 512
 
 func openWith(name string, filter []unix.SockFilter, multicast bool) (*Conn, error) {
@@ -125,7 +125,12 @@ func openWith(name string, filter []unix.SockFilter, multicast bool) (*Conn, err
 		unix.Close(fd)
 		return nil, fmt.Errorf("open interface %s: %w", name, err)
 	}
-	c := &Conn{file: os.NewFile(uintptr(fd), name), name: name, buffer: make([]byte, MaxFrame+64), control: make([]byte, 256)}
+	c := &Conn{
+		file:    os.NewFile(uintptr(fd), name),
+		name:    name,
+		buffer:  make([]byte, MaxFrame+64),
+		control: make([]byte, 256),
+	}
 	copy(c.address[:], ifc.HardwareAddr)
 	c.attempt = c.receiveNow
 	if c.raw, err = c.file.SyscallConn(); err != nil {
@@ -136,7 +141,7 @@ func openWith(name string, filter []unix.SockFilter, multicast bool) (*Conn, err
 }
 
 func configure(fd, index int, filter []unix.SockFilter, multicast bool) error {
-	// Filter first, bind last: no frame of another kind slips in between.
+	// Attach the filter before binding, so that no unfiltered frame is queued.
 	if err := attachFilter(fd, filter); err != nil {
 		return fmt.Errorf("attach the filter: %w", err)
 	}
@@ -147,7 +152,7 @@ func configure(fd, index int, filter []unix.SockFilter, multicast bool) error {
 		return fmt.Errorf("SO_TIMESTAMPNS: %w", err)
 	}
 	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer); err != nil {
-		// Not root in the first user namespace: as much as is allowed.
+		// SO_RCVBUFFORCE needs root in the initial user namespace. Fall back to the largest allowed size.
 		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer); err != nil {
 			return fmt.Errorf("SO_RCVBUF: %w", err)
 		}
@@ -161,35 +166,35 @@ func configure(fd, index int, filter []unix.SockFilter, multicast bool) error {
 	return unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: htons(unix.ETH_P_ALL), Ifindex: index})
 }
 
-// Words of the filters' programs.
+// Opcodes and constants for the classic BPF filters.
 const (
-	loadByte = unix.BPF_LD | unix.BPF_B | unix.BPF_ABS
-	loadHalf = unix.BPF_LD | unix.BPF_H | unix.BPF_ABS
-	loadWord = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS
-	equal    = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
-	ret      = unix.BPF_RET | unix.BPF_K
-	skfType  = 0xfffff000 + 4 // SKF_AD_OFF + SKF_AD_PKTTYPE
-	whole    = 0x40000        // bytes of an accepted frame
+	loadByte  = unix.BPF_LD | unix.BPF_B | unix.BPF_ABS
+	loadHalf  = unix.BPF_LD | unix.BPF_H | unix.BPF_ABS
+	loadWord  = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS
+	equal     = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
+	ret       = unix.BPF_RET | unix.BPF_K
+	skfType   = 0xfffff000 + 4 // SKF_AD_OFF + SKF_AD_PKTTYPE
+	acceptAll = 0x40000        // return value that accepts the acceptAll frame
 )
 
-// program accepts frames of the EtherTypes that came in (not our own). The
-// kernel has taken the VLAN tag off before a filter sees the frame.
+// program returns a filter that accepts incoming frames of the EtherTypes. The kernel removes the VLAN tag before the
+// filter runs.
 func program(etherTypes []uint16) []unix.SockFilter {
 	n := len(etherTypes)
 	p := []unix.SockFilter{
 		{Code: loadByte, K: skfType},
-		{Code: equal, K: unix.PACKET_OUTGOING, Jt: uint8(n + 1)}, // to the reject
+		{Code: equal, K: unix.PACKET_OUTGOING, Jt: uint8(n + 1)}, // jump to reject
 		{Code: loadHalf, K: 12},
 	}
 	for i, t := range etherTypes {
-		p = append(p, unix.SockFilter{Code: equal, K: uint32(t), Jt: uint8(n - i)}) // to the accept
+		p = append(p, unix.SockFilter{Code: equal, K: uint32(t), Jt: uint8(n - i)}) // jump to accept
 	}
-	return append(p, unix.SockFilter{Code: ret, K: 0}, unix.SockFilter{Code: ret, K: whole})
+	return append(p, unix.SockFilter{Code: ret, K: 0}, unix.SockFilter{Code: ret, K: acceptAll})
 }
 
-// portProgram accepts frames from src in one direction.
+// portProgram returns a filter that accepts frames from src in one direction.
 func portProgram(src Addr, to Direction) []unix.SockFilter {
-	direction := unix.SockFilter{Code: equal, K: unix.PACKET_OUTGOING, Jt: 5} // to the reject
+	direction := unix.SockFilter{Code: equal, K: unix.PACKET_OUTGOING, Jt: 5} // jump to reject
 	if to == Out {
 		direction.Jt, direction.Jf = 0, 5
 	}
@@ -200,35 +205,38 @@ func portProgram(src Addr, to Direction) []unix.SockFilter {
 		{Code: equal, K: binary.BigEndian.Uint32(src[:]), Jf: 3},
 		{Code: loadHalf, K: 10},
 		{Code: equal, K: uint32(binary.BigEndian.Uint16(src[4:])), Jf: 1},
-		{Code: ret, K: whole},
+		{Code: ret, K: acceptAll},
 		{Code: ret, K: 0},
 	}
 }
 
-// addressProgram accepts frames to one of the addresses.
+// addressProgram returns a filter that accepts frames to any of the addresses.
 func addressProgram(to []Addr) []unix.SockFilter {
 	var p []unix.SockFilter
 	for _, a := range to {
-		p = append(p, unix.SockFilter{Code: loadWord, K: 0}, unix.SockFilter{Code: equal, K: binary.BigEndian.Uint32(a[:]), Jf: 3},
-			unix.SockFilter{Code: loadHalf, K: 4}, unix.SockFilter{Code: equal, K: uint32(binary.BigEndian.Uint16(a[4:])), Jf: 1},
-			unix.SockFilter{Code: ret, K: whole})
+		p = append(p,
+			unix.SockFilter{Code: loadWord, K: 0},
+			unix.SockFilter{Code: equal, K: binary.BigEndian.Uint32(a[:]), Jf: 3},
+			unix.SockFilter{Code: loadHalf, K: 4},
+			unix.SockFilter{Code: equal, K: uint32(binary.BigEndian.Uint16(a[4:])), Jf: 1},
+			unix.SockFilter{Code: ret, K: acceptAll})
 	}
 	return append(p, unix.SockFilter{Code: ret, K: 0})
 }
 
-// typeProgram accepts frames of the EtherTypes in both directions. One that leaves the host
-// may still have its VLAN tag where a received one has its EtherType.
+// typeProgram returns a filter that accepts frames of the EtherTypes in both directions. It also accepts the 802.1Q
+// type, because an outgoing frame may still contain its VLAN tag.
 func typeProgram(etherTypes []uint16) []unix.SockFilter {
 	p := []unix.SockFilter{{Code: loadHalf, K: 12}}
 	for _, t := range append([]uint16{tpid8021Q}, etherTypes...) {
-		p = append(p, unix.SockFilter{Code: equal, K: uint32(t), Jf: 1}, unix.SockFilter{Code: ret, K: whole})
+		p = append(p, unix.SockFilter{Code: equal, K: uint32(t), Jf: 1}, unix.SockFilter{Code: ret, K: acceptAll})
 	}
 	return append(p, unix.SockFilter{Code: ret, K: 0})
 }
 
 func htons(n uint16) uint16 { return n<<8 | n>>8 }
 
-// Address of the interface.
+// Address returns the interface's MAC address.
 func (c *Conn) Address() Addr { return c.address }
 
 // Send sends one frame. A zero Src becomes the interface's address.
@@ -242,8 +250,8 @@ func (c *Conn) Send(f Frame) error {
 	}
 	err = c.write(b)
 	if errors.Is(err, unix.ENETDOWN) {
-		// The kernel tells once that the interface was down, even if it is up
-		// again: this frame must not be lost for it.
+		// The kernel reports once that the interface was down, even if it is up again. Retry, so that this frame is not
+		// lost.
 		err = c.write(b)
 	}
 	if err != nil {
@@ -271,9 +279,9 @@ func (c *Conn) failed(what string, err error) error {
 	return fmt.Errorf("%s on %s: %w", what, c.name, err)
 }
 
-// Receive waits for the next frame. Its Payload is valid until the next call.
-// After Close it returns net.ErrClosed; past the deadline (when not zero),
-// os.ErrDeadlineExceeded, even if a frame waits. Only one goroutine may call it.
+// Receive waits for the next frame, whose Payload is valid until the next call. It returns net.ErrClosed after Close.
+// It returns os.ErrDeadlineExceeded after a non-zero deadline, even if a frame is queued. Only one goroutine may call
+// Receive at a time.
 func (c *Conn) Receive(deadline time.Time) (Frame, error) {
 	if deadline != c.deadline {
 		if err := c.file.SetReadDeadline(deadline); err != nil {
@@ -289,13 +297,13 @@ func (c *Conn) Receive(deadline time.Time) (Frame, error) {
 		case err != nil:
 			return Frame{}, c.failed("receive", err)
 		case errors.Is(c.err, unix.ENETDOWN):
-			continue // told once; the interface may come back
+			continue // reported only once; the interface may come back up
 		case c.err != nil:
 			return Frame{}, c.failed("receive", c.err)
 		}
 		f, err := DecodeFrame(c.buffer[:c.n])
 		if err != nil {
-			continue // longer than any frame: the filter passes no shorter one
+			continue // skip an oversized frame
 		}
 		readControl(c.control[:c.oobn], &f)
 		f.Leaving = c.leaving
@@ -303,7 +311,7 @@ func (c *Conn) Receive(deadline time.Time) (Frame, error) {
 	}
 }
 
-// receiveNow tells the poller whether it got something, a frame or an error.
+// receiveNow tries one non-blocking read. It reports whether it got a frame or an error, as opposed to EAGAIN.
 func (c *Conn) receiveNow(fd uintptr) bool {
 	var from unix.Sockaddr
 	c.n, c.oobn, _, from, c.err = unix.Recvmsg(int(fd), c.buffer, c.control, 0)
@@ -312,7 +320,7 @@ func (c *Conn) receiveNow(fd uintptr) bool {
 	return !errors.Is(c.err, unix.EAGAIN)
 }
 
-// readControl takes the VLAN tag and the time stamp out of the ancillary data.
+// readControl copies the VLAN tag and the timestamp from the ancillary data into f.
 func readControl(oob []byte, f *Frame) {
 	for len(oob) >= unix.SizeofCmsghdr {
 		header, data, rest, err := unix.ParseOneSocketControlMessage(oob)
@@ -320,7 +328,8 @@ func readControl(oob []byte, f *Frame) {
 			return
 		}
 		switch {
-		case header.Level == unix.SOL_PACKET && header.Type == unix.PACKET_AUXDATA && len(data) >= int(unsafe.Sizeof(unix.TpacketAuxdata{})):
+		case header.Level == unix.SOL_PACKET && header.Type == unix.PACKET_AUXDATA &&
+			len(data) >= int(unsafe.Sizeof(unix.TpacketAuxdata{})):
 			// struct tpacket_auxdata: status, len, snaplen (u32), mac, net, tci, tpid (u16)
 			status := binary.NativeEndian.Uint32(data)
 			if status&unix.TP_STATUS_VLAN_VALID != 0 {
@@ -333,7 +342,7 @@ func readControl(oob []byte, f *Frame) {
 	}
 }
 
-// Close ends the socket. A waiting Receive returns at once; twice is harmless.
+// Close closes the socket and unblocks Receive. It may be called more than once.
 func (c *Conn) Close() error {
 	if c.closed.Swap(true) {
 		return nil

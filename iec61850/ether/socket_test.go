@@ -45,8 +45,8 @@ func receive(t *testing.T, c *Conn) Frame {
 	return f
 }
 
-// silent wants that nothing comes.
-func silent(t *testing.T, c *Conn) {
+// expectNoFrame fails the test if a frame arrives within 200 ms.
+func expectNoFrame(t *testing.T, c *Conn) {
 	t.Helper()
 	if f, err := c.Receive(time.Now().Add(200 * time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("Receive() = %+v, %v; want nothing", f, err)
@@ -57,18 +57,23 @@ func frame(etherType uint16, payload string) Frame {
 	return Frame{Dst: gooseDst, EtherType: etherType, Payload: []byte(payload)}
 }
 
-func TestAVLANTagSurvivesReception(t *testing.T) {
+func TestVLANTagIsReceived(t *testing.T) {
 	left, right := wire(t)
 	from, to := open(t, left), open(t, right, gooseType)
 	for _, vlan := range []VLAN{
-		{}, {Present: true, Priority: 4}, {Present: true, Priority: 4, ID: 5}, {Present: true, Priority: 7, ID: 4095, DEI: true}, {Present: true, ID: 1},
+		{},
+		{Present: true, Priority: 4},
+		{Present: true, Priority: 4, ID: 5},
+		{Present: true, Priority: 7, ID: 4095, DEI: true},
+		{Present: true, ID: 1},
 	} {
 		f := frame(gooseType, strings.Repeat("x", 60))
 		f.VLAN = vlan
 		before := time.Now()
 		send(t, from, f)
 		got := receive(t, to)
-		if got.VLAN != vlan || got.Dst != gooseDst || got.Src != from.Address() || got.EtherType != gooseType || !bytes.Equal(got.Payload, f.Payload) {
+		if got.VLAN != vlan || got.Dst != gooseDst || got.Src != from.Address() || got.EtherType != gooseType ||
+			!bytes.Equal(got.Payload, f.Payload) {
 			t.Errorf("received %+v; want %+v from %v", got, f, from.Address())
 		}
 		if got.Received.Before(before.Add(-time.Second)) || got.Received.After(time.Now().Add(time.Second)) {
@@ -77,7 +82,7 @@ func TestAVLANTagSurvivesReception(t *testing.T) {
 	}
 }
 
-func TestTheSourceAddressIsKeptWhenItIsGiven(t *testing.T) {
+func TestSendKeepsSourceAddress(t *testing.T) {
 	left, right := wire(t)
 	from, to := open(t, left), open(t, right, gooseType)
 	f := frame(gooseType, "x")
@@ -88,12 +93,14 @@ func TestTheSourceAddressIsKeptWhenItIsGiven(t *testing.T) {
 	}
 }
 
-func TestTheFilterDropsOtherEtherTypes(t *testing.T) {
+func TestFilterDropsOtherTypes(t *testing.T) {
 	left, right := wire(t)
-	from, goose, both, none := open(t, left), open(t, right, gooseType), open(t, right, gooseType, svType), open(t, right)
+	from, goose, both, none := open(t, left), open(t, right, gooseType), open(t, right, gooseType, svType), open(t,
+		right)
 	tagged := frame(svType, "tagged SV")
 	tagged.VLAN = VLAN{Present: true, Priority: 4}
-	for _, f := range []Frame{frame(0x0800, "IPv4"), frame(svType, "SV"), tagged, frame(0x88b9, "GSE"), frame(gooseType, "GOOSE")} {
+	for _, f := range []Frame{frame(0x0800, "IPv4"), frame(svType, "SV"), tagged, frame(0x88b9, "GSE"),
+		frame(gooseType, "GOOSE")} {
 		send(t, from, f)
 	}
 	for c, want := range map[*Conn][]string{goose: {"GOOSE"}, both: {"SV", "tagged SV", "GOOSE"}, none: nil} {
@@ -102,7 +109,7 @@ func TestTheFilterDropsOtherEtherTypes(t *testing.T) {
 				t.Errorf("received %q; want %q", got.Payload, payload)
 			}
 		}
-		silent(t, c)
+		expectNoFrame(t, c)
 	}
 }
 
@@ -113,25 +120,25 @@ func TestOwnFramesAreNotReceived(t *testing.T) {
 	if got := receive(t, peer); string(got.Payload) != "mine" {
 		t.Errorf("the peer received %q", got.Payload)
 	}
-	silent(t, sender)
-	silent(t, neighbour) // another socket on the interface that sent it
+	expectNoFrame(t, sender)
+	expectNoFrame(t, neighbour) // another socket on the interface that sent it
 	send(t, peer, frame(gooseType, "yours"))
 	if got := receive(t, sender); string(got.Payload) != "yours" {
 		t.Errorf("received %q; want the peer's frame", got.Payload)
 	}
 }
 
-func TestAStationIsHeardAtAPortInOneDirection(t *testing.T) {
+func TestOpenPortOneDirection(t *testing.T) {
 	left, right := wire(t)
 	for _, c := range []struct {
 		port string
 		to   Direction
 	}{{left, Out}, {right, In}} {
-		ear, err := OpenPort(c.port, stationA, c.to)
+		capture, err := OpenPort(c.port, stationA, c.to)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer ear.Close()
+		defer capture.Close()
 		from := func(conn *Conn, src Addr, payload string) {
 			f := frame(gooseType, payload)
 			f.Src, f.VLAN = src, VLAN{Present: true, Priority: 4, ID: 5}
@@ -140,22 +147,22 @@ func TestAStationIsHeardAtAPortInOneDirection(t *testing.T) {
 		from(open(t, right), stationA, "from right to left")
 		from(open(t, left), Addr{0x52, 0x54, 0, 0, 0, 2}, "of another station")
 		from(open(t, left), stationA, "from left to right")
-		f := receive(t, ear)
+		f := receive(t, capture)
 		if f.Src != stationA || string(f.Payload) != "from left to right" || f.VLAN.ID != 5 || f.Received.IsZero() {
 			t.Errorf("at %s Receive() = %+v; want what %v sends from left to right", c.port, f, stationA)
 		}
-		silent(t, ear)
+		expectNoFrame(t, capture)
 	}
 }
 
-func TestStationsAreHeardOnBothSidesOfAPortInOrder(t *testing.T) {
+func TestOpenStationsKeepsSequence(t *testing.T) {
 	left, right := wire(t)
 	other := Addr{0x52, 0x54, 0, 0, 0, 2}
-	ear, err := OpenStations(left, []Addr{other, stationA})
+	capture, err := OpenStations(left, []Addr{other, stationA})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ear.Close()
+	defer capture.Close()
 	from := func(port string, src Addr, payload string) {
 		f := frame(gooseType, payload)
 		f.Src = src
@@ -165,37 +172,38 @@ func TestStationsAreHeardOnBothSidesOfAPortInOrder(t *testing.T) {
 	from(left, Addr{0x52, 0x54, 0, 0, 0, 3}, "of a stranger")
 	from(right, other, "comes")
 	for _, want := range []string{"leaves", "comes"} {
-		if f := receive(t, ear); string(f.Payload) != want || f.Leaving != (want == "leaves") {
+		if f := receive(t, capture); string(f.Payload) != want || f.Leaving != (want == "leaves") {
 			t.Errorf("Receive() = %q, leaving %v; want %q", f.Payload, f.Leaving, want)
 		}
 	}
-	silent(t, ear)
+	expectNoFrame(t, capture)
 }
 
-func TestStreamsAreHeardAtAPortInBothDirections(t *testing.T) {
+func TestOpenStreamsBothDirections(t *testing.T) {
 	left, right := wire(t)
 	other := Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x02}
 	for what, to := range map[string][]Addr{"by address": {other, gooseDst}, "by EtherType": nil} {
-		ear, err := OpenStreams(left, to, gooseType)
+		capture, err := OpenStreams(left, to, gooseType)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer ear.Close()
+		defer capture.Close()
 		for _, from := range []string{right, left} {
 			f := frame(gooseType, "from "+from)
 			f.VLAN = VLAN{Present: true, Priority: 4, ID: 5}
 			stranger := Frame{Dst: Addr{0x01, 0x0c, 0xcd, 0x04, 0, 1}, EtherType: svType, Payload: []byte("x")}
 			send(t, open(t, from), stranger)
 			send(t, open(t, from), f)
-			if got := receive(t, ear); string(got.Payload) != "from "+from || got.EtherType != gooseType || got.VLAN.ID != 5 || got.Received.IsZero() {
+			if got := receive(t, capture); string(got.Payload) != "from "+from || got.EtherType != gooseType ||
+				got.VLAN.ID != 5 || got.Received.IsZero() {
 				t.Errorf("%s, Receive() = %+v; want the frame from %s", what, got, from)
 			}
 		}
-		silent(t, ear)
+		expectNoFrame(t, capture)
 	}
 }
 
-func TestABurstIsKeptInOrderForAReaderThatComesLate(t *testing.T) {
+func TestBurstIsBuffered(t *testing.T) {
 	left, right := wire(t)
 	from, to := open(t, left), open(t, right, gooseType)
 	for i := range 100 {
@@ -208,13 +216,14 @@ func TestABurstIsKeptInOrderForAReaderThatComesLate(t *testing.T) {
 	}
 }
 
-func TestReceiveEndsAtItsDeadline(t *testing.T) {
+func TestReceiveDeadline(t *testing.T) {
 	left, right := wire(t)
 	from, to := open(t, left), open(t, right, gooseType)
 	for _, wait := range []time.Duration{-time.Second, 0, 5 * time.Millisecond, 150 * time.Millisecond} {
 		begin := time.Now()
 		_, err := to.Receive(begin.Add(wait))
-		if took := time.Since(begin); !errors.Is(err, os.ErrDeadlineExceeded) || took < wait || took > wait+5*time.Second {
+		if took := time.Since(begin); !errors.Is(err, os.ErrDeadlineExceeded) || took < wait ||
+			took > wait+5*time.Second {
 			t.Errorf("Receive(in %v) = %v after %v", wait, err, took)
 		}
 	}
@@ -224,11 +233,11 @@ func TestReceiveEndsAtItsDeadline(t *testing.T) {
 	}
 }
 
-func TestADeadlineIsAsFineAsTheClock(t *testing.T) {
+func TestDeadlineIsPrecise(t *testing.T) {
 	_, right := wire(t)
 	to := open(t, right, gooseType)
 	best := time.Hour
-	for range 20 { // the machine may be slow now and then, not each time
+	for range 20 { // take the best of 20, because the machine may be busy
 		begin := time.Now()
 		if _, err := to.Receive(begin.Add(2 * time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatal(err)
@@ -240,7 +249,7 @@ func TestADeadlineIsAsFineAsTheClock(t *testing.T) {
 	}
 }
 
-func TestCloseWakesReceiveAndReleasesTheDescriptor(t *testing.T) {
+func TestCloseUnblocksReceive(t *testing.T) {
 	_, right := wire(t)
 	before := descriptors(t)
 	c := open(t, right, gooseType)
@@ -249,7 +258,7 @@ func TestCloseWakesReceiveAndReleasesTheDescriptor(t *testing.T) {
 		_, err := c.Receive(time.Time{})
 		ended <- err
 	}()
-	time.Sleep(50 * time.Millisecond) // most likely it waits by now; either way it must end
+	time.Sleep(50 * time.Millisecond) // Receive is probably blocked by now; it must return either way
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +284,7 @@ func descriptors(t *testing.T) int {
 	return len(list)
 }
 
-func TestAClosedConnectionSaysSo(t *testing.T) {
+func TestUseAfterClose(t *testing.T) {
 	left, _ := wire(t)
 	c := open(t, left, gooseType)
 	for range 2 {
@@ -293,13 +302,13 @@ func TestAClosedConnectionSaysSo(t *testing.T) {
 	}
 }
 
-func TestAnInterfaceMayGoDownAndComeBack(t *testing.T) {
+func TestInterfaceDownAndUp(t *testing.T) {
 	left, right := wire(t)
 	from, to := open(t, left), open(t, right, gooseType)
 	if err := ip("link", "set", right, "down"); err != nil {
 		t.Fatal(err)
 	}
-	silent(t, to)
+	expectNoFrame(t, to)
 	if err := ip("link", "set", left, "down"); err != nil {
 		t.Fatal(err)
 	}
@@ -313,18 +322,20 @@ func TestAnInterfaceMayGoDownAndComeBack(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeOpenedOrSentIsNamed(t *testing.T) {
+func TestOpenAndSendErrors(t *testing.T) {
 	if _, err := Open("nowhere0"); err == nil || !strings.Contains(err.Error(), "nowhere0") {
 		t.Errorf("Open() = %v; want an error that names the interface", err)
 	}
-	if _, err := Open("lo", make([]uint16, maxEtherTypes+1)...); err == nil || !strings.Contains(err.Error(), "at most 64") {
+	if _, err := Open("lo", make([]uint16, maxEtherTypes+1)...); err == nil ||
+		!strings.Contains(err.Error(), "at most 64") {
 		t.Errorf("Open() = %v; want the bound of EtherTypes", err)
 	}
 	left, right := wire(t)
-	many := make([]uint16, maxEtherTypes) // the last is reached by the longest jumps
+	many := make([]uint16, maxEtherTypes) // the last type is checked by the filter's longest path
 	many[maxEtherTypes-1] = gooseType
 	from, to := open(t, left), open(t, right, many...)
-	if err := from.Send(Frame{Payload: make([]byte, maxPayload+1)}); err == nil || !strings.Contains(err.Error(), "payload") {
+	if err := from.Send(Frame{Payload: make([]byte, maxPayload+1)}); err == nil ||
+		!strings.Contains(err.Error(), "payload") {
 		t.Errorf("Send() = %v; want a refusal", err)
 	}
 	send(t, from, frame(gooseType, "x"))

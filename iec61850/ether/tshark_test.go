@@ -20,7 +20,7 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-// capture writes the frames into a pcap file, one a second from 1970 on.
+// capture writes the frames to a pcap file, with timestamps one second apart, and returns its path.
 func capture(t *testing.T, frames []Frame) string {
 	t.Helper()
 	var file bytes.Buffer
@@ -33,7 +33,11 @@ func capture(t *testing.T, frames []Frame) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := w.WritePacket(gopacket.CaptureInfo{Timestamp: time.Unix(int64(i), 0), CaptureLength: len(b), Length: len(b)}, b); err != nil {
+		if err := w.WritePacket(gopacket.CaptureInfo{
+			Timestamp:     time.Unix(int64(i), 0),
+			CaptureLength: len(b),
+			Length:        len(b),
+		}, b); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -44,7 +48,7 @@ func capture(t *testing.T, frames []Frame) string {
 	return path
 }
 
-// tshark returns a line for each frame, without its warnings on stderr.
+// tshark runs tshark on a pcap file and returns its standard output, one line per frame.
 func tshark(t *testing.T, path string, args ...string) []string {
 	t.Helper()
 	if _, err := exec.LookPath("tshark"); err != nil {
@@ -60,10 +64,11 @@ func tshark(t *testing.T, path string, args ...string) []string {
 	return strings.Split(strings.TrimSuffix(string(out), "\n"), "\n")
 }
 
-// malformed selects the frames in which tshark finds anything wrong.
-const malformed = "_ws.malformed || _ws.expert.severity >= 0x00600000 || goose.malformed.utctime || goose.invalid_sim || sv.malformed.utctime || sv.malformed.gmidentity"
+// malformed is a display filter for the frames in which tshark finds an error.
+const malformed = "_ws.malformed || _ws.expert.severity >= 0x00600000 || goose.malformed.utctime || " +
+	"goose.invalid_sim || sv.malformed.utctime || sv.malformed.gmidentity"
 
-// wellFormed wants that tshark finds nothing wrong in any frame.
+// wellFormed fails the test if tshark finds an error in any frame.
 func wellFormed(t *testing.T, path string) {
 	t.Helper()
 	for _, line := range tshark(t, path, "-Y", malformed) {
@@ -71,8 +76,7 @@ func wellFormed(t *testing.T, path string) {
 	}
 }
 
-// fieldsOf returns the values of the named fields, a row for each frame; those
-// that occur several times are joined by ";".
+// fieldsOf returns the values of the named fields, one row per frame. The values of a repeated field are joined by ";".
 func fieldsOf(t *testing.T, path string, names []string, args ...string) [][]string {
 	t.Helper()
 	args = append(args, "-T", "fields", "-E", "separator=|", "-E", "aggregator=;", "-E", "occurrence=a")
@@ -86,18 +90,26 @@ func fieldsOf(t *testing.T, path string, names []string, args ...string) [][]str
 	return rows
 }
 
-// data has every kind, within the 32 bits that tshark shows of an integer.
+// data returns values of many kinds. Integers stay within 32 bits, because tshark shows no more.
 func data() []goose.Data {
 	return []goose.Data{
-		{Kind: goose.Boolean, Bool: true}, {Kind: goose.Boolean},
+		{Kind: goose.Boolean, Bool: true},
+		{Kind: goose.Boolean},
 		{Kind: goose.BitString, Bytes: []byte{0x40}, Padding: 6},
 		{Kind: goose.BitString, Bytes: []byte{0x08, 0x00}, Padding: 3},
-		{Kind: goose.Integer, Int: -70000}, {Kind: goose.Integer, Int: math.MaxInt32}, {Kind: goose.Integer, Int: math.MinInt32},
-		{Kind: goose.Unsigned, Uint: 3000000000}, {Kind: goose.Unsigned, Uint: 128},
-		{Kind: goose.Float, Float: 230.5}, {Kind: goose.Float, Float: -0.25, Wide: true},
+		{Kind: goose.Integer, Int: -70000},
+		{Kind: goose.Integer, Int: math.MaxInt32},
+		{Kind: goose.Integer, Int: math.MinInt32},
+		{Kind: goose.Unsigned, Uint: 3000000000},
+		{Kind: goose.Unsigned, Uint: 128},
+		{Kind: goose.Float, Float: 230.5},
+		{Kind: goose.Float, Float: -0.25, Wide: true},
 		{Kind: goose.OctetString, Bytes: []byte{1, 2, 0xff}},
 		{Kind: goose.VisibleString, Text: "bay 1"},
-		{Kind: goose.UtcTime, Time: goose.Timestamp{Seconds: 1700000000, Fraction: 0xc00000, Quality: goose.ClockFailure}},
+		{
+			Kind: goose.UtcTime,
+			Time: goose.Timestamp{Seconds: 1700000000, Fraction: 0xc00000, Quality: goose.ClockFailure},
+		},
 		{Kind: goose.Structure, Elements: []goose.Data{
 			{Kind: goose.Boolean, Bool: true},
 			{Kind: goose.Array, Elements: []goose.Data{{Kind: goose.Integer, Int: 1}, {Kind: goose.Integer, Int: 2}}},
@@ -105,20 +117,32 @@ func data() []goose.Data {
 	}
 }
 
-// station is a GOOSE frame that the cases change.
+// station returns the GOOSE frame that the test cases modify.
 func station() goose.Frame {
 	return goose.Frame{APPID: 0x3001, PDU: goose.PDU{
-		GocbRef: "P1LD0/LLN0$GO$gcb1", TimeAllowedToLiveMs: 1500, DatSet: "P1LD0/LLN0$ds1", GoID: "trip",
-		T: goose.Timestamp{Seconds: 1700000000, Fraction: 0x800000, Quality: goose.ClockNotSynchronised | 10}, StNum: 7, SqNum: 300, ConfRev: 2,
+		GocbRef:             "P1LD0/LLN0$GO$gcb1",
+		TimeAllowedToLiveMs: 1500,
+		DatSet:              "P1LD0/LLN0$ds1",
+		GoID:                "trip",
+		T: goose.Timestamp{
+			Seconds:  1700000000,
+			Fraction: 0x800000,
+			Quality:  goose.ClockNotSynchronised | 10,
+		},
+		StNum:   7,
+		SqNum:   300,
+		ConfRev: 2,
 		AllData: data(),
 	}}
 }
 
-var gooseFields = strings.Fields("frame.time_epoch eth.dst eth.src vlan.id vlan.priority goose.appid goose.length goose.reserve1.s_bit goose.gocbRef " +
-	"goose.timeAllowedtoLive goose.datSet goose.goID goose.t goose.stNum goose.sqNum goose.simulation goose.confRev goose.ndsCom goose.numDatSetEntries " +
-	"goose.structure goose.array goose.boolean goose.bit_string goose.integer goose.unsigned goose.floating_point goose.octet_string goose.visible_string goose.utc_time")
+var gooseFields = strings.Fields(`frame.time_epoch eth.dst eth.src vlan.id vlan.priority goose.appid goose.length
+	goose.reserve1.s_bit goose.gocbRef goose.timeAllowedtoLive goose.datSet goose.goID goose.t goose.stNum goose.sqNum
+	goose.simulation goose.confRev goose.ndsCom goose.numDatSetEntries goose.structure goose.array goose.boolean
+	goose.bit_string goose.integer goose.unsigned goose.floating_point goose.octet_string goose.visible_string
+	goose.utc_time`)
 
-func TestTsharkReadsTheGooseThatIsSent(t *testing.T) {
+func TestTsharkDecodesGOOSE(t *testing.T) {
 	type sending struct {
 		what  string
 		vlan  VLAN
@@ -152,7 +176,8 @@ func TestTsharkReadsTheGooseThatIsSent(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", s.what, err)
 		}
-		frames = append(frames, Frame{Dst: gooseDst, Src: stationA, VLAN: s.vlan, EtherType: goose.EtherType, Payload: payload})
+		frames = append(frames,
+			Frame{Dst: gooseDst, Src: stationA, VLAN: s.vlan, EtherType: goose.EtherType, Payload: payload})
 		want = append(want, gooseRow(i, s.vlan, s.frame, len(payload)))
 	}
 	path := capture(t, frames)
@@ -160,13 +185,15 @@ func TestTsharkReadsTheGooseThatIsSent(t *testing.T) {
 	compare(t, gooseFields, fieldsOf(t, path, gooseFields), want)
 }
 
-// gooseRow is what tshark must print for gooseFields.
+// gooseRow returns the values that tshark should print for gooseFields.
 func gooseRow(i int, vlan VLAN, f goose.Frame, length int) []string {
 	p := f.PDU
 	values := map[string][]string{}
 	addData(values, p.AllData)
-	row := []string{fmt.Sprintf("%d.000000000", i), gooseDst.String(), stationA.String(), "", "", fmt.Sprintf("0x%04x", f.APPID), fmt.Sprint(length), bit(f.Simulated),
-		p.GocbRef, fmt.Sprint(p.TimeAllowedToLiveMs), p.DatSet, p.GoID, utc(p.T), fmt.Sprint(p.StNum), fmt.Sprint(p.SqNum), bit(p.Simulation),
+	row := []string{fmt.Sprintf("%d.000000000", i), gooseDst.String(), stationA.String(), "", "",
+		fmt.Sprintf("0x%04x", f.APPID), fmt.Sprint(length), bit(f.Simulated),
+		p.GocbRef, fmt.Sprint(p.TimeAllowedToLiveMs), p.DatSet, p.GoID, utc(p.T), fmt.Sprint(p.StNum),
+		fmt.Sprint(p.SqNum), bit(p.Simulation),
 		fmt.Sprint(p.ConfRev), bit(p.NdsCom), fmt.Sprint(len(p.AllData))}
 	if vlan.Present {
 		row[3], row[4] = fmt.Sprint(vlan.ID), fmt.Sprint(vlan.Priority)
@@ -177,7 +204,7 @@ func gooseRow(i int, vlan VLAN, f goose.Frame, length int) []string {
 	return row
 }
 
-// addData notes how tshark prints each value, by the name of its field.
+// addData adds tshark's expected text for each value to values, keyed by tshark's field name.
 func addData(values map[string][]string, data []goose.Data) {
 	for _, d := range data {
 		name, text := "", ""
@@ -218,7 +245,7 @@ func bit(b bool) string {
 	return "0"
 }
 
-// utc is how tshark prints a UtcTime.
+// utc formats a UtcTime as tshark does.
 func utc(t goose.Timestamp) string {
 	return t.Time().Format("Jan _2, 2006 15:04:05.000000000 UTC")
 }
@@ -240,15 +267,20 @@ func compare(t *testing.T, names []string, got, want [][]string) {
 	}
 }
 
-var svFields = strings.Fields("eth.dst vlan.id vlan.priority sv.appid sv.length sv.reserve1.s_bit sv.noASDU sv.svID sv.datSet sv.smpCnt sv.confRev sv.refrTm " +
-	"sv.smpSynch sv.smpRate sv.smpMod sv.gmidentity sv.meas_value sv.meas_quality sv.meas_quality.validity")
+var svFields = strings.Fields(`eth.dst vlan.id vlan.priority sv.appid sv.length sv.reserve1.s_bit sv.noASDU sv.svID
+	sv.datSet sv.smpCnt sv.confRev sv.refrTm sv.smpSynch sv.smpRate sv.smpMod sv.gmidentity sv.meas_value
+	sv.meas_quality sv.meas_quality.validity`)
 
 func samples(smpCnt uint16) sv.ASDU {
-	m := [sv.Channels]sv.Measurement{{Value: math.MinInt32, Quality: 1}, {Value: math.MaxInt32, Quality: 0x1003}, {Value: int32(smpCnt)}}
+	m := [sv.Channels]sv.Measurement{
+		{Value: math.MinInt32, Quality: 1},
+		{Value: math.MaxInt32, Quality: 0x1003},
+		{Value: int32(smpCnt)},
+	}
 	return sv.ASDU{SvID: "MU01", SmpCnt: smpCnt, ConfRev: 1, SmpSynch: byte(smpCnt % 3), SeqData: sv.EncodePhsMeas(m)}
 }
 
-func TestTsharkReadsTheSampledValuesThatAreSent(t *testing.T) {
+func TestTsharkDecodesSV(t *testing.T) {
 	rate, mode := uint16(80), uint16(1)
 	full := samples(4799)
 	full.DatSet, full.ConfRev, full.SmpRate, full.SmpMod = "MU01/LLN0$PhsMeas1", math.MaxUint32, &rate, &mode
@@ -274,7 +306,8 @@ func TestTsharkReadsTheSampledValuesThatAreSent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		frames = append(frames, Frame{Dst: gooseDst, Src: stationA, VLAN: s.vlan, EtherType: sv.EtherType, Payload: payload})
+		frames = append(frames,
+			Frame{Dst: gooseDst, Src: stationA, VLAN: s.vlan, EtherType: sv.EtherType, Payload: payload})
 		want = append(want, svRow(s.vlan, s.frame, len(payload)))
 	}
 	path := capture(t, frames)
@@ -282,7 +315,7 @@ func TestTsharkReadsTheSampledValuesThatAreSent(t *testing.T) {
 	compare(t, svFields, fieldsOf(t, path, svFields, "-o", "sv.decode_data_as_phsmeas:TRUE"), want)
 }
 
-// svRow is what tshark must print for svFields.
+// svRow returns the values that tshark should print for svFields.
 func svRow(vlan VLAN, f sv.Frame, length int) []string {
 	values := map[string][]string{}
 	add := func(name, format string, v any) { values[name] = append(values[name], fmt.Sprintf(format, v)) }
@@ -317,7 +350,7 @@ func svRow(vlan VLAN, f sv.Frame, length int) []string {
 		}
 		m, err := sv.DecodePhsMeas(a.SeqData)
 		if err != nil {
-			panic(err) // samples made it
+			panic(err) // cannot happen: samples encoded the data
 		}
 		for _, c := range m {
 			add("sv.meas_value", "%d", c.Value)
@@ -332,9 +365,8 @@ func svRow(vlan VLAN, f sv.Frame, length int) []string {
 	return row
 }
 
-// TestTsharkFindsWhatIsMalformed guards the tests above: the filter that must
-// select nothing there has to select a frame that is cut off.
-func TestTsharkFindsWhatIsMalformed(t *testing.T) {
+// The other tshark tests rely on the filter for malformed frames. It must match a truncated frame.
+func TestTsharkDetectsTruncation(t *testing.T) {
 	payload, err := goose.Marshal(station())
 	if err != nil {
 		t.Fatal(err)

@@ -8,13 +8,12 @@ import (
 	"bumpless/iec61850/ber"
 )
 
-// Kind of a Data value; its number is the tag of MMS Data (ISO 9506-2).
+// Kind is the type of a Data value. Its number is the tag of MMS Data (ISO 9506-2).
 type Kind byte
 
 // Kinds of Data.
 const (
-	// Undecoded is a value of an unknown tag, or one that is not encoded as its
-	// tag wants: Tag and Bytes as they came.
+	// Undecoded is a value with an unknown tag or an invalid encoding. Tag and Bytes hold it as it was received.
 	Undecoded     Kind = 0
 	Array         Kind = 0xa1
 	Structure     Kind = 0xa2
@@ -30,7 +29,7 @@ const (
 	UtcTime       Kind = 0x91
 )
 
-// Data is one value of a data set. Which field counts depends on Kind.
+// Data is one value of a data set. Kind determines which of the other fields is used.
 type Data struct {
 	Kind     Kind
 	Bool     bool
@@ -50,7 +49,7 @@ type Data struct {
 // TimeOfDay is BinaryTime (ISO 9506-2, TimeOfDay).
 type TimeOfDay struct {
 	Ms    uint32 // since midnight
-	Days  uint16 // since 1984-01-01, when Dated
+	Days  uint16 // since 1984-01-01; valid only if Dated is true
 	Dated bool   // sent with 6 bytes, not 4
 }
 

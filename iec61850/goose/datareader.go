@@ -10,12 +10,11 @@ import (
 	"bumpless/iec61850/ber"
 )
 
-// dataReader decodes allData. A value that cannot be decoded is kept as it came
-// and noted: it is no reason to call the stream dead.
+// dataReader decodes allData. It keeps an invalid value as raw bytes and records a deviation, because one bad value
+// must not make the stream count as lost.
 type dataReader struct {
 	deviations *ber.Deviations
-	// path is the place of the value that is decoded, an index for each level;
-	// it is made a name only when there is something to note.
+	// path holds the index of the current value at each nesting level. It is formatted only for a deviation.
 	path [maxDepth + 1]int
 }
 
@@ -28,8 +27,7 @@ func (r *dataReader) note(offset, depth int, err error) {
 	r.deviations.Note(&ber.Error{Offset: offset, What: name.String(), Err: err})
 }
 
-// read returns the values inside e; ok is false when e does not consist of at
-// most maxEntries whole elements.
+// read returns the values inside e. ok is false if e contains a malformed element or more than maxEntries elements.
 func (r *dataReader) read(e ber.Element, depth int) (all []Data, ok bool) {
 	n := 0
 	for in := e.Sub(); in.More(); n++ {
@@ -49,7 +47,7 @@ func (r *dataReader) read(e ber.Element, depth int) (all []Data, ok bool) {
 	all = make([]Data, n)
 	for i, in := 0, e.Sub(); i < n; i++ {
 		r.path[depth] = i
-		value, _ := in.Next() // read once above
+		value, _ := in.Next() // the first loop has validated the elements
 		all[i] = r.value(value, depth)
 	}
 	return all, true
@@ -75,8 +73,7 @@ var (
 	errUTF8      = errors.New("an MMSString that is not UTF-8")
 )
 
-// decode returns an Undecoded value where there is none to return. A value with
-// an error is as near as it gets.
+// decode decodes one value. On an error it returns a best-effort value for a string, and otherwise an Undecoded value.
 func (r *dataReader) decode(e ber.Element, depth int) (d Data, err error) {
 	const what = "value"
 	d.Kind = Kind(e.Tag)
@@ -87,7 +84,7 @@ func (r *dataReader) decode(e ber.Element, depth int) (d Data, err error) {
 		}
 		whole := false
 		if d.Elements, whole = r.read(e, depth+1); !whole {
-			return Data{}, nil // noted
+			return Data{}, nil // read has recorded the deviation
 		}
 		return d, nil
 	case VisibleString:

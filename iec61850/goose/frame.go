@@ -8,7 +8,7 @@ import (
 	"bumpless/iec61850/ber"
 )
 
-// Bounds of a frame.
+// Size limits of a GOOSE frame.
 const (
 	maxPDU     = 1500 // bytes, header included: GOOSE is never fragmented
 	maxText    = 129  // bytes of an object reference (IEC 61850-7-2)
@@ -19,22 +19,22 @@ const (
 
 var (
 	errTooLong     = errors.New("too long")
-	errNoReference = errors.New("goosePdu has no gocbRef: its stream is not known")
+	errNoReference = errors.New("goosePdu has no gocbRef, so its stream cannot be identified")
 )
 
 // simulated is the S bit of Reserved1 (IEC 61850-8-1, annex C).
 const simulated = 0x8000
 
-// EtherType of GOOSE.
+// EtherType is the EtherType of GOOSE frames.
 const EtherType = 0x88b8
 
-// Frame is everything after the EtherType.
+// Frame is the part of a GOOSE frame that follows the EtherType.
 type Frame struct {
 	APPID     uint16
 	Simulated bool // the S bit of the header
 	PDU       PDU
-	// Deviations of a received frame from the standard. It can be used all the
-	// same; they tell an engineer which device to look at.
+	// Deviations lists how a received frame violates the standard. The frame is still usable. The list helps an
+	// engineer to find a faulty device.
 	Deviations ber.Deviations
 }
 
@@ -43,7 +43,7 @@ type PDU struct {
 	GocbRef             string
 	TimeAllowedToLiveMs uint32
 	DatSet              string
-	GoID                string // "" is left out
+	GoID                string // omitted from the frame if empty
 	T                   Timestamp
 	StNum               uint32
 	SqNum               uint32
@@ -78,7 +78,8 @@ func Marshal(f Frame) ([]byte, error) {
 	}
 	body = ber.Append(nil, tagPDU, body)
 	if headerSize+len(body) > maxPDU {
-		return nil, fmt.Errorf("encode GOOSE %q: %w: %d bytes, at most %d fit a frame", f.PDU.GocbRef, errTooLong, headerSize+len(body), maxPDU)
+		return nil, fmt.Errorf("encode GOOSE %q: %w: %d bytes, at most %d fit a frame",
+			f.PDU.GocbRef, errTooLong, headerSize+len(body), maxPDU)
 	}
 	out := make([]byte, headerSize, headerSize+len(body))
 	binary.BigEndian.PutUint16(out[0:], f.APPID)
@@ -123,14 +124,15 @@ func marshalPDU(p PDU) ([]byte, error) {
 	return ber.Append(b, tagAllData, data), nil
 }
 
-// Unmarshal decodes what follows the EtherType. goosePdu's own length counts:
-// the header's length field is wrong in some devices, and Ethernet padding, a
-// signature (IEC 62351-6) or a PRP trailer may stand behind. What departs from
-// the standard is noted in Deviations; a frame is refused only when it has no
-// goosePdu, or none of the fields that tell streams and their states apart.
+// Unmarshal decodes the bytes that follow the EtherType. It uses goosePdu's own length, because some devices send a
+// wrong length in the header, and Ethernet padding, a signature (IEC 62351-6) or a PRP trailer may follow the PDU.
+//
+// Violations of the standard are recorded in Deviations. Unmarshal returns an error only if the frame lacks a valid
+// goosePdu, gocbRef, timeAllowedToLive, stNum or sqNum.
 func Unmarshal(b []byte) (Frame, error) {
 	if len(b) < headerSize {
-		return Frame{}, fmt.Errorf("decode GOOSE: %d bytes, the header has %d: %w", len(b), headerSize, ber.ErrTruncated)
+		return Frame{}, fmt.Errorf("decode GOOSE: %d bytes, the header has %d: %w",
+			len(b), headerSize, ber.ErrTruncated)
 	}
 	f := Frame{APPID: binary.BigEndian.Uint16(b), Simulated: binary.BigEndian.Uint16(b[4:])&simulated != 0}
 	outer, err := ber.NewReader(b[headerSize:min(len(b), maxPDU)], headerSize).Expect(tagPDU, "goosePdu")
@@ -154,7 +156,11 @@ func unmarshalPDU(in *ber.Fields, deviations *ber.Deviations) (p PDU, err error)
 		tag  byte
 		what string
 		to   *uint32
-	}{{tagTimeAllowedToLive, "timeAllowedtoLive", &p.TimeAllowedToLiveMs}, {tagStNum, "stNum", &p.StNum}, {tagSqNum, "sqNum", &p.SqNum}} {
+	}{
+		{tagTimeAllowedToLive, "timeAllowedtoLive", &p.TimeAllowedToLiveMs},
+		{tagStNum, "stNum", &p.StNum},
+		{tagSqNum, "sqNum", &p.SqNum},
+	} {
 		number, err := in.Number(n.tag, n.what, 32)
 		if err != nil {
 			return PDU{}, err
@@ -179,7 +185,11 @@ func unmarshalPDU(in *ber.Fields, deviations *ber.Deviations) (p PDU, err error)
 	data := dataReader{deviations: deviations}
 	_, announced := in.Optional(tagNumDatSetEntries)
 	if p.AllData, ok = data.read(all, 0); ok && announced && uint64(len(p.AllData)) != entries {
-		deviations.Note(&ber.Error{Offset: all.Offset, What: "allData", Err: fmt.Errorf("%d entries, numDatSetEntries says %d", len(p.AllData), entries)})
+		deviations.Note(&ber.Error{
+			Offset: all.Offset,
+			What:   "allData",
+			Err:    fmt.Errorf("%d entries, but numDatSetEntries is %d", len(p.AllData), entries),
+		})
 	}
 	return p, nil
 }

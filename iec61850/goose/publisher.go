@@ -2,17 +2,17 @@ package goose
 
 import "time"
 
-// Timing of a publisher's repetitions.
+// Timing sets the intervals at which a publisher repeats a state.
 type Timing struct {
-	T1 time.Duration // first repetition after a change
-	T0 time.Duration // repetition of a stable state; intervals double from T1 up to it
-	// Lives is timeAllowedToLive as a multiple of the interval to the next
-	// frame. Common stacks use 3: two frames may be lost.
+	T1 time.Duration // interval before the first repetition after a change
+	T0 time.Duration // interval for a stable state; intervals double from T1 up to T0
+	// Lives is timeAllowedToLive as a multiple of the interval to the next frame. Common stacks use 3, which tolerates
+	// two lost frames.
 	Lives int
 }
 
-// Publisher produces the frames of one GOOSE control block. The zero time is
-// whatever the caller counts from. It is not safe for concurrent use.
+// Publisher produces the frames of one GOOSE control block. Times are durations since any origin that the caller
+// chooses. A Publisher is not safe for concurrent use.
 type Publisher struct {
 	frame    Frame
 	timing   Timing
@@ -21,16 +21,14 @@ type Publisher struct {
 	started  bool
 }
 
-// NewPublisher publishes with the identity of frame; its data, numbers and
-// times are replaced.
+// NewPublisher returns a Publisher that uses frame as a template. It replaces the frame's data, counters and times.
 func NewPublisher(frame Frame, timing Timing) *Publisher {
 	frame.PDU.StNum, frame.PDU.SqNum = 0, 0
 	return &Publisher{frame: frame, timing: timing}
 }
 
-// Set changes the state at now (wall is the time of the event, for t): stNum
-// goes up, and the next Poll is due at once. The publisher keeps data; the
-// caller must not change it.
+// Set publishes a new state. It increments stNum and makes a frame due at time now. wall is the event's timestamp. The
+// caller must not modify data afterwards.
 func (p *Publisher) Set(data []Data, now time.Duration, wall Timestamp) {
 	p.started = true
 	p.frame.PDU.AllData = data
@@ -44,11 +42,11 @@ func (p *Publisher) Set(data []Data, now time.Duration, wall Timestamp) {
 	p.due = now
 }
 
-// Due says when the next frame is due; false before the first Set.
+// Due returns when the next frame is due. It returns false before the first call to Set.
 func (p *Publisher) Due() (time.Duration, bool) { return p.due, p.started }
 
-// Poll returns the frame due at now, if one is. A caller that comes late sends
-// one frame, not those that it missed.
+// Poll returns the next frame if it is due at time now. After a delay it returns only one frame, and skips the missed
+// repetitions.
 func (p *Publisher) Poll(now time.Duration) (Frame, bool) {
 	if !p.started || now < p.due {
 		return Frame{}, false
@@ -61,7 +59,7 @@ func (p *Publisher) Poll(now time.Duration) (Frame, bool) {
 	}
 	p.interval = min(2*p.interval, p.timing.T0)
 	p.frame.PDU.SqNum++
-	if p.frame.PDU.SqNum == 0 { // 0 says "just changed"
+	if p.frame.PDU.SqNum == 0 { // 0 is reserved for the first frame of a state
 		p.frame.PDU.SqNum = 1
 	}
 	return f, true

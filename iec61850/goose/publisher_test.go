@@ -9,7 +9,7 @@ import (
 
 const ms = time.Millisecond
 
-// sent polls whenever a frame is due, until end, and writes a line for each.
+// sent polls the publisher at each due time up to end, and returns one line per frame.
 func sent(p *Publisher, end time.Duration) string {
 	var lines []string
 	for {
@@ -21,7 +21,8 @@ func sent(p *Publisher, end time.Duration) string {
 		if !ok {
 			return "nothing came when due"
 		}
-		lines = append(lines, fmt.Sprintf("%dms st=%d sq=%d ttl=%d", due/ms, f.PDU.StNum, f.PDU.SqNum, f.PDU.TimeAllowedToLiveMs))
+		lines = append(lines, fmt.Sprintf("%dms st=%d sq=%d ttl=%d",
+			due/ms, f.PDU.StNum, f.PDU.SqNum, f.PDU.TimeAllowedToLiveMs))
 	}
 }
 
@@ -33,7 +34,7 @@ func check(t *testing.T, what, got, want string) {
 	}
 }
 
-func TestAPublisherRepeatsAtIntervalsThatDoubleFromT1ToT0(t *testing.T) {
+func TestIntervalsDoubleUpToT0(t *testing.T) {
 	p := NewPublisher(example(), Timing{T1: 4 * ms, T0: 50 * ms, Lives: 3})
 	if _, ok := p.Poll(time.Hour); ok {
 		t.Error("a frame was sent before there was a state")
@@ -54,7 +55,7 @@ func TestAPublisherRepeatsAtIntervalsThatDoubleFromT1ToT0(t *testing.T) {
 		217ms st=2 sq=2 ttl=48`)
 }
 
-func TestAFrameBearsTheStateAndTheTimeOfItsEvent(t *testing.T) {
+func TestRepetitionKeepsEventTime(t *testing.T) {
 	p := NewPublisher(example(), Timing{T1: ms, T0: ms, Lives: 2})
 	event := Timestamp{Seconds: 77}
 	p.Set([]Data{{Kind: Integer, Int: 5}}, 0, event)
@@ -68,7 +69,7 @@ func TestAFrameBearsTheStateAndTheTimeOfItsEvent(t *testing.T) {
 	}
 }
 
-func TestALatePollSendsOneFrameAndGoesOnFromThere(t *testing.T) {
+func TestLatePollSendsOneFrame(t *testing.T) {
 	p := NewPublisher(example(), Timing{T1: 10 * ms, T0: 10 * ms, Lives: 3})
 	p.Set(nil, 0, Timestamp{})
 	p.Poll(0)

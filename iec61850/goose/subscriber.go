@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// Happening is what a subscriber notices.
+// Happening is the kind of event that a Subscriber reports.
 type Happening string
 
-// Happenings.
+// The events that a Subscriber reports.
 const (
 	NewState         Happening = "new-state"          // stNum changed
 	Repeated         Happening = "repeated"           // the same state again
 	Missed           Happening = "missed"             // frames are missing before this one
 	OutOfOrder       Happening = "out-of-order"       // an old frame; ignored
 	Expired          Happening = "expired"            // timeAllowedToLive ran out
-	Revived          Happening = "revived"            // heard again after Expired
-	Restarted        Happening = "restarted"          // the publisher's numbers began anew
-	Deviating        Happening = "deviating"          // of a new state: Frame.Deviations says how
-	WrongConfRev     Happening = "wrong-conf-rev"     // ignored
+	Revived          Happening = "revived"            // a frame arrived after Expired
+	Restarted        Happening = "restarted"          // the publisher's counters started over
+	Deviating        Happening = "deviating"          // a new state's frame violates the standard; see Frame.Deviations
+	WrongConfRev     Happening = "wrong-conf-rev"     // unexpected confRev; the frame is ignored
 	NeedsCommission  Happening = "needs-commission"   // ndsCom is set
 	SimulatedIgnored Happening = "simulation-ignored" // simulated frame, or real one while simulating
 )
 
-// Notice is one happening; Count is the number of missing frames of Missed.
+// Notice is one event of a Subscriber. For Missed, Count is the number of missing frames.
 type Notice struct {
 	What  Happening
 	Count uint32
@@ -34,38 +34,37 @@ type Notice struct {
 type Subscriber struct {
 	GocbRef   string
 	ConfRev   uint32
-	Simulated bool // LPHD.Sim: take simulated frames instead of real ones
+	Simulated bool // LPHD.Sim: accept simulated frames instead of real ones
 
 	last     PDU
-	heard    bool
+	received bool
 	expired  bool
 	deadline time.Duration
 	lives    time.Duration // the last timeAllowedToLive that was not 0
-	anew     candidate
+	restart  candidate
 }
 
-// candidate is a publisher that restarted, if its frames are not old ones.
+// candidate tracks frames with lower counters, which are either delayed or come from a restarted publisher.
 type candidate struct {
 	last  PDU
-	since time.Duration // of its first frame
+	since time.Duration // arrival time of the first such frame
 	seen  bool
 }
 
 const (
-	// restartProof: a network holds frames back for less than this. Numbers that
-	// went back and advance for so long, while none of the former come, are a
-	// publisher that restarted without a clock.
+	// restartProof is longer than any network delay. If only lower, advancing counters arrive for this long, the
+	// publisher has restarted and has no valid clock.
 	restartProof = time.Second
-	// usualLife stands for a timeAllowedToLive of 0: twice the 2 s after which
-	// most publishers repeat a stable state.
+	// usualLife is the default for a timeAllowedToLive of 0. Most publishers repeat a stable state every 2 s, and this
+	// is twice that interval.
 	usualLife = 4 * time.Second
 )
 
 // Last returns the newest accepted PDU, and whether the stream is alive.
-func (s *Subscriber) Last() (PDU, bool) { return s.last, s.heard && !s.expired }
+func (s *Subscriber) Last() (PDU, bool) { return s.last, s.received && !s.expired }
 
-// Receive takes a frame that arrived at now. Frames of other control blocks
-// give no notice.
+// Receive processes a frame that arrived at time now, and returns the resulting events. It ignores frames of other
+// control blocks.
 func (s *Subscriber) Receive(now time.Duration, f Frame) []Notice {
 	p := f.PDU
 	if p.GocbRef != s.GocbRef {
@@ -77,20 +76,20 @@ func (s *Subscriber) Receive(now time.Duration, f Frame) []Notice {
 	if p.ConfRev != s.ConfRev {
 		return []Notice{{What: WrongConfRev}}
 	}
-	// A caller that ticks seldom must not have a dead stream taken as alive.
+	// Check for expiry first, in case the caller rarely calls Tick.
 	notices := s.Tick(now)
 	if p.NdsCom {
 		notices = append(notices, Notice{What: NeedsCommission})
 	}
 	missed, old := Between(s.last, p)
-	restarted := s.heard && old && s.restarted(now, p)
+	restarted := s.received && old && s.restarted(now, p)
 	what := Repeated
 	switch {
-	case !s.heard:
+	case !s.received:
 		what = NewState
 	case s.expired:
 		notices = append(notices, Notice{What: Revived})
-		if old || p.StNum != s.last.StNum { // old: the publisher restarted
+		if old || p.StNum != s.last.StNum { // lower counters mean that the publisher has restarted
 			what = NewState
 		}
 	case restarted:
@@ -102,7 +101,7 @@ func (s *Subscriber) Receive(now time.Duration, f Frame) []Notice {
 		if missed > 0 {
 			notices = append(notices, Notice{What: Missed, Count: missed})
 		}
-		// The same stNum with a later event: a publisher restarted unheard.
+		// The same stNum with a later timestamp means that the publisher restarted while its frames were lost.
 		if p.StNum != s.last.StNum || missed > 0 && p.T.After(s.last.T) {
 			what = NewState
 		}
@@ -118,27 +117,25 @@ func (s *Subscriber) accept(now time.Duration, p PDU) {
 	if p.TimeAllowedToLiveMs != 0 {
 		s.lives = time.Duration(p.TimeAllowedToLiveMs) * time.Millisecond
 	}
-	s.last, s.heard, s.expired, s.anew = p, true, false, candidate{}
+	s.last, s.received, s.expired, s.restart = p, true, false, candidate{}
 	s.deadline = now + cmp.Or(s.lives, usualLife)
 }
 
-// restarted tells whether a frame whose numbers went back comes from a publisher
-// that restarted, and not from a slow path. A later time of its event proves it.
-// A publisher may have lost its clock too: see restartProof.
+// restarted reports whether a frame with lower counters comes from a restarted publisher, and is not merely delayed. A
+// later event timestamp proves a restart. For a publisher that has also lost its clock, see restartProof.
 func (s *Subscriber) restarted(now time.Duration, p PDU) bool {
 	if p.T.After(s.last.T) {
 		return true
 	}
-	if _, old := Between(s.anew.last, p); !s.anew.seen || old {
-		s.anew = candidate{last: p, since: now, seen: true}
+	if _, old := Between(s.restart.last, p); !s.restart.seen || old {
+		s.restart = candidate{last: p, since: now, seen: true}
 		return false
 	}
-	s.anew.last = p
-	return now-s.anew.since >= restartProof
+	s.restart.last = p
+	return now-s.restart.since >= restartProof
 }
 
-// Between says how many frames are missing between last and p, or that p is not
-// newer.
+// Between returns the number of frames that are missing between last and p. old is true if p is not newer than last.
 func Between(last, p PDU) (missed uint32, old bool) {
 	states, frames := ahead(last.StNum, p.StNum), ahead(last.SqNum, p.SqNum)
 	switch {
@@ -150,9 +147,8 @@ func Between(last, p PDU) (missed uint32, old bool) {
 	return uint32(frames - 1), false
 }
 
-// ahead says how many steps a counter went from one value to the other, fewer
-// than 0 for back. It rolls over to 1, because 0 is reserved (IEC 61850-8-1,
-// 18.1.2.5).
+// ahead returns how many steps a counter has advanced, or a negative number if it went back. Counters roll over to 1,
+// because 0 is reserved (IEC 61850-8-1, 18.1.2.5).
 func ahead(from, to uint32) int32 {
 	d := int32(to - from)
 	if d > 0 && to < from && to != 0 {
@@ -161,9 +157,9 @@ func ahead(from, to uint32) int32 {
 	return d
 }
 
-// Tick notices at now that the stream has expired.
+// Tick returns an Expired event, once, if the stream's timeAllowedToLive has run out at time now.
 func (s *Subscriber) Tick(now time.Duration) []Notice {
-	if !s.heard || s.expired || now <= s.deadline {
+	if !s.received || s.expired || now <= s.deadline {
 		return nil
 	}
 	s.expired = true

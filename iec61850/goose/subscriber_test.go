@@ -9,9 +9,8 @@ import (
 	"bumpless/iec61850/ber"
 )
 
-// play runs a transcript: a line "<ms> <words>" is a frame (st=, sq=, ttl=,
-// conf=, sim, ndscom, other) or a "tick"; what the subscriber notices is
-// written behind it.
+// play runs a transcript. Each line has a time, followed by "tick" or by a frame (st=, sq=, ttl=, conf=, sim, ndscom,
+// other). play returns the lines with the subscriber's events after "->".
 func play(t *testing.T, s *Subscriber, script string) string {
 	t.Helper()
 	var out []string
@@ -82,7 +81,7 @@ func frameOf(t *testing.T, words []string) Frame {
 	return f
 }
 
-func TestASubscriberNotices(t *testing.T) {
+func TestSubscriberEvents(t *testing.T) {
 	for _, c := range []struct {
 		what      string
 		simulated bool
@@ -153,10 +152,10 @@ func TestASubscriberNotices(t *testing.T) {
 			1000ms st=40 sq=8 t=900 ttl=40000 -> repeated
 			1100ms st=39 sq=3 t=800 -> out-of-order
 			1900ms st=39 sq=4 t=800 -> out-of-order`},
-		{"a restart that was not heard, up to the same stNum", false, `
+		{"an unnoticed restart that reaches the same stNum", false, `
 			0ms st=1 sq=5 t=100 ttl=40000 -> new-state
 			9000ms st=1 sq=9 t=120 ttl=40000 -> missed(3) new-state`},
-		{"a timeAllowedToLive of 0, which says nothing", false, `
+		{"a timeAllowedToLive of 0 is ignored", false, `
 			0ms st=1 sq=0 ttl=0 -> new-state
 			4000ms tick ->
 			4001ms tick -> expired | dead
@@ -178,14 +177,14 @@ func TestASubscriberNotices(t *testing.T) {
 		{"a sqNum that rolls over to 0", false, `
 			0ms st=1 sq=4294967295 -> new-state
 			1ms st=1 sq=0 -> repeated`},
-		{"another configuration, which is not believed", false, `
+		{"another confRev is ignored", false, `
 			0ms st=1 sq=0 ttl=30 -> new-state
 			10ms st=2 sq=0 conf=2 -> wrong-conf-rev
 			31ms tick -> expired | dead`},
 		{"a publisher that needs commissioning", false, `
 			0ms st=1 sq=0 ndscom -> needs-commission new-state
 			1ms st=1 sq=1 -> repeated`},
-		{"simulated frames, which are not believed", false, `
+		{"simulated frames are ignored", false, `
 			0ms st=1 sq=0 ttl=30 -> new-state
 			1ms st=9 sq=0 sim -> simulation-ignored
 			2ms st=9 sq=0 sbit -> simulation-ignored
@@ -203,7 +202,7 @@ func TestASubscriberNotices(t *testing.T) {
 	}
 }
 
-func TestASubscriberKeepsTheNewestState(t *testing.T) {
+func TestLastReturnsNewestState(t *testing.T) {
 	s := &Subscriber{GocbRef: "gcb", ConfRev: 1}
 	play(t, s, `
 		0ms st=3 sq=0
@@ -216,7 +215,7 @@ func TestASubscriberKeepsTheNewestState(t *testing.T) {
 	}
 }
 
-func TestAPublishersFramesAreUnderstood(t *testing.T) {
+func TestSubscriberFollowsPublisher(t *testing.T) {
 	p := NewPublisher(Frame{PDU: PDU{GocbRef: "gcb", ConfRev: 1}}, Timing{T1: 2 * ms, T0: 100 * ms, Lives: 3})
 	s := &Subscriber{GocbRef: "gcb", ConfRev: 1}
 	var got []string

@@ -13,8 +13,8 @@ type Timestamp struct {
 	Quality  byte   // leap known, clock failure, not synchronised, accuracy
 }
 
-// Quality bits (IEC 61850-7-2, TimeQuality). The low five bits say how many
-// bits of the fraction are accurate; 31 is "unspecified".
+// Bits of Timestamp.Quality (IEC 61850-7-2, TimeQuality). The low five bits give the number of accurate bits in the
+// fraction, and 31 means unspecified.
 const (
 	LeapSecondsKnown     = 0x80
 	ClockFailure         = 0x40
@@ -22,20 +22,20 @@ const (
 	AccuracyUnspecified  = 0x1f
 )
 
-// At makes a timestamp of a wall-clock time.
+// At returns the Timestamp for a wall-clock time.
 func At(t time.Time, quality byte) Timestamp {
 	fraction := uint64(t.Nanosecond()) << 24 / uint64(time.Second)
 	return Timestamp{Seconds: uint32(t.Unix()), Fraction: uint32(fraction), Quality: quality}
 }
 
-// Time returns the time, to the 60 ns that the fraction resolves.
+// Time converts t to a time.Time. The resolution is about 60 ns.
 func (t Timestamp) Time() time.Time {
-	// Rounded up: the fraction of a whole nanosecond was rounded down.
+	// Round up, because At rounds down. A Timestamp then survives a round trip.
 	ns := (uint64(t.Fraction)*uint64(time.Second) + 1<<24 - 1) >> 24
 	return time.Unix(int64(t.Seconds), int64(ns)).UTC()
 }
 
-// After tells whether t is later than u; their qualities do not matter.
+// After reports whether t is later than u. It ignores their qualities.
 func (t Timestamp) After(u Timestamp) bool {
 	return t.Seconds > u.Seconds || t.Seconds == u.Seconds && t.Fraction > u.Fraction
 }

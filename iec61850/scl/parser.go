@@ -14,7 +14,7 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// parser walks through the file once, and keeps what belongs to one IED.
+// parser reads an SCL file in a single pass, and keeps only what belongs to one IED.
 type parser struct {
 	ied  string
 	xml  *xml.Decoder
@@ -28,10 +28,10 @@ type parser struct {
 	inLN0        bool
 	blocks       []block
 
-	connected string // access point whose addresses are read, with the IED's name matched
+	connected string // name of the current ConnectedAP's access point
 	inAP      bool
-	at        *addressed // the GSE or SMV that is open
-	parameter string     // type of the P that is open
+	at        *addressed // the current GSE or SMV element
+	parameter string     // type attribute of the current P element
 	addresses []addressed
 	text      strings.Builder
 }
@@ -42,7 +42,7 @@ type block struct {
 	accessPoint, ldInst, name string
 }
 
-// addressed is a GSE or SMV of the section Communication.
+// addressed holds a GSE or SMV element of the Communication section.
 type addressed struct {
 	kind                      Kind
 	accessPoint, ldInst, name string
@@ -51,7 +51,7 @@ type addressed struct {
 	minTime, maxTime          time.Duration
 }
 
-// bounded refuses a file that is too long, instead of cutting it off.
+// bounded is a reader that fails at its size limit. io.LimitReader would silently truncate the file.
 type bounded struct {
 	r    io.Reader
 	left int64
@@ -72,7 +72,7 @@ func newParser(r io.Reader, ied string) *parser {
 	return &parser{ied: ied, xml: xml.NewDecoder(r)}
 }
 
-func (p *parser) wrong(err error) error {
+func (p *parser) errorAt(err error) error {
 	var known *Error
 	if errors.As(err, &known) {
 		return err
@@ -80,7 +80,7 @@ func (p *parser) wrong(err error) error {
 	line, _ := p.xml.InputPos()
 	var syntax *xml.SyntaxError
 	if errors.As(err, &syntax) {
-		err = fmt.Errorf("%.*s", maxName, syntax.Msg) // it may hold names of any length
+		err = fmt.Errorf("%.*s", maxName, syntax.Msg) // the message may quote names of any length
 	}
 	return &Error{Line: line, Element: strings.Join(p.path, "/"), Err: err}
 }
@@ -92,7 +92,7 @@ func (p *parser) run() error {
 			return nil
 		}
 		if err != nil {
-			return p.wrong(err)
+			return p.errorAt(err)
 		}
 		switch t := t.(type) {
 		case xml.StartElement:
@@ -107,7 +107,7 @@ func (p *parser) run() error {
 			}
 		}
 		if err != nil {
-			return p.wrong(err)
+			return p.errorAt(err)
 		}
 	}
 }
@@ -130,7 +130,12 @@ func (p *parser) start(e xml.StartElement) error {
 		p.inAP, p.connected = a["iedName"] == p.ied, a["apName"]
 	case "GSE", "SMV":
 		if p.inAP {
-			p.at = &addressed{kind: map[string]Kind{"GSE": GOOSE, "SMV": SV}[e.Name.Local], accessPoint: p.connected, ldInst: a["ldInst"], name: a["cbName"]}
+			p.at = &addressed{
+				kind:        map[string]Kind{"GSE": GOOSE, "SMV": SV}[e.Name.Local],
+				accessPoint: p.connected,
+				ldInst:      a["ldInst"],
+				name:        a["cbName"],
+			}
 		}
 	case "P":
 		p.parameter = a["type"]
@@ -182,10 +187,10 @@ func (p *parser) end(name string) error {
 	return nil
 }
 
-// set one value of an address.
+// set parses and stores one address parameter, such as MAC-Address or APPID.
 func (a *addressed) set(what, value string) (err error) {
 	if value == "" {
-		return nil // engineering tools write empty ones for "none"
+		return nil // engineering tools write empty values for unset parameters
 	}
 	number := func(base, bits int) uint64 {
 		n, failed := strconv.ParseUint(value, base, bits)
@@ -217,7 +222,7 @@ func (p *parser) controlBlock(element string, a map[string]string) error {
 		return nil // another protocol, which GOOSE has replaced
 	}
 	if a["name"] == "" {
-		return errors.New("it has no name")
+		return errors.New("the control block has no name")
 	}
 	if len(p.blocks) == maxBlocks {
 		return fmt.Errorf("more than %d control blocks of one IED", maxBlocks)
@@ -256,8 +261,8 @@ func (p *parser) controlBlock(element string, a map[string]string) error {
 	return nil
 }
 
-// streams joins control blocks and addresses. The section Communication stands before the
-// IEDs in some files and behind them in others.
+// streams matches the control blocks with their addresses. This happens last, because the Communication section may
+// come before or after the IEDs.
 func (p *parser) streams() ([]Stream, error) {
 	if !p.found {
 		return nil, fmt.Errorf("SCL file: no IED %.60q; it has %s", p.ied, cmp.Or(strings.Join(p.others, ", "), "none"))
@@ -275,8 +280,8 @@ func (p *parser) streams() ([]Stream, error) {
 	return list, nil
 }
 
-// addressOf a control block: at its own access point, or at another one that offers the same
-// logical device (ServerAt).
+// addressOf returns a control block's address. It prefers the block's own access point, and falls back to another one
+// that offers the same logical device (ServerAt).
 func (p *parser) addressOf(b block) *addressed {
 	same := func(a addressed) bool { return a.kind == b.Kind && a.ldInst == b.ldInst && a.name == b.name }
 	i := slices.IndexFunc(p.addresses, func(a addressed) bool { return same(a) && a.accessPoint == b.accessPoint })
@@ -289,7 +294,7 @@ func (p *parser) addressOf(b block) *addressed {
 	return &p.addresses[i]
 }
 
-// attributes by name. One that is longer than any name is left out.
+// attributes returns the XML attributes by name. It omits values longer than maxName.
 func attributes(list []xml.Attr) map[string]string {
 	a := map[string]string{}
 	for _, one := range list {

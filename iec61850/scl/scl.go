@@ -1,8 +1,8 @@
 // Package scl reads substation configuration files (IEC 61850-6: SCD, CID, ICD): which
 // GOOSE and Sampled Values streams an IED publishes, and how they are addressed and timed.
 //
-// A file comes from an engineering tool, or from anybody. It is read as a stream, and
-// bounded: 32 MB, 32 levels, 4096 control blocks.
+// The file is untrusted input. It is parsed as a stream, with limits of 32 MiB, 32 nesting levels and 4096 control
+// blocks.
 package scl
 
 import (
@@ -13,18 +13,18 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// Bounds of a file. The largest of 208 public ones has 2.8 MB, and is 13 levels deep.
+// Limits for an SCL file. The largest of 208 public files has 2.8 MB and is 13 levels deep.
 const (
 	MaxBytes  = 32 << 20
 	maxDepth  = 32
 	maxBlocks = 4096
-	maxName   = 255 // bytes of an element's name, and of an attribute that is kept
+	maxName   = 255 // maximum bytes in an element name or an attribute value
 )
 
-// Kind of a stream.
+// Kind is the protocol of a stream.
 type Kind string
 
-// Kinds.
+// The kinds of streams.
 const (
 	GOOSE Kind = "goose"
 	SV    Kind = "sv"
@@ -33,8 +33,8 @@ const (
 // Stream is one control block of an IED.
 type Stream struct {
 	Kind Kind
-	// Ref of the control block, as a GOOSE frame has it: LD/LLN0$GO$NAME. Sampled Values:
-	// LD/LLN0$MS$NAME, or $US$ for unicast.
+	// Ref is the control block's reference. For GOOSE it is LD/LLN0$GO$NAME, as in the frames. For Sampled Values it
+	// is LD/LLN0$MS$NAME, or LD/LLN0$US$NAME for unicast.
 	Ref string
 	// ID is goID or svID.
 	ID string
@@ -43,30 +43,30 @@ type Stream struct {
 	ConfRev uint32
 	// Address is nil when the file gives none.
 	Address *Address
-	// MinTime and MaxTime between two frames of a GOOSE stream: after an event, and when
-	// nothing changes; 0 when the file does not say.
+	// MinTime is the interval between GOOSE frames after an event, and MaxTime the interval while nothing changes. They
+	// are 0 if the file does not specify them.
 	MinTime, MaxTime time.Duration
-	// SmpRate of Sampled Values, in samples per period of the network or per second, as
-	// SmpMod says. ASDUs is how many samples a frame has.
+	// SmpRate is the sample rate of Sampled Values, in the unit that SmpMod gives. ASDUs is the number of samples per
+	// frame.
 	SmpRate uint32
 	SmpMod  SmpMod
 	ASDUs   uint32
-	// Line of the control block in the file, from 1.
+	// Line is the control block's line number in the file, starting at 1.
 	Line int
 }
 
-// SmpMod says what a rate counts (IEC 61850-7-2, SmpMod).
+// SmpMod is the unit of a sample rate (IEC 61850-7-2, SmpMod).
 type SmpMod string
 
-// What rates count. PerPeriod is what a block means that does not say.
+// The units of a sample rate. PerPeriod, samples per mains period, is the default.
 const (
 	PerPeriod SmpMod = "SmpPerPeriod"
 	PerSecond SmpMod = "SmpPerSec"
 	SecPerSmp SmpMod = "SecPerSmp"
 )
 
-// RatePerS is the number of samples in a second on a network of that frequency, in Hz; 0
-// when the file does not say a rate, or one below 1 per second.
+// RatePerS returns the samples per second for the mains frequency hz. It returns 0 if the file specifies no rate, or
+// gives it in seconds per sample.
 func (s Stream) RatePerS(hz int) int {
 	switch s.SmpMod {
 	case PerPeriod:
@@ -77,14 +77,14 @@ func (s Stream) RatePerS(hz int) int {
 	return 0
 }
 
-// Address of a stream on the station or process bus.
+// Address is the Ethernet addressing of a stream on the station or process bus.
 type Address struct {
 	MAC   ether.Addr
 	APPID uint16
 	VLAN  ether.VLAN // Present when the file gives a VLAN-ID
 }
 
-// Error says what is wrong in a file, and where.
+// Error describes a problem in an SCL file, and its position.
 type Error struct {
 	Line    int    // from 1
 	Element string // with its parents, such as SCL/IED/AccessPoint
@@ -100,8 +100,8 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// Published reads the streams that the IED publishes, in the order of the file. An IED that
-// the file does not have is an error which names some that it has.
+// Published returns the streams that the named IED publishes, as they appear in the file. If the file has no such IED,
+// the error lists some of the IEDs that it has.
 func Published(r io.Reader, ied string) ([]Stream, error) {
 	p := newParser(&bounded{r, MaxBytes + 1}, ied)
 	if err := p.run(); err != nil {

@@ -11,7 +11,7 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// station has two protections; the second one's addresses stand behind it.
+// station is an SCD file with two protection IEDs. The addresses of the second IED come after its definition.
 const station = `<?xml version="1.0" encoding="UTF-8"?>
 <SCL xmlns="http://www.iec.ch/61850/2003/SCL" version="2007" revision="B">
   <Header id="station"/>
@@ -54,17 +54,40 @@ const station = `<?xml version="1.0" encoding="UTF-8"?>
   </ConnectedAP></SubNetwork></Communication>
 </SCL>`
 
-func TestTheStreamsOfAnIEDAreRead(t *testing.T) {
+func TestPublished(t *testing.T) {
 	got, err := Published(strings.NewReader("\ufeff"+station), "MAIN1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []Stream{
-		{Kind: GOOSE, Ref: "MAIN1LD0/LLN0$GO$gcbTrip", ID: "trip", DatSet: "MAIN1LD0/LLN0$ds", ConfRev: 3, MinTime: 4 * time.Millisecond, MaxTime: time.Second, Line: 26,
-			Address: &Address{MAC: ether.Addr{1, 0x0c, 0xcd, 1, 0, 1}, APPID: 0x1001, VLAN: ether.VLAN{Present: true, ID: 1006, Priority: 4}}},
+		{
+			Kind:    GOOSE,
+			Ref:     "MAIN1LD0/LLN0$GO$gcbTrip",
+			ID:      "trip",
+			DatSet:  "MAIN1LD0/LLN0$ds",
+			ConfRev: 3,
+			MinTime: 4 * time.Millisecond,
+			MaxTime: time.Second,
+			Line:    26,
+			Address: &Address{
+				MAC:   ether.Addr{1, 0x0c, 0xcd, 1, 0, 1},
+				APPID: 0x1001,
+				VLAN:  ether.VLAN{Present: true, ID: 1006, Priority: 4},
+			},
+		},
 		{Kind: GOOSE, Ref: "MAIN1LD0/LLN0$GO$spare", ID: "MAIN1LD0/LLN0$GO$spare", Line: 28},
-		{Kind: SV, Ref: "MERGING/LLN0$MS$msv", ID: "MU01", DatSet: "MERGING/LLN0$ph", ConfRev: 1, SmpRate: 80, SmpMod: PerPeriod, ASDUs: 1, Line: 31,
-			Address: &Address{MAC: ether.Addr{1, 0x0c, 0xcd, 4, 0, 1}, APPID: 0x4000}},
+		{
+			Kind:    SV,
+			Ref:     "MERGING/LLN0$MS$msv",
+			ID:      "MU01",
+			DatSet:  "MERGING/LLN0$ph",
+			ConfRev: 1,
+			SmpRate: 80,
+			SmpMod:  PerPeriod,
+			ASDUs:   1,
+			Line:    31,
+			Address: &Address{MAC: ether.Addr{1, 0x0c, 0xcd, 4, 0, 1}, APPID: 0x4000},
+		},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("Published() =\n%+v; want\n%+v", got, want)
@@ -74,23 +97,24 @@ func TestTheStreamsOfAnIEDAreRead(t *testing.T) {
 	}
 }
 
-func TestAddressesBehindTheIEDAndAtAnotherAccessPointAreFound(t *testing.T) {
+func TestFindsAddressAfterIED(t *testing.T) {
 	got, err := Published(strings.NewReader(station), "MAIN2")
 	if err != nil || len(got) != 1 || got[0].Address == nil || got[0].Address.APPID != 0x1002 || got[0].ConfRev != 7 {
 		t.Errorf("Published(MAIN2) = %+v, %v", got, err)
 	}
 }
 
-func TestAnErrorIsShortWhateverTheFileHolds(t *testing.T) {
+func TestErrorsAreShort(t *testing.T) {
 	long := strings.Repeat("x", 1<<20)
-	for _, text := range []string{"<SCL><" + long + "><IED", "<SCL><IED></" + long + ">", "<SCL>&" + long + ";", "<SCL xmlns:" + long + "=''><" + long + ":a></b>"} {
+	for _, text := range []string{"<SCL><" + long + "><IED", "<SCL><IED></" + long + ">", "<SCL>&" + long + ";",
+		"<SCL xmlns:" + long + "=''><" + long + ":a></b>"} {
 		if _, err := Published(strings.NewReader(text), "A"); err == nil || len(err.Error()) > 2000 {
 			t.Errorf("Published(%.20s...) has an error of %d bytes", text, len(fmt.Sprint(err)))
 		}
 	}
 }
 
-func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
+func TestErrorsHavePosition(t *testing.T) {
 	change := func(old, new string) string {
 		if !strings.Contains(station, old) {
 			t.Fatalf("the station has no %q", old)
@@ -98,26 +122,31 @@ func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
 		return strings.Replace(station, old, new, 1)
 	}
 	for _, c := range []struct{ text, want string }{
-		{change(`type="APPID">1001`, `type="APPID">9x`), `line 11, SCL/Communication/SubNetwork/ConnectedAP/GSE/Address/P: APPID is "9x"`},
+		{change(`type="APPID">1001`, `type="APPID">9x`),
+			`line 11, SCL/Communication/SubNetwork/ConnectedAP/GSE/Address/P: APPID is "9x"`},
 		{change(">3EE<", ">1FFF<"), "VLAN-ID is"},
 		{change("01-0C-CD-01-00-01", "01-0C"), "line 10, "},
 		{change(">1000<", ">soon<"), `MaxTime is "soon"`},
-		{change(`confRev="3"`, `confRev="-3"`), `line 26, SCL/IED/AccessPoint/Server/LDevice/LN0/GSEControl: confRev is "-3"`},
-		{change(`<GSEControl name="spare"/>`, `<GSEControl/>`), "line 28, SCL/IED/AccessPoint/Server/LDevice/LN0/GSEControl: it has no name"},
+		{change(`confRev="3"`, `confRev="-3"`),
+			`line 26, SCL/IED/AccessPoint/Server/LDevice/LN0/GSEControl: confRev is "-3"`},
+		{change(`<GSEControl name="spare"/>`, `<GSEControl/>`),
+			"line 28, SCL/IED/AccessPoint/Server/LDevice/LN0/GSEControl: the control block has no name"},
 		{change("</IED>", ""), "line 4"}, // an element that is not closed
 		{"<html/>", "line 1: the file begins with <html>"},
 		{"", `no IED "MAIN1"; it has none`},
 		{`<SCL><IED name="A"/><IED name="B"/></SCL>`, `no IED "MAIN1"; it has A, B`},
 		{"<SCL>" + strings.Repeat("<a>", 40), "nested more than 32 levels deep"},
-		{`<SCL><IED name="MAIN1"><LN0>` + strings.Repeat(`<GSEControl name="g"/>`, maxBlocks+1), "more than 4096 control blocks"},
+		{`<SCL><IED name="MAIN1"><LN0>` + strings.Repeat(`<GSEControl name="g"/>`, maxBlocks+1),
+			"more than 4096 control blocks"},
 	} {
-		if _, err := Published(strings.NewReader(c.text), "MAIN1"); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Published(strings.NewReader(c.text), "MAIN1"); err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("Published(%.60q…) = %v; want %q", c.text, err, c.want)
 		}
 	}
 }
 
-// endless is a file that never ends.
+// endless is a reader for a file that never ends.
 type endless struct{ read int }
 
 func (e *endless) Read(p []byte) (int, error) {
@@ -128,15 +157,15 @@ func (e *endless) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestAFileThatIsTooLongIsRefused(t *testing.T) {
+func TestRejectsOversizedFile(t *testing.T) {
 	source := &endless{}
-	err := newParser(&bounded{source, 1 << 20}, "MAIN1").run() // as Published does, with a larger bound
+	err := newParser(&bounded{source, 1 << 20}, "MAIN1").run() // like Published, but with a smaller limit
 	if !errors.Is(err, errTooLong) || source.read > 1<<20 {
 		t.Errorf("an endless file = %v after %d bytes; want %v", err, source.read, errTooLong)
 	}
 }
 
-// FuzzPublished: any bytes are read or refused without a panic, and what is read is bounded.
+// FuzzPublished checks that no input causes a panic, and that every returned stream is complete.
 func FuzzPublished(f *testing.F) {
 	f.Add([]byte(station), "MAIN1")
 	f.Add([]byte(station[:1500]), "MAIN1")
@@ -154,9 +183,14 @@ func FuzzPublished(f *testing.F) {
 	})
 }
 
-// Files at the bound, made to cost as much as they can.
+// BenchmarkTheLargestFile parses worst-case files at the size limit.
 func BenchmarkTheLargestFile(b *testing.B) {
-	for name, part := range map[string]string{"elements": `<a b="c"/>`, "IEDs": `<IED name="AB"/>`, "text": "<P>&amp;&amp;&amp;&amp;</P>", "comments": "<!-- -->"} {
+	for name, part := range map[string]string{
+		"elements": `<a b="c"/>`,
+		"IEDs":     `<IED name="AB"/>`,
+		"text":     "<P>&amp;&amp;&amp;&amp;</P>",
+		"comments": "<!-- -->",
+	} {
 		b.Run(name, func(b *testing.B) {
 			text := "<SCL>" + strings.Repeat(part, MaxBytes/len(part)-1) + "</SCL>"
 			b.SetBytes(int64(len(text)))

@@ -2,28 +2,25 @@ package sv
 
 // Loss counts the samples that are missing from one stream, by smpCnt.
 //
-// It has no clock, so it goes by the counter alone. A sample that is missing
-// and comes up to half a second behind is late (reordered on its way) and is
-// taken off Lost again; one that is not missing and comes up to 1/16 s behind
-// came twice; any other step is a gap. So is the step to 0 of a merging unit that
-// synchronises its clock within a second. A gap's whole seconds cannot be seen,
-// since smpCnt is the same again; a stream that is silent for so long is noticed
-// by a time-out.
+// It has no clock, and uses only the counter. A missing sample that arrives up to half a second late was reordered, and
+// is subtracted from Lost again. A sample that is not missing and is up to 1/16 s behind is a duplicate. Any other jump
+// is a gap, including the jump to 0 when a merging unit synchronises its clock within a second. Whole seconds of a gap
+// are invisible, because smpCnt wraps every second. The caller needs a timeout to detect such long gaps.
 type Loss struct {
-	Rate uint16 // samples per second; smpCnt wraps there
+	Rate uint16 // samples per second; smpCnt wraps to 0 at this value
 
-	Received   uint64 // all that came: late, twice and out of range too
+	Received   uint64 // all samples, including late, duplicate and out-of-range ones
 	Lost       uint64
-	Late       uint64 // counted as lost before they came
-	Duplicates uint64 // not late: they had come before
-	OutOfRange uint64 // smpCnt of Rate or more: another rate than was configured
+	Late       uint64 // samples that were counted as lost and then arrived
+	Duplicates uint64 // samples that had already arrived
+	OutOfRange uint64 // samples with smpCnt >= Rate, which means that Rate is wrong
 
 	next    uint16
 	started bool
 	missing [1 << 16 / 64]uint64 // a bit for each smpCnt that is lost
 }
 
-// Receive takes the smpCnt of a sample as it arrives.
+// Receive records the smpCnt of a received sample.
 func (l *Loss) Receive(smpCnt uint16) {
 	l.Received++
 	if smpCnt >= l.Rate {
@@ -42,7 +39,7 @@ func (l *Loss) Receive(smpCnt uint16) {
 		l.Lost--
 		return
 	case behind > 0 && behind <= max(1, l.Rate/16):
-		l.Duplicates++ // must not hide a loss
+		l.Duplicates++ // a duplicate must not reduce Lost
 		return
 	}
 	for ; l.next != smpCnt; l.next = l.after(l.next) {

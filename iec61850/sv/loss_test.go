@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// stream feeds the counters in turn.
+// stream passes each smpCnt to l.Receive.
 func stream(l *Loss, counts ...uint16) {
 	for _, n := range counts {
 		l.Receive(n)
 	}
 }
 
-func TestLossCountsWhatIsMissing(t *testing.T) {
+func TestLossCountsMissingSamples(t *testing.T) {
 	for _, c := range []struct {
 		what                      string
 		counts                    []uint16
@@ -32,21 +32,25 @@ func TestLossCountsWhatIsMissing(t *testing.T) {
 		{"a late sample twice", []uint16{1, 3, 2, 2}, 0, 1, 1, 0},
 		{"0.6 s of silence", []uint16{0, 2400}, 2399, 0, 0, 0},
 		{"0.9 s of silence", []uint16{0, 3600}, 3599, 0, 0, 0},
-		{"the same smpCnt lost in two seconds", slices.Concat([]uint16{1}, span(3, 3999), []uint16{0, 1, 3}), 2, 0, 0, 0},
-		{"a lost sample that comes in the next second", slices.Concat([]uint16{1}, span(3, 3999), span(0, 3)), 1, 0, 0, 0},
+		{"the same smpCnt lost in two seconds", slices.Concat([]uint16{1}, span(3, 3999), []uint16{0, 1, 3}), 2, 0, 0,
+			0},
+		{"a lost sample that comes in the next second", slices.Concat([]uint16{1}, span(3, 3999), span(0, 3)), 1, 0, 0,
+			0},
 		{"a sample that is 0.4 s late", slices.Concat([]uint16{1}, span(3, 1600), []uint16{2, 1601}), 0, 1, 0, 0},
 		{"another rate", []uint16{3998, 3999, 4000, 4001, 0}, 0, 0, 0, 2},
 	} {
 		l := Loss{Rate: 4000}
 		stream(&l, c.counts...)
-		if l.Received != uint64(len(c.counts)) || l.Lost != c.lost || l.Late != c.late || l.Duplicates != c.twice || l.OutOfRange != c.beyond {
+		if l.Received != uint64(len(c.counts)) || l.Lost != c.lost || l.Late != c.late || l.Duplicates != c.twice ||
+			l.OutOfRange != c.beyond {
 			t.Errorf("%s: received %d lost %d late %d twice %d out of range %d; want %d %d %d %d %d", c.what,
-				l.Received, l.Lost, l.Late, l.Duplicates, l.OutOfRange, len(c.counts), c.lost, c.late, c.twice, c.beyond)
+				l.Received, l.Lost, l.Late, l.Duplicates, l.OutOfRange, len(c.counts), c.lost, c.late, c.twice,
+				c.beyond)
 		}
 	}
 }
 
-// span is first, first+1, … last.
+// span returns the numbers from first to last, inclusive.
 func span(first, last uint16) (all []uint16) {
 	for n := first; n <= last; n++ {
 		all = append(all, n)
@@ -71,8 +75,8 @@ func TestAnyRateWraps(t *testing.T) {
 	}
 }
 
-// TestLossAgreesWithAnExactCount drops, delays and doubles samples at random.
-func TestLossAgreesWithAnExactCount(t *testing.T) {
+// TestLossMatchesExactCount drops, delays and doubles samples at random.
+func TestLossMatchesExactCount(t *testing.T) {
 	for seed := range uint64(50) {
 		random := rand.New(rand.NewPCG(seed, 61850))
 		l := Loss{Rate: 4800}

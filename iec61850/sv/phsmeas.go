@@ -12,10 +12,10 @@ type Measurement struct {
 	Quality uint32
 }
 
-// Channels of PhsMeas1: Ia Ib Ic In Ua Ub Uc Un ("9-2LE", 2004, table 3).
+// Channels is the number of channels in PhsMeas1: Ia Ib Ic In Ua Ub Uc Un ("9-2LE", 2004, table 3).
 const Channels = 8
 
-// EncodePhsMeas lays the channels out as seqData.
+// EncodePhsMeas encodes the channels as seqData.
 func EncodePhsMeas(m [Channels]Measurement) []byte {
 	b := make([]byte, 0, 8*Channels)
 	for _, c := range m {
@@ -25,7 +25,7 @@ func EncodePhsMeas(m [Channels]Measurement) []byte {
 	return b
 }
 
-// DecodePhsMeas reads seqData as PhsMeas1.
+// DecodePhsMeas decodes seqData as PhsMeas1. It returns an error unless b has 64 bytes.
 func DecodePhsMeas(b []byte) (m [Channels]Measurement, err error) {
 	if len(b) != 8*Channels {
 		return m, fmt.Errorf("decode PhsMeas1: seqData has %d bytes, want %d", len(b), 8*Channels)

@@ -1,5 +1,5 @@
-// Package sv encodes and decodes Sampled Values (IEC 61850-9-2) and counts the
-// samples that are missing. It is pure; sockets are in iec61850/ether.
+// Package sv encodes and decodes Sampled Values (IEC 61850-9-2), and counts missing samples. It does no I/O. Package
+// iec61850/ether has the sockets.
 package sv
 
 import (
@@ -11,10 +11,10 @@ import (
 	"bumpless/iec61850/ber"
 )
 
-// EtherType of Sampled Values.
+// EtherType is the EtherType of Sampled Values frames.
 const EtherType = 0x88ba
 
-// Bounds of a frame.
+// Size limits and header layout of a Sampled Values frame.
 const (
 	maxPDU     = 1500
 	maxText    = 129
@@ -25,20 +25,19 @@ const (
 
 var errTooLong = errors.New("too long")
 
-// Frame is everything after the EtherType.
+// Frame is the part of a Sampled Values frame that follows the EtherType.
 type Frame struct {
 	APPID     uint16
 	Simulated bool
 	ASDUs     []ASDU
-	// Deviations of a received frame from the standard; it can be used all the
-	// same.
+	// Deviations lists how a received frame violates the standard. The frame is still usable.
 	Deviations ber.Deviations
 }
 
 // ASDU is one set of samples (IEC 61850-9-2, table 14).
 type ASDU struct {
 	SvID     string
-	DatSet   string // "" is left out
+	DatSet   string // omitted from the frame if empty
 	SmpCnt   uint16
 	ConfRev  uint32
 	RefrTm   []byte // 8 bytes UtcTime, or nil
@@ -84,7 +83,8 @@ func Marshal(f Frame) ([]byte, error) {
 	body := ber.AppendUnsigned(nil, tagNoASDU, uint64(len(f.ASDUs)))
 	body = ber.Append(nil, tagPDU, ber.Append(body, tagSeqASDU, seq))
 	if headerSize+len(body) > maxPDU {
-		return nil, fmt.Errorf("encode SV: %w: %d bytes, at most %d fit a frame", errTooLong, headerSize+len(body), maxPDU)
+		return nil, fmt.Errorf("encode SV: %w: %d bytes, at most %d fit a frame",
+			errTooLong, headerSize+len(body), maxPDU)
 	}
 	out := make([]byte, headerSize, headerSize+len(body))
 	binary.BigEndian.PutUint16(out[0:], f.APPID)
@@ -134,9 +134,9 @@ func (a ASDU) append(b []byte) []byte {
 	return b
 }
 
-// Unmarshal decodes what follows the EtherType. savPdu's own length counts, not
-// the header's length field. What departs from the standard is noted in
-// Deviations; a frame is refused only when it has no ASDU with a smpCnt.
+// Unmarshal decodes the bytes that follow the EtherType. It uses savPdu's own length, not the header's length field.
+// Violations of the standard are recorded in Deviations. It returns an error only if the frame has no ASDU with a
+// smpCnt.
 func Unmarshal(b []byte) (Frame, error) {
 	if len(b) < headerSize {
 		return Frame{}, fmt.Errorf("decode SV: %d bytes, the header has %d: %w", len(b), headerSize, ber.ErrTruncated)
@@ -153,8 +153,7 @@ func Unmarshal(b []byte) (Frame, error) {
 	return f, nil
 }
 
-// unmarshalPDU reads savPdu. The security field, reserved by the standard, is
-// not looked at.
+// unmarshalPDU decodes savPdu. It ignores the security field, which the standard reserves.
 func (f *Frame) unmarshalPDU(pdu ber.Element) error {
 	fields := pdu.Fields(&f.Deviations)
 	announced := fields.Unsigned(tagNoASDU, "noASDU", 16)
@@ -176,7 +175,7 @@ func (f *Frame) unmarshalPDU(pdu ber.Element) error {
 		}
 		skipped = &ber.Error{Offset: seq.Offset, What: fmt.Sprintf("ASDU %d", n), Err: err}
 		f.Deviations.Note(skipped)
-		if e.Tag == 0 { // where the next one begins is not known
+		if e.Tag == 0 { // the start of the next ASDU is unknown
 			break
 		}
 	}
@@ -187,7 +186,11 @@ func (f *Frame) unmarshalPDU(pdu ber.Element) error {
 		return &ber.Error{Offset: seq.Offset, What: "seqASDU", Err: errors.New("no ASDU")}
 	}
 	if uint64(n) != announced {
-		f.Deviations.Note(&ber.Error{Offset: seq.Offset, What: "seqASDU", Err: fmt.Errorf("%d ASDUs, noASDU says %d", n, announced)})
+		f.Deviations.Note(&ber.Error{
+			Offset: seq.Offset,
+			What:   "seqASDU",
+			Err:    fmt.Errorf("%d ASDUs, but noASDU is %d", n, announced),
+		})
 	}
 	return nil
 }

@@ -6,14 +6,14 @@ import (
 	"fmt"
 )
 
-// Configure returns a Head's bytes with another configuration of the guest.
+// Configure returns a copy of the stream's head (Head.Raw) in which change has rewritten the guest's configuration.
 func Configure(head []byte, change func(config []byte) ([]byte, error)) ([]byte, error) {
 	if len(head) < xlHeader+4 {
 		return nil, errors.New("the head of the stream is truncated")
 	}
 	n := binary.LittleEndian.Uint32(head[44:])
 	if n < 4 || uint64(n) > uint64(len(head)-xlHeader) {
-		return nil, fmt.Errorf("a configuration of %d bytes in the head of a stream of %d", n, len(head))
+		return nil, fmt.Errorf("invalid configuration length %d in a stream head of %d bytes", n, len(head))
 	}
 	config, err := change(head[xlHeader+4 : xlHeader+n])
 	if err != nil {

@@ -8,10 +8,10 @@
 //	  TSC_INFO, HVM_CONTEXT, HVM_PARAMS, END, opaque
 //	libxl's END
 //
-// A Reader takes it apart without reading ahead: xl suspends the guest when its last pages
-// have been taken, so that what is not read yet decides when. Sizes are bounded before memory
-// is taken. What this package does not know it refuses by name.
+// A Reader parses the stream without reading ahead. xl suspends the guest once its last pages have been read, so the
+// caller controls that moment by leaving data unread. Sizes are checked before memory is allocated. An unsupported
+// record causes an error that names it.
 //
 // Source: Xen's docs/specs/libxc-migration-stream.pandoc and libxl-migration-stream.pandoc,
-// and what Xen 4.17 was seen to send.
+// and streams captured from Xen 4.17.
 package libxc

@@ -2,35 +2,34 @@ package libxc
 
 import "fmt"
 
-// PageSize of a guest's page, in bytes.
+// PageSize is the size of a guest page in bytes.
 const PageSize = 4096
 
-// MaxBatch is how many pages libxc puts into one record. Each record of a pass but the last
-// one has as many.
+// MaxBatch is the number of pages in a full PAGE_DATA record. Every record of a pass except the last is full.
 const MaxBatch = 1024
 
-// Bounds of what a stream may claim, in bytes.
+// Size limits for the parts of a stream, in bytes.
 const (
-	maxConfig = 32 << 10 // the guest's configuration; 2 KiB were seen
-	maxHead   = 60 << 10 // all that comes before the first page
-	maxTail   = 32 << 20 // all behind the last one
+	maxConfig = 32 << 10 // the guest's configuration, typically 2 KiB
+	maxHead   = 60 << 10 // everything before the first page
+	maxTail   = 32 << 20 // everything after the last page
 )
 
-// Type of a page frame (XEN_DOMCTL_PFINFO_*).
+// Type is the type of a page frame (XEN_DOMCTL_PFINFO_*).
 type Type uint8
 
-// Types that a PVH or HVM guest has. The others are page tables of PV guests.
+// The page types of PVH and HVM guests. The other values are page tables of PV guests.
 const (
 	Normal   Type = 0x0
-	Broken   Type = 0xd // its memory is faulty
-	Allocate Type = 0xe // there, without a content
-	Absent   Type = 0xf // nothing is there
+	Broken   Type = 0xd // the host's memory for the frame is faulty
+	Allocate Type = 0xe // the frame is allocated, but no content is sent
+	Absent   Type = 0xf // the frame is not populated
 )
 
-// HasContent tells whether a content comes with the page.
+// HasContent reports whether the stream includes the content of a page of this type.
 func (t Type) HasContent() bool { return t == Normal }
 
-// Page frame of a guest.
+// Page is the frame number and the type of a guest page.
 type Page struct {
 	Frame uint64
 	Type  Type
@@ -64,7 +63,7 @@ const (
 	batchHeader  = 8 // u32 count, u32 reserved
 )
 
-// kind of a record. libxl and libxc count apart.
+// kind is the type of a record. libxl and libxc have separate numberings.
 type kind uint32
 
 const (
@@ -82,10 +81,27 @@ const (
 	emulatorState kind = 3
 )
 
-var names = map[kind]string{end: "END", pageData: "PAGE_DATA", 0x02: "X86_PV_INFO", 0x03: "X86_PV_P2M_FRAMES", 0x04: "X86_PV_VCPU_BASIC",
-	0x05: "X86_PV_VCPU_EXTENDED", 0x06: "X86_PV_VCPU_XSAVE", 0x07: "SHARED_INFO", tscInfo: "X86_TSC_INFO", context: "HVM_CONTEXT", params: "HVM_PARAMS",
-	0x0b: "TOOLSTACK", 0x0c: "X86_PV_VCPU_MSRS", 0x0d: "VERIFY", 0x0e: "CHECKPOINT", 0x0f: "CHECKPOINT_DIRTY_PFN_LIST",
-	staticEnd: "STATIC_DATA_END", cpuid: "X86_CPUID_POLICY", msr: "X86_MSR_POLICY"}
+var names = map[kind]string{
+	end:       "END",
+	pageData:  "PAGE_DATA",
+	0x02:      "X86_PV_INFO",
+	0x03:      "X86_PV_P2M_FRAMES",
+	0x04:      "X86_PV_VCPU_BASIC",
+	0x05:      "X86_PV_VCPU_EXTENDED",
+	0x06:      "X86_PV_VCPU_XSAVE",
+	0x07:      "SHARED_INFO",
+	tscInfo:   "X86_TSC_INFO",
+	context:   "HVM_CONTEXT",
+	params:    "HVM_PARAMS",
+	0x0b:      "TOOLSTACK",
+	0x0c:      "X86_PV_VCPU_MSRS",
+	0x0d:      "VERIFY",
+	0x0e:      "CHECKPOINT",
+	0x0f:      "CHECKPOINT_DIRTY_PFN_LIST",
+	staticEnd: "STATIC_DATA_END",
+	cpuid:     "X86_CPUID_POLICY",
+	msr:       "X86_MSR_POLICY",
+}
 
 func (k kind) String() string {
 	if name, known := names[k]; known {
@@ -94,7 +110,7 @@ func (k kind) String() string {
 	return fmt.Sprintf("0x%08x", uint32(k))
 }
 
-// Error says which field is wrong, and where.
+// Error describes an invalid field of the stream, and its position.
 type Error struct {
 	Offset int64 // bytes from the start of the stream
 	Field  string

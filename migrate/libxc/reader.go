@@ -7,15 +7,14 @@ import (
 	"io"
 )
 
-// Reader takes a source's stream apart: Head first, then each Batch with its Contents, then
-// Tail.
+// Reader parses a source's migration stream. Call Head first, then Batch and Contents for each record, and Tail last.
 type Reader struct {
 	in     io.Reader
 	offset int64
 
 	next   record // its header has been read, its body has not
 	batch  []Page
-	left   int // contents of the batch that have not been read
+	left   int // page contents of the current batch that are not read yet
 	buffer [MaxBatch * 8]byte
 }
 
@@ -25,15 +24,15 @@ type record struct {
 	length uint32
 }
 
-// padded length of the body.
+// padded returns the length of the record's body including its padding.
 func (r record) padded() int64 { return (int64(r.length) + 7) &^ 7 }
 
-// NewReader reads from in, and never further than what it returns.
+// NewReader returns a Reader that reads from in without buffering.
 func NewReader(in io.Reader) *Reader { return &Reader{in: in} }
 
-// Head is what comes before a guest's pages.
+// Head is the part of the stream before the first page.
 type Head struct {
-	Raw    []byte // all of it
+	Raw    []byte // the unparsed bytes
 	Config []byte // the guest's configuration, libxl's JSON
 }
 
@@ -53,14 +52,14 @@ func (r *Reader) full(field string, b []byte) error {
 	return nil
 }
 
-// read n bytes, which the caller has bounded, and append them to b.
+// read appends n bytes from the stream to b. The caller must have checked n against a limit.
 func (r *Reader) read(field string, b []byte, n int) ([]byte, error) {
 	at := len(b)
 	b = append(b, make([]byte, n)...)
 	return b, r.full(field, b[at:])
 }
 
-// Head reads up to the first page.
+// Head reads the stream up to the first page.
 func (r *Reader) Head() (Head, error) {
 	raw, err := r.xlHeader()
 	if err != nil {
@@ -87,33 +86,42 @@ func (r *Reader) Head() (Head, error) {
 	}
 }
 
-// xlHeader with the guest's configuration: a u32 length and JSON.
+// xlHeader reads xl's header and the guest's configuration, which is a u32 length followed by JSON.
 func (r *Reader) xlHeader() ([]byte, error) {
 	b, err := r.read("xl's header", nil, xlHeader)
 	if err != nil {
 		return nil, err
 	}
-	order, flags, n := binary.LittleEndian.Uint32(b[32:]), binary.LittleEndian.Uint32(b[36:]), binary.LittleEndian.Uint32(b[44:])
+	order, flags, n := binary.LittleEndian.Uint32(b[32:]), binary.LittleEndian.Uint32(b[36:]),
+		binary.LittleEndian.Uint32(b[44:])
 	switch {
 	case string(b[:32]) != xlMagic:
-		return nil, &Error{Field: "magic", Err: fmt.Errorf("%q, want that of xl", b[:32])}
+		return nil, &Error{Field: "magic", Err: fmt.Errorf("%q, want xl's magic string", b[:32])}
 	case order != byteOrder:
 		return nil, &Error{Offset: 32, Field: "byte order", Err: fmt.Errorf("0x%08x, want little-endian", order)}
 	case flags != xlFlags:
 		return nil, &Error{Offset: 36, Field: "mandatory flags", Err: fmt.Errorf("0x%x, want 0x%x", flags, xlFlags)}
 	case n < 4 || n > maxConfig:
-		return nil, &Error{Offset: 44, Field: "length of the configuration", Err: fmt.Errorf("%d, want 4 to %d", n, maxConfig)}
+		return nil, &Error{
+			Offset: 44,
+			Field:  "length of the configuration",
+			Err:    fmt.Errorf("%d, want 4 to %d", n, maxConfig),
+		}
 	}
 	if b, err = r.read("configuration", b, int(n)); err != nil {
 		return nil, err
 	}
-	if said := binary.LittleEndian.Uint32(b[xlHeader:]); said != n-4 {
-		return nil, &Error{Offset: xlHeader, Field: "length of the configuration", Err: fmt.Errorf("%d, want %d", said, n-4)}
+	if declared := binary.LittleEndian.Uint32(b[xlHeader:]); declared != n-4 {
+		return nil, &Error{
+			Offset: xlHeader,
+			Field:  "length of the configuration",
+			Err:    fmt.Errorf("%d, want %d", declared, n-4),
+		}
 	}
 	return b, nil
 }
 
-// headers of libxl and libxc, with the record that opens libxc's stream between them.
+// headers reads libxl's header, the LIBXC_CONTEXT record and libxc's headers, and appends them to raw.
 func (r *Reader) headers(raw []byte) ([]byte, error) {
 	at := len(raw)
 	raw, err := r.read("libxl's header", raw, libxlHeader+recordHeader)
@@ -121,11 +129,16 @@ func (r *Reader) headers(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	h := raw[at:]
-	if v, options := binary.BigEndian.Uint32(h[8:]), binary.BigEndian.Uint32(h[12:]); string(h[:8]) != libxlMagic || v != libxlVersion || options != 0 {
-		return nil, r.fail("libxl's header", fmt.Errorf("%q version %d, options 0x%x: want %q version %d, little-endian", h[:8], v, options, libxlMagic, libxlVersion))
+	v, options := binary.BigEndian.Uint32(h[8:]), binary.BigEndian.Uint32(h[12:])
+	if string(h[:8]) != libxlMagic || v != libxlVersion || options != 0 {
+		return nil, r.fail("libxl's header",
+			fmt.Errorf("%q version %d, options 0x%x: want %q version %d, little-endian",
+				h[:8], v, options, libxlMagic, libxlVersion))
 	}
-	if k, n := binary.LittleEndian.Uint32(h[16:]), binary.LittleEndian.Uint32(h[20:]); kind(k) != libxcContext || n != 0 {
-		return nil, r.fail("libxl's first record", fmt.Errorf("type %d with %d bytes, want LIBXC_CONTEXT with none", k, n))
+	k, n := binary.LittleEndian.Uint32(h[16:]), binary.LittleEndian.Uint32(h[20:])
+	if kind(k) != libxcContext || n != 0 {
+		return nil, r.fail("libxl's first record",
+			fmt.Errorf("type %d with %d bytes, want LIBXC_CONTEXT with none", k, n))
 	}
 	at = len(raw)
 	if raw, err = r.read("libxc's headers", raw, libxcHeaders); err != nil {
@@ -139,10 +152,13 @@ func (r *Reader) checkLibxc(h []byte) error {
 		return r.fail("libxc's header", fmt.Errorf("it begins with %x, want %x", h[:12], libxcMagic))
 	}
 	if v, options := binary.BigEndian.Uint32(h[12:]), binary.BigEndian.Uint16(h[16:]); v < 2 || v > 3 || options != 0 {
-		return r.fail("libxc's header", fmt.Errorf("version %d with options 0x%x, want 2 or 3, little-endian", v, options))
+		return r.fail("libxc's header",
+			fmt.Errorf("version %d with options 0x%x, want 2 or 3, little-endian", v, options))
 	}
-	if guest, shift := binary.LittleEndian.Uint32(h[24:]), binary.LittleEndian.Uint16(h[28:]); guest != hvmGuest || shift != pageShift {
-		return r.fail("domain header", fmt.Errorf("a guest of type %d with pages of 2^%d bytes: only PVH and HVM guests can be moved, with pages of 2^%d bytes", guest, shift, pageShift))
+	guest, shift := binary.LittleEndian.Uint32(h[24:]), binary.LittleEndian.Uint16(h[28:])
+	if guest != hvmGuest || shift != pageShift {
+		return r.fail("domain header", fmt.Errorf("the guest has type %d and pages of 2^%d bytes; "+
+			"only PVH and HVM guests with pages of 2^%d bytes can be moved", guest, shift, pageShift))
 	}
 	return nil
 }
@@ -161,15 +177,16 @@ func (r *Reader) refuse(where string) error {
 	return r.fail("record", fmt.Errorf("%s %s is not supported", r.next.kind, where))
 }
 
-// opaque appends the record whose header was read. raw may have most bytes in all.
+// opaque appends the current record to raw without parsing it. It fails if raw would exceed most bytes.
 func (r *Reader) opaque(raw []byte, most int) ([]byte, error) {
 	n := r.next.padded()
 	if int64(len(raw))+recordHeader+n > int64(most) {
-		return nil, r.fail(r.next.kind.String(), fmt.Errorf("%d bytes: with what came before more than %d", r.next.length, most))
+		return nil, r.fail(r.next.kind.String(),
+			fmt.Errorf("%d more bytes would exceed the total limit of %d", r.next.length, most))
 	}
 	raw = binary.LittleEndian.AppendUint32(raw, uint32(r.next.kind))
 	raw = binary.LittleEndian.AppendUint32(raw, r.next.length)
-	const step = 1 << 20 // memory grows with what has come, and not with what is claimed
+	const step = 1 << 20 // allocate as data arrive, so that a forged length costs little
 	for ; n > 0; n -= min(n, step) {
 		var err error
 		if raw, err = r.read(r.next.kind.String(), raw, int(min(n, step))); err != nil {
@@ -179,14 +196,13 @@ func (r *Reader) opaque(raw []byte, most int) ([]byte, error) {
 	return raw, nil
 }
 
-// Batch returns the pages of the next record, which is valid until the next call. Their
-// contents follow, of those that have one. nil: the guest's memory has ended, and Tail
-// follows.
+// Batch returns the page list of the next record, which is valid until the next call. The caller must then read the
+// pages' contents with Contents. Batch returns nil after the guest's last page, and Tail must be called next.
 func (r *Reader) Batch() ([]Page, error) {
 	if r.left > 0 {
 		return nil, r.fail("page", fmt.Errorf("%d contents have not been read", r.left))
 	}
-	if r.next.kind != pageData { // the first one's header was read by Head
+	if r.next.kind != pageData { // Head has already read the header of the first PAGE_DATA
 		if err := r.record(); err != nil {
 			return nil, err
 		}
@@ -212,13 +228,14 @@ func (r *Reader) Batch() ([]Page, error) {
 		return nil, err
 	}
 	if want := batchHeader + len(frames) + r.left*PageSize; int(r.next.length) != want {
-		return nil, r.fail("PAGE_DATA", fmt.Errorf("%d bytes, want %d for %d pages, %d of them with a content", r.next.length, want, count, r.left))
+		return nil, r.fail("PAGE_DATA",
+			fmt.Errorf("%d bytes, want %d for %d pages, %d of them with a content", r.next.length, want, count, r.left))
 	}
 	r.next = record{}
 	return r.batch, nil
 }
 
-// list takes the frames of a batch.
+// list decodes the frame numbers and types of a batch.
 func (r *Reader) list(frames []byte) error {
 	r.batch, r.left = r.batch[:0], 0
 	for i := 0; i < len(frames); i += 8 {
@@ -229,18 +246,20 @@ func (r *Reader) list(frames []byte) error {
 			r.left++
 		case Broken, Allocate, Absent:
 		default:
-			return r.fail("PAGE_DATA", fmt.Errorf("frame 0x%x has type 0x%x, a page table of a PV guest: only PVH and HVM guests can be moved", p.Frame, uint8(p.Type)))
+			return r.fail("PAGE_DATA",
+				fmt.Errorf("frame 0x%x has type 0x%x, a page table of a PV guest: only PVH and HVM guests can be moved",
+					p.Frame, uint8(p.Type)))
 		}
 		r.batch = append(r.batch, p)
 	}
 	return nil
 }
 
-// Contents reads the next contents of the batch: as many whole pages as b holds.
+// Contents fills b with the next page contents of the batch. len(b) must be a multiple of PageSize.
 func (r *Reader) Contents(b []byte) error {
 	n := len(b) / PageSize
 	if n > r.left || len(b)%PageSize != 0 {
-		return r.fail("page", fmt.Errorf("%d bytes are wanted of %d contents", len(b), r.left))
+		return r.fail("page", fmt.Errorf("cannot read %d bytes from the %d remaining pages", len(b), r.left))
 	}
 	r.left -= n
 	return r.full("page", b)
@@ -252,7 +271,7 @@ func (r *Reader) Tail() (raw []byte, err error) {
 		switch r.next.kind {
 		case tscInfo, context, params:
 		default:
-			return nil, r.refuse("behind the guest's memory")
+			return nil, r.refuse("after the guest's memory")
 		}
 		if raw, err = r.opaque(raw, maxTail); err == nil {
 			err = r.record()

@@ -6,24 +6,24 @@ import (
 	"io"
 )
 
-// Writer makes a stream for a destination. Head and tail are passed on as they were read;
-// pages may come in any order between them, and the last content of each counts.
+// Writer writes a migration stream for a destination xl. The head and the tail are passed through unchanged. Between
+// them, pages may come in any order, and the last content of each page wins.
 type Writer struct {
 	out      io.Writer
-	most     int // pages of a record
+	most     int // maximum pages per record
 	frames   []byte
 	contents []byte
 	record   []byte
 }
 
-// NewWriter writes to out, at most so many pages at once.
+// NewWriter returns a Writer that writes records of at most most pages to out.
 func NewWriter(out io.Writer, most int) *Writer {
 	return &Writer{out: out, most: max(1, min(most, MaxBatch))}
 }
 
 var zeros [PageSize]byte
 
-// Page writes a page of type Normal; nil is a page of zeros. It may wait until Flush.
+// Page writes a page of type Normal. A nil content means a zero page. The page may be buffered until Flush.
 func (w *Writer) Page(frame uint64, content []byte) error {
 	if content == nil {
 		content = zeros[:]
@@ -39,7 +39,7 @@ func (w *Writer) Page(frame uint64, content []byte) error {
 	return nil
 }
 
-// Flush hands all pages to the destination.
+// Flush writes the buffered pages as one record.
 func (w *Writer) Flush() error {
 	if len(w.frames) == 0 {
 		return nil
@@ -54,7 +54,7 @@ func (w *Writer) Flush() error {
 	return err
 }
 
-// Raw writes a head or a tail, behind all pages so far.
+// Raw flushes the buffered pages and then writes b unchanged. It is used for the head and the tail.
 func (w *Writer) Raw(b []byte) error {
 	if err := w.Flush(); err != nil {
 		return err

@@ -23,13 +23,17 @@ func newCodec(t *testing.T) (*Compressor, *Decompressor) {
 	return c, d
 }
 
-func TestWhatIsCompressedOpensAgain(t *testing.T) {
+func TestCompressRoundTrip(t *testing.T) {
 	c, d := newCodec(t)
 	noise := make([]byte, 1<<20)
 	random := rand.NewChaCha8([32]byte{1})
 	_, _ = random.Read(noise) // never fails
 	for _, n := range []int{0, 1, 100, 255, 256, 4096, 64 << 10, maxBatch, 1 << 20} {
-		for name, body := range map[string][]byte{"text": bytes.Repeat([]byte("abc"), n/3), "noise": noise[:n], "zeros": make([]byte, n)} {
+		for name, body := range map[string][]byte{
+			"text":  bytes.Repeat([]byte("abc"), n/3),
+			"noise": noise[:n],
+			"zeros": make([]byte, n),
+		} {
 			kind := Pages
 			if n > maxBatch {
 				kind = Tail
@@ -100,7 +104,7 @@ func TestDecompressionBombsAreRefused(t *testing.T) {
 	}
 }
 
-func TestUnknownCodecsAndDamageAreRefused(t *testing.T) {
+func TestOpenRejectsCorruptBodies(t *testing.T) {
 	_, d := newCodec(t)
 	if _, err := d.Open(Frame{Type: Tail, Codec: 9}); err == nil {
 		t.Error("Open() of codec 9 = nil; want an error")

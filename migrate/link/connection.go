@@ -15,22 +15,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Meter counts what crosses the sockets, TLS included.
+// Meter counts the bytes that are sent and received on sockets, including TLS overhead.
 type Meter struct{ Sent, Received atomic.Int64 }
 
-// wire is one connection, under TLS. It counts its bytes, and gathers the
-// records of a frame so that the kernel sees one write and not five.
+// wire is the TCP connection below TLS. It counts bytes, and combines the TLS records of a frame into one write.
 type wire struct {
 	net.Conn
 	meter *Meter
-	ahead *bufio.Reader // of Conn: TLS reads a record of 16 KiB at a time
+	ahead *bufio.Reader // buffers Conn, because TLS reads only one 16 KiB record at a time
 
-	mu        sync.Mutex // TLS may answer from the reader's goroutine
+	mu        sync.Mutex // TLS may also write from the reading goroutine
 	gathering bool
 	kept      []byte
 }
 
-// readAhead of what the kernel has, in bytes.
+// readAhead is the size of a connection's read buffer in bytes.
 const readAhead = 64 << 10
 
 func newWire(raw net.Conn, meter *Meter) *wire {
@@ -58,7 +57,7 @@ func (w *wire) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// maxGathered bytes are kept: a batch with its TLS records, not a device state.
+// maxGathered is the most bytes that are combined into one write. It fits a batch of pages with its TLS overhead.
 const maxGathered = 160 << 10
 
 func (w *wire) pass(b []byte) (int, error) {
@@ -73,16 +72,15 @@ func (w *wire) passKept() error {
 	return err
 }
 
-// notSent bounds what waits in the kernel of one connection before it is even
-// under way, in bytes: it is part of the pause. What is under way is what the
-// path holds, and is not bounded here: a send buffer of 128 KiB carried no more
-// than 150 Mbit/s over a gigabit path with 20 ms of round trip.
+// Limits, in bytes, on the unsent data in a connection's kernel buffer (TCP_NOTSENT_LOWAT). Sending these data adds to
+// the guest's downtime. Data in flight are not limited: a send buffer of 128 KiB reached only 150 Mbit/s on a gigabit
+// path with a round-trip time of 20 ms.
 const (
-	notSent       = 128 << 10
-	notSentAtLast = 16 << 10
+	notSent      = 128 << 10
+	notSentFinal = 16 << 10
 )
 
-// Conn is one connection of a move.
+// Conn is one TLS connection of a move.
 type Conn struct {
 	*tls.Conn
 	raw  *net.TCPConn
@@ -102,24 +100,22 @@ func (c Conn) flush() error {
 	return c.wire.passKept()
 }
 
-// WriteAtOnce writes b so that the kernel sees one write, however many TLS records
-// it makes. The handshake must be over.
+// WriteAtOnce writes b with as few system calls as possible, even if it spans several TLS records. The TLS handshake
+// must be complete.
 func (c Conn) WriteAtOnce(b []byte) error {
 	c.gather()
 	_, err := c.Write(b)
 	return errors.Join(err, c.flush())
 }
 
-// Unsent is how many bytes the kernel holds that the peer has not
-// acknowledged (SIOCOUTQ).
-func (c Conn) Unsent() int64 { return c.held(unix.SIOCOUTQ) }
+// Unsent returns the number of bytes in the kernel's send buffer that the peer has not acknowledged (SIOCOUTQ).
+func (c Conn) Unsent() int64 { return c.queuedBytes(unix.SIOCOUTQ) }
 
-// NotSent is how many bytes the kernel holds that it has not sent yet
-// (SIOCOUTQNSD): the link has other work.
-func (c Conn) NotSent() int64 { return c.held(unix.SIOCOUTQNSD) }
+// NotSent returns the number of bytes that the kernel has not sent yet (SIOCOUTQNSD). They show that the link is busy.
+func (c Conn) NotSent() int64 { return c.queuedBytes(unix.SIOCOUTQNSD) }
 
-// held bytes, as an ioctl counts them; 0 of a connection that is closed.
-func (c Conn) held(request uint) int64 {
+// queuedBytes returns the byte count that the ioctl reports, or 0 if the connection is closed.
+func (c Conn) queuedBytes(request uint) int64 {
 	var n int
 	raw, err := c.raw.SyscallConn()
 	if err != nil {
@@ -131,8 +127,7 @@ func (c Conn) held(request uint) int64 {
 	return int64(n)
 }
 
-// RoundTrip is the shortest that the kernel has seen lately on this connection
-// (TCP_INFO); 0 when it does not say.
+// RoundTrip returns the connection's recent minimum round-trip time (TCP_INFO), or 0 if it is not known.
 func (c Conn) RoundTrip() time.Duration {
 	raw, err := c.raw.SyscallConn()
 	if err != nil {
@@ -149,11 +144,11 @@ func (c Conn) RoundTrip() time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// Shrink leaves little waiting in the kernel from now on: what waits with us
-// can still be overwritten by newer contents.
-func (c Conn) Shrink() error { return setNotSent(c.raw, notSentAtLast) }
+// Shrink lowers the limit on unsent data in the kernel. Pages that wait in user space instead can still be replaced by
+// newer contents.
+func (c Conn) Shrink() error { return setNotSent(c.raw, notSentFinal) }
 
-// Client makes the source's side of a connection. The peer must be peerName.
+// Client returns the source's side of a connection. The peer's certificate must be valid for peerName.
 func Client(raw *net.TCPConn, config *tls.Config, peerName string, meter *Meter) (Conn, error) {
 	if err := tune(raw); err != nil {
 		return Conn{}, err
@@ -162,17 +157,18 @@ func Client(raw *net.TCPConn, config *tls.Config, peerName string, meter *Meter)
 	config.ServerName = peerName
 	if verify := config.VerifyConnection; verify != nil {
 		config.VerifyConnection = func(s tls.ConnectionState) error {
-			s.ServerName = peerName // TLS has no place for an address there
+			s.ServerName = peerName // TLS leaves ServerName empty for an IP address
 			return verify(s)
 		}
 	}
-	config.DynamicRecordSizingDisabled = true // small records first, after each second of silence: the stop phase is one
+	// By default TLS sends small records after each idle second, which would slow down the final stop phase.
+	config.DynamicRecordSizingDisabled = true
 	w := newWire(raw, meter)
 	return Conn{tls.Client(w, config), raw, w}, nil
 }
 
-// Server makes the destination's side. The peer's certificate must bear
-// peerName: being of the same site is not enough to hand over a guest.
+// Server returns the destination's side of a connection. The peer's certificate must be valid for peerName, because
+// being a member of the site is not enough to hand over a guest.
 func Server(raw *net.TCPConn, config *tls.Config, peerName string, meter *Meter) (Conn, error) {
 	if err := tune(raw); err != nil {
 		return Conn{}, err
@@ -185,12 +181,11 @@ func Server(raw *net.TCPConn, config *tls.Config, peerName string, meter *Meter)
 	return Conn{tls.Server(w, config), raw, w}, nil
 }
 
-// keepAlive notices within 20 s that the peer's host is gone: whoever only
-// reads would not.
+// keepAlive detects a dead peer within 20 s. Without it, a side that only reads would never notice.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 5 * time.Second, Count: 3}
 
 func tune(c *net.TCPConn) error {
-	if err := errors.Join(c.SetNoDelay(true), c.SetKeepAliveConfig(keepAlive), standBack(c)); err != nil {
+	if err := errors.Join(c.SetNoDelay(true), c.SetKeepAliveConfig(keepAlive), setLowPriority(c)); err != nil {
 		return fmt.Errorf("tune connection: %w", err)
 	}
 	if err := setNotSent(c, notSent); err != nil {
@@ -211,17 +206,14 @@ func setNotSent(c *net.TCPConn, bytes int) error {
 	return errors.Join(err, failed)
 }
 
-// Linger lets the peer read what was written last: it says that nothing more
-// will be, and discards what still comes, until the peer closes or the wait is
-// over. To close with data unread would be a reset, which takes back what the
-// peer has not read.
+// Linger gives the peer time to read the last data. It closes the write side and discards incoming data until the peer
+// closes or wait has passed. Closing with unread data would reset the connection, and the peer could lose data.
 func (c Conn) Linger(wait time.Duration) {
 	if c.raw.CloseWrite() != nil || c.raw.SetReadDeadline(time.Now().Add(wait)) != nil {
 		return
 	}
-	_, _ = io.Copy(io.Discard, c.raw) // it ends with the connection or the wait
+	_, _ = io.Copy(io.Discard, c.raw) // ends when the peer closes or the deadline passes
 }
 
-// Cut ends the connection at once, without TLS's farewell: whoever is blocked
-// in a write or read returns.
-func (c Conn) Cut() { _ = c.raw.Close() } // closed twice is fine
+// Cut closes the connection at once, without a TLS close_notify. Blocked reads and writes return.
+func (c Conn) Cut() { _ = c.raw.Close() } // closing twice is harmless

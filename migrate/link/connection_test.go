@@ -51,7 +51,7 @@ func loopback(t testing.TB) (client, server *net.TCPConn) {
 	return c.(*net.TCPConn), s.(*net.TCPConn)
 }
 
-// greet makes a real handshake and passes one frame each way.
+// greet performs a TLS handshake and sends one frame in each direction.
 func greet(t *testing.T, client, server *tls.Config) (clientErr, serverErr error) {
 	t.Helper()
 	rawClient, rawServer := loopback(t)
@@ -67,8 +67,9 @@ func greet(t *testing.T, client, server *tls.Config) (clientErr, serverErr error
 	clientErr = exchange(ctx, c)
 	c.Cut()
 	serverErr = <-ended
-	if clientErr == nil && serverErr == nil && (meters[0].Sent.Load() == 0 || meters[0].Sent.Load() < meters[1].Received.Load()) {
-		t.Errorf("the meters say %d sent, %d received", meters[0].Sent.Load(), meters[1].Received.Load())
+	if clientErr == nil && serverErr == nil && (meters[0].Sent.Load() == 0 ||
+		meters[0].Sent.Load() < meters[1].Received.Load()) {
+		t.Errorf("the meters count %d bytes sent, but %d received", meters[0].Sent.Load(), meters[1].Received.Load())
 	}
 	return clientErr, serverErr
 }
@@ -82,19 +83,19 @@ func exchange(ctx context.Context, c Conn) error {
 	}
 	f, err := NewReader(c).Read()
 	if err == nil && string(f.Body) != "hello" {
-		err = fmt.Errorf("a %s frame with %q came", f.Type, f.Body)
+		err = fmt.Errorf("received a %s frame with %q", f.Type, f.Body)
 	}
 	return err
 }
 
-func TestOnlyTheRightPeerIsTalkedTo(t *testing.T) {
+func TestOnlyNamedPeerIsAccepted(t *testing.T) {
 	ours, theirs := linktest.NewSite(t), linktest.NewSite(t)
 	a, b := load(t, files(ours, "host-a")), load(t, files(ours, "host-b"))
 	other := load(t, files(ours, "host-c"))
 	strangerA, strangerB := load(t, files(theirs, "host-a")), load(t, files(theirs, "host-b"))
-	strangerA.RootCAs, strangerB.ClientCAs = a.RootCAs, b.ClientCAs // they would trust us
-	nobody := a.Clone()
-	nobody.Certificates = nil
+	strangerA.RootCAs, strangerB.ClientCAs = a.RootCAs, b.ClientCAs // the other site trusts our CA
+	anonymous := a.Clone()
+	anonymous.Certificates = nil
 	old := a.Clone()
 	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
 	for _, c := range []struct {
@@ -103,7 +104,7 @@ func TestOnlyTheRightPeerIsTalkedTo(t *testing.T) {
 		good           bool
 	}{
 		{"host-a to host-b", a, b, true},
-		{"a client without a certificate", nobody, b, false},
+		{"a client without a certificate", anonymous, b, false},
 		{"another host of the site as the client", other, b, false},
 		{"a host-a of another site", strangerA, b, false},
 		{"another host of the site as the server", a, other, false},
@@ -115,12 +116,12 @@ func TestOnlyTheRightPeerIsTalkedTo(t *testing.T) {
 			t.Errorf("%s: client %v, server %v; want success %v", c.name, clientErr, serverErr, c.good)
 		}
 		if !c.good && (clientErr == nil || serverErr == nil) {
-			t.Errorf("%s: client %v, server %v; want both to know", c.name, clientErr, serverErr)
+			t.Errorf("%s: client %v, server %v; want an error on both sides", c.name, clientErr, serverErr)
 		}
 	}
 }
 
-func TestCutReleasesAWriterAtOnce(t *testing.T) {
+func TestCutUnblocksWriter(t *testing.T) {
 	s := linktest.NewSite(t)
 	rawClient, rawServer := loopback(t)
 	var m Meter
@@ -140,27 +141,29 @@ func TestCutReleasesAWriterAtOnce(t *testing.T) {
 		}
 		ended <- err
 	}()
-	for c.Unsent() == 0 || c.NotSent() == 0 { // more than the server has room for
+	for c.Unsent() == 0 || c.NotSent() == 0 { // wait until the server's receive buffer is full
 		time.Sleep(time.Millisecond)
 	}
 	c.Cut()
 	select {
 	case <-ended:
 	case <-time.After(10 * time.Second):
-		t.Fatal("a write goes on although the connection was cut")
+		t.Fatal("Write() still blocks after Cut()")
 	}
 	if n, m := c.Unsent(), c.NotSent(); n != 0 || m != 0 {
 		t.Errorf("Unsent(), NotSent() of a cut connection = %d, %d; want 0", n, m)
 	}
 }
 
-func TestFilesThatAreNotCertificatesAreNamed(t *testing.T) {
+func TestLoadRejectsInvalidFiles(t *testing.T) {
 	good := files(linktest.NewSite(t), "host-a")
 	none := filepath.Join(t.TempDir(), "none")
 	must(t, os.WriteFile(none, []byte("no PEM"), 0o600))
 	for name, f := range map[string]Files{
-		"no certificate": {Cert: none, Key: good.Key, CA: good.CA}, "no key": {Cert: good.Cert, Key: "/nonexistent", CA: good.CA},
-		"no CA": {Cert: good.Cert, Key: good.Key, CA: "/nonexistent"}, "an empty CA": {Cert: good.Cert, Key: good.Key, CA: none},
+		"no certificate": {Cert: none, Key: good.Key, CA: good.CA},
+		"no key":         {Cert: good.Cert, Key: "/nonexistent", CA: good.CA},
+		"no CA":          {Cert: good.Cert, Key: good.Key, CA: "/nonexistent"},
+		"an empty CA":    {Cert: good.Cert, Key: good.Key, CA: none},
 	} {
 		if _, err := f.Load(); err == nil {
 			t.Errorf("%s: Load() = nil; want an error", name)
@@ -168,7 +171,7 @@ func TestFilesThatAreNotCertificatesAreNamed(t *testing.T) {
 	}
 }
 
-func TestTheKernelKnowsTheRoundTrip(t *testing.T) {
+func TestRoundTripTime(t *testing.T) {
 	site := linktest.NewSite(t)
 	rawClient, rawServer := loopback(t)
 	c, err := Client(rawClient, load(t, files(site, "host-a")), "host-b", new(Meter))
@@ -180,10 +183,10 @@ func TestTheKernelKnowsTheRoundTrip(t *testing.T) {
 	must(t, c.Handshake())
 	must(t, <-ended)
 	if d := c.RoundTrip(); d <= 0 || d > time.Second {
-		t.Errorf("RoundTrip() over loopback = %v; want something", d)
+		t.Errorf("RoundTrip() over loopback = %v; want more than 0 and at most 1s", d)
 	}
 	must(t, c.Shrink())
-	// A frame goes out at once, even if it is longer than what may wait.
+	// A frame is sent completely even if it exceeds the limit on unsent data.
 	go func() { ended <- Write(c, Frame{Type: Pages, Body: make([]byte, maxBatch)}) }()
 	f, err := NewReader(s).Read()
 	if must(t, <-ended); err != nil || len(f.Body) != maxBatch {
@@ -195,7 +198,7 @@ func TestTheKernelKnowsTheRoundTrip(t *testing.T) {
 	}
 }
 
-// arrived is a connection on which all is there already.
+// arrived is a fake connection whose data have all arrived already. It counts the reads.
 type arrived struct {
 	net.Conn
 	data  *bytes.Reader
@@ -207,7 +210,7 @@ func (a *arrived) Read(b []byte) (int, error) {
 	return a.data.Read(b)
 }
 
-func TestWhatHasArrivedIsTakenManyRecordsAtATime(t *testing.T) {
+func TestReadsAreBuffered(t *testing.T) {
 	const record, records = 16 << 10, 32
 	var m Meter
 	a := &arrived{data: bytes.NewReader(make([]byte, record*records))}

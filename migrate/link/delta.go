@@ -5,18 +5,15 @@ import (
 	"errors"
 )
 
-// maxDelta bytes are worth more than the page itself, which compresses too.
+// maxDelta is the size limit of a delta in bytes. Above it, sending the compressed page is cheaper.
 const maxDelta = PageSize / 2
 
-// word is the grain in which a delta looks for what is the same, in bytes: to
-// say so costs two to four.
+// word is the number of bytes that a delta compares at a time. Encoding an unchanged run costs two to four bytes.
 const word = 8
 
-// AppendDelta appends what turns the content base into page, both of PageSize
-// bytes, in the form of QEMU's XBZRLE (migration/xbzrle.c): the length of what
-// is the same, the length of what is not (ULEB128 of at most two bytes), and
-// the latter itself; again until nothing differs. ok is false, and b as it was,
-// when that is long.
+// AppendDelta appends to b the delta from base to page, which both have PageSize bytes. The format is QEMU's XBZRLE
+// (migration/xbzrle.c): a sequence of the length of an unchanged run, the length of a changed run (each ULEB128 of at
+// most two bytes), and the changed bytes. If the delta would be too long, AppendDelta returns b unchanged and false.
 func AppendDelta(b, base, page []byte) (delta []byte, ok bool) {
 	delta = b
 	for at := 0; ; {
@@ -46,16 +43,15 @@ func equalWord(a, b []byte, at int) bool {
 
 var errDelta = errors.New("malformed delta")
 
-// ApplyDelta turns the content page, of PageSize bytes, into the one that delta
-// leads to. After an error page is neither.
+// ApplyDelta applies delta in place to page, which has PageSize bytes. After an error the page's content is undefined.
 func ApplyDelta(page, delta []byte) error {
 	for at := 0; len(delta) > 0; {
 		var same, changed int
 		var err error
-		if same, delta, err = run(delta); err != nil {
+		if same, delta, err = readRunLength(delta); err != nil {
 			return err
 		}
-		if changed, delta, err = run(delta); err != nil {
+		if changed, delta, err = readRunLength(delta); err != nil {
 			return err
 		}
 		if at += same; changed == 0 || at+changed > PageSize || changed > len(delta) {
@@ -67,8 +63,8 @@ func ApplyDelta(page, delta []byte) error {
 	return nil
 }
 
-// run reads a length of at most two bytes.
-func run(b []byte) (n int, rest []byte, err error) {
+// readRunLength decodes a ULEB128 readRunLength length of at most two bytes.
+func readRunLength(b []byte) (n int, rest []byte, err error) {
 	switch {
 	case len(b) > 0 && b[0] < 0x80:
 		return int(b[0]), b[1:], nil

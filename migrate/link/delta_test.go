@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-func TestADeltaIsWhatQEMUWouldDecode(t *testing.T) {
+func TestDeltaMatchesXBZRLE(t *testing.T) {
 	base, page := make([]byte, PageSize), make([]byte, PageSize)
 	copy(page[0x100:], "changed!")
 	page[PageSize-1] = 7
 	got, ok := AppendDelta(nil, base, page)
-	// 256 bytes are the same, 8 are not; 3824 are the same, 8 are not.
+	// 256 unchanged bytes, 8 changed, 3824 unchanged, 8 changed.
 	want := append([]byte{0x80, 0x02, 8}, "changed!"...)
 	want = append(want, 0xf0, 0x1d, 8, 0, 0, 0, 0, 0, 0, 0, 7)
 	if !ok || !bytes.Equal(got, want) {
@@ -19,7 +19,7 @@ func TestADeltaIsWhatQEMUWouldDecode(t *testing.T) {
 	}
 }
 
-func TestDeltasLeadToThePage(t *testing.T) {
+func TestDeltaRoundTrip(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, writes := range []int{0, 1, 2, 10, 50, 200} {
 		for range 50 {
@@ -39,12 +39,13 @@ func TestDeltasLeadToThePage(t *testing.T) {
 				continue
 			}
 			if err := ApplyDelta(base, delta[4:]); err != nil || !bytes.Equal(base, page) || len(delta)-4 > maxDelta {
-				t.Fatalf("%d writes: ApplyDelta() = %v, %d bytes; want the page, at most %d", writes, err, len(delta)-4, maxDelta)
+				t.Fatalf("%d writes: ApplyDelta() = %v, %d bytes; want the page, at most %d",
+					writes, err, len(delta)-4, maxDelta)
 			}
 		}
 	}
 	if _, ok := AppendDelta(nil, make([]byte, PageSize), content(1)); ok {
-		t.Error("a page that is all new has a delta; want none")
+		t.Error("AppendDelta() succeeded for a completely changed page; want false")
 	}
 }
 
@@ -77,7 +78,7 @@ func FuzzApplyDelta(f *testing.F) {
 		}
 		if again, ok := AppendDelta(nil, base, page[:PageSize]); ok {
 			if err := ApplyDelta(base, again); err != nil || !bytes.Equal(base, page[:PageSize]) {
-				t.Fatalf("a delta that was made again leads elsewhere: %v", err)
+				t.Fatalf("the re-encoded delta does not reproduce the page: %v", err)
 			}
 		}
 	})

@@ -7,32 +7,35 @@ import (
 	"io"
 )
 
-// Version of the protocol, apart from the release. A peer with another one is
-// refused in Hello.
+// Version is the protocol version, which is independent of the release. A peer with a different version is rejected in
+// Hello.
 const Version = 1
 
-// Type of a frame.
+// Type is the type of a frame.
 type Type uint8
 
-// Frames. S->D from the source, D->S from the destination.
+// The frame types. S->D frames go from the source to the destination, and D->S frames go back.
 const (
 	Hello    Type = iota + 1 // both: JSON, first on each connection
-	Config                   // S->D: header and machine of the stream
+	Config                   // S->D: the migration stream's header and machine type
 	Command                  // S->D: a command of the stream
-	RAMStart                 // S->D: the blocks
+	RAMStart                 // S->D: the list of RAM blocks
 	Pages                    // S->D: a batch of pages
 	Barrier                  // S->D: u32 round
 	Tail                     // S->D: device state
 	Digest                   // S->D: 16 bytes; the source has stopped and sent everything
 	Ready                    // D->S: 16 bytes, the destination's digest
-	Commit                   // S->D: run it
-	Running                  // D->S: it runs
-	Abort                    // both: text, why; Count is LinkBroke or Refusal if it was that
+	Commit                   // S->D: start the guest
+	Running                  // D->S: the guest is running
+	Abort                    // both: the reason as text; Count is LinkBroke, Refusal or 0
 	Ping                     // S->D: u64, echoed
 	Pong                     // D->S
 )
 
-var names = [...]string{"", "HELLO", "CONFIG", "COMMAND", "RAM-START", "PAGES", "BARRIER", "TAIL", "DIGEST", "READY", "COMMIT", "RUNNING", "ABORT", "PING", "PONG"}
+var names = [...]string{
+	"", "HELLO", "CONFIG", "COMMAND", "RAM-START", "PAGES", "BARRIER", "TAIL",
+	"DIGEST", "READY", "COMMIT", "RUNNING", "ABORT", "PING", "PONG",
+}
 
 func (t Type) String() string {
 	if int(t) < len(names) && t > 0 {
@@ -41,15 +44,15 @@ func (t Type) String() string {
 	return fmt.Sprintf("type %d", uint8(t))
 }
 
-// Counts of an ABORT; 0: neither.
+// Values of Count in an ABORT frame. 0 means any other cause.
 const (
-	LinkBroke = 1 // the move ends because a connection broke, which another LAN may help
-	Refusal   = 2 // the guest cannot come here as it is, and another try would end the same way
+	LinkBroke = 1 // a connection broke; a retry over another LAN may succeed
+	Refusal   = 2 // the destination cannot accept the guest; a retry would fail too
 )
 
 const headerSize = 8
 
-// Bounds of a body, in bytes.
+// Size limits of a frame's body, in bytes.
 const (
 	maxControl = 64 << 10
 	maxBatch   = 256 << 10 // of pages, compressed or not
@@ -66,35 +69,35 @@ func bound(t Type) int {
 	return maxControl
 }
 
-// Frame is one frame. Body is valid until the next Read on its connection.
+// Frame is one message on a link. Body is valid until the next Read on its connection.
 type Frame struct {
 	Type  Type
 	Codec Codec
-	Count uint16 // pages of a batch; of an ABORT see LinkBroke
+	Count uint16 // the number of pages in a batch, or the cause of an ABORT
 	Body  []byte
 }
 
-// ErrTooLong: a frame claims more than its type may have.
+// ErrTooLong is returned for a frame whose size exceeds the limit for its type.
 var ErrTooLong = errors.New("the frame is too long")
 
-// Writer writes frames. It keeps its buffer: pages leave by the thousand every
-// second. It is not safe for concurrent use.
+// Writer writes frames. It reuses its buffer, because thousands of pages are sent per second. It is not safe for
+// concurrent use.
 type Writer struct {
 	out    io.Writer
 	buffer []byte
 }
 
-// gatherer is an output that can keep back what it is given and write it at
-// once: a Conn, whose TLS makes a record of each 16 KiB.
+// gatherer is a writer that can buffer several writes and flush them together. Conn implements it, because TLS writes
+// each 16 KiB record separately.
 type gatherer interface {
 	gather()
 	flush() error
 }
 
-// NewWriter writes to out.
+// NewWriter returns a Writer that writes to out.
 func NewWriter(out io.Writer) *Writer { return &Writer{out: out} }
 
-// longBody is from where a second write costs less than a copy, in bytes.
+// longBody is the body size in bytes from which a second write is cheaper than copying the body.
 const longBody = 8 << 10
 
 // Write writes one frame.
@@ -130,7 +133,7 @@ func (w *Writer) write(f Frame) error {
 	return err
 }
 
-// Write writes one frame to w, for a caller that has few.
+// Write writes one frame to w. Use a Writer for many frames.
 func Write(w io.Writer, f Frame) error { return NewWriter(w).Write(f) }
 
 func putHeader(b []byte, f Frame) {
@@ -145,11 +148,10 @@ type Reader struct {
 	buffer []byte
 }
 
-// NewReader reads from in, which should be buffered.
+// NewReader returns a Reader that reads from in, which should be buffered.
 func NewReader(in io.Reader) *Reader { return &Reader{in: in} }
 
-// Read returns the next frame. Memory grows with what has arrived, not with
-// what a header claims.
+// Read returns the next frame. It allocates memory as data arrive, so a forged length in a header costs little.
 func (r *Reader) Read() (Frame, error) {
 	var head [headerSize]byte
 	if _, err := io.ReadFull(r.in, head[:]); err != nil {
@@ -164,7 +166,8 @@ func (r *Reader) Read() (Frame, error) {
 		return Frame{}, fmt.Errorf("read frame: unknown %s", f.Type)
 	}
 	if n > bound(f.Type) {
-		return Frame{}, fmt.Errorf("read %s frame of %d bytes, at most %d are allowed: %w", f.Type, n, bound(f.Type), ErrTooLong)
+		return Frame{}, fmt.Errorf("read %s frame of %d bytes, at most %d are allowed: %w",
+			f.Type, n, bound(f.Type), ErrTooLong)
 	}
 	body, err := r.body(n)
 	if err != nil {

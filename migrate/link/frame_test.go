@@ -17,21 +17,26 @@ func frameBytes(kind, codec byte, count uint16, length uint32, body ...byte) []b
 
 func TestFramesRoundTrip(t *testing.T) {
 	for _, f := range []Frame{
-		{Type: Hello, Body: []byte(`{"version":1}`)}, {Type: Commit, Body: []byte{}}, {Type: Pages, Codec: Zstd, Count: 16, Body: make([]byte, maxBatch)},
-		{Type: Tail, Body: make([]byte, 5<<20)}, {Type: Pong, Body: make([]byte, 8)},
+		{Type: Hello, Body: []byte(`{"version":1}`)},
+		{Type: Commit, Body: []byte{}},
+		{Type: Pages, Codec: Zstd, Count: 16, Body: make([]byte, maxBatch)},
+		{Type: Tail, Body: make([]byte, 5<<20)},
+		{Type: Pong, Body: make([]byte, 8)},
 	} {
 		var b bytes.Buffer
 		if err := Write(&b, f); err != nil {
 			t.Fatal(err)
 		}
 		got, err := NewReader(iotest.HalfReader(&b)).Read()
-		if err != nil || got.Type != f.Type || got.Codec != f.Codec || got.Count != f.Count || !bytes.Equal(got.Body, f.Body) {
-			t.Errorf("Read() = %s %d %d, %d bytes, %v; want %s %d %d, %d bytes", got.Type, got.Codec, got.Count, len(got.Body), err, f.Type, f.Codec, f.Count, len(f.Body))
+		if err != nil || got.Type != f.Type || got.Codec != f.Codec || got.Count != f.Count ||
+			!bytes.Equal(got.Body, f.Body) {
+			t.Errorf("Read() = %s %d %d, %d bytes, %v; want %s %d %d, %d bytes",
+				got.Type, got.Codec, got.Count, len(got.Body), err, f.Type, f.Codec, f.Count, len(f.Body))
 		}
 	}
 }
 
-func TestAFrameOnTheWire(t *testing.T) {
+func TestFrameEncoding(t *testing.T) {
 	var b bytes.Buffer
 	if err := Write(&b, Frame{Type: Barrier, Body: []byte{0, 0, 0, 1}}); err != nil {
 		t.Fatal(err)
@@ -49,7 +54,7 @@ func TestFramesAreBounded(t *testing.T) {
 		"nothing":             {nil, io.EOF},
 		"half a header":       {[]byte{1, 0, 0}, io.ErrUnexpectedEOF},
 		"type 0":              {frameBytes(0, 0, 0, 0), nil},
-		"a type of later":     {frameBytes(15, 0, 0, 0), nil},
+		"unknown type":        {frameBytes(15, 0, 0, 0), nil},
 		"truncated body":      {frameBytes(byte(Hello), 0, 0, 4, 1), io.ErrUnexpectedEOF},
 		"body missing":        {frameBytes(byte(Hello), 0, 0, 4), io.ErrUnexpectedEOF},
 		"control of 64 KiB+1": {frameBytes(byte(Hello), 0, 0, maxControl+1), ErrTooLong},
@@ -67,13 +72,13 @@ func TestFramesAreBounded(t *testing.T) {
 	}
 }
 
-func TestAClaimedLengthCostsNoMemory(t *testing.T) {
+func TestForgedLengthUsesNoMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, err := NewReader(bytes.NewReader(frameBytes(byte(Tail), 0, 0, maxTail, 1))).Read()
 	runtime.ReadMemStats(&after)
 	if n := after.TotalAlloc - before.TotalAlloc; err == nil || n > 2<<20 {
-		t.Errorf("a claim of 64 MiB with one byte: %v, %d bytes allocated; want an error and at most 2 MiB", err, n)
+		t.Errorf("a 64 MiB header with a 1-byte body: %v, %d bytes allocated; want an error and at most 2 MiB", err, n)
 	}
 }
 
@@ -95,13 +100,13 @@ func FuzzReadFrame(f *testing.F) {
 				t.Fatalf("a body of %d bytes out of %d", len(frame.Body), len(in))
 			}
 			if body, err := d.Open(frame); err == nil && len(body) > bound(frame.Type) {
-				t.Fatalf("%s frame opens to %d bytes", frame.Type, len(body))
+				t.Fatalf("%s frame decompresses to %d bytes", frame.Type, len(body))
 			}
 		}
 	})
 }
 
-func TestAWriterNeedsNoMemoryForTheNextFrame(t *testing.T) {
+func TestWriterDoesNotAllocate(t *testing.T) {
 	w := NewWriter(io.Discard)
 	f := Frame{Type: Pages, Count: 16, Body: make([]byte, 64<<10)}
 	if n := testing.AllocsPerRun(100, func() {
@@ -119,12 +124,12 @@ func BenchmarkWriteABatch(b *testing.B) {
 	b.Run("with a buffer", func(b *testing.B) {
 		w := NewWriter(io.Discard)
 		for b.Loop() {
-			_ = w.Write(f) // to nowhere
+			_ = w.Write(f) // io.Discard never fails
 		}
 	})
 	b.Run("without", func(b *testing.B) {
 		for b.Loop() {
-			_ = Write(io.Discard, f) // to nowhere
+			_ = Write(io.Discard, f) // io.Discard never fails
 		}
 	})
 }

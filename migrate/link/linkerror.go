@@ -5,21 +5,20 @@ import (
 	"time"
 )
 
-// broken is why a move ends that may get through over another LAN.
+// broken wraps an error of the network link. A retry of the move over another LAN may succeed.
 type broken struct{ error }
 
 func (e broken) Unwrap() error { return e.error }
 
-// Broken marks an error as one of the link: a connection broke, or does not get through.
-// Another LAN may help; whatever else ends a move would end it again.
+// Broken marks err as a link failure: a connection broke or could not be established. A retry over another LAN may
+// succeed, while any other error would recur.
 func Broken(err error) error { return broken{err} }
 
-// IsBroken tells whether an error was marked by Broken.
+// IsBroken reports whether err was marked by Broken.
 func IsBroken(err error) bool {
 	var b broken
 	return errors.As(err, &b)
 }
 
-// WriteWait bounds the writing of one frame: a link that takes no more than
-// 64 KiB in that time is as good as broken.
+// WriteWait is the timeout for writing one frame. A link that cannot take 64 KiB in this time counts as broken.
 const WriteWait = 20 * time.Second

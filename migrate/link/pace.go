@@ -9,24 +9,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lowerEffort is DSCP 1, for what must stand back behind all else (RFC 8622), in
-// the place it has in the IP header.
+// lowerEffort is DSCP 1 (Lower Effort, RFC 8622), shifted to its position in the IP header's TOS byte.
 const lowerEffort = 1 << 2
 
-// bulkPriority is TC_PRIO_BULK of linux/pkt_sched.h: the last of the three bands
-// of pfifo_fast and prio. GOOSE and SV leave over sockets of priority 0 or more,
-// before it.
+// bulkPriority is TC_PRIO_BULK from linux/pkt_sched.h, which selects the last of the three bands of pfifo_fast and
+// prio. GOOSE and SV use sockets with the default priority or higher, and are sent first.
 const bulkPriority = 2
 
-// standBack marks what the connection sends as less urgent than all else, on
-// this host and on the path.
+// setLowPriority gives the connection's packets the lowest priority, on this host and in the network.
 //
-// A switch that trusts DSCP puts LE into its lowest queue, or with best effort
-// if it knows nothing of RFC 8622 (its first three bits are those of CS0). One
-// that goes by VLAN tags finds no priority here, and 4 in a GOOSE or SV frame
-// (IEC 61850-8-1, annex C; 61850-9-2). Without queues it does nothing: pacing is
-// what the service can rely on.
-func standBack(c *net.TCPConn) error {
+// A switch that trusts DSCP puts Lower Effort into its lowest queue. If it does not know RFC 8622, it treats it as best
+// effort, because the first three bits equal CS0. A switch that uses VLAN priorities finds none here, and priority 4 in
+// GOOSE and SV frames (IEC 61850-8-1, annex C; 61850-9-2). A switch without priority queues ignores the mark, so only
+// pacing reliably protects other traffic.
+func setLowPriority(c *net.TCPConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return err
@@ -38,18 +34,18 @@ func standBack(c *net.TCPConn) error {
 	var marked, lowered error
 	err = raw.Control(func(fd uintptr) {
 		marked = unix.SetsockoptInt(int(fd), level, option, lowerEffort)
-		// Behind the mark, which sets a priority of its own.
+		// Set the priority after the TOS, because setting the TOS overwrites it.
 		lowered = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, bulkPriority)
 	})
 	return errors.Join(err, marked, lowered)
 }
 
-// Bulk marks a connection that somebody else speaks over as less urgent than all else. Of the
-// Conn that is returned only what concerns the socket can be used: Pace, Transmitted, Cut.
-func Bulk(raw *net.TCPConn) (Conn, error) { return Conn{raw: raw}, standBack(raw) }
+// Bulk gives the lowest priority to a connection that carries another protocol. Only the socket-level methods of the
+// returned Conn can be used: Pace, Transmitted and Cut.
+func Bulk(raw *net.TCPConn) (Conn, error) { return Conn{raw: raw}, setLowPriority(raw) }
 
-// EndAfter that long without a sign of the peer: what it does not acknowledge ends the
-// connection, and so does its silence when nothing is sent.
+// EndAfter makes the connection fail if the peer does not respond for the given time. This covers both unacknowledged
+// data and an idle connection.
 func (c Conn) EndAfter(silence time.Duration) error {
 	raw, err := c.raw.SyscallConn()
 	if err != nil {
@@ -64,15 +60,15 @@ func (c Conn) EndAfter(silence time.Duration) error {
 	return errors.Join(err, alive, bounded)
 }
 
-// Pace bounds what the connection sends from now on, in bytes of payload per
-// second, TLS included. TCP spreads its packets itself (tcp(7) and socket(7),
-// SO_MAX_PACING_RATE): the interface needs no fq, and what waits stays with us.
+// Pace limits the connection's send rate, in bytes of TCP payload per second. TCP paces the packets itself (tcp(7) and
+// socket(7), SO_MAX_PACING_RATE), so the interface needs no fq qdisc, and no queue builds up in the network.
 func (c Conn) Pace(bytesPerS float64) error {
 	raw, err := c.raw.SyscallConn()
 	if err == nil {
 		var refused error
 		err = raw.Control(func(fd uintptr) {
-			refused = unix.SetsockoptUint64(int(fd), unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, uint64(max(1, bytesPerS)))
+			refused = unix.SetsockoptUint64(int(fd), unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE,
+				uint64(max(1, bytesPerS)))
 		})
 		err = errors.Join(err, refused)
 	}
@@ -82,9 +78,8 @@ func (c Conn) Pace(bytesPerS float64) error {
 	return nil
 }
 
-// Transmitted is what TCP has handed to the interface: bytes of payload and
-// segments, what was sent again included. ok is false when the kernel does not
-// say, as of a connection that is closed.
+// Transmitted returns the payload bytes and the segments that TCP has sent, including retransmissions. ok is false if
+// the counters cannot be read, for example because the connection is closed.
 func (c Conn) Transmitted() (bytes, segments int64, ok bool) {
 	raw, err := c.raw.SyscallConn()
 	if err != nil {
@@ -98,8 +93,8 @@ func (c Conn) Transmitted() (bytes, segments int64, ok bool) {
 	return bytes, segments, ok && err == nil
 }
 
-// Local is this end of the connection.
+// Local returns the local address of the connection.
 func (c Conn) Local() *net.TCPAddr { return c.raw.LocalAddr().(*net.TCPAddr) }
 
-// Remote is the peer's end.
+// Remote returns the peer's address.
 func (c Conn) Remote() *net.TCPAddr { return c.raw.RemoteAddr().(*net.TCPAddr) }

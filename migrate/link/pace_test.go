@@ -19,10 +19,10 @@ func option(t *testing.T, c *net.TCPConn, level, name int) int {
 	return value
 }
 
-func TestAMovesConnectionsStandBackBehindAllElse(t *testing.T) {
+func TestConnectionsHaveLowPriority(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
 		l, err := net.Listen("tcp", address)
-		if err != nil { // a machine without IPv6 has no such connection either
+		if err != nil { // the machine may have no IPv6
 			if address == "127.0.0.1:0" {
 				t.Fatal(err)
 			}
@@ -47,8 +47,8 @@ func TestAMovesConnectionsStandBackBehindAllElse(t *testing.T) {
 	}
 }
 
-// The first packets leave at once; after them the pace holds.
-func TestAPacedConnectionSendsNoFaster(t *testing.T) {
+// After an initial burst, the connection must keep to the rate.
+func TestPaceLimitsRate(t *testing.T) {
 	const pace, length = 4 << 20, 600 * time.Millisecond // pace in bytes per second
 	client, server := loopback(t)
 	c := Conn{raw: client}
@@ -72,7 +72,7 @@ func TestAPacedConnectionSendsNoFaster(t *testing.T) {
 	if !ok || !ok2 || segments == 0 {
 		t.Fatalf("Transmitted() = _, %d, %v, %v; want it known", segments, ok, ok2)
 	}
-	// Ten segments of loopback's 64 KiB may leave before the pace is known.
+	// Ten loopback segments of 64 KiB may be sent before pacing takes effect.
 	limit := pace*time.Since(began).Seconds()*1.1 + 10*64<<10
 	if sent := float64(after - before); sent > limit || sent < pace*0.2 {
 		t.Errorf("%.0f bytes in %v; want at most %.0f", sent, time.Since(began), limit)

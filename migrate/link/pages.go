@@ -6,35 +6,33 @@ import (
 	"fmt"
 )
 
-// PageSize of a page on the link, in bytes.
+// PageSize is the size of a guest memory page in bytes.
 const PageSize = 4096
 
-// MaxShortPages bounds the pages of a batch that come as a delta or as the same as
-// another one: a receiver makes whole contents of them.
+// MaxShortPages is the most Delta and Same pages in one batch. The receiver expands each of them to a full page.
 const MaxShortPages = 64
 
-// maxZeroPages bounds the pages of a batch that are all zero.
+// maxZeroPages is the most zero pages in one batch.
 const maxZeroPages = 1024
 
-// Kind of a page in a batch.
+// Kind is the encoding of a page in a batch.
 type Kind uint8
 
-// Kinds. The number is on the wire. From Keep on they are for peers that have
-// agreed on memory for them in HELLO, from Same on for those that said there that
-// they know them (LastKind).
+// The page encodings. Their values are part of the wire format. Keep and later kinds require that the peers have
+// negotiated a cache in HELLO. Same and later kinds also require that the peer has announced them there (LastKind).
 const (
-	Whole Kind = 0 // Data
+	Whole Kind = 0 // Data is the content
 	Zero  Kind = 1 // all zero
-	Keep  Kind = 2 // Data, which both ends keep in Slot of this connection
-	Delta Kind = 3 // Data leads from what Slot holds to the content, which takes its place there
-	Same  Kind = 4 // what Slot holds
-	Zeros Kind = 5 // all zero, and so are the More pages behind it, each in this version
+	Keep  Kind = 2 // Data is the content, which both ends cache in this connection's Slot
+	Delta Kind = 3 // Data is a delta against Slot, and the result replaces Slot
+	Same  Kind = 4 // the content equals that of Slot
+	Zeros Kind = 5 // this page and the next More pages are all zero, with this Version
 )
 
-// LastKind that this release knows.
+// LastKind is the highest Kind that this release supports.
 const LastKind = Zeros
 
-// Slotted tells whether the page's content takes its place in Slot.
+// Slotted reports whether a page of this kind stores its content in Slot.
 func (k Kind) Slotted() bool { return k == Keep || k == Delta }
 
 // Page is one page in a batch.
@@ -43,17 +41,20 @@ type Page struct {
 	Kind    Kind
 	Index   uint32 // in the block
 	Version uint32
-	Slot    uint32 // of Keep, Delta and Same
-	More    uint16 // of Zeros
-	Data    []byte // PageSize bytes; a delta; nil when Zero, Zeros and Same
+	Slot    uint32 // cache slot, for Keep, Delta and Same
+	More    uint16 // number of further zero pages, for Zeros
+	Data    []byte // PageSize bytes, or a delta; nil for Zero, Zeros and Same
 }
 
-// pageHead: u8 block | u8 kind | u32 index | u32 version
+// pageHead is the size of a page header in bytes: u8 block | u8 kind | u32 index | u32 version.
 const pageHead = 10
 
-// AppendPages encodes a batch's body: all heads, then all contents. That of
-// Keep is u32 slot | content, of Delta u32 slot | u16 length | delta, of Same u32
-// slot, of Zeros u16 more.
+// AppendPages appends the body of a batch to b: first all page headers, then all payloads. The payloads are:
+//
+//	Keep   u32 slot | content
+//	Delta  u32 slot | u16 length | delta
+//	Same   u32 slot
+//	Zeros  u16 more
 func AppendPages(b []byte, pages []Page) []byte {
 	for _, p := range pages {
 		b = append(b, p.Block, byte(p.Kind))
@@ -75,8 +76,7 @@ func AppendPages(b []byte, pages []Page) []byte {
 	return b
 }
 
-// ReadPages decodes a batch of count pages into pages, whose memory is used
-// again. Data shares body's memory.
+// ReadPages decodes a batch of count pages. It reuses the memory of pages, and each page's Data points into body.
 func ReadPages(body []byte, count int, pages []Page) ([]Page, error) {
 	if count > maxZeroPages || len(body) < count*pageHead {
 		return nil, fmt.Errorf("read pages: %d pages in %d bytes", count, len(body))
@@ -85,7 +85,12 @@ func ReadPages(body []byte, count int, pages []Page) ([]Page, error) {
 	pages = pages[:0]
 	for i := range count {
 		h := heads[i*pageHead:]
-		p := Page{Block: h[0], Kind: Kind(h[1]), Index: binary.BigEndian.Uint32(h[2:]), Version: binary.BigEndian.Uint32(h[6:])}
+		p := Page{
+			Block:   h[0],
+			Kind:    Kind(h[1]),
+			Index:   binary.BigEndian.Uint32(h[2:]),
+			Version: binary.BigEndian.Uint32(h[6:]),
+		}
 		var err error
 		if data, err = p.readData(data); err != nil {
 			return nil, fmt.Errorf("read pages: page %d %w", i, err)
@@ -93,14 +98,14 @@ func ReadPages(body []byte, count int, pages []Page) ([]Page, error) {
 		pages = append(pages, p)
 	}
 	if len(data) != 0 {
-		return nil, errors.New("read pages: bytes are left behind the last page")
+		return nil, errors.New("read pages: extra bytes after the last page")
 	}
 	return pages, nil
 }
 
 var errTruncated = errors.New("is truncated")
 
-// readData takes the page's part of data, and returns the rest.
+// readData decodes the page's payload from data, and returns the remaining bytes.
 func (p *Page) readData(data []byte) (rest []byte, err error) {
 	size := 0
 	switch p.Kind {

@@ -12,9 +12,8 @@ import (
 	"time"
 )
 
-// Revocations is a file with the certificates that an authority has revoked (a CRL, RFC 5280,
-// section 5; PEM or DER). It is read again when it has changed. Its dates do not count, as those
-// of certificates do not.
+// Revocations is a certificate revocation list in a file (RFC 5280, section 5; PEM or DER). It is reloaded when the
+// file changes. Its validity dates are ignored, like those of certificates.
 type Revocations struct {
 	path      string
 	authority []*x509.Certificate
@@ -26,11 +25,11 @@ type Revocations struct {
 	err     error // of the last reading
 }
 
-// maxRevocations is the most that the file may have, in bytes: some 20,000 certificates.
+// maxRevocations is the size limit of a CRL file in bytes, enough for about 20,000 certificates.
 const maxRevocations = 1 << 20
 
-// OpenRevocations reads the list that the authorities in the file ca have signed. Without such a
-// file nothing is revoked, until there is one.
+// OpenRevocations reads the CRL at path, which a CA in the file ca must have signed. As long as path does not exist, no
+// certificate is revoked.
 func OpenRevocations(path, ca string) (*Revocations, error) {
 	text, err := os.ReadFile(ca)
 	if err != nil {
@@ -45,23 +44,23 @@ func OpenRevocations(path, ca string) (*Revocations, error) {
 	return r, r.Refresh()
 }
 
-// Has tells whether the certificate with that serial number (Serial) is revoked. A list that
-// cannot be read leaves the one before in force.
+// Has reports whether the certificate with the given serial number (see Serial) is revoked. If the file cannot be read,
+// the previous list stays in force.
 func (r *Revocations) Has(serial string) bool {
-	_ = r.Refresh() // whoever watches the list reports it
+	_ = r.Refresh() // the owner calls Refresh periodically and reports errors
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.serials[serial]
 }
 
-// Refresh reads the file if it has changed. It returns why it could not be read.
+// Refresh reloads the file if it has changed. It returns an error as long as the file is unreadable or invalid.
 func (r *Revocations) Refresh() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	info, err := os.Stat(r.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if r.err = nil; len(r.serials) > 0 { // what was revoked stays so
-			r.err = fmt.Errorf("read the revoked certificates: %w; those that were revoked still are", err)
+		if r.err = nil; len(r.serials) > 0 { // deleting the file does not undo revocations
+			r.err = fmt.Errorf("read the revoked certificates: %w; the previous list stays in force", err)
 		}
 		r.changed = time.Time{}
 		return r.err
@@ -84,7 +83,7 @@ func (r *Revocations) Refresh() error {
 
 func (r *Revocations) read(size int64) (map[string]bool, error) {
 	if size > maxRevocations {
-		return nil, fmt.Errorf("it has %d bytes, at most %d are allowed", size, maxRevocations)
+		return nil, fmt.Errorf("the file has %d bytes, at most %d are allowed", size, maxRevocations)
 	}
 	b, err := os.ReadFile(r.path)
 	if err != nil {
@@ -94,7 +93,7 @@ func (r *Revocations) read(size int64) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = errors.New("no authority here has signed it")
+	err = errors.New("the list is not signed by the site's CA")
 	for _, c := range r.authority {
 		if bytes.Equal(c.RawSubject, list.RawIssuer) {
 			err = list.CheckSignatureFrom(c)
@@ -113,7 +112,7 @@ func (r *Revocations) read(size int64) (map[string]bool, error) {
 	return serials, nil
 }
 
-// ParseRevocations reads such a file's content, and does not check who has signed it.
+// ParseRevocations parses a CRL in PEM or DER. It does not verify the signature.
 func ParseRevocations(b []byte) (*x509.RevocationList, error) {
 	if block, _ := pem.Decode(b); block != nil {
 		b = block.Bytes

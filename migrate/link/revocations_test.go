@@ -24,8 +24,8 @@ func serialOf(t *testing.T, file string) string {
 	return Serial(c.SerialNumber)
 }
 
-// Whoever can damage or remove the list must not give a revoked certificate its use back.
-func TestAListThatIsDamagedOrGoneLeavesTheOneBeforeInForce(t *testing.T) {
+// Corrupting or deleting the CRL must not make a revoked certificate valid again.
+func TestBadCRLKeepsPreviousList(t *testing.T) {
 	site := linktest.NewSite(t)
 	cert, _, ca := site.Host("host-a")
 	serial := serialOf(t, cert)
@@ -43,7 +43,12 @@ func TestAListThatIsDamagedOrGoneLeavesTheOneBeforeInForce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string][]byte{"empty": {}, "damaged": []byte("-----BEGIN"), "another authority's": foreign, "endless": make([]byte, maxRevocations+1)} {
+	for name, text := range map[string][]byte{
+		"empty":               {},
+		"damaged":             []byte("-----BEGIN"),
+		"another authority's": foreign,
+		"endless":             make([]byte, maxRevocations+1),
+	} {
 		if err := os.WriteFile(site.Revocations(), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -58,11 +63,11 @@ func TestAListThatIsDamagedOrGoneLeavesTheOneBeforeInForce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := list.Refresh(); err == nil || !list.Has(serial) {
-		t.Errorf("without the file: %v, revoked: %v; want an error, and that it is", err, list.Has(serial))
+		t.Errorf("without the file: %v, revoked: %v; want an error, and still revoked", err, list.Has(serial))
 	}
-	site.Revoke() // none any more
+	site.Revoke() // an empty list
 	if err := list.Refresh(); err != nil || list.Has(serial) {
-		t.Errorf("a new list: %v, revoked: %v; want that it counts", err, list.Has(serial))
+		t.Errorf("with a new empty list: %v, revoked: %v; want no error, and not revoked", err, list.Has(serial))
 	}
 }
 

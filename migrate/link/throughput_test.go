@@ -12,9 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkConnection is what one connection carries over loopback, both its ends in one
-// process, of what does not compress: TLS, the copies and the kernel, and no gateway. A
-// gateway pair cannot carry more of such contents, or with less CPU time.
+// BenchmarkConnection measures one loopback connection with incompressible data and both ends in one process. It covers
+// TLS, copying and the kernel, but no gateway. It gives the best throughput and CPU cost that a move can reach.
 func BenchmarkConnection(b *testing.B) {
 	const batch, total = 128 << 10, 512 << 20
 	site := linktest.NewSite(b)
@@ -58,6 +57,6 @@ func drain(c Conn) error {
 
 func processCPU() time.Duration {
 	var u unix.Rusage
-	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // it knows the constant
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // cannot fail with valid arguments
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

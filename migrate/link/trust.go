@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Files names the certificate, its key and the site's CA, PEM.
+// Files holds the paths of a host's certificate, its private key and the site's CA certificate, all in PEM.
 type Files struct {
 	Cert string `json:"cert"`
 	Key  string `json:"key"`
@@ -21,55 +21,53 @@ type Files struct {
 	Revoked []string `json:"revoked,omitempty"`
 }
 
-// Load makes a configuration for both sides of a connection: TLS 1.3, and each end
-// proves by a certificate that it belongs to the site. The client also checks the
-// server's name. See LoadRevoking for what counts.
+// Load returns a TLS 1.3 configuration for both clients and servers. Each side must present a certificate from the
+// site's CA, and the client also checks the server's name. See LoadRevoking for the validation rules.
 func (f Files) Load() (*tls.Config, error) {
 	return f.LoadRevoking(func(serial string) bool { return slices.Contains(f.Revoked, serial) })
 }
 
-// LoadRevoking is Load with a list of revoked certificates that can change: revoked is
-// asked at each handshake.
+// LoadRevoking is like Load, but calls revoked during each handshake, so that the set of revoked certificates can
+// change.
 //
-// A certificate counts when the site's authority signed it for this use (RFC 5280, 6.1,
-// without its 6.1.3 (a)(2)) and it is not revoked. Its dates do not count: a host whose
-// clock jumps, or whose certificate ends, would lose its leases, and with them the
-// guests that it protects. Whoever answers to people holds those to their dates.
+// A certificate is accepted if the site's CA has signed it for this use (RFC 5280, 6.1, except 6.1.3 (a)(2)) and it is
+// not revoked. Validity dates are ignored. Otherwise a clock jump or an expired certificate would make a host lose its
+// lease and stop its protection guests. Servers that accept users must check the dates of user certificates themselves.
 func (f Files) LoadRevoking(revoked func(serial string) bool) (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
 		return nil, fmt.Errorf("load the certificate %s and its key %s: %w", f.Cert, f.Key, err)
 	}
-	authority, err := loadAuthority(f.CA)
+	authority, err := loadCA(f.CA)
 	if err != nil {
 		return nil, fmt.Errorf("load the site's CA: %w", err)
 	}
 	t := trust{authority, revoked}
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: authority, ClientCAs: authority,
-		InsecureSkipVerify: true, // crypto/tls would check dates: VerifyConnection checks all the rest
+		InsecureSkipVerify: true, // crypto/tls would check the dates; VerifyConnection checks everything else
 		VerifyConnection:   t.server,
 	}
 	serving := config.Clone()
-	serving.ClientAuth, serving.VerifyConnection = tls.RequireAnyClientCert, t.client // likewise
+	serving.ClientAuth, serving.VerifyConnection = tls.RequireAnyClientCert, t.client // also without dates
 	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return serving, nil }
 	return config, nil
 }
 
-// Serial is how a certificate's number is written: hexadecimal, without leading zeros.
+// Serial formats a certificate's serial number in hexadecimal, without leading zeros.
 func Serial(n *big.Int) string { return n.Text(16) }
 
-// always is when a certificate without dates is looked at.
+// always is the fixed time at which certificates are verified, so that their real dates do not matter.
 var always = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// dateless is a copy of the certificate that is valid at any time.
+// dateless returns a copy of the certificate whose validity period is the fixed verification time.
 func dateless(c *x509.Certificate) *x509.Certificate {
 	copied := *c
 	copied.NotBefore, copied.NotAfter = always, always
 	return &copied
 }
 
-func loadAuthority(path string) (*x509.CertPool, error) {
+func loadCA(path string) (*x509.CertPool, error) {
 	rest, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -96,13 +94,13 @@ func loadAuthority(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// trust judges the other end's certificate.
+// trust verifies the peer's certificate.
 type trust struct {
 	authority *x509.CertPool
 	revoked   func(serial string) bool
 }
 
-// server is the client's view: the server must also have the name that was dialled.
+// server verifies a server's certificate, which must also be valid for the dialled name.
 func (t trust) server(s tls.ConnectionState) error {
 	if err := t.member(s, x509.ExtKeyUsageServerAuth); err != nil {
 		return err
@@ -114,21 +112,27 @@ func (t trust) server(s tls.ConnectionState) error {
 	return nil
 }
 
-// client is the server's view.
+// client verifies a client's certificate.
 func (t trust) client(s tls.ConnectionState) error { return t.member(s, x509.ExtKeyUsageClientAuth) }
 
 func (t trust) member(s tls.ConnectionState, use x509.ExtKeyUsage) error {
 	if len(s.PeerCertificates) == 0 {
-		return errors.New("the other end shows no certificate")
+		return errors.New("the peer presented no certificate")
 	}
 	between := x509.NewCertPool()
 	for _, c := range s.PeerCertificates[1:] {
 		between.AddCert(dateless(c))
 	}
 	leaf := s.PeerCertificates[0]
-	_, err := dateless(leaf).Verify(x509.VerifyOptions{Roots: t.authority, Intermediates: between, CurrentTime: always, KeyUsages: []x509.ExtKeyUsage{use}})
+	_, err := dateless(leaf).Verify(x509.VerifyOptions{
+		Roots:         t.authority,
+		Intermediates: between,
+		CurrentTime:   always,
+		KeyUsages:     []x509.ExtKeyUsage{use},
+	})
 	if err == nil && t.revoked(Serial(leaf.SerialNumber)) {
-		err = fmt.Errorf("the certificate of %s with the serial number %s is revoked", leaf.Subject.CommonName, Serial(leaf.SerialNumber))
+		err = fmt.Errorf("the certificate of %s with the serial number %s is revoked",
+			leaf.Subject.CommonName, Serial(leaf.SerialNumber))
 	}
 	if err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
@@ -136,11 +140,11 @@ func (t trust) member(s tls.ConnectionState, use x509.ExtKeyUsage) error {
 	return nil
 }
 
-// expecting is the server's configuration for one client, whose certificate must bear
-// that name. A configuration that Load did not make is taken as it is.
+// expecting returns a server configuration that accepts only a client certificate for the given name. It keeps the
+// other checks of config, whether or not config comes from Load.
 func expecting(config *tls.Config, name string) (*tls.Config, error) {
 	if config.GetConfigForClient != nil {
-		serving, err := config.GetConfigForClient(nil) // of LoadRevoking: the same for every client
+		serving, err := config.GetConfigForClient(nil) // LoadRevoking's callback ignores its argument
 		if err != nil {
 			return nil, err
 		}

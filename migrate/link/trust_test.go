@@ -10,7 +10,7 @@ import (
 	"bumpless/migrate/link/linktest"
 )
 
-// shake hands over a connection and returns what each end says.
+// shake performs a TLS handshake over loopback and returns the error of each side.
 func shake(t *testing.T, client, server *tls.Config, name string) (atClient, atServer error) {
 	t.Helper()
 	near, far := loopback(t)
@@ -34,8 +34,11 @@ func member(t *testing.T, s *linktest.Site, name string) *tls.Config {
 	return load(t, Files{Cert: cert, Key: key, CA: ca})
 }
 
-func TestDatesEndNoConnectionBetweenHosts(t *testing.T) {
-	for what, clock := range map[string]time.Duration{"ten years after its end": 10 * 365 * 24 * time.Hour, "before its beginning": -19 * 365 * 24 * time.Hour} {
+func TestCertDatesAreIgnored(t *testing.T) {
+	for what, clock := range map[string]time.Duration{
+		"ten years after its end": 10 * 365 * 24 * time.Hour,
+		"before its beginning":    -19 * 365 * 24 * time.Hour,
+	} {
 		site := linktest.NewSite(t)
 		a, b := member(t, site, "host-a"), member(t, site, "host-b")
 		for _, side := range []*tls.Config{a, serving(t, a)} {
@@ -66,26 +69,26 @@ func serving(t *testing.T, c *tls.Config) *tls.Config {
 	return s
 }
 
-func TestOnlyTheSitesMembersAreTaken(t *testing.T) {
+func TestOnlySiteCertsAreAccepted(t *testing.T) {
 	ours, others := linktest.NewSite(t), linktest.NewSite(t)
 	a, b, stranger := member(t, ours, "host-a"), member(t, ours, "host-b"), member(t, others, "host-a")
 	if c, _ := shake(t, a, b, "host-c"); c == nil || !strings.Contains(c.Error(), "host-c") {
 		t.Errorf("a server with another name: %v; want an error that names host-c", c)
 	}
 	if c, _ := shake(t, a, stranger, "host-a"); c == nil {
-		t.Error("a server of another site is taken")
+		t.Error("a server of another site was accepted")
 	}
 	if _, s := shake(t, trusting(stranger, b), b, "host-b"); s == nil {
-		t.Error("a client of another site is taken")
+		t.Error("a client of another site was accepted")
 	}
-	nobody := a.Clone()
-	nobody.Certificates = nil
-	if _, s := shake(t, nobody, b, "host-b"); s == nil {
-		t.Error("a client without a certificate is taken")
+	anonymous := a.Clone()
+	anonymous.Certificates = nil
+	if _, s := shake(t, anonymous, b, "host-b"); s == nil {
+		t.Error("a client without a certificate was accepted")
 	}
 }
 
-// trusting is a stranger who takes any server, and shows his certificate whoever asks.
+// trusting returns a client configuration that accepts any server and always presents the stranger's certificate.
 func trusting(stranger, ours *tls.Config) *tls.Config {
 	c := stranger.Clone()
 	c.RootCAs, c.VerifyConnection = ours.RootCAs, nil
@@ -93,7 +96,7 @@ func trusting(stranger, ours *tls.Config) *tls.Config {
 	return c
 }
 
-func TestARevokedCertificateIsRefusedAtBothEnds(t *testing.T) {
+func TestRevokedCertIsRejected(t *testing.T) {
 	site := linktest.NewSite(t)
 	cert, key, ca := site.Host("host-a")
 	pair, err := tls.LoadX509KeyPair(cert, key)
@@ -114,9 +117,9 @@ func TestARevokedCertificateIsRefusedAtBothEnds(t *testing.T) {
 	}
 	stolen.Store(true)
 	if _, s := shake(t, a, b, "host-b"); s == nil || !strings.Contains(s.Error(), "revoked") {
-		t.Errorf("as a client: %v; want a refusal that says revoked", s)
+		t.Errorf("as a client: %v; want an error that contains \"revoked\"", s)
 	}
 	if c, _ := shake(t, b, a, "host-a"); c == nil || !strings.Contains(c.Error(), "revoked") {
-		t.Errorf("as a server: %v; want a refusal that says revoked", c)
+		t.Errorf("as a server: %v; want an error that contains \"revoked\"", c)
 	}
 }

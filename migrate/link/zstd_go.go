@@ -8,17 +8,17 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// packer is zstd in Go, for builds without a C compiler: half as fast, and 7 %
-// larger. It knows one effort, its fastest.
+// packer compresses with zstd in pure Go, for builds without cgo. It is half as fast as libzstd, and its output is 7 %
+// larger. It always uses its fastest level.
 type packer struct{ encoder *zstd.Encoder }
 
-// newPacker: one goroutine, since a move must not steal the cores of other
-// guests. A single segment: only so does a small body say how long it is, which
-// the peer insists on.
+// newPacker returns a packer that uses one goroutine, because a move must not take cores from other guests. It writes
+// single-segment frames, because only then does a small frame declare its content size, which the peer requires.
 func newPacker() (packer, error) {
-	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(maxBatch), zstd.WithSingleSegment(true), zstd.WithEncoderCRC(false))
+	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(maxBatch), zstd.WithSingleSegment(true), zstd.WithEncoderCRC(false))
 	if err != nil {
-		return packer{}, fmt.Errorf("make zstd encoder: %w", err)
+		return packer{}, fmt.Errorf("create zstd encoder: %w", err)
 	}
 	return packer{e}, nil
 }

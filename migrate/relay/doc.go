@@ -1,21 +1,19 @@
-// Package relay makes live migrations of unmodified hypervisors fast over long distances. A
-// pair of relays stands between the source's and the destination's hypervisor, one at each
-// site, and neither hypervisor knows:
+// Package relay speeds up live migrations of unmodified hypervisors over long distances. A pair of relays, one at each
+// site, sits transparently between the source and the destination hypervisor:
 //
 //	source QEMU --tcp--> relay ==1 control and N data connections, mutual TLS==> relay --tcp--> destination QEMU
 //
-// Connections reach the relay by an nftables rule (Rules), or because somebody gives its
-// address (Options.Forward). The peer connects to where they were going.
+// Connections reach the relay through an nftables rule (Options.Rules), or through an explicit listening address
+// (Options.Forward). The peer relay connects to their original destination.
 //
-// Each connection that is carried is a stream of package trunk, which replaces data connections
-// that break. A relay that ends resets what it carried, as a cut cable would: the guest runs on
-// at its source.
+// Each forwarded connection is a stream of package trunk, which replaces broken data connections. A relay that exits
+// resets its connections, like a cut cable, and the guest keeps running at the source.
 //
-// A stream that begins as QEMU's migration stream (package migrate/stream) is taken apart at
-// the source's relay. A page that is written again before its turn is sent once, one that did
-// not change is dropped, and one that changed little goes as a delta, in QEMU's own form
-// (XBZRLE): the destination's relay only moves bytes. With QEMU's capability switchover-ack
-// the source does not stop its guest before the destination agrees. The relay keeps that word
-// until little is left to send, and resets the source's connection when the stop lasts longer
-// than Options.MaxStop. Whatever the relay does not understand passes as it is.
+// The source's relay parses a connection that carries QEMU's migration stream (package migrate/stream). A page that is
+// rewritten while it is queued is sent once. An unchanged page is dropped. A slightly changed page is sent as a delta
+// in QEMU's own format (XBZRLE), so the destination's relay only forwards bytes.
+//
+// With QEMU's switchover-ack capability, the source does not stop the guest before the destination acknowledges. The
+// relay holds that acknowledgement back until little is left to send. It resets the source's connection if the guest
+// is stopped for longer than Options.MaxStop. Data that the relay does not understand are forwarded unchanged.
 package relay

@@ -8,24 +8,23 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// encoder writes pages in the form of QEMU's migration stream (package stream), into pieces
-// for the peer.
+// encoder writes pages in the format of QEMU's migration stream (package stream), and sends them to the peer in pieces.
 //
-// A section of pages is opened when there is one, and closed before anything else is written.
-// QEMU takes the form xbzrle whether or not the destination has that capability set.
+// It opens a RAM section for the first page, and closes it before any other record. QEMU accepts XBZRLE pages even if
+// that capability is not set at the destination.
 type encoder struct {
 	send    func([]byte) error
 	piece   []byte
 	blocks  []stream.Block
 	section uint32
 	open    bool
-	block   int // of the last page that was written; -1: none
+	block   int // the RAM block of the last page written, or -1
 	scratch []byte
 
-	whole, zeros, equal, deltas int64 // pages
+	whole, zeros, equal, deltas int64 // page counts by encoding
 }
 
-// Parts of the stream (migration/savevm.h, migration/ram.c).
+// Markers and page flags of QEMU's migration stream (migration/savevm.h, migration/ram.c).
 const (
 	openPart     = 0x02
 	openLast     = 0x03
@@ -40,7 +39,7 @@ const (
 
 func newEncoder(send func([]byte) error) *encoder { return &encoder{send: send, block: -1} }
 
-// write adds bytes to the piece, and sends each that is full.
+// write appends b to the current piece, and sends each piece that is full.
 func (e *encoder) write(b []byte) error {
 	for len(b) > 0 {
 		if e.piece == nil {
@@ -57,7 +56,7 @@ func (e *encoder) write(b []byte) error {
 	return nil
 }
 
-// flush sends what there is.
+// flush sends the current piece, even if it is not full.
 func (e *encoder) flush() error {
 	if len(e.piece) == 0 {
 		return nil
@@ -67,7 +66,7 @@ func (e *encoder) flush() error {
 	return e.send(b)
 }
 
-// raw passes a record that is not of pages on at once.
+// raw forwards a record other than a page, unchanged and immediately.
 func (e *encoder) raw(r stream.Record) error {
 	if r.Kind == stream.RAMStart {
 		e.blocks, e.section = r.Blocks, binary.BigEndian.Uint32(r.Raw[1:])
@@ -98,8 +97,9 @@ func (e *encoder) closeSection() error {
 	return e.write(binary.BigEndian.AppendUint32(b, e.section))
 }
 
-// rest closes the section and sends everything: the destination need not wait for what it has.
-func (e *encoder) rest() error {
+// finishBatch closes the section and sends all buffered data, so that the destination can process them while the
+// encoder is idle.
+func (e *encoder) finishBatch() error {
 	if err := e.closeSection(); err != nil {
 		return err
 	}
@@ -117,9 +117,8 @@ func (e *encoder) end() error {
 	return e.closeSection()
 }
 
-// head of a page: its place and the flags, and the block's name where the last page was in
-// another one.
-func (e *encoder) head(at place, flags uint64) []byte {
+// head encodes a page header: the offset and the flags, and the block's name if the previous page was in another block.
+func (e *encoder) head(at pageID, flags uint64) []byte {
 	b := binary.BigEndian.AppendUint64(e.scratch[:0], at.offset()|flags)
 	if at.block() == e.block {
 		b[7] |= flagContinue
@@ -130,9 +129,9 @@ func (e *encoder) head(at place, flags uint64) []byte {
 	return append(append(b, byte(len(name))), name...)
 }
 
-// page writes a page's content, nil for zeros; base is what the destination has, nil if that
-// is not known.
-func (e *encoder) page(at place, data, base *page) error {
+// page writes a page. data is its content, or nil for a zero page. base is the content that the destination has, or
+// nil if that is unknown.
+func (e *encoder) page(at pageID, data, base *page) error {
 	if data != nil && base != nil && *data == *base {
 		e.equal++
 		return nil
@@ -164,8 +163,8 @@ func (e *encoder) page(at place, data, base *page) error {
 	return e.write(data[:])
 }
 
-// delta writes one that the source has made.
-func (e *encoder) delta(at place, delta []byte) error {
+// delta writes a page that the source QEMU has already encoded as a delta.
+func (e *encoder) delta(at pageID, delta []byte) error {
 	if err := e.openSection(openPart); err != nil {
 		return err
 	}
@@ -179,8 +178,8 @@ func (e *encoder) delta(at place, delta []byte) error {
 	return e.write(delta)
 }
 
-// resume leaves the stream at a place where the source's own bytes can go on: within a section
-// of pages or not, behind a page of that block.
+// resume puts the output into the state of the source's stream, so that the source's bytes can follow unchanged.
+// inPages is true inside a RAM section, last is true in the final section, and block is the previous page's block.
 func (e *encoder) resume(inPages, last bool, block int) error {
 	if err := e.closeSection(); err != nil || !inPages {
 		return err
@@ -192,10 +191,10 @@ func (e *encoder) resume(inPages, last bool, block int) error {
 	if err := e.openSection(form); err != nil {
 		return err
 	}
-	e.open = false // the source closes it
+	e.open = false // the source's own bytes will close the section
 	if block < 0 || block == e.block {
 		return nil
 	}
-	// A delta without a change has the destination know the block.
-	return e.write(append(e.head(placeOf(block, 0), flagDelta), deltaForm, 0, 0))
+	// An empty delta sets the destination's current block without changing a page.
+	return e.write(append(e.head(newPageID(block, 0), flagDelta), deltaForm, 0, 0))
 }

@@ -17,7 +17,7 @@ func fuzzSettings(t testing.TB) *settings {
 	return s
 }
 
-// FuzzSource: whatever a hypervisor sends passes, or ends in an error.
+// FuzzSource checks that any input from a hypervisor is forwarded or causes an error, but never a panic.
 func FuzzSource(f *testing.F) {
 	s := newSource(1)
 	f.Add(bytes.Clone(s.Bytes()))
@@ -26,11 +26,12 @@ func FuzzSource(f *testing.F) {
 	s.WriteString(deviceState)
 	f.Add(bytes.Clone(s.Bytes()))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		_ = newMover(fuzzSettings(t), discard{}, &entry{}, newSwitchover(new(net.TCPConn), 0, false)).run(bytes.NewReader(b))
+		_ = newMover(fuzzSettings(t), discard{}, &entry{},
+			newSwitchover(new(net.TCPConn), 0, false)).run(bytes.NewReader(b))
 	})
 }
 
-// discard is a stream whose peer takes everything at once.
+// discard is a carrier that accepts and drops all data at once.
 type discard struct{}
 
 func (discard) Send([]byte) error { return nil }

@@ -15,11 +15,11 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Whoever reaches the relay's port may connect and say nothing, as often as he likes. The peer's
-// own connections are made all the same: here in the middle of a migration.
-func TestSilentStrangersDoNotKeepThePeerOut(t *testing.T) {
-	var w *way
-	p := newPair(t, func(near, far *Options) { w, near.Peer = newWay(t, far.Listen, 0) })
+// An attacker can open many idle connections to the relay's port. The peer must still be able to reconnect, here in the
+// middle of a migration.
+func TestIdleConnsDoNotBlockPeer(t *testing.T) {
+	var w *testProxy
+	p := newPair(t, func(near, far *Options) { w, near.Peer = newTestProxy(t, far.Listen, 0) })
 	p.serve(t, digest)
 	c, data := p.dial(t), noise(1, 4<<20)
 	_, err := c.Write(data[:2<<20])
@@ -35,11 +35,11 @@ func TestSilentStrangersDoNotKeepThePeerOut(t *testing.T) {
 	must(t, err)
 	must(t, answered(c, data))
 	if took := time.Since(began); took > 8*time.Second {
-		t.Errorf("the migration went on after %v, when the strangers' time was up", took)
+		t.Errorf("the migration resumed only after %v, when the idle connections had timed out", took)
 	}
 }
 
-// endless is a guest whose memory has no end: a new page after each other, of 1 TiB.
+// endless writes the migration stream of a 1 TiB guest with distinct pages, until a write fails.
 func endless(c io.Writer) {
 	var s source
 	s.random = newSource(1).random
@@ -72,9 +72,9 @@ func endless(c io.Writer) {
 	}
 }
 
-// Guests without an end, whose destinations take nothing, or everything, keep to the relays'
-// memory, and leave another one its way.
-func TestEndlessGuestsKeepToTheMemoryAndHarmNoOther(t *testing.T) {
+// Endless migrations must stay within the relays' memory limit and must not block another migration. Some of their
+// destinations read nothing, and the others read everything.
+func TestEndlessGuestsStayInLimit(t *testing.T) {
 	p := newPair(t, nil)
 	over := make(chan struct{})
 	p.serve(t, func(c *net.TCPConn) {
@@ -114,7 +114,7 @@ func TestEndlessGuestsKeepToTheMemoryAndHarmNoOther(t *testing.T) {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	// Both relays' budgets, and each guest's window at both ends; half as much again for buffers.
+	// Allow both relays' memory limits plus each guest's window at both ends, and 50 % more for buffers.
 	if limit := uint64(3 * (2*64<<20 + 2*guests*window) / 2); m.HeapInuse > limit {
 		t.Errorf("%d MiB are in use; want at most %d", m.HeapInuse>>20, limit>>20)
 	} else {
@@ -123,8 +123,8 @@ func TestEndlessGuestsKeepToTheMemoryAndHarmNoOther(t *testing.T) {
 }
 
 // Streams that are opened and reset at once must not leave sockets that wait for a target.
-func TestAStreamThatIsResetNoLongerWaitsForItsTarget(t *testing.T) {
-	// Behind a full queue the kernel drops SYN: to connect takes until the time-out.
+func TestResetCancelsDial(t *testing.T) {
+	// With a full accept queue the kernel drops SYNs, so connecting blocks until the timeout.
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	must(t, err)
 	defer unix.Close(fd)
@@ -147,9 +147,10 @@ func TestAStreamThatIsResetNoLongerWaitsForItsTarget(t *testing.T) {
 		t.Fatal("the target is refused at once; want one that does not answer")
 	}
 	reset(c)
-	for end := time.Now().Add(connectWait / 2); !strings.Contains(p.log.String(), refused); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(connectTimeout / 2); !strings.Contains(p.log.String(),
+		refused); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatal("the stream was reset, and still connects")
+			t.Fatal("the relay is still connecting to the target after the stream was reset")
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// install the rules, and on a router the routes. The result takes them back.
+// install adds the nftables rules and, on a router, the routes. It returns a function that removes them.
 func (s *settings) install() (remove func() error, err error) {
 	text, err := s.rules()
 	if err != nil {
@@ -23,29 +23,31 @@ func (s *settings) install() (remove func() error, err error) {
 	}
 	if s.Transparent {
 		for _, words := range s.routes() {
-			if err := command("", "ip", strings.Fields(words)...); err != nil && !strings.Contains(err.Error(), "File exists") {
+			err := command("", "ip", strings.Fields(words)...)
+			if err != nil && !strings.Contains(err.Error(), "File exists") {
 				return nil, errors.Join(err, removeRules(s.Intercept))
 			}
 		}
 	}
 	s.rule.mu.Lock()
 	defer s.rule.mu.Unlock()
-	s.rule.at = time.Time{} // look again
+	s.rule.at = time.Time{} // invalidate the cached check
 	return func() error { return removeRules(s.Intercept) }, nil
 }
 
-// removeRules of the relay with that port. It is no error when there are none.
+// removeRules removes the rules of the relay with the given intercept port. It succeeds if there are none.
 func removeRules(intercept int) error {
 	for _, f := range families {
 		for _, words := range f.routes(intercept) { // only routers have them
 			_ = command("", "ip", strings.Fields(strings.Replace(words, " add ", " del ", 1))...)
 		}
 	}
-	return command(fmt.Sprintf("table inet %[1]s%[2]d\ndelete table inet %[1]s%[2]d\n", rulesTable, intercept), "nft", "-f", "-")
+	return command(fmt.Sprintf("table inet %[1]s%[2]d\ndelete table inet %[1]s%[2]d\n", rulesTable, intercept),
+		"nft", "-f", "-")
 }
 
-// RemoveRules takes back what relays have installed that were killed. One that runs keeps its
-// own, which is an error if there is no other.
+// RemoveRules removes the rules that killed relays have left behind. It keeps the rules of running relays, and returns
+// an error if those are the only rules.
 func RemoveRules() error {
 	tables, err := output("", "nft", "list", "tables", "inet")
 	if err != nil {
@@ -63,12 +65,13 @@ func RemoveRules() error {
 		removed++
 	}
 	if removed == 0 && len(running) > 0 {
-		return fmt.Errorf("a relay runs here (--intercept %s), and takes its rules back when it ends: end it", strings.Join(running, ", "))
+		return fmt.Errorf("a relay is running on this host (--intercept %s); stop it, and it removes its own rules",
+			strings.Join(running, ", "))
 	}
 	return nil
 }
 
-// installed relays, by their ports, from nft's list of tables.
+// installed returns the intercept ports of all relays that have a table in the output of `nft list tables`.
 func installed(tables string) (intercepts []int) {
 	for _, word := range strings.Fields(tables) {
 		if port, ours := strings.CutPrefix(word, rulesTable); ours {
@@ -80,7 +83,7 @@ func installed(tables string) (intercepts []int) {
 	return intercepts
 }
 
-// listens tells whether somebody does at that port of this host.
+// listens reports whether a process listens on the local TCP port.
 func listens(port int) bool {
 	l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err == nil {
@@ -89,20 +92,20 @@ func listens(port int) bool {
 	return errors.Is(err, syscall.EADDRINUSE)
 }
 
-// seenRule is whether the rule was there when it was looked for last.
-type seenRule struct {
-	wanted bool // migrations come by it
+// ruleCheck caches the result of the last check for the relay's nftables rule.
+type ruleCheck struct {
+	wanted bool // the relay depends on the rule to receive migrations
 
 	mu      sync.Mutex
 	at      time.Time
 	missing string
 }
 
-// lookAgain for the rule so long after the last time: another program may remove it.
-const lookAgain = 2 * time.Second
+// ruleCheckInterval is how long a check of the rule is cached. Another program may remove the rule at any time.
+const ruleCheckInterval = 2 * time.Second
 
-// takes says which connections of this host come to the relay, and what is missing for it.
-func (s *settings) takes(now time.Time) (what []string, missing string) {
+// intercepts describes the connections that reach the relay. missing is the reason if the nftables rule is not active.
+func (s *settings) intercepts(now time.Time) (what []string, missing string) {
 	for _, f := range s.forward {
 		what = append(what, "what connects to "+f.listen)
 	}
@@ -111,20 +114,20 @@ func (s *settings) takes(now time.Time) (what []string, missing string) {
 	}
 	s.rule.mu.Lock()
 	defer s.rule.mu.Unlock()
-	if now.Sub(s.rule.at) > lookAgain {
+	if now.Sub(s.rule.at) > ruleCheckInterval {
 		s.rule.at, s.rule.missing = now, ""
 		tables, err := output("", "nft", "list", "tables", "inet")
 		if err != nil {
-			s.rule.missing = "whether migrations come to this relay is not known: " + err.Error()
+			s.rule.missing = "cannot check whether migrations are redirected to this relay: " + err.Error()
 		} else if !slices.Contains(installed(tables), s.Intercept) {
-			s.rule.missing = "no rule is set, migrations pass this relay by: start it anew with --install"
+			s.rule.missing = "no rule is set in nftables, so migrations bypass this relay; restart the relay with --install"
 		}
 	}
 	if s.rule.missing != "" {
 		return what, s.rule.missing
 	}
 	for _, f := range families {
-		if hosts := s.of(f); len(hosts) > 0 {
+		if hosts := s.hostsIn(f); len(hosts) > 0 {
 			what = append(what, fmt.Sprintf("migrations to %s, ports %s", strings.Join(hosts, ", "), s.portList()))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestASecondRelayIsRefusedAndTheFirstOneGoesOn(t *testing.T) {
+func TestSecondRelayIsRefused(t *testing.T) {
 	p := newPair(t, nil)
 	p.serve(t, digest)
 	for flag, change := range map[string]func(*Options){
@@ -18,11 +18,13 @@ func TestASecondRelayIsRefusedAndTheFirstOneGoesOn(t *testing.T) {
 		"--status-socket": func(o *Options) { o.Status = p.near.Status },
 	} {
 		second := p.near
-		second.Listen, second.Intercept, second.Status, second.Forward = "127.0.0.1:0", freePort(t), filepath.Join(t.TempDir(), "status"), nil
+		second.Listen, second.Intercept, second.Status, second.Forward =
+			"127.0.0.1:0", freePort(t), filepath.Join(t.TempDir(), "status"), nil
 		change(&second)
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		if err := Run(ctx, second, false); err == nil || !strings.Contains(err.Error(), flag) || !strings.Contains(err.Error(), "another relay") {
-			t.Errorf("with the first one's %s Run() = %v; want that another relay has it", flag, err)
+		if err := Run(ctx, second, false); err == nil || !strings.Contains(err.Error(), flag) ||
+			!strings.Contains(err.Error(), "another relay") {
+			t.Errorf("Run() with the first relay's %s = %v; want an error that mentions another relay", flag, err)
 		}
 		cancel()
 		must(t, sendAll(p.dial(t), noise(1, 1000)))
@@ -30,7 +32,7 @@ func TestASecondRelayIsRefusedAndTheFirstOneGoesOn(t *testing.T) {
 	}
 }
 
-func TestEachRelayOfAHostHasATableOfItsOwn(t *testing.T) {
+func TestEachRelayHasOwnTable(t *testing.T) {
 	o := Defaults()
 	o.Peer = "10.0.2.2"
 	var tables string
@@ -40,27 +42,30 @@ func TestEachRelayOfAHostHasATableOfItsOwn(t *testing.T) {
 		must(t, err)
 		tables += text
 	}
-	if got := slices.Compact(installed("table inet filter\n" + tables + "table inet bumpless_relay_x\n")); !slices.Equal(got, []int{7070, 7073}) {
+	if got := slices.Compact(installed("table inet filter\n" + tables +
+		"table inet bumpless_relay_x\n")); !slices.Equal(got, []int{7070, 7073}) {
 		t.Errorf("installed() = %v; want 7070 and 7073", got)
 	}
 }
 
-// A peer that is not there is no reason to send a guest's memory in the clear.
-func TestAMigrationWithoutThePeerIsRefusedAndListedWithTheReason(t *testing.T) {
+// Without the peer, the relay must not fall back to sending the guest's memory unencrypted.
+func TestRefusedWithoutPeer(t *testing.T) {
 	p := newPair(t, nil)
 	p.serve(t, digest)
 	p.stopFar()
 	p.await(t, "the end of all connections", func(s Status) bool { return s.Connections == 0 && s.ConnectError != "" })
 	if !p.resets(t) {
-		t.Error("a connection without the peer ended in order; want a reset")
+		t.Error("a connection without the peer ended with EOF; want a reset")
 	}
-	s := p.await(t, "the migration", func(s Status) bool { return len(s.Migrations) == 1 && s.Migrations[0].State == Failed })
+	s := p.await(t, "the migration", func(s Status) bool {
+		return len(s.Migrations) == 1 && s.Migrations[0].State == Failed
+	})
 	if m := s.Migrations[0]; m.To != p.target || !strings.Contains(m.Note, "no connection to the peer") {
-		t.Errorf("%+v; want where it went, and why it did not", m)
+		t.Errorf("%+v; want the target address, and a note that the peer is not connected", m)
 	}
 }
 
-func TestACancelledMigrationSaysWhoEndedIt(t *testing.T) {
+func TestCancelIsReported(t *testing.T) {
 	p := newPair(t, nil)
 	over := make(chan struct{})
 	defer close(over)
@@ -76,7 +81,7 @@ func TestACancelledMigrationSaysWhoEndedIt(t *testing.T) {
 		cancel()
 		m := p.await(t, "its end", func(s Status) bool { return s.Migrations[i].State != Running }).Migrations[i]
 		if m.State != Failed || !strings.Contains(m.Note, "cancelled?") {
-			t.Errorf("%+v; want that the hypervisor ended it", m)
+			t.Errorf("%+v; want state failed, with a note that the hypervisor ended the migration", m)
 		}
 	}
 }

@@ -12,14 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// receiveBuffer of intercepted connections, in bytes: what waits there when the guest is
-// stopped is part of the stop.
+// receiveBuffer is the socket receive buffer of intercepted connections, in bytes. It is small because data that wait
+// there when the guest stops add to the downtime.
 const receiveBuffer = 512 << 10
 
-// interceptors listen where the rule redirects connections to: on this host's loopback, and
-// on a router everywhere.
+// interceptors returns the listeners for redirected connections. They listen on loopback, or on all addresses on a
+// router.
 func (s *settings) interceptors(ctx context.Context) (list []net.Listener, err error) {
-	hosts, control := []string{"127.0.0.1", "::1"}, small
+	hosts, control := []string{"127.0.0.1", "::1"}, setReceiveBuffer
 	if s.Transparent {
 		hosts, control = []string{"0.0.0.0", "::"}, transparent
 	}
@@ -30,20 +30,21 @@ func (s *settings) interceptors(ctx context.Context) (list []net.Listener, err e
 			continue // a host without IPv6
 		}
 		if err != nil {
-			return nil, fmt.Errorf("--intercept: %w", another(err))
+			return nil, fmt.Errorf("--intercept: %w", explainInUse(err))
 		}
 		list = append(list, one)
 	}
 	return list, nil
 }
 
-func small(_, _ string, c syscall.RawConn) error {
+func setReceiveBuffer(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) // better, not needed
+		// The buffer size is only an optimization, so errors are ignored.
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer)
 	})
 }
 
-// transparent lets a socket have an address that is not this host's (ip(7), IP_TRANSPARENT).
+// transparent lets a socket bind to a non-local address (ip(7), IP_TRANSPARENT).
 func transparent(network, address string, c syscall.RawConn) error {
 	var failed error
 	err := c.Control(func(fd uintptr) {
@@ -59,30 +60,31 @@ func transparent(network, address string, c syscall.RawConn) error {
 	if failed != nil {
 		return fmt.Errorf("use other hosts' addresses (needs CAP_NET_ADMIN): %w", failed)
 	}
-	return small(network, address, c)
+	return setReceiveBuffer(network, address, c)
 }
 
-// originalTarget (linux/netfilter_ipv4.h, SO_ORIGINAL_DST; for IPv6 it has the same number).
+// originalTarget is the socket option SO_ORIGINAL_DST (linux/netfilter_ipv4.h). IPv6 uses the same number.
 const originalTarget = 80
 
-// goingTo is where a connection was going before it was redirected.
-func goingTo(c *net.TCPConn) (netip.AddrPort, error) {
+// originalDestination returns the address that a connection had before it was redirected.
+func originalDestination(c *net.TCPConn) (netip.AddrPort, error) {
 	local := c.LocalAddr().(*net.TCPAddr).AddrPort()
 	local = netip.AddrPortFrom(local.Addr().Unmap(), local.Port())
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return local, err
 	}
-	to := local // by tproxy a connection keeps its address
+	to := local // with tproxy, the local address is the original destination
 	err = raw.Control(func(fd uintptr) {
 		if local.Addr().Is4() {
-			// The same 16 bytes as a sockaddr_in: family, port, address.
+			// IPv6Mreq serves as a buffer for the 16 bytes of a sockaddr_in: family, port, address.
 			if a, err := unix.GetsockoptIPv6Mreq(int(fd), unix.SOL_IP, originalTarget); err == nil {
-				to = netip.AddrPortFrom(netip.AddrFrom4([4]byte(a.Multiaddr[4:8])), binary.BigEndian.Uint16(a.Multiaddr[2:]))
+				to = netip.AddrPortFrom(netip.AddrFrom4([4]byte(a.Multiaddr[4:8])),
+					binary.BigEndian.Uint16(a.Multiaddr[2:]))
 			}
 			return
 		}
-		// The first 28 bytes are a sockaddr_in6.
+		// IPv6MTUInfo serves as a buffer, because it starts with the 28 bytes of a sockaddr_in6.
 		if a, err := unix.GetsockoptIPv6MTUInfo(int(fd), unix.SOL_IPV6, originalTarget); err == nil {
 			port := binary.BigEndian.AppendUint16(nil, a.Addr.Port)
 			to = netip.AddrPortFrom(netip.AddrFrom16(a.Addr.Addr), binary.NativeEndian.Uint16(port))

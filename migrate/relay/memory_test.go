@@ -24,8 +24,8 @@ func holdsNothing(t *testing.T, o Options, after string) {
 	}
 }
 
-// However a connection ends, the next one has all of the memory.
-func TestWhatIsOverHoldsNoMemory(t *testing.T) {
+// A connection must release all its memory, however it ends.
+func TestEndedStreamsFreeMemory(t *testing.T) {
 	p := newPair(t, nil)
 	begin := func(serve func(*net.TCPConn)) *net.TCPConn {
 		p.serve(t, serve)
@@ -67,7 +67,7 @@ func TestWhatIsOverHoldsNoMemory(t *testing.T) {
 			c := begin(func(c *net.TCPConn) { some(c); _, _ = c.Write([]byte("no")) })
 			_ = c.CloseWrite()
 		}},
-		{"a target that nobody listens at", func() {
+		{"a target that is not listening", func() {
 			p.served.Close()
 			p.resets(t)
 		}},
@@ -83,8 +83,8 @@ func TestWhatIsOverHoldsNoMemory(t *testing.T) {
 	}
 }
 
-// A migration's way back is open for as long as the destination likes.
-func TestADirectionThatHasEndedHoldsNoMemory(t *testing.T) {
+// The destination may keep the return direction open indefinitely. The finished direction must not hold memory.
+func TestHalfCloseFreesMemory(t *testing.T) {
 	p := newPair(t, nil)
 	over := make(chan struct{})
 	defer close(over)

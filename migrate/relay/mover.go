@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// carrier is the stream to the peer, as far as a mover uses it.
+// carrier is the part of trunk.Stream that a mover uses.
 type carrier interface {
 	Send(piece []byte) error
 	CopyFrom(io.Reader) error
@@ -23,8 +23,8 @@ type carrier interface {
 	RoundTrip() time.Duration
 }
 
-// mover carries a QEMU migration stream from the source. The caller of run takes it apart; one
-// goroutine sends pages, and one judges when the guest may be stopped.
+// mover optimizes and forwards one QEMU migration stream from the source. run parses the stream. A second goroutine
+// sends the pages, and a third decides when the guest may be stopped.
 type mover struct {
 	o     *settings
 	c     carrier
@@ -33,31 +33,40 @@ type mover struct {
 	store *pageStore
 	out   *encoder
 
-	passes atomic.Int64 // that are over
-	dirty  atomic.Int64 // bytes of content in the last one: as much again is written until the stop
-	read   int64        // bytes of content in this pass
-	// drained: next to nothing of what was read is left to send.
-	drained atomic.Bool
-	last    int64     // place of the page that came last; -1: none yet
-	began   time.Time // of the pass
-	pages   int       // in the section so far
-	answers bool      // there is a return path
+	passes atomic.Int64 // completed passes over the guest's memory
+	dirty  atomic.Int64 // page bytes in the last pass, an estimate for the next pass
+	read   int64        // page bytes in the current pass
+	// drained is true if almost everything that was read has been sent.
+	drained       atomic.Bool
+	last          int64     // pageID of the last page read, or -1
+	began         time.Time // start of the current pass
+	pages         int       // in the section so far
+	hasReturnPath bool      // the source has opened a return path
 }
 
-// readAhead of the source's stream, in bytes. What waits there at the stop is part of it.
+// readAhead is the read buffer for the source's stream, in bytes. Data in it when the guest stops add to the downtime.
 const readAhead = 256 << 10
 
 func newMover(o *settings, c carrier, m *entry, sw *switchover) *mover {
-	return &mover{o: o, c: c, m: m, sw: sw, store: newPageStore(o.pages), out: newEncoder(c.Send), last: -1, began: time.Now()}
+	return &mover{
+		o:     o,
+		c:     c,
+		m:     m,
+		sw:    sw,
+		store: newPageStore(o.pages),
+		out:   newEncoder(c.Send),
+		last:  -1,
+		began: time.Now(),
+	}
 }
 
-// run until the source's stream ends, or cannot be passed on.
+// run forwards the source's stream until it ends or an error occurs.
 func (v *mover) run(in io.Reader) error {
 	v.sw.follow()
 	done := make(chan struct{})
 	var others sync.WaitGroup
 	others.Go(v.sendPages)
-	others.Go(func() { v.judge(done) })
+	others.Go(func() { v.monitor(done) })
 	defer others.Wait()
 	defer v.store.close()
 	defer close(done)
@@ -86,12 +95,12 @@ func (v *mover) run(in io.Reader) error {
 	}
 }
 
-// inOrder passes a record on that keeps its place between the pages.
+// inOrder sends all queued pages and then forwards the record, so that it keeps its position in the stream.
 func (v *mover) inOrder(record stream.Record) error {
 	if record.Kind == stream.Command {
 		switch record.Number {
 		case stream.CommandOpenReturnPath:
-			v.answers = true
+			v.hasReturnPath = true
 		case stream.CommandSwitchoverStart:
 			v.stopped()
 		}
@@ -103,9 +112,9 @@ func (v *mover) inOrder(record stream.Record) error {
 	return v.out.raw(record)
 }
 
-// stopped notes that the source has stopped its guest.
+// stopped records that the source has stopped its guest.
 func (v *mover) stopped() {
-	if !v.answers && v.sw.oneWay() {
+	if !v.hasReturnPath && v.sw.oneWay() {
 		v.m.change(func(m *Migration) { m.Note = noLimit })
 	}
 	if v.sw.stop(v.c.Reset) {
@@ -114,16 +123,17 @@ func (v *mover) stopped() {
 	}
 }
 
-// noLimit tells whoever has set one.
-const noLimit = "--max-stop was not kept: the source has no return path (as Proxmox), and may count the guest as gone before the destination has it"
+// noLimit is the note for a migration on which --max-stop cannot be enforced.
+const noLimit = "--max-stop was not enforced: the source uses no return path (as on Proxmox), " +
+	"so it may give up the guest before the destination has loaded it"
 
 func (v *mover) page(r *stream.Reader, record stream.Record) error {
 	if _, last, _ := r.Place(); last {
-		v.stopped() // machines before 10.0 have no SWITCHOVER_START
+		v.stopped() // machine types before QEMU 10.0 send no SWITCHOVER_START
 	}
-	at := placeOf(record.Block, record.Offset)
+	at := newPageID(record.Block, record.Offset)
 	if int64(at) <= v.last {
-		v.passOver()
+		v.endPass()
 	}
 	v.last = int64(at)
 	v.pages++
@@ -139,12 +149,12 @@ func (v *mover) page(r *stream.Reader, record stream.Record) error {
 	return nil
 }
 
-// delta is a page that the source has made smaller. It is worked into the page's content where
-// that is known, and else passed on.
-func (v *mover) delta(at place, delta []byte) error {
+// delta handles a page that the source has encoded as a delta. If the page's content is known, the delta is applied to
+// it. Otherwise the delta is forwarded.
+func (v *mover) delta(at pageID, delta []byte) error {
 	content, known, err := v.store.known(at, delta)
 	if err == nil && !known {
-		v.store.flush() // the page may just have been on its way
+		v.store.flush() // the sender may be holding the page right now
 		content, known, err = v.store.known(at, delta)
 	}
 	if err == nil && known {
@@ -157,35 +167,35 @@ func (v *mover) delta(at place, delta []byte) error {
 	return v.out.delta(at, delta)
 }
 
-// passWait is the least time between two passes while QEMU waits for its word. It would look for
-// dirty pages again and again, which slows the guest down.
-const passWait = 30 * time.Millisecond
+// minPassTime is the minimum duration of a pass while SWITCHOVER_ACK is held back. Without it, QEMU would scan for
+// dirty pages continuously, which slows the guest down.
+const minPassTime = 30 * time.Millisecond
 
-// passOver rests until what was read has crossed the link, if QEMU waits for its word: what the
-// guest writes meanwhile is read once.
-func (v *mover) passOver() {
+// endPass ends a pass over the guest's memory. While SWITCHOVER_ACK is held back, it waits until the pass has crossed
+// the link. Pages that the guest rewrites in that time are then read only once.
+func (v *mover) endPass() {
 	v.dirty.Store(v.read)
 	v.read = 0
 	v.passes.Add(1)
 	v.drained.Store(false)
-	for v.sw.holds() && (time.Since(v.began) < passWait || !v.drained.Load()) && v.c.Err() == nil {
-		v.sw.rest(passWait / 6)
+	for v.sw.holds() && (time.Since(v.began) < minPassTime || !v.drained.Load()) && v.c.Err() == nil {
+		v.sw.sleepWhileHeld(minPassTime / 6)
 	}
 	v.began = time.Now()
 }
 
-// sectionEnd: a section without a page has found nothing dirty.
+// sectionEnd handles the end of a RAM section. A section without pages counts as a pass that found no dirty page.
 func (v *mover) sectionEnd() {
 	if v.pages == 0 {
 		v.dirty.Store(v.read)
 		v.read = 0
 		v.passes.Add(1)
-		v.sw.rest(passWait / 20)
+		v.sw.sleepWhileHeld(minPassTime / 20)
 	}
 	v.pages = 0
 }
 
-// sendPages until the store is closed.
+// sendPages sends queued pages until the store is closed.
 func (v *mover) sendPages() {
 	for v.store.await() {
 		for {
@@ -200,35 +210,35 @@ func (v *mover) sendPages() {
 				return
 			}
 		}
-		if v.out.rest() != nil {
+		if v.out.finishBatch() != nil {
 			v.store.close()
 			return
 		}
 	}
 }
 
-// judgeEvery so often how fast the link is, and whether the guest may be stopped.
-const judgeEvery = 20 * time.Millisecond
+// monitorInterval is how often the mover measures the link's speed and decides whether the guest may be stopped.
+const monitorInterval = 20 * time.Millisecond
 
-// linkTime of content may wait while QEMU is not held back: it takes the speed at which its
-// stream is read for the link's, and stops the guest with what waits here unsent.
+// linkTime limits the page queue, in transmission time, while SWITCHOVER_ACK is not held back. QEMU takes the relay's
+// read rate for the link's speed, and would otherwise stop the guest while the queue is still long.
 const linkTime = 25 * time.Millisecond
 
-// aheadTime is what of the link's time may wait while QEMU waits for its word. More would be
-// older when it is sent, so that it is written again more often, and would take memory.
+// aheadTime limits the page queue, in transmission time, while SWITCHOVER_ACK is held back. A longer queue needs more
+// memory and sends older pages, which are more likely to be rewritten.
 const (
 	aheadTime  = 200 * time.Millisecond
 	leastAhead = 4 << 20 // bytes
 )
 
-// busyFrom so many bytes that wait or are in flight the link counts as busy.
+// busyFrom is the number of queued and in-flight bytes above which the link counts as busy.
 const busyFrom = 1 << 20
 
-func (v *mover) judge(done <-chan struct{}) {
+func (v *mover) monitor(done <-chan struct{}) {
 	began := time.Now()
 	var speed rate
 	rule := release{target: stopTarget(v.o.MaxStop)}
-	ticker := time.NewTicker(judgeEvery)
+	ticker := time.NewTicker(monitorInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -240,18 +250,20 @@ func (v *mover) judge(done <-chan struct{}) {
 		speed.sample(now, v.c.Content()-inFlight, waiting+inFlight > busyFrom)
 		pause := max(0, speed.takes(waiting+inFlight+dirty)-v.c.RoundTrip())
 		v.m.change(func(m *Migration) {
-			m.Passes, m.RateBytesPerS, m.WaitingBytes, m.PauseMs = v.passes.Load(), int64(speed.perS), waiting, float64(pause.Microseconds())/1e3
+			m.Passes, m.RateBytesPerS, m.WaitingBytes, m.PauseMs =
+				v.passes.Load(), int64(speed.perS), waiting, float64(pause.Microseconds())/1e3
 		})
 		if !v.sw.holds() {
 			if !v.sw.agreed() {
-				v.store.let(int64(speed.perS * linkTime.Seconds()))
+				v.store.setLimit(int64(speed.perS * linkTime.Seconds()))
 			}
 			continue
 		}
-		v.store.let(max(leastAhead, int64(speed.perS*aheadTime.Seconds())))
-		v.drained.Store(speed.takes(waiting+inFlight)-v.c.RoundTrip() <= nextToNothing)
-		if v.passes.Load() > 0 && rule.look(now, pause) {
-			v.o.Log.Debug("the guest may be stopped now", "passes", v.passes.Load(), "waiting", waiting, "in_flight", inFlight, "dirty", dirty, "pause", pause, "bytes_per_s", speed.perS)
+		v.store.setLimit(max(leastAhead, int64(speed.perS*aheadTime.Seconds())))
+		v.drained.Store(speed.takes(waiting+inFlight)-v.c.RoundTrip() <= negligiblePause)
+		if v.passes.Load() > 0 && rule.ready(now, pause) {
+			v.o.Log.Debug("the guest may be stopped now", "passes", v.passes.Load(), "waiting", waiting,
+				"in_flight", inFlight, "dirty", dirty, "pause", pause, "bytes_per_s", speed.perS)
 			if err := v.sw.release(); err != nil {
 				return // the source has gone
 			}
@@ -259,7 +271,8 @@ func (v *mover) judge(done <-chan struct{}) {
 	}
 }
 
-// stopTarget is the longest pause with which the guest is let stop, if it does not get shorter.
+// stopTarget returns the longest predicted downtime at which the guest may be stopped once the prediction no longer
+// improves.
 func stopTarget(limit time.Duration) time.Duration {
 	if limit == 0 {
 		return 150 * time.Millisecond
@@ -267,7 +280,7 @@ func stopTarget(limit time.Duration) time.Duration {
 	return limit / 2
 }
 
-// deviceState passes on what follows the guest's memory.
+// deviceState forwards the part of the stream that follows the guest's memory.
 func (v *mover) deviceState(r *stream.Reader) error {
 	v.stopped()
 	v.store.flush()
@@ -287,12 +300,12 @@ func (v *mover) deviceState(r *stream.Reader) error {
 	return v.c.CopyFrom(r.Rest())
 }
 
-// asBytes passes on what this program does not understand.
+// asBytes forwards the rest of the stream unchanged after the parse error why. It fails for a read error.
 func (v *mover) asBytes(r *stream.Reader, why error) error {
 	var broken *net.OpError
 	switch {
 	case errors.Is(why, io.ErrUnexpectedEOF):
-		return errors.New("its stream ends within the guest's memory")
+		return errors.New("the migration stream ended in the middle of the guest's memory")
 	case errors.As(why, &broken):
 		return broken.Err
 	}

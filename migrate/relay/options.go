@@ -16,49 +16,48 @@ import (
 	"bumpless/migrate/relay/trunk"
 )
 
-// Options of a relay. Both ends of a pair have the same, except for Peer and TLS.
+// Options configures a relay. Both relays of a pair use the same options, except for Peer and TLS.
 type Options struct {
-	// Peer is the other relay: a host, or host:port where it does not listen at PeerPort. Its
-	// certificate must bear that name or address, or PeerName.
+	// Peer is the other relay's host, or host:port if it does not listen on PeerPort. Its certificate must be valid
+	// for PeerName, or for that host if PeerName is empty.
 	Peer, PeerName string
 	TLS            link.Files
-	// CRL is the file of certificates that the authority has revoked; it need not be there.
+	// CRL is the path of the CA's certificate revocation list. The file need not exist.
 	CRL string
-	// Listen is where the peer connects.
+	// Listen is the address on which the relay accepts the peer's connections.
 	Listen string
-	// Intercept is where connections arrive that the rule redirects: a port of this host.
+	// Intercept is the local port to which the nftables rule redirects migrations.
 	Intercept int
-	// Hosts are the addresses or networks of hypervisors at the peer's site. None: the peer's
-	// own address.
+	// Hosts lists the addresses or networks of the hypervisors at the peer's site. The default is the peer's address.
 	Hosts []string
-	// Serve are the addresses or networks at this site that the peer may connect to. None: this
-	// host's own addresses.
+	// Serve lists the addresses or networks at this site that the peer may connect to. The default is this host's own
+	// addresses.
 	Serve []string
-	// Ports of migrations, as "49152-49215".
+	// Ports lists the TCP ports of migrations, as ranges such as "49152-49215".
 	Ports []string
-	// Forward has the relay listen at an address of its own: "LISTEN=TARGET", each with a port.
+	// Forward lists explicit port forwardings, each as "LISTEN=TARGET". Both addresses include a port.
 	Forward []string
-	// Transparent is for a relay on a router: connections come by tproxy, and those of the peer
-	// have the address of their source.
+	// Transparent is for a relay on a router. It intercepts with tproxy, and keeps the original source address on the
+	// connections that it makes for the peer.
 	Transparent bool
 
-	// Connections that carry data, 1 to trunk.MaxConnections.
+	// Connections is the number of data connections, from 1 to trunk.MaxConnections.
 	Connections int
-	// MemoryMiB that all migrations may use together.
+	// MemoryMiB is the memory limit for all migrations together.
 	MemoryMiB int
-	// RateMbitPerS that the relay may send; 0: as much as the path carries.
+	// RateMbitPerS limits the relay's send rate. 0 means no limit.
 	RateMbitPerS int
-	// ReserveMbitPerS of RateMbitPerS is kept for what else this host sends.
+	// ReserveMbitPerS is the part of RateMbitPerS that is reserved for this host's other traffic.
 	ReserveMbitPerS int
-	// MaxStop is the hard limit of a guest's stop; 0: none. See limit.
+	// MaxStop is the hard limit on a guest's downtime. 0 means no limit. See switchover for the exceptions.
 	MaxStop time.Duration
-	// Status is the path of the socket that answers `bumpless relay status`; "": none.
+	// Status is the path of the socket for `bumpless relay status`. If it is empty, there is no socket.
 	Status string
 
 	Log *slog.Logger
 }
 
-// Defaults of a relay.
+// Default values and limits of the options.
 const (
 	PeerPort        = 7071
 	InterceptPort   = 7070
@@ -71,15 +70,22 @@ const (
 	maxListedValues = 64
 )
 
-// DefaultPorts are libvirt's (migration_port_min and _max in qemu.conf) and Proxmox's.
+// DefaultPorts are the migration ports of libvirt (migration_port_min and _max in qemu.conf) and of Proxmox.
 var DefaultPorts = []string{"49152-49215", "60000-60050"}
 
-// Defaults for whoever names a peer only.
+// Defaults returns the default options. The caller must still set Peer, TLS and Log.
 func Defaults() Options {
-	return Options{Listen: ":" + strconv.Itoa(PeerPort), Intercept: InterceptPort, Ports: DefaultPorts, Connections: 8, MemoryMiB: 1024, Status: DefaultStatus}
+	return Options{
+		Listen:      ":" + strconv.Itoa(PeerPort),
+		Intercept:   InterceptPort,
+		Ports:       DefaultPorts,
+		Connections: 8,
+		MemoryMiB:   1024,
+		Status:      DefaultStatus,
+	}
 }
 
-// settings are checked options, and what all parts of a relay share.
+// settings holds the validated options, and the state that all parts of a relay share.
 type settings struct {
 	Options
 	peer     string // host:port
@@ -90,10 +96,10 @@ type settings struct {
 	hosts    []netip.Prefix
 	serve    []netip.Prefix
 	forward  []forwarding
-	memory   *trunk.Memory // for pieces on their way
-	pages    *trunk.Memory // for guests' pages that wait, or that deltas are made against
+	memory   *trunk.Memory // limit for pieces in flight
+	pages    *trunk.Memory // limit for queued pages and for the base pages of deltas
 	journal  journal
-	rule     seenRule
+	rule     ruleCheck
 }
 
 type portRange struct{ first, last uint16 }
@@ -109,13 +115,23 @@ func (r portRange) String() string {
 
 type forwarding struct{ listen, target string }
 
-// trunk is the part of the settings that the connections to the peer need.
+// trunk returns the configuration for the connections to the peer.
 func (s *settings) trunk() *trunk.Config {
-	return &trunk.Config{Peer: s.peer, PeerName: s.peerName, TLS: s.tls, Revoked: s.revoked.Has, Connections: s.Connections,
-		RateMbitPerS: s.RateMbitPerS, ReserveMbitPerS: s.ReserveMbitPerS, Instance: rand.Text(), Memory: s.memory, Log: s.Log}
+	return &trunk.Config{
+		Peer:            s.peer,
+		PeerName:        s.peerName,
+		TLS:             s.tls,
+		Revoked:         s.revoked.Has,
+		Connections:     s.Connections,
+		RateMbitPerS:    s.RateMbitPerS,
+		ReserveMbitPerS: s.ReserveMbitPerS,
+		Instance:        rand.Text(),
+		Memory:          s.memory,
+		Log:             s.Log,
+	}
 }
 
-// check finds everything that is wrong with the options, by the names of their flags.
+// check validates the options. Its error lists every problem with the name of its command-line flag.
 func (o Options) check() (*settings, error) {
 	s := &settings{Options: o}
 	var errs []error
@@ -147,7 +163,7 @@ func (o Options) check() (*settings, error) {
 		wrong("hosts", "%v", err)
 	}
 	if len(o.Hosts) == 0 && host != "" {
-		s.hosts = peersOwn(host)
+		s.hosts = resolvePeer(host)
 	}
 	if s.forward, err = parseForwards(o.Forward); err != nil {
 		wrong("forward", "%v", err)
@@ -163,7 +179,7 @@ func (s *settings) findPeer(wrong func(flag, format string, args ...any)) string
 		host, port = strings.Trim(s.Peer, "[]"), strconv.Itoa(PeerPort)
 	}
 	if n, err := strconv.Atoi(port); host == "" || err != nil || n < 1 || n > 65535 {
-		wrong("peer", "%.80q is no host or host:port of the relay at the other site", s.Peer)
+		wrong("peer", "%.80q is not valid; pass the host or host:port of the relay at the other site", s.Peer)
 	}
 	s.peer, s.peerName = net.JoinHostPort(host, port), s.PeerName
 	if s.peerName == "" {
@@ -172,8 +188,8 @@ func (s *settings) findPeer(wrong func(flag, format string, args ...any)) string
 	return host
 }
 
-// peersOwn addresses; none when its name is not known now.
-func peersOwn(host string) (list []netip.Prefix) {
+// resolvePeer returns the host's addresses, or nil if its name cannot be resolved.
+func resolvePeer(host string) (list []netip.Prefix) {
 	ips, err := net.LookupIP(host)
 	if err != nil {
 		return nil
@@ -199,7 +215,7 @@ func parsePorts(words []string) (list []portRange, err error) {
 		a, err1 := strconv.ParseUint(first, 10, 16)
 		b, err2 := strconv.ParseUint(last, 10, 16)
 		if err1 != nil || err2 != nil || a == 0 || a > b {
-			return nil, fmt.Errorf("%.80q is no port or range of ports: say 49152-49215", w)
+			return nil, fmt.Errorf("%.80q is not a port or a port range such as 49152-49215", w)
 		}
 		list = append(list, portRange{uint16(a), uint16(b)})
 	}
@@ -216,7 +232,7 @@ func parsePrefixes(words []string) (list []netip.Prefix, err error) {
 			p, err = netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen()), nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%.80q is no address or network: say 10.1.2.3 or 10.1.2.0/24", w)
+			return nil, fmt.Errorf("%.80q is not an address or a network such as 10.1.2.3 or 10.1.2.0/24", w)
 		}
 		list = append(list, p.Masked())
 	}
@@ -232,7 +248,7 @@ func parseForwards(words []string) (list []forwarding, err error) {
 		_, _, err1 := net.SplitHostPort(listen)
 		_, err2 := netip.ParseAddrPort(to)
 		if err1 != nil || err2 != nil {
-			return nil, fmt.Errorf("%.80q: say LISTEN=TARGET, as 127.0.0.1:4444=10.1.2.3:4444", w)
+			return nil, fmt.Errorf("%.80q is not of the form LISTEN=TARGET, such as 127.0.0.1:4444=10.1.2.3:4444", w)
 		}
 		list = append(list, forwarding{listen, to})
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestTheRateIsKept(t *testing.T) {
+func TestRateLimit(t *testing.T) {
 	p := newPair(t, func(near, _ *Options) { near.RateMbitPerS, near.ReserveMbitPerS = 80, 16 })
 	p.serve(t, digest)
 	data := make([]byte, 4<<20) // 0.5 s at 64 Mbit/s
@@ -18,22 +18,26 @@ func TestTheRateIsKept(t *testing.T) {
 	time.Sleep(150 * time.Millisecond)
 	began := time.Now()
 	must(t, sendAll(p.dial(t), data))
-	// What the kernel had not paced yet when the first bytes came goes at once.
+	// The first bytes are sent in a burst, before pacing takes effect.
 	if took := time.Since(began); took < 300*time.Millisecond {
 		t.Errorf("4 MiB at 64 Mbit/s took %v; want 0.5 s or a little less", took)
 	}
 }
 
-func TestTheReleaseWaitsForAShortPauseNeverForPatience(t *testing.T) {
+func TestReleaseNeedsShortDowntime(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
-		pauses []time.Duration // one each 100 ms
-		want   int             // at which it is released; -1: never
+		pauses []time.Duration // predicted downtimes, one every 100 ms
+		want   int             // index of the release, or -1 for never
 	}{
-		"next to nothing":            {[]time.Duration{400 * ms, 200 * ms, 15 * ms}, 2},
-		"short, and no longer less":  {append([]time.Duration{200 * ms, 100 * ms, 98 * ms}, slices.Repeat([]time.Duration{99 * ms}, 20)...), 11},
-		"short, and getting shorter": {[]time.Duration{140 * ms, 120 * ms, 100 * ms, 80 * ms, 60 * ms, 50 * ms, 40 * ms, 30 * ms}, -1},
-		"long for ever":              {make([]time.Duration, 1000), -1},
+		"negligible": {[]time.Duration{400 * ms, 200 * ms, 15 * ms}, 2},
+		"short and steady": {append([]time.Duration{200 * ms, 100 * ms, 98 * ms},
+			slices.Repeat([]time.Duration{99 * ms}, 20)...), 11},
+		"short and improving": {
+			[]time.Duration{140 * ms, 120 * ms, 100 * ms, 80 * ms, 60 * ms, 50 * ms, 40 * ms, 30 * ms},
+			-1,
+		},
+		"always long": {make([]time.Duration, 1000), -1},
 	} {
 		r := release{target: 150 * ms}
 		got := -1
@@ -41,7 +45,7 @@ func TestTheReleaseWaitsForAShortPauseNeverForPatience(t *testing.T) {
 			if pause == 0 {
 				pause = 400 * ms
 			}
-			if r.look(time.Duration(i)*100*ms, pause) {
+			if r.ready(time.Duration(i)*100*ms, pause) {
 				got = i
 				break
 			}

@@ -11,49 +11,53 @@ import (
 // page is the content of one page of a guest.
 type page [stream.PageSize]byte
 
-// place of a page: the number of its block, and of the page in it.
-type place uint64
+// pageID identifies a guest page by its RAM block (the upper 16 bits) and its index in that block.
+type pageID uint64
 
-func placeOf(block int, offset uint64) place {
-	return place(uint64(block)<<48 | offset/stream.PageSize)
+func newPageID(block int, offset uint64) pageID {
+	return pageID(uint64(block)<<48 | offset/stream.PageSize)
 }
 
-func (p place) block() int     { return int(p >> 48) }
-func (p place) offset() uint64 { return uint64(p) & (1<<48 - 1) * stream.PageSize }
+func (p pageID) block() int     { return int(p >> 48) }
+func (p pageID) offset() uint64 { return uint64(p) & (1<<48 - 1) * stream.PageSize }
 
-// leastPages of one migration wait even if the memory is full, so that each goes on.
+// leastPages is how many pages a migration may queue even if memory is exhausted, so that it always makes progress.
 const leastPages = 64
 
-// pageStore keeps the pages that wait for their turn, oldest first, each with its newest
-// content. It also keeps what the destination has of pages that were sent (bases): what did
-// not change since need not go again, and what changed little goes as a delta.
+// pageStore is the FIFO queue of pages to send, each with its newest content. It also caches the contents that were
+// last sent (the bases). With them, an unchanged page is skipped and a slightly changed page is sent as a delta.
 type pageStore struct {
 	memory *trunk.Memory
 
 	mu      sync.Mutex
 	changed sync.Cond
-	queue   []place
-	waiting map[place]*page // nil: zeros
-	bases   map[place]*page
-	limit   int64 // bytes of content that may wait
+	queue   []pageID
+	waiting map[pageID]*page // a nil page is all zero
+	bases   map[pageID]*page
+	limit   int64 // maximum size of the queue in bytes
 	closed  bool
-	idle    bool // the sender waits, and has sent all that it took
+	idle    bool // the sender has sent every page that it has dequeued, and is waiting
 
-	superseded int64 // pages that were written again before their turn
+	superseded int64 // count of pages that were rewritten while queued
 }
 
 func newPageStore(memory *trunk.Memory) *pageStore {
-	s := &pageStore{memory: memory, waiting: map[place]*page{}, bases: map[place]*page{}, limit: leastPages * stream.PageSize}
+	s := &pageStore{
+		memory:  memory,
+		waiting: map[pageID]*page{},
+		bases:   map[pageID]*page{},
+		limit:   leastPages * stream.PageSize,
+	}
 	s.changed.L = &s.mu
 	return s
 }
 
-// spare pages' buffers.
+// spare is a pool of page buffers.
 var spare = sync.Pool{New: func() any { return new(page) }}
 
-// put a page's newest content in line, data being nil for zeros. It waits while too much does,
-// and returns false when the store is closed.
-func (s *pageStore) put(at place, data []byte) bool {
+// put queues a page's newest content. data is nil for a zero page. put blocks while the queue is full, and returns
+// false if the store is closed.
+func (s *pageStore) put(at pageID, data []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for !s.closed && !s.hasRoom(at, data != nil) {
@@ -83,8 +87,8 @@ func (s *pageStore) put(at place, data []byte) bool {
 	return true
 }
 
-// hasRoom for one more page. It takes the memory for its content; bases go first.
-func (s *pageStore) hasRoom(at place, content bool) bool {
+// hasRoom reports whether the page can be queued, and if so reserves memory for it. It evicts bases when necessary.
+func (s *pageStore) hasRoom(at pageID, content bool) bool {
 	have, waits := s.waiting[at]
 	few := len(s.waiting) < leastPages
 	if !waits && !few && int64(len(s.waiting))*stream.PageSize >= s.limit {
@@ -115,7 +119,7 @@ func (s *pageStore) forgetBase() bool {
 	return false
 }
 
-// release a page's memory. s.mu is held.
+// release frees a page's memory. The caller must hold s.mu.
 func (s *pageStore) release(p *page) {
 	if p != nil {
 		s.memory.Give(stream.PageSize)
@@ -123,9 +127,9 @@ func (s *pageStore) release(p *page) {
 	}
 }
 
-// next is the page that has waited longest, with what the destination has of it. It belongs
-// to the caller until sent. ok is false when none waits.
-func (s *pageStore) next() (at place, data, base *page, ok bool) {
+// next dequeues the oldest page, with its base if there is one. The caller must return both buffers by calling sent.
+// ok is false if the queue is empty.
+func (s *pageStore) next() (at pageID, data, base *page, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue) == 0 {
@@ -139,11 +143,11 @@ func (s *pageStore) next() (at place, data, base *page, ok bool) {
 	return at, data, base, true
 }
 
-// keepBases as long as so much of the memory is free.
+// keepBases is the fraction of memory that must be free for a sent page to be cached as a new base.
 const keepBases = 0.2
 
-// sent takes back what next gave.
-func (s *pageStore) sent(at place, data, base *page) {
+// sent takes back the buffers that next returned, and caches data as the page's base if memory allows.
+func (s *pageStore) sent(at pageID, data, base *page) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if data != nil && !s.closed && (base != nil || s.memory.Free() > keepBases) {
@@ -154,8 +158,7 @@ func (s *pageStore) sent(at place, data, base *page) {
 	s.release(base)
 }
 
-// await a page; the sender has sent everything that it took. It returns false when the store
-// is closed.
+// await marks the sender as idle and blocks until a page is queued. It returns false if the store is closed.
 func (s *pageStore) await() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,24 +180,24 @@ func (s *pageStore) flush() {
 	}
 }
 
-// let so many bytes wait from now on.
-func (s *pageStore) let(bytes int64) {
+// setLimit sets the maximum size of the queue in bytes.
+func (s *pageStore) setLimit(bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.limit = bytes
 	s.changed.Broadcast()
 }
 
-// content that waits, in bytes.
+// content returns the size of the queue in bytes.
 func (s *pageStore) content() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return int64(len(s.waiting)) * stream.PageSize
 }
 
-// known is the newest content of a page, into which a delta that came for it is worked. ok is
-// false when it is not here.
-func (s *pageStore) known(at place, delta []byte) (content []byte, ok bool, err error) {
+// known returns the result of applying delta to the page's newest content. ok is false if the store does not have the
+// page.
+func (s *pageStore) known(at pageID, delta []byte) (content []byte, ok bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p, waits := s.waiting[at]
@@ -210,12 +213,12 @@ func (s *pageStore) known(at place, delta []byte) (content []byte, ok bool, err 
 	return whole[:], true, link.ApplyDelta(whole[:], delta)
 }
 
-// close forgets everything, and wakes whoever waits.
+// close frees all pages and wakes all blocked callers.
 func (s *pageStore) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	for _, list := range []map[place]*page{s.waiting, s.bases} {
+	for _, list := range []map[pageID]*page{s.waiting, s.bases} {
 		for _, p := range list {
 			s.release(p)
 		}

@@ -15,8 +15,8 @@ import (
 	"bumpless/migrate/relay/trunk"
 )
 
-// managedPorts are those of a manager that lets the destination's guest run only after the
-// source's hypervisor has finished: libvirt's. Proxmox has no return path. See switchover.
+// managedPorts are libvirt's migration ports. libvirt starts the guest at the destination only after the source has
+// finished, so a late rollback is safe. Proxmox is not listed because it uses no return path. See switchover.
 var managedPorts = []portRange{{49152, 49215}}
 
 func managed(address string) bool {
@@ -32,7 +32,7 @@ func managed(address string) bool {
 	return false
 }
 
-// send carries a connection of this host's hypervisor to the peer's site.
+// send forwards a connection from a local hypervisor to the address to at the peer's site.
 func (r *relay) send(c *net.TCPConn, to string) {
 	target := trunk.Target{Address: to, From: c.RemoteAddr().String()}
 	s, err := r.dialer.Open(target)
@@ -46,8 +46,8 @@ func (r *relay) send(c *net.TCPConn, to string) {
 	var both sync.WaitGroup
 	both.Go(func() {
 		if back = s.CopyTo(sw); back != nil {
-			s.Reset(fmt.Errorf("%w: %w", errSource, back)) // unless the stream has failed itself
-			reset(c)                                       // ends the other way, too
+			s.Reset(fmt.Errorf("%w: %w", errSource, back)) // no effect if the stream has already failed
+			reset(c)                                       // also ends the other direction
 			return
 		}
 		sw.closed()
@@ -62,21 +62,22 @@ func (r *relay) send(c *net.TCPConn, to string) {
 	}
 	both.Wait()
 	_ = c.Close()
-	r.ended(e, sw, cmp.Or(s.Err(), back, err)) // what ended both ways comes first
+	r.ended(e, sw, cmp.Or(s.Err(), back, err)) // the stream's error is the root cause
 }
 
-// errSource is the end of a connection by the hypervisor here.
+// errSource means that the local hypervisor has closed or reset the connection.
 var errSource = errors.New("ended by the source's hypervisor (cancelled?)")
 
-// refuse a migration that the pair cannot carry. To connect without it would send the guest's
-// memory in the clear, which whoever cuts the line between the relays could bring about.
+// refuse rejects a migration that cannot be forwarded to the peer. There is no fallback to a direct connection. An
+// attacker who cuts the link between the relays could otherwise force the guest's memory to be sent unencrypted.
 func (r *relay) refuse(c *net.TCPConn, e *entry, why error) {
 	reset(c)
-	m := r.o.journal.end(e, Failed, fmt.Sprintf("refused: %v. It was not sent without the pair, which encrypts: to do so, end the relay here", why))
+	m := r.o.journal.end(e, Failed, fmt.Sprintf("refused: %v. "+
+		"To migrate without the relays, and without their encryption, stop the relay on this host", why))
 	r.o.Log.Warn("a migration is refused", "from", m.From, "to", m.To, "reason", why)
 }
 
-// counted notes what the hypervisor has sent.
+// counted is a reader that counts the bytes received from the hypervisor.
 type counted struct {
 	in io.Reader
 	e  *entry
@@ -88,17 +89,29 @@ func (c *counted) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// looks are the first bytes of what is carried as bytes, with what the user could change.
-var looks = []struct{ begins, kind, note string }{
-	{"\x11\x22\x33\x44", "multifd channel", "carried as bytes: without multifd (--parallel) the relay sends less and stops the guest later; it has several connections itself"},
-	{"\x16\x03", "TLS", "carried as bytes: without the hypervisor's own TLS (--tls) the relay sends less, and it encrypts too"},
-	{"\x00\x00\x00\x03", "NBD", ""}, // a disk: the client's flags, behind the server's greeting
-	{"SSH-", "ssh", "carried as bytes, at the speed that ssh's own window allows: move without ssh, the relay encrypts"},
+// signatures identify, by their first bytes, the protocols that the relay forwards unchanged. note is advice for the
+// user.
+var signatures = []struct{ begins, kind, note string }{
+	{
+		"\x11\x22\x33\x44", "multifd channel",
+		"carried as bytes, not optimized: migrate without multifd (--parallel), so that the relay can send less " +
+			"and choose when to stop the guest; the relay uses several connections itself",
+	},
+	{
+		"\x16\x03", "TLS",
+		"carried as bytes, not optimized: migrate without the hypervisor's TLS (--tls), so that the relay can " +
+			"send less; the relay encrypts the data itself",
+	},
+	{"\x00\x00\x00\x03", "NBD", ""}, // a disk; these are the client's flags, which follow the server's greeting
+	{
+		"SSH-", "ssh",
+		"carried as bytes, and limited by ssh's window size: migrate without ssh; the relay encrypts the data itself",
+	},
 }
 
 const qemuMagic = "QEVM"
 
-// forward what the source sends, as what it turns out to be.
+// forward detects the protocol from the first bytes. It optimizes a QEMU stream, and forwards anything else unchanged.
 func (r *relay) forward(s *trunk.Stream, e *entry, sw *switchover, in io.Reader) error {
 	head := make([]byte, 0, trunk.PieceSize)
 	for len(head) < len(qemuMagic) {
@@ -121,7 +134,7 @@ func (r *relay) forward(s *trunk.Stream, e *entry, sw *switchover, in io.Reader)
 	}
 	e.change(func(m *Migration) {
 		m.Kind = "bytes"
-		for _, l := range looks {
+		for _, l := range signatures {
 			if bytes.HasPrefix(head, []byte(l.begins)) {
 				m.Kind, m.Note = l.kind, l.note
 			}
@@ -130,20 +143,21 @@ func (r *relay) forward(s *trunk.Stream, e *entry, sw *switchover, in io.Reader)
 	return s.CopyFrom(in)
 }
 
-// ended logs how, once for each connection.
+// ended records and logs the outcome of a connection.
 func (r *relay) ended(e *entry, sw *switchover, err error) {
 	state, note := Done, ""
-	took, stopped := sw.took()
+	took, stopped := sw.downtime()
 	switch {
 	case errors.Is(err, errRolledBack):
 		state, note = RolledBack, err.Error()
-	case stopped: // what comes after the hand-over does not count
+	case stopped: // errors after the handover do not matter
 	case err != nil:
 		state, note = Failed, err.Error()
 	}
 	e.change(func(m *Migration) { m.StopMs = float64(took.Microseconds()) / 1e3 })
 	m := r.o.journal.end(e, state, note)
-	words := []any{"kind", m.Kind, "from", m.From, "to", m.To, "outcome", state, "seconds", m.Seconds, "taken_mb", m.TakenBytes / 1e6, "link_mb", m.LinkBytes / 1e6}
+	words := []any{"kind", m.Kind, "from", m.From, "to", m.To, "outcome", state, "seconds", m.Seconds,
+		"taken_mb", m.TakenBytes / 1e6, "link_mb", m.LinkBytes / 1e6}
 	if stopped {
 		words = append(words, "stop_ms", m.StopMs)
 	}
@@ -157,7 +171,7 @@ func (r *relay) ended(e *entry, sw *switchover, err error) {
 	r.o.Log.Warn("not carried to its end", words...)
 }
 
-// receive connects to where a connection of the peer's site was going.
+// receive connects a stream from the peer to its original destination, and forwards data in both directions.
 func (r *relay) receive(s *trunk.Stream) {
 	c, err := r.connect(s)
 	if err != nil {
@@ -169,7 +183,7 @@ func (r *relay) receive(s *trunk.Stream) {
 	var both sync.WaitGroup
 	both.Go(func() {
 		if err := s.CopyTo(c); err != nil {
-			s.Reset(fmt.Errorf("the destination's end: %w", err))
+			s.Reset(fmt.Errorf("connection to the destination hypervisor: %w", err))
 			reset(c)
 			return
 		}
@@ -180,17 +194,16 @@ func (r *relay) receive(s *trunk.Stream) {
 		err = s.CloseWrite()
 	}
 	if err != nil {
-		s.Reset(fmt.Errorf("the destination's end: %w", err))
+		s.Reset(fmt.Errorf("connection to the destination hypervisor: %w", err))
 	}
 	both.Wait()
 	_ = c.Close()
 }
 
-// connectWait is how long a target may take to answer.
-const connectWait = 10 * time.Second
+// connectTimeout limits connecting to a stream's target.
+const connectTimeout = 10 * time.Second
 
-// connect to the stream's target, if the peer may reach it, and for no longer than the stream is
-// there.
+// connect dials the stream's target if the peer is allowed to reach it. It gives up when the stream fails.
 func (r *relay) connect(s *trunk.Stream) (*net.TCPConn, error) {
 	to := s.Target()
 	address, err := netip.ParseAddrPort(to.Address)
@@ -200,7 +213,7 @@ func (r *relay) connect(s *trunk.Stream) (*net.TCPConn, error) {
 	if err := r.o.allows(address); err != nil {
 		return nil, err
 	}
-	d := net.Dialer{Timeout: connectWait}
+	d := net.Dialer{Timeout: connectTimeout}
 	if from, err := netip.ParseAddrPort(to.From); err == nil && r.o.Transparent {
 		d.LocalAddr = &net.TCPAddr{IP: from.Addr().AsSlice()}
 		d.Control = transparent
@@ -221,14 +234,15 @@ func (r *relay) connect(s *trunk.Stream) (*net.TCPConn, error) {
 	return c.(*net.TCPConn), nil
 }
 
-// allows tells whether the peer may have this relay connect there.
+// allows returns an error if the peer may not make this relay connect to the address.
 func (s *settings) allows(to netip.AddrPort) error {
 	known := false
 	for _, p := range s.ports {
 		known = known || p.has(to.Port())
 	}
 	if !known {
-		return fmt.Errorf("port %d of %s is none of a migration here: add it to --ports", to.Port(), to.Addr())
+		return fmt.Errorf("port %d of %s is not a migration port of this relay; add it to --ports",
+			to.Port(), to.Addr())
 	}
 	for _, p := range s.serve {
 		if p.Contains(to.Addr().Unmap()) {
@@ -238,10 +252,10 @@ func (s *settings) allows(to netip.AddrPort) error {
 	if len(s.serve) == 0 && isOwn(to.Addr()) {
 		return nil
 	}
-	return fmt.Errorf("%s is not served here: it is no address of this host, and not in --serve", to.Addr())
+	return fmt.Errorf("%s is not served by this relay; add it to --serve", to.Addr())
 }
 
-// isOwn tells whether the address is this host's.
+// isOwn reports whether the address belongs to this host.
 func isOwn(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true

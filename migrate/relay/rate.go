@@ -2,24 +2,23 @@ package relay
 
 import "time"
 
-// rate is what the link carries of a stream, in bytes of its content per second. It has no
-// clock.
+// rate estimates a stream's throughput in uncompressed bytes per second. The caller passes in the time.
 type rate struct {
 	perS  float64
 	bytes int64 // at the last sample
 	at    time.Duration
-	idle  bool // the link had nothing to do since
+	idle  bool // the link was idle at some time since the last sample
 }
 
-// sampleTime is the least time between two samples: acknowledgements come in bursts. smoothing
-// is the weight of the newest one.
+// sampleTime is the minimum interval between samples, because acknowledgements arrive in bursts. smoothing is the
+// weight of the newest sample in the moving average.
 const (
 	sampleTime = 100 * time.Millisecond
 	smoothing  = 0.3
 )
 
-// sample takes in how much has arrived until now. A link with nothing to do says nothing of
-// its speed.
+// sample updates the estimate from the total bytes that have arrived. An interval in which the link was idle cannot
+// lower the estimate.
 func (r *rate) sample(now time.Duration, arrived int64, busy bool) {
 	if now-r.at < sampleTime {
 		r.idle = r.idle || !busy
@@ -37,7 +36,7 @@ func (r *rate) sample(now time.Duration, arrived int64, busy bool) {
 	}
 }
 
-// takes is how long so many bytes need. Before anything was measured a link has 100 Mbit/s.
+// takes returns the estimated time to send the bytes. Before the first sample it assumes 100 Mbit/s.
 func (r *rate) takes(bytes int64) time.Duration {
 	perS := r.perS
 	if perS == 0 {
@@ -46,10 +45,9 @@ func (r *rate) takes(bytes int64) time.Duration {
 	return time.Duration(float64(bytes) / perS * 1e9)
 }
 
-// release decides when the guest may be stopped, of which QEMU waits for the destination's
-// word: when what is left takes next to no time, or within the target and has stopped getting
-// less. It never does because time has passed: on a link with losses a guest was stopped for
-// 8.8 s that way.
+// release decides when to pass SWITCHOVER_ACK on to QEMU, which then stops the guest. It does so when the predicted
+// downtime is negligible, or is within the target and no longer improves. It never releases just because time has
+// passed. Such a timeout once stopped a guest for 8.8 s on a lossy link.
 type release struct {
 	target time.Duration
 	best   time.Duration // the shortest pause so far
@@ -57,17 +55,17 @@ type release struct {
 }
 
 const (
-	nextToNothing = 20 * time.Millisecond
-	gainWait      = time.Second
+	negligiblePause = 20 * time.Millisecond
+	improveTimeout  = time.Second
 )
 
-// look at the pause that a stop would cost now, beyond the round trip.
-func (r *release) look(now, pause time.Duration) bool {
-	if pause <= nextToNothing {
+// ready reports whether the guest may be stopped. pause is the predicted downtime, not counting the round trip.
+func (r *release) ready(now, pause time.Duration) bool {
+	if pause <= negligiblePause {
 		return true
 	}
 	if r.best == 0 || pause < r.best*9/10 {
 		r.best, r.since = pause, now
 	}
-	return pause <= r.target && now-r.since >= gainWait
+	return pause <= r.target && now-r.since >= improveTimeout
 }

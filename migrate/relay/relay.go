@@ -20,8 +20,8 @@ type relay struct {
 	acceptor *trunk.Acceptor
 }
 
-// Run is a relay until ctx ends. With install it sets the rules that Rules names, and takes
-// them back at its end.
+// Run runs a relay until ctx is done. If install is true, it adds the nftables rules of Options.Rules, and removes them
+// before it returns.
 func Run(ctx context.Context, o Options, install bool) error {
 	s, err := o.check()
 	if err != nil {
@@ -63,7 +63,7 @@ func Run(ctx context.Context, o Options, install bool) error {
 	return remove()
 }
 
-// watchRevoked says once when the list of revoked certificates cannot be read.
+// watchRevoked reloads the CRL periodically, and logs each new error once.
 func (s *settings) watchRevoked(ctx context.Context) {
 	ticker := time.NewTicker(10 * time.Second)
 	defer ticker.Stop()
@@ -78,17 +78,18 @@ func (s *settings) watchRevoked(ctx context.Context) {
 			text = err.Error()
 		}
 		if text != last && text != "" {
-			s.Log.Warn("the list of revoked certificates is the one before", "reason", text)
+			s.Log.Warn("cannot reload the list of revoked certificates; the previous list stays in force",
+				"reason", text)
 		}
 		last = text
 	}
 }
 
-// listen for the peer, for what the rule redirects, and at the addresses of --forward.
+// listen opens the listeners for the peer, for redirected connections, and for the addresses of --forward.
 func (r *relay) listen(ctx context.Context, all *sync.WaitGroup) error {
 	peers, err := net.Listen("tcp", r.o.Listen)
 	if err != nil {
-		return fmt.Errorf("--listen: %w", another(err))
+		return fmt.Errorf("--listen: %w", explainInUse(err))
 	}
 	all.Go(func() { r.acceptor.Run(ctx, peers) })
 	caught, err := r.o.interceptors(ctx)
@@ -99,7 +100,7 @@ func (r *relay) listen(ctx context.Context, all *sync.WaitGroup) error {
 		all.Go(func() { trunk.Accept(ctx, l, r.o.Log, func(c *net.TCPConn) { go r.intercepted(c) }) })
 	}
 	for _, f := range r.o.forward {
-		l, err := (&net.ListenConfig{Control: small}).Listen(ctx, "tcp", f.listen)
+		l, err := (&net.ListenConfig{Control: setReceiveBuffer}).Listen(ctx, "tcp", f.listen)
 		if err != nil {
 			return fmt.Errorf("--forward: %w", err)
 		}
@@ -108,11 +109,12 @@ func (r *relay) listen(ctx context.Context, all *sync.WaitGroup) error {
 	return nil
 }
 
-// errNotRedirected: to carry such a connection would be to connect to ourselves.
-var errNotRedirected = errors.New("it was not redirected: connect to the hypervisor's address, or use --forward")
+// errNotRedirected rejects a direct connection to the intercept port. Forwarding it would connect a relay to itself.
+var errNotRedirected = errors.New("the connection was made directly to the intercept port; " +
+	"connect to the hypervisor's address, or use --forward")
 
 func (r *relay) intercepted(c *net.TCPConn) {
-	to, err := goingTo(c)
+	to, err := originalDestination(c)
 	if err == nil && int(to.Port()) == r.o.Intercept {
 		err = errNotRedirected
 	}
@@ -124,17 +126,25 @@ func (r *relay) intercepted(c *net.TCPConn) {
 	r.send(c, to.String())
 }
 
-// another names the likely reason why an address is in use.
-func another(err error) error {
+// explainInUse adds the likely cause to an "address in use" error.
+func explainInUse(err error) error {
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return err
 	}
-	return fmt.Errorf("%w: another relay runs here? One for a third site needs --listen, --intercept and --status-socket of its own", err)
+	return fmt.Errorf("%w: is another relay running on this host? "+
+		"Each relay needs its own --listen, --intercept and --status-socket", err)
 }
 
 func (r *relay) status() Status {
-	s := Status{Peer: r.o.peer, Connections: r.dialer.Connections(), WantConnections: r.o.Connections + 1, RoundTripMs: float64(r.dialer.RoundTrip().Microseconds()) / 1e3,
-		ConnectError: r.dialer.Trouble(), MemoryBytes: r.o.memory.Taken() + r.o.pages.Taken(), Migrations: r.o.journal.migrations()}
-	s.Intercepts, s.InterceptError = r.o.takes(time.Now())
+	s := Status{
+		Peer:            r.o.peer,
+		Connections:     r.dialer.Connections(),
+		WantConnections: r.o.Connections + 1,
+		RoundTripMs:     float64(r.dialer.RoundTrip().Microseconds()) / 1e3,
+		ConnectError:    r.dialer.ConnectError(),
+		MemoryBytes:     r.o.memory.Taken() + r.o.pages.Taken(),
+		Migrations:      r.o.journal.migrations(),
+	}
+	s.Intercepts, s.InterceptError = r.o.intercepts(time.Now())
 	return s
 }

@@ -26,7 +26,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// logged is what a relay has logged.
+// logged is a log buffer that is safe for concurrent use.
 type logged struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -49,16 +49,16 @@ type pair struct {
 	entry, target string
 	near, far     Options
 	log           *logged
-	stopFar       func() // as if its process had ended
+	stopFar       func() // stops the far relay, as if its process had exited
 	startFar      func()
 	served        net.Listener
 	site          *linktest.Site
 }
 
-// givenPorts are those that freePort has returned.
+// givenPorts holds the ports that freePort has already returned.
 var givenPorts sync.Map
 
-// freePort is one that nobody uses just now, below those that the kernel gives to clients.
+// freePort returns an unused TCP port below the kernel's ephemeral port range.
 func freePort(t testing.TB) int {
 	t.Helper()
 	for range 100 {
@@ -90,7 +90,8 @@ func newPairTo(t testing.TB, target int, change func(near, far *Options)) *pair 
 		cert, key, ca := site.Host(name)
 		o := Defaults()
 		o.TLS, o.CRL = link.Files{Cert: cert, Key: key, CA: ca}, site.Revocations()
-		o.Listen, o.Peer, o.PeerName = fmt.Sprint("127.0.0.1:", ports[i]), fmt.Sprint("127.0.0.1:", ports[1-i]), []string{"far", "near"}[i]
+		o.Listen, o.Peer, o.PeerName =
+			fmt.Sprint("127.0.0.1:", ports[i]), fmt.Sprint("127.0.0.1:", ports[1-i]), []string{"far", "near"}[i]
 		o.Intercept, o.Connections, o.MemoryMiB = freePort(t), 4, 64
 		o.Ports = []string{fmt.Sprint(target)}
 		o.Status = filepath.Join(t.TempDir(), "status")
@@ -126,7 +127,7 @@ func newPairTo(t testing.TB, target int, change func(near, far *Options)) *pair 
 	return p
 }
 
-// await a status of the near relay.
+// await polls the near relay's status until ok returns true.
 func (p *pair) await(t testing.TB, what string, ok func(Status) bool) Status {
 	t.Helper()
 	var s Status
@@ -151,7 +152,7 @@ func (p *pair) dial(t testing.TB) *net.TCPConn {
 	return c.(*net.TCPConn)
 }
 
-// serve the target with what handles one connection, in place of what did before.
+// serve listens on the target address and calls handle for each connection. It replaces any previous listener.
 func (p *pair) serve(t testing.TB, handle func(*net.TCPConn)) {
 	t.Helper()
 	if p.served != nil {
@@ -175,7 +176,7 @@ func (p *pair) serve(t testing.TB, handle func(*net.TCPConn)) {
 	}()
 }
 
-// digest of everything that came, as an answer.
+// digest reads the connection to its end and replies with the SHA-256 of the data.
 func digest(c *net.TCPConn) {
 	h := sha256.New()
 	_, _ = io.Copy(h, c)
@@ -191,7 +192,7 @@ func noise(seed uint64, n int) []byte {
 	return b
 }
 
-// sendAll returns whether the target got what was sent, and no other byte.
+// sendAll sends data, and returns an error unless the target received exactly these bytes.
 func sendAll(c *net.TCPConn, data []byte) error {
 	if _, err := c.Write(data); err != nil {
 		return err
@@ -199,7 +200,7 @@ func sendAll(c *net.TCPConn, data []byte) error {
 	return answered(c, data)
 }
 
-// answered is the end of sendAll.
+// answered closes the write side, and checks that the target's reply is the digest of data.
 func answered(c *net.TCPConn, data []byte) error {
 	if err := c.CloseWrite(); err != nil {
 		return err
@@ -211,7 +212,7 @@ func answered(c *net.TCPConn, data []byte) error {
 	return err
 }
 
-func TestBytesArriveInOrderAndAnswersComeBack(t *testing.T) {
+func TestForwardsBothDirections(t *testing.T) {
 	p := newPair(t, nil)
 	p.serve(t, digest)
 	for _, n := range []int{0, 1, 5, trunk.PieceSize, 40 << 20} {

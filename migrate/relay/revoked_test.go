@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Somebody has a certificate with the near relay's name, as one that was replaced. When it is
-// revoked, he loses his connections and gets no new ones. What the near relay carries goes on.
-func TestARevokedCertificateIsRefusedAndNobodyElsesMigrationEnds(t *testing.T) {
+// An attacker has a second certificate with the near relay's name. Revoking it must close the attacker's connections
+// and prevent new ones, without affecting the near relay's migration.
+func TestRevokedCertIsDisconnected(t *testing.T) {
 	p := newPair(t, nil)
 	p.serve(t, digest)
 	c, data := p.dial(t), noise(1, 8<<20)
@@ -19,10 +19,11 @@ func TestARevokedCertificateIsRefusedAndNobodyElsesMigrationEnds(t *testing.T) {
 	must(t, err)
 
 	thief := p.near
-	p.site.Host("near") // the near relay has read its own
-	thief.Listen, thief.Intercept, thief.Status = fmt.Sprint("127.0.0.1:", freePort(t)), freePort(t), filepath.Join(t.TempDir(), "status")
+	p.site.Host("near") // overwrites the files; the near relay has already loaded its certificate
+	thief.Listen, thief.Intercept, thief.Status =
+		fmt.Sprint("127.0.0.1:", freePort(t)), freePort(t), filepath.Join(t.TempDir(), "status")
 	thief.Forward = []string{fmt.Sprint("127.0.0.1:", freePort(t), "=", p.target)}
-	thief.CRL = "" // he would not read it
+	thief.CRL = "" // an attacker ignores the CRL
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- Run(ctx, thief, false) }()
@@ -31,13 +32,15 @@ func TestARevokedCertificateIsRefusedAndNobodyElsesMigrationEnds(t *testing.T) {
 		must(t, <-ended)
 	}()
 	stolen := &pair{near: thief}
-	stolen.await(t, "all connections with the stolen certificate", func(s Status) bool { return s.Connections == s.WantConnections })
+	stolen.await(t, "all connections with the stolen certificate",
+		func(s Status) bool { return s.Connections == s.WantConnections })
 
 	p.site.Revoke("near")
 	stolen.await(t, "the end of them", func(s Status) bool { return s.Connections == 0 })
-	time.Sleep(time.Second) // he tries again
-	if s := stolen.await(t, "his status", func(Status) bool { return true }); s.Connections != 0 || !strings.Contains(p.log.String(), "is revoked") {
-		t.Errorf("the revoked certificate has %d connections; want none, and a word in the log", s.Connections)
+	time.Sleep(time.Second) // let the attacker retry
+	if s := stolen.await(t, "his status", func(Status) bool { return true }); s.Connections != 0 ||
+		!strings.Contains(p.log.String(), "is revoked") {
+		t.Errorf("the revoked certificate has %d connections; want none, and a log message", s.Connections)
 	}
 	rest := data[4<<20:]
 	_, err = c.Write(rest)
@@ -45,7 +48,7 @@ func TestARevokedCertificateIsRefusedAndNobodyElsesMigrationEnds(t *testing.T) {
 	must(t, answered(c, data))
 }
 
-func TestAListThatNobodyHereHasSignedIsNoList(t *testing.T) {
+func TestForeignCRLIsRejected(t *testing.T) {
 	p := newPair(t, nil)
 	other := newPair(t, nil)
 	other.site.Revoke("far")

@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// source makes the stream of a QEMU whose guest has two blocks of memory.
+// source generates the migration stream of a fake QEMU whose guest has two RAM blocks.
 type source struct {
 	bytes.Buffer
 	block  int // of the last page
@@ -72,7 +72,7 @@ func (s *source) endSection() {
 	s.u32(testSection)
 }
 
-// write some random bytes into a page, and send it as a whole, as zeros, or as a delta.
+// write changes a page randomly, and encodes it as a full page, a zero page or a delta.
 func (s *source) write(block, page int) {
 	content := s.memory[block][page*stream.PageSize:][:stream.PageSize]
 	before := bytes.Clone(content)
@@ -103,7 +103,7 @@ func (s *source) write(block, page int) {
 	s.Write(body)
 }
 
-// pass over the memory: each page is dirty with that chance.
+// pass writes one pass over the guest's memory, in which each page is dirty with the given probability.
 func (s *source) pass(open byte, chance float64) {
 	s.WriteByte(open)
 	s.u32(testSection)
@@ -119,7 +119,8 @@ func (s *source) pass(open byte, chance float64) {
 
 const deviceState = "\x04device state and what follows"
 
-// loaded is what a destination makes of a stream, and the rest of it.
+// loaded decodes a stream like a destination QEMU. It returns the guest's memory, the unparsed rest, and the error that
+// ended parsing.
 func loaded(in io.Reader) (memory [2][]byte, rest []byte, why error) {
 	for i := range memory {
 		memory[i] = make([]byte, testPages*stream.PageSize)
@@ -158,7 +159,7 @@ func carried(t *testing.T, p *pair, sent []byte) []byte {
 		got <- b
 	})
 	c := p.dial(t)
-	for len(sent) > 0 { // not all at once
+	for len(sent) > 0 { // send in chunks
 		n := min(len(sent), 100_000)
 		if _, err := c.Write(sent[:n]); err != nil {
 			t.Fatal(err)
@@ -176,7 +177,7 @@ func carried(t *testing.T, p *pair, sent []byte) []byte {
 	}
 }
 
-func TestTheDestinationGetsTheGuestsMemory(t *testing.T) {
+func TestMemoryArrivesIntact(t *testing.T) {
 	p := newPair(t, nil)
 	for seed := range uint64(3) {
 		s := newSource(seed)
@@ -201,8 +202,8 @@ func TestTheDestinationGetsTheGuestsMemory(t *testing.T) {
 	}
 }
 
-// What the relay does not know goes on as it is, from wherever it begins.
-func TestAnUnknownRecordAndAllBehindItPassAsTheyAre(t *testing.T) {
+// The relay must forward an unknown record and everything after it unchanged.
+func TestUnknownRecordPassesThrough(t *testing.T) {
 	p := newPair(t, nil)
 	for name, unknown := range map[string]func(*source){
 		"a command between sections": func(s *source) { s.command(3) },
@@ -219,8 +220,8 @@ func TestAnUnknownRecordAndAllBehindItPassAsTheyAre(t *testing.T) {
 		s.pass(openPart, 1)
 		s.pass(openPart, 0.2)
 		unknown(s)
-		s.WriteString("something that nobody knows")
-		end := s.Bytes()[s.Len()-32:] // with some of the record
+		s.WriteString("data in some unknown format")
+		end := s.Bytes()[s.Len()-32:] // includes the end of the unknown record
 		_, _, why := loaded(bytes.NewReader(s.Bytes()))
 		memory, rest, err := loaded(bytes.NewReader(carried(t, p, s.Bytes())))
 		if !bytes.Equal(memory[0], s.memory[0]) || !bytes.Equal(memory[1], s.memory[1]) {
@@ -231,7 +232,7 @@ func TestAnUnknownRecordAndAllBehindItPassAsTheyAre(t *testing.T) {
 		}
 		var want, got *stream.Error
 		if !errors.As(why, &want) || !errors.As(err, &got) || want.Field != got.Field {
-			t.Errorf("%s: the destination says %v; of the source's own stream %v", name, err, why)
+			t.Errorf("%s: the relayed stream fails with %v; want the original stream's error, %v", name, err, why)
 		}
 	}
 }

@@ -16,62 +16,64 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Status is what a relay says of itself.
+// Status is the state of a running relay.
 type Status struct {
 	Peer string `json:"peer"`
-	// Connections to the peer; Wanted is how many there should be.
+	// Connections is the number of open connections to the peer. WantConnections is the configured number.
 	Connections     int     `json:"connections"`
 	WantConnections int     `json:"want_connections"`
 	RoundTripMs     float64 `json:"round_trip_ms"`
-	// ConnectError is why connections are missing.
+	// ConnectError is the last error from connecting to the peer.
 	ConnectError string `json:"connect_error,omitempty"`
-	// Intercepts says which connections of this host come to the relay; Missing, why none do.
+	// Intercepts describes the connections that reach the relay. InterceptError is set if the nftables rule is missing.
 	Intercepts     []string `json:"intercepts,omitempty"`
 	InterceptError string   `json:"intercept_error,omitempty"`
-	// MemoryBytes that migrations hold, of Options.MemoryMiB.
+	// MemoryBytes is the memory that migrations use now. Options.MemoryMiB is the limit.
 	MemoryBytes int64 `json:"memory_bytes"`
-	// Migrations that leave this host: those under way, and the last ones that ended.
+	// Migrations lists the outgoing migrations that are running or have ended recently.
 	Migrations []Migration `json:"migrations"`
 }
 
-// State of a migration.
+// State is the state of a migration.
 type State string
 
-// States.
+// The states of a migration.
 const (
 	Running    State = "running"
-	Stopped    State = "stopped" // the guest is, and is being handed over
+	Stopped    State = "stopped" // the guest is paused and is being handed over
 	Done       State = "done"
 	RolledBack State = "rolled-back"
 	Failed     State = "failed"
 )
 
-// Migration is one connection that leaves this host. A migration with multifd has several.
+// Migration describes one outgoing connection. A migration with multifd has several.
 type Migration struct {
 	From  string    `json:"from"`
 	To    string    `json:"to"`
 	Began time.Time `json:"began"`
 	State State     `json:"state"`
-	// Kind is what is carried: "QEMU", or what else it looks like.
+	// Kind is the detected protocol, such as "QEMU", "TLS" or "bytes".
 	Kind string `json:"kind"`
-	// Note says what is not done for it, and what the user could change; or why it failed.
+	// Note is the reason for a failure, or advice if the relay could not optimize the migration.
 	Note string `json:"note,omitempty"`
 
 	Seconds  float64 `json:"seconds"`
 	RAMBytes uint64  `json:"ram_bytes,omitempty"`
 	Passes   int64   `json:"passes,omitempty"` // over the guest's memory
-	// TakenBytes came from the hypervisor, LinkBytes went to the peer, without TLS and TCP.
+	// TakenBytes is the amount received from the hypervisor. LinkBytes is the amount sent to the peer, without TLS and
+	// TCP overhead.
 	TakenBytes int64 `json:"taken_bytes"`
 	LinkBytes  int64 `json:"link_bytes"`
-	// RateBytesPerS of content that arrives at the peer, at the end of all; WaitingBytes wait here.
+	// RateBytesPerS is the current uncompressed throughput, or the average once the migration has ended. WaitingBytes
+	// is the size of the page queue.
 	RateBytesPerS int64 `json:"rate_bytes_per_s"`
 	WaitingBytes  int64 `json:"waiting_bytes"`
-	// PauseMs is what a stop would cost now, StopMs what it cost. 0: not known.
+	// PauseMs is the predicted downtime if the guest stopped now. StopMs is the measured downtime. 0 means unknown.
 	PauseMs float64 `json:"pause_ms,omitempty"`
 	StopMs  float64 `json:"stop_ms,omitempty"`
 }
 
-// Saved is the part of the hypervisor's bytes that did not have to cross the link, 0 to 1.
+// Saved returns the fraction of the hypervisor's bytes that did not have to cross the link, from 0 to 1.
 func (m Migration) Saved() float64 {
 	if m.TakenBytes == 0 {
 		return 0
@@ -85,7 +87,7 @@ type entry struct {
 	taken atomic.Int64
 	mu    sync.Mutex
 	m     Migration
-	at    time.Time // it ended
+	at    time.Time // when the migration ended; zero while it runs
 }
 
 func (e *entry) change(f func(*Migration)) {
@@ -102,10 +104,11 @@ func (e *entry) ram(blocks []stream.Block) {
 	})
 }
 
-// unknown notes that the rest is carried as bytes.
+// unknown records that the stream could not be parsed, and that the rest is forwarded unchanged.
 func (e *entry) unknown(why error) {
 	e.change(func(m *Migration) {
-		m.Note = "carried as bytes from there on; without multifd (--parallel) and post-copy the relay sends less: " + why.Error()
+		m.Note = "the rest is carried as bytes, not optimized; " +
+			"migrate without multifd (--parallel) and post-copy, so that the relay can send less: " + why.Error()
 	})
 }
 
@@ -125,25 +128,28 @@ func (e *entry) snapshot() Migration {
 	return m
 }
 
-// journal has the migrations that leave this host.
+// journal lists the current and recent outgoing migrations.
 type journal struct {
 	mu   sync.Mutex
 	list []*entry // oldest first
 }
 
-// maxEnded migrations are remembered.
+// maxEnded is how many finished migrations the journal keeps.
 const maxEnded = 32
 
-// begin an entry; s is nil if the migration is refused.
+// begin adds an entry for a new migration. s is nil if the migration is refused.
 func (j *journal) begin(to trunk.Target, s *trunk.Stream) *entry {
-	e := &entry{s: s, m: Migration{From: to.From, To: to.Address, Began: time.Now(), State: Running, Kind: "nothing yet"}}
+	e := &entry{
+		s: s,
+		m: Migration{From: to.From, To: to.Address, Began: time.Now(), State: Running, Kind: "nothing yet"},
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.list = append(j.list, e)
 	return e
 }
 
-// end notes how the migration ended, and forgets the oldest one that did.
+// end records the migration's outcome, and drops the oldest finished entry if there are more than maxEnded.
 func (j *journal) end(e *entry, state State, note string) Migration {
 	e.mu.Lock()
 	e.at, e.m.State = time.Now(), state
@@ -181,21 +187,21 @@ func (j *journal) migrations() []Migration {
 	return list
 }
 
-// answerStatus serves the status socket until ctx ends: each connection gets one object.
+// answerStatus serves the status socket until ctx is done. Each connection receives one Status as JSON.
 func answerStatus(ctx context.Context, path string, status func() Status) error {
 	if c, err := net.Dial("unix", path); err == nil {
 		_ = c.Close()
-		return fmt.Errorf("--status-socket: another relay answers at %s: give this one a path of its own", path)
+		return fmt.Errorf("--status-socket: another relay is using %s; choose a different path", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("make the status socket: %w", err)
+		return fmt.Errorf("create the status socket: %w", err)
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return fmt.Errorf("make the status socket: %w", err)
+		return fmt.Errorf("create the status socket: %w", err)
 	}
 	if err := os.Chmod(path, 0o600); err != nil {
-		return errors.Join(fmt.Errorf("make the status socket: %w", err), l.Close())
+		return errors.Join(fmt.Errorf("create the status socket: %w", err), l.Close())
 	}
 	context.AfterFunc(ctx, func() { l.Close() })
 	go func() {
@@ -204,7 +210,7 @@ func answerStatus(ctx context.Context, path string, status func() Status) error 
 			if err != nil {
 				return // closed
 			}
-			_ = c.SetDeadline(time.Now().Add(time.Second)) // who asks and does not read gets nothing
+			_ = c.SetDeadline(time.Now().Add(time.Second)) // a client that does not read must not block the loop
 			_ = json.NewEncoder(c).Encode(status())
 			c.Close()
 		}
@@ -212,15 +218,16 @@ func answerStatus(ctx context.Context, path string, status func() Status) error 
 	return nil
 }
 
-// Ask the relay whose status socket is at path.
+// Ask returns the status of the relay whose status socket is at path.
 func Ask(ctx context.Context, path string) (Status, error) {
 	var s Status
 	c, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return s, fmt.Errorf("ask the relay: %w: it was killed; start it, or have migrations go without it by `bumpless relay rules --remove`", err)
+		return s, fmt.Errorf("query the relay: %w: it was killed; start it again, "+
+			"or run `bumpless relay rules --remove` to migrate without it", err)
 	}
 	if err != nil {
-		return s, fmt.Errorf("ask the relay: %w: does it run, and may you read its socket?", err)
+		return s, fmt.Errorf("query the relay: %w: check that it is running and that you may access its socket", err)
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()

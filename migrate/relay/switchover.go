@@ -12,44 +12,43 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// switchover is the source's end of the return path, and the limit of the guest's stop.
+// switchover forwards QEMU's return path to the source, and enforces the limit on the guest's downtime.
 //
-//	RUNNING  the destination's SWITCHOVER_ACK is kept: QEMU does not stop the guest
-//	AGREED   it was passed on: QEMU stops the guest when it sees fit
-//	STOPPED  SWITCHOVER_START or the last pages came: the limit runs
-//	LOADED   SHUT came back: the destination has the guest; nothing is taken back any more
+//	RUNNING  the destination's SWITCHOVER_ACK is held back, so QEMU does not stop the guest
+//	AGREED   SWITCHOVER_ACK was passed on, so QEMU may stop the guest at any time
+//	STOPPED  SWITCHOVER_START or the final pages have arrived, and the downtime timer runs
+//	LOADED   the destination has sent SHUT and has the guest, so a rollback is no longer possible
 //
-// At the limit the source's connection is reset. QEMU then lets the guest run on, and whoever
-// manages the migration (libvirt) removes the destination's copy, which it has not
-// let run. A destination without such a manager runs by itself as soon as it has the device
-// state: there the limit holds until that is handed over (final).
+// When the timer expires, the relay resets the source's connection. QEMU then resumes the guest, and libvirt removes
+// the destination's instance, which it has not started yet. Without libvirt, the destination starts the guest as soon
+// as it has the device state. The limit then applies only until the device state is sent (see final).
 //
-// A source without a return path, as Proxmox has it, counts the guest as gone once its last byte
-// is in the kernel's buffer, which nobody can see from here. Nothing is taken back then (oneWay).
+// A source without a return path, as on Proxmox, gives up the guest once its last byte is in the kernel's buffer. The
+// relay cannot observe that moment, so it never rolls such a migration back (see oneWay).
 type switchover struct {
 	c       *net.TCPConn // to the source
 	limit   time.Duration
 	managed bool
 
-	mu       sync.Mutex
-	parses   bool   // the stream is QEMU's, and understood
-	buffer   []byte // of a message that is not whole yet
-	kept     bool   // SWITCHOVER_ACK came and was not passed on
-	released bool
-	free     chan struct{} // closed then
-	stopped  time.Time
-	ended    time.Time // the destination has the guest, or the source was reset
-	timer    *time.Timer
-	bound    bool // nothing may be taken back any more
-	silent   bool // there is no return path
-	cut      bool
+	mu           sync.Mutex
+	parses       bool   // the stream is a QEMU stream that the relay can parse
+	buffer       []byte // an incomplete return-path message
+	kept         bool   // SWITCHOVER_ACK arrived before the release
+	released     bool
+	free         chan struct{} // closed when released becomes true
+	stopped      time.Time
+	ended        time.Time // when the destination loaded the guest, or the source was reset
+	timer        *time.Timer
+	noRollback   bool // a rollback is no longer allowed
+	noReturnPath bool // there is no return path
+	cut          bool
 }
 
 func newSwitchover(c *net.TCPConn, limit time.Duration, managed bool) *switchover {
 	return &switchover{c: c, limit: limit, managed: managed, free: make(chan struct{})}
 }
 
-// Write takes what comes from the destination.
+// Write processes return-path data from the destination.
 func (w *switchover) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -76,9 +75,9 @@ func (w *switchover) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-var errRolledBack = errors.New("the guest's stop was longer than the limit: it runs on at the source")
+var errRolledBack = errors.New("the guest's downtime exceeded the limit; the guest keeps running at the source")
 
-// message passes one on, or keeps it. w.mu is held.
+// message forwards a return-path message, or holds it back if it is an early SWITCHOVER_ACK. The caller must hold w.mu.
 func (w *switchover) message(m stream.ReturnMessage) error {
 	switch {
 	case m.Type == stream.ReturnSwitchoverAck && !w.released:
@@ -90,9 +89,9 @@ func (w *switchover) message(m stream.ReturnMessage) error {
 	return stream.WriteReturn(w.c, m)
 }
 
-// settle ends the limit. w.mu is held.
+// settle stops the downtime timer, because the destination has the guest. The caller must hold w.mu.
 func (w *switchover) settle() {
-	w.bound = true
+	w.noRollback = true
 	if w.timer != nil {
 		w.timer.Stop()
 	}
@@ -101,15 +100,15 @@ func (w *switchover) settle() {
 	}
 }
 
-// follow begins to read the return path. Nothing can have come on it: the destination answers
-// only what the source says.
+// follow starts parsing the return path. No message can have been missed, because the destination only responds to
+// data from the source.
 func (w *switchover) follow() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.parses = true
 }
 
-// passAll from now on: the stream is not understood.
+// passAll stops parsing the return path, and forwards everything that was held back. The caller must hold w.mu.
 func (w *switchover) passAll() error {
 	w.parses = false
 	err := w.agree()
@@ -120,22 +119,22 @@ func (w *switchover) passAll() error {
 	return err
 }
 
-// unfollow is passAll for others.
+// unfollow locks w.mu and calls passAll.
 func (w *switchover) unfollow() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.passAll()
 }
 
-// holds tells whether QEMU waits for a word that is kept here.
+// holds reports whether SWITCHOVER_ACK is being held back.
 func (w *switchover) holds() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.kept && !w.released
 }
 
-// rest for so long, if QEMU waits for a word that is kept here, and no longer than it does.
-func (w *switchover) rest(d time.Duration) {
+// sleepWhileHeld sleeps for up to d while SWITCHOVER_ACK is held back.
+func (w *switchover) sleepWhileHeld(d time.Duration) {
 	if d <= 0 || !w.holds() {
 		return
 	}
@@ -145,7 +144,7 @@ func (w *switchover) rest(d time.Duration) {
 	}
 }
 
-// agreed tells whether QEMU has had that word.
+// agreed reports whether a SWITCHOVER_ACK that was held back has been passed on to QEMU.
 func (w *switchover) agreed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -171,8 +170,7 @@ func (w *switchover) agree() error {
 	return stream.WriteReturn(w.c, stream.ReturnMessage{Type: stream.ReturnSwitchoverAck})
 }
 
-// stop notes that the guest was stopped, and begins the limit. It returns false when that was
-// known.
+// stop records that the guest has stopped, and starts the downtime timer. It returns false if it was called before.
 func (w *switchover) stop(rollBack func(error)) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -180,59 +178,58 @@ func (w *switchover) stop(rollBack func(error)) bool {
 		return false
 	}
 	w.stopped = time.Now()
-	if w.limit > 0 && !w.bound {
+	if w.limit > 0 && !w.noRollback {
 		w.timer = time.AfterFunc(w.limit-startsLate, func() { w.rollBack(rollBack) })
 	}
 	return true
 }
 
-// oneWay says that the source has no return path. It returns whether a limit is lost by that.
+// oneWay records that the source has no return path. It reports whether this disables a configured downtime limit.
 func (w *switchover) oneWay() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.silent, w.bound = true, true
+	w.noReturnPath, w.noRollback = true, true
 	return w.limit > 0
 }
 
-// closed notes that the destination has closed its end in order. Without a return path that is
-// the only sign that it has the guest.
+// closed records that the destination has closed its connection cleanly. Without a return path, this is the only sign
+// that it has loaded the guest.
 func (w *switchover) closed() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.silent && !w.stopped.IsZero() {
+	if w.noReturnPath && !w.stopped.IsZero() {
 		w.settle()
 	}
 }
 
-// startsLate is how long after the stop its first sign comes (10 to 20 ms were measured).
+// startsLate is the delay from the guest's stop until the stream shows it. Measured values were 10 to 20 ms.
 const startsLate = 15 * time.Millisecond
 
-// final says that the device state is handed over now. Without a manager nothing can be taken
-// back from here on.
+// final must be called before the device state is sent. Without libvirt, a rollback is impossible from then on.
 func (w *switchover) final() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.cut {
 		return errRolledBack
 	}
-	w.bound = w.bound || !w.managed
+	w.noRollback = w.noRollback || !w.managed
 	return nil
 }
 
 func (w *switchover) rollBack(done func(error)) {
 	w.mu.Lock()
-	if w.cut || w.bound {
+	if w.cut || w.noRollback {
 		w.mu.Unlock()
 		return
 	}
 	w.cut, w.ended = true, time.Now()
 	w.mu.Unlock()
-	done(fmt.Errorf("%w (%v)", errRolledBack, w.limit)) // first, so that it is the reason
+	done(fmt.Errorf("%w (%v)", errRolledBack, w.limit)) // before the reset, so that this error is reported as the cause
 	reset(w.c)
 }
 
-// took is how long the guest was stopped, as far as it is seen here.
-func (w *switchover) took() (d time.Duration, ok bool) {
+// downtime returns how long the guest was stopped, as seen by the relay. ok is false if the stop has not ended.
+func (w *switchover) downtime() (d time.Duration, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stopped.IsZero() || w.ended.IsZero() {
@@ -241,7 +238,7 @@ func (w *switchover) took() (d time.Duration, ok bool) {
 	return w.ended.Sub(w.stopped) + startsLate, true
 }
 
-// reset closes a connection so that the other end sees an error and not an end.
+// reset closes a connection with a TCP RST, so that the other end sees an error instead of EOF.
 func reset(c *net.TCPConn) {
 	_ = c.SetLinger(0)
 	_ = c.Close() // it may be closed already

@@ -13,7 +13,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// managedPort is a free one of libvirt's.
+// managedPort returns a free port in libvirt's migration port range.
 func managedPort(t *testing.T) int {
 	t.Helper()
 	for port := managedPorts[0].first; port <= managedPorts[0].last; port++ {
@@ -26,8 +26,8 @@ func managedPort(t *testing.T) int {
 	return 0
 }
 
-// destination takes a stream and answers its first command with SWITCHOVER_ACK, as QEMU does,
-// and with SHUT when it has been asked to.
+// destination returns a fake destination QEMU. It replies to the first command with SWITCHOVER_ACK, and sends SHUT when
+// shut is closed.
 func destination(shut <-chan struct{}) func(*net.TCPConn) {
 	return func(c *net.TCPConn) {
 		if _, err := io.ReadFull(c, make([]byte, 29)); err != nil {
@@ -42,7 +42,7 @@ func destination(shut <-chan struct{}) func(*net.TCPConn) {
 	}
 }
 
-// answers are the types of what comes back to the source, until its connection ends.
+// answers reads the return path. It delivers the type of each message, and finally the error that ends the connection.
 func answers(c *net.TCPConn) (types <-chan uint16, end <-chan error) {
 	got, ended := make(chan uint16, 10), make(chan error, 1)
 	go func() {
@@ -65,7 +65,7 @@ func write(t *testing.T, c *net.TCPConn, s *source) {
 	s.Reset()
 }
 
-// iterate as QEMU does, with little that is dirty, until it may stop the guest.
+// iterate sends passes with few dirty pages, as QEMU does, until SWITCHOVER_ACK arrives.
 func iterate(t *testing.T, c *net.TCPConn, s *source, got <-chan uint16) {
 	t.Helper()
 	for range 1000 {
@@ -80,10 +80,10 @@ func iterate(t *testing.T, c *net.TCPConn, s *source, got <-chan uint16) {
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
-	t.Fatal("QEMU may not stop the guest, although next to nothing is dirty")
+	t.Fatal("no SWITCHOVER_ACK arrived, although almost no page is dirty")
 }
 
-func TestQEMUMayStopTheGuestOnlyWhenLittleIsLeftToSend(t *testing.T) {
+func TestAckHeldUntilNearlyDone(t *testing.T) {
 	p := newPair(t, nil)
 	shut := make(chan struct{})
 	p.serve(t, destination(shut))
@@ -114,9 +114,9 @@ func TestQEMUMayStopTheGuestOnlyWhenLittleIsLeftToSend(t *testing.T) {
 	}
 }
 
-// Without a manager, a destination that has the device state runs by itself: to take the guest
-// back then would make two copies.
-func TestAStopBeyondTheLimitIsRolledBackWhereThatIsSafe(t *testing.T) {
+// Without libvirt, the destination starts the guest as soon as it has the device state. A rollback after that would run
+// the guest twice.
+func TestRollbackOnlyWhenSafe(t *testing.T) {
 	const limit = 150 * time.Millisecond
 	for _, k := range []struct {
 		name                 string
@@ -159,7 +159,7 @@ func TestAStopBeyondTheLimitIsRolledBackWhereThatIsSafe(t *testing.T) {
 			}
 		case <-time.After(4 * limit):
 			if k.rolledBack {
-				t.Errorf("%s: nothing was taken back after %v", k.name, 4*limit)
+				t.Errorf("%s: no rollback after %v", k.name, 4*limit)
 			}
 		}
 		close(shut)
@@ -167,9 +167,9 @@ func TestAStopBeyondTheLimitIsRolledBackWhereThatIsSafe(t *testing.T) {
 	}
 }
 
-// Proxmox has QEMU do without a return path: the source's QEMU may have ended the migration as
-// soon as it has sent the last byte, and a reset would then cost the guest.
-func TestWithoutAReturnPathNothingIsTakenBack(t *testing.T) {
+// Proxmox runs QEMU without a return path. The source QEMU may finish the migration as soon as it has sent the last
+// byte, and a reset would then lose the guest.
+func TestNoReturnPathNoRollback(t *testing.T) {
 	const limit = 50 * time.Millisecond
 	p := newPairTo(t, managedPort(t), func(near, _ *Options) { near.MaxStop = limit })
 	loaded, got := make(chan struct{}), make(chan []byte, 1)
@@ -180,7 +180,7 @@ func TestWithoutAReturnPathNothingIsTakenBack(t *testing.T) {
 	})
 	s := newSource(1)
 	whole := s.Bytes()
-	copy(whole[24:], whole[29:]) // without the command that opens it
+	copy(whole[24:], whole[29:]) // remove the command that opens the return path
 	s.Truncate(len(whole) - 5)
 	s.pass(openPart, 1)
 	s.command(stream.CommandSwitchoverStart)
@@ -193,20 +193,21 @@ func TestWithoutAReturnPathNothingIsTakenBack(t *testing.T) {
 		t.Errorf("the destination got %d bytes, and not the device state at their end", len(b))
 	}
 	time.Sleep(3 * limit)
-	if m := p.await(t, "the migration", func(s Status) bool { return len(s.Migrations) == 1 }).Migrations[0]; m.State != Stopped {
-		t.Errorf("after the limit: %+v; want the guest on its way still", m)
+	if m := p.await(t, "the migration",
+		func(s Status) bool { return len(s.Migrations) == 1 }).Migrations[0]; m.State != Stopped {
+		t.Errorf("after the limit: %+v; want the state to be still stopped", m)
 	}
 	close(loaded)
 	m := p.await(t, "its end", func(s Status) bool { return s.Migrations[0].State != Stopped }).Migrations[0]
 	if m.State != Done || m.StopMs < 1e3*limit.Seconds() || m.Note != noLimit {
-		t.Errorf("%+v; want it done, the guest's stop, and that there was no limit", m)
+		t.Errorf("%+v; want state done, the downtime, and a note that the limit was not enforced", m)
 	}
 }
 
-// What the guest's stop costs beyond its last pages is one round trip.
-func TestSpeedAStopTakesOneRoundTrip(t *testing.T) {
+// Apart from sending the last pages, the guest's downtime must be only one round trip.
+func TestSpeedStopTakesOneRoundTrip(t *testing.T) {
 	const oneWay = 50 * time.Millisecond
-	p := newPair(t, func(near, far *Options) { _, near.Peer = newWay(t, far.Listen, oneWay) })
+	p := newPair(t, func(near, far *Options) { _, near.Peer = newTestProxy(t, far.Listen, oneWay) })
 	p.serve(t, func(c *net.TCPConn) {
 		b, all := make([]byte, 64<<10), 0
 		for acked, shut := false, false; ; {

@@ -7,13 +7,13 @@ import (
 	"fmt"
 )
 
-// Identity is what a copy of a guest has of its own on each host.
+// Identity holds the names that differ between the instances of a guest on different hosts.
 type Identity struct {
-	Domain     string   // its name
-	Interfaces []string // names of its network interfaces, in their order
+	Domain     string   // the Xen domain's name
+	Interfaces []string // the network interfaces' names, in configuration order
 }
 
-// fields of a JSON object, in which nothing else changes.
+// fields is a JSON object whose values stay unparsed, so that only the fields that are set change.
 type fields map[string]json.RawMessage
 
 func (f fields) set(name string, value any) (err error) {
@@ -21,7 +21,7 @@ func (f fields) set(name string, value any) (err error) {
 	return err
 }
 
-// apply it to the guest's configuration as libxl writes it.
+// apply returns the guest's libxl JSON configuration with the domain and interface names replaced.
 func (i Identity) apply(config []byte) ([]byte, error) {
 	var all, domain fields
 	err := json.Unmarshal(bytes.TrimRight(config, "\x00"), &all)
@@ -56,7 +56,8 @@ func (i Identity) applyInterfaces(all fields) error {
 		return err
 	}
 	if len(nics) != len(i.Interfaces) {
-		return fmt.Errorf("the guest has %d, and %d are named here: its definition was changed since it started", len(nics), len(i.Interfaces))
+		return fmt.Errorf("the running guest has %d interfaces, but its definition has %d; "+
+			"the definition was changed after the guest started", len(nics), len(i.Interfaces))
 	}
 	for n, name := range i.Interfaces {
 		if nics[n] == nil {

@@ -15,19 +15,19 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// Destination is an xl that takes a guest in. It destroys the guest if it is not told to run it,
-// also where this process ends.
+// Destination receives a guest with `xl migrate-receive`. Unless Run is called, xl destroys the received instance, even
+// if this process dies.
 type Destination struct {
 	noDisks
 	identity Identity
 	xl       *xl
-	in, out  *os.File // the stream, and what xl answers
+	in, out  *os.File // xl's standard input (the stream) and standard output (its replies)
 	ran      bool
 }
 
 var _ move.Destination = (*Destination)(nil)
 
-// NewDestination of a guest, with the names that it has here. Prepare starts xl.
+// NewDestination returns a Destination that gives the guest the names in i. Prepare starts xl.
 func NewDestination(i Identity) *Destination { return &Destination{identity: i} }
 
 // Prepare starts xl. All pages go through its stream.
@@ -44,22 +44,24 @@ func (d *Destination) Prepare(ctx context.Context) (move.Sink, *memory.RAM, erro
 	}
 	defer theirOut.Close()
 	d.in, d.out = in, out
-	// Before it destroys a guest that is not to run, xl reports that to its standard output, and leaves
-	// the guest there, paused, if nobody can read it. It is a reader itself, also when this process dies.
+	// xl writes a report to its standard output before it destroys a cancelled instance. If that pipe has no reader,
+	// xl leaves the paused instance behind. So xl inherits a read end, which stays open even if this process dies.
 	reader, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", theirOut.Fd()))
 	if err != nil {
 		return nil, nil, fmt.Errorf("make a pipe for xl: %w", err)
 	}
 	defer reader.Close()
-	// An xl that does not read must not keep an abandoned move waiting.
-	context.AfterFunc(ctx, func() { _ = in.SetWriteDeadline(time.Now()) }) // closed is as good
-	if d.xl, err = startXL(func(c *exec.Cmd) { c.Stdin, c.Stdout, c.ExtraFiles = theirIn, theirOut, []*os.File{reader} }, "migrate-receive", "-e"); err != nil {
+	// Unblock writes when the move is cancelled, in case xl has stopped reading.
+	context.AfterFunc(ctx, func() { _ = in.SetWriteDeadline(time.Now()) }) // fails only if the pipe is closed
+	if d.xl, err = startXL(func(c *exec.Cmd) {
+		c.Stdin, c.Stdout, c.ExtraFiles = theirIn, theirOut, []*os.File{reader}
+	}, "migrate-receive", "-e"); err != nil {
 		return nil, nil, err
 	}
 	return newSink(in, d.identity), nil, d.expect(ctx, banner, "it was to receive the guest")
 }
 
-// expect a message of xl.
+// expect reads the message want from xl. doing describes the current step for error messages.
 func (d *Destination) expect(ctx context.Context, want, doing string) error {
 	if err := d.out.SetReadDeadline(time.Time{}); err != nil {
 		return err
@@ -76,12 +78,12 @@ func (d *Destination) expect(ctx context.Context, want, doing string) error {
 	case err != nil:
 		return err
 	case string(b) != want:
-		return fmt.Errorf("xl said %q while %s, want %q", b, doing, want)
+		return fmt.Errorf("xl sent %q while %s, want %q", b, doing, want)
 	}
 	return nil
 }
 
-// Gone is closed when xl has ended.
+// Gone returns a channel that is closed when xl exits.
 func (d *Destination) Gone() <-chan struct{} {
 	if d.xl == nil {
 		return nil
@@ -89,30 +91,30 @@ func (d *Destination) Gone() <-chan struct{} {
 	return d.xl.gone
 }
 
-// Admit every guest: xl makes its memory as the stream says, and ends if it cannot.
+// Admit accepts every guest. xl allocates the memory that the stream specifies, and exits if that fails.
 func (d *Destination) Admit([]stream.Block) error { return nil }
 
-// Loaded waits for xl to have loaded the guest.
+// Loaded waits until xl has loaded the guest.
 func (d *Destination) Loaded(ctx context.Context) error {
 	return d.expect(ctx, readyText, "it was loading the guest")
 }
 
-// Run the guest.
+// Run makes xl start the guest, and waits for its confirmation.
 func (d *Destination) Run(ctx context.Context) error {
-	if err := d.in.SetWriteDeadline(time.Now().Add(EndWait)); err != nil { // the move's was another one
+	if err := d.in.SetWriteDeadline(time.Now().Add(EndWait)); err != nil { // replace any deadline from cancelling the move
 		return err
 	}
-	d.ran = true // as far as xl can tell
+	d.ran = true // from here on, xl may start the guest
 	if _, err := io.WriteString(d.in, goText); err != nil {
-		return fmt.Errorf("tell xl to run the guest: %w", err)
+		return fmt.Errorf("ask xl to run the guest: %w", err)
 	}
 	return d.expect(ctx, report+"\x00", "it was to run the guest")
 }
 
-// Announce has nothing to do: the guest's own network driver does, when it is resumed.
+// Announce does nothing, because the guest's own network driver announces its address when it resumes.
 func (d *Destination) Announce(context.Context) error { return nil }
 
-// Close xl's pipes. It destroys a guest that was not to run, which is waited for.
+// Close closes xl's pipes. If Run was not called, it waits until xl has destroyed the received instance.
 func (d *Destination) Close() {
 	if d.in == nil {
 		return

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// slowToGiveUp is an xl that takes a moment to see that its stream has ended, and ends without
-// destroying its copy if its report goes nowhere (tools/xl/xl_migrate.c, migrate_receive).
+// slowToGiveUp is a fake xl that needs a moment to notice the end of its stream. Like the real one, it exits without
+// destroying the instance if it cannot write its report (tools/xl/xl_migrate.c, migrate_receive).
 const slowToGiveUp = `#!/bin/sh
 trap '' PIPE
 printf 'xl migration receiver ready, send binary domain data.\n'
@@ -18,7 +18,7 @@ printf 'my copy unpause results are as follows\0\3' || exit 1
 echo >"$XL_DESTROYED"
 `
 
-func TestXlDestroysItsCopyWhenTheMoveIsGivenUp(t *testing.T) {
+func TestCancelDestroysInstance(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "xl"), []byte(slowToGiveUp), 0o755); err != nil {
 		t.Fatal(err)
@@ -37,11 +37,11 @@ func TestXlDestroysItsCopyWhenTheMoveIsGivenUp(t *testing.T) {
 		t.Fatal("xl does not end")
 	}
 	if _, err := os.Stat(destroyed); err != nil {
-		t.Errorf("xl has left its copy of the guest there: %v", err)
+		t.Errorf("xl did not destroy the received instance: %v", err)
 	}
 }
 
-func TestAnEndlessAnswerOfXlIsAnError(t *testing.T) {
+func TestEndlessXLOutputIsAnError(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "xl"), []byte("#!/bin/sh\nexec head -c 100000000 /dev/zero\n"), 0o755))
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))

@@ -1,16 +1,15 @@
-// Package xen is the hypervisor of a move whose guest runs under Xen, by an unmodified xl.
+// Package xen implements the source and the destination of a move for Xen guests, using an unmodified xl.
 //
-// At the source `xl migrate` writes the guest into a pipe. The other end of that pipe is a small
-// process of ours, `bumpless gateway xen-pipe`, which outlives the gateway:
+// At the source, `xl migrate` writes the guest into a pipe. A small holder process, `bumpless gateway xen-pipe`, keeps
+// that pipe open and outlives the gateway:
 //
 //	xl migrate ==pipe==> Pipe, gateway ==link==> gateway ==pipe==> xl migrate-receive
 //	           <--------  Pipe <- gateway
 //
-// libxc sends five passes, or fewer when less than 50 pages are dirty. Then it suspends the
-// guest, as soon as the last pages of the last pass were read. So Stream leaves some of them in
-// the pipe until the guest may be stopped.
+// libxc sends five passes over the memory, or fewer if less than 50 pages are dirty. It suspends the guest as soon as
+// the last pass has been read. So Stream leaves a few pages in the pipe until the guest may be stopped.
 //
-// The source's xl gives the guest away by the message GO, and waits. Before GO it resumes the
-// guest when its pipes break, behind it only when Pipe reports a failure. COMMIT is sent behind
-// GO only: however a gateway ends, the source does not run a guest that was committed.
+// The source's xl gives up the guest by sending GO, and then waits. Before GO, xl resumes the guest if its pipes break.
+// After GO, it resumes the guest only if Pipe reports a failure. The gateway sends COMMIT only after GO. So the source
+// never resumes a committed guest, however the gateway exits.
 package xen

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DomainFile in a move's run directory names the domain whose xl can be told there. That xl inherits a
-// lock on the file (flock(2)), which tells whether it lives.
+// DomainFile is the file in a move's run directory that holds the name of the domain being moved. The source's xl
+// inherits a lock on it (flock(2)), which shows whether xl is still running.
 const DomainFile = "domain"
 
-// lockDomainFile writes it, and returns it locked.
+// lockDomainFile writes the DomainFile, and returns it with a shared lock.
 func lockDomainFile(moveDir, domain string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(moveDir, DomainFile), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -28,7 +28,7 @@ func lockDomainFile(moveDir, domain string) (*os.File, error) {
 	return f, nil
 }
 
-// XLLives tells whether the source's xl of a move lives, or may do so.
+// XLLives reports whether the source's xl of a move is still running. It returns true if that cannot be determined.
 func XLLives(moveDir string) bool {
 	f, err := os.Open(filepath.Join(moveDir, DomainFile))
 	if err != nil {

@@ -1,79 +1,79 @@
 package xen
 
-// Word of a gateway, or of the daemon in its place, to the process that holds xl's pipes.
+// Word is a command to the holder process of xl's pipes. The gateway sends it, or the daemon if the gateway has died.
 type Word string
 
-// Words, a line each.
+// The commands to the holder process. Each is sent as one line.
 const (
 	Begin  Word = "begin"  // xl may send the guest
-	Ready  Word = "ready"  // the destination has loaded it: xl gives it away, and waits
-	Runs   Word = "runs"   // it runs at the destination: xl destroys the source's copy
-	Resume Word = "resume" // it does not: xl resumes the source's copy
+	Ready  Word = "ready"  // the destination has loaded the guest, so xl gives it up and waits
+	Runs   Word = "runs"   // the guest runs at the destination, so xl destroys the source's instance
+	Resume Word = "resume" // the guest does not run at the destination, so xl resumes the source's instance
 )
 
-// state of the source's xl.
+// state is the handshake state of the source's xl.
 type state int
 
 const (
-	waiting   state = iota // for the banner
-	sending                // the guest, pass after pass, and then waits for READY
-	yielding               // was told READY, and has not said GO
-	returning              // the same, but is to resume the guest
-	yielded                // has said GO
-	settled                // knows who runs the guest
+	waiting   state = iota // xl waits for the receiver's banner
+	sending                // xl sends the guest, and then waits for READY
+	yielding               // xl has received READY, and has not sent GO yet
+	returning              // like yielding, but xl must resume the guest after GO
+	yielded                // xl has sent GO
+	settled                // xl knows which host runs the guest
 )
 
-// event at the process that holds xl's pipes.
+// event is an input to the holder process's state machine.
 type event int
 
 const (
-	saidBegin event = iota
-	saidReady
-	saidRuns
-	saidResume
-	hungUp    // the gateway, which has not committed
-	committed // the gateway is gone, and has committed
-	cameGo    // of xl
+	gotBegin event = iota
+	gotReady
+	gotRuns
+	gotResume
+	hungUp    // the gateway has disconnected before committing
+	committed // the gateway has disconnected after committing
+	gotGo     // xl has sent GO
 	xlGone
 )
 
-// said are the events of words.
-var said = map[Word]event{Begin: saidBegin, Ready: saidReady, Runs: saidRuns, Resume: saidResume}
+// commandEvents maps each command to its event.
+var commandEvents = map[Word]event{Begin: gotBegin, Ready: gotReady, Runs: gotRuns, Resume: gotResume}
 
-// action that answers an event.
+// action is the holder process's response to an event.
 type action struct {
-	write  string // to xl
-	answer bool   // the word, with "ok"
-	end    bool   // this process, and with it xl's pipes
+	write  string // the message to write to xl
+	answer bool   // reply "ok" to the pending command
+	end    bool   // exit, which closes xl's pipes
 }
 
-// next state of the handshake, and what to do. A word that does not fit is not answered: the
-// gateway that says it learns that from the end of its connection.
+// next returns the handshake's next state and the action to take. A command that is invalid in the current state gets
+// no reply. Its sender sees the connection close instead.
 //
-// Until GO the end of the pipes makes xl resume the guest. Behind GO it would stay suspended, and
-// nobody could resume it, so that the pipes are held until somebody knows where the guest runs.
+// Before GO, closing the pipes makes xl resume the guest. After GO, closing them would leave the guest suspended with
+// no way to resume it. So the pipes then stay open until a command decides where the guest runs.
 func (s state) next(e event) (state, action) {
 	switch {
 	case e == xlGone:
 		return settled, action{end: true}
-	case s == waiting && e == saidBegin:
+	case s == waiting && e == gotBegin:
 		return sending, action{write: banner, answer: true}
-	case s == sending && e == saidReady:
+	case s == sending && e == gotReady:
 		return yielding, action{write: readyText}
-	case s == yielding && e == cameGo:
+	case s == yielding && e == gotGo:
 		return yielded, action{answer: true}
-	case s == yielding && (e == hungUp || e == saidResume):
+	case s == yielding && (e == hungUp || e == gotResume):
 		return returning, action{}
-	case s == returning && e == cameGo:
+	case s == returning && e == gotGo:
 		return settled, action{write: report + "\x01" + goText, answer: true}
-	case s == yielded && e == saidRuns:
+	case s == yielded && e == gotRuns:
 		return settled, action{write: report + "\x00", answer: true}
-	case s == yielded && (e == saidResume || e == hungUp):
-		return settled, action{write: report + "\x01" + goText, answer: e == saidResume}
+	case s == yielded && (e == gotResume || e == hungUp):
+		return settled, action{write: report + "\x01" + goText, answer: e == gotResume}
 	case s == settled:
-		return s, action{answer: e == saidRuns || e == saidResume}
+		return s, action{answer: e == gotRuns || e == gotResume}
 	case s >= yielding:
-		return s, action{} // committed: the daemon will say who runs the guest
+		return s, action{} // after a commit, wait for the daemon to report where the guest runs
 	}
 	return settled, action{end: true}
 }

@@ -6,12 +6,20 @@ import (
 	"testing"
 )
 
-var states = map[state]string{waiting: "waiting", sending: "sending", yielding: "yielding", returning: "returning", yielded: "yielded", settled: "settled"}
+var states = map[state]string{
+	waiting:   "waiting",
+	sending:   "sending",
+	yielding:  "yielding",
+	returning: "returning",
+	yielded:   "yielded",
+	settled:   "settled",
+}
 
-var events = map[string]event{"begin": saidBegin, "ready": saidReady, "runs": saidRuns, "resume": saidResume,
-	"gateway gone": hungUp, "gateway gone, committed": committed, "GO": cameGo, "xl gone": xlGone}
+var events = map[string]event{"begin": gotBegin, "ready": gotReady, "runs": gotRuns, "resume": gotResume,
+	"gateway gone": hungUp, "gateway gone, committed": committed, "GO": gotGo, "xl gone": xlGone}
 
-// transcript of the handshake: each event, what follows from it, and the state behind it.
+// transcript runs a list of events through the handshake, and returns one line per event with the action and next
+// state.
 func transcript(list string) string {
 	var b strings.Builder
 	s := waiting
@@ -23,7 +31,9 @@ func transcript(list string) string {
 		next, a := s.next(e)
 		var did []string
 		if a.write != "" {
-			did = append(did, fmt.Sprintf("tell xl %q", strings.NewReplacer(banner, "BANNER", readyText, "READY", goText, "GO", report, "REPORT ").Replace(a.write)))
+			did = append(did, fmt.Sprintf("write %q",
+				strings.NewReplacer(banner, "BANNER", readyText, "READY", goText, "GO", report,
+					"REPORT ").Replace(a.write)))
 		}
 		if a.answer {
 			did = append(did, "answer")
@@ -37,53 +47,53 @@ func transcript(list string) string {
 	return b.String()
 }
 
-func TestTranscriptsOfTheHandshake(t *testing.T) {
+func TestHandshakeTranscripts(t *testing.T) {
 	for _, c := range []struct{ events, want string }{
 		{"begin; ready; GO; runs; gateway gone; xl gone", `
-begin: tell xl "BANNER", answer -> sending
-ready: tell xl "READY" -> yielding
+begin: write "BANNER", answer -> sending
+ready: write "READY" -> yielding
 GO: answer -> yielded
-runs: tell xl "REPORT \x00", answer -> settled
+runs: write "REPORT \x00", answer -> settled
 gateway gone:  -> settled
 xl gone: END -> settled
 `},
 		{"begin; ready; GO; resume; xl gone", `
-begin: tell xl "BANNER", answer -> sending
-ready: tell xl "READY" -> yielding
+begin: write "BANNER", answer -> sending
+ready: write "READY" -> yielding
 GO: answer -> yielded
-resume: tell xl "REPORT \x01GO", answer -> settled
+resume: write "REPORT \x01GO", answer -> settled
 xl gone: END -> settled
 `},
 		{"begin; gateway gone", `
-begin: tell xl "BANNER", answer -> sending
+begin: write "BANNER", answer -> sending
 gateway gone: END -> settled
 `},
 		{"begin; ready; gateway gone; GO; xl gone", `
-begin: tell xl "BANNER", answer -> sending
-ready: tell xl "READY" -> yielding
+begin: write "BANNER", answer -> sending
+ready: write "READY" -> yielding
 gateway gone:  -> returning
-GO: tell xl "REPORT \x01GO", answer -> settled
+GO: write "REPORT \x01GO", answer -> settled
 xl gone: END -> settled
 `},
 		{"begin; ready; resume; gateway gone; GO", `
-begin: tell xl "BANNER", answer -> sending
-ready: tell xl "READY" -> yielding
+begin: write "BANNER", answer -> sending
+ready: write "READY" -> yielding
 resume:  -> returning
 gateway gone:  -> returning
-GO: tell xl "REPORT \x01GO", answer -> settled
+GO: write "REPORT \x01GO", answer -> settled
 `},
 		{"begin; ready; GO; gateway gone", `
-begin: tell xl "BANNER", answer -> sending
-ready: tell xl "READY" -> yielding
+begin: write "BANNER", answer -> sending
+ready: write "READY" -> yielding
 GO: answer -> yielded
-gateway gone: tell xl "REPORT \x01GO" -> settled
+gateway gone: write "REPORT \x01GO" -> settled
 `},
 		{"begin; ready; GO; gateway gone, committed; runs; xl gone", `
-begin: tell xl "BANNER", answer -> sending
-ready: tell xl "READY" -> yielding
+begin: write "BANNER", answer -> sending
+ready: write "READY" -> yielding
 GO: answer -> yielded
 gateway gone, committed:  -> yielded
-runs: tell xl "REPORT \x00", answer -> settled
+runs: write "REPORT \x00", answer -> settled
 xl gone: END -> settled
 `},
 		{"ready", `
@@ -96,29 +106,29 @@ ready: END -> settled
 	}
 }
 
-// Whatever is said in whatever order: behind READY the pipes are not closed before xl knows who runs
-// the guest, or is gone; and it is never told both.
-func TestXLIsNeverLeftWithoutAnAnswerBehindGo(t *testing.T) {
-	all := []event{saidBegin, saidReady, saidRuns, saidResume, hungUp, committed, cameGo, xlGone}
-	var try func(s state, depth int, told string)
-	try = func(s state, depth int, told string) {
+// For any sequence of events: after READY the pipes stay open until xl knows where the guest runs or has exited, and xl
+// gets at most one report.
+func TestXLGetsExactlyOneReport(t *testing.T) {
+	all := []event{gotBegin, gotReady, gotRuns, gotResume, hungUp, committed, gotGo, xlGone}
+	var try func(s state, depth int, earlier string)
+	try = func(s state, depth int, earlier string) {
 		if depth == 0 {
 			return
 		}
 		for _, e := range all {
-			if e == cameGo && s != yielding && s != returning {
-				continue // xl says it once, behind READY
+			if e == gotGo && s != yielding && s != returning {
+				continue // xl sends GO only once, after READY
 			}
 			next, a := s.next(e)
-			reports := told
+			reports := earlier
 			if strings.HasPrefix(a.write, report) {
 				reports += a.write[len(report):][:1]
 			}
 			if len(reports) > 1 {
-				t.Fatalf("xl is told twice who runs the guest: %q", reports)
+				t.Fatalf("xl gets two reports on where the guest runs: %q", reports)
 			}
 			if a.end && s >= yielding && s <= yielded && e != xlGone {
-				t.Fatalf("event %d in state %s ends the pipes behind GO", e, states[s])
+				t.Fatalf("event %d in state %s closes the pipes after READY", e, states[s])
 			}
 			if !a.end {
 				try(next, depth-1, reports)

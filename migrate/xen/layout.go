@@ -10,28 +10,28 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// area of a guest's page frames, as a block of memory.
+// area is a contiguous range of a guest's page frames. It becomes one RAM block of the move.
 type area struct {
 	Name  string `json:"name"`
-	First uint64 `json:"first"` // frame
+	First uint64 `json:"first"` // number of the first page frame
 	Pages uint64 `json:"pages"`
 }
 
-// layout of a guest's memory. The table of pages has room for every frame of an area, so that
-// there is none for the gap below 4 GiB.
+// layout lists the areas of a guest's memory. The page table of a move has an entry for every frame of an area, so the
+// unused hole below 4 GiB is left out.
 type layout []area
 
-// Frames of a PVH or HVM guest. Its RAM begins at 0, ends at the gap, and goes on at 4 GiB. In
-// the gap are firmware, ACPI tables and the pages that it shares with Xen's programs.
+// Page frame numbers and counts of a PVH or HVM guest. Its RAM starts at 0, stops at a gap below 4 GiB, and continues
+// at 4 GiB. The gap holds firmware, ACPI tables, and the pages that the guest shares with Xen's tools.
 const (
 	gapFrames  = 0x4000 // 64 MiB at the end of the gap
 	highFrame  = 1 << 20
-	lowFrames  = 0x80000 // 2 GiB: more of them may be below the gap, never less, if there are more
-	mostFrames = 0xf0000 // 3.75 GiB: never more of them are below the gap
+	lowFrames  = 0x80000 // 2 GiB: a larger guest has at least this much RAM below the gap
+	mostFrames = 0xf0000 // 3.75 GiB: the most RAM below the gap
 	moreFrames = 1024    // video memory and firmware
 )
 
-// layoutOf a guest, by its configuration as libxl writes it.
+// layoutOf computes a guest's memory layout from its libxl JSON configuration.
 func layoutOf(config []byte) (layout, error) {
 	var c struct {
 		Build struct {
@@ -43,7 +43,8 @@ func layoutOf(config []byte) (layout, error) {
 		return nil, fmt.Errorf("read the guest's configuration: %w", err)
 	}
 	if c.Build.MaxKiB == 0 || c.Build.MaxKiB > stream.MaxRAMBytes>>10 {
-		return nil, fmt.Errorf("read the guest's configuration: %d KiB of memory (b_info.max_memkb), want 1 to %d", c.Build.MaxKiB, stream.MaxRAMBytes>>10)
+		return nil, fmt.Errorf("read the guest's configuration: %d KiB of memory (b_info.max_memkb), want 1 to %d",
+			c.Build.MaxKiB, stream.MaxRAMBytes>>10)
 	}
 	frames := c.Build.MaxKiB<<10/libxc.PageSize + moreFrames
 	l := layout{{"low", 0, min(frames, highFrame-gapFrames)}, {"gap", highFrame - gapFrames, gapFrames}}
@@ -53,7 +54,7 @@ func layoutOf(config []byte) (layout, error) {
 	return l, nil
 }
 
-// blocks of memory as the link and the table of pages know them.
+// blocks returns the areas as RAM blocks.
 func (l layout) blocks() (b []stream.Block) {
 	for _, a := range l {
 		b = append(b, stream.Block{Name: a.Name, Size: a.Pages * libxc.PageSize})
@@ -61,8 +62,8 @@ func (l layout) blocks() (b []stream.Block) {
 	return b
 }
 
-// nearEnd is a frame that libxc comes to shortly before the end of its first pass, which goes up to
-// the gap's end at least.
+// nearEnd returns a frame that libxc reaches shortly before its first pass ends. That pass runs at least to the end of
+// the gap.
 func (l layout) nearEnd() uint64 {
 	near := uint64(highFrame - gapFrames)
 	if last := l[len(l)-1]; last.First == highFrame && lowFrames+last.Pages > mostFrames {
@@ -71,20 +72,20 @@ func (l layout) nearEnd() uint64 {
 	return near
 }
 
-// find the block and the offset of a frame, in bytes.
+// find returns the RAM block that contains a frame, and the frame's byte offset in it.
 func (l layout) find(frame uint64) (block int, offset uint64, err error) {
 	for i, a := range l {
 		if frame >= a.First && frame-a.First < a.Pages {
 			return i, (frame - a.First) * libxc.PageSize, nil
 		}
 	}
-	return 0, 0, fmt.Errorf("the guest has memory at frame 0x%x, where its configuration has none", frame)
+	return 0, 0, fmt.Errorf("the guest has memory at frame 0x%x, which is outside its configured memory", frame)
 }
 
-// encode as the record that names the guest's blocks.
+// encode returns the layout as the body of the RAM-START record.
 func (l layout) encode() ([]byte, error) { return json.Marshal(l) }
 
-// decode such a record.
+// decode parses and validates a layout that encode produced.
 func decode(record []byte) (l layout, err error) {
 	if err := json.Unmarshal(record, &l); err != nil {
 		return nil, fmt.Errorf("read the guest's layout: %w", err)

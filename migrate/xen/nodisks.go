@@ -5,10 +5,11 @@ import (
 	"errors"
 )
 
-// errNoDisks: Xen has no mirror that a move could use.
-var errNoDisks = errors.New("the local disks of a guest under Xen cannot be moved: give it disks that both hosts reach")
+// errNoDisks is returned for local disks, because Xen has no disk mirroring that a move could use.
+var errNoDisks = errors.New("the local disks of a guest under Xen cannot be moved; " +
+	"put its disks on storage that both hosts can access")
 
-// noDisks stands for the mirrors that there are not.
+// noDisks implements the disk mirroring methods of a move by rejecting them.
 type noDisks struct{}
 
 func (noDisks) DiskSocket() string                            { return "" }

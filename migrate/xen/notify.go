@@ -15,27 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Tell the process that holds the pipes of a move's xl who runs the guest: Runs, or Resume. It is
-// for a daemon whose gateway is gone: the marker of the move's directory is there, and the guest
-// stays suspended until then.
+// Tell sends Runs or Resume to the holder process of a move. The daemon calls it if the gateway has died after writing
+// the commit marker. Until then the source's instance stays suspended.
 func Tell(ctx context.Context, moveDir string, w Word) error {
 	c, err := net.Dial("unix", filepath.Join(moveDir, socketName))
 	if err != nil {
-		return fmt.Errorf("tell xl who runs the guest: %w", err)
+		return fmt.Errorf("notify xl of the move's outcome: %w", err)
 	}
 	defer c.Close()
-	return say(ctx, c, w)
+	return sendCommand(ctx, c, w)
 }
 
-// IsOver tells whether an error of Tell means that no xl waits any more.
+// IsOver reports whether an error from connecting to the holder process means that no xl is waiting.
 func IsOver(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED)
 }
 
-// say a word, and wait for its answer.
-func say(ctx context.Context, c net.Conn, w Word) error {
+// sendCommand sends a command to the holder process, and waits for its reply.
+func sendCommand(ctx context.Context, c net.Conn, w Word) error {
 	err := c.SetReadDeadline(time.Time{})
-	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) }) // closed is as good
+	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) }) // fails only if c is closed
 	defer stop()
 	if err == nil {
 		_, err = io.WriteString(c, string(w)+"\n")
@@ -44,10 +43,10 @@ func say(ctx context.Context, c net.Conn, w Word) error {
 		_, err = io.ReadFull(c, make([]byte, len("ok\n")))
 	}
 	if err != nil && ctx.Err() != nil {
-		return timeout.Error(ctx, fmt.Sprintf("xl was told %q", w))
+		return timeout.Error(ctx, fmt.Sprintf("xl was handling the command %q", w))
 	}
 	if err != nil {
-		return fmt.Errorf("tell xl %q: %w", w, err)
+		return fmt.Errorf("send the command %q to xl: %w", w, err)
 	}
 	return nil
 }

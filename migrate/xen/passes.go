@@ -2,27 +2,27 @@ package xen
 
 import "bumpless/migrate/libxc"
 
-// What libxc does (xg_sr_save.c, simple_precopy_policy; nothing changes it in Xen 4.17).
+// libxc's pre-copy policy (xg_sr_save.c, simple_precopy_policy). It is not configurable in Xen 4.17.
 const (
-	lastPass  = 5  // the guest is suspended behind it
-	fewEnough = 50 // or behind a later pass with fewer pages
+	lastPass  = 5  // libxc suspends the guest after this pass
+	fewEnough = 50 // or after any pass but the first that has fewer pages than this
 )
 
-// passes follows libxc over the guest's memory. The stream does not mark where a pass ends: its
-// records are full but for the last one, and frames go upwards.
+// passes tracks libxc's passes over the guest's memory. The stream does not mark the end of a pass. It is inferred from
+// two facts: every record of a pass except the last is full, and frame numbers increase within a pass.
 type passes struct {
-	number int // from 1
-	pages  int // of this one
-	frame  uint64
-	closed bool // no other record belongs to it
-	told   bool // its end was
+	number      int // from 1
+	pages       int // pages in the current pass
+	frame       uint64
+	closed      bool // the last record of the pass has been seen
+	endReported bool // PassEnd has been returned for the pass
 }
 
-// take a record. missed: the pass before has ended without being told, since its last record was
-// full.
+// take processes one record. missed is true if the previous pass ended without a PassEnd, which happens when its last
+// record was full.
 func (p *passes) take(batch []libxc.Page) (missed bool) {
 	if p.number == 0 || p.closed || batch[0].Frame <= p.frame {
-		missed = p.number > 0 && !p.told
+		missed = p.number > 0 && !p.endReported
 		*p = passes{number: p.number + 1}
 	}
 	p.pages += len(batch)
@@ -30,7 +30,7 @@ func (p *passes) take(batch []libxc.Page) (missed bool) {
 	return missed
 }
 
-// stops tells whether libxc suspends the guest behind this pass.
+// stops reports whether libxc suspends the guest after the current pass.
 func (p *passes) stops() bool {
 	return p.number >= lastPass || p.number > 1 && p.closed && p.pages < fewEnough
 }

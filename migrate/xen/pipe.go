@@ -18,37 +18,38 @@ import (
 const (
 	// PipeRole is the role of the process that holds the pipes of the source's xl.
 	PipeRole = "xen-pipe"
-	// socketName is its socket in the move's run directory, which it works in.
+	// socketName is the holder's socket in its working directory, which is the move's run directory.
 	socketName = "xl.sock"
-	// pipeBytes that xl may be ahead of its reader: one page of memory is the least that there is.
+	// pipeBytes is the initial pipe size, and thus how far xl can get ahead of its reader. One page is the minimum.
 	pipeBytes = 4096
-	// beginWait is for the gateway that has started xl.
-	beginWait = 30 * time.Second
+	// beginTimeout is how long the holder waits for the first command from the gateway that started xl.
+	beginTimeout = 30 * time.Second
 )
 
 // holder holds the pipes of the source's xl.
 type holder struct {
-	in, out *os.File // xl's stream, and what it is answered
+	in, out *os.File // xl's stream, and the pipe for replies to xl
 	state   state
-	gateway *client // that has begun the move
-	asked   *client // whose word is not answered yet
-	events  chan told
+	gateway *client // the client that sent Begin
+	asked   *client // the client that waits for a reply
+	events  chan notice
 }
 
-// client that has connected: a gateway, or the daemon.
+// client is a connection from a gateway or from the daemon.
 type client struct{ conn net.Conn }
 
-// told is an event, and who told it; nil: xl.
-type told struct {
+// notice is an event with the client that caused it. by is nil for an event from xl.
+type notice struct {
 	event event
 	by    *client
 }
 
-// Pipe runs between `xl migrate`, whose pipes are in and out, and the gateways, until xl needs
-// them no longer. The status is 0: xl judges by the messages.
+// Pipe is the main function of the holder process. It keeps in and out, the pipes of `xl migrate`, open until xl no
+// longer needs them. It returns the exit status, which is 0 for any outcome of the move, because xl goes by the
+// messages.
 func Pipe(in, out *os.File) int {
-	h := &holder{in: in, out: out, events: make(chan told)}
-	// A larger buffer would take the last pages of a pass, and xl suspend the guest too soon.
+	h := &holder{in: in, out: out, events: make(chan notice)}
+	// With a larger buffer, xl could write the last pages of a pass and suspend the guest too early.
 	if _, err := unix.FcntlInt(in.Fd(), unix.F_SETPIPE_SZ, pipeBytes); err != nil {
 		return 1
 	}
@@ -63,12 +64,12 @@ func Pipe(in, out *os.File) int {
 }
 
 func (h *holder) run() {
-	begin := time.NewTimer(beginWait)
+	begin := time.NewTimer(beginTimeout)
 	for {
 		select {
 		case t := <-h.events:
 			begin.Stop()
-			if h.take(t) {
+			if h.handle(t) {
 				return
 			}
 		case <-begin.C:
@@ -77,14 +78,14 @@ func (h *holder) run() {
 	}
 }
 
-// take an event; true: this process ends.
-func (h *holder) take(t told) bool {
+// handle processes an event, and reports whether the process should exit.
+func (h *holder) handle(t notice) bool {
 	switch t.event {
-	case saidBegin:
+	case gotBegin:
 		h.gateway = t.by
 	case hungUp:
 		if t.by != h.gateway && h.state != waiting {
-			return false // the daemon has said all that it had to
+			return false // the daemon disconnects after each command
 		}
 		if hasCommitted() {
 			t.event = committed
@@ -102,14 +103,14 @@ func (h *holder) take(t told) bool {
 		return true
 	}
 	if a.answer && h.asked != nil {
-		_, _ = io.WriteString(h.asked.conn, "ok\n") // it may be gone
+		_, _ = io.WriteString(h.asked.conn, "ok\n") // the client may have disconnected
 		h.asked = nil
 	}
 	return a.end
 }
 
-// hasCommitted tells whether the gateway may have sent COMMIT: its marker is there, or cannot be
-// looked for.
+// hasCommitted reports whether the gateway may have sent COMMIT. It returns false only if the commit marker is known
+// not to exist.
 func hasCommitted() bool {
 	_, err := os.Lstat(gatewayapi.CommittedMarker)
 	return !errors.Is(err, fs.ErrNotExist)
@@ -125,26 +126,26 @@ func (h *holder) accept(l net.Listener) {
 	}
 }
 
-// listen to a client.
+// listen turns a client's commands into events, until the client disconnects.
 func (h *holder) listen(c *client) {
 	defer c.conn.Close()
 	lines := bufio.NewScanner(io.LimitReader(c.conn, 1<<10))
 	for lines.Scan() {
-		e, known := said[Word(strings.TrimSpace(lines.Text()))]
+		e, known := commandEvents[Word(strings.TrimSpace(lines.Text()))]
 		if !known {
 			break
 		}
-		h.events <- told{e, c}
+		h.events <- notice{e, c}
 	}
-	h.events <- told{hungUp, c}
+	h.events <- notice{hungUp, c}
 }
 
-// readGo waits for xl to give the guest away, and then for its end.
+// readGo waits for GO from xl, and then for xl to exit. It sends an event for each.
 func (h *holder) readGo() {
 	b := make([]byte, len(goText))
 	if _, err := io.ReadFull(h.in, b); err == nil && string(b) == goText {
-		h.events <- told{event: cameGo}
+		h.events <- notice{event: gotGo}
 		_, _ = io.Copy(io.Discard, h.in)
 	}
-	h.events <- told{event: xlGone}
+	h.events <- notice{event: xlGone}
 }

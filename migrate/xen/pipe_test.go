@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// Xl would wait for its banner for good, and so would whoever gives the move up.
-func TestXlIsLetGoWhenItsGatewayEndsBeforeItBegins(t *testing.T) {
+// If the holder kept the pipes open, xl would wait for its banner forever, and cancelling the move would hang.
+func TestHolderExitsOnEarlyHangup(t *testing.T) {
 	out, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	must(t, err)
 	defer out.Close()
-	h := &holder{out: out, events: make(chan told)}
+	h := &holder{out: out, events: make(chan notice)}
 	ended := make(chan struct{})
 	go func() {
 		h.run()
 		close(ended)
 	}()
-	h.events <- told{hungUp, &client{}}
+	h.events <- notice{hungUp, &client{}}
 	select {
 	case <-ended:
 	case <-time.After(5 * time.Second):

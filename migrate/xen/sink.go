@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pagesAtOnce are written to xl by one record, at most.
+// pagesAtOnce is the most pages in one record to xl.
 const pagesAtOnce = 256
 
 // sink writes the stream that the destination's xl loads the guest from.
@@ -25,7 +25,7 @@ func newSink(pipe *os.File, i Identity) *sink {
 	return &sink{pipe: pipe, out: libxc.NewWriter(pipe, pagesAtOnce), identity: i}
 }
 
-// Raw passes on what comes before the guest's pages.
+// Raw forwards the head of the stream, with the guest's names changed to those on this host.
 func (s *sink) Raw(record []byte) error {
 	head, err := libxc.Configure(record, s.identity.apply)
 	if err != nil {
@@ -34,13 +34,13 @@ func (s *sink) Raw(record []byte) error {
 	return s.out.Raw(head)
 }
 
-// Start takes the layout of the guest's memory. xl has it from its configuration.
+// Start decodes the guest's memory layout. It writes nothing, because xl gets the layout from the configuration.
 func (s *sink) Start(record []byte) (blocks []stream.Block, err error) {
 	s.layout, err = decode(record)
 	return s.layout.blocks(), err
 }
 
-// Page of the guest.
+// Page writes one page of the guest.
 func (s *sink) Page(block int, offset uint64, data []byte) error {
 	if block < 0 || block >= len(s.layout) || offset/libxc.PageSize >= s.layout[block].Pages {
 		return fmt.Errorf("page 0x%x of block %d is outside the guest's memory", offset, block)
@@ -48,16 +48,16 @@ func (s *sink) Page(block int, offset uint64, data []byte) error {
 	return s.out.Page(s.layout[block].First+offset/libxc.PageSize, data)
 }
 
-// End of the guest's memory.
+// End writes the buffered pages after the guest's last page.
 func (s *sink) End() error { return s.out.Flush() }
 
-// Tail is the guest's device state.
+// Tail writes the guest's device state.
 func (s *sink) Tail(deviceState []byte) error { return s.out.Raw(deviceState) }
 
 // Flush hands all pages to xl.
 func (s *sink) Flush() error { return s.out.Flush() }
 
-// Untaken bytes are in the pipe to xl.
+// Untaken returns the number of bytes in the pipe that xl has not read yet.
 func (s *sink) Untaken() int64 {
 	raw, err := s.pipe.SyscallConn()
 	if err != nil {
@@ -65,7 +65,7 @@ func (s *sink) Untaken() int64 {
 	}
 	n := 0
 	if err := raw.Control(func(fd uintptr) { n, err = unix.IoctlGetInt(int(fd), unix.TIOCINQ) }); err != nil {
-		return 0 // none, as far as we know
+		return 0 // unknown
 	}
 	return int64(n)
 }

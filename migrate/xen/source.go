@@ -21,17 +21,17 @@ import (
 )
 
 const (
-	// EndWait is for xl to resume the guest, or to destroy its copy.
+	// EndWait is the timeout for xl to resume or destroy an instance at the end of a move.
 	EndWait = 15 * time.Second
-	// holderPoll is how often the socket of xl's pipes is looked for.
+	// holderPoll is the interval between attempts to connect to the holder process.
 	holderPoll = 20 * time.Millisecond
 )
 
-// Source is the xl that runs the guest.
+// Source sends a running guest with `xl migrate`.
 type Source struct {
 	noDisks
 	domain string   // the guest's name
-	dir    string   // of the move
+	dir    string   // the move's run directory
 	disks  []string // block devices that the guest writes to
 
 	xl      *xl
@@ -42,22 +42,22 @@ type Source struct {
 
 var _ move.Source = (*Source)(nil)
 
-// NewSource of a domain; dir is the move's run directory, disks are the block devices that the
+// NewSource returns a Source for a Xen domain. dir is the move's run directory. disks are the block devices that the
 // guest writes to.
 func NewSource(domain, dir string, disks []string) *Source {
 	return &Source{domain: domain, dir: dir, disks: disks}
 }
 
-// Check refuses a guest that does not run.
+// Check returns an error if the guest is not running.
 func (s *Source) Check(ctx context.Context) error { return running(ctx, s.domain) }
 
-// Memory of the guest is not read: contents come with the stream.
+// Memory discards the scanner and returns nil. Under Xen, page contents come only from the stream.
 func (s *Source) Memory(started *memory.Scanner) (*memory.Scanner, error) {
 	started.Discard()
 	return nil, nil
 }
 
-// Configure refuses a guest with disks of its own.
+// Configure returns an error if the move includes local disks.
 func (s *Source) Configure(_ context.Context, withDisks bool) error {
 	if withDisks {
 		return gatewayapi.Refuse(errNoDisks)
@@ -65,7 +65,7 @@ func (s *Source) Configure(_ context.Context, withDisks bool) error {
 	return nil
 }
 
-// Begin makes xl migrate the guest into a pipe of which we have the other end.
+// Begin starts `xl migrate`, and returns the stream that it writes.
 func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -80,7 +80,8 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 	}
 	defer lock.Close()
 	transport := "exec '" + strings.ReplaceAll(self, "'", `'\''`) + "' gateway " + PipeRole
-	if s.xl, err = startXL(func(c *exec.Cmd) { c.Dir, c.ExtraFiles = s.dir, []*os.File{lock} }, "migrate", "-s", "", s.domain, transport); err != nil {
+	if s.xl, err = startXL(func(c *exec.Cmd) { c.Dir, c.ExtraFiles = s.dir, []*os.File{lock} }, "migrate", "-s", "",
+		s.domain, transport); err != nil {
 		return nil, err
 	}
 	if err := s.findHolder(ctx); err != nil {
@@ -91,10 +92,10 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 		return nil, err
 	}
 	s.stream = newStream(pipe, resizer(pipe))
-	return s.stream, say(ctx, s.holder, Begin)
+	return s.stream, sendCommand(ctx, s.holder, Begin)
 }
 
-// findHolder connects to the process that xl has started to carry its stream.
+// findHolder connects to the holder process, which xl starts as its transport.
 func (s *Source) findHolder(ctx context.Context) error {
 	return timeout.Poll(ctx, holderPoll, "xl was starting a migration", func() (bool, error) {
 		select {
@@ -103,7 +104,7 @@ func (s *Source) findHolder(ctx context.Context) error {
 		default:
 		}
 		c, err := net.Dial("unix", filepath.Join(s.dir, socketName))
-		if IsOver(err) { // or has not begun
+		if IsOver(err) { // the holder is not listening yet
 			return false, nil
 		}
 		s.holder = c
@@ -111,8 +112,8 @@ func (s *Source) findHolder(ctx context.Context) error {
 	})
 }
 
-// openPipe opens the end of xl's pipe that its holder has: so the pipe does not break with this
-// process.
+// openPipe opens the holder's read end of xl's pipe through /proc. The holder keeps its own descriptor, so the pipe
+// survives a crash of this process.
 func (s *Source) openPipe() (*os.File, error) {
 	raw, err := s.holder.(*net.UnixConn).SyscallConn()
 	if err != nil {
@@ -120,7 +121,9 @@ func (s *Source) openPipe() (*os.File, error) {
 	}
 	var peer *unix.Ucred
 	var failed error
-	if err := raw.Control(func(fd uintptr) { peer, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil || failed != nil {
+	if err := raw.Control(func(fd uintptr) {
+		peer, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	}); err != nil || failed != nil {
 		return nil, errors.Join(err, failed)
 	}
 	pipe, err := os.Open(fmt.Sprintf("/proc/%d/fd/0", peer.Pid))
@@ -133,22 +136,22 @@ func (s *Source) openPipe() (*os.File, error) {
 // Pause does nothing: xl suspends the guest when the rest of its last pass is read.
 func (s *Source) Pause(context.Context) error { return nil }
 
-// Yield makes xl give the guest away: it waits for our word, however this process ends. What the
-// guest has written has reached its disks then.
+// Yield makes xl give up the guest. xl then waits for Runs or Resume, even if this process dies. Yield returns when the
+// guest's pending writes have reached its disks.
 func (s *Source) Yield(ctx context.Context) error {
 	s.yielded = true
-	if err := say(ctx, s.holder, Ready); err != nil {
+	if err := sendCommand(ctx, s.holder, Ready); err != nil {
 		return err
 	}
 	return AwaitWrites(ctx, s.disks)
 }
 
-// Release lets xl destroy its copy. What goes wrong here does not matter: the copy is suspended,
-// and is to be destroyed.
+// Release makes xl destroy the source's instance. Errors are ignored, because the instance is suspended and is going to
+// be destroyed anyway.
 func (s *Source) Release() {
 	ctx, cancel := context.WithTimeout(context.Background(), EndWait)
 	defer cancel()
-	if say(ctx, s.holder, Runs) == nil {
+	if sendCommand(ctx, s.holder, Runs) == nil {
 		s.awaitEnd(ctx)
 	}
 }
@@ -158,21 +161,22 @@ func (s *Source) Resume() error {
 	ctx, cancel := context.WithTimeout(context.Background(), EndWait)
 	defer cancel()
 	if s.yielded {
-		if err := say(ctx, s.holder, Resume); err != nil {
+		if err := sendCommand(ctx, s.holder, Resume); err != nil {
 			return err
 		}
 	}
 	return s.end(ctx)
 }
 
-// Cancel the migration of a guest that was not suspended.
+// Cancel aborts the migration of a guest that has not been suspended.
 func (s *Source) Cancel() error {
 	ctx, cancel := context.WithTimeout(context.Background(), EndWait)
 	defer cancel()
 	return s.end(ctx)
 }
 
-// end the migration: xl resumes the guest when its pipes break, unless it has given it away.
+// end closes the pipes, and checks that the guest runs. xl resumes the guest when its pipes break, unless it has sent
+// GO.
 func (s *Source) end(ctx context.Context) error {
 	s.Close()
 	if s.xl == nil {
@@ -180,7 +184,7 @@ func (s *Source) end(ctx context.Context) error {
 	}
 	s.awaitEnd(ctx)
 	if err := running(ctx, s.domain); err != nil {
-		return fmt.Errorf("xl has not resumed the guest: %w; it said: %s", err, s.xl.said.text())
+		return fmt.Errorf("xl has not resumed the guest: %w; its last output: %s", err, s.xl.stderr.text())
 	}
 	return nil
 }
@@ -192,7 +196,7 @@ func (s *Source) awaitEnd(ctx context.Context) {
 	}
 }
 
-// Close the stream and the connection to the holder of xl's pipes, which goes on by itself.
+// Close closes the stream and the connection to the holder process, which keeps running as long as xl needs it.
 func (s *Source) Close() {
 	if s.stream != nil {
 		s.stream.Close()

@@ -10,32 +10,32 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// readAtOnce is how many contents are read by one call.
+// readAtOnce is the most pages that one read takes from the pipe.
 const readAtOnce = wide
 
-// Stream is what the source's xl writes of the guest.
+// Stream reads the migration stream that the source's xl writes.
 type Stream struct {
 	pipe   *os.File
 	in     *libxc.Reader
 	width  width
 	layout layout
-	step   int // of what comes before the pages
+	step   int // counts the calls to Next; the first two return the head and the layout
 	passes passes
-	// mayStop: the end of the last pass with the guest running was told. Who reads on then stops it.
+	// mayStop is true once PassEnd has been returned for the last live pass. Reading further suspends the guest.
 	mayStop bool
 
-	batch    []libxc.Page // the rest of a record
-	contents int          // of it, that have not been read
+	batch    []libxc.Page // the remaining pages of the current record
+	contents int          // how many of the record's page contents are not read yet
 	buffer   [readAtOnce * libxc.PageSize]byte
-	read     []byte // contents that were read
+	read     []byte // page contents that were read but not yet returned
 }
 
 func newStream(pipe *os.File, resize func(pages int) error) *Stream {
 	return &Stream{pipe: pipe, in: libxc.NewReader(pipe), width: newWidth(resize)}
 }
 
-// Next record. At the end of a pass, PassEnd comes while some of its pages are still in the pipe:
-// xl waits for them to be read, and does not look for dirty pages or suspend the guest.
+// Next returns the next record. It returns PassEnd while the last pages of the pass are still in the pipe. Until they
+// are read, xl is blocked, and neither scans for dirty pages nor suspends the guest.
 func (s *Stream) Next() (stream.Record, error) {
 	switch s.step++; s.step {
 	case 1:
@@ -55,7 +55,7 @@ func (s *Stream) Next() (stream.Record, error) {
 			p := s.batch[0]
 			s.batch = s.batch[1:]
 			if p.Type == libxc.Absent {
-				continue // the destination has nothing there, or what was there before
+				continue // the destination keeps whatever it has at this frame
 			}
 			return s.page(p)
 		}
@@ -76,10 +76,10 @@ func (s *Stream) head() (stream.Record, error) {
 	return stream.Record{Kind: stream.Config, Raw: head.Raw}, err
 }
 
-// endsLater: the last contents of this pass are to stay in the pipe until its end was told.
-func (s *Stream) endsLater() bool { return s.passes.closed && !s.passes.told && !s.mayStop }
+// endsLater reports whether the last pages of this pass must stay in the pipe until PassEnd has been returned.
+func (s *Stream) endsLater() bool { return s.passes.closed && !s.passes.endReported && !s.mayStop }
 
-// passEnds tells whether only those are left.
+// passEnds reports whether only the pages that must stay in the pipe are left of this pass.
 func (s *Stream) passEnds() bool {
 	return s.endsLater() && len(s.read) == 0 && s.contents <= s.width.left()
 }
@@ -89,16 +89,16 @@ func (s *Stream) endPass() (stream.Record, error) {
 	if last && !s.width.holds(s.contents) {
 		return stream.Record{}, errSuspended
 	}
-	s.passes.told, s.mayStop = true, last
+	s.passes.endReported, s.mayStop = true, last
 	return stream.Record{Kind: stream.PassEnd, Last: last, More: !last}, nil
 }
 
-// bulkIsOver, or nearly: the second pass is next.
+// bulkIsOver reports whether the first pass is complete or nearly complete.
 func (s *Stream) bulkIsOver() bool {
 	return s.passes.number > 1 || s.passes.closed || s.passes.frame >= s.layout.nearEnd()
 }
 
-// next takes a record. ended: the guest's memory has. missed: a pass has, see passes.
+// next reads a record. ended is true after the guest's last page. missed is true if a pass ended without a PassEnd.
 func (s *Stream) next() (ended, missed bool, err error) {
 	if s.bulkIsOver() && !s.mayStop {
 		s.width.narrow()
@@ -109,7 +109,7 @@ func (s *Stream) next() (ended, missed bool, err error) {
 	}
 	before := s.passes.number
 	if missed = s.passes.take(batch); missed && before == lastPass {
-		return false, false, errSuspended // it had full records only
+		return false, false, errSuspended // the last pass had only full records, so its end was not detected
 	}
 	s.batch, s.contents = batch, 0
 	for _, p := range batch {
@@ -120,11 +120,13 @@ func (s *Stream) next() (ended, missed bool, err error) {
 	return false, missed, nil
 }
 
-var errSuspended = errors.New("the guest was suspended before it was allowed to: the end of the last pass was not seen in time; another move will succeed")
+var errSuspended = errors.New("the guest was suspended before it was allowed to, " +
+	"because the end of Xen's last copy pass was not detected in time; retry the move")
 
 func (s *Stream) page(p libxc.Page) (stream.Record, error) {
 	if !p.Type.HasContent() {
-		return stream.Record{}, fmt.Errorf("the guest's page frame 0x%x has type 0x%x: it is broken, or has no content: look at the host's memory", p.Frame, uint8(p.Type))
+		return stream.Record{}, fmt.Errorf("the guest's page frame 0x%x has type 0x%x, so it is faulty or has no content; "+
+			"check the host's memory for errors", p.Frame, uint8(p.Type))
 	}
 	if err := s.fill(); err != nil {
 		return stream.Record{}, err
@@ -140,25 +142,25 @@ func (s *Stream) page(p libxc.Page) (stream.Record, error) {
 
 var zeros [libxc.PageSize]byte
 
-// fill the buffer, if it is empty.
+// fill reads page contents into the buffer if it is empty.
 func (s *Stream) fill() error {
 	if len(s.read) > 0 {
 		return nil
 	}
 	n := min(s.contents, readAtOnce)
 	if s.endsLater() {
-		n = min(n, s.contents-s.width.left()) // passEnds, if there are no others
+		n = min(n, s.contents-s.width.left()) // leave the last pages in the pipe
 	}
 	s.contents -= n
 	s.read = s.buffer[:n*libxc.PageSize]
 	return s.in.Contents(s.read)
 }
 
-// Paused has nothing to do: what is in the pipe was found in this pass.
+// Paused does nothing, because the pages in the pipe belong to the current pass.
 func (s *Stream) Paused() {}
 
-// Tail is the guest's device state.
+// Tail returns the guest's device state.
 func (s *Stream) Tail() ([]byte, error) { return s.in.Tail() }
 
-// Close our end of the pipe: whoever reads it gets an error.
+// Close closes this process's end of the pipe. A pending read returns an error.
 func (s *Stream) Close() { s.pipe.Close() }

@@ -22,7 +22,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// written through a pipe, as xl does. refusals: so many times the pipe cannot be made narrow.
+// written returns a Stream that reads the parts from a pipe. The first refusals attempts to shrink the pipe fail.
 func written(t *testing.T, refusals int, parts ...[]byte) *Stream {
 	t.Helper()
 	r, w, err := os.Pipe()
@@ -41,7 +41,7 @@ func written(t *testing.T, refusals int, parts ...[]byte) *Stream {
 	})
 }
 
-// record of so many pages from a frame on.
+// record returns a PAGE_DATA record with n pages, starting at frame first.
 func record(first uint64, n int) []byte {
 	frames, contents := make([]uint64, n), make([][]byte, n)
 	for i := range frames {
@@ -50,7 +50,8 @@ func record(first uint64, n int) []byte {
 	return libxctest.Pages(frames, contents...)
 }
 
-// shape of a stream: pages counted, the ends of passes in between.
+// shape reads the stream and returns one string per pass, with a "+" for every 100 pages and a "." for each further
+// page.
 func shape(t *testing.T, s *Stream) (passes []string, err error) {
 	t.Helper()
 	pages := 0
@@ -63,7 +64,8 @@ func shape(t *testing.T, s *Stream) (passes []string, err error) {
 		case stream.Page:
 			pages++
 		case stream.PassEnd:
-			passes = append(passes, map[bool]string{true: "last ", false: ""}[r.Last]+strings.Repeat("+", pages/100)+strings.Repeat(".", pages%100))
+			passes = append(passes, map[bool]string{true: "last ", false: ""}[r.Last]+strings.Repeat("+",
+				pages/100)+strings.Repeat(".", pages%100))
 			pages = 0
 		case stream.SectionEnd:
 			_, err := s.Tail()
@@ -72,19 +74,21 @@ func shape(t *testing.T, s *Stream) (passes []string, err error) {
 	}
 }
 
-func TestAPassEndsBeforeItsLastPagesAreRead(t *testing.T) {
+func TestPassEndPrecedesLastPages(t *testing.T) {
 	head, tail := libxctest.Head(libxctest.Config("g", 16<<10)), libxctest.Tail()
 	for name, c := range map[string]struct {
-		refusals int // of a narrow pipe
+		refusals int // how many attempts to shrink the pipe fail
 		records  [][]byte
 		want     []string
 	}{
 		"five passes and the stopped guest": {
 			0, [][]byte{record(0, 60), record(1, 55), record(1, 54), record(1, 53), record(1, 52), record(1, 3)},
-			[]string{strings.Repeat(".", 43), strings.Repeat(".", 70), strings.Repeat(".", 54), strings.Repeat(".", 53), "last " + strings.Repeat(".", 52), "....."}},
+			[]string{strings.Repeat(".", 43), strings.Repeat(".", 70), strings.Repeat(".", 54), strings.Repeat(".", 53),
+				"last " + strings.Repeat(".", 52), "....."}},
 		"a pipe that is narrow late": {
 			2, [][]byte{record(0, 60), record(1, 55), record(1, 54), record(1, 53), record(1, 52), record(1, 3)},
-			[]string{strings.Repeat(".", 43), strings.Repeat(".", 55), strings.Repeat(".", 54), strings.Repeat(".", 68), "last " + strings.Repeat(".", 52), "....."}},
+			[]string{strings.Repeat(".", 43), strings.Repeat(".", 55), strings.Repeat(".", 54), strings.Repeat(".", 68),
+				"last " + strings.Repeat(".", 52), "....."}},
 		"a pipe that stays wide": {
 			99, [][]byte{record(0, 60), record(1, 49), record(1, 3)},
 			[]string{strings.Repeat(".", 43), "last " + strings.Repeat(".", 49), strings.Repeat(".", 20)}},
@@ -102,7 +106,7 @@ func TestAPassEndsBeforeItsLastPagesAreRead(t *testing.T) {
 	}
 }
 
-func TestAGuestThatXenHasSuspendedAlreadyIsNotTakenForARunningOne(t *testing.T) {
+func TestEarlySuspendIsAnError(t *testing.T) {
 	full, few := record(0, 1024), record(1, 16)
 	for name, records := range map[string][][]byte{
 		"a fifth pass of full records":           {full, full, full, full, full, full},
@@ -115,8 +119,9 @@ func TestAGuestThatXenHasSuspendedAlreadyIsNotTakenForARunningOne(t *testing.T) 
 	}
 }
 
-func TestThePipeIsNarrowBeforeThePassEnds(t *testing.T) {
-	for kib, end := range map[int]uint64{ // as a pass over all memory was seen to end, and as xl lays memory out
+func TestPipeShrinksBeforePassEnd(t *testing.T) {
+	// The end frames are from an observed first pass, and from xl's memory layout.
+	for kib, end := range map[int]uint64{
 		128 << 10: 0xff000,
 		3 << 20:   0xff000,
 		8 << 20:   0x100000 + (8<<20)/4 - 0xf0000,
@@ -129,10 +134,17 @@ func TestThePipeIsNarrowBeforeThePassEnds(t *testing.T) {
 	}
 }
 
-func TestALayoutHasRoomForEveryFrameThatXenUses(t *testing.T) {
+func TestLayoutCoversAllFrames(t *testing.T) {
 	for kib, frames := range map[int]map[uint64]bool{
 		128 << 10: {0: true, 0x7fff: true, 0x9000: false, 0xfc000: true, 0xfeffe: true, 1 << 20: false},
-		8 << 20:   {0: true, 0xeffff: true, 0xfeffe: true, 1 << 20: true, 1<<20 + 0x10ffff: true, 1<<20 + 0x200000: false},
+		8 << 20: {
+			0:                true,
+			0xeffff:          true,
+			0xfeffe:          true,
+			1 << 20:          true,
+			1<<20 + 0x10ffff: true,
+			1<<20 + 0x200000: false,
+		},
 	} {
 		l, err := layoutOf([]byte(libxctest.Config("g", kib) + "\x00"))
 		must(t, err)
@@ -150,21 +162,26 @@ func TestALayoutHasRoomForEveryFrameThatXenUses(t *testing.T) {
 			}
 		}
 	}
-	for want, config := range map[string]string{"0 KiB": `{"b_info": {}}`, "invalid": "memory=128", "want 1 to": `{"b_info": {"max_memkb": 99999999999999}}`} {
+	for want, config := range map[string]string{
+		"0 KiB":     `{"b_info": {}}`,
+		"invalid":   "memory=128",
+		"want 1 to": `{"b_info": {"max_memkb": 99999999999999}}`,
+	} {
 		if _, err := layoutOf([]byte(config)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("layoutOf(%s) = %v; want %s", config, err, want)
 		}
 	}
 }
 
-// Whatever records xl makes of a guest's memory, each content is read once, and all of them.
+// FuzzStream checks that every page content is read exactly once, for any sequence of records.
 func FuzzStream(f *testing.F) {
 	f.Add(uint8(0), []byte{60, 0, 0, 55, 1, 0, 54, 1, 0, 3, 1, 1})
 	f.Add(uint8(9), []byte{255, 0, 0, 255, 1, 3, 40, 1, 7})
 	f.Fuzz(func(t *testing.T, refusals uint8, in []byte) {
 		contents := 0
 		parts := [][]byte{libxctest.Head(libxctest.Config("g", 16<<10))}
-		for ; len(in) >= 3 && len(parts) < 12; in = in[3:] { // pages, the first one, how many have no content
+		// Three input bytes define a record: its page count, its first frame, and how many pages are absent.
+		for ; len(in) >= 3 && len(parts) < 12; in = in[3:] {
 			var frames []uint64
 			var data [][]byte
 			for i := range min(libxc.MaxBatch, 1+int(in[0])*5) {

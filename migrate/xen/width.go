@@ -9,20 +9,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// How much xl's pipe holds decides two things. xl and the gateway take turns on a CPU for each
-// pipe that is filled: with one page in it the first pass takes five times as long on an emulated
-// host. But xl is only kept from ending a pass by pages that the pipe has no room for. So the pipe
-// is wide for the bulk of the memory, narrow before the second pass, and wide again when the guest
-// may be suspended.
+// The sizes of xl's pipe, in pages. A wide pipe is faster, because xl and the gateway switch on a CPU each time the
+// pipe fills. With one page, the first pass takes five times as long on an emulated host. But only pages that do not
+// fit into the pipe can block xl at the end of a pass. So the pipe is wide for most of the first pass, narrow from the
+// second pass on, and wide again once the guest may be suspended.
 const (
 	wide   = 16 // pages
-	narrow = 1  // there is no narrower pipe
+	narrow = 1  // the kernel's minimum
 )
 
-// width of the pipe that xl writes into.
+// width manages the size of the pipe that xl writes to.
 type width struct {
 	pages  int
-	resize func(pages int) error // fails while the pipe holds more
+	resize func(pages int) error // fails while the pipe holds more data than the new size
 }
 
 func newWidth(resize func(pages int) error) width {
@@ -37,23 +36,22 @@ func (w *width) widen() {
 	}
 }
 
-// narrow the pipe between two records: xl looks for the next pages then, and the pipe is empty. If
-// it is not, the next call will do.
+// narrow shrinks the pipe. Call it between records, when the pipe is usually empty because xl is collecting the next
+// pages. If shrinking fails, the next call tries again.
 func (w *width) narrow() {
 	if w.pages > narrow && w.resize(narrow) == nil {
 		w.pages = narrow
 	}
 }
 
-// left is how many contents are not read of a pass until another one may begin, or the guest may be
-// suspended: more than the pipe holds.
+// left returns how many pages of a pass must stay unread to keep xl blocked. It is one more than the pipe holds.
 func (w *width) left() int { return w.pages + 1 }
 
-// holds tells whether xl waits at the end of a pass that has so many contents unread. A guest writes
-// more than one page in a pass, so that a narrow pipe always does.
+// holds reports whether the given number of unread pages blocks xl at the end of a pass. A narrow pipe always blocks
+// xl, because a guest dirties more than one page per pass.
 func (w *width) holds(contents int) bool { return w.pages == narrow || contents > w.pages }
 
-// resizer of a pipe.
+// resizer returns a function that sets the pipe's size in pages.
 func resizer(pipe *os.File) func(pages int) error {
 	return func(pages int) error {
 		raw, err := pipe.SyscallConn()

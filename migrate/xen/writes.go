@@ -14,23 +14,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writesPoll is how often a disk is asked for its writes. Most end within a millisecond.
+// writesPoll is the interval between checks for in-flight writes. Most writes complete within a millisecond.
 const writesPoll = time.Millisecond
 
-// AwaitWrites returns when no write is on its way to these block devices of this host.
+// AwaitWrites waits until the block devices have no in-flight writes.
 //
-// Dom0's kernel carries out a guest's requests after the guest is suspended, and after it is gone.
-// A guest that was moved sends again what had not been answered. If the old request came later, it
-// would undo what the guest has written since.
+// Dom0's kernel completes a guest's requests even after the guest is suspended or destroyed. A moved guest resubmits
+// its unanswered requests. If an old request completed after that, it could overwrite newer data.
 func AwaitWrites(ctx context.Context, devices []string) error {
-	return timeout.Poll(ctx, writesPoll, "the guest's last writes were on their way to its disks", func() (bool, error) {
-		writing, err := Writing(devices)
-		return !writing, err
-	})
+	return timeout.Poll(ctx, writesPoll, "the guest's last writes were on their way to its disks",
+		func() (bool, error) {
+			writing, err := Writing(devices)
+			return !writing, err
+		})
 }
 
-// Writing tells whether writes are on their way to any of the devices. To one that is gone there are
-// none: the kernel ends them when it removes a device.
+// Writing reports whether any of the block devices has in-flight writes. A device that no longer exists has none,
+// because the kernel ends them when it removes the device.
 func Writing(devices []string) (bool, error) {
 	for _, path := range devices {
 		var about unix.Stat_t
@@ -40,7 +40,7 @@ func Writing(devices []string) (bool, error) {
 			n, err = writesIn(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(about.Rdev), unix.Minor(about.Rdev)))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return false, fmt.Errorf("look for writes to disk %s: %w", path, err)
+			return false, fmt.Errorf("check disk %s for in-flight writes: %w", path, err)
 		}
 		if n > 0 {
 			return true, nil
@@ -49,7 +49,7 @@ func Writing(devices []string) (bool, error) {
 	return false, nil
 }
 
-// writesIn progress, as the kernel says in a device's folder: reads, then writes.
+// writesIn returns the number of in-flight writes from a device's sysfs folder. The file lists reads, then writes.
 func writesIn(folder string) (writes int, err error) {
 	text, err := os.ReadFile(filepath.Join(folder, "inflight"))
 	if err != nil {

@@ -6,8 +6,15 @@ import (
 	"testing"
 )
 
-func TestWritesOnTheirWayAreCounted(t *testing.T) {
-	for text, want := range map[string]int{"       0        0\n": 0, "       7        0\n": 0, "       1       12\n": 12, "": -1, "5\n": -1, "none at all": -1} {
+func TestCountsInFlightWrites(t *testing.T) {
+	for text, want := range map[string]int{
+		"       0        0\n": 0,
+		"       7        0\n": 0,
+		"       1       12\n": 12,
+		"":                    -1,
+		"5\n":                 -1,
+		"none at all":         -1,
+	} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "inflight"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -19,8 +26,8 @@ func TestWritesOnTheirWayAreCounted(t *testing.T) {
 	}
 }
 
-// A disk that was taken out must not keep its guest from ending.
-func TestADeviceThatIsGoneHasNoWrites(t *testing.T) {
+// A disk that has been removed must not block the guest's shutdown.
+func TestMissingDeviceHasNoWrites(t *testing.T) {
 	if writing, err := Writing([]string{filepath.Join(t.TempDir(), "gone")}); writing || err != nil {
 		t.Errorf("Writing() = %v, %v; want false", writing, err)
 	}

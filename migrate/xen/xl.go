@@ -12,55 +12,55 @@ import (
 	"time"
 )
 
-// xl is a run of it that takes as long as a move.
+// xl is an xl process that runs for the duration of a move.
 type xl struct {
-	cmd  *exec.Cmd
-	said lastLine
-	gone chan struct{} // closed when it has ended
+	cmd    *exec.Cmd
+	stderr lastLine
+	gone   chan struct{} // closed when it has ended
 }
 
-// OutputWait is for the programs that xl leaves behind, such as a disk's script that hangs, to close
-// its output, which they inherit.
+// OutputWait is how long to wait, after xl exits, for its children to close the output that they have inherited. An
+// example is a disk hotplug script that hangs.
 const OutputWait = time.Second
 
-// MaxOutput of an xl that answers a question, in bytes.
+// MaxOutput is the size limit, in bytes, of the output of an xl query.
 const MaxOutput = 1 << 20
 
-// Output of xl, up to MaxOutput.
+// Output is a buffer for xl's output. Writes beyond MaxOutput fail.
 type Output struct{ text bytes.Buffer }
 
 func (o *Output) Write(b []byte) (int, error) {
 	if o.text.Len()+len(b) > MaxOutput {
-		return 0, fmt.Errorf("it says more than %d bytes", MaxOutput)
+		return 0, fmt.Errorf("the output exceeds %d bytes", MaxOutput)
 	}
 	return o.text.Write(b)
 }
 
 func (o *Output) String() string { return o.text.String() }
 
-// startXL with arguments. It is not ended with this process: what it does then is its own, and
-// ours (package documentation).
+// startXL starts xl in its own session, so that it outlives this process. The package documentation describes what xl
+// does then.
 func startXL(prepare func(*exec.Cmd), args ...string) (*xl, error) {
 	x := &xl{cmd: exec.Command("xl", args...), gone: make(chan struct{})}
-	x.cmd.Stderr, x.cmd.WaitDelay = &x.said, OutputWait
+	x.cmd.Stderr, x.cmd.WaitDelay = &x.stderr, OutputWait
 	x.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	prepare(x.cmd)
 	if err := x.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start xl: %w", err)
 	}
 	go func() {
-		_ = x.cmd.Wait() // the messages and the domain's state say how it ended
+		_ = x.cmd.Wait() // the outcome comes from xl's messages and the domain's state
 		close(x.gone)
 	}()
 	return x, nil
 }
 
-// ended is an error that says why xl has.
+// ended returns the error for an unexpected exit of xl, with the last line that xl printed.
 func (x *xl) ended(doing string) error {
-	return fmt.Errorf("xl ended while %s: %s", doing, x.said.text())
+	return fmt.Errorf("xl ended while %s: %s", doing, x.stderr.text())
 }
 
-// lastLine passes on what xl prints, and keeps the last line.
+// lastLine is a writer that copies xl's output to standard error, and remembers the last line.
 type lastLine struct {
 	mu   sync.Mutex
 	line string
@@ -80,28 +80,33 @@ func (l *lastLine) text() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.line == "" {
-		return "it said nothing"
+		return "no output"
 	}
 	return l.line
 }
 
-// running is an error for a domain that does not run, by `xl list`:
+// running returns an error unless the domain is running. It parses the output of `xl list`:
 //
 //	Name    ID   Mem VCPUs	State	Time(s)
 //	g1       1   128     1	-b----	   3.2
 func running(ctx context.Context, domain string) error {
 	c := exec.CommandContext(ctx, "xl", "list", domain)
-	var out, said Output
-	c.Stdout, c.Stderr, c.WaitDelay = &out, &said, OutputWait
+	var out, stderr Output
+	c.Stdout, c.Stderr, c.WaitDelay = &out, &stderr, OutputWait
 	if err := c.Run(); err != nil {
-		return fmt.Errorf("xl list %s: %w: %.500s", domain, err, strings.TrimSpace(said.String()))
+		return fmt.Errorf("xl list %s: %w: %.500s", domain, err, strings.TrimSpace(stderr.String()))
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	words := strings.Fields(lines[len(lines)-1])
 	if len(lines) != 2 || len(words) != 6 || len(words[4]) != 6 {
-		return fmt.Errorf("xl list %s: its answer is not understood: %.500q", domain, out.String())
+		return fmt.Errorf("xl list %s: cannot parse the output: %.500q", domain, out.String())
 	}
-	for _, not := range [][2]string{{"c", "crashed"}, {"d", "being destroyed"}, {"s", "suspended or shut down"}, {"p", "paused"}} {
+	for _, not := range [][2]string{
+		{"c", "crashed"},
+		{"d", "being destroyed"},
+		{"s", "suspended or shut down"},
+		{"p", "paused"},
+	} {
 		if strings.Contains(words[4], not[0]) {
 			return fmt.Errorf("the guest is %s: only a running guest is moved", not[1])
 		}

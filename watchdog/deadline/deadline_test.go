@@ -12,8 +12,8 @@ func gooseEvery(period time.Duration) Expected {
 	return Expected{Kind: GOOSE, Ref: "P/LLN0$GO$g", MaxTime: period}
 }
 
-// heard is a stream that was heard from 0 on, with a frame each period, up to the end.
-func heard(e Expected, period, end time.Duration, f Frame) Stream {
+// streamWithFrames returns a stream that has received one frame per period from time 0 to end.
+func streamWithFrames(e Expected, period, end time.Duration, f Frame) Stream {
 	s := Watch(e, 0)
 	for at := time.Duration(0); at <= end; at += period {
 		s.Receive(at, f)
@@ -21,7 +21,7 @@ func heard(e Expected, period, end time.Duration, f Frame) Stream {
 	return s
 }
 
-func TestAStreamIsJudgedByItsShorterDeadline(t *testing.T) {
+func TestShorterDeadlineApplies(t *testing.T) {
 	slow := Frame{Lives: 4 * time.Second}
 	for _, c := range []struct {
 		what    string
@@ -36,20 +36,21 @@ func TestAStreamIsJudgedByItsShorterDeadline(t *testing.T) {
 		{"no MaxTime: timeAllowedToLive alone", 0, slow, 4000 * ms, OnTime},
 		{"no MaxTime, beyond timeAllowedToLive", 0, slow, 4001 * ms, Lost},
 		{"timeAllowedToLive is the shorter one", time.Second, Frame{Lives: 12 * ms}, 13 * ms, Lost},
-		{"timeAllowedToLive is not said", 0, Frame{}, 4001 * ms, Lost},
+		{"no timeAllowedToLive", 0, Frame{}, 4001 * ms, Lost},
 		{"in test", time.Second, Frame{Lives: time.Second, Flaw: InTest, Why: "w"}, 0, InTest},
 		{"simulated", time.Second, Frame{Lives: time.Second, Flaw: Simulated, Why: "w"}, 0, Simulated},
 		{"quality not good", time.Second, Frame{Lives: time.Second, Flaw: Invalid, Why: "w"}, 0, Invalid},
-		{"lost, and in test before", time.Second, Frame{Lives: time.Second, Flaw: InTest, Why: "w"}, 2 * time.Second, Lost},
+		{"lost, and in test before", time.Second, Frame{Lives: time.Second, Flaw: InTest, Why: "w"}, 2 * time.Second,
+			Lost},
 	} {
-		s := heard(gooseEvery(c.maxTime), 10*ms, time.Second, c.frame)
+		s := streamWithFrames(gooseEvery(c.maxTime), 10*ms, time.Second, c.frame)
 		if r := s.Judge(time.Second + c.silence); r.State != c.want || (r.Why == "") != (c.want == OnTime) {
-			t.Errorf("%s: Judge() = %s (%s); want %s", c.what, r.State, r.Why, c.want)
+			t.Errorf("%s: Evaluate() = %s (%s); want %s", c.what, r.State, r.Why, c.want)
 		}
 	}
 }
 
-func TestAStreamThatWasNeverHeardIsUnknownFirstAndThenLost(t *testing.T) {
+func TestNoFramesUnknownThenLost(t *testing.T) {
 	s := Watch(gooseEvery(time.Second), 10*time.Second)
 	if r := s.Judge(11 * time.Second); r.State != Unknown {
 		t.Errorf("after 1 s: %s; want %s", r.State, Unknown)
@@ -59,40 +60,46 @@ func TestAStreamThatWasNeverHeardIsUnknownFirstAndThenLost(t *testing.T) {
 	}
 }
 
-func TestAListenerThatWasStarvedSaysUnknownAndNotLate(t *testing.T) {
-	s := heard(gooseEvery(time.Second), time.Second, 10*time.Second, Frame{Lives: 3 * time.Second})
+func TestStarvedReceiverIsUnknown(t *testing.T) {
+	s := streamWithFrames(gooseEvery(time.Second), time.Second, 10*time.Second, Frame{Lives: 3 * time.Second})
 	s.Starved(3 * time.Second)
-	for silence, want := range map[time.Duration]State{time.Second: OnTime, 4 * time.Second: Unknown, 5 * time.Second: Late, 7 * time.Second: Lost} {
+	for silence, want := range map[time.Duration]State{
+		time.Second:     OnTime,
+		4 * time.Second: Unknown,
+		5 * time.Second: Late,
+		7 * time.Second: Lost,
+	} {
 		if r := s.Judge(10*time.Second + silence); r.State != want {
-			t.Errorf("silent for %v, 3 s of it not listened to: %s (%s); want %s", silence, r.State, r.Why, want)
+			t.Errorf("gap of %v, receiver starved for 3 s: %s (%s); want %s", silence, r.State, r.Why, want)
 		}
 	}
 	s.Receive(14*time.Second, Frame{Lives: 3 * time.Second})
 	if r := s.Judge(14 * time.Second); r.State != OnTime || r.Lates != 0 {
-		t.Errorf("heard again: %s, %d times late; want on time, and never late", r.State, r.Lates)
+		t.Errorf("after the next frame: %s, %d times late; want on time, and never late", r.State, r.Lates)
 	}
 	if r := s.Judge(16 * time.Second); r.State != Late {
-		t.Errorf("2 s later: %s; want late, the former starving does not count", r.State)
+		t.Errorf("2 s later: %s; want late, because starvation before the last frame does not count", r.State)
 	}
 }
 
-func TestWhatHappenedIsCounted(t *testing.T) {
-	s := heard(gooseEvery(time.Second), time.Second, 3*time.Second, Frame{Lives: 3 * time.Second})
+func TestCounters(t *testing.T) {
+	s := streamWithFrames(gooseEvery(time.Second), time.Second, 3*time.Second, Frame{Lives: 3 * time.Second})
 	s.Receive(5*time.Second, Frame{Lives: 3 * time.Second, Missed: 1})
 	s.Receive(6*time.Second, Frame{Lives: 3 * time.Second, Restarted: true, NewState: true})
 	r := s.Judge(6500 * ms)
-	if r.Frames != 6 || r.Missed != 1 || r.Lates != 1 || r.Restarts != 1 || r.Between != time.Second || r.Silence != 500*ms || r.Deadline != 1500*ms {
-		t.Errorf("Judge() = %+v", r)
+	if r.Frames != 6 || r.Missed != 1 || r.Lates != 1 || r.Restarts != 1 || r.Between != time.Second ||
+		r.Silence != 500*ms || r.Deadline != 1500*ms {
+		t.Errorf("Evaluate() = %+v", r)
 	}
 }
 
-func TestSampledValuesAreLateByWhatIsMissing(t *testing.T) {
+func TestMissingSamplesAreLate(t *testing.T) {
 	expected := Expected{Kind: SV, Ref: "MU01", RatePerS: 4000}
 	for _, c := range []struct {
 		missed int
 		want   State
 	}{{0, OnTime}, {4, OnTime}, {5, Late}} {
-		s := heard(expected, 250*time.Microsecond, time.Second, Frame{})
+		s := streamWithFrames(expected, 250*time.Microsecond, time.Second, Frame{})
 		s.Receive(time.Second+ms, Frame{Missed: c.missed})
 		if r := s.Judge(time.Second + 2*ms); r.State != c.want {
 			t.Errorf("%d samples missing: %s (%s); want %s", c.missed, r.State, r.Why, c.want)
@@ -109,7 +116,7 @@ func TestSampledValuesAreLateByWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestAPartnerIsAbleWhenAllItsStreamsAre(t *testing.T) {
+func TestAbleNeedsAllStreamsOnTime(t *testing.T) {
 	good := Result{Expected: gooseEvery(time.Second), State: OnTime}
 	if why := Able("main2", []Result{good, good}); why != "" {
 		t.Errorf("Able() = %q; want able", why)
@@ -122,9 +129,9 @@ func TestAPartnerIsAbleWhenAllItsStreamsAre(t *testing.T) {
 	}
 }
 
-// The burst of a simulator, and its timeAllowedToLive (facts measured on the wire).
-func TestAStopWaitsUntilABurstIsOver(t *testing.T) {
-	s := heard(gooseEvery(time.Second), time.Second, 10*time.Second, Frame{Lives: 3 * time.Second})
+// The timeAllowedToLive values are those of a simulator's burst, measured on the wire.
+func TestBurstDelaysPause(t *testing.T) {
+	s := streamWithFrames(gooseEvery(time.Second), time.Second, 10*time.Second, Frame{Lives: 3 * time.Second})
 	event := 10*time.Second + 300*ms
 	at := event
 	allowed := time.Duration(-1)
@@ -136,18 +143,18 @@ func TestAStopWaitsUntilABurstIsOver(t *testing.T) {
 		at += lives * ms / 3
 	}
 	if allowed != 252*ms {
-		t.Errorf("a stop of 300 ms is allowed %v after the event; want 252 ms: from there on a frame comes before subscribers give up", allowed)
+		t.Errorf("a pause of 300 ms is first allowed %v after the event; want 252 ms", allowed)
 	}
 }
 
-func TestAShortLifeThatIsUsualIsNoBurst(t *testing.T) {
-	s := heard(gooseEvery(10*ms), 10*ms, time.Second, Frame{Lives: 30 * ms, NewState: true})
+func TestSteadyShortTTLIsNoBurst(t *testing.T) {
+	s := streamWithFrames(gooseEvery(10*ms), 10*ms, time.Second, Frame{Lives: 30 * ms, NewState: true})
 	if why := s.Burst(time.Second, 300*ms); why != "" {
 		t.Errorf("Burst() = %q; want none: waiting would not help", why)
 	}
-	s = heard(gooseEvery(0), 100*ms, time.Second, Frame{Lives: 3 * time.Second})
+	s = streamWithFrames(gooseEvery(0), 100*ms, time.Second, Frame{Lives: 3 * time.Second})
 	s.Receive(1100*ms, Frame{Lives: 200 * ms, NewState: true})
 	if s.Burst(1200*ms, 300*ms) == "" || s.Burst(5*time.Second, 300*ms) != "" {
-		t.Error("a publisher that keeps a shorter life is waited for longer than its former life")
+		t.Error("Burst() must end after the old timeAllowedToLive if the publisher keeps a shorter one")
 	}
 }

@@ -1,13 +1,12 @@
-// Package deadline judges whether protection keeps its deadlines, by the GOOSE and Sampled
-// Values streams that guests and their partners publish. It is pure: frames and times come in
-// as values, of a clock that never goes back.
+// Package deadline checks whether the GOOSE and Sampled Values streams of guests and their partners arrive on time.
+// It does no I/O. The caller passes in frames and times from a monotonic clock.
 //
-// A GOOSE stream is late when nothing was heard for the shorter of its timeAllowedToLive and
-// its MaxTime with half of it added: timeAllowedToLive alone is 3 to 40 s at relays in service,
-// too long for a decision about a protection. It is lost when timeAllowedToLive is over, which
-// is when its subscribers give it up. A Sampled Values stream is late when samples are missing.
+// A GOOSE stream is late when no frame has arrived for its timeAllowedToLive or for 1.5 times its MaxTime, whichever
+// is shorter. On relays in service timeAllowedToLive is 3 to 40 s, which alone is too long for decisions about
+// protection. The stream is lost when timeAllowedToLive has expired, because its subscribers then give up on it.
+// A Sampled Values stream is late when samples are missing.
 //
-// Starved is not dead: whoever listens says up to when it has taken in every frame (Look), and
-// for how long it was kept from running. That time is taken off a silence before it counts;
-// where it decides, the state is Unknown, never Late.
+// A receiver that was starved of CPU must not blame the publisher. The caller reports up to what time it has
+// processed all frames, and for how long it could not run. That time is subtracted from a gap in the stream. If the
+// deadline is exceeded only without this correction, the state is Unknown, not Late.
 package deadline

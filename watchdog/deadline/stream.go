@@ -6,73 +6,74 @@ import (
 	"time"
 )
 
-// Kind of a stream.
+// Kind is the protocol of a stream.
 type Kind string
 
-// Kinds.
+// The kinds of streams.
 const (
 	GOOSE     Kind = "goose"
 	SV        Kind = "sv"
-	Heartbeat Kind = "heartbeat" // of the guest itself, to its own host
+	Heartbeat Kind = "heartbeat" // sent by a guest to its own host
 )
 
-// Expected is what is known of a stream before it is heard.
+// Expected describes a stream as it is configured, before any frame is received.
 type Expected struct {
 	Kind Kind
 	// Ref is GOOSE's gocbRef, or the svID of Sampled Values.
 	Ref string
-	// MaxTime between two frames when nothing changes; 0: not known, timeAllowedToLive counts.
+	// MaxTime is the longest interval between two frames while the data do not change. If it is 0 (unknown),
+	// only timeAllowedToLive applies.
 	MaxTime time.Duration
-	// RatePerS of samples.
+	// RatePerS is the number of samples per second of a Sampled Values stream.
 	RatePerS int
 }
 
-// Frame is what one frame says of its publisher.
+// Frame holds the properties of one received frame that matter for monitoring.
 type Frame struct {
-	// Lives is timeAllowedToLive.
+	// Lives is the frame's timeAllowedToLive.
 	Lives time.Duration
-	// NewState: an event has changed the data, and a burst of repetitions follows.
+	// NewState is true if an event has changed the data. A burst of repetitions follows.
 	NewState bool
-	// Restarted: the publisher's numbers began anew.
+	// Restarted is true if the publisher's state and sequence numbers have started over.
 	Restarted bool
-	// Missed frames or samples before this one.
+	// Missed is the number of frames or samples that were lost before this frame.
 	Missed int
-	// Flaw is InTest, Simulated or Invalid, with Why, when the frame came in time and proves
-	// nothing all the same; "" when it does.
+	// Flaw is InTest, Simulated or Invalid if the frame does not show a healthy publisher even though it is on
+	// time. Why then gives the reason. Flaw is empty for a good frame.
 	Flaw State
 	Why  string
 }
 
 const (
-	// usualLife stands for a timeAllowedToLive that is not known: twice the 2 s after which
-	// most publishers repeat a stable state.
+	// usualLife is the default for an unknown timeAllowedToLive. Most publishers repeat a stable state every 2 s,
+	// and this is twice that interval.
 	usualLife = 4 * time.Second
-	// svSilence is how long Sampled Values may be silent: 400 samples at 4000/s.
+	// svSilence is the longest allowed gap in a Sampled Values stream: 400 samples at 4000/s.
 	svSilence = 100 * time.Millisecond
 	// svWindow is the time in which missing samples are counted.
 	svWindow = time.Second
-	// svLostPerMille of the samples in a window may be missing.
+	// svLostPerMille is how many of 1000 samples in a window may be missing.
 	svLostPerMille = 1
 )
 
-// Stream is one that is watched. It is not safe for concurrent use.
+// Stream tracks the timing of one monitored stream. It is not safe for concurrent use.
 type Stream struct {
 	Expected
 
-	begun   time.Duration
-	heard   bool
-	last    Frame
-	at      time.Duration // of the last frame
-	starved time.Duration // since then, in which the listener did not run
-	between time.Duration // the last two frames
-	steady  time.Duration // the longest timeAllowedToLive since the publisher began
-	event   time.Duration // of the last new state
-	window  window
+	begun    time.Duration
+	received bool
+	last     Frame
+	at       time.Duration // arrival time of the last frame
+	starved  time.Duration // how long the receiver could not run since the last frame
+	between  time.Duration // interval between the last two frames
+	steady   time.Duration // the longest timeAllowedToLive since the publisher began
+	event    time.Duration // time of the last state change
+	window   window
 
 	frames, missed, lates, restarts uint64
 }
 
-// window counts missing samples, in the second that runs and in the one before.
+// window counts the missing samples of the current second and of the previous second.
 type window struct {
 	begun        time.Duration
 	now, earlier int
@@ -89,15 +90,15 @@ func (w *window) count(at time.Duration, missed int) {
 	w.now += missed
 }
 
-// Watch begins at now.
+// Watch returns a Stream whose monitoring starts at time now.
 func Watch(e Expected, now time.Duration) Stream {
 	return Stream{Expected: e, begun: now, at: now}
 }
 
-// Receive takes in a frame that arrived at that time.
+// Receive records a frame that arrived at the given time.
 func (s *Stream) Receive(at time.Duration, f Frame) {
 	at = max(at, s.at)
-	if s.heard {
+	if s.received {
 		s.between = at - s.at
 		if s.between-s.starved > s.deadline() {
 			s.lates++
@@ -114,13 +115,13 @@ func (s *Stream) Receive(at time.Duration, f Frame) {
 	s.missed += uint64(f.Missed)
 	s.frames++
 	s.steady = max(s.steady, f.Lives)
-	s.heard, s.last, s.at, s.starved = true, f, at, 0
+	s.received, s.last, s.at, s.starved = true, f, at, 0
 }
 
-// Starved: the listener was kept from running for that long.
+// Starved records that the receiver could not run for the duration d.
 func (s *Stream) Starved(d time.Duration) { s.starved += d }
 
-// lives is how long subscribers wait for the next frame.
+// lives returns how long subscribers wait for the next frame.
 func (s *Stream) lives() time.Duration {
 	if s.Kind == SV {
 		return svSilence
@@ -128,7 +129,7 @@ func (s *Stream) lives() time.Duration {
 	return cmp.Or(s.last.Lives, usualLife)
 }
 
-// deadline of the next frame, from the last one.
+// deadline returns the longest allowed interval between the last frame and the next.
 func (s *Stream) deadline() time.Duration {
 	if s.MaxTime == 0 || s.Kind == SV {
 		return s.lives()
@@ -136,39 +137,47 @@ func (s *Stream) deadline() time.Duration {
 	return min(s.lives(), s.MaxTime+s.MaxTime/2)
 }
 
-// State of a stream.
+// State is the health of a stream.
 type State string
 
-// States. Only OnTime is healthy.
+// The states of a stream. Only OnTime is healthy.
 const (
 	OnTime    State = "on-time"
 	Late      State = "late"      // beyond its deadline, or samples are missing
-	Lost      State = "lost"      // its subscribers have given it up, or it was never heard
-	InTest    State = "test"      // the data's quality says test
+	Lost      State = "lost"      // its timeAllowedToLive has expired, or no frame was ever received
+	InTest    State = "test"      // the test bit is set in the data's quality
 	Simulated State = "simulated" // a test set publishes it
 	Invalid   State = "invalid"   // the data's quality is not good, or its configuration is not the expected one
-	Unknown   State = "unknown"   // whoever listens was late itself, or has just begun
+	Unknown   State = "unknown"   // the receiver itself was delayed, or monitoring has just started
 )
 
-// Result is a stream's state, and what it was judged by.
+// Result is a stream's state, with the measurements that it is based on.
 type Result struct {
 	Expected
 	State State
-	// Why in a sentence, for every state but OnTime.
+	// Why explains the state in a sentence. It is empty for OnTime.
 	Why string
-	// Silence since the last frame, and between the last two.
+	// Silence is the time since the last frame. Between is the interval between the last two frames.
 	Silence, Between time.Duration
-	// Deadline for the next frame, from the last one.
+	// Deadline is the longest allowed interval between the last frame and the next.
 	Deadline time.Duration
-	// Missed frames or samples; Lates is how often a deadline was exceeded; Restarts of the
-	// publisher. All since the watch began.
+	// These counters start when monitoring starts: received frames, missed frames or samples, exceeded deadlines,
+	// and restarts of the publisher.
 	Frames, Missed, Lates, Restarts uint64
 }
 
-// Judge the stream as it was at looked: every frame that came before has been received.
-func (s *Stream) Judge(looked time.Duration) Result {
-	r := Result{Expected: s.Expected, Silence: max(0, looked-s.at), Between: s.between, Deadline: s.deadline(),
-		Frames: s.frames, Missed: s.missed, Lates: s.lates, Restarts: s.restarts}
+// Judge returns the stream's state at time now. All earlier frames must have been passed to Receive.
+func (s *Stream) Judge(now time.Duration) Result {
+	r := Result{
+		Expected: s.Expected,
+		Silence:  max(0, now-s.at),
+		Between:  s.between,
+		Deadline: s.deadline(),
+		Frames:   s.frames,
+		Missed:   s.missed,
+		Lates:    s.lates,
+		Restarts: s.restarts,
+	}
 	r.State, r.Why = s.state(r.Silence)
 	return r
 }
@@ -176,20 +185,21 @@ func (s *Stream) Judge(looked time.Duration) Result {
 func (s *Stream) state(silence time.Duration) (State, string) {
 	proved := silence - s.starved
 	switch {
-	case !s.heard && proved <= s.deadline():
-		return Unknown, "not heard yet: it is listened to for " + text(silence) + " only"
-	case !s.heard:
-		return Lost, "not heard since " + text(silence)
+	case !s.received && proved <= s.deadline():
+		return Unknown, "no frame received yet; monitoring started only " + text(silence) + " ago"
+	case !s.received:
+		return Lost, "no frame received since monitoring started " + text(silence) + " ago"
 	case proved > s.lives():
 		return Lost, "silent for " + text(silence) + ", its subscribers wait for " + text(s.lives())
 	case proved > s.deadline():
 		return Late, "silent for " + text(silence) + ", a frame is due every " + text(s.MaxTime)
 	case silence > s.deadline():
-		return Unknown, "silent for " + text(silence) + ", but this host was too busy to listen for " + text(s.starved) + " of it"
+		return Unknown, "silent for " + text(silence) + ", but this host was too busy to listen for " +
+			text(s.starved) + " of that time"
 	case s.last.Flaw != "":
 		return s.last.Flaw, s.last.Why
 	case s.Kind == SV && s.lossy():
-		return Late, fmt.Sprintf("%d samples are missing since at most 2 s", s.window.now+s.window.earlier)
+		return Late, fmt.Sprintf("%d samples are missing in the last 2 s", s.window.now+s.window.earlier)
 	}
 	return OnTime, ""
 }
@@ -198,7 +208,7 @@ func (s *Stream) lossy() bool {
 	return (s.window.now+s.window.earlier)*1000 > s.RatePerS*svLostPerMille
 }
 
-// text of a duration, for people.
+// text formats a duration for messages.
 func text(d time.Duration) string {
 	if d < time.Second {
 		return fmt.Sprintf("%d ms", d.Milliseconds())

@@ -11,38 +11,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Holder is a host's holder as the daemon sees it.
+// Holder is the daemon's client for the holder, the process that keeps the watchdog device open.
 type Holder struct {
 	Socket  string        // in the run directory, at most 107 bytes
 	Device  string        // path of the watchdog
-	Timeout time.Duration // to ask the driver for; Watchdog.Timeout returns what it runs with
-	// Start starts the holder's process, which must outlive this one. It need
-	// not wait for it.
+	Timeout time.Duration // requested timeout; Watchdog.Timeout returns the actual one
+	// Start starts the holder process, which must outlive the caller. Start need not wait until it listens.
 	Start func() error
 }
 
-// Bounds of asking. A holder that was just started took 10 ms; one that does
-// not answer is not waited for longer than a pet may be late.
+// Timeouts for requests to the holder. Starting a holder was measured at 10 ms. The daemon waits for an
+// unresponsive holder no longer than a pet may be delayed.
 const (
 	holderStart  = 2 * time.Second
 	holderAnswer = 2 * time.Second
 	holderPoll   = 5 * time.Millisecond
 )
 
-// Open asks the holder for the device, and starts one where none answers. The
-// first Open of a boot arms the watchdog; it is refused once CLOCK_BOOTTIME has
-// passed notAfter (0: no limit). idle says that no guest runs on this host, so
-// that a device that cannot be used may be disarmed again.
+// Open requests the device from the holder process, and starts that process if none is listening. The first Open
+// after boot arms the watchdog. Open fails once CLOCK_BOOTTIME has passed notAfter; 0 means no limit. Set idle if no
+// guest runs on this host. An unusable device may then be disarmed again.
 func (h Holder) Open(notAfter time.Duration, idle bool) (*Watchdog, error) {
 	c, err := h.dial()
 	if err != nil {
-		return nil, fmt.Errorf("watchdog %s: reach its holder: %w", h.Device, err)
+		return nil, fmt.Errorf("watchdog %s: connect to the holder process: %w", h.Device, err)
 	}
 	defer c.Close()
 	if err := sameUser(c); err != nil {
-		return nil, fmt.Errorf("watchdog %s: its holder at %s is not ours: %w", h.Device, h.Socket, err)
+		return nil, fmt.Errorf("watchdog %s: untrusted holder process at %s: %w", h.Device, h.Socket, err)
 	}
-	return h.ask(c, request{Version: holderVersion, Device: h.Device, TimeoutMs: h.Timeout.Milliseconds(), NotAfterNs: int64(notAfter), Idle: idle})
+	return h.ask(c, request{
+		Version:    holderVersion,
+		Device:     h.Device,
+		TimeoutMs:  h.Timeout.Milliseconds(),
+		NotAfterNs: int64(notAfter),
+		Idle:       idle,
+	})
 }
 
 // dial connects to the holder, or starts one and waits until it listens.
@@ -58,19 +62,19 @@ func (h Holder) dial() (*net.UnixConn, error) {
 		}
 		if !started {
 			if err := h.Start(); err != nil {
-				return nil, fmt.Errorf("start it: %w", err)
+				return nil, fmt.Errorf("start the process: %w", err)
 			}
 			started = true
 		}
 		if time.Now().After(end) {
-			return nil, fmt.Errorf("it was started and does not listen after %v: %w", holderStart, err)
+			return nil, fmt.Errorf("the process is not listening %v after its start: %w", holderStart, err)
 		}
 	}
 }
 
 func (h Holder) ask(c *net.UnixConn, r request) (*Watchdog, error) {
 	fail := func(err error) (*Watchdog, error) {
-		return nil, fmt.Errorf("watchdog %s: ask its holder: %w", h.Device, err)
+		return nil, fmt.Errorf("watchdog %s: request the device from the holder process: %w", h.Device, err)
 	}
 	b, err := json.Marshal(r)
 	if err != nil {
@@ -94,19 +98,19 @@ func (h Holder) ask(c *net.UnixConn, r request) (*Watchdog, error) {
 	var a reply
 	switch err := json.Unmarshal(packet[:n], &a); {
 	case err != nil:
-		err = fmt.Errorf("its answer is not understood: %w", err)
+		err = fmt.Errorf("decode the reply: %w", err)
 		return fail(errors.Join(err, closeFile(file)))
 	case a.Error != "":
 		return nil, errors.Join(errors.New(a.Error), closeFile(file))
 	case file == nil:
-		return fail(errors.New("its answer carries no descriptor"))
+		return fail(errors.New("the reply contains no file descriptor"))
 	case a.TimeoutMs < 1:
-		return fail(errors.Join(errors.New("its answer carries no timeout"), file.Close()))
+		return fail(errors.Join(errors.New("the reply contains no timeout"), file.Close()))
 	}
 	return &Watchdog{file, time.Duration(a.TimeoutMs) * time.Millisecond}, nil
 }
 
-// descriptor takes the one file out of control messages; nil when there is none.
+// descriptor returns the file that the socket control messages in oob carry, or nil if there are none.
 func descriptor(oob []byte, name string) (*os.File, error) {
 	if len(oob) == 0 {
 		return nil, nil
@@ -122,7 +126,7 @@ func descriptor(oob []byte, name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(fds) != 1 { // there is room for one: the kernel has dropped others
+	if len(fds) != 1 { // the buffer holds one descriptor; the kernel drops any others
 		return nil, fmt.Errorf("%d descriptors, want one", len(fds))
 	}
 	return os.NewFile(uintptr(fds[0]), name), nil

@@ -10,24 +10,23 @@ import (
 	"time"
 )
 
-// Description of a watchdog, as far as the kernel tells it without the device being
-// opened, which would arm it.
+// Description holds what sysfs reports about a watchdog. Reading it does not open the device, which would arm it.
 type Description struct {
 	Device string
 	// Numbered is the device's other name, /dev/watchdogN. It equals Device when there is none.
 	Numbered string
-	// Known: the kernel has attributes of it (CONFIG_WATCHDOG_SYSFS). What follows is
-	// empty otherwise.
+	// Known is true if sysfs has attributes for the device (CONFIG_WATCHDOG_SYSFS). Otherwise the fields below
+	// are empty.
 	Known    bool
-	Identity string // of the driver
-	// Timeout that is set now. Min and Max that the driver takes; Max 0: it names none.
+	Identity string // the driver's name
+	// Timeout is the current timeout. Min and Max are the driver's limits. Max is 0 if the driver reports none.
 	Timeout, Min, Max time.Duration
-	// Disarms says why the driver would stop the countdown when the device is closed; nil
-	// when it does not, or when the kernel does not tell (before Linux 6.4).
+	// Disarms is not nil if the driver would stop the countdown when the device is closed. It is always nil before
+	// Linux 6.4, which does not report this.
 	Disarms error
 }
 
-// Describe a watchdog. It fails where there is no such device.
+// Describe returns the description of a watchdog device. It returns an error if the device does not exist.
 func Describe(device string) (Description, error) { return describe("/sys", device) }
 
 func describe(sys, device string) (Description, error) {
@@ -37,10 +36,10 @@ func describe(sys, device string) (Description, error) {
 		return d, fmt.Errorf("watchdog %s does not exist", device)
 	}
 	if err != nil {
-		return d, fmt.Errorf("look at the watchdog: %w", err)
+		return d, fmt.Errorf("check the watchdog device: %w", err)
 	}
 	if info.Mode()&os.ModeCharDevice == 0 {
-		return d, fmt.Errorf("watchdog %s: it is no character device", device)
+		return d, fmt.Errorf("watchdog %s is not a character device", device)
 	}
 	a := attributesOf(sys, device)
 	identity, err := os.ReadFile(filepath.Join(a.dir, "identity"))
@@ -52,7 +51,7 @@ func describe(sys, device string) (Description, error) {
 		d.Numbered = filepath.Join("/dev", filepath.Base(real))
 	}
 	seconds := func(name string) time.Duration {
-		n, _ := a.number(name) // none: 0
+		n, _ := a.number(name) // 0 if the attribute is missing
 		return time.Duration(n) * time.Second
 	}
 	d.Timeout, d.Min, d.Max = seconds("timeout"), seconds("min_timeout"), seconds("max_timeout")

@@ -11,11 +11,11 @@ type Device interface {
 	Pet() error
 	// Timeout returns the time from a pet to the reset.
 	Timeout() time.Duration
-	// Close lets go of the device, and leaves it armed.
+	// Close releases the device and leaves it armed.
 	Close() error
 }
 
-// Watchdog is a descriptor of the armed Linux watchdog that the holder keeps.
+// Watchdog is a file descriptor of the armed Linux watchdog. The holder process keeps another one open.
 type Watchdog struct {
 	file    *os.File
 	timeout time.Duration
@@ -24,8 +24,8 @@ type Watchdog struct {
 // Timeout implements Device.
 func (w *Watchdog) Timeout() time.Duration { return w.timeout }
 
-// Pet restarts the countdown. It writes, since every driver takes that;
-// WDIOC_KEEPALIVE is an option. Any byte but 'V' will do.
+// Pet restarts the countdown. It writes a byte, because every driver supports that, while WDIOC_KEEPALIVE is
+// optional. Any byte except the magic close character 'V' works.
 func (w *Watchdog) Pet() error {
 	if _, err := w.file.Write([]byte{0}); err != nil {
 		return fmt.Errorf("pet the watchdog: %w", err)

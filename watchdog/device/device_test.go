@@ -18,17 +18,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The device of these tests is a regular file: its offset belongs to the open
-// file description, so that it tells whether two processes share one, and how
-// often it was petted.
+// These tests use a regular file as the device. The file offset belongs to the open file description, so it shows
+// whether two processes share the description, and how often they have petted.
 
-// role in the environment makes the test binary a holder or a daemon.
+// role is the environment variable that makes the test binary act as a holder or a daemon.
 const role = "BUMPLESS_DEV_TEST_ROLE"
 
 func TestMain(m *testing.M) {
 	switch os.Getenv(role) {
 	case "holder":
-		if err := newTestHolder(os.Args[2], &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 60}).listen(os.Args[1]); err != nil {
+		if err := newTestHolder(os.Args[2],
+			&fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 60}).listen(os.Args[1]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// testDaemon pets three times, says so, and hangs until it is killed.
+// testDaemon pets three times, prints a line, and blocks until it is killed.
 func testDaemon(socket, device string) {
 	w, err := testClient(socket, device).Open(0, true)
 	for i := 0; err == nil && i < 3; i++ {
@@ -59,9 +59,9 @@ type fakeDriver struct {
 	mu      sync.Mutex
 	flags   uint32
 	seconds int
-	step    int   // it rounds up to a multiple of this, if not 0
-	fixed   bool  // takes no other timeout
-	stop    error // of disarming
+	step    int   // if not 0, timeouts are rounded up to a multiple of step
+	fixed   bool  // the timeout cannot be changed
+	stop    error // the result of disarming
 	calls   []string
 }
 
@@ -92,7 +92,7 @@ func (d *fakeDriver) setOptions(bits int) error {
 	return nil
 }
 
-// shortDir is a directory whose path leaves room for a socket's name.
+// shortDir returns a temporary directory whose path is short enough for a unix socket.
 func shortDir(t *testing.T) string {
 	dir, err := os.MkdirTemp("", "wd")
 	if err != nil {
@@ -124,7 +124,7 @@ func testClient(socket, device string) Holder {
 	}}
 }
 
-// holderPID asks the kernel who listens at the socket.
+// holderPID returns the ID of the process that listens on the socket.
 func holderPID(t *testing.T, socket string) int {
 	c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: socket, Net: "unixpacket"})
 	if err != nil {
@@ -154,7 +154,7 @@ func offset(t *testing.T, w *Watchdog) int64 {
 	return n
 }
 
-func TestTheNextDaemonGetsTheDescriptionOfTheOneThatWasKilled(t *testing.T) {
+func TestDeviceSurvivesDaemonKill(t *testing.T) {
 	dir := shortDir(t)
 	socket, device := filepath.Join(dir, "s"), newDevice(t, dir)
 	daemon := exec.Command("/proc/self/exe", socket, device)
@@ -174,7 +174,7 @@ func TestTheNextDaemonGetsTheDescriptionOfTheOneThatWasKilled(t *testing.T) {
 	}
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil || line != "petted <nil>\n" {
-		t.Fatalf("the daemon says %q, %v", line, err)
+		t.Fatalf("the daemon printed %q, %v", line, err)
 	}
 	holder := holderPID(t, socket)
 	defer func() {
@@ -195,7 +195,7 @@ func TestTheNextDaemonGetsTheDescriptionOfTheOneThatWasKilled(t *testing.T) {
 	}
 	defer w.Close()
 	if n := offset(t, w); n != 3 {
-		t.Errorf("offset of the next daemon's descriptor = %d; want 3, the pets of the one before", n)
+		t.Errorf("offset of the next daemon's descriptor = %d; want 3, the previous daemon's pets", n)
 	}
 	if got := w.Timeout(); got != 4*time.Second {
 		t.Errorf("Timeout() = %v; want 4s", got)
@@ -205,47 +205,48 @@ func TestTheNextDaemonGetsTheDescriptionOfTheOneThatWasKilled(t *testing.T) {
 	}
 }
 
-func TestTheDeviceIsOpenedOnceAndOnlyWhenItIsAskedFor(t *testing.T) {
+func TestOpensOnceOnRequest(t *testing.T) {
 	device := newDevice(t, shortDir(t))
 	h := newTestHolder(device, &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 4})
 	if h.file != nil {
-		t.Fatal("a holder that nobody has asked has opened the device")
+		t.Fatal("the holder opened the device before the first request")
 	}
-	first, err := h.hand(ask(device))
+	first, err := h.acquire(ask(device))
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := h.hand(ask(device))
+	second, err := h.acquire(ask(device))
 	if err != nil || second != first {
-		t.Errorf("second hand() = %v, %v; want the file of the first", second, err)
+		t.Errorf("second acquire() = %v, %v; want the file of the first", second, err)
 	}
 	if err := h.file.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestADeviceIsNotOpenedOnceTheRightToPetHasEnded(t *testing.T) {
+func TestNoOpenAfterDeadline(t *testing.T) {
 	device := newDevice(t, shortDir(t))
 	d := &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 60}
 	h := newTestHolder(device, d)
 	h.now = func() time.Duration { return 10 * time.Second }
 	r := ask(device)
 	r.NotAfterNs = int64(9 * time.Second)
-	if _, err := h.hand(r); err == nil || h.file != nil || len(d.calls) > 0 {
-		t.Errorf("hand(ended a second ago) = %v, file %v, calls %v; want an error and nothing touched", err, h.file, d.calls)
+	if _, err := h.acquire(r); err == nil || h.file != nil || len(d.calls) > 0 {
+		t.Errorf("acquire(ended a second ago) = %v, file %v, calls %v; want an error and nothing touched",
+			err, h.file, d.calls)
 	}
 	r.NotAfterNs = int64(11 * time.Second)
-	if _, err := h.hand(r); err != nil {
-		t.Errorf("hand(ends in a second) = %v", err)
+	if _, err := h.acquire(r); err != nil {
+		t.Errorf("acquire(ends in a second) = %v", err)
 	}
 }
 
-func TestAnEqualTimeoutIsNotSetAgainSinceThatPets(t *testing.T) {
+func TestEqualTimeoutIsNotSetAgain(t *testing.T) {
 	device := newDevice(t, shortDir(t))
 	d := &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 60}
 	h := newTestHolder(device, d)
 	for range 2 {
-		if _, err := h.hand(ask(device)); err != nil {
+		if _, err := h.acquire(ask(device)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -254,12 +255,12 @@ func TestAnEqualTimeoutIsNotSetAgainSinceThatPets(t *testing.T) {
 	}
 }
 
-func TestDriversThatCannotFenceAreRefused(t *testing.T) {
+func TestRejectsUnsafeDrivers(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		driver *fakeDriver
 		sysfs  map[string]string
-		want   string // "" for taken
+		want   string // empty if the driver is accepted
 	}{
 		{"magic close", &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 4}, nil, ""},
 		{"no magic close", &fakeDriver{seconds: 4}, nil, "nowayout=1"},
@@ -278,7 +279,7 @@ func TestDriversThatCannotFenceAreRefused(t *testing.T) {
 	}
 }
 
-func TestReadyReturnsTheTimeoutThatTheDriverRunsWith(t *testing.T) {
+func TestReadyReturnsActualTimeout(t *testing.T) {
 	const s = time.Second
 	for _, c := range []struct {
 		name        string
@@ -295,7 +296,8 @@ func TestReadyReturnsTheTimeoutThatTheDriverRunsWith(t *testing.T) {
 		c.driver.flags = unix.WDIOF_MAGICCLOSE
 		got, err := attributes{}.ready("/dev/watchdog", c.driver, c.asked)
 		if err != nil || got != c.want || time.Duration(c.driver.seconds)*s != c.want {
-			t.Errorf("%s: ready(%v) = %v, %v with %d s in the driver; want %v", c.name, c.asked, got, err, c.driver.seconds, c.want)
+			t.Errorf("%s: ready(%v) = %v, %v with %d s in the driver; want %v",
+				c.name, c.asked, got, err, c.driver.seconds, c.want)
 		}
 	}
 }
@@ -310,7 +312,7 @@ func sysfs(t *testing.T, files map[string]string) attributes {
 	return attributes{dir}
 }
 
-func TestAKernelThatTellsLetsADriverBeRefusedUnopened(t *testing.T) {
+func TestCheckUnopened(t *testing.T) {
 	for _, c := range []struct {
 		files   map[string]string
 		refused bool
@@ -318,7 +320,7 @@ func TestAKernelThatTellsLetsADriverBeRefusedUnopened(t *testing.T) {
 		{map[string]string{"options": "0x8180\n", "nowayout": "0\n"}, false}, // magic close
 		{map[string]string{"options": "0x8080\n", "nowayout": "0\n"}, true},
 		{map[string]string{"options": "0x8080\n", "nowayout": "1\n"}, false},
-		{map[string]string{"nowayout": "0\n"}, false}, // before Linux 6.4: only opening tells
+		{map[string]string{"nowayout": "0\n"}, false}, // before Linux 6.4 the options are known only after opening
 	} {
 		if err := sysfs(t, c.files).checkUnopened("/dev/watchdog"); (err != nil) != c.refused {
 			t.Errorf("checkUnopened(%v) = %v; want refused: %v", c.files, err, c.refused)
@@ -326,15 +328,15 @@ func TestAKernelThatTellsLetsADriverBeRefusedUnopened(t *testing.T) {
 	}
 }
 
-func TestARefusedDeviceIsDisarmedOnlyWhereNoGuestRuns(t *testing.T) {
+func TestDisarmsOnlyWhenIdle(t *testing.T) {
 	for _, idle := range []bool{true, false} {
 		device := newDevice(t, shortDir(t))
 		d := &fakeDriver{seconds: 4}
 		h := newTestHolder(device, d)
 		r := ask(device)
 		r.Idle = idle
-		if _, err := h.hand(r); err == nil {
-			t.Fatal("a driver without magic close is taken")
+		if _, err := h.acquire(r); err == nil {
+			t.Fatal("a driver without magic close was accepted")
 		}
 		disarmed := h.file == nil && len(d.calls) == 1 && d.calls[0] == "disarm"
 		if disarmed != idle {
@@ -343,17 +345,17 @@ func TestARefusedDeviceIsDisarmedOnlyWhereNoGuestRuns(t *testing.T) {
 	}
 }
 
-func TestADeviceThatCannotBeDisarmedIsSaidToStayArmed(t *testing.T) {
+func TestReportsFailedDisarm(t *testing.T) {
 	device := newDevice(t, shortDir(t))
 	h := newTestHolder(device, &fakeDriver{seconds: 4, stop: unix.EBUSY})
 	r := ask(device)
 	r.Idle = true
-	if _, err := h.hand(r); err == nil || !strings.Contains(err.Error(), "stays armed") {
-		t.Errorf("hand() = %v; want it to say that the device stays armed", err)
+	if _, err := h.acquire(r); err == nil || !strings.Contains(err.Error(), "stays armed") {
+		t.Errorf("acquire() = %v; want an error that the device stays armed", err)
 	}
 }
 
-func TestRequestsThatAHolderCannotServeAreRefused(t *testing.T) {
+func TestRejectsInvalidRequests(t *testing.T) {
 	device := newDevice(t, shortDir(t))
 	for _, c := range []struct {
 		change func(*request)
@@ -366,8 +368,9 @@ func TestRequestsThatAHolderCannotServeAreRefused(t *testing.T) {
 	} {
 		h, r := newTestHolder(device, &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 4}), ask(device)
 		c.change(&r)
-		if _, err := h.hand(r); err == nil || !strings.Contains(err.Error(), c.want) || h.file != nil {
-			t.Errorf("hand(%+v) = %v, file %v; want an error with %q and the device unopened", r, err, h.file, c.want)
+		if _, err := h.acquire(r); err == nil || !strings.Contains(err.Error(), c.want) || h.file != nil {
+			t.Errorf("acquire(%+v) = %v, file %v; want an error with %q and the device unopened",
+				r, err, h.file, c.want)
 		}
 	}
 }
@@ -385,7 +388,7 @@ func serveHere(t *testing.T, h *holder, socket string) {
 	}
 }
 
-func TestASecondHolderLeavesTheFirstAlone(t *testing.T) {
+func TestSecondHolderExits(t *testing.T) {
 	dir := shortDir(t)
 	socket, device := filepath.Join(dir, "s"), newDevice(t, dir)
 	serveHere(t, newTestHolder(device, &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 4}), socket)
@@ -399,7 +402,7 @@ func TestASecondHolderLeavesTheFirstAlone(t *testing.T) {
 	w.Close()
 }
 
-func TestNonsenseDoesNotEndTheHolder(t *testing.T) {
+func TestHolderSurvivesGarbage(t *testing.T) {
 	dir := shortDir(t)
 	socket, device := filepath.Join(dir, "s"), newDevice(t, dir)
 	serveHere(t, newTestHolder(device, &fakeDriver{flags: unix.WDIOF_MAGICCLOSE, seconds: 4}), socket)
@@ -420,7 +423,7 @@ func TestNonsenseDoesNotEndTheHolder(t *testing.T) {
 	w.Close()
 }
 
-func TestAHolderOfAnotherKindOfAnswerIsAnError(t *testing.T) {
+func TestOpenFailsOnBadReply(t *testing.T) {
 	for _, answer := range []string{"{", `{"version":1}`, `{"version":1,"error":"not today"}`} {
 		socket := filepath.Join(shortDir(t), "s")
 		l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: socket, Net: "unixpacket"})
@@ -446,14 +449,19 @@ func TestAHolderOfAnotherKindOfAnswerIsAnError(t *testing.T) {
 	}
 }
 
-func TestAHolderThatDoesNotStartIsAnError(t *testing.T) {
-	h := Holder{Socket: filepath.Join(shortDir(t), "s"), Device: "/dev/watchdog", Timeout: time.Second, Start: func() error { return errors.New("no such program") }}
+func TestOpenFailsIfStartFails(t *testing.T) {
+	h := Holder{
+		Socket:  filepath.Join(shortDir(t), "s"),
+		Device:  "/dev/watchdog",
+		Timeout: time.Second,
+		Start:   func() error { return errors.New("no such program") },
+	}
 	if _, err := h.Open(0, true); err == nil || !strings.Contains(err.Error(), "no such program") {
 		t.Errorf("Open() = %v; want why the holder did not start", err)
 	}
 }
 
-func TestThePowerStripIsPettedByOrderOnly(t *testing.T) {
+func TestPowerStripNoImplicitPet(t *testing.T) {
 	socket := filepath.Join(shortDir(t), "strip")
 	l, err := net.Listen("unix", socket)
 	if err != nil {

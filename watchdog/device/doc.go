@@ -1,22 +1,18 @@
-// Package device is the watchdog as a device: Linux's /dev/watchdog
-// (Documentation/watchdog/watchdog-api.rst), or the power strip of the test
-// bed.
+// Package device drives the watchdog device: Linux's /dev/watchdog (Documentation/watchdog/watchdog-api.rst), or the
+// simulated power strip of the test bed.
 //
-// # Who keeps the device open
+// # The holder process
 //
-// Linux pets on more than an order to pet. open(2) starts the countdown anew,
-// and close(2) without "magic close" pets once more; a driver without magic
-// close and without nowayout even stops the countdown on close
-// (drivers/watchdog/watchdog_dev.c, watchdog_open and watchdog_release). So a
-// daemon that opened the device itself and crashed over and over would keep a
-// host alive that has lost the right to run its guests. Therefore the device is
-// opened once per boot, and a process of its own, the holder, keeps the open
-// file description:
+// Linux also pets the watchdog implicitly. open(2) restarts the countdown, and close(2) without "magic close" pets
+// once more. A driver with neither magic close nor nowayout even stops the countdown on close
+// (drivers/watchdog/watchdog_dev.c, watchdog_open and watchdog_release). A daemon that opened the device itself and
+// crashed repeatedly would thus keep a host alive that has lost the right to run guests. So the device is opened only
+// once per boot, by a separate process, the holder, which keeps the open file description:
 //
-//	          first descriptor asked for           Pet
+//	          first descriptor request             Pet
 //	(no file) ---------------------------> armed -------> armed, petted
-//	    ^            opened: the one pet     |  ^            |
-//	    |            that is not an order    |  +------------+ a daemon dies: nothing happens,
+//	    ^            opening is the only     |  ^            |
+//	    |            implicit pet            |  +------------+ a daemon dies: nothing happens,
 //	    |                                    |                 the countdown goes on
 //	    |                                    |
 //	    |                                    +-- no pet for the timeout --> reset
@@ -24,13 +20,12 @@
 //	    +--- refused driver, no guest -------+
 //	         here: stopped and closed
 //
-// The daemon asks the holder for a descriptor (SCM_RIGHTS over a unix socket)
-// when it carries out its first order to pet, or when no guest runs on its
-// host: a daemon without the right to run guests never causes the device to be
-// opened. The holder never pets by itself, and looks at the clock right before
-// what does: opening, and setting another timeout.
+// The daemon requests a descriptor from the holder (SCM_RIGHTS over a unix socket) before its first pet, or when no
+// guest runs on its host. A daemon that has guests but no right to run them never causes the device to be opened. The
+// holder never pets on its own. It checks the deadline right before the two operations that pet implicitly: opening
+// the device and changing the timeout.
 //
-// What is left: when the holder and the daemon are killed at the same moment,
-// the close pets once, with nobody's right. The host is reset one timeout after
-// that, and no later, since the next daemon opens nothing before it has a lease.
+// One gap remains. If the holder and the daemon are killed at the same moment, closing the device pets once without
+// authorization. The host is reset one timeout after that and no later, because the next daemon does not open the
+// device before it has a lease.
 package device

@@ -12,19 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// driver is what the holder asks of an open watchdog. Tests have another one
-// than Linux.
+// driver is the set of ioctls that the holder uses on an open watchdog. Tests use a fake.
 type driver interface {
-	// options are the WDIOF_ bits of WDIOC_GETSUPPORT.
+	// options returns the WDIOF_ bits of WDIOC_GETSUPPORT.
 	options() (uint32, error)
 	timeout() (seconds int, err error)
-	// setTimeout pets an armed watchdog.
+	// setTimeout sets the timeout. As a side effect, it pets an armed watchdog.
 	setTimeout(seconds int) error
 	// setOptions takes WDIOS_ bits.
 	setOptions(bits int) error
 }
 
-// linux is the driver behind a file descriptor.
+// linux implements driver with ioctls on a file descriptor.
 type linux struct{ fd int }
 
 func (l linux) options() (uint32, error) {
@@ -45,16 +44,16 @@ func (l linux) setOptions(bits int) error {
 	return unix.IoctlSetPointerInt(l.fd, unix.WDIOC_SETOPTIONS, bits)
 }
 
-// attributes of a watchdog in sysfs (Documentation/ABI/testing/sysfs-class-watchdog):
-// they are read without opening the device.
+// attributes reads a watchdog's sysfs attributes (Documentation/ABI/testing/sysfs-class-watchdog) without opening
+// the device.
 type attributes struct{ dir string }
 
-// attributesOf finds them under sys ("/sys"). The old name /dev/watchdog is
-// the misc device 10:130, and always the first watchdog.
+// attributesOf locates the device's attributes under sys, normally "/sys". The legacy name /dev/watchdog is the misc
+// device 10:130 and always refers to the first watchdog.
 func attributesOf(sys, device string) attributes {
 	var st unix.Stat_t
 	if err := unix.Stat(device, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFCHR {
-		return attributes{} // opening it will say what is wrong
+		return attributes{} // opening the device will report the error
 	}
 	major, minor := unix.Major(st.Rdev), unix.Minor(st.Rdev)
 	if major == 10 && minor == 130 {
@@ -63,7 +62,7 @@ func attributesOf(sys, device string) attributes {
 	return attributes{filepath.Join(sys, fmt.Sprintf("dev/char/%d:%d", major, minor))}
 }
 
-// number of an attribute; ok is false where the kernel or driver has none.
+// number returns the value of a numeric attribute. ok is false if the kernel or driver does not provide it.
 func (a attributes) number(name string) (n uint64, ok bool) {
 	if a.dir == "" {
 		return 0, false
@@ -76,8 +75,7 @@ func (a attributes) number(name string) (n uint64, ok bool) {
 	return n, err == nil
 }
 
-// staysArmed says why the driver would be disarmed by the end of the process
-// that holds it, or nil.
+// staysArmed returns an error if the driver disarms the watchdog when the process that holds it exits.
 func (a attributes) staysArmed(device string, options uint32) error {
 	if options&unix.WDIOF_MAGICCLOSE != 0 {
 		return nil
@@ -85,12 +83,13 @@ func (a attributes) staysArmed(device string, options uint32) error {
 	if on, ok := a.number("nowayout"); ok && on == 1 {
 		return nil
 	}
-	return fmt.Errorf("watchdog %s: its driver stops the countdown when the device is closed, so that a host that has lost its right to run guests would not be reset: "+
-		"load the driver with nowayout=1, or write 1 to /sys/class/watchdog/watchdogN/nowayout before the daemon starts", device)
+	return fmt.Errorf("watchdog %s: its driver stops the countdown when the device is closed, "+
+		"so a host that has lost its right to run guests would not be reset; load the driver with nowayout=1, "+
+		"or write 1 to /sys/class/watchdog/watchdogN/nowayout before the daemon starts", device)
 }
 
-// checkUnopened refuses what can be refused without opening the device, which
-// would arm it. Kernels before 6.4 have no attribute for it.
+// checkUnopened rejects an unsuitable driver without opening the device, which would arm it. Kernels before 6.4 lack
+// the necessary attribute, and always pass.
 func (a attributes) checkUnopened(device string) error {
 	options, ok := a.number("options")
 	if !ok {
@@ -104,7 +103,7 @@ func (a attributes) checkUnopened(device string) error {
 func (a attributes) ready(device string, d driver, want time.Duration) (time.Duration, error) {
 	options, err := d.options()
 	if err != nil {
-		return 0, fmt.Errorf("watchdog %s: ask what its driver can do: %w (is it a watchdog?)", device, err)
+		return 0, fmt.Errorf("watchdog %s: read the driver's capabilities: %w (is it a watchdog?)", device, err)
 	}
 	if err := a.staysArmed(device, options); err != nil {
 		return 0, err
@@ -115,7 +114,7 @@ func (a attributes) ready(device string, d driver, want time.Duration) (time.Dur
 	}
 	// Enable a device that giveUp has stopped. For an enabled device this has no effect.
 	err = d.setOptions(unix.WDIOS_ENABLECARD)
-	if err != nil && !notThere(err) {
+	if err != nil && !isUnsupported(err) {
 		return 0, fmt.Errorf("arm watchdog %s: %w", device, err)
 	}
 	return timeout, nil
@@ -135,12 +134,12 @@ func setTimeout(device string, d driver, want time.Duration) (time.Duration, err
 		actual, err = d.timeout()
 	}
 	if err != nil {
-		return 0, fmt.Errorf("watchdog %s: read its timeout: %w (the failover delay rests on it)", device, err)
+		return 0, fmt.Errorf("watchdog %s: read its timeout: %w (the failover delay depends on it)", device, err)
 	}
 	return time.Duration(actual) * time.Second, nil
 }
 
-// notThere: the driver has no such operation.
-func notThere(err error) bool {
+// isUnsupported reports whether err means that the driver does not support the ioctl.
+func isUnsupported(err error) bool {
 	return errors.Is(err, unix.ENOTTY) || errors.Is(err, unix.EOPNOTSUPP)
 }

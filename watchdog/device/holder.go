@@ -13,28 +13,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// holderVersion of request and reply. The holder outlives updates of the
-// daemon: a later daemon must still speak version 1.
+// holderVersion is the version of the request and reply formats. The holder keeps running when the daemon is
+// updated, so later daemons must still support version 1.
 const holderVersion = 1
 
-// Bounds of a conversation with the holder.
+// Limits on the message size (in bytes) and the duration of an exchange with the holder.
 const (
 	maxMessage   = 4096
 	holderPeerIO = time.Second
 )
 
-// request for a descriptor, one packet of JSON.
+// request asks the holder for a file descriptor of the watchdog. It is sent as one JSON packet.
 type request struct {
 	Version   int    `json:"version"`
 	Device    string `json:"device"`
 	TimeoutMs int64  `json:"timeout_ms"`
-	// NotAfterNs of CLOCK_BOOTTIME: the right to pet ends then; 0: no limit.
+	// NotAfterNs is the CLOCK_BOOTTIME at which the right to pet expires. 0 means no limit.
 	NotAfterNs int64 `json:"not_after_ns"`
-	// Idle: no guest runs on this host, so that what is refused may be disarmed.
+	// Idle is true if no guest runs on this host. The holder may then disarm a device that it rejects.
 	Idle bool `json:"idle"`
 }
 
-// reply to it. With Error "" the packet carries the descriptor.
+// reply is the holder's response to a request. If Error is empty, the packet carries the file descriptor.
 type reply struct {
 	Version int    `json:"version"`
 	Error   string `json:"error,omitempty"`
@@ -48,24 +48,28 @@ type holder struct {
 	sys     string
 	now     func() time.Duration
 	driver  func(*os.File) driver
-	file    *os.File      // nil until it was asked for
-	timeout time.Duration // of the driver, when the file was last handed out
+	file    *os.File      // nil until the first request
+	timeout time.Duration // the driver's timeout at the last request
 }
 
-// Hold is the holder's whole life. It returns at once, without an error, when
-// this socket has a holder already.
+// Hold is the main function of the holder process. It returns nil at once if another holder serves the socket.
 //
-// It takes no notice of the signals that end a host's services: as long as
-// guests may run here the device stays open. It ends with the host.
+// It ignores the signals that stop services, because the device must stay open as long as guests may run on this
+// host. The process runs until the host shuts down.
 func Hold(socket, device string) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGPIPE)
-	// Without the right to it the kernel chooses as it likes.
+	// Exempt the process from the OOM killer. This is best effort, because it needs privileges.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0)
-	h := &holder{device: device, sys: "/sys", now: sinceBoot, driver: func(f *os.File) driver { return linux{int(f.Fd())} }}
+	h := &holder{
+		device: device,
+		sys:    "/sys",
+		now:    sinceBoot,
+		driver: func(f *os.File) driver { return linux{int(f.Fd())} },
+	}
 	return h.listen(socket)
 }
 
-// listen serves the socket, one conversation after the other.
+// listen serves connections on the socket, one at a time.
 func (h *holder) listen(socket string) error {
 	lock, err := os.OpenFile(socket+".lock", os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -74,11 +78,11 @@ func (h *holder) listen(socket string) error {
 	defer lock.Close()
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil // there is a holder
+			return nil // another holder is running
 		}
 		return fmt.Errorf("hold the watchdog: lock %s: %w", lock.Name(), err)
 	}
-	// With the lock in hand: a socket that is there is a dead holder's.
+	// This process has the lock, so an existing socket was left by a dead holder.
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("hold the watchdog: %w", err)
 	}
@@ -110,9 +114,9 @@ func (h *holder) serve(c *net.UnixConn) {
 	}
 	b, err := json.Marshal(answer)
 	if err != nil {
-		return // cannot be: a number and a string
+		return // cannot happen: a reply has only numbers and a string
 	}
-	_, _, _ = c.WriteMsgUnix(b, oob, nil) // who went away asks again
+	_, _, _ = c.WriteMsgUnix(b, oob, nil) // a daemon that misses the reply sends a new request
 }
 
 func (h *holder) read(c *net.UnixConn) (*os.File, error) {
@@ -123,19 +127,21 @@ func (h *holder) read(c *net.UnixConn) (*os.File, error) {
 	}
 	var r request
 	if err := json.Unmarshal(packet[:n], &r); err != nil {
-		return nil, fmt.Errorf("the request of %d bytes is not understood: %w", n, err)
+		return nil, fmt.Errorf("decode a request of %d bytes: %w", n, err)
 	}
-	return h.hand(r)
+	return h.acquire(r)
 }
 
-// hand returns the device, armed. It opens it when it is the first to ask.
-func (h *holder) hand(r request) (*os.File, error) {
+// acquire returns the armed device. It opens the device on the first request.
+func (h *holder) acquire(r request) (*os.File, error) {
 	attributes := attributesOf(h.sys, h.device)
 	switch {
 	case r.Version != holderVersion:
-		return nil, fmt.Errorf("request of version %d, the holder understands %d", r.Version, holderVersion)
+		return nil, fmt.Errorf("the request has version %d, but the holder supports version %d",
+			r.Version, holderVersion)
 	case r.Device != h.device:
-		return nil, fmt.Errorf("watchdog %s: the holder of this boot keeps %s: drain and reboot this host, so that the other device is used", r.Device, h.device)
+		return nil, fmt.Errorf("watchdog %s: %s has been in use since boot; "+
+			"drain and reboot this host to change the device", r.Device, h.device)
 	case r.TimeoutMs < 1 || r.TimeoutMs > time.Hour.Milliseconds():
 		return nil, fmt.Errorf("watchdog %s: a timeout of %d ms, want 1 ms to 1 h", r.Device, r.TimeoutMs)
 	}
@@ -144,9 +150,9 @@ func (h *holder) hand(r request) (*os.File, error) {
 			return nil, err
 		}
 	}
-	// The clock last: what follows may pet.
+	// Check the deadline last, because the calls below may pet the watchdog.
 	if r.NotAfterNs != 0 && h.now() > time.Duration(r.NotAfterNs) {
-		return nil, fmt.Errorf("watchdog %s: not opened: the right to run guests has ended meanwhile", h.device)
+		return nil, fmt.Errorf("watchdog %s: not opened, because this host's right to run guests has ended", h.device)
 	}
 	if err := h.open(); err != nil {
 		return nil, err
@@ -168,7 +174,8 @@ func (h *holder) open() (err error) {
 	}
 	h.file, err = os.OpenFile(h.device, os.O_WRONLY, 0)
 	if errors.Is(err, unix.EBUSY) {
-		return fmt.Errorf("watchdog %s: %w: another program pets it; take it away from it (systemd: RuntimeWatchdogSec=off)", h.device, err)
+		return fmt.Errorf("watchdog %s: %w: another program uses it; "+
+			"disable the watchdog in that program (systemd: RuntimeWatchdogSec=off)", h.device, err)
 	}
 	if err != nil {
 		return fmt.Errorf("watchdog %s: %w: is its driver loaded?", h.device, err)
@@ -176,12 +183,11 @@ func (h *holder) open() (err error) {
 	return nil
 }
 
-// giveUp disarms a device that cannot be used, on a host without guests:
-// otherwise the host would be reset again and again.
+// giveUp disarms an unusable device on a host without guests. Otherwise the host would be reset again and again.
 func (h *holder) giveUp() error {
 	err := h.driver(h.file).setOptions(unix.WDIOS_DISABLECARD)
-	if notThere(err) {
-		err = nil // to close it is the other way, where magic close is not needed
+	if isUnsupported(err) {
+		err = nil // closing the device disarms a driver that has no magic close
 	}
 	if err != nil {
 		err = fmt.Errorf("watchdog %s stays armed, this host will be reset: %w", h.device, err)
@@ -191,8 +197,8 @@ func (h *holder) giveUp() error {
 	return err
 }
 
-// sameUser refuses a peer of another user: who has the device decides whether
-// this host lives.
+// sameUser returns an error if the peer runs as a different user. A process with access to the device controls
+// whether this host is reset.
 func sameUser(c *net.UnixConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -200,7 +206,9 @@ func sameUser(c *net.UnixConn) error {
 	}
 	var peer *unix.Ucred
 	var perr error
-	if err := raw.Control(func(fd uintptr) { peer, perr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil {
+	if err := raw.Control(func(fd uintptr) {
+		peer, perr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	}); err != nil {
 		return err
 	}
 	if perr != nil {
@@ -212,7 +220,7 @@ func sameUser(c *net.UnixConn) error {
 	return nil
 }
 
-// sinceBoot is the clock of request.NotAfterNs.
+// sinceBoot returns CLOCK_BOOTTIME, the clock of request.NotAfterNs.
 func sinceBoot() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// PowerStrip is the outlet of the test bed that feeds this host: it is switched
-// off when it is not petted. To connect and to hang up pets nothing.
+// PowerStrip is the test bed's simulated power outlet for this host. It switches off unless it is petted.
+// Connecting and disconnecting do not count as pets.
 type PowerStrip struct {
 	conn    net.Conn
 	answers *bufio.Reader
@@ -37,7 +37,7 @@ func (p *PowerStrip) Pet() error {
 		return fmt.Errorf("pet the power strip: read its answer: %w", err)
 	}
 	if line != "ok\n" {
-		return fmt.Errorf("pet the power strip: it answers %q", line)
+		return fmt.Errorf("pet the power strip: unexpected reply %q", line)
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ import (
 	"time"
 )
 
-// smallBMC has room for 8 sessions, which end when they are deleted. While it is busy it cannot show its server.
+// smallBMC is a fake Redfish service that allows 8 sessions and never expires them. While busy is set, it answers
+// requests for the ComputerSystem with 503.
 type smallBMC struct {
 	mu       sync.Mutex
 	sessions int
@@ -42,13 +43,15 @@ func (b *smallBMC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", "/redfish/v1/Sessions/1")
 		w.WriteHeader(http.StatusCreated)
 	case path == "/redfish/v1":
-		fmt.Fprint(w, `{"Systems":{"@odata.id":"/redfish/v1/Systems"},"Chassis":{"@odata.id":"/redfish/v1/Chassis"},"Links":{"Sessions":{"@odata.id":"/redfish/v1/Sessions"}}}`)
+		fmt.Fprint(w, `{"Systems":{"@odata.id":"/redfish/v1/Systems"},"Chassis":{"@odata.id":"/redfish/v1/Chassis"},
+			"Links":{"Sessions":{"@odata.id":"/redfish/v1/Sessions"}}}`)
 	case path == "/redfish/v1/Systems" || path == "/redfish/v1/Chassis":
 		fmt.Fprintf(w, `{"Members":[{"@odata.id":"%s/1"}],"Members@odata.count":1}`, path)
 	case path == "/redfish/v1/Chassis/1":
 		fmt.Fprint(w, `{"Thermal":{"@odata.id":"/redfish/v1/Chassis/1/Thermal"}}`)
 	case path == "/redfish/v1/Chassis/1/Thermal":
-		fmt.Fprint(w, `{"Temperatures":[{"Name":"port 0","ReadingCelsius":null,"UpperThresholdCritical":75,"Status":{"State":"Enabled","Health":"Critical"}}]}`)
+		fmt.Fprint(w, `{"Temperatures":[{"Name":"port 0",
+			"ReadingCelsius":null,"UpperThresholdCritical":75,"Status":{"State":"Enabled","Health":"Critical"}}]}`)
 	case b.busy:
 		b.busy = false
 		http.Error(w, "try again", http.StatusServiceUnavailable)
@@ -57,13 +60,19 @@ func (b *smallBMC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serve with a certificate as BMCs make it for themselves: it has a name, and no address.
+// serve starts the service with a self-signed certificate like a real BMC's, which has a DNS name but no IP address.
 func (b *smallBMC) serve(t *testing.T) Config {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
-	about := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "bmc-1234"}, DNSNames: []string{"bmc-1234"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
+	about := &x509.Certificate{
+		SerialNumber: big.NewInt(1),
+		Subject:      pkix.Name{CommonName: "bmc-1234"},
+		DNSNames:     []string{"bmc-1234"},
+		NotBefore:    time.Now().Add(-time.Hour),
+		NotAfter:     time.Now().Add(time.Hour),
+	}
 	der, err := x509.CreateCertificate(rand.Reader, about, about, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +85,15 @@ func (b *smallBMC) serve(t *testing.T) Config {
 	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return Config{Host: "host-b", Kind: KindRedfish, Address: strings.TrimPrefix(web.URL, "https://"), User: "fence", PasswordFile: passwordFile(t, "x"), CAFile: file, Insecure: true}
+	return Config{
+		Host:         "host-b",
+		Kind:         KindRedfish,
+		Address:      strings.TrimPrefix(web.URL, "https://"),
+		User:         "fence",
+		PasswordFile: passwordFile(t, "x"),
+		CAFile:       file,
+		Insecure:     true,
+	}
 }
 
 func TestABusyBMCKeepsItsSessions(t *testing.T) {
@@ -85,7 +102,7 @@ func TestABusyBMCKeepsItsSessions(t *testing.T) {
 	defer d.Close()
 	for i := range 12 {
 		if _, err := d.Power(t.Context()); err != nil && !strings.Contains(err.Error(), "try again") {
-			t.Fatalf("after %d answers \"try again\" nobody can log in any more: %v", i, err)
+			t.Fatalf("login fails after %d \"try again\" responses: %v", i, err)
 		}
 		b.mu.Lock()
 		b.busy = true
@@ -93,7 +110,7 @@ func TestABusyBMCKeepsItsSessions(t *testing.T) {
 	}
 }
 
-// OPERATING.md: ca_file is the "certificate of a redfish device or of who signed it".
+// The documentation allows ca_file to be the Redfish device's own certificate or its CA's certificate.
 func TestTheBMCsOwnCertificateIsEnough(t *testing.T) {
 	c := (&smallBMC{}).serve(t)
 	c.Insecure = false
@@ -104,7 +121,7 @@ func TestTheBMCsOwnCertificateIsEnough(t *testing.T) {
 	}
 }
 
-// A port without a module has no reading, and its BMC calls that critical.
+// A port without a transceiver has no temperature reading, and the BMC rates that as critical.
 func TestWhatIsNotHotIsNoCriticalTemperature(t *testing.T) {
 	board, _ := OpenBoard((&smallBMC{}).serve(t))
 	defer board.Close()
@@ -114,7 +131,7 @@ func TestWhatIsNotHotIsNoCriticalTemperature(t *testing.T) {
 	}
 	for _, s := range list {
 		if s.Kind == SensorTemperature && s.Severity >= SeverityCritical {
-			t.Errorf("%+v: this empties the host, for heat", s)
+			t.Errorf("%+v would drain the host for overheating", s)
 		}
 	}
 }

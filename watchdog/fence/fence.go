@@ -1,18 +1,15 @@
-// Package fence switches a host's power from outside, and reads whether it is off.
+// Package fence switches a host's power remotely, and reads its power state.
 //
-// A host that is off runs no guest. So a reading "off" proves what otherwise only
-// the waiting period proves, and the host's guests may be started elsewhere at once.
-// Three things make a reading a proof:
+// A host that is off runs no guests. So a reading of "off" allows failover at once, without the failover delay.
+// A reading counts as proof only under three conditions:
 //
-//   - It began after the question. A BMC's (baseboard management controller's) "OK"
-//     to an order is none: some say it before the power is off, or do nothing.
-//   - The device belongs to the host. A wrong address would prove that another
-//     machine is off: see Record.
-//   - The BMC had been up for a while. One that is starting says "off" of a host
-//     that runs: see settleTime.
+//   - The reading started after the proof was requested. An "OK" from the BMC (baseboard management controller) to
+//     a power-off command is not proof. Some BMCs reply before the power is off, or do nothing.
+//   - The device belongs to the host. With a wrong address, the reading would describe another machine. See Record.
+//   - The BMC has been up for a while. A BMC that is starting reports "off" for a running host. See settleTime.
 //
-// A device that does not answer proves nothing. A BMC loses its mains together with
-// its server: then the waiting period holds.
+// A device that does not respond proves nothing. A BMC loses mains power together with its server. In that case the
+// failover delay applies.
 package fence
 
 import (
@@ -24,7 +21,7 @@ import (
 	"time"
 )
 
-// Power state of a host, as its device reads it.
+// Power is a host's power state, as its fence device reports it.
 type Power string
 
 // Power states. Everything that is not certainly off counts as on.
@@ -34,12 +31,12 @@ const (
 	Unknown Power = "unknown"
 )
 
-// Device switches one host's power. Calls end with ctx, and wait for one another.
+// Device switches one host's power. Calls are serialized, and return when ctx is done.
 type Device interface {
-	// Power reads the state now; Unknown comes with an error that says why.
+	// Power reads the current state. It returns Unknown only together with an error.
 	Power(ctx context.Context) (Power, error)
-	// SwitchOff cuts the power at once, without asking the operating system. That
-	// it returns nil proves nothing.
+	// SwitchOff cuts the power at once, without shutting down the operating system. A nil error does not prove that
+	// the power is off.
 	SwitchOff(ctx context.Context) error
 	SwitchOn(ctx context.Context) error
 	// Close ends the session with the device, if there is one.
@@ -50,28 +47,27 @@ type Device interface {
 const (
 	KindIPMI    = "ipmi"    // IPMI 2.0 over LAN (RMCP+, "lanplus")
 	KindRedfish = "redfish" // DMTF Redfish over HTTPS
-	KindExec    = "exec"    // a program of the site, for power strips and relays
+	KindExec    = "exec"    // a program that the operator supplies, for power strips and relays
 )
 
-// Config of one host's device.
+// Config describes one host's fence device.
 type Config struct {
-	Host string // whose power it switches
+	Host string // the host whose power the device switches
 	Kind string
-	// Address of the BMC: an IP address or a name, with a port or without.
+	// Address is the BMC's IP address or name, with an optional port.
 	Address string
 	User    string
-	// PasswordFile is read each time that a session is opened; its last line end
-	// does not count.
+	// PasswordFile is read each time a session is opened. Trailing newlines are ignored.
 	PasswordFile string
-	// CAFile holds the certificate (PEM) that a Redfish service has or that signed
-	// it; "" for the system's. Insecure: its certificate is not looked at.
+	// CAFile holds the Redfish service's certificate or its CA's certificate, in PEM. If it is empty, the system's
+	// CAs are used. Insecure disables certificate verification.
 	CAFile   string
 	Insecure bool
-	// Program of kind exec.
+	// Program is the path of the executable for KindExec.
 	Program string
 }
 
-// Open prepares the device. It talks to nobody yet.
+// Open returns the device that c describes. It does not connect yet.
 func Open(c Config) (Device, error) {
 	switch c.Kind {
 	case KindIPMI:
@@ -81,10 +77,10 @@ func Open(c Config) (Device, error) {
 	case KindExec:
 		return program{c}, nil
 	}
-	return nil, fmt.Errorf("fence of host %s: no kind of device is called %q", c.Host, c.Kind)
+	return nil, fmt.Errorf("fence of host %s: unknown device kind %q", c.Host, c.Kind)
 }
 
-// maxPassword is more than any device takes, in bytes.
+// maxPassword is the size limit of a password file in bytes. No device accepts a password this long.
 const maxPassword = 1024
 
 func (c Config) password() (string, error) {
@@ -98,45 +94,45 @@ func (c Config) password() (string, error) {
 	return strings.TrimRight(string(b), "\r\n"), nil
 }
 
-// settleTime after a session was opened in which "off" is not believed. A session is
-// opened anew when the BMC has restarted, and a BMC that is starting may say "off" of a
-// host that runs, until it has looked.
+// settleTime is how long a reading of "off" is distrusted after a session is opened. A new session may mean that the
+// BMC has restarted, and a BMC that is starting may report "off" for a running host.
 const settleTime = 10 * time.Second
 
-// errSettling is the cause of an Unknown that is about to be known.
-var errSettling = fmt.Errorf("the device reads \"off\", and its session is younger than %v: a BMC that has just started says so of a running host too", settleTime)
+// errSettling is returned with Unknown if the device reads "off" within settleTime.
+var errSettling = fmt.Errorf("the device reads \"off\", but its session is younger than %v, "+
+	"and a BMC that has just started may report \"off\" for a running host", settleTime)
 
-// believed is what a reading counts for in a session of that age.
-func believed(p Power, session time.Duration) (Power, error) {
+// trustedPower returns p, or Unknown and errSettling if p is Off and the session is younger than settleTime.
+func trustedPower(p Power, session time.Duration) (Power, error) {
 	if p == Off && session < settleTime {
 		return Unknown, errSettling
 	}
 	return p, nil
 }
 
-// orderWait bounds an order to switch off: one that comes through later would hit a host
-// that has come back meanwhile.
-const orderWait = 2 * time.Second
+// switchOffTimeout limits a power-off command. A command that arrived later could hit a host that has recovered.
+const switchOffTimeout = 2 * time.Second
 
-// readAgain is the pause between two readings while the power goes off.
-const readAgain = 200 * time.Millisecond
+// pollInterval is the time between two readings while waiting for the power state to change.
+const pollInterval = 200 * time.Millisecond
 
-// TurnOff switches a host off that reads "on", and reads the state until it is off, or ctx
-// ends. was is On if the order was given: only then is the host to be switched on again.
-// still is asked right before the order; its error ends TurnOff. A device that refuses the
-// order is read all the same: some refuse to switch off what has just gone off.
-func TurnOff(ctx context.Context, d Device, still func() error) (was Power, err error) {
+// TurnOff switches off a host that reads "on", and polls until the host is off or ctx is done. was is On if the
+// power-off command was sent. Only then should the caller switch the host on again later.
+//
+// TurnOff calls recheck right before it sends the command, and aborts if recheck returns an error. It polls even if the
+// device rejects the command, because some devices refuse to switch off a host that has just gone off.
+func TurnOff(ctx context.Context, d Device, recheck func() error) (was Power, err error) {
 	if was, err = d.Power(ctx); was != On {
 		return was, err
 	}
-	if err := still(); err != nil {
+	if err := recheck(); err != nil {
 		return Unknown, err
 	}
-	order, cancel := context.WithTimeout(ctx, orderWait)
+	offCtx, cancel := context.WithTimeout(ctx, switchOffTimeout)
 	defer cancel()
-	ordered := d.SwitchOff(order)
+	switchErr := d.SwitchOff(offCtx)
 	if err = await(ctx, d, Off); err != nil {
-		return was, errors.Join(err, ordered)
+		return was, errors.Join(err, switchErr)
 	}
 	return was, nil
 }
@@ -146,9 +142,9 @@ func TurnOn(ctx context.Context, d Device) error {
 	if p, _ := d.Power(ctx); p == On {
 		return nil
 	}
-	ordered := d.SwitchOn(ctx)
+	switchErr := d.SwitchOn(ctx)
 	if err := await(ctx, d, On); err != nil {
-		return errors.Join(err, ordered)
+		return errors.Join(err, switchErr)
 	}
 	return nil
 }
@@ -161,23 +157,23 @@ func await(ctx context.Context, d Device, want Power) error {
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("ordered %s, the device reads %s", want, p), err)
-		case <-time.After(readAgain):
+			return errors.Join(fmt.Errorf("requested power %s, but the device reads %s", want, p), err)
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// Record of a device says whether its reading is a proof. A wrong address in the site
-// file would prove that another machine is off. So a device proves nothing until it has
-// read "on" while its host was heard, nor once it has read "off" while its host was heard.
+// Record tracks whether a fence device's readings can be trusted. A wrong address in the configuration would make
+// them describe another machine. So a device is trusted only after it has read "on" while its host was reachable. It
+// is distrusted as soon as it reads "off" while its host is reachable.
 type Record struct{ agrees bool }
 
-// Note a reading of a host that was heard right after it.
+// Note records a power reading. Call it only if the host was reachable right after the reading.
 func (r *Record) Note(p Power) {
 	if p != Unknown {
 		r.agrees = p == On
 	}
 }
 
-// Proves tells whether a reading "off" is a proof.
+// Proves reports whether a reading of "off" from this device proves that the host is off.
 func (r Record) Proves() bool { return r.agrees }

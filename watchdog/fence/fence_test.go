@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// server is one whose BMC may be of any character.
+// server is a fake chassis whose power control can misbehave in several ways.
 type server struct {
-	mu    sync.Mutex
-	on    bool
-	deaf  bool          // says OK and does nothing
-	slow  time.Duration // until the power follows the order
-	says  error         // to each order
-	calls int           // orders
+	mu     sync.Mutex
+	on     bool
+	ignore bool          // acknowledge commands but do nothing
+	slow   time.Duration // delay until a command takes effect
+	err    error         // returned for every command
+	calls  int           // number of commands received
 }
 
 func (c *server) PowerOn() bool {
@@ -38,9 +38,9 @@ func (c *server) Switch(on bool) error {
 	defer c.mu.Unlock()
 	c.calls++
 	switch {
-	case c.says != nil:
-		return c.says
-	case c.deaf:
+	case c.err != nil:
+		return c.err
+	case c.ignore:
 	case c.slow > 0:
 		time.AfterFunc(c.slow, func() { c.set(on) })
 	default:
@@ -65,7 +65,7 @@ func within(t *testing.T, limit time.Duration) context.Context {
 	return ctx
 }
 
-// device opens one whose session is old enough for its readings to count.
+// device opens a device whose session is old enough for its readings to be trusted.
 func device(t *testing.T, c Config) Device {
 	t.Helper()
 	d, err := Open(c)
@@ -92,20 +92,20 @@ func age(d Device) {
 
 func sure() error { return nil }
 
-// What each kind of device must make of each kind of BMC.
+// testTurnOff checks TurnOff on one kind of device against each BMC misbehaviour.
 func testTurnOff(t *testing.T, open func(t *testing.T, c *server) Device) {
 	tests := []struct {
-		name   string
-		server *server
-		was    Power
-		off    bool
-		orders int
+		name     string
+		server   *server
+		was      Power
+		off      bool
+		commands int
 	}{
 		{"on", &server{on: true}, On, true, 1},
 		{"off already", &server{}, Off, true, 0},
-		{"says OK before the power is off", &server{on: true, slow: 300 * time.Millisecond}, On, true, 1},
-		{"says OK and does nothing", &server{on: true, deaf: true}, On, false, 1},
-		{"refuses", &server{on: true, says: errors.New("no")}, On, false, 1},
+		{"replies OK before the power is off", &server{on: true, slow: 300 * time.Millisecond}, On, true, 1},
+		{"replies OK and does nothing", &server{on: true, ignore: true}, On, false, 1},
+		{"refuses", &server{on: true, err: errors.New("no")}, On, false, 1},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -118,19 +118,19 @@ func testTurnOff(t *testing.T, open func(t *testing.T, c *server) Device) {
 			if tt.off == c.PowerOn() {
 				t.Errorf("the server is on: %v", c.PowerOn())
 			}
-			if c.calls != tt.orders {
-				t.Errorf("%d orders; want %d", c.calls, tt.orders)
+			if c.calls != tt.commands {
+				t.Errorf("%d commands; want %d", c.calls, tt.commands)
 			}
 		})
 	}
 }
 
-func TestTurnOffAsksOnceMoreBeforeTheOrder(t *testing.T) {
+func TestTurnOffRechecksFirst(t *testing.T) {
 	s := &server{on: true}
 	was, err := TurnOff(within(t, 3*time.Second), ipmiOf(t, s), func() error { return errors.New("it is back") })
 	wantError(t, err, "it is back")
 	if was != Unknown || s.calls != 0 || !s.PowerOn() {
-		t.Errorf("TurnOff() = %s after %d orders; want none", was, s.calls)
+		t.Errorf("TurnOff() = %s after %d commands; want none", was, s.calls)
 	}
 }
 
@@ -141,14 +141,15 @@ func testTurnOn(t *testing.T, open func(t *testing.T, c *server) Device) {
 	}
 }
 
-// A BMC that has just started may say "off" of a server that runs.
+// A BMC that has just started may report "off" for a running server.
 func testYoungSession(t *testing.T, d Device) {
 	p, err := d.Power(within(t, 3*time.Second))
 	if p != Unknown || !errors.Is(err, errSettling) {
 		t.Errorf("Power() in a new session = %s, %v; want it unknown", p, err)
 	}
-	if was, err := TurnOff(within(t, 3*time.Second), d, func() error { t.Error("it is ordered off"); return nil }); was != Unknown || err == nil {
-		t.Errorf("TurnOff() in a new session = %s, %v; want it unknown, and no order", was, err)
+	unexpected := func() error { t.Error("TurnOff is about to send a power-off command"); return nil }
+	if was, err := TurnOff(within(t, 3*time.Second), d, unexpected); was != Unknown || err == nil {
+		t.Errorf("TurnOff() in a new session = %s, %v; want unknown and an error", was, err)
 	}
 	age(d)
 	if p, err = d.Power(within(t, 3*time.Second)); p != Off {
@@ -163,12 +164,12 @@ func wantError(t *testing.T, err error, words ...string) {
 	}
 	for _, w := range words {
 		if !strings.Contains(err.Error(), w) {
-			t.Errorf("error %q does not say %q", err, w)
+			t.Errorf("error %q does not contain %q", err, w)
 		}
 	}
 }
 
-func TestARecordProvesOnlyWhatItsHostAgreedTo(t *testing.T) {
+func TestRecordProves(t *testing.T) {
 	var r Record
 	for i, step := range []struct {
 		note Power
@@ -180,10 +181,10 @@ func TestARecordProvesOnlyWhatItsHostAgreedTo(t *testing.T) {
 	}
 }
 
-func TestOpenRefusesWhatNoDeviceTakes(t *testing.T) {
+func TestOpenRejectsBadConfig(t *testing.T) {
 	for _, tt := range []struct {
 		config Config
-		say    string
+		want   string
 	}{
 		{Config{Host: "a", Kind: "telepathy"}, "telepathy"},
 		{Config{Host: "a", Kind: KindIPMI, Address: "10.0.0.1:0"}, "port"},
@@ -191,6 +192,6 @@ func TestOpenRefusesWhatNoDeviceTakes(t *testing.T) {
 		{Config{Host: "a", Kind: KindRedfish, Address: "10.0.0.1:x"}, "port"},
 	} {
 		_, err := Open(tt.config)
-		wantError(t, err, "host a", tt.say)
+		wantError(t, err, "host a", tt.want)
 	}
 }

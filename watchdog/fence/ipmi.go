@@ -16,30 +16,30 @@ import (
 
 const (
 	ipmiPort = 623
-	// An answer takes a BMC some milliseconds; a datagram may be lost. A session that
-	// the BMC has forgotten is noticed after ipmiWait x (1 + ipmiRetries).
-	ipmiWait    = 600 * time.Millisecond
+	// A BMC replies within milliseconds, but a datagram may be lost. An expired session is detected after
+	// ipmiTimeout * (1 + ipmiRetries).
+	ipmiTimeout = 600 * time.Millisecond
 	ipmiRetries = 1
-	// Bounds of IPMI 2.0, 22.26 and 22.30, in bytes.
+	// Maximum lengths of the user name and the password, in bytes (IPMI 2.0, 22.26 and 22.30).
 	ipmiMaxUser     = 16
 	ipmiMaxPassword = 20
 )
 
-// ipmiSuites are tried in this order: 17 has SHA-256, and 3 is what old BMCs have. They
-// are named because some devices do not answer the question which they have, for 5 s.
+// ipmiSuites are the cipher suites to try: first 17 (SHA-256), then 3 for old BMCs. They are listed explicitly because
+// some devices ignore the query for supported suites, which costs 5 s.
 var ipmiSuites = []types.CipherSuiteID{types.CipherSuiteID17, types.CipherSuiteID3}
 
-// ipmi is a BMC behind IPMI 2.0 over LAN (RMCP+). The session is kept, and opened anew
-// when the BMC has forgotten it.
+// ipmi is a Device that uses IPMI 2.0 over LAN (RMCP+). It keeps its session open, and opens a new session if the BMC
+// has dropped it.
 type ipmi struct {
 	config Config
 	host   string
 	port   int
-	turn   turn
-	// Guarded by turn.
+	mu     ctxMutex
+	// The fields below are guarded by mu.
 	session *client.Client // nil while there is none
 	opened  time.Time
-	missed  int // calls in a row that the session's BMC did not answer
+	missed  int // consecutive calls without a reply in this session
 }
 
 func newIPMI(c Config) (*ipmi, error) {
@@ -48,12 +48,13 @@ func newIPMI(c Config) (*ipmi, error) {
 		return nil, fmt.Errorf("fence of host %s: %w", c.Host, err)
 	}
 	if len(c.User) > ipmiMaxUser {
-		return nil, fmt.Errorf("fence of host %s: the user has %d bytes, IPMI takes %d", c.Host, len(c.User), ipmiMaxUser)
+		return nil, fmt.Errorf("fence of host %s: the user name has %d bytes, but IPMI allows at most %d",
+			c.Host, len(c.User), ipmiMaxUser)
 	}
-	return &ipmi{config: c, host: host, port: port, turn: newTurn()}, nil
+	return &ipmi{config: c, host: host, port: port, mu: newCtxMutex()}, nil
 }
 
-// splitAddress reads HOST or HOST:PORT.
+// splitAddress parses HOST or HOST:PORT. standard is the default port.
 func splitAddress(address string, standard int) (string, int, error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
@@ -61,7 +62,7 @@ func splitAddress(address string, standard int) (string, int, error) {
 	}
 	port, err := strconv.Atoi(text)
 	if err != nil || port < 1 || port > 65535 {
-		return "", 0, fmt.Errorf("%.100q has no port of 1 to 65535", address)
+		return "", 0, fmt.Errorf("the port in %.100q must be between 1 and 65535", address)
 	}
 	return host, port, nil
 }
@@ -76,7 +77,7 @@ func (d *ipmi) Power(ctx context.Context) (Power, error) {
 		if power = Off; r.PowerIsOn {
 			power = On
 		}
-		power, err = believed(power, time.Since(d.opened))
+		power, err = trustedPower(power, time.Since(d.opened))
 		return err
 	})
 	return power, err
@@ -90,25 +91,23 @@ func (d *ipmi) SwitchOn(ctx context.Context) error {
 	return d.control(ctx, chassis.ChassisControlPowerUp)
 }
 
-func (d *ipmi) control(ctx context.Context, order chassis.ChassisControl) error {
+func (d *ipmi) control(ctx context.Context, action chassis.ChassisControl) error {
 	return d.do(ctx, func(s *client.Client) error {
-		_, err := s.ChassisControl(ctx, order)
+		_, err := s.ChassisControl(ctx, action)
 		return err
 	})
 }
 
-// ipmiMayMiss is how many calls in a row may go unanswered before a session counts as
-// forgotten by its BMC. One may be the network's loss; and what a new session says is not
-// believed at once.
+// ipmiMayMiss is how many consecutive calls may go unanswered before the session is considered dead. A single miss
+// may be packet loss, and a new session is costly because its readings are distrusted for settleTime.
 const ipmiMayMiss = 1
 
-// do runs one command; in a new session when the BMC seems to have forgotten the one
-// that was kept.
+// do runs one IPMI command. It retries in a new session if the BMC seems to have dropped the current session.
 func (d *ipmi) do(ctx context.Context, command func(*client.Client) error) error {
-	if err := d.turn.take(ctx); err != nil {
+	if err := d.mu.lock(ctx); err != nil {
 		return err
 	}
-	defer d.turn.give()
+	defer d.mu.unlock()
 	kept := d.session != nil
 	err := d.open(ctx)
 	if err != nil {
@@ -142,18 +141,20 @@ func (d *ipmi) open(ctx context.Context) error {
 		return err
 	}
 	if len(password) > ipmiMaxPassword {
-		return fmt.Errorf("the password in %s has %d bytes, IPMI takes %d", d.config.PasswordFile, len(password), ipmiMaxPassword)
+		return fmt.Errorf("the password in %s has %d bytes, but IPMI allows at most %d",
+			d.config.PasswordFile, len(password), ipmiMaxPassword)
 	}
 	host := d.host
 	if strings.Contains(host, ":") {
-		host = "[" + host + "]" // IPv6; the client joins host and port as they are
+		host = "[" + host + "]" // the client library does not put brackets around IPv6 addresses
 	}
 	s, err := client.NewClient(host, d.port, d.config.User, password)
 	if err != nil {
 		return err
 	}
-	// The right to switch is that of an operator (IPMI 2.0, appendix G).
-	s.WithTimeout(ipmiWait).WithRetry(ipmiRetries).WithMaxPrivilegeLevel(types.PrivilegeLevelOperator).WithCipherSuiteID(ipmiSuites...)
+	// Power control needs the Operator privilege level (IPMI 2.0, appendix G).
+	s.WithTimeout(ipmiTimeout).WithRetry(ipmiRetries).
+		WithMaxPrivilegeLevel(types.PrivilegeLevelOperator).WithCipherSuiteID(ipmiSuites...)
 	d.session = s
 	if err := s.Connect(ctx); err != nil {
 		d.drop()
@@ -163,28 +164,31 @@ func (d *ipmi) open(ctx context.Context) error {
 	return nil
 }
 
-// explainIPMI says what a session's failure means. The client gives the cause as text only.
+// explainIPMI wraps a session error with its likely cause. It matches text because the library has no typed errors
+// for these cases.
 func explainIPMI(c Config, err error) error {
 	if text := strings.ToLower(err.Error()); strings.Contains(text, "rakp") || strings.Contains(text, "privilege") {
-		return fmt.Errorf("BMC %s refuses user %q: check user and password, and the account's right to IPMI over LAN as operator: %w", c.Address, c.User, err)
+		return fmt.Errorf("BMC %s refuses user %q: check the user name and password, "+
+			"and that the account may use IPMI over LAN as operator: %w", c.Address, c.User, err)
 	}
-	return fmt.Errorf("BMC %s does not answer; it loses its mains together with the server: %w", c.Address, err)
+	return fmt.Errorf("BMC %s does not answer; it may have lost mains power together with the server: %w",
+		c.Address, err)
 }
 
-// drop forgets the session. The BMC is told in the background: it may be gone.
+// drop discards the session. It logs out in the background, because the BMC may be unreachable.
 func (d *ipmi) drop() {
 	s := d.session
 	d.session, d.missed = nil, 0
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), ipmiWait)
+		ctx, cancel := context.WithTimeout(context.Background(), ipmiTimeout)
 		defer cancel()
 		_ = s.Close(ctx) // the BMC ends an idle session by itself
 	}()
 }
 
 func (d *ipmi) Close() {
-	d.turn <- struct{}{}
-	defer d.turn.give()
+	d.mu <- struct{}{}
+	defer d.mu.unlock()
 	if d.session != nil {
 		d.drop()
 	}

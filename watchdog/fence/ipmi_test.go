@@ -14,7 +14,7 @@ import (
 	"bumpless/watchdog/fence/fakebmc"
 )
 
-// freePort is a UDP port of the loopback interface that nobody has just now.
+// freePort returns a loopback address with a UDP port that is currently unused.
 func freePort(t *testing.T) string {
 	t.Helper()
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -26,7 +26,13 @@ func freePort(t *testing.T) string {
 }
 
 func ipmiConfig(t *testing.T, address string) Config {
-	return Config{Host: "host-b", Kind: KindIPMI, Address: address, User: fakebmc.User, PasswordFile: passwordFile(t, fakebmc.Password)}
+	return Config{
+		Host:         "host-b",
+		Kind:         KindIPMI,
+		Address:      address,
+		User:         fakebmc.User,
+		PasswordFile: passwordFile(t, fakebmc.Password),
+	}
 }
 
 func serveIPMI(t *testing.T, address string, c *server) *fakebmc.BMC {
@@ -48,7 +54,7 @@ func ipmiOf(t *testing.T, c *server) Device {
 func TestIPMITurnOff(t *testing.T) { testTurnOff(t, ipmiOf) }
 func TestIPMITurnOn(t *testing.T)  { testTurnOn(t, ipmiOf) }
 
-func TestIPMIOffIsNotBelievedInANewSession(t *testing.T) {
+func TestIPMIDistrustsEarlyOff(t *testing.T) {
 	address := freePort(t)
 	serveIPMI(t, address, &server{})
 	d, err := Open(ipmiConfig(t, address))
@@ -59,8 +65,8 @@ func TestIPMIOffIsNotBelievedInANewSession(t *testing.T) {
 	testYoungSession(t, d)
 }
 
-// The BMC's own restart ends its sessions: the next call opens one.
-func TestIPMISessionIsOpenedAgain(t *testing.T) {
+// A restart of the BMC ends its sessions. The next call must open a new session.
+func TestIPMIReopensSession(t *testing.T) {
 	address, c := freePort(t), &server{on: true}
 	b := serveIPMI(t, address, c)
 	d := device(t, ipmiConfig(t, address))
@@ -73,12 +79,12 @@ func TestIPMISessionIsOpenedAgain(t *testing.T) {
 	}
 }
 
-func TestIPMINamesWrongCredentials(t *testing.T) {
+func TestIPMIWrongCredentials(t *testing.T) {
 	address := freePort(t)
 	serveIPMI(t, address, &server{on: true})
 	for name, change := range map[string]func(*Config){
 		"password": func(c *Config) { c.PasswordFile = passwordFile(t, "guess") },
-		"user":     func(c *Config) { c.User = "nobody" },
+		"user":     func(c *Config) { c.User = "unknown" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := ipmiConfig(t, address)
@@ -97,8 +103,8 @@ func TestIPMINamesWrongCredentials(t *testing.T) {
 	}
 }
 
-func TestIPMICallsEndWithTheirContext(t *testing.T) {
-	c, err := net.ListenPacket("udp", "127.0.0.1:0") // takes everything and says nothing
+func TestIPMIHonorsContext(t *testing.T) {
+	c, err := net.ListenPacket("udp", "127.0.0.1:0") // never replies
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,12 +124,13 @@ func TestIPMICallsEndWithTheirContext(t *testing.T) {
 	}
 }
 
-// OpenIPMI's simulator is another one's reading of the standard than the client's own
-// server. It does not answer the question which cipher suites it has.
+// OpenIPMI's simulator implements the standard independently of the client library. It does not answer the query for
+// supported cipher suites.
 func TestIPMIAgainstOpenIPMI(t *testing.T) {
 	dir := t.TempDir()
 	power := filepath.Join(dir, "power")
-	address := startOpenIPMI(t, dir, power, "mc_setbmc 0x20\nmc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02\nmc_enable 0x20\n")
+	address := startOpenIPMI(t, dir, power,
+		"mc_setbmc 0x20\nmc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02\nmc_enable 0x20\n")
 	d := device(t, ipmiConfig(t, address))
 	began := time.Now()
 	was, err := TurnOff(within(t, 5*time.Second), d, sure)
@@ -139,8 +146,8 @@ func TestIPMIAgainstOpenIPMI(t *testing.T) {
 	}
 }
 
-// startOpenIPMI runs ipmi_sim with a chassis whose power is the content of a file, and the
-// commands that make its board.
+// startOpenIPMI runs ipmi_sim and returns its address. The file power holds the chassis's power state, and board
+// holds the simulator commands that define the BMC.
 func startOpenIPMI(t *testing.T, dir, power, board string) string {
 	t.Helper()
 	write := func(name string, mode os.FileMode, format string, args ...any) string {
@@ -195,7 +202,7 @@ set_working_mc 0x20
 	return address
 }
 
-// waitForPort waits until somebody has the UDP port.
+// waitForPort waits until a process has bound the UDP port.
 func waitForPort(t *testing.T, address string) {
 	t.Helper()
 	for range 100 {
@@ -206,5 +213,5 @@ func waitForPort(t *testing.T, address string) {
 		c.Close()
 		time.Sleep(20 * time.Millisecond)
 	}
-	t.Fatalf("nobody listens at %s", address)
+	t.Fatalf("no process listens on %s", address)
 }

@@ -2,12 +2,12 @@ package fence
 
 import "context"
 
-// turn lets one caller at a time talk to a device. Waiting ends with ctx.
-type turn chan struct{}
+// ctxMutex is a mutex whose lock method can be cancelled by a context. It serializes calls to a device.
+type ctxMutex chan struct{}
 
-func newTurn() turn { return make(turn, 1) }
+func newCtxMutex() ctxMutex { return make(ctxMutex, 1) }
 
-func (t turn) take(ctx context.Context) error {
+func (t ctxMutex) lock(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -16,4 +16,4 @@ func (t turn) take(ctx context.Context) error {
 	}
 }
 
-func (t turn) give() { <-t }
+func (t ctxMutex) unlock() { <-t }

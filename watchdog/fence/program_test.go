@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// strip writes a site's program whose outlet is a file.
+// strip writes a fence program that simulates a power strip. A file holds the state of the outlet.
 func strip(t *testing.T, status string) (d Device, outlet string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -37,8 +37,8 @@ func TestProgramSwitchesAndReadsBack(t *testing.T) {
 	}
 }
 
-func TestProgramThatDoesNotSayOffIsNoProof(t *testing.T) {
-	for status, say := range map[string]string{
+func TestProgramBadOutputIsUnknown(t *testing.T) {
+	for status, want := range map[string]string{
 		"echo perhaps":              `printed "perhaps"`,
 		"echo no bus >&2; exit 1":   "no bus",
 		"yes | head -c 100000":      "want on or off",
@@ -51,6 +51,6 @@ func TestProgramThatDoesNotSayOffIsNoProof(t *testing.T) {
 		if p != Unknown {
 			t.Errorf("%s: Power() = %s; want unknown", status, p)
 		}
-		wantError(t, err, say)
+		wantError(t, err, want)
 	}
 }

@@ -21,19 +21,19 @@ import (
 
 const (
 	redfishPort = 443
-	// maxAnswer of a Redfish service, in bytes; a computer system's page has some 10 KiB.
+	// maxAnswer is the size limit of a Redfish response in bytes. A ComputerSystem resource has about 10 KiB.
 	maxAnswer = 1 << 20
 )
 
-// redfishBMC is a BMC behind Redfish. The session is kept: to log in takes a BMC up to a
-// second, and it has room for a few sessions only.
+// redfishBMC is a Device that uses Redfish. It keeps its session open, because a login takes up to a second and a BMC
+// allows only a few sessions.
 type redfishBMC struct {
 	config Config
-	turn   turn
-	// Guarded by turn.
+	mu     ctxMutex
+	// The fields below are guarded by mu.
 	web     *transport
 	session *gofish.APIClient // nil while there is none
-	system  string            // path of the computer system's page
+	system  string            // URL path of the ComputerSystem resource
 	opened  time.Time
 }
 
@@ -41,11 +41,11 @@ func newRedfish(c Config) (*redfishBMC, error) {
 	if _, _, err := splitAddress(c.Address, redfishPort); err != nil {
 		return nil, fmt.Errorf("fence of host %s: %w", c.Host, err)
 	}
-	return &redfishBMC{config: c, turn: newTurn()}, nil
+	return &redfishBMC{config: c, mu: newCtxMutex()}, nil
 }
 
-// transport gives each request the context of the call that it belongs to, which the
-// client library takes only once, keeps connections, and bounds the answers.
+// transport attaches the current call's context to each HTTP request, because the client library accepts a context
+// only once. It also keeps connections alive and limits the size of responses.
 type transport struct {
 	ctx  context.Context
 	base *http.Transport
@@ -71,9 +71,9 @@ func (d *redfishBMC) Power(ctx context.Context) (Power, error) {
 	err := d.do(ctx, func(s *redfish.ComputerSystem) (err error) {
 		switch s.PowerState {
 		case redfish.OffPowerState:
-			power, err = believed(Off, time.Since(d.opened))
+			power, err = trustedPower(Off, time.Since(d.opened))
 		case "":
-			err = fmt.Errorf("BMC %s does not say whether its server is on", d.config.Address)
+			err = fmt.Errorf("BMC %s does not report its server's power state", d.config.Address)
 		default: // PoweringOff is not off yet
 			power = On
 		}
@@ -95,17 +95,17 @@ func (d *redfishBMC) SwitchOn(ctx context.Context) error {
 	})
 }
 
-// do reads the computer system's page anew and works with it; when a session that was
-// kept does not give it, in a new one.
+// do fetches the ComputerSystem resource and passes it to work. If the BMC rejects the existing session, do retries
+// once in a new session.
 func (d *redfishBMC) do(ctx context.Context, work func(*redfish.ComputerSystem) error) error {
-	if err := d.turn.take(ctx); err != nil {
+	if err := d.mu.lock(ctx); err != nil {
 		return err
 	}
-	defer d.turn.give()
+	defer d.mu.unlock()
 	kept := d.session != nil
-	s, err := d.page(ctx)
+	s, err := d.fetchSystem(ctx)
 	if err != nil && kept && d.session == nil && ctx.Err() == nil {
-		s, err = d.page(ctx)
+		s, err = d.fetchSystem(ctx)
 	}
 	if err != nil {
 		return err
@@ -113,9 +113,9 @@ func (d *redfishBMC) do(ctx context.Context, work func(*redfish.ComputerSystem) 
 	return work(s)
 }
 
-// page of the computer system; the session is given up when the BMC refuses it, and kept
-// when the BMC is not reached: what a new session says is not believed at once.
-func (d *redfishBMC) page(ctx context.Context) (*redfish.ComputerSystem, error) {
+// fetchSystem fetches the ComputerSystem resource. It discards the session if the BMC replies with an error. It keeps
+// the session if the BMC is unreachable, because a new session's readings are distrusted for settleTime.
+func (d *redfishBMC) fetchSystem(ctx context.Context) (*redfish.ComputerSystem, error) {
 	if err := d.open(ctx); err != nil {
 		return nil, explainRedfish(d.config, err)
 	}
@@ -138,11 +138,11 @@ func (d *redfishBMC) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.dialer(); err != nil {
+	if err := d.initTransport(); err != nil {
 		return err
 	}
 	d.web.ctx = ctx
-	host, port, _ := splitAddress(d.config.Address, redfishPort) // looked at by newRedfish
+	host, port, _ := splitAddress(d.config.Address, redfishPort) // validated by newRedfish
 	s, err := gofish.Connect(gofish.ClientConfig{Endpoint: "https://" + net.JoinHostPort(host, strconv.Itoa(port)),
 		Username: d.config.User, Password: password, HTTPClient: &http.Client{Transport: d.web}})
 	if err != nil {
@@ -150,7 +150,7 @@ func (d *redfishBMC) open(ctx context.Context) error {
 	}
 	systems, err := s.Service.Systems()
 	if err == nil && len(systems) != 1 {
-		err = fmt.Errorf("it has %d computer systems, want the BMC of one server", len(systems))
+		err = fmt.Errorf("the service manages %d computer systems, want exactly one", len(systems))
 	}
 	if err != nil {
 		s.Logout()
@@ -160,19 +160,19 @@ func (d *redfishBMC) open(ctx context.Context) error {
 	return nil
 }
 
-// dialer is made once; the site's certificate is read then.
-func (d *redfishBMC) dialer() error {
+// initTransport creates the HTTP transport on first use, and reads the configured CA file for it.
+func (d *redfishBMC) initTransport() error {
 	if d.web != nil {
 		return nil
 	}
-	t := &tls.Config{InsecureSkipVerify: d.config.Insecure} //nolint:gosec // the site file says so
+	t := &tls.Config{InsecureSkipVerify: d.config.Insecure} //nolint:gosec // the operator has configured this
 	if d.config.CAFile != "" {
 		b, err := os.ReadFile(d.config.CAFile)
 		if err != nil {
 			return fmt.Errorf("read the BMC's certificate: %w", err)
 		}
 		if t.RootCAs = x509.NewCertPool(); !t.RootCAs.AppendCertsFromPEM(b) {
-			return fmt.Errorf("read the BMC's certificate: %s holds none in PEM", d.config.CAFile)
+			return fmt.Errorf("read the BMC's certificate: %s contains no PEM certificate", d.config.CAFile)
 		}
 	}
 	d.web = &transport{base: &http.Transport{TLSClientConfig: t, MaxIdleConns: 1, IdleConnTimeout: 2 * time.Minute}}
@@ -184,20 +184,22 @@ func explainRedfish(c Config, err error) error {
 	if errors.As(err, &answer) {
 		switch answer.HTTPReturnedStatusCode {
 		case http.StatusUnauthorized, http.StatusForbidden:
-			return fmt.Errorf("BMC %s refuses user %q: check user and password, and the account's right to control power: %w", c.Address, c.User, err)
+			return fmt.Errorf("BMC %s refuses user %q: check the user name and password, "+
+				"and that the account may control power: %w", c.Address, c.User, err)
 		}
 		return fmt.Errorf("BMC %s answers with an error: %w", c.Address, err)
 	}
 	var lost net.Error
 	if errors.As(err, &lost) {
-		return fmt.Errorf("BMC %s does not answer; it loses its mains together with the server: %w", c.Address, err)
+		return fmt.Errorf("BMC %s does not answer; it may have lost mains power together with the server: %w",
+			c.Address, err)
 	}
 	return fmt.Errorf("BMC %s: %w", c.Address, err)
 }
 
 func (d *redfishBMC) Close() {
-	d.turn <- struct{}{}
-	defer d.turn.give()
+	d.mu <- struct{}{}
+	defer d.mu.unlock()
 	if d.session == nil {
 		return
 	}

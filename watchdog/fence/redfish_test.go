@@ -15,22 +15,22 @@ import (
 	"time"
 )
 
-// redfishService is a BMC's web server with the habits that vendors have.
+// redfishService is a fake Redfish service with the quirks of real vendors' BMCs.
 type redfishService struct {
 	*server
-	// State is said instead of On or Off; "null" of a BMC that does not know.
+	// state, if set, is reported instead of On or Off. "null" simulates a BMC that does not know the state.
 	state string
-	// Types of resets that it offers, as JSON; "" for no list.
+	// types is the JSON list of supported reset types. If it is empty, the list is omitted.
 	types string
-	// Systems is the number of computer systems; 0 stands for 1.
+	// systems is the number of computer systems. 0 means 1.
 	systems int
-	// Pages of other parts, by their path.
+	// pages holds further resources by their URL path.
 	pages map[string]string
 
 	mu     sync.Mutex
 	tokens map[string]bool
 	logins int
-	last   string // reset that was ordered
+	last   string // the last requested reset type
 }
 
 func (s *redfishService) powerState() string {
@@ -49,15 +49,18 @@ func (s *redfishService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w.Header().Set("Content-Type", "application/json")
-	say := func(format string, args ...any) { fmt.Fprintf(w, format, args...) }
+	write := func(format string, args ...any) { fmt.Fprintf(w, format, args...) }
 	path := strings.TrimSuffix(r.URL.Path, "/")
-	if path != "/redfish/v1" && path != "/redfish/v1/SessionService/Sessions" && !s.tokens[r.Header.Get("X-Auth-Token")] {
+	if path != "/redfish/v1" && path != "/redfish/v1/SessionService/Sessions" &&
+		!s.tokens[r.Header.Get("X-Auth-Token")] {
 		w.WriteHeader(http.StatusUnauthorized)
 		return
 	}
 	switch path {
 	case "/redfish/v1":
-		say(`{"@odata.id":"/redfish/v1/","RedfishVersion":"1.6.0","Systems":{"@odata.id":"/redfish/v1/Systems"},"Chassis":{"@odata.id":"/redfish/v1/Chassis"},"Links":{"Sessions":{"@odata.id":"/redfish/v1/SessionService/Sessions"}}}`)
+		write(`{"@odata.id":"/redfish/v1/","RedfishVersion":"1.6.0","Systems":{"@odata.id":"/redfish/v1/Systems"},
+			"Chassis":{"@odata.id":"/redfish/v1/Chassis"},
+				"Links":{"Sessions":{"@odata.id":"/redfish/v1/SessionService/Sessions"}}}`)
 	case "/redfish/v1/SessionService/Sessions":
 		s.login(w, r)
 	case "/redfish/v1/Systems":
@@ -65,13 +68,15 @@ func (s *redfishService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		for i := range max(1, s.systems) {
 			members = append(members, fmt.Sprintf(`{"@odata.id":"/redfish/v1/Systems/%d"}`, i+1))
 		}
-		say(`{"@odata.id":"/redfish/v1/Systems","Members":[%s],"Members@odata.count":%d}`, strings.Join(members, ","), len(members))
+		write(`{"@odata.id":"/redfish/v1/Systems","Members":[%s],"Members@odata.count":%d}`,
+			strings.Join(members, ","), len(members))
 	case "/redfish/v1/Systems/1", "/redfish/v1/Systems/2":
 		types := ""
 		if s.types != "" {
 			types = `"ResetType@Redfish.AllowableValues":` + s.types + `,`
 		}
-		say(`{"@odata.id":%q,"Id":"1","PowerState":%s,"Actions":{"#ComputerSystem.Reset":{%s"target":"/redfish/v1/Systems/1/Actions/ComputerSystem.Reset"}}}`, path, s.powerState(), types)
+		write(`{"@odata.id":%q,"Id":"1","PowerState":%s,
+			"Actions":{"#ComputerSystem.Reset":{%s"target":"/redfish/v1/Systems/1/Actions/ComputerSystem.Reset"}}}`, path, s.powerState(), types)
 	case "/redfish/v1/Systems/1/Actions/ComputerSystem.Reset":
 		s.reset(w, r)
 	default:
@@ -79,13 +84,14 @@ func (s *redfishService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if !ok {
 			w.WriteHeader(http.StatusNotFound)
 		}
-		say("%s", page)
+		write("%s", page)
 	}
 }
 
 func (s *redfishService) login(w http.ResponseWriter, r *http.Request) {
 	var who struct{ UserName, Password string }
-	if err := json.NewDecoder(r.Body).Decode(&who); err != nil || who.UserName != "fence" || who.Password != "a-secret" {
+	if err := json.NewDecoder(r.Body).Decode(&who); err != nil || who.UserName != "fence" ||
+		who.Password != "a-secret" {
 		w.WriteHeader(http.StatusUnauthorized)
 		return
 	}
@@ -98,15 +104,15 @@ func (s *redfishService) login(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, `{}`)
 }
 
-// reset: a server that is off cannot be switched off, say some.
+// reset handles ComputerSystem.Reset. Like some real BMCs, it refuses to switch off a server that is already off.
 func (s *redfishService) reset(w http.ResponseWriter, r *http.Request) {
-	var order struct{ ResetType string }
-	if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
+	var request struct{ ResetType string }
+	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
-	s.last = order.ResetType
-	on := order.ResetType != "ForceOff"
+	s.last = request.ResetType
+	on := request.ResetType != "ForceOff"
 	if on == s.PowerOn() {
 		w.WriteHeader(http.StatusBadRequest)
 		fmt.Fprint(w, `{"error":{"code":"iLO.0.10.ExtendedInfo","message":"InvalidOperationForSystemState"}}`)
@@ -119,13 +125,14 @@ func (s *redfishService) reset(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// serveRedfish gives the configuration of a device that trusts the service's certificate.
+// serveRedfish starts s and returns a device configuration that trusts its certificate.
 func serveRedfish(t *testing.T, s *redfishService) Config {
 	t.Helper()
 	web := httptest.NewTLSServer(s)
 	t.Cleanup(web.Close)
 	ca := filepath.Join(t.TempDir(), "bmc.crt")
-	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}), 0o600); err != nil {
+	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	return Config{Host: "host-b", Kind: KindRedfish, Address: strings.TrimPrefix(web.URL, "https://"), User: "fence",
@@ -139,7 +146,7 @@ func redfishOf(t *testing.T, c *server) Device {
 func TestRedfishTurnOff(t *testing.T) { testTurnOff(t, redfishOf) }
 func TestRedfishTurnOn(t *testing.T)  { testTurnOn(t, redfishOf) }
 
-func TestRedfishOffIsNotBelievedInANewSession(t *testing.T) {
+func TestRedfishDistrustsEarlyOff(t *testing.T) {
 	d, err := Open(serveRedfish(t, &redfishService{server: &server{}}))
 	if err != nil {
 		t.Fatal(err)
@@ -162,15 +169,15 @@ func TestRedfishStatesThatAreNotOff(t *testing.T) {
 	}
 }
 
-func TestRedfishSwitchesOnAsTheServiceOffers(t *testing.T) {
+func TestRedfishUsesForceOn(t *testing.T) {
 	s := &redfishService{server: &server{}, types: `["ForceOff","ForceOn"]`}
 	if err := TurnOn(within(t, 3*time.Second), device(t, serveRedfish(t, s))); err != nil || s.last != "ForceOn" {
 		t.Errorf("TurnOn() = %v, by the reset %q; want ForceOn", err, s.last)
 	}
 }
 
-// One login serves many calls; one that the BMC has forgotten is made anew.
-func TestRedfishSessionIsKeptAndOpenedAgain(t *testing.T) {
+// One login serves many calls. The device logs in again if the BMC has dropped the session.
+func TestRedfishReusesSession(t *testing.T) {
 	s := &redfishService{server: &server{on: true}}
 	d := device(t, serveRedfish(t, s))
 	for range 3 {
@@ -189,8 +196,8 @@ func TestRedfishSessionIsKeptAndOpenedAgain(t *testing.T) {
 	}
 }
 
-// An outage of the management LAN is no restart of the BMC.
-func TestRedfishSessionOutlivesALostConnection(t *testing.T) {
+// An outage of the management LAN must not be treated as a restart of the BMC.
+func TestRedfishSurvivesOutage(t *testing.T) {
 	s := &redfishService{server: &server{}}
 	d := device(t, serveRedfish(t, s))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -203,13 +210,14 @@ func TestRedfishSessionOutlivesALostConnection(t *testing.T) {
 	}
 }
 
-func TestRedfishNamesWhatIsWrong(t *testing.T) {
+func TestRedfishErrorMessages(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*Config, *redfishService)
-		say    string
+		want   string
 	}{
-		{"password", func(c *Config, _ *redfishService) { c.PasswordFile = passwordFile(t, "guess") }, `refuses user "fence"`},
+		{"password", func(c *Config, _ *redfishService) { c.PasswordFile = passwordFile(t, "guess") },
+			`refuses user "fence"`},
 		{"no password file", func(c *Config, _ *redfishService) { c.PasswordFile = "/none" }, "/none"},
 		{"certificate", func(c *Config, _ *redfishService) { c.CAFile = "" }, "certificate"},
 		{"mains", func(c *Config, _ *redfishService) { c.Address = "127.0.0.1:1" }, "mains"},
@@ -228,12 +236,12 @@ func TestRedfishNamesWhatIsWrong(t *testing.T) {
 			if p != Unknown {
 				t.Errorf("Power() = %s; want unknown", p)
 			}
-			wantError(t, err, tt.say)
+			wantError(t, err, tt.want)
 		})
 	}
 }
 
-func TestRedfishWithoutALookAtTheCertificate(t *testing.T) {
+func TestRedfishInsecure(t *testing.T) {
 	c := serveRedfish(t, &redfishService{server: &server{on: true}})
 	c.CAFile, c.Insecure = "", true
 	if p, err := device(t, c).Power(within(t, 3*time.Second)); p != On {

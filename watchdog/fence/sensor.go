@@ -5,18 +5,17 @@ import (
 	"fmt"
 )
 
-// Sensor is what a BMC says of one part of its server.
+// Sensor is a BMC's reading for one component of its server.
 type Sensor struct {
 	Name string `json:"name"`
 	Kind string `json:"kind"` // SensorTemperature or SensorOther
-	// Severity is the BMC's own judgement: 0 as it should be, 1 non-critical, 2 critical,
-	// 3 non-recoverable.
+	// Severity is the BMC's rating of the reading: 0 normal, 1 non-critical, 2 critical, 3 non-recoverable.
 	Severity int `json:"severity"`
-	// State in words, such as "42 degrees C" or "Redundancy Lost".
+	// State is the reading as text, such as "42 degrees C" or "Redundancy Lost".
 	State string `json:"state"`
 }
 
-// Kinds of sensors. Others are voltages, fans, power supplies, memory, redundancy.
+// Kinds of sensors. SensorOther covers voltages, fans, power supplies, memory and redundancy.
 const (
 	SensorTemperature = "temperature"
 	SensorOther       = "other"
@@ -37,7 +36,7 @@ type Board interface {
 	Close()
 }
 
-// OpenBoard prepares to read the sensors of a BMC over the LAN. It talks to nobody yet.
+// OpenBoard returns a Board that reads a BMC's sensors over the LAN. It does not connect yet.
 func OpenBoard(c Config) (Board, error) {
 	switch c.Kind {
 	case KindIPMI:
@@ -49,5 +48,5 @@ func OpenBoard(c Config) (Board, error) {
 	case KindRedfish:
 		return newRedfish(c)
 	}
-	return nil, fmt.Errorf("sensors of host %s: a device of kind %q has none", c.Host, c.Kind)
+	return nil, fmt.Errorf("sensors of host %s: a fence device of kind %q has no sensors", c.Host, c.Kind)
 }

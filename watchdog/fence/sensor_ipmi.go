@@ -54,16 +54,16 @@ func (b *LocalBoard) Sensors(ctx context.Context) ([]Sensor, error) {
 // Close implements Board.
 func (b *LocalBoard) Close() {
 	if b.client != nil {
-		_ = b.client.Close(context.Background()) // a file is closed
+		_ = b.client.Close(context.Background()) // this only closes the device file
 		b.client, b.sensors = nil, sensorTable{}
 	}
 }
 
-// maxRecords of a BMC's repository that are read; large servers have some 300.
+// maxRecords is the most sensor records that are read from a BMC. Large servers have about 300.
 const maxRecords = 2048
 
-// sensorTable keeps the BMC's list of sensors (SDR repository, IPMI 2.0, 33). To read it takes
-// several requests for each; a reading takes one.
+// sensorTable caches the BMC's list of sensors (SDR repository, IPMI 2.0, 33). Reading the list takes several requests
+// per sensor, while reading a value takes one.
 type sensorTable struct{ records []record }
 
 type record struct {
@@ -103,7 +103,7 @@ func sensorRecords(ctx context.Context, c *client.Client) ([]record, error) {
 	for range maxRecords {
 		sdr, err := c.GetSDREnhanced(ctx, next)
 		if refused := (*types.ResponseError)(nil); next == 0 && errors.As(err, &refused) {
-			return list, nil // the BMC knows no sensors
+			return list, nil // the BMC has no sensors
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the list of sensors: %w", err)
@@ -115,13 +115,22 @@ func sensorRecords(ctx context.Context, c *client.Client) ([]record, error) {
 			return list, nil
 		}
 	}
-	return nil, fmt.Errorf("read the list of sensors: it has no end after %d records", maxRecords)
+	return nil, fmt.Errorf("read the list of sensors: more than %d records", maxRecords)
 }
 
-// watched types of sensors; others tell of buttons, boots and logs.
-var watched = map[types.SensorType]bool{types.SensorTypeTemperature: true, types.SensorTypeVoltage: true, types.SensorTypeCurrent: true, types.SensorTypeFan: true,
-	types.SensorTypeProcessor: true, types.SensorTypePowerSupply: true, types.SensorTypePowerUnit: true, types.SensorTypeCollingDevice: true,
-	types.SensorTypeMemory: true, types.SensorTypeDriveSlot: true}
+// watched holds the sensor types that are monitored. The other types report buttons, boots and logs.
+var watched = map[types.SensorType]bool{
+	types.SensorTypeTemperature:   true,
+	types.SensorTypeVoltage:       true,
+	types.SensorTypeCurrent:       true,
+	types.SensorTypeFan:           true,
+	types.SensorTypeProcessor:     true,
+	types.SensorTypePowerSupply:   true,
+	types.SensorTypePowerUnit:     true,
+	types.SensorTypeCollingDevice: true,
+	types.SensorTypeMemory:        true,
+	types.SensorTypeDriveSlot:     true,
+}
 
 func recordOf(sdr *types.SDR) (r record, ok bool) {
 	switch {
@@ -129,13 +138,25 @@ func recordOf(sdr *types.SDR) (r record, ok bool) {
 		return r, false
 	case sdr.Full != nil:
 		f := sdr.Full
-		r = record{number: uint8(f.SensorNumber), kind: f.SensorType, event: f.SensorEventReadingType, owner: f.GeneratorID}
+		r = record{
+			number: uint8(f.SensorNumber),
+			kind:   f.SensorType,
+			event:  f.SensorEventReadingType,
+			owner:  f.GeneratorID,
+		}
 		r.value = func(raw uint8) string {
-			return fmt.Sprintf("%.4g %s", types.ConvertReading(raw, f.SensorUnit.AnalogDataFormat, f.ReadingFactors, f.LinearizationFunc), f.SensorUnit)
+			return fmt.Sprintf("%.4g %s",
+				types.ConvertReading(raw, f.SensorUnit.AnalogDataFormat, f.ReadingFactors, f.LinearizationFunc),
+				f.SensorUnit)
 		}
 	case sdr.Compact != nil:
 		f := sdr.Compact
-		r = record{number: uint8(f.SensorNumber), kind: f.SensorType, event: f.SensorEventReadingType, owner: f.GeneratorID}
+		r = record{
+			number: uint8(f.SensorNumber),
+			kind:   f.SensorType,
+			event:  f.SensorEventReadingType,
+			owner:  f.GeneratorID,
+		}
 	default:
 		return r, false
 	}
@@ -143,7 +164,7 @@ func recordOf(sdr *types.SDR) (r record, ok bool) {
 	return r, watched[r.kind]
 }
 
-// printable text of a BMC, which may hold anything.
+// printable removes everything except printable ASCII from text. A BMC may send arbitrary bytes.
 func printable(text string) string {
 	return strings.TrimSpace(strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
@@ -153,7 +174,7 @@ func printable(text string) string {
 	}, text))
 }
 
-// read the sensor; ok is false for one that has no reading now.
+// read returns the sensor's current reading. ok is false if no reading is available.
 func (r record) read(ctx context.Context, c *client.Client) (s Sensor, ok bool, err error) {
 	to := (&client.CommandContext{}).WithResponderAddr(uint8(r.owner.OwnerID())).WithResponderLUN(uint8(r.owner.LUN()))
 	answer, err := c.GetSensorReading(client.WithCommandContext(ctx, to), r.number)
@@ -195,10 +216,10 @@ var severities = map[types.SensorThresholdStatus]int{
 // standby is the state of a power supply that sleeps until it is needed (IPMI 2.0, table 42-3).
 const standby = 7
 
-// state of a discrete sensor, in words, and how bad it is.
+// state returns the name and the severity of a discrete sensor's state.
 func (r record) state(offset uint8) (string, int) {
 	e := r.event.EventForOffset(r.kind, offset)
-	if e == nil { // the vendor's own
+	if e == nil { // vendor-specific state
 		return fmt.Sprintf("state %d", offset), SeverityFine
 	}
 	severity := e.AssertionSeverity
@@ -207,7 +228,8 @@ func (r record) state(offset uint8) (string, int) {
 			severity = e.AssertionSeverityMap[types.SensorTypeReserved]
 		}
 	}
-	bad := severity == types.EventSeverityWarning || severity == types.EventSeverityCritical || severity == types.EventSeverityDegraded || severity == types.EventSeverityNonFatal
+	bad := severity == types.EventSeverityWarning || severity == types.EventSeverityCritical ||
+		severity == types.EventSeverityDegraded || severity == types.EventSeverityNonFatal
 	if !bad || r.kind == types.SensorTypePowerSupply && offset == standby {
 		return e.EventName, SeverityFine
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/stmcginnis/gofish/redfish"
 )
 
-// Sensors implements Board: power supplies, fans, temperatures and redundancy of each chassis,
-// and the service's judgement of the whole, which may be worse than that of each part.
+// Sensors implements Board. It returns the power supplies, fans, temperatures and redundancy of each chassis. It also
+// returns the overall health of the system and of each chassis, which may be worse than that of any listed part.
 func (d *redfishBMC) Sensors(ctx context.Context) (list []Sensor, err error) {
 	err = d.do(ctx, func(s *redfish.ComputerSystem) error {
 		list = append(list, sensorOf(cmp.Or(s.Name, "system"), SensorOther, s.Status, ""))
@@ -52,14 +52,18 @@ func sensorsOf(c *redfish.Chassis) (list []Sensor, err error) {
 		list = append(list, sensorOf(f.Name, SensorOther, f.Status, ""))
 	}
 	for _, t := range thermal.Temperatures {
-		list = append(list, sensorOf(t.Name, SensorTemperature, t.Status, fmt.Sprintf("%g degrees C", t.ReadingCelsius)))
+		list = append(list, sensorOf(t.Name, SensorTemperature, t.Status,
+			fmt.Sprintf("%g degrees C", t.ReadingCelsius)))
 	}
 	return list, nil
 }
 
-var healthSeverities = map[common.Health]int{common.WarningHealth: SeverityNonCritical, common.CriticalHealth: SeverityCritical}
+var healthSeverities = map[common.Health]int{
+	common.WarningHealth:  SeverityNonCritical,
+	common.CriticalHealth: SeverityCritical,
+}
 
-// sensorOf a part. One that is absent has no health.
+// sensorOf converts a part's Redfish status to a Sensor. A part that is not installed counts as healthy.
 func sensorOf(name, kind string, s common.Status, state string) Sensor {
 	severity := max(healthSeverities[s.Health], healthSeverities[s.HealthRollup])
 	if s.State == common.AbsentState {

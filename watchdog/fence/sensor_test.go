@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// `ipmitool` prints "ok" beside "Redundancy Lost": the states count.
+// The severity must come from the sensor's states, although `ipmitool` prints "ok" beside "Redundancy Lost".
 func TestIPMISensorsOfOpenIPMI(t *testing.T) {
 	board, err := os.ReadFile("testdata/server.emu")
 	if err != nil {
@@ -39,12 +39,18 @@ func TestIPMISensorsOfOpenIPMI(t *testing.T) {
 func TestRedfishSensors(t *testing.T) {
 	s := &redfishService{server: &server{on: true}, pages: map[string]string{
 		"/redfish/v1/Chassis": `{"Members":[{"@odata.id":"/redfish/v1/Chassis/1"}],"Members@odata.count":1}`,
-		// Some say OK of a chassis whose parts are not.
-		"/redfish/v1/Chassis/1": `{"@odata.id":"/redfish/v1/Chassis/1","Name":"1U","Power":{"@odata.id":"/redfish/v1/Chassis/1/Power"},"Thermal":{"@odata.id":"/redfish/v1/Chassis/1/Thermal"},"Status":{"State":"Enabled","Health":"OK","HealthRollup":"Critical"}}`,
-		"/redfish/v1/Chassis/1/Power": `{"PowerSupplies":[{"Name":"PSU1","Status":{"State":"Enabled","Health":"OK"},"LineInputVoltage":230},
-			{"Name":"PSU2","Status":{"State":"UnavailableOffline","Health":"Critical"},"LineInputVoltage":null},{"Name":"PSU3","Status":{"State":"Absent","Health":"Critical"}}],
+		// Some BMCs report Health "OK" for a chassis with faulty parts.
+		"/redfish/v1/Chassis/1": `{"@odata.id":"/redfish/v1/Chassis/1","Name":"1U",
+			"Power":{"@odata.id":"/redfish/v1/Chassis/1/Power"},"Thermal":{"@odata.id":"/redfish/v1/Chassis/1/Thermal"},
+				"Status":{"State":"Enabled","Health":"OK","HealthRollup":"Critical"}}`,
+		"/redfish/v1/Chassis/1/Power": `{"PowerSupplies":[{"Name":"PSU1","Status":{"State":"Enabled","Health":"OK"},
+			"LineInputVoltage":230},
+			{"Name":"PSU2","Status":{"State":"UnavailableOffline","Health":"Critical"},"LineInputVoltage":null},
+				{"Name":"PSU3","Status":{"State":"Absent","Health":"Critical"}}],
 			"Redundancy":[{"Mode":"N+m","Name":"PSR","Status":{"State":"Enabled","Health":"Critical"}}]}`,
-		"/redfish/v1/Chassis/1/Thermal": `{"Fans":[{"Name":"Fan\u001b[2J 1","Status":{"State":"Enabled","Health":"OK"}}],"Temperatures":[{"Name":"Inlet","ReadingCelsius":41,"Status":{"State":"Enabled","Health":"Warning"}}]}`,
+		"/redfish/v1/Chassis/1/Thermal": `{"Fans":[{"Name":"Fan\u001b[2J 1","Status":{"State":"Enabled",
+			"Health":"OK"}}],"Temperatures":[{"Name":"Inlet","ReadingCelsius":41,"Status":{"State":"Enabled",
+				"Health":"Warning"}}]}`,
 	}}
 	b, err := OpenBoard(serveRedfish(t, s))
 	if err != nil {
@@ -67,7 +73,7 @@ func TestRedfishSensors(t *testing.T) {
 	}
 }
 
-// A BMC that switches the power may know no sensors.
+// A BMC that can switch the power may have no sensors.
 func TestIPMIWithoutSensors(t *testing.T) {
 	address := freePort(t)
 	serveIPMI(t, address, &server{on: true})

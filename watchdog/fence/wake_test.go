@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestAMagicPacketNamesItsPort16Times(t *testing.T) {
+func TestMagicPacket(t *testing.T) {
 	for port, want := range map[string]string{
 		"52:54:77:01:00:02": "ffffffffffff" + strings.Repeat("525477010002", 16),
 		"00:1b:21:ff:ff:ff": "ffffffffffff" + strings.Repeat("001b21ffffff", 16),
@@ -24,7 +24,7 @@ func TestAMagicPacketNamesItsPort16Times(t *testing.T) {
 	}
 }
 
-func TestAMachineWithoutThePortDoesNotGoToSleep(t *testing.T) {
+func TestArmWakePortUnknownPort(t *testing.T) {
 	if err := ArmWakePort(net.HardwareAddr{2, 0xde, 0xad, 0xbe, 0xef, 1}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("ArmWakePort() of a port that is not there = %v; want that it does not exist", err)
 	}

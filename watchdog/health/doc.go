@@ -1,10 +1,10 @@
-// Package health judges what a host's sensors say of its hardware.
+// Package health rates a host's hardware by its sensor readings.
 //
-//	Reading (of one source) -> Tracker.Judge -> Report: ok | degraded | failing | unknown
+//	Reading (of one source) -> Tracker.Evaluate -> Report: ok | degraded | failing | unknown
 //
-// The thresholds are in Rules, each with its origin; the site file may set others. A state
-// is raised when a threshold was crossed for some time, and lowered when it was not for some
-// time, so that a value at the threshold does not move guests back and forth.
+// Rules holds the default thresholds and their sources. The configuration can override them. A state gets worse after
+// a threshold has been crossed for some time, and better after it has not been crossed for some time. This hysteresis
+// keeps a value near a threshold from moving guests back and forth.
 //
-// The package is pure: the time comes in as a value. Package sensors reads the machine.
+// The package does no I/O, and the caller passes in the time. Package sensors reads the hardware.
 package health

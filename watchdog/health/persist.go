@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// A daemon that is restarted or updated goes on where its predecessor was: a disk that failed a
-// minute ago has not become well by that, and errors of the last 24 hours still count. A new
-// boot begins anew: a cold start is what repairs memory.
+// The tracker's state survives a restart or update of the daemon. A disk that failed a minute ago is still faulty, and
+// the errors of the last 24 hours still count. A reboot clears the state, because a cold start repairs memory.
 
-// MaxMemory bounds what Recall reads, in bytes. A component takes some 500, and 5 KB with counts.
+// MaxMemory is the size limit of a saved tracker state in bytes. A component takes about 500 bytes, or 5 KB with
+// counter samples.
 const MaxMemory = 4 << 20
 
-const memoryVersion = 1
+const savedStateVersion = 1
 
-type memory struct {
+type savedState struct {
 	Version int          `json:"version"`
 	Boot    string       `json:"boot"`
 	At      time.Time    `json:"at"`
-	Tracks  []remembered `json:"tracks"`
+	Tracks  []savedTrack `json:"tracks"`
 }
 
-type remembered struct {
+type savedTrack struct {
 	Finding  Finding   `json:"finding"`
 	Degraded level     `json:"degraded"`
 	Failed   level     `json:"failed"`
@@ -33,41 +33,51 @@ type remembered struct {
 	Before   float64   `json:"before,omitempty"`
 }
 
-// Remember what the next daemon of this boot has to know: all that is not plainly well.
+// Remember encodes the state that the next daemon of this boot needs. It omits healthy components without history.
 func (t *Tracker) Remember(boot string, now time.Time) ([]byte, error) {
-	m := memory{Version: memoryVersion, Boot: boot, At: now, Tracks: []remembered{}}
+	m := savedState{Version: savedStateVersion, Boot: boot, At: now, Tracks: []savedTrack{}}
 	for k, s := range t.tracks {
 		before := 0.0
 		if s.rule.OfDaemon {
 			before = s.before + s.value
 		}
-		if k.rule == "" || s.finding.State == OK && s.degraded.From.IsZero() && s.failed.From.IsZero() && len(s.counts) == 0 && before == 0 {
+		uneventful := s.finding.State == OK && s.degraded.From.IsZero() && s.failed.From.IsZero() &&
+			len(s.counts) == 0 && before == 0
+		if k.rule == "" || uneventful {
 			continue
 		}
-		m.Tracks = append(m.Tracks, remembered{s.finding, s.degraded, s.failed, s.counts, s.seen, s.value, before})
+		m.Tracks = append(m.Tracks, savedTrack{s.finding, s.degraded, s.failed, s.counts, s.seen, s.value, before})
 	}
 	return json.Marshal(m)
 }
 
-// Recall what Remember gave. It does nothing for another boot, or when the clock was set back since.
+// Recall restores the state that Remember encoded. It ignores a state from another boot or from a later time than now.
 func (t *Tracker) Recall(b []byte, boot string, now time.Time) error {
 	if len(b) > MaxMemory {
-		return fmt.Errorf("recall the hardware's health: %d bytes, at most %d", len(b), MaxMemory)
+		return fmt.Errorf("restore the hardware health state: %d bytes exceed the limit of %d", len(b), MaxMemory)
 	}
-	var m memory
+	var m savedState
 	if err := json.Unmarshal(b, &m); err != nil {
-		return fmt.Errorf("recall the hardware's health: %w", err)
+		return fmt.Errorf("restore the hardware health state: %w", err)
 	}
-	if m.Version != memoryVersion || m.Boot != boot || m.At.After(now) {
+	if m.Version != savedStateVersion || m.Boot != boot || m.At.After(now) {
 		return nil
 	}
 	for _, r := range m.Tracks {
 		i := slices.IndexFunc(t.rules, func(x Rule) bool { return x.Name == r.Finding.Rule })
 		if i < 0 || !slices.Contains(States, r.Finding.State) {
-			continue // the site file has switched the rule off
+			continue // the rule is disabled in the configuration
 		}
-		t.tracks[key{r.Finding.Source, r.Finding.Rule, r.Finding.Component}] = &track{rule: t.rules[i], finding: r.Finding,
-			degraded: r.Degraded, failed: r.Failed, counts: r.Counts[:min(len(r.Counts), 2*mostCounts)], seen: r.Seen, value: r.Value, before: r.Before}
+		t.tracks[key{r.Finding.Source, r.Finding.Rule, r.Finding.Component}] = &track{
+			rule:     t.rules[i],
+			finding:  r.Finding,
+			degraded: r.Degraded,
+			failed:   r.Failed,
+			counts:   r.Counts[:min(len(r.Counts), 2*mostCounts)],
+			seen:     r.Seen,
+			value:    r.Value,
+			before:   r.Before,
+		}
 	}
 	return nil
 }

@@ -5,10 +5,16 @@ import (
 	"time"
 )
 
-func TestARestartedDaemonKnowsWhatItsPredecessorSaw(t *testing.T) {
+func TestStateSurvivesRestart(t *testing.T) {
 	start := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	read := func(checks, corrected float64) []Reading {
-		return []Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu", Value: checks}, {Rule: "memory_corrected", Component: "dimm", Value: corrected}}}}
+		return []Reading{{
+			Source: "s",
+			Observations: []Observation{
+				{Rule: "machine_check", Component: "cpu", Value: checks},
+				{Rule: "memory_corrected", Component: "dimm", Value: corrected},
+			},
+		}}
 	}
 	old := NewTracker(Rules, 0)
 	old.Judge(read(0, 100), start)
@@ -32,11 +38,12 @@ func TestARestartedDaemonKnowsWhatItsPredecessorSaw(t *testing.T) {
 		if err := next.Recall(b, c.boot, now); err != nil {
 			t.Fatal(err)
 		}
-		next.Judge(read(0, 0), now) // both sources count anew
+		next.Judge(read(0, 0), now) // both counters restart at 0
 		if r := next.Judge(read(0, 10), now.Add(time.Hour)); r.State != c.want {
 			t.Errorf("%s: an hour after the restart the host is %s; want %s", c.name, r.State, c.want)
 		}
-		if r := next.Judge(read(0, 25), now.Add(2*time.Hour)); c.want == Failing && (len(r.Findings) != 2 || r.Findings[1].Value != 55) {
+		if r := next.Judge(read(0, 25), now.Add(2*time.Hour)); c.want == Failing && (len(r.Findings) != 2 ||
+			r.Findings[1].Value != 55) {
 			t.Errorf("%s: findings %+v; want 30 and 25 corrected errors added up, too", c.name, r.Findings)
 		}
 	}
@@ -44,7 +51,8 @@ func TestARestartedDaemonKnowsWhatItsPredecessorSaw(t *testing.T) {
 
 func FuzzRecall(f *testing.F) {
 	t := NewTracker(Rules, 0)
-	t.Judge([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu", Value: 1}}}}, time.Unix(0, 0))
+	t.Judge([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu", Value: 1}}}},
+		time.Unix(0, 0))
 	b, err := t.Remember("boot", time.Unix(0, 0))
 	if err != nil {
 		f.Fatal(err)
@@ -54,7 +62,8 @@ func FuzzRecall(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		next := NewTracker(Rules, 0)
 		if next.Recall(b, "boot", time.Unix(9, 0)) == nil {
-			next.Judge([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu"}}}}, time.Unix(10, 0))
+			next.Judge([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu"}}}},
+				time.Unix(10, 0))
 		}
 	})
 }

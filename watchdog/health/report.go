@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// State of a component, or of a host.
+// State is the health of a component or of a host.
 type State string
 
-// States. Failing: the host shows damage, and its guests are better moved away. Degraded: it
-// runs, with less redundancy or time; it should take no new guests. Unknown: nothing is known
-// of something that was there; that is neither health nor a reason to act.
+// The health states. Failing means that the host is damaged and its guests should be moved away. Degraded means that
+// it runs with less redundancy or speed, and should get no new guests. Unknown means that a known component gives no
+// usable reading. Unknown is neither healthy nor a reason to act.
 const (
 	OK       State = "ok"
 	Unknown  State = "unknown"
@@ -19,10 +19,10 @@ const (
 	Failing  State = "failing"
 )
 
-// States in order, the best first.
+// States lists all states from best to worst.
 var States = []State{OK, Unknown, Degraded, Failing}
 
-// Worse of two states.
+// Worse returns the worse of two states.
 func Worse(a, b State) State {
 	if slices.Index(States, a) > slices.Index(States, b) {
 		return a
@@ -32,25 +32,24 @@ func Worse(a, b State) State {
 
 // Observation is one measured value.
 type Observation struct {
-	Rule      string // of Rules, by which it is judged
+	Rule      string // name of the entry in Rules that applies to the value
 	Component string // such as nvme0, "LAN A (eth0)", "PSU2 Status"
 	Value     float64
-	// Text of a value that is no number, such as "Redundancy Lost". It stays while its cause does.
+	// Text describes a non-numeric value, such as "Redundancy Lost". It must not change while its cause persists.
 	Text string
-	// DisplayValue to people in the place of the value, such as "42 degrees C"; "" for the value.
+	// DisplayValue, if not empty, is shown to users instead of Value, for example "42 degrees C".
 	DisplayValue string
-	// Degraded and Failing are the device's own thresholds; 0: it names none, and the rule's
-	// count.
+	// Degraded and Failing are the device's own thresholds. If one is 0, the rule's threshold applies.
 	Degraded, Failing float64
 }
 
-// Reading is what one source said in one poll.
+// Reading is the result of polling one source once.
 type Reading struct {
 	Source       string
 	Observations []Observation
-	// Absent says why this machine does not have what the source reads; "" if it has.
+	// Absent is the reason why this machine lacks the hardware that the source reads, or "" if it is present.
 	Absent string
-	// Failed says why there is no answer; "" if there is one.
+	// Failed is the reason why the source could not be read, or "" on success.
 	Failed string
 	Took   time.Duration
 }
@@ -60,51 +59,52 @@ type Finding struct {
 	Source    string `json:"source"`
 	Component string `json:"component"`
 	State     State  `json:"state"`
-	// Rule by which it was judged: a name of Rules, and of the site file's health.thresholds.
+	// Rule is the name of the rule that applies, as in Rules and in the configuration's health.thresholds.
 	Rule string `json:"rule"`
-	// Summary is wrong, or what was measured, in words that stay the same while the cause does.
+	// Summary describes the fault, or names the measurement. It does not change while the cause persists.
 	Summary string `json:"summary"`
-	// DisplayValue is the value now, as people read it.
+	// DisplayValue is the current value, formatted for users.
 	DisplayValue string  `json:"display_value"`
 	Value        float64 `json:"value"`
 	Unit         string  `json:"unit,omitempty"`
-	// Threshold that makes the state, 0 for none.
+	// Threshold is the threshold that determines the state, or 0 if there is none.
 	Threshold float64 `json:"threshold,omitempty"`
-	// Since when the state has been so.
+	// Since is when the component entered this state.
 	Since time.Time `json:"since"`
-	// Remedy says what a person should do.
+	// Remedy is the recommended action for the operator.
 	Remedy string `json:"remedy,omitempty"`
-	// Cause that other hosts of the site may share, such as "heat"; "" for one of this host alone.
+	// Cause names a cause that may affect other hosts too, such as "heat". It is empty for a local fault.
 	Cause string `json:"cause,omitempty"`
 }
 
-// SourceStatus tells whether a source has anything to say, and what it costs.
+// SourceStatus is the outcome and the duration of a source's last poll.
 type SourceStatus struct {
 	Name string `json:"name"`
-	// Readings in the last poll.
+	// Readings is the number of values in the last poll.
 	Readings int `json:"readings"`
-	// Absent: not present on this machine, and why.
+	// Absent is the reason why the source is not present on this machine, if it is not.
 	Absent string `json:"absent,omitempty"`
-	// Failed: it is there and did not answer.
+	// Failed is the error of a source that is present but could not be read.
 	Failed string  `json:"failed,omitempty"`
 	TookMs float64 `json:"took_ms"`
 }
 
-// Report of a host.
+// Report is the hardware health of a host.
 type Report struct {
 	// State is the worst of all findings.
 	State State `json:"state"`
-	// Findings that are not ok, the worst first.
+	// Findings lists the components that are not ok, worst first.
 	Findings []Finding `json:"findings"`
 	// Healthy are the components that are ok.
 	Healthy []Finding      `json:"healthy"`
 	Sources []SourceStatus `json:"sources"`
 }
 
-// report sorts the findings into it.
+// report builds a Report from the findings of all components.
 func report(all []Finding, sources []SourceStatus) Report {
 	slices.SortStableFunc(all, func(a, b Finding) int {
-		return cmp.Or(slices.Index(States, b.State)-slices.Index(States, a.State), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Component, b.Component), cmp.Compare(a.Rule, b.Rule))
+		return cmp.Or(slices.Index(States, b.State)-slices.Index(States, a.State), cmp.Compare(a.Source, b.Source),
+			cmp.Compare(a.Component, b.Component), cmp.Compare(a.Rule, b.Rule))
 	})
 	r := Report{State: OK, Findings: []Finding{}, Healthy: []Finding{}, Sources: sources}
 	for _, f := range all {
@@ -116,7 +116,7 @@ func report(all []Finding, sources []SourceStatus) Report {
 		}
 	}
 	if len(all) == 0 {
-		r.State = Unknown // silence is not health
+		r.State = Unknown // a host without any readings is not known to be healthy
 	}
 	return r
 }

@@ -8,107 +8,290 @@ import (
 	"time"
 )
 
-// Rule says what a kind of value means.
+// Rule defines the thresholds for one kind of measurement.
 type Rule struct {
-	Name string // in the site file
-	What string // is measured
+	Name string // the rule's name in the configuration
+	What string // a description of the measurement
 	Unit string
-	// Below: small values are bad.
+	// Below is true if low values are bad.
 	Below bool
-	// Window of a counter: what it has grown within this time is judged. 0: the value is.
+	// Window, if not 0, marks the value as a counter. The thresholds then apply to its increase within Window.
 	Window time.Duration
-	// OfDaemon: the source counts from the daemon's start, and the rule from the boot.
+	// OfDaemon is true if the source counts from the daemon's start, while the thresholds apply to the count since
+	// boot.
 	OfDaemon bool
-	// Degraded and Failing are the thresholds, from which on the state counts; 0: never.
+	// Degraded and Failing are the thresholds at which these states begin. 0 disables a threshold.
 	Degraded, Failing float64
-	// site's thresholds go before the device's own and the rule's; nil: it has none.
+	// site, if not nil, holds configured thresholds. They take precedence over the device's and the rule's.
 	site *Override
-	// DegradedAfter and FailingAfter: so long the threshold must be crossed.
+	// DegradedAfter and FailingAfter are how long a threshold must stay crossed before the state changes.
 	DegradedAfter, FailingAfter time.Duration
-	// Least and Most plausible value; both 0: any. Others are a broken sensor's.
+	// Least and Most bound the plausible values. A value outside means a broken sensor. If both are 0, there is no
+	// bound.
 	Least, Most float64
-	// Cause that other hosts of the site may share; "" for one of this host alone.
+	// Cause names a cause that may affect other hosts too, such as "heat". It is empty for a local fault.
 	Cause string
-	// Origin of the thresholds.
+	// Origin is the source of the thresholds, or the reason for them.
 	Origin string
 	Advice string
 }
 
 const (
 	day = 24 * time.Hour
-	// settled: a value that was crossed for so long is no moment's.
+	// settled is how long a threshold must stay crossed to rule out a transient.
 	settled = 30 * time.Second
 )
 
-// Rules are all of them. OPERATING.md has the same table, held to this one by a test.
+// Rules lists all rules with their default thresholds. A test checks the table in the documentation against it.
 //
-// Corrected memory errors alone are never Failing: a third of all servers see one in a year,
-// and at most 4 % of these an uncorrected one.
+// Corrected memory errors alone never make a host Failing. A third of all servers have one within a year, and at most
+// 4 % of those servers have an uncorrected error.
 var Rules = []Rule{
-	{Name: "memory_uncorrected", What: "uncorrected memory errors since the boot, which the server survived", Unit: "errors", Failing: 1,
-		Origin: "Dell: any asks for a cold reboot, which repairs the row", Advice: "drain the host and switch it off and on: a cold start repairs the row or maps it out"},
-	{Name: "memory_corrected", What: "corrected memory errors of a controller or module", Unit: "errors", Window: day, Degraded: 50,
-		Origin: "rasdaemon takes a page offline after 50 in 24 h", Advice: "plan to exchange the memory module; the host can serve on"},
-	{Name: "machine_check", What: "uncorrected machine checks since the boot, which the server survived", Unit: "errors", Failing: 1, OfDaemon: true,
-		Origin: "Intel SDM 3B, IA32_MCi_STATUS: the error was not corrected where UC is set", Advice: "drain the host, and look into `journalctl -k -g mce` and the BMC's event log"},
-	{Name: "nvme_damage", What: "an NVMe disk is read-only, or reports lost reliability or media errors without spare blocks", Failing: 1,
-		Origin: "NVMe, SMART log page 02h: critical warning bits 0, 2 and 3", Advice: "drain the host and exchange the disk"},
-	{Name: "nvme_warning", What: "an NVMe disk reports spare blocks below its threshold, heat, or a failed backup of its cache", Degraded: 1,
-		Origin: "NVMe, SMART log page 02h: critical warning bits 0, 1 and 4", Advice: "plan to exchange the disk; with heat look at fans and filters"},
-	{Name: "nvme_used", What: "worn part of an NVMe disk's rated life", Unit: "%", Degraded: 100,
-		Origin: "NVMe, SMART log page 02h: percentage used; above 100 it may serve on", Advice: "plan to exchange the disk"},
-	{Name: "nvme_media_errors", What: "data that an NVMe disk could not read", Unit: "errors", Window: day, Degraded: 1,
-		Origin: "none is expected of a good disk", Advice: "plan to exchange the disk"},
-	{Name: "sata_unreadable", What: "sectors that a SATA disk cannot read now (SMART 197, 198)", Unit: "sectors", Degraded: 1,
-		Origin: "Backblaze looks into any", Advice: "plan to exchange the disk"},
-	{Name: "sata_errors", What: "SATA sectors replaced, errors and time-outs (SMART 5, 187, 188)", Unit: "errors", Window: day, Degraded: 1,
-		Origin: "Backblaze looks into any; old ones that do not grow are no reason", Advice: "plan to exchange the disk"},
-	{Name: "temperature", Cause: "heat", What: "temperature of CPU, disk, memory or network card", Unit: "C", DegradedAfter: time.Minute, FailingAfter: settled, Least: -60, Most: 120,
-		Origin: "the chip's own `_max` and `_crit`", Advice: "look at fans, filters and the room's air; `bumpless drain` if it stays hot"},
-	{Name: "board_temperature", Cause: "heat", What: "temperature at the board's own chip, which often has inputs that are not connected", Unit: "C", Least: -60, Most: 120,
-		Origin: "none: set one if yours are connected", Advice: "look at fans, filters and the room's air"},
-	{Name: "fan", What: "a fan is below its least speed, or its alarm is set", Degraded: 1, DegradedAfter: settled,
-		Origin: "the chip's own `_min` and `_alarm`", Advice: "exchange the fan"},
-	{Name: "bmc_temperature", Cause: "heat", What: "a BMC's temperature sensor: 1 non-critical, 2 critical, 3 non-recoverable", Degraded: 1, Failing: 2, DegradedAfter: time.Minute, FailingAfter: settled, Most: 3,
-		Origin: "the sensor's own thresholds", Advice: "look at fans, filters and the room's air; `bumpless drain` if it stays hot"},
-	{Name: "bmc_sensor", What: "a BMC's sensor of power supplies, fans, voltages, memory or redundancy, which is not as it should be", Degraded: 1,
-		Origin: "the sensor's own thresholds and states", Advice: "look into the BMC's event log; exchange the part, or give the power supply its input back"},
-	{Name: "pcie_errors", What: "uncorrected PCIe errors of a disk or network card", Unit: "errors", Window: day, Failing: 1,
-		Origin: "PCIe base specification, 6.2: a transaction was lost; corrected ones come by the thousand on healthy machines and do not count", Advice: "drain the host; seat the card anew, or exchange it"},
-	{Name: "pcie_lanes", What: "PCIe lanes that a disk or network card has lost since it was first seen", Unit: "lanes", Degraded: 1, DegradedAfter: settled,
-		Origin: "a link that was trained anew with fewer has bad contacts", Advice: "seat the card anew"},
-	{Name: "lan_link", Cause: "LAN", What: "a LAN's port, or a leg of a PRP pair, has no link", Degraded: 1, DegradedAfter: 5 * time.Second,
-		Origin: "redundancy is lost", Advice: "look at the cable and the switch"},
-	{Name: "prp_nodes", Cause: "LAN", What: "nodes that one leg of a PRP pair does not hear any more, and the other leg does", Unit: "%", Degraded: 100, DegradedAfter: settled,
-		Origin: "when all are silent, the way into that LAN is dead; when some are, it is theirs", Advice: "look at the switch that the leg leads to: the port has a link"},
-	{Name: "bus_link", Cause: "station bus", What: "the station bus has no link", Degraded: 1, Failing: 1, FailingAfter: settled,
-		Origin: "guests are silent; 30 s tell a switch that restarts from a dead port, and let the other host say the same", Advice: "look at the cable and the switch"},
-	{Name: "link_errors", What: "frames that a port received damaged", Unit: "frames", Window: time.Hour, Degraded: 360,
-		Origin: "IEEE 802.3, 40: 1 bit in 10^10, at 1 Gbit/s 360 in an hour", Advice: "exchange cable or module"},
-	{Name: "ptp_source", Cause: "PTP", What: "PTP has no grandmaster", Degraded: 1, DegradedAfter: settled,
-		Origin: "offsets look perfect without one", Advice: "look at the grandmaster clock and the LAN to it"},
-	{Name: "ptp_offset", Cause: "PTP", What: "offset from the PTP grandmaster", Unit: "ns", Degraded: 1000, DegradedAfter: settled,
-		Origin: "IEC/IEEE 61850-9-3: 1 us", Advice: "look for a switch that does not correct PTP's messages"},
-	{Name: "disk_free", What: "free space in `state_dir`", Unit: "MiB", Below: true, Degraded: 256,
-		Origin: "the log and its snapshots take some MiB", Advice: "make room: `df`, `du -x -d 2 /var`"},
-	{Name: "disk_write", What: "time until a small write to `state_dir` is on the disk", Unit: "ms", Degraded: 50, DegradedAfter: time.Minute,
-		Origin: "a tenth of the default `election_ms`", Advice: "look for what else writes: `iostat -x 1`"},
-	{Name: "disk_failed", What: "`state_dir` takes no write", Degraded: 1, DegradedAfter: 5 * time.Second,
-		Origin: "the host cannot lead, and has no vote", Advice: "look for errors of the disk: `dmesg`"},
-	{Name: "pressure", What: "time in which work waited for CPU, memory or disk, of the last minute", Unit: "%",
-		Origin: "none: a busy host is no sick one, its time-outs are to be doubted", Advice: "look for what else runs: `top`"},
+	{
+		Name:    "memory_uncorrected",
+		What:    "uncorrected memory errors since boot that the server survived",
+		Unit:    "errors",
+		Failing: 1,
+		Origin:  "Dell recommends a cold reboot after any such error, to repair the memory row",
+		Advice:  "drain the host and switch it off and on: a cold start repairs or disables the faulty memory row",
+	},
+	{
+		Name:     "memory_corrected",
+		What:     "corrected memory errors of a controller or module",
+		Unit:     "errors",
+		Window:   day,
+		Degraded: 50,
+		Origin:   "rasdaemon takes a page offline after 50 in 24 h",
+		Advice:   "plan to replace the memory module; the host can stay in service",
+	},
+	{
+		Name:     "machine_check",
+		What:     "uncorrected machine checks since boot that the server survived",
+		Unit:     "errors",
+		Failing:  1,
+		OfDaemon: true,
+		Origin:   "Intel SDM 3B, IA32_MCi_STATUS: the UC bit marks an uncorrected error",
+		Advice:   "drain the host, and check `journalctl -k -g mce` and the BMC's event log",
+	},
+	{
+		Name:    "nvme_damage",
+		What:    "an NVMe disk is read-only, or reports degraded reliability, or has media errors and few spare blocks",
+		Failing: 1,
+		Origin:  "NVMe, SMART log page 02h: critical warning bits 0, 2 and 3",
+		Advice:  "drain the host and replace the disk",
+	},
+	{
+		Name:     "nvme_warning",
+		What:     "an NVMe disk reports few spare blocks, overheating, or a failed cache backup",
+		Degraded: 1,
+		Origin:   "NVMe, SMART log page 02h: critical warning bits 0, 1 and 4",
+		Advice:   "plan to replace the disk; if it is overheating, check the fans and filters",
+	},
+	{
+		Name:     "nvme_used",
+		What:     "used share of an NVMe disk's rated life",
+		Unit:     "%",
+		Degraded: 100,
+		Origin:   "NVMe, SMART log page 02h: percentage used; a disk may still work above 100",
+		Advice:   "plan to replace the disk",
+	},
+	{
+		Name:     "nvme_media_errors",
+		What:     "data that an NVMe disk could not read",
+		Unit:     "errors",
+		Window:   day,
+		Degraded: 1,
+		Origin:   "a healthy disk has no media errors",
+		Advice:   "plan to replace the disk",
+	},
+	{
+		Name:     "sata_unreadable",
+		What:     "sectors that a SATA disk cannot read now (SMART 197, 198)",
+		Unit:     "sectors",
+		Degraded: 1,
+		Origin:   "Backblaze investigates any count above 0",
+		Advice:   "plan to replace the disk",
+	},
+	{
+		Name:     "sata_errors",
+		What:     "reallocated sectors, errors and timeouts of a SATA disk (SMART 5, 187, 188)",
+		Unit:     "errors",
+		Window:   day,
+		Degraded: 1,
+		Origin:   "Backblaze investigates any count above 0; an old count that does not grow is ignored",
+		Advice:   "plan to replace the disk",
+	},
+	{
+		Name:          "temperature",
+		Cause:         "heat",
+		What:          "temperature of CPU, disk, memory or network card",
+		Unit:          "C",
+		DegradedAfter: time.Minute,
+		FailingAfter:  settled,
+		Least:         -60,
+		Most:          120,
+		Origin:        "the chip's own `_max` and `_crit`",
+		Advice:        "check the fans, filters and room cooling; run `bumpless drain` if the host stays hot",
+	},
+	{
+		Name:   "board_temperature",
+		Cause:  "heat",
+		What:   "temperature at the mainboard's sensor chip, which often has unconnected inputs",
+		Unit:   "C",
+		Least:  -60,
+		Most:   120,
+		Origin: "no default; set a threshold if the inputs on your board are connected",
+		Advice: "check the fans, filters and room cooling",
+	},
+	{
+		Name:          "fan",
+		What:          "a fan is below its minimum speed, or its alarm is set",
+		Degraded:      1,
+		DegradedAfter: settled,
+		Origin:        "the chip's own `_min` and `_alarm`",
+		Advice:        "replace the fan",
+	},
+	{
+		Name:          "bmc_temperature",
+		Cause:         "heat",
+		What:          "a BMC's temperature sensor: 1 non-critical, 2 critical, 3 non-recoverable",
+		Degraded:      1,
+		Failing:       2,
+		DegradedAfter: time.Minute,
+		FailingAfter:  settled,
+		Most:          3,
+		Origin:        "the sensor's own thresholds",
+		Advice:        "check the fans, filters and room cooling; run `bumpless drain` if the host stays hot",
+	},
+	{
+		Name:     "bmc_sensor",
+		What:     "the BMC reports a fault of a power supply, fan, voltage, memory or redundancy",
+		Degraded: 1,
+		Origin:   "the sensor's own thresholds and states",
+		Advice:   "check the BMC's event log; replace the part, or restore the power supply's input",
+	},
+	{
+		Name:    "pcie_errors",
+		What:    "uncorrected PCIe errors of a disk or network card",
+		Unit:    "errors",
+		Window:  day,
+		Failing: 1,
+		Origin: "PCIe base specification, 6.2: a transaction was lost; " +
+			"corrected errors are ignored, because healthy machines have thousands",
+		Advice: "drain the host; reseat or replace the card",
+	},
+	{
+		Name:          "pcie_lanes",
+		What:          "PCIe lanes that a disk or network card has lost since it was first seen",
+		Unit:          "lanes",
+		Degraded:      1,
+		DegradedAfter: settled,
+		Origin:        "a link that retrains with fewer lanes has bad contacts",
+		Advice:        "reseat the card",
+	},
+	{
+		Name:          "lan_link",
+		Cause:         "LAN",
+		What:          "a LAN's port, or a leg of a PRP pair, has no link",
+		Degraded:      1,
+		DegradedAfter: 5 * time.Second,
+		Origin:        "redundancy is lost",
+		Advice:        "check the cable and the switch",
+	},
+	{
+		Name:          "prp_nodes",
+		Cause:         "LAN",
+		What:          "share of nodes that are no longer seen on one leg of a PRP pair, but still on the other",
+		Unit:          "%",
+		Degraded:      100,
+		DegradedAfter: settled,
+		Origin:        "if all nodes are missing, this host's path to the LAN has failed; if only some, their paths have",
+		Advice:        "check the switch that this leg is connected to; the port itself has a link",
+	},
+	{
+		Name:         "bus_link",
+		Cause:        "station bus",
+		What:         "the station bus has no link",
+		Degraded:     1,
+		Failing:      1,
+		FailingAfter: settled,
+		Origin: "guests are cut off; 30 s distinguishes a rebooting switch from a dead port, " +
+			"and gives the other host time to report the same fault",
+		Advice: "check the cable and the switch",
+	},
+	{
+		Name:     "link_errors",
+		What:     "corrupted frames that a port received",
+		Unit:     "frames",
+		Window:   time.Hour,
+		Degraded: 360,
+		Origin:   "IEEE 802.3, 40: a bit error rate of 10^-10 is 360 errors per hour at 1 Gbit/s",
+		Advice:   "replace the cable or the transceiver",
+	},
+	{
+		Name:          "ptp_source",
+		Cause:         "PTP",
+		What:          "PTP has no grandmaster",
+		Degraded:      1,
+		DegradedAfter: settled,
+		Origin:        "the reported offset looks perfect without a grandmaster",
+		Advice:        "check the grandmaster clock and the network path to it",
+	},
+	{
+		Name:          "ptp_offset",
+		Cause:         "PTP",
+		What:          "offset from the PTP grandmaster",
+		Unit:          "ns",
+		Degraded:      1000,
+		DegradedAfter: settled,
+		Origin:        "IEC/IEEE 61850-9-3: 1 us",
+		Advice:        "look for a switch that does not correct PTP messages for its delay",
+	},
+	{
+		Name:     "disk_free",
+		What:     "free space in `state_dir`",
+		Unit:     "MiB",
+		Below:    true,
+		Degraded: 256,
+		Origin:   "the Raft log and its snapshots need a few MiB",
+		Advice:   "free some disk space; see `df` and `du -x -d 2 /var`",
+	},
+	{
+		Name:          "disk_write",
+		What:          "latency of a small synchronous write to `state_dir`",
+		Unit:          "ms",
+		Degraded:      50,
+		DegradedAfter: time.Minute,
+		Origin:        "a tenth of the default `election_ms`",
+		Advice:        "check what else writes to the disk with `iostat -x 1`",
+	},
+	{
+		Name:          "disk_failed",
+		What:          "writes to `state_dir` fail",
+		Degraded:      1,
+		DegradedAfter: 5 * time.Second,
+		Origin:        "the host can neither vote nor become the Raft leader",
+		Advice:        "check `dmesg` for disk errors",
+	},
+	{
+		Name:   "pressure",
+		What:   "share of the last minute in which tasks waited for CPU, memory or disk",
+		Unit:   "%",
+		Origin: "no default; a busy host is not faulty, but its timeouts are less reliable",
+		Advice: "check what else runs on the host with `top`",
+	},
 }
 
-// Keep leaves a threshold as it is.
+// Keep is the value in an Override that leaves a threshold unchanged.
 const Keep = -1
 
-// Override of a rule's thresholds by the site: Keep, or 0 to switch one off.
+// Override holds the configured thresholds for one rule. Keep leaves a threshold unchanged, and 0 disables it.
 type Override struct {
 	Rule              string
 	Degraded, Failing int
 }
 
-// With gives the rules with the site's thresholds.
+// With returns the default rules with the overrides applied.
 func With(overrides []Override) []Rule {
 	rules := slices.Clone(Rules)
 	for _, o := range overrides {
@@ -119,13 +302,13 @@ func With(overrides []Override) []Rule {
 	return rules
 }
 
-// Ordered tells whether failing is at least as bad a value of the rule as degraded.
+// Ordered reports whether the failing threshold is at least as severe as the degraded threshold for the named rule.
 func Ordered(rule string, degraded, failing int) bool {
 	below := slices.ContainsFunc(Rules, func(r Rule) bool { return r.Name == rule && r.Below })
 	return degraded == failing || below == (failing < degraded)
 }
 
-// AtOnce are the rules for a single look: nobody waits whether a value stays.
+// AtOnce returns the rules without their delays, for a one-time check that cannot wait for a value to persist.
 func AtOnce(rules []Rule) []Rule {
 	rules = slices.Clone(rules)
 	for i := range rules {
@@ -134,7 +317,7 @@ func AtOnce(rules []Rule) []Rule {
 	return rules
 }
 
-// Names of all rules.
+// Names returns the names of all rules.
 func Names() (list []string) {
 	for _, r := range Rules {
 		list = append(list, r.Name)
@@ -142,7 +325,7 @@ func Names() (list []string) {
 	return list
 }
 
-// thresholds for an observation: the site's, then the device's own, then the rule's.
+// thresholds returns the thresholds for o. The configuration has precedence, then the device, then the rule.
 func (r Rule) thresholds(o Observation) (degraded, failing float64) {
 	degraded, failing = cmp.Or(o.Degraded, r.Degraded), cmp.Or(o.Failing, r.Failing)
 	if r.site != nil && r.site.Degraded != Keep {
@@ -154,7 +337,7 @@ func (r Rule) thresholds(o Observation) (degraded, failing float64) {
 	return degraded, failing
 }
 
-// crossed tells whether a value has reached a threshold; 0 is none.
+// crossed reports whether value has reached threshold. A threshold of 0 is disabled.
 func (r Rule) crossed(value, threshold float64) bool {
 	switch {
 	case threshold == 0:
@@ -172,7 +355,7 @@ func (r Rule) plausible(value float64) bool {
 	return r.Least == 0 && r.Most == 0 || value >= r.Least && value <= r.Most
 }
 
-// amount is a value with its unit, such as "1 error".
+// amount formats a value with its unit, such as "1 error".
 func (r Rule) amount(value float64) string {
 	unit := r.Unit
 	if value == 1 && len(unit) > len("ms") {
@@ -201,8 +384,8 @@ func (r Rule) limit(threshold float64) string {
 	return text
 }
 
-// Limits of both states, as the table in the documentation has them; "-" for none, "yes" for what
-// is or is not so.
+// Limits formats both thresholds for the table in the documentation. It returns "-" for a disabled threshold and "yes"
+// for a boolean condition.
 func (r Rule) Limits() (degraded, failing string) {
 	limit := func(threshold float64, after time.Duration) string {
 		text := r.limit(threshold)

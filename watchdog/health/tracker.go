@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// DefaultWellAfter is how long a value must be well before its state is lowered. What fails
-// and comes back within minutes, as power supplies do, keeps its state meanwhile.
+// DefaultWellAfter is how long a value must be normal before its state improves. A part that fails and recovers within
+// minutes, as power supplies do, keeps its bad state in between.
 const DefaultWellAfter = 2 * time.Minute
 
-// forgetAfter: a component that was well and has been gone for so long was taken out by somebody.
+// forgetAfter is how long a previously healthy component must be missing to count as removed on purpose.
 const forgetAfter = day
 
-// Tracker remembers what was read, so far as it counts for the next judgement. Its zero value
-// is not ready: see NewTracker. It is not safe for concurrent use.
+// Tracker evaluates sensor readings, and keeps the history that the rules need. Create one with NewTracker. It is not
+// safe for concurrent use.
 type Tracker struct {
 	rules     []Rule
 	wellAfter time.Duration
@@ -25,7 +25,7 @@ type Tracker struct {
 
 type key struct{ source, rule, component string }
 
-// NewTracker judges by these rules; wellAfter 0 stands for DefaultWellAfter.
+// NewTracker returns a Tracker that applies the rules. A wellAfter of 0 means DefaultWellAfter.
 func NewTracker(rules []Rule, wellAfter time.Duration) *Tracker {
 	return &Tracker{rules: rules, wellAfter: cmp.Or(wellAfter, DefaultWellAfter), tracks: map[key]*track{}}
 }
@@ -43,22 +43,21 @@ func (t *Tracker) SetRules(rules []Rule, wellAfter time.Duration) {
 	}
 }
 
-// track of one component under one rule.
+// track is the history of one component under one rule.
 type track struct {
 	rule             Rule
 	finding          Finding
 	degraded, failed level
-	counts           []count // of a counter, within the rule's window
+	counts           []count // samples of a counter within the rule's window
 	seen             time.Time
-	// value was read last. before is what a source that counts from the daemon's start had
-	// counted under former daemons.
+	// value is the last value read. before is the count of earlier daemons, for a rule with OfDaemon.
 	value, before float64
 }
 
-// level is whether a threshold counts as crossed.
+// level is the hysteresis state of one threshold.
 type level struct {
-	From   time.Time `json:"from,omitzero"` // of the crossing; zero while it is not crossed
-	Last   time.Time `json:"last,omitzero"` // look at which it was crossed
+	From   time.Time `json:"from,omitzero"` // when the crossing began; zero while the threshold is not crossed
+	Last   time.Time `json:"last,omitzero"` // the last poll at which the threshold was crossed
 	Active bool      `json:"active,omitempty"`
 }
 
@@ -77,12 +76,18 @@ func (l *level) step(crossed bool, after, wellAfter time.Duration, now time.Time
 	l.Active = l.Active || now.Sub(l.From) >= after
 }
 
-// Judge the readings of one poll. Time must not run backwards between calls.
+// Judge records the readings of one poll and returns the host's health. now must not decrease between calls.
 func (t *Tracker) Judge(readings []Reading, now time.Time) Report {
 	sources, silent := []SourceStatus{}, map[string]bool{}
 	for _, r := range readings {
 		silent[r.Source] = r.Failed != ""
-		sources = append(sources, SourceStatus{Name: r.Source, Readings: len(r.Observations), Absent: r.Absent, Failed: r.Failed, TookMs: float64(r.Took.Microseconds()) / 1000})
+		sources = append(sources, SourceStatus{
+			Name:     r.Source,
+			Readings: len(r.Observations),
+			Absent:   r.Absent,
+			Failed:   r.Failed,
+			TookMs:   float64(r.Took.Microseconds()) / 1000,
+		})
 		for _, o := range r.Observations {
 			t.observe(r.Source, o, now)
 		}
@@ -95,7 +100,7 @@ func (t *Tracker) Judge(readings []Reading, now time.Time) Report {
 			continue
 		}
 		if silent[k.source] && track.finding.State == OK {
-			continue // it was, when the source last answered
+			continue // the source has failed, so the OK is out of date
 		}
 		all = append(all, track.finding)
 	}
@@ -108,9 +113,12 @@ func (t *Tracker) observe(source string, o Observation, now time.Time) {
 	if s == nil {
 		i := slices.IndexFunc(t.rules, func(r Rule) bool { return r.Name == o.Rule })
 		if i < 0 {
-			return // the site file has switched the rule off
+			return // the rule is disabled in the configuration
 		}
-		s = &track{rule: t.rules[i], finding: Finding{Source: source, Component: o.Component, Rule: o.Rule, State: OK, Since: now}}
+		s = &track{
+			rule:    t.rules[i],
+			finding: Finding{Source: source, Component: o.Component, Rule: o.Rule, State: OK, Since: now},
+		}
 		t.tracks[k] = s
 	}
 	s.seen = now
@@ -120,8 +128,8 @@ func (t *Tracker) observe(source string, o Observation, now time.Time) {
 func (s *track) observe(o Observation, wellAfter time.Duration, now time.Time) {
 	r := s.rule
 	degraded, failing := r.thresholds(o)
-	if judged := degraded != 0 || failing != 0; judged && !r.plausible(o.Value) {
-		s.unknown("the sensor says what cannot be", r.amount(o.Value), now)
+	if limited := degraded != 0 || failing != 0; limited && !r.plausible(o.Value) {
+		s.unknown("the sensor reports an implausible value", r.amount(o.Value), now)
 		return
 	}
 	last := s.value
@@ -169,7 +177,7 @@ func (s *track) become(state State, now time.Time) {
 	}
 }
 
-// unknown: what was ok is unknown now. What was worse stays so: silence is no recovery.
+// unknown marks a healthy component as Unknown. A bad state stays, because a missing reading is not a recovery.
 func (s *track) unknown(what, shown string, now time.Time) {
 	if s.finding.State == OK || s.finding.State == Unknown {
 		s.become(Unknown, now)
@@ -177,39 +185,42 @@ func (s *track) unknown(what, shown string, now time.Time) {
 	}
 }
 
-// missing: what the source said before and does not say now. A source that does not answer is
-// unknown as a whole.
+// missing marks the components that r no longer contains as Unknown. A source that has failed gets a single finding.
 func (t *Tracker) missing(r Reading, now time.Time) {
 	whole := key{source: r.Source}
 	if r.Failed != "" {
 		if t.tracks[whole] == nil {
-			t.tracks[whole] = &track{finding: Finding{Source: r.Source, Component: r.Source, State: Unknown, Since: now}}
+			t.tracks[whole] = &track{finding: Finding{
+				Source:    r.Source,
+				Component: r.Source,
+				State:     Unknown,
+				Since:     now,
+			}}
 		}
-		// The reason is not the same each time: it may name a time, or a port.
+		// The error goes into DisplayValue, not Summary, because it may contain a changing time or port.
 		t.tracks[whole].seen = now
-		t.tracks[whole].unknown("no answer that can be used", r.Failed, now)
+		t.tracks[whole].unknown("the sensor source cannot be read", r.Failed, now)
 		return
 	}
 	delete(t.tracks, whole)
 	for k, s := range t.tracks {
 		if k.source == r.Source && !s.seen.Equal(now) {
-			s.unknown("it was there, and is gone", r.Absent, now)
+			s.unknown("the component is no longer detected", r.Absent, now)
 		}
 	}
 }
 
-// count is what a counter said at a time.
+// count is a sample of a counter.
 type count struct {
 	At    time.Time `json:"at"`
 	Value float64   `json:"value"`
 }
 
-// mostCounts that are kept for a window.
+// mostCounts is the number of samples that are kept per window.
 const mostCounts = 64
 
-// grown is how much a counter has grown within the window. What it had counted before the
-// first look does not count: nobody knows when that was. A counter that is smaller than
-// before began anew, and what it had grown until then still counts.
+// grown returns the counter's increase within the window. The count before the first poll is ignored, because its age
+// is unknown. A counter that decreases has been reset, and its increase before the reset still counts.
 func (s *track) grown(last, value float64, now time.Time) float64 {
 	if value < last {
 		for i := range s.counts {

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// play reads a transcript: each line is a time, then what was read, then the judgement that is
-// wanted after "=>".
+// play runs a transcript. Each line has a time, the readings, and after "=>" the expected states.
 //
 //	30s  temperature cpu0 96 85/95   => failing temperature:failing
 //	40s  !bmc no answer for 5 s      => unknown
@@ -27,7 +26,7 @@ func play(t *testing.T, path string) {
 		line = strings.TrimSpace(line)
 		switch {
 		case line == "" || strings.HasPrefix(line, "#"):
-			tracker = NewTracker(Rules, 2*time.Minute) // each paragraph is a host of its own
+			tracker = NewTracker(Rules, 2*time.Minute) // each paragraph starts with a new tracker
 			continue
 		}
 		what, want, _ := strings.Cut(line, "=>")
@@ -47,7 +46,7 @@ func play(t *testing.T, path string) {
 	}
 }
 
-// transcribed is one source's reading: RULE COMPONENT VALUE [DEGRADED/FAILING], several with a comma between them.
+// transcribed parses a comma-separated list of observations, each of the form RULE COMPONENT VALUE [DEGRADED/FAILING].
 func transcribed(t *testing.T, fields []string) Reading {
 	r := Reading{Source: "test"}
 	if strings.HasPrefix(fields[0], "!") {
@@ -68,52 +67,60 @@ func transcribed(t *testing.T, fields []string) Reading {
 	return r
 }
 
-func TestTranscripts(t *testing.T) { play(t, "testdata/judged.txt") }
+func TestTranscripts(t *testing.T) { play(t, "testdata/transcript.txt") }
 
-func TestTheSitesThresholdGoesBeforeTheDevices(t *testing.T) {
+func TestOverrideBeatsDeviceLimit(t *testing.T) {
 	tracker := NewTracker(With([]Override{{Rule: "temperature", Degraded: 60, Failing: 0}}), 0)
 	now := time.Unix(0, 0)
-	hot := []Reading{{Source: "hwmon", Observations: []Observation{{Rule: "temperature", Component: "cpu", Value: 99, Degraded: 80, Failing: 95}}}}
+	hot := []Reading{{
+		Source:       "hwmon",
+		Observations: []Observation{{Rule: "temperature", Component: "cpu", Value: 99, Degraded: 80, Failing: 95}},
+	}}
 	tracker.Judge(hot, now)
 	r := tracker.Judge(hot, now.Add(time.Hour))
 	if r.State != Degraded || r.Findings[0].Threshold != 60 {
-		t.Errorf("Judge() = %s by %g; want degraded by 60, and failing never", r.State, r.Findings[0].Threshold)
+		t.Errorf("Evaluate() = %s by %g; want degraded by 60, and failing never", r.State, r.Findings[0].Threshold)
 	}
 }
 
-func TestSilenceIsNotHealth(t *testing.T) {
+func TestNoReadingsIsUnknown(t *testing.T) {
 	if r := NewTracker(Rules, 0).Judge(nil, time.Unix(0, 0)); r.State != Unknown {
-		t.Errorf("Judge() of nothing = %s; want unknown", r.State)
+		t.Errorf("Evaluate() of nothing = %s; want unknown", r.State)
 	}
 }
 
-// A threshold without an origin is somebody's guess.
-func TestEachRuleNamesItsOriginAndWhatToDo(t *testing.T) {
+// Every threshold must cite its source, so that none is a guess.
+func TestRulesHaveOriginAndAdvice(t *testing.T) {
 	for _, r := range Rules {
 		if r.Origin == "" || r.Advice == "" || r.What == "" {
 			t.Errorf("rule %s lacks what is measured, the origin or the advice", r.Name)
 		}
 		if strings.HasPrefix(r.Name, "memory_corrected") && r.Failing != 0 {
-			t.Errorf("rule %s empties a host", r.Name)
+			t.Errorf("rule %s can make a host failing, which drains it", r.Name)
 		}
 	}
 }
 
-// What a finding says goes into the replicated log when it changes.
-func TestWhatIsWrongIsSaidInTheSameWordsEachTime(t *testing.T) {
+// A finding's summary must be stable, because each change is written to the Raft log.
+func TestSummaryIsStable(t *testing.T) {
 	tracker, now := NewTracker(Rules, 0), time.Unix(0, 0)
 	hot := func(value float64) Reading {
-		return Reading{Source: "hwmon", Observations: []Observation{{Rule: "temperature", Component: "cpu", Value: value, Failing: 95}}}
+		return Reading{
+			Source:       "hwmon",
+			Observations: []Observation{{Rule: "temperature", Component: "cpu", Value: value, Failing: 95}},
+		}
 	}
 	tracker.Judge([]Reading{hot(96), {Source: "bmc", Failed: "no answer for 5 s"}}, now)
 	first := tracker.Judge([]Reading{hot(96), {Source: "bmc", Failed: "no answer for 65 s"}}, now.Add(time.Minute))
-	second := tracker.Judge([]Reading{hot(97.5), {Source: "bmc", Failed: "no answer for 125 s"}}, now.Add(2*time.Minute))
+	second := tracker.Judge([]Reading{hot(97.5), {Source: "bmc", Failed: "no answer for 125 s"}},
+		now.Add(2*time.Minute))
 	if len(first.Findings) != 2 || len(second.Findings) != 2 {
 		t.Fatalf("findings %+v, then %+v; want the CPU and the BMC", first.Findings, second.Findings)
 	}
 	for i, f := range second.Findings {
 		if was := first.Findings[i]; f.Summary != was.Summary || f.DisplayValue == was.DisplayValue {
-			t.Errorf("%q (now %s), then %q (now %s); want the same words, and the new value", was.Summary, was.DisplayValue, f.Summary, f.DisplayValue)
+			t.Errorf("%q (now %s), then %q (now %s); want the same words, and the new value",
+				was.Summary, was.DisplayValue, f.Summary, f.DisplayValue)
 		}
 	}
 }

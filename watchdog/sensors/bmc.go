@@ -12,20 +12,20 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// A BMC answers slowly, and its host's CPU waits for some: it is asked once a minute.
+// A BMC is polled only once a minute, because it responds slowly and some requests keep the host's CPU waiting.
 const (
-	bmcEvery = time.Minute
-	bmcLimit = 30 * time.Second
+	bmcInterval = time.Minute
+	bmcTimeout  = 30 * time.Second
 )
 
-// localBMC is this machine's, through the kernel's driver.
+// localBMC is a Source that reads this machine's BMC through the kernel's IPMI driver.
 type localBMC struct {
 	root
 	board fence.LocalBoard
 }
 
 func (b *localBMC) Name() string                       { return "bmc" }
-func (b *localBMC) Pace() (every, limit time.Duration) { return bmcEvery, bmcLimit }
+func (b *localBMC) Pace() (every, limit time.Duration) { return bmcInterval, bmcTimeout }
 
 func (b *localBMC) Read(ctx context.Context) ([]health.Observation, error) {
 	path := b.path("dev/ipmi0")
@@ -44,10 +44,10 @@ func readBoard(ctx context.Context, b fence.Board) ([]health.Observation, error)
 	if err == nil && len(list) == 0 {
 		return nil, absent("the BMC has no sensors")
 	}
-	return judgeBMC(list), err
+	return bmcObservations(list), err
 }
 
-// maxRecorded sensors in a file, in bytes.
+// maxRecorded is the size limit, in bytes, of a fixture file with BMC sensor readings.
 const maxRecorded = 1 << 20
 
 func recorded(path string) ([]health.Observation, error) {
@@ -60,17 +60,17 @@ func recorded(path string) ([]health.Observation, error) {
 	if err := json.NewDecoder(io.LimitReader(f, maxRecorded)).Decode(&list); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return judgeBMC(list), nil
+	return bmcObservations(list), nil
 }
 
-// remoteBMC is this machine's BMC over the LAN: by Redfish, or where the kernel has no driver.
+// remoteBMC is a Source that reads this machine's BMC over the LAN, for Redfish or when the kernel has no driver.
 type remoteBMC struct {
 	config fence.Config
 	board  fence.Board
 }
 
 func (b *remoteBMC) Name() string                       { return b.config.Kind }
-func (b *remoteBMC) Pace() (every, limit time.Duration) { return bmcEvery, bmcLimit }
+func (b *remoteBMC) Pace() (every, limit time.Duration) { return bmcInterval, bmcTimeout }
 
 func (b *remoteBMC) Read(ctx context.Context) (_ []health.Observation, err error) {
 	if b.board == nil {
@@ -78,13 +78,19 @@ func (b *remoteBMC) Read(ctx context.Context) (_ []health.Observation, err error
 			return nil, err
 		}
 	}
-	defer b.board.Close() // many BMCs have four sessions, and the hosts' fences keep theirs
+	defer b.board.Close() // many BMCs allow only four sessions, and fencing keeps some open
 	return readBoard(ctx, b.board)
 }
 
-func judgeBMC(sensors []fence.Sensor) (list []health.Observation) {
+func bmcObservations(sensors []fence.Sensor) (list []health.Observation) {
 	for _, s := range sensors {
-		o := health.Observation{Rule: "bmc_sensor", Component: s.Name, Value: float64(s.Severity), Text: s.State, DisplayValue: s.State}
+		o := health.Observation{
+			Rule:         "bmc_sensor",
+			Component:    s.Name,
+			Value:        float64(s.Severity),
+			Text:         s.State,
+			DisplayValue: s.State,
+		}
 		if s.Kind == fence.SensorTemperature {
 			o.Rule, o.Text = "bmc_temperature", severities[min(max(0, s.Severity), len(severities)-1)]
 		}
@@ -93,5 +99,6 @@ func judgeBMC(sensors []fence.Sensor) (list []health.Observation) {
 	return list
 }
 
-// severities in words, by their number.
-var severities = []string{"temperature", "temperature beyond its non-critical threshold", "temperature beyond its critical threshold", "temperature beyond its non-recoverable threshold"}
+// severities describes each BMC temperature severity, indexed by its number.
+var severities = []string{"temperature", "temperature beyond its non-critical threshold",
+	"temperature beyond its critical threshold", "temperature beyond its non-recoverable threshold"}

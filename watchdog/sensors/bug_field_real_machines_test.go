@@ -11,7 +11,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// afterTenMinutes is the state of a machine with these files.
+// afterTenMinutes returns the health of a fixture with the given files after ten minutes of polling.
 func afterTenMinutes(t *testing.T, files map[string]string) health.State {
 	dir := t.TempDir()
 	for name, text := range files {
@@ -34,8 +34,12 @@ func afterTenMinutes(t *testing.T, files map[string]string) health.State {
 
 // The kernel, mcelog and rasdaemon retire a page after some corrected errors, and count it in HardwareCorrupted.
 func TestAPageRetiredForCorrectedErrorsEmptiesNoHost(t *testing.T) {
-	if got := afterTenMinutes(t, map[string]string{"proc/meminfo": "MemTotal: 16000000 kB\nHardwareCorrupted:     4 kB\n",
-		"sys/devices/system/edac/mc/mc0/ce_count": "11", "sys/devices/system/edac/mc/mc0/ue_count": "0"}); got == health.Failing {
+	if got := afterTenMinutes(t,
+		map[string]string{
+			"proc/meminfo": "MemTotal: 16000000 kB\nHardwareCorrupted:     4 kB\n",
+			"sys/devices/system/edac/mc/mc0/ce_count": "11",
+			"sys/devices/system/edac/mc/mc0/ue_count": "0",
+		}); got == health.Failing {
 		t.Errorf("11 corrected errors and no uncorrected one: %s", got)
 	}
 }
@@ -50,19 +54,26 @@ func TestASATADiskWithoutSpareSectorsIsNotWell(t *testing.T) {
 }
 
 // Dell calls the sensors of both CPUs "Temp".
-func TestSensorsOfOneNameAreJudgedEachByItself(t *testing.T) {
+func TestSameNameSensorsAreSeparate(t *testing.T) {
 	for _, severities := range [][2]string{{"2", "0"}, {"0", "2"}} {
-		bmc := `[{"name":"Temp","kind":"temperature","severity":` + severities[0] + `},{"name":"Temp","kind":"temperature","severity":` + severities[1] + `}]`
+		bmc := `[{"name":"Temp","kind":"temperature","severity":` + severities[0] +
+			`},{"name":"Temp","kind":"temperature","severity":` + severities[1] + `}]`
 		if got := afterTenMinutes(t, map[string]string{"dev/ipmi0": bmc}); got != health.Failing {
 			t.Errorf("severities %v for 10 minutes: %s; want failing", severities, got)
 		}
 	}
 }
 
-// Board chips raise the alarm of sockets without a fan, and of fans without a least speed.
+// Mainboard sensor chips set the alarm for unused fan sockets, and for fans without a minimum speed.
 func TestAFanSocketThatWasNeverUsedIsNoFault(t *testing.T) {
 	const chip = "sys/class/hwmon/hwmon0/"
-	if got := afterTenMinutes(t, map[string]string{chip + "name": "nct6776", chip + "temp1_input": "35000", chip + "fan1_input": "0", chip + "fan1_min": "0", chip + "fan1_alarm": "1"}); got != health.OK {
+	if got := afterTenMinutes(t, map[string]string{
+		chip + "name":        "nct6776",
+		chip + "temp1_input": "35000",
+		chip + "fan1_input":  "0",
+		chip + "fan1_min":    "0",
+		chip + "fan1_alarm":  "1",
+	}); got != health.OK {
 		t.Errorf("0 RPM, least 0, alarm: %s", got)
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pageSize of what a disk says of itself, in bytes.
+// pageSize is the size of a disk's SMART data in bytes.
 const pageSize = 512
 
-// askWait bounds a command to a disk, in ms: the kernel resets a disk that takes longer.
-const askWait = 2000
+// diskTimeoutMs is the timeout of a command to a disk. The kernel resets a disk that takes longer.
+const diskTimeoutMs = 2000
 
-// page of a disk: what ask gets from the device, or what a regular file in its place holds.
+// page returns a disk's SMART data. It calls ask on a device, and reads the content of a regular file (a fixture).
 func page(path string, ask func(fd uintptr, into []byte) error) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -41,27 +41,34 @@ func page(path string, ask func(fd uintptr, into []byte) error) ([]byte, error) 
 
 // nvmeAdmin is struct nvme_admin_cmd (linux/nvme_ioctl.h).
 type nvmeAdmin struct {
-	opcode, flags                                   uint8
-	_                                               uint16
-	namespace, cdw2, cdw3                           uint32
-	metadata                                        uint64
-	address                                         unsafe.Pointer // a pointer, so that what it points to is not moved
+	opcode, flags         uint8
+	_                     uint16
+	namespace, cdw2, cdw3 uint32
+	metadata              uint64
+	// address is not a uintptr, so that the runtime keeps the buffer valid.
+	address                                         unsafe.Pointer
 	metadataLength, length                          uint32
 	cdw10, cdw11, cdw12, cdw13, cdw14, cdw15, waits uint32
 	result                                          uint32
 }
 
 const (
-	nvmeAdminIoctl = 0xC0484E41 // NVME_IOCTL_ADMIN_CMD
-	nvmeGetLogPage = 0x02
-	nvmeAllOfIt    = 0xffffffff // the controller, not one namespace
-	nvmeSMARTLog   = 0x02
+	nvmeAdminIoctl    = 0xC0484E41 // NVME_IOCTL_ADMIN_CMD
+	nvmeGetLogPage    = 0x02
+	nvmeAllNamespaces = 0xffffffff // the controller, not one namespace
+	nvmeSMARTLog      = 0x02
 )
 
-// askNVMe for the SMART log page (NVMe base specification, Get Log Page).
+// askNVMe reads the SMART log page of an NVMe disk (NVMe base specification, Get Log Page).
 func askNVMe(fd uintptr, into []byte) error {
-	c := nvmeAdmin{opcode: nvmeGetLogPage, namespace: nvmeAllOfIt, address: unsafe.Pointer(&into[0]), length: pageSize,
-		cdw10: nvmeSMARTLog | (pageSize/4-1)<<16, waits: askWait}
+	c := nvmeAdmin{
+		opcode:    nvmeGetLogPage,
+		namespace: nvmeAllNamespaces,
+		address:   unsafe.Pointer(&into[0]),
+		length:    pageSize,
+		cdw10:     nvmeSMARTLog | (pageSize/4-1)<<16,
+		waits:     diskTimeoutMs,
+	}
 	status, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, nvmeAdminIoctl, uintptr(unsafe.Pointer(&c)))
 	switch {
 	case errno != 0:
@@ -78,7 +85,7 @@ type sgIO struct {
 	commandLength, senseLength uint8
 	iovecs                     uint16
 	length                     uint32
-	data, command, sense       unsafe.Pointer // pointers, as above
+	data, command, sense       unsafe.Pointer // not uintptr, so that the runtime keeps the buffers valid
 	waits, flags               uint32
 	packID                     int32
 	_                          int32
@@ -98,13 +105,22 @@ const (
 // smartReadData is ATA PASS-THROUGH (16) (SAT-4, 12.2.3) of SMART READ DATA (ACS-3, 7.48).
 var smartReadData = [16]byte{0x85, 4 << 1, 0x0e, 0, 0xd0, 0, 1, 0, 0, 0, 0x4f, 0, 0xc2, 0, 0xb0, 0}
 
-// errNoSMART is a disk's that is no SATA disk, or has SMART switched off.
+// errNoSMART means that a disk is not a SATA disk, or has SMART disabled.
 var errNoSMART = errors.New("no SMART data")
 
 func askSATA(fd uintptr, into []byte) error {
 	sense, command := make([]byte, 32), smartReadData
-	h := sgIO{interfaceID: 'S', direction: sgFromDevice, commandLength: uint8(len(command)), senseLength: uint8(len(sense)), length: pageSize, waits: askWait,
-		data: unsafe.Pointer(&into[0]), command: unsafe.Pointer(&command[0]), sense: unsafe.Pointer(&sense[0])}
+	h := sgIO{
+		interfaceID:   'S',
+		direction:     sgFromDevice,
+		commandLength: uint8(len(command)),
+		senseLength:   uint8(len(sense)),
+		length:        pageSize,
+		waits:         diskTimeoutMs,
+		data:          unsafe.Pointer(&into[0]),
+		command:       unsafe.Pointer(&command[0]),
+		sense:         unsafe.Pointer(&sense[0]),
+	}
 	_, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, sgIoctl, uintptr(unsafe.Pointer(&h)))
 	switch {
 	case errno == unix.ENOTTY || errno == unix.EINVAL:

@@ -1,12 +1,11 @@
-// Package sensors reads what a machine says of its own hardware: memory errors, disks,
-// temperatures, the BMC, PCIe, network ports, PTP, pressure and the state directory. What the
-// values mean is package health's.
+// Package sensors reads a machine's hardware sensors: memory errors, disks, temperatures, the BMC, PCIe, network
+// ports, PTP, resource pressure and the state directory. Package health evaluates the values.
 //
-// A Source says ErrAbsent where the machine does not have what it reads. A Poller bounds what
-// a poll costs: a source that hangs is reported, and the others are not held up.
+// A Source returns ErrAbsent if the machine lacks its hardware. A Poller limits the duration of a poll. It reports a
+// source that hangs, without delaying the others.
 //
-// Every path lies below a root, which is / on a real machine. Another root is a copy of a
-// machine's files, for tests and drills. There a device is a regular file that holds what the
-// device would answer: dev/nvme0 the 512 bytes of log page 02h (`nvme smart-log -o binary`),
-// dev/sda the 512 bytes of SMART READ DATA, dev/ipmi0 a list of fence.Sensor in JSON.
+// All paths are relative to a root, which is / on a real machine. Tests and drills use a fixture directory as the
+// root. In a fixture, a device is a regular file that holds the device's response: dev/nvme0 has the 512 bytes of log
+// page 02h (`nvme smart-log -o binary`), dev/sda has the 512 bytes of SMART READ DATA, and dev/ipmi0 has a JSON list
+// of fence.Sensor.
 package sensors

@@ -10,7 +10,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// hwmon are the temperatures and fans that the kernel's drivers know
+// hwmon is a Source for the temperatures and fans that the kernel's drivers report
 // (Documentation/hwmon/sysfs-interface.rst).
 type hwmon struct{ root }
 
@@ -31,14 +31,14 @@ func (h *hwmon) Read(context.Context) (list []health.Observation, err error) {
 		}
 	}
 	if len(list) == 0 {
-		return nil, absent("the kernel has no driver for a temperature or a fan; the BMC may know them")
+		return nil, absent("the kernel has no driver for a temperature or fan sensor; the BMC may report them")
 	}
 	return list, nil
 }
 
 type chip struct{ driver, name string }
 
-// chipAt names a chip so that it is the same after each boot: hwmon's numbers are not.
+// chipAt returns the chip in dir, with a name that is stable across boots. The hwmon numbers are not stable.
 func chipAt(dir string) chip {
 	driver := cmp.Or(text(dir, "name"), "unnamed")
 	device, err := filepath.EvalSymlinks(filepath.Join(dir, "device"))
@@ -50,15 +50,15 @@ func chipAt(dir string) chip {
 	return chip{driver, driver}
 }
 
-// boardChips have inputs for the board's maker to connect. Those that he did not connect read
-// anything, and thresholds that nobody has set.
+// boardChips are the driver name prefixes of mainboard sensor chips. Their unconnected inputs report arbitrary values
+// and thresholds.
 var boardChips = []string{"nct", "it8", "w83", "f71", "sch", "asus", "acpitz"}
 
 func (c chip) onBoard() bool {
 	return slices.ContainsFunc(boardChips, func(p string) bool { return strings.HasPrefix(c.driver, p) })
 }
 
-// lowestLimit that a threshold of a temperature can be, in C. Below it nobody has set one.
+// lowestLimit is the lowest plausible temperature threshold in degrees C. A lower threshold counts as not set.
 const lowestLimit = 40
 
 func (c chip) temperature(at string) (o health.Observation, ok bool) {
@@ -88,7 +88,7 @@ func (c chip) input(at string) string {
 	return c.name + " " + cmp.Or(text(at+"_label"), filepath.Base(at))
 }
 
-// fan: one that stands still, without a least speed and without an alarm, is a socket without a fan.
+// fan reads one fan input. A speed of 0 without a minimum speed or an alarm means that no fan is connected.
 func (c chip) fan(at string) (o health.Observation, ok bool) {
 	speed, ok := number(at + "_input")
 	if !ok {

@@ -13,11 +13,11 @@ import (
 type Link struct {
 	Use       string // such as "LAN A"
 	Interface string
-	// Bus: it leads to the station bus; a bridge stands for its ports that lead out.
+	// Bus is true if the interface leads to the station bus. For a bridge, its uplink ports are checked.
 	Bus bool
 }
 
-// links are network ports with their cables, as sysfs shows them
+// links is a Source for the link state and the errors of network ports, read from sysfs
 // (Documentation/ABI/testing/sysfs-class-net).
 type links struct {
 	root
@@ -25,7 +25,7 @@ type links struct {
 	prp  prp
 }
 
-// newLinks of this machine, or of a copy of one's files, where no kernel answers.
+// newLinks returns the source for the given root. A fixture has no kernel, and thus no PRP node table.
 func newLinks(at root, used func() []Link) *links {
 	l := &links{root: at, used: used}
 	if at == "" {
@@ -47,15 +47,15 @@ func (l *links) Read(context.Context) (list []health.Observation, err error) {
 		list = append(list, l.details(u.Use, dir)...)
 	}
 	if len(list) == 0 {
-		return nil, absent("no network port that tells whether it has a link")
+		return nil, absent("no network port reports its link state")
 	}
 	return list, nil
 }
 
 func (l *links) port(name string) string { return l.path("sys/class/net", name) }
 
-// inUse are the site's links. Where no site is known, they are all ports that have had a link
-// since the boot: others are meant to be empty.
+// inUse returns the configured links. Without a configuration, it returns all ports that have had a link since boot.
+// The other ports are assumed to be unused.
 func (l *links) inUse() (list []Link) {
 	if l.used != nil {
 		return l.used()
@@ -68,7 +68,7 @@ func (l *links) inUse() (list []Link) {
 	return list
 }
 
-// down tells whether a port has no link; known is false where the kernel does not say.
+// down reports whether a port has no link. known is false if the kernel does not report the link state.
 func down(dir string) (down, known bool) {
 	switch text(dir, "carrier") {
 	case "1":
@@ -76,7 +76,7 @@ func down(dir string) (down, known bool) {
 	case "0":
 		return true, true
 	}
-	// A port that is switched off has no carrier to be read.
+	// The carrier attribute cannot be read while a port is administratively down.
 	return true, text(dir, "operstate") == "down"
 }
 
@@ -92,11 +92,15 @@ func (l *links) carrier(rule, use, dir string) []health.Observation {
 	return []health.Observation{condition(rule, use+" ("+filepath.Base(dir)+")", why)}
 }
 
-// details of a port: damaged frames; and the legs of a PRP, HSR or bonded interface, of which
-// one may be dead while the whole has a link.
+// details returns a port's CRC error count. For a PRP, HSR or bonded interface it also checks each leg, because one
+// leg may be down while the interface has a link.
 func (l *links) details(use, dir string) (list []health.Observation) {
 	if n, ok := number(dir, "statistics/rx_crc_errors"); ok {
-		list = append(list, health.Observation{Rule: "link_errors", Component: use + " (" + filepath.Base(dir) + ")", Value: n})
+		list = append(list, health.Observation{
+			Rule:      "link_errors",
+			Component: use + " (" + filepath.Base(dir) + ")",
+			Value:     n,
+		})
 	}
 	if !isPRP(dir) && !strings.Contains(text(dir, "uevent"), "DEVTYPE=bond") {
 		return list
@@ -109,7 +113,7 @@ func (l *links) details(use, dir string) (list []health.Observation) {
 	return list
 }
 
-// lowers are the interfaces below one.
+// lowers returns the names of the interfaces below the interface in dir, such as the ports of a bridge.
 func lowers(dir string) (list []string) {
 	for _, link := range glob(dir, "lower_*") {
 		list = append(list, strings.TrimPrefix(filepath.Base(link), "lower_"))
@@ -117,14 +121,14 @@ func lowers(dir string) (list []string) {
 	return list
 }
 
-// bus has a link when one of the ports that lead out has. Guests' taps do not.
+// bus checks the station bus, which has a link if at least one uplink port has. Guests' tap devices do not count.
 func (l *links) bus(u Link) (list []health.Observation) {
 	ports := []string{u.Interface}
 	if exists(l.port(u.Interface), "bridge") {
 		ports = lowers(l.port(u.Interface))
 	}
 	for i, p := range ports {
-		if device, interlink := l.redBox(p); device != "" { // its legs lead out
+		if device, interlink := l.redBox(p); device != "" { // the PRP legs are the uplinks
 			list = append(list, l.prpNodesOf(u.Use, l.port(device))...)
 			legs := slices.DeleteFunc(lowers(l.port(device)), func(leg string) bool { return leg == interlink })
 			for _, leg := range legs {

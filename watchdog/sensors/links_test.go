@@ -38,10 +38,14 @@ func TestLinksOfASite(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, prpHost, dir)
 	l := newLinks(root(dir), func() []Link {
-		return []Link{{Use: "LAN A", Interface: "prp0"}, {Use: "LAN B", Interface: "gone"}, {Use: "station bus", Interface: "br-bus", Bus: true}}
+		return []Link{
+			{Use: "LAN A", Interface: "prp0"},
+			{Use: "LAN B", Interface: "gone"},
+			{Use: "station bus", Interface: "br-bus", Bus: true},
+		}
 	})
 	list, err := l.Read(t.Context())
-	got := told(health.Reading{Source: "links", Observations: list})
+	got := formatReading(health.Reading{Source: "links", Observations: list})
 	want := `links: lan_link "LAN A (prp0)" 0
 links: lan_link "LAN A leg (eno1)" 0
 links: lan_link "LAN A leg (eno2)" 1 no link

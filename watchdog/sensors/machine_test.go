@@ -13,17 +13,16 @@ import (
 	"bumpless/watchdog/health"
 )
 
-var update = flag.Bool("update", false, "write what is read into the machines' files")
+var update = flag.Bool("update", false, "update the expected readings in testdata/*.machine")
 
-// unpack a machine's files below a folder. The archive has a line "-- path --" before each.
-// A file ending in .page is one of 512 bytes, given as lines of an offset and bytes in hexadecimal;
-// one ending in .link is a symbolic link.
+// unpack extracts a fixture archive into dir. A line "-- path --" precedes each file. A name ending in .page is a
+// 512-byte file, given as lines with an offset and hexadecimal bytes. A name ending in .link is a symbolic link.
 func unpack(t *testing.T, archive, dir string) {
 	t.Helper()
 	for part := range strings.SplitSeq("\n"+archive, "\n-- ") {
 		name, body, ok := strings.Cut(part+"\n", " --\n")
 		if !ok {
-			continue // what is said before the first file
+			continue // the comment before the first file
 		}
 		path, data := filepath.Join(dir, name), []byte(strings.TrimRight(body, "\n")+"\n")
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -52,7 +51,7 @@ func diskPage(t *testing.T, text string) []byte {
 		at, err := strconv.Atoi(offset)
 		data, hexErr := hex.DecodeString(strings.ReplaceAll(bytes, " ", ""))
 		if err != nil || hexErr != nil || at+len(data) > len(b) {
-			t.Fatalf("%q is no line of a page", line)
+			t.Fatalf("invalid line %q in a .page file", line)
 		}
 		copy(b[at:], data)
 	}
@@ -61,7 +60,7 @@ func diskPage(t *testing.T, text string) []byte {
 
 const wanted = "-- want --\n"
 
-// Each machine's file ends with what is to be read of it.
+// Each fixture archive ends with the expected readings.
 func TestMachines(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.machine")
 	if err != nil || len(files) == 0 {
@@ -78,7 +77,7 @@ func TestMachines(t *testing.T) {
 			unpack(t, machine, dir)
 			got := ""
 			for _, r := range NewPoller(All(Options{Root: dir, Watch: true}), 0).Poll(t.Context()) {
-				got += strings.ReplaceAll(told(r), dir, "")
+				got += strings.ReplaceAll(formatReading(r), dir, "")
 			}
 			if *update {
 				if err := os.WriteFile(file, []byte(machine+wanted+got), 0o644); err != nil {
@@ -91,7 +90,7 @@ func TestMachines(t *testing.T) {
 	}
 }
 
-func told(r health.Reading) string {
+func formatReading(r health.Reading) string {
 	switch {
 	case r.Absent != "":
 		return ""

@@ -16,20 +16,19 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// machineChecks are those that the kernel traces (event mce:mce_record). Many kernels hand
-// corrected errors to a collector (CONFIG_RAS_CEC) before EDAC, the log and its counters see
-// them: here they are all.
+// machineChecks is a Source that counts machine checks from the trace event mce:mce_record. Many kernels divert
+// corrected errors to a collector (CONFIG_RAS_CEC), which hides them from EDAC and the kernel log. The trace has all.
 type machineChecks struct {
 	root
 	pipe *os.File // nil before the first read
-	rest []byte   // of the last line, which may go on
-	// Since the pipe was opened.
+	rest []byte   // an incomplete last line
+	// Counts since the trace pipe was opened.
 	corrected, uncorrected float64
 }
 
 func (m *machineChecks) Name() string { return "machine-checks" }
 
-// traceInstance is a ring buffer of our own, so that nobody else's tracing is disturbed.
+// traceInstance is a private trace buffer, so that other users of kernel tracing are not disturbed.
 const traceInstance = "sys/kernel/tracing/instances/bumpless"
 
 func (m *machineChecks) Read(context.Context) ([]health.Observation, error) {
@@ -60,9 +59,10 @@ func (m *machineChecks) open() error {
 	if !exists(event) {
 		return absent("this kernel does not trace machine checks")
 	}
-	// A record has some 300 bytes.
+	// A trace record has about 300 bytes.
 	const bufferKiB = "16"
-	if err := errors.Join(os.WriteFile(filepath.Join(dir, "buffer_size_kb"), []byte(bufferKiB), 0o600), os.WriteFile(event, []byte("1"), 0o600)); err != nil {
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "buffer_size_kb"), []byte(bufferKiB), 0o600),
+		os.WriteFile(event, []byte("1"), 0o600)); err != nil {
 		return fmt.Errorf("trace machine checks: %w", err)
 	}
 	f, err := os.OpenFile(filepath.Join(dir, "trace_pipe"), os.O_RDONLY|unix.O_NONBLOCK, 0)
@@ -73,13 +73,13 @@ func (m *machineChecks) open() error {
 	return nil
 }
 
-// maxDrain of one look, in bytes; a storm goes on at the next.
+// maxDrain is the most bytes of trace that one poll reads. The next poll reads the rest.
 const maxDrain = 1 << 20
 
 func (m *machineChecks) drain() error {
 	b := make([]byte, maxText)
 	for read := 0; read < maxDrain; {
-		// Past package os, which would wait for more.
+		// Use the system call directly, because os.File.Read would block until more data arrive.
 		n, err := unix.Read(int(m.pipe.Fd()), b)
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, io.EOF) || n == 0 && err == nil {
 			return nil
@@ -93,7 +93,7 @@ func (m *machineChecks) drain() error {
 	return nil
 }
 
-// statusOf a record, such as "MC8: 9c0000400001009f".
+// statusOf matches the status register in a trace record, such as "MC8: 9c0000400001009f".
 var statusOf = regexp.MustCompile(`mce_record: .*?MC\d+: ([0-9a-f]{16})`)
 
 // Bits of IA32_MCi_STATUS (Intel SDM 3B; AMD's MCA_STATUS has them at the same places).
@@ -102,7 +102,7 @@ const (
 	mceUncorrected = 1 << 61
 )
 
-// maxLine of a trace, in bytes.
+// maxLine is the maximum length of a trace line in bytes.
 const maxLine = 4096
 
 func (m *machineChecks) count(b []byte) {

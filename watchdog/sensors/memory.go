@@ -11,7 +11,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// memory errors, as the kernel's EDAC drivers count them
+// memory is a Source for the memory errors that the kernel's EDAC drivers count
 // (Documentation/ABI/testing/sysfs-devices-edac).
 type memory struct{ root }
 
@@ -30,21 +30,29 @@ func (m *memory) Read(context.Context) (list []health.Observation, err error) {
 		for _, d := range modules {
 			if n, ok := number(d, "dimm_ce_count"); ok {
 				label := cmp.Or(text(d, "dimm_label"), filepath.Base(d))
-				list = append(list, health.Observation{Rule: "memory_corrected", Component: name + " " + label, Value: n})
+				list = append(list, health.Observation{
+					Rule:      "memory_corrected",
+					Component: name + " " + label,
+					Value:     n,
+				})
 			}
 		}
 	}
 	if n := m.poisoned(); n > 0 {
-		list = append(list, health.Observation{Rule: "memory_uncorrected", Component: "pages that the kernel has given up", Value: n})
+		list = append(list, health.Observation{
+			Rule:      "memory_uncorrected",
+			Component: "pages that the kernel has retired",
+			Value:     n,
+		})
 	}
 	if len(list) == 0 {
-		return nil, absent("the kernel has no driver for this memory controller (EDAC), or the firmware keeps errors to itself")
+		return nil, absent("the kernel has no EDAC driver for this memory controller, or the firmware hides errors")
 	}
 	return list, nil
 }
 
-// poisoned pages are those that had an uncorrected error (HardwareCorrupted in /proc/meminfo).
-// The kernel counts them without a driver for the memory controller, too.
+// poisoned returns the number of pages with an uncorrected error (HardwareCorrupted in /proc/meminfo). The kernel
+// counts them even without a driver for the memory controller.
 func (m *memory) poisoned() float64 {
 	fs, err := procfs.NewFS(m.path("proc"))
 	if err != nil {

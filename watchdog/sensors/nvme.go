@@ -11,7 +11,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// nvme disks, by their SMART log page.
+// nvme is a Source that reads the SMART log page of each NVMe disk.
 type nvme struct{ root }
 
 func (n *nvme) Name() string { return "nvme" }
@@ -34,7 +34,7 @@ func (n *nvme) Read(context.Context) (list []health.Observation, err error) {
 	return list, failed
 }
 
-// Bits of the critical warning.
+// Bits of the Critical Warning field in the NVMe SMART log.
 const (
 	nvmeSpareLow    = 1 << 0
 	nvmeTemperature = 1 << 1
@@ -43,8 +43,8 @@ const (
 	nvmeCacheBackup = 1 << 4
 )
 
-// nvmeLog is what counts of the SMART / Health Information log page (NVMe base specification,
-// log page 02h). The number of error log entries is not: it grows on healthy disks.
+// nvmeLog holds the relevant fields of the SMART / Health Information log page (NVMe base specification, log page
+// 02h). It omits the number of error log entries, which also grows on healthy disks.
 type nvmeLog struct {
 	disk        string
 	warning     byte
@@ -55,14 +55,21 @@ type nvmeLog struct {
 
 // parseNVMe reads a page of 512 bytes.
 func parseNVMe(disk string, b []byte) nvmeLog {
-	l := nvmeLog{disk: disk, warning: b[0], spare: b[3], spareLimit: b[4], used: b[5], mediaErrors: binary.LittleEndian.Uint64(b[160:])}
+	l := nvmeLog{
+		disk:        disk,
+		warning:     b[0],
+		spare:       b[3],
+		spareLimit:  b[4],
+		used:        b[5],
+		mediaErrors: binary.LittleEndian.Uint64(b[160:]),
+	}
 	if binary.LittleEndian.Uint64(b[168:]) != 0 { // the counter has 16 bytes
 		l.mediaErrors = 1<<64 - 1
 	}
 	return l
 }
 
-// worn: the disk has reached its rated life. Some set "unreliable" for that alone
+// worn reports whether the disk has reached its rated life without other faults. Some disks then report "unreliable"
 // (smartmontools, issue 537).
 func (l nvmeLog) worn() bool {
 	return l.used >= 100 && l.mediaErrors == 0 && l.spare > l.spareLimit
@@ -75,17 +82,17 @@ func (l nvmeLog) observations() []health.Observation {
 			*text = join(*text, what)
 		}
 	}
-	note(nvmeReadOnly, &damage, "it can only be read")
+	note(nvmeReadOnly, &damage, "the disk is read-only")
 	if !l.worn() {
-		note(nvmeUnreliable, &damage, "it says that it is not reliable any more")
+		note(nvmeUnreliable, &damage, "the disk reports degraded reliability")
 	}
 	spare := fmt.Sprintf("%d %% spare blocks are left", l.spare)
 	if l.mediaErrors > 0 {
 		note(nvmeSpareLow, &damage, fmt.Sprintf("%s, and data could not be read", spare))
 	}
 	note(nvmeSpareLow, &warning, spare)
-	note(nvmeTemperature, &warning, "it is too hot or too cold")
-	note(nvmeCacheBackup, &warning, "the backup of its cache has failed")
+	note(nvmeTemperature, &warning, "the disk is too hot or too cold")
+	note(nvmeCacheBackup, &warning, "the disk's cache backup has failed")
 	return []health.Observation{
 		condition("nvme_damage", l.disk, damage),
 		condition("nvme_warning", l.disk, warning),
@@ -94,7 +101,7 @@ func (l nvmeLog) observations() []health.Observation {
 	}
 }
 
-// condition is 1 with its text, or 0 without.
+// condition returns a boolean observation. Its value is 1 if text describes a fault, and 0 if text is empty.
 func condition(rule, component, text string) health.Observation {
 	o := health.Observation{Rule: rule, Component: component, Text: text, DisplayValue: cmp.Or(text, "fine")}
 	if text != "" {

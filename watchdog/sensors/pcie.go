@@ -9,16 +9,16 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// pcie errors and lanes of disks and network cards
+// pcie is a Source for the PCIe errors and lane counts of disks and network cards
 // (Documentation/ABI/testing/sysfs-bus-pci-devices-aer_stats).
 type pcie struct {
 	root
-	lanes map[string]float64 // the most that each device has had
+	lanes map[string]float64 // the highest lane count seen for each device
 }
 
 func (p *pcie) Name() string { return "pcie" }
 
-// Classes of PCI devices (PCI Code and ID Assignment, 1): their loss stops guests.
+// The PCI device classes whose failure stops guests (PCI Code and ID Assignment, 1).
 const (
 	classStorage = "0x01"
 	classNetwork = "0x02"
@@ -49,7 +49,7 @@ func (p *pcie) Read(context.Context) (list []health.Observation, err error) {
 	return list, nil
 }
 
-// pciName has the address and what the kernel calls the device, such as "0000:01:00.0 nvme0".
+// pciName returns the device's PCI address and kernel name, such as "0000:01:00.0 nvme0".
 func pciName(dir string) string {
 	name := filepath.Base(dir)
 	for _, kind := range []string{"net/*", "nvme/nvme*"} {
@@ -60,7 +60,7 @@ func pciName(dir string) string {
 	return name
 }
 
-// aerTotal is the last line of a device's statistics, such as "TOTAL_ERR_NONFATAL 0".
+// aerTotal returns the total from a device's AER statistics, which is in a line such as "TOTAL_ERR_NONFATAL 0".
 func aerTotal(statistics string) (float64, bool) {
 	for line := range strings.Lines(statistics) {
 		if name, count, ok := strings.Cut(strings.TrimSpace(line), " "); ok && strings.HasPrefix(name, "TOTAL_ERR") {

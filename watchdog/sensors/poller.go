@@ -13,24 +13,23 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// Limit of one poll's time, for a source that has none of its own. A disk that fails takes
-// seconds.
+// Limit is the default timeout for reading one source. A failing disk takes seconds to respond.
 const Limit = 5 * time.Second
 
-// paced sources are asked more rarely than polls come, and have more time to answer. Polls do
-// not wait for them: they get the last answer.
+// paced is implemented by slow sources, which have their own polling interval and timeout. A poll does not wait for
+// them, and uses their last reading.
 type paced interface {
 	Pace() (every, limit time.Duration)
 }
 
-// Poller reads all sources side by side. One that does not answer keeps its goroutine until it
-// does, and is not asked again meanwhile. It is not safe for concurrent use.
+// Poller reads all sources concurrently. A source that hangs keeps its goroutine, and is not read again until it
+// returns. A Poller is not safe for concurrent use.
 type Poller struct {
 	polled []*polled
 	wait   time.Duration
 }
 
-// NewPoller reads these sources. A poll waits so long for answers at most; 0 stands for Limit.
+// NewPoller returns a Poller for the sources. wait is the maximum duration of a poll; 0 means Limit.
 func NewPoller(sources []Source, wait time.Duration) *Poller {
 	p := &Poller{wait: cmp.Or(wait, Limit)}
 	for _, s := range sources {
@@ -66,7 +65,7 @@ func (p *Poller) SetBMC(c fence.Config) {
 // hasSensors reports whether the fence device is a BMC.
 func hasSensors(c fence.Config) bool { return c.Kind == fence.KindIPMI || c.Kind == fence.KindRedfish }
 
-// Poll returns what each source says, or said last.
+// Poll returns the latest reading of each source.
 func (p *Poller) Poll(ctx context.Context) []health.Reading {
 	waiting, cancel := context.WithTimeout(ctx, p.wait)
 	defer cancel()
@@ -80,12 +79,12 @@ func (p *Poller) Poll(ctx context.Context) []health.Reading {
 	return list
 }
 
-// polled is a source with its open question.
+// polled is the polling state of one source.
 type polled struct {
 	source       Source
 	every, limit time.Duration
-	asked        time.Time // the last question
-	open         bool      // it is not answered
+	asked        time.Time // when the last read started
+	open         bool      // a read is in progress
 	answer       chan health.Reading
 	last         *health.Reading // nil before the first answer
 }
@@ -95,7 +94,7 @@ func (s *polled) ask(ctx context.Context) {
 		return
 	}
 	s.open, s.asked = true, time.Now()
-	// Not the poll's context: a slow source answers to a later poll.
+	// Detach from the poll's context, so that a later poll can collect the result of a slow source.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.limit)
 	go func() {
 		defer cancel()
@@ -103,8 +102,8 @@ func (s *polled) ask(ctx context.Context) {
 	}()
 }
 
-// reading is the answer, if it comes while the poll waits. A question that is open for less
-// than the source's limit leaves the last answer as it is.
+// reading returns the source's new reading if it arrives before waiting is done. Otherwise it returns the previous
+// reading, or a failure if the read has exceeded the source's timeout.
 func (s *polled) reading(waiting context.Context) health.Reading {
 	if s.open && (s.last == nil || s.every == 0 && time.Since(s.asked) < s.limit) {
 		select {
@@ -123,7 +122,7 @@ func (s *polled) reading(waiting context.Context) health.Reading {
 	switch {
 	case !s.open || s.last != nil && open < s.limit:
 		return *s.last
-	case s.every > 0 && open < s.limit: // its first answer may take so long
+	case s.every > 0 && open < s.limit: // the first read of a slow source has not timed out yet
 		return health.Reading{Source: s.source.Name(), Took: open, Absent: silent + " yet"}
 	}
 	return health.Reading{Source: s.source.Name(), Took: open, Failed: silent}
@@ -131,13 +130,17 @@ func (s *polled) reading(waiting context.Context) health.Reading {
 
 func (s *polled) take(r health.Reading) { s.last, s.open = &r, false }
 
-// read a source. What a BMC answers is decoded by modules of others: a panic there must not end
-// the daemon, which holds guests.
+// read reads one source and recovers from panics. Third-party modules decode BMC responses, and a panic in them must
+// not crash the daemon that manages the guests.
 func read(ctx context.Context, s Source) (r health.Reading) {
 	began := time.Now()
 	defer func() {
 		if p := recover(); p != nil {
-			r = health.Reading{Source: s.Name(), Took: time.Since(began), Failed: fmt.Sprintf("its answer cannot be read: %v", p)}
+			r = health.Reading{
+				Source: s.Name(),
+				Took:   time.Since(began),
+				Failed: fmt.Sprintf("panic while reading: %v", p),
+			}
 		}
 	}()
 	observed, err := s.Read(ctx)
@@ -151,12 +154,13 @@ func read(ctx context.Context, s Source) (r health.Reading) {
 	return r
 }
 
-// lookWait of a single look: a BMC's first answer takes some seconds.
-const lookWait = 15 * time.Second
+// checkTimeout limits a one-time check of all sensors. A BMC's first response takes several seconds.
+const checkTimeout = 15 * time.Second
 
-// Look once at a machine. Nobody waits whether a value stays as it is, and what a counter has
-// grown is not known.
+// Look reads all sensors once and returns the machine's health. It applies thresholds without their delays, and cannot
+// detect the growth of counters.
 func Look(ctx context.Context, o Options) health.Report {
 	o.Watch = false
-	return health.NewTracker(health.AtOnce(health.Rules), 0).Judge(NewPoller(All(o), lookWait).Poll(ctx), time.Now())
+	return health.NewTracker(health.AtOnce(health.Rules), 0).Judge(NewPoller(All(o), checkTimeout).Poll(ctx),
+		time.Now())
 }

@@ -28,7 +28,7 @@ func one(context.Context) ([]health.Observation, error) {
 }
 
 // A disk that hangs ignores every deadline.
-func TestASourceThatHangsHoldsNobodyUp(t *testing.T) {
+func TestHungSourceDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free, asked := make(chan struct{}), 0
 		hang := func(context.Context) ([]health.Observation, error) {
@@ -49,14 +49,15 @@ func TestASourceThatHangsHoldsNobodyUp(t *testing.T) {
 		}
 		close(free)
 		if list := p.Poll(t.Context()); len(list[0].Observations) != 1 || asked != 1 {
-			t.Errorf("Poll() = %+v after %d questions; want the late answer to the first", list[0], asked)
+			t.Errorf("Poll() = %+v after %d reads; want the late result of the first read", list[0], asked)
 		}
 	})
 }
 
-func TestASlowSourceIsAskedAtItsOwnPace(t *testing.T) {
+func TestSlowSourceInterval(t *testing.T) {
 	asked := 0
-	p := NewPoller([]Source{slowSource{fakeSource{"bmc", func(ctx context.Context) ([]health.Observation, error) { asked++; return one(ctx) }}}}, 0)
+	p := NewPoller([]Source{slowSource{fakeSource{"bmc",
+		func(ctx context.Context) ([]health.Observation, error) { asked++; return one(ctx) }}}}, 0)
 	for range 3 {
 		if list := p.Poll(t.Context()); len(list[0].Observations) != 1 {
 			t.Errorf("Poll() = %+v; want the last answer", list[0])
@@ -67,23 +68,25 @@ func TestASlowSourceIsAskedAtItsOwnPace(t *testing.T) {
 	}
 }
 
-func TestWhatASourceLacksIsNoFailure(t *testing.T) {
+func TestAbsentIsNotFailed(t *testing.T) {
 	p := NewPoller([]Source{
 		fakeSource{"ptp", func(context.Context) ([]health.Observation, error) { return nil, absent("no ptp4l runs") }},
 		fakeSource{"nvme", func(context.Context) ([]health.Observation, error) { return nil, errors.New("a\nb") }},
 		fakeSource{"bmc", func(context.Context) ([]health.Observation, error) { panic("index out of range") }},
 	}, 0)
 	list := p.Poll(t.Context())
-	if list[0].Absent != "not present here: no ptp4l runs" || list[0].Failed != "" || list[1].Failed != "a; b" || list[2].Failed != "its answer cannot be read: index out of range" {
+	if list[0].Absent != "not present here: no ptp4l runs" || list[0].Failed != "" ||
+		list[1].Failed != "a; b" || list[2].Failed != "panic while reading: index out of range" {
 		t.Errorf("Poll() = %+v", list)
 	}
 }
 
-// On any machine: nothing hangs, and a single look costs little.
-func TestSpeedThisMachineIsReadInTime(t *testing.T) {
+// Reading all sensors of the machine that runs the test must be quick and must not hang.
+func TestSpeedReadAllSensors(t *testing.T) {
 	began := time.Now()
 	for _, r := range NewPoller(All(Options{StateDir: t.TempDir()}), 0).Poll(t.Context()) {
-		t.Logf("%s: %d readings in %v%s", r.Source, len(r.Observations), r.Took.Round(time.Microsecond), " "+r.Absent+r.Failed)
+		t.Logf("%s: %d readings in %v%s",
+			r.Source, len(r.Observations), r.Took.Round(time.Microsecond), " "+r.Absent+r.Failed)
 	}
 	if took := time.Since(began); took > 2*Limit {
 		t.Errorf("all sources took %v", took)

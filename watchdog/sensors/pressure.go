@@ -8,7 +8,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// pressure is the time in which work waited (PSI, Documentation/accounting/psi.rst).
+// pressure is a Source for the share of time in which tasks were stalled (PSI, Documentation/accounting/psi.rst).
 type pressure struct{ root }
 
 func (p *pressure) Name() string { return "pressure" }
@@ -25,7 +25,7 @@ func (p *pressure) Read(context.Context) (list []health.Observation, err error) 
 		}
 	}
 	if len(list) == 0 {
-		return nil, absent("the kernel does not measure it: boot with `psi=1`")
+		return nil, absent("the kernel does not measure resource pressure; boot with `psi=1`")
 	}
 	return list, nil
 }

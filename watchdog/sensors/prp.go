@@ -10,33 +10,33 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// nodeSilent for so long on a leg is gone from it: each node speaks every 2 s, if only to say that
-// it is there (IEC 62439-3, LifeCheckInterval).
+// nodeSilent is the time without a frame after which a node counts as lost on a leg. Every PRP node sends a
+// supervision frame every 2 s (IEC 62439-3, LifeCheckInterval).
 const nodeSilent = 10 * time.Second
 
-// prp remembers which nodes each leg has heard. A node may be attached to one LAN only: its silence
-// on the other one says nothing.
+// prp remembers which nodes have been seen on each leg. A node may be attached to one LAN only, and is then not
+// missed on the other.
 type prp struct {
-	heard map[heardOn]bool
-	// nodes replaces the kernel's table.
+	seen map[nodeOnLeg]bool
+	// nodes returns the node table of a PRP interface. Tests replace it.
 	nodes func(device int) ([]prpNode, error)
 }
 
-type heardOn struct {
+type nodeOnLeg struct {
 	device, leg int // interfaces by their index
 	node        string
 }
 
-// silent are, by leg, the nodes that it hears no more and the other leg still does; known counts
-// those that it has heard and that live.
+// silent returns, for each leg, the nodes that were seen on it before and are now seen only on the other leg. known
+// counts, for each leg, the live nodes that have ever been seen on it.
 func (p *prp) silent(device int, nodes []prpNode) (silent map[int][]string, known map[int]int) {
 	silent, known = map[int][]string{}, map[int]int{}
-	heard := map[heardOn]bool{} // without the nodes that the kernel has forgotten
+	seen := map[nodeOnLeg]bool{} // without the nodes that the kernel has forgotten
 	for _, n := range nodes {
 		gone := min(n.Legs[0].Age, n.Legs[1].Age) >= nodeSilent
 		for _, leg := range n.Legs {
-			at := heardOn{device, leg.Interface, n.Address}
-			if heard[at] = p.heard[at] || leg.Age < nodeSilent; !heard[at] || gone {
+			at := nodeOnLeg{device, leg.Interface, n.Address}
+			if seen[at] = p.seen[at] || leg.Age < nodeSilent; !seen[at] || gone {
 				continue
 			}
 			if known[leg.Interface]++; leg.Age >= nodeSilent {
@@ -44,19 +44,19 @@ func (p *prp) silent(device int, nodes []prpNode) (silent map[int][]string, know
 			}
 		}
 	}
-	for at := range p.heard {
+	for at := range p.seen {
 		if at.device != device {
-			heard[at] = true
+			seen[at] = true
 		}
 	}
-	p.heard = heard
+	p.seen = seen
 	return silent, known
 }
 
-// named at most, of the nodes that a leg does not hear.
+// named is the maximum number of lost nodes that a message lists.
 const named = 3
 
-// prpNodesOf a PRP or HSR interface: for each leg the part of the nodes that it has lost.
+// prpNodesOf returns, for each leg of a PRP or HSR interface, the percentage of nodes that the leg has lost.
 func (l *links) prpNodesOf(use, dir string) (list []health.Observation) {
 	device, ok := number(dir, "ifindex")
 	if !ok || l.prp.nodes == nil {
@@ -64,7 +64,7 @@ func (l *links) prpNodesOf(use, dir string) (list []health.Observation) {
 	}
 	nodes, err := l.prp.nodes(int(device))
 	if err != nil {
-		return nil // the legs' links are told
+		return nil // the legs' link states are still reported
 	}
 	silent, known := l.prp.silent(int(device), nodes)
 	for _, leg := range lowers(dir) {
@@ -74,9 +74,14 @@ func (l *links) prpNodesOf(use, dir string) (list []health.Observation) {
 			continue
 		}
 		slices.Sort(lost)
-		o := health.Observation{Rule: "prp_nodes", Component: use + " leg (" + leg + ")", Value: float64(100 * len(lost) / all), DisplayValue: fmt.Sprintf("hears %d of %d nodes", all-len(lost), all)}
+		o := health.Observation{
+			Rule:         "prp_nodes",
+			Component:    use + " leg (" + leg + ")",
+			Value:        float64(100 * len(lost) / all),
+			DisplayValue: fmt.Sprintf("receives from %d of %d nodes", all-len(lost), all),
+		}
 		if len(lost) > 0 {
-			o.Text = "it does not hear nodes that the other leg hears"
+			o.Text = "some nodes are seen only on the other leg"
 			o.DisplayValue += ", not " + strings.Join(lost[:min(len(lost), named)], ", ")
 		}
 		list = append(list, o)
@@ -84,8 +89,8 @@ func (l *links) prpNodesOf(use, dir string) (list []health.Observation) {
 	return list
 }
 
-// redBox is the PRP interface to which this port of a bridge leads, and its end of that cable:
-// guests are bridged to a PRP pair by a veth pair, see appliance/system. "" for a plain port.
+// redBox returns the PRP interface that a bridge port leads to, and the PRP side of the veth pair that connects them
+// (see appliance/system). It returns empty strings for a plain port.
 func (l *links) redBox(port string) (device, interlink string) {
 	far, ok := number(l.port(port), "iflink")
 	if own, _ := number(l.port(port), "ifindex"); !ok || far == own {

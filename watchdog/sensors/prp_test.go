@@ -20,7 +20,7 @@ func unhex(t testing.TB, text string) []byte {
 	return b
 }
 
-// Answers of a little-endian kernel, laid out as net/hsr/hsr_netlink.c does it.
+// Netlink replies of a little-endian kernel, with the layout of net/hsr/hsr_netlink.c.
 const (
 	nodeList = `0800 0200 07000000
 		0a00 0100 525477030002 0000
@@ -31,7 +31,7 @@ const (
 		0800 0400 ffffff7f  0600 0700 0000 0000  0800 0900 04000000`
 )
 
-func TestTheKernelsNodesAreDecoded(t *testing.T) {
+func TestDecodeNodes(t *testing.T) {
 	addresses, err := decodeNodeList(unhex(t, nodeList))
 	if got, want := fmt.Sprintf("%x", addresses), "[525477030002 001b21aabbcc]"; err != nil || got != want {
 		t.Errorf("decodeNodeList() = %s, %v; want %s", got, err, want)
@@ -59,7 +59,7 @@ func FuzzDecodeNode(f *testing.F) {
 	})
 }
 
-func TestALegThatNoNodeIsHeardOnIsDead(t *testing.T) {
+func TestLostNodesPerLeg(t *testing.T) {
 	const a, b, fresh, old = 3, 4, time.Second, 11 * time.Second
 	node := func(address string, ageA, ageB time.Duration) prpNode {
 		return prpNode{address, [2]prpLeg{{a, ageA}, {b, ageB}}}
@@ -67,11 +67,23 @@ func TestALegThatNoNodeIsHeardOnIsDead(t *testing.T) {
 	var p prp
 	for i, step := range []struct {
 		nodes        []prpNode
-		lostA, lostB string // of known
+		lostA, lostB string // "[lost nodes] of <number of known nodes>"
 	}{
-		{[]prpNode{node("x", fresh, fresh), node("y", fresh, fresh), node("only-a", fresh, 1<<40)}, "[] of 3", "[] of 2"},
-		{[]prpNode{node("x", fresh, old), node("y", fresh, fresh), node("only-a", fresh, 1<<40)}, "[] of 3", "[x] of 2"},
-		{[]prpNode{node("x", fresh, old), node("y", fresh, old), node("only-a", fresh, 1<<40)}, "[] of 3", "[x y] of 2"},
+		{
+			[]prpNode{node("x", fresh, fresh), node("y", fresh, fresh), node("only-a", fresh, 1<<40)},
+			"[] of 3",
+			"[] of 2",
+		},
+		{
+			[]prpNode{node("x", fresh, old), node("y", fresh, fresh), node("only-a", fresh, 1<<40)},
+			"[] of 3",
+			"[x] of 2",
+		},
+		{
+			[]prpNode{node("x", fresh, old), node("y", fresh, old), node("only-a", fresh, 1<<40)},
+			"[] of 3",
+			"[x y] of 2",
+		},
 		{[]prpNode{node("x", old, old), node("y", fresh, fresh)}, "[] of 1", "[] of 1"}, // x itself is gone
 	} {
 		silent, known := p.silent(7, step.nodes)
@@ -82,7 +94,7 @@ func TestALegThatNoNodeIsHeardOnIsDead(t *testing.T) {
 	}
 }
 
-// The station bus of an appliance with two ports: the bridge is behind the interlink.
+// redBoxHost is an appliance whose station bus uses PRP. The bridge is connected to the PRP interlink by a veth pair.
 const redBoxHost = `
 -- sys/class/net/br-bus/bridge/x --
 -- sys/class/net/br-bus/lower_bus/x --
@@ -111,7 +123,7 @@ DEVTYPE=hsr
 1
 `
 
-func TestTheLegsOfAStationBusOnPRPAreWatched(t *testing.T) {
+func TestStationBusPRPLegs(t *testing.T) {
 	dir := t.TempDir()
 	unpack(t, redBoxHost, dir)
 	l := newLinks(root(dir), func() []Link { return []Link{{Use: "station bus", Interface: "br-bus", Bus: true}} })
@@ -124,14 +136,14 @@ func TestTheLegsOfAStationBusOnPRPAreWatched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Split(told(health.Reading{Source: "links", Observations: list}), "\n")
+		return strings.Split(formatReading(health.Reading{Source: "links", Observations: list}), "\n")
 	}
 	read()
 	age = time.Minute
 	got := read()
 	for _, want := range []string{
 		`links: prp_nodes "station bus leg (bus-a)" 0`,
-		`links: prp_nodes "station bus leg (bus-b)" 100 it does not hear nodes that the other leg hears`,
+		`links: prp_nodes "station bus leg (bus-b)" 100 some nodes are seen only on the other leg`,
 		`links: lan_link "station bus leg (bus-b)" 0`,
 		`links: bus_link "station bus (br-bus)" 0`,
 	} {

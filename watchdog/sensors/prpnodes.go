@@ -11,9 +11,8 @@ import (
 	"github.com/mdlayher/genetlink"
 )
 
-// The kernel's PRP and HSR driver keeps a table of the network's other nodes, and tells by generic
-// netlink how long ago it heard each of them on each leg. Numbers of commands and attributes are
-// those of linux/hsr_netlink.h.
+// The kernel's PRP and HSR driver keeps a table of the other nodes. It reports by generic netlink how long ago each
+// node was seen on each leg. The command and attribute numbers are from linux/hsr_netlink.h.
 const (
 	hsrFamily        = "HSR"
 	hsrGetNodeStatus = 3
@@ -27,11 +26,11 @@ const (
 	hsrInterfaceB  = 9
 )
 
-// maxNodes of a network that are looked at; one netlink answer holds some 300.
+// maxNodes is the most PRP nodes that are checked. One netlink reply holds about 300.
 const maxNodes = 512
 
-// netlinkWait bounds a whole look at the table, which the kernel answers in microseconds.
-const netlinkWait = 2 * time.Second
+// netlinkTimeout limits a query of the node table. The kernel normally replies in microseconds.
+const netlinkTimeout = 2 * time.Second
 
 // prpNode is another node of the network.
 type prpNode struct {
@@ -39,7 +38,7 @@ type prpNode struct {
 	Legs    [2]prpLeg
 }
 
-// prpLeg of this host, on which the node was heard so long ago.
+// prpLeg is one of this host's two PRP ports, with the time since a node was last seen on it.
 type prpLeg struct {
 	Interface int // its index
 	Age       time.Duration
@@ -75,23 +74,26 @@ func prpNodes(device int) (list []prpNode, err error) {
 	return list, err
 }
 
-// askHSR sends requests one by one. A node that has just been forgotten has no answer.
+// askHSR sends the requests one by one and returns the replies. A node that has just expired yields no reply.
 func askHSR(command uint8, requests ...[]byte) (answers [][]byte, err error) {
 	c, err := genetlink.Dial(nil)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(netlinkWait)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(netlinkTimeout)); err != nil {
 		return nil, err
 	}
 	family, err := c.GetFamily(hsrFamily)
 	if err != nil {
 		return nil, err
 	}
-	const request = 1 // NLM_F_REQUEST: the answer is the only one, without an acknowledgement
+	const request = 1 // NLM_F_REQUEST without NLM_F_ACK, so there is exactly one reply
 	for _, r := range requests {
-		list, err := c.Execute(genetlink.Message{Header: genetlink.Header{Command: command, Version: family.Version}, Data: r}, family.ID, request)
+		list, err := c.Execute(genetlink.Message{
+			Header: genetlink.Header{Command: command, Version: family.Version},
+			Data:   r,
+		}, family.ID, request)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			return answers, err
@@ -104,14 +106,14 @@ func askHSR(command uint8, requests ...[]byte) (answers [][]byte, err error) {
 
 func index(device int) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(device)) }
 
-// attribute in netlink's form: length, type and value, padded to 4 bytes (netlink(7)).
+// attribute encodes a netlink attribute: length, type and value, padded to 4 bytes (netlink(7)).
 func attribute(kind uint16, value []byte) []byte {
 	b := binary.NativeEndian.AppendUint16(nil, uint16(4+len(value)))
 	b = append(binary.NativeEndian.AppendUint16(b, kind), value...)
 	return append(b, make([]byte, -len(b)&3)...)
 }
 
-// attributes calls each for every one of them; values have size bytes, by kind.
+// attributes calls each for every netlink attribute in b whose type is in size. size gives the required value lengths.
 func attributes(b []byte, size map[uint16]int, each func(kind uint16, value []byte)) error {
 	for len(b) >= 4 {
 		n, kind := int(binary.NativeEndian.Uint16(b)), binary.NativeEndian.Uint16(b[2:])&0x3fff // without its flags

@@ -14,7 +14,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// ptp asks linuxptp's ptp4l, which has a socket for management messages.
+// ptp is a Source that queries linuxptp's ptp4l through its management socket.
 type ptp struct{ root }
 
 func (p *ptp) Name() string { return "ptp" }
@@ -37,8 +37,8 @@ func (p *ptp) Read(ctx context.Context) ([]health.Observation, error) {
 	return nil, absent("no ptp4l runs")
 }
 
-// PTPState is that of this host's clock, in a word for guests: "locked" and "unlocked" with the
-// offset from the grandmaster in ns, or "unknown" where no ptp4l answers. fixture is Options.Root.
+// PTPState returns the state of this host's clock for guests: "locked" or "unlocked", followed by the offset from the
+// grandmaster in ns if there is one, or "unknown" if ptp4l does not respond. fixture is as Options.Root.
 func PTPState(ctx context.Context, fixture string) string {
 	p := ptp{root(fixture)}
 	for _, s := range ptpSockets {
@@ -56,18 +56,18 @@ func PTPState(ctx context.Context, fixture string) string {
 	return "unknown"
 }
 
-// ptpLocked is the largest offset of a clock that substations rely on, in ns (IEC/IEEE 61850-9-3).
+// ptpLocked is the largest offset, in ns, at which the clock counts as locked (IEC/IEEE 61850-9-3).
 const ptpLocked = 1000
 
-// ptpDomains are asked in turn, since ptp4l answers in its own only: that of IEC/IEEE 61850-9-3,
-// and that of IEEE C37.238.
+// ptpDomains are the default domains of IEC/IEEE 61850-9-3 and of IEEE C37.238. Both are tried, because ptp4l responds
+// only in its own domain.
 var ptpDomains = []byte{0, 254}
 
-// ptpWait for an answer of a process on this machine.
-const ptpWait = 500 * time.Millisecond
+// ptpTimeout is how long to wait for a reply from the local ptp4l.
+const ptpTimeout = 500 * time.Millisecond
 
 func askPTP(ctx context.Context, path string) (s ptpStatus, err error) {
-	dir, err := os.MkdirTemp("", "bumpless-ptp-") // ptp4l answers to a socket with a name
+	dir, err := os.MkdirTemp("", "bumpless-ptp-") // ptp4l can reply only to a named socket
 	if err != nil {
 		return s, err
 	}
@@ -81,7 +81,7 @@ func askPTP(ctx context.Context, path string) (s ptpStatus, err error) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	answer := make([]byte, 1500)
 	for _, domain := range ptpDomains {
-		if err = conn.SetDeadline(time.Now().Add(ptpWait)); err != nil {
+		if err = conn.SetDeadline(time.Now().Add(ptpTimeout)); err != nil {
 			return s, err
 		}
 		if _, err = conn.Write(ptpRequest(domain)); err != nil {
@@ -114,7 +114,7 @@ const (
 	ptpIdentitySize = 10
 )
 
-// ptpRequest is GET TIME_STATUS_NP.
+// ptpRequest returns the management message GET TIME_STATUS_NP.
 func ptpRequest(domain byte) []byte {
 	b := make([]byte, ptpData)
 	b[0], b[1], b[4], b[32], b[33] = ptpManagement, ptpVersion, domain, ptpControl, ptpNoInterval
@@ -123,35 +123,43 @@ func ptpRequest(domain byte) []byte {
 		b[ptpTarget+i] = 0xff
 	}
 	binary.BigEndian.PutUint16(b[ptpTLV:], managementTLV)
-	binary.BigEndian.PutUint16(b[ptpTLV+2:], 2) // the TLV's length: its identifier
+	binary.BigEndian.PutUint16(b[ptpTLV+2:], 2) // TLV length: only the 2-byte management ID
 	binary.BigEndian.PutUint16(b[ptpTLV+4:], timeStatusNP)
 	return b
 }
 
 type ptpStatus struct {
 	offset      int64 // from the grandmaster, in ns
-	grandmaster bool  // there is one, and its messages come
+	grandmaster bool  // a grandmaster exists and its messages arrive
 }
 
 func parsePTP(b []byte) (s ptpStatus, err error) {
 	if len(b) < ptpLength {
 		return s, fmt.Errorf("an answer of %d bytes, want %d", len(b), ptpLength)
 	}
-	if b[0]&0x0f != ptpManagement || binary.BigEndian.Uint16(b[ptpTLV:]) != managementTLV || binary.BigEndian.Uint16(b[ptpTLV+4:]) != timeStatusNP {
-		return s, errors.New("it answers something else than TIME_STATUS_NP")
+	if b[0]&0x0f != ptpManagement || binary.BigEndian.Uint16(b[ptpTLV:]) != managementTLV ||
+		binary.BigEndian.Uint16(b[ptpTLV+4:]) != timeStatusNP {
+		return s, errors.New("the reply is not TIME_STATUS_NP")
 	}
 	s.offset = int64(binary.BigEndian.Uint64(b[ptpData:]))
-	// A clock that may be a master says that the grandmaster is not present; one that may not
-	// goes on to say that it is, and has no time of its last message.
+	// When the grandmaster is lost, a clock that can become master clears gmPresent. A slave-only clock keeps
+	// gmPresent set, but clears the ingress time.
 	s.grandmaster = binary.BigEndian.Uint32(b[ptpGMPresent:]) != 0 && binary.BigEndian.Uint64(b[ptpIngressTime:]) != 0
 	return s, nil
 }
 
-// observations: the offset counts only while there is a grandmaster. It stays as it was when
-// that has gone.
+// observations converts the status. It omits the offset without a grandmaster, because ptp4l then reports a stale one.
 func (s ptpStatus) observations() []health.Observation {
 	if !s.grandmaster {
-		return []health.Observation{condition("ptp_source", "ptp4l", "no grandmaster"), {Rule: "ptp_offset", Component: "ptp4l", DisplayValue: "not known without a grandmaster"}}
+		return []health.Observation{condition("ptp_source", "ptp4l", "no grandmaster"), {
+			Rule:         "ptp_offset",
+			Component:    "ptp4l",
+			DisplayValue: "not known without a grandmaster",
+		}}
 	}
-	return []health.Observation{condition("ptp_source", "ptp4l", ""), {Rule: "ptp_offset", Component: "ptp4l", Value: math.Abs(float64(s.offset))}}
+	return []health.Observation{condition("ptp_source", "ptp4l", ""), {
+		Rule:      "ptp_offset",
+		Component: "ptp4l",
+		Value:     math.Abs(float64(s.offset)),
+	}}
 }

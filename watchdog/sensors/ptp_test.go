@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// startPTP4L runs one on the loopback interface; its socket is below dir.
+// startPTP4L runs ptp4l on the loopback interface, with its socket below dir.
 func startPTP4L(t *testing.T, dir string, clock, slaveOnly int) *exec.Cmd {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Join(dir, "run"), 0o755); err != nil {
@@ -58,7 +58,8 @@ func TestPTPNoticesThatTheGrandmasterHasGone(t *testing.T) {
 		t.Fatalf("askPTP() = %+v, %v; want a grandmaster: %v", s, err, grandmaster)
 	}
 	await(true)
-	if state := PTPState(t.Context(), filepath.Join(dir, "slave")); !strings.Contains(state, "locked ") { // with an offset, of any size: the clocks run freely
+	// The offset can have any size, because the clocks run freely.
+	if state := PTPState(t.Context(), filepath.Join(dir, "slave")); !strings.Contains(state, "locked ") {
 		t.Errorf("PTPState() = %q; want an offset", state)
 	}
 	if err := master.Process.Kill(); err != nil {
@@ -90,7 +91,7 @@ func FuzzNVMeLog(f *testing.F) {
 		if n := len(parseNVMe("nvme0", b).observations()); n != 4 {
 			t.Errorf("%d observations; want 4", n)
 		}
-		if n := len(judgeSATA("sda", parseSATA(b))); n != 2 {
+		if n := len(sataObservations("sda", parseSATA(b))); n != 2 {
 			t.Errorf("%d observations; want 2", n)
 		}
 	})

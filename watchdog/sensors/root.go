@@ -8,28 +8,28 @@ import (
 	"strings"
 )
 
-// root of a machine's files; "" is /.
+// root is the directory that holds sys, proc and dev. The empty string means /.
 type root string
 
 func (r root) path(parts ...string) string {
 	return filepath.Join(append([]string{string(r) + "/"}, parts...)...)
 }
 
-// glob below a folder.
+// glob returns the paths below dir that match the pattern.
 func glob(dir, pattern string) []string {
-	list, _ := filepath.Glob(filepath.Join(dir, pattern)) // the patterns are this package's
+	list, _ := filepath.Glob(filepath.Join(dir, pattern)) // all patterns are valid constants
 	return list
 }
 
-// glob returns the paths that match, in order; they are whole ones.
+// glob returns the sorted paths below the root that match the pattern. The paths include the root.
 func (r root) glob(pattern string) []string {
 	return glob(r.path(), pattern)
 }
 
-// maxText of a file in sysfs or procfs that is read, in bytes; sysfs gives a page at most.
+// maxText is the most bytes that are read from a file in sysfs or procfs. sysfs returns at most one page.
 const maxText = 64 << 10
 
-// text of a small file, without its last line end; "" if there is none that can be read.
+// text returns the trimmed content of a small file, or "" if the file cannot be read.
 func text(parts ...string) string {
 	f, err := os.Open(filepath.Join(parts...))
 	if err != nil {
@@ -43,7 +43,7 @@ func text(parts ...string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// number in a small file.
+// number returns the number in a small file, and whether it could be read.
 func number(parts ...string) (float64, bool) {
 	n, err := strconv.ParseFloat(text(parts...), 64)
 	return n, err == nil

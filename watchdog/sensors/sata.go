@@ -10,12 +10,12 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// sata disks, by their SMART attributes.
+// sata is a Source that reads the SMART attributes of each SATA disk.
 type sata struct{ root }
 
 func (s *sata) Name() string { return "sata" }
 
-// wholeDisk is none of its partitions.
+// wholeDisk matches the device name of a disk, but not of a partition.
 var wholeDisk = regexp.MustCompile(`^sd[a-z]{1,3}$`)
 
 func (s *sata) Read(context.Context) (list []health.Observation, err error) {
@@ -31,20 +31,20 @@ func (s *sata) Read(context.Context) (list []health.Observation, err error) {
 		case err != nil:
 			failed = errors.Join(failed, err)
 		default:
-			list = append(list, judgeSATA(disk, parseSATA(b))...)
+			list = append(list, sataObservations(disk, parseSATA(b))...)
 		}
 	}
 	if len(list) == 0 && failed == nil {
-		return nil, absent("no disk answers SMART; those behind a RAID controller are seen by the BMC")
+		return nil, absent("no disk reports SMART data; the BMC monitors disks behind a RAID controller")
 	}
 	return list, failed
 }
 
-// smartAttributes by their number: the raw value's first 4 bytes, which is what those that are
-// looked at count in. The others are often used for something else.
+// smartAttributes maps a SMART attribute's ID to the first 4 bytes of its raw value. The attributes used here keep
+// their count in these bytes. Vendors often use the other bytes for something else.
 type smartAttributes map[byte]uint32
 
-// parseSATA reads the table of 30 attributes of 12 bytes from byte 2 on.
+// parseSATA parses the SMART attribute table: 30 entries of 12 bytes, starting at offset 2.
 func parseSATA(b []byte) smartAttributes {
 	all := smartAttributes{}
 	for i := range 30 {
@@ -55,7 +55,7 @@ func parseSATA(b []byte) smartAttributes {
 	return all
 }
 
-// Attributes that announce failures.
+// IDs of the SMART attributes that predict disk failures.
 const (
 	reallocated   = 5
 	uncorrectable = 187
@@ -64,7 +64,7 @@ const (
 	offline       = 198
 )
 
-func judgeSATA(disk string, a smartAttributes) []health.Observation {
+func sataObservations(disk string, a smartAttributes) []health.Observation {
 	count := func(numbers ...byte) (sum float64) {
 		for _, n := range numbers {
 			sum += float64(a[n])

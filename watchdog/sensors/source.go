@@ -9,41 +9,42 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// Source of observations.
+// Source reads one kind of hardware sensor.
 type Source interface {
 	Name() string
-	// Read what there is now. ErrAbsent: this machine does not have it.
+	// Read returns the current values. It returns ErrAbsent if this machine lacks the hardware.
 	Read(ctx context.Context) ([]health.Observation, error)
 }
 
-// ErrAbsent is what a source says that has nothing to read on this machine.
+// ErrAbsent is returned by a Source whose hardware is not present on this machine.
 var ErrAbsent = errors.New("not present here")
 
 func absent(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrAbsent, fmt.Sprintf(format, args...))
 }
 
-// Options say what of a machine is read.
+// Options selects the sensors to read.
 type Options struct {
-	// Root of the files that are read; "" for /.
+	// Root is the directory that holds sys, proc and dev. The empty string means /.
 	Root string
-	// StateDir whose room and write latency count; "" for none.
+	// StateDir, if not empty, is the directory whose free space and write latency are monitored.
 	StateDir string
-	// Links that the site uses, asked in each poll; nil: every port of the machine that has had
-	// a link.
+	// Links returns the network interfaces to monitor, and is called in each poll. If it is nil, all ports that have
+	// had a link are monitored.
 	Links func() []Link
-	// BMC of this machine over the LAN, for what it does not say in-band. Its Kind is "" where
-	// there is none.
+	// BMC is the LAN access to this machine's BMC, for readings that are not available in-band. Its Kind is empty if
+	// there is no such access.
 	BMC fence.Config
-	// Watch also what leaves a mark on the machine while it is watched: the kernel's trace of
-	// machine checks. For a daemon, and not for a single look.
+	// Watch enables the tracing of machine checks, which leaves a trace instance in the kernel. Set it in the daemon,
+	// but not for a one-time check.
 	Watch bool
 }
 
-// All sources, in the order in which they are shown.
+// All returns the sources that o selects, in display order.
 func All(o Options) []Source {
 	at := root(o.Root)
-	list := []Source{&memory{at}, &nvme{at}, &sata{at}, &hwmon{at}, &localBMC{root: at}, &pcie{root: at}, newLinks(at, o.Links), &ptp{at}, &pressure{at}}
+	list := []Source{&memory{at}, &nvme{at}, &sata{at}, &hwmon{at}, &localBMC{root: at}, &pcie{root: at},
+		newLinks(at, o.Links), &ptp{at}, &pressure{at}}
 	if o.Watch {
 		list = append(list, &machineChecks{root: at})
 	}

@@ -12,12 +12,12 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// storage is the directory of the replicated log.
+// storage is a Source for the free space and the write latency of the Raft log's directory.
 type storage struct{ dir string }
 
 func (s *storage) Name() string { return "storage" }
 
-// writeSize of a trial, in bytes: an entry of the log has less.
+// writeSize is the size of the test write in bytes. A Raft log entry is smaller.
 const writeSize = 4096
 
 func (s *storage) Read(context.Context) ([]health.Observation, error) {
@@ -27,15 +27,23 @@ func (s *storage) Read(context.Context) ([]health.Observation, error) {
 	} else if err != nil {
 		return []health.Observation{condition("disk_failed", s.dir, err.Error())}, nil
 	}
-	list := []health.Observation{{Rule: "disk_free", Component: s.dir, Value: float64(room.Bavail) * float64(room.Bsize) / (1 << 20)}}
+	list := []health.Observation{{
+		Rule:      "disk_free",
+		Component: s.dir,
+		Value:     float64(room.Bavail) * float64(room.Bsize) / (1 << 20),
+	}}
 	took, err := tryWrite(s.dir)
 	if err != nil {
 		return append(list, condition("disk_failed", s.dir, err.Error())), nil
 	}
-	return append(list, condition("disk_failed", s.dir, ""), health.Observation{Rule: "disk_write", Component: s.dir, Value: float64(took.Microseconds()) / 1000}), nil
+	return append(list, condition("disk_failed", s.dir, ""), health.Observation{
+		Rule:      "disk_write",
+		Component: s.dir,
+		Value:     float64(took.Microseconds()) / 1000,
+	}), nil
 }
 
-// tryWrite to a file without a name, until it is on the disk.
+// tryWrite writes and syncs an unnamed temporary file in dir, and returns how long that took.
 func tryWrite(dir string) (time.Duration, error) {
 	fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -48,5 +56,5 @@ func tryWrite(dir string) (time.Duration, error) {
 		return 0, err
 	}
 	err = f.Sync()
-	return time.Since(began), err // one statement would read the clock before the disk has it
+	return time.Since(began), err // Sync must run before the clock is read
 }

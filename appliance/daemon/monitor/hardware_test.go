@@ -46,7 +46,7 @@ func TestFailingDiskRaisesAlarm(t *testing.T) {
 	write(readOnly)
 	list, _ := h.Read(t.Context())
 	if len(list) != 1 || list[0].ID != "hardware.nvme_damage" || list[0].Priority != api.PriorityHigh ||
-		!strings.Contains(list[0].Text, "nvme0: it can only be read") {
+		!strings.Contains(list[0].Text, "nvme0: the disk is read-only") {
 		t.Errorf("Read() of a disk that can only be read = %+v; want it failing", list)
 	}
 	if r, _, known := h.Last(); !known || r.State != health.Failing {

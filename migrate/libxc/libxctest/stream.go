@@ -1,4 +1,4 @@
-// Package libxctest makes Xen's migration streams, for tests.
+// Package libxctest builds Xen migration streams for tests.
 package libxctest
 
 import (
@@ -13,32 +13,35 @@ func u32(b []byte, n ...uint32) []byte {
 	return b
 }
 
-// Record of that type, padded.
+// Record returns a padded record of the given type.
 func Record(kind uint32, body []byte) []byte {
 	b := append(u32(nil, kind, uint32(len(body))), body...)
 	return append(b, make([]byte, -len(body)&7)...)
 }
 
-// Config of a guest with so much memory, as libxl writes it.
+// Config returns the libxl JSON configuration of a guest with the given name and memory size.
 func Config(name string, memoryKiB int) string {
-	return fmt.Sprintf(`{"c_info": {"type": "pvh", "name": %q}, "b_info": {"max_memkb": %d, "target_memkb": %d}}`, name, memoryKiB, memoryKiB)
+	return fmt.Sprintf(`{"c_info": {"type": "pvh", "name": %q}, "b_info": {"max_memkb": %d, "target_memkb": %d}}`,
+		name, memoryKiB, memoryKiB)
 }
 
-// Head of a stream, up to the first page.
+// Head returns the part of a stream before the first page.
 func Head(config string) []byte {
-	return append(Headers(config, 3, 2), append(append(Record(0x11, make([]byte, 24)), Record(0x12, make([]byte, 12))...), Record(0x10, nil)...)...)
+	return append(Headers(config, 3, 2),
+		append(append(Record(0x11, make([]byte, 24)), Record(0x12, make([]byte, 12))...), Record(0x10, nil)...)...)
 }
 
-// Headers of a stream with that version of libxc's, of a guest of that type.
+// Headers returns the headers of a stream with the given libxc version and guest type.
 func Headers(config string, version, guest uint32) []byte {
-	b := u32([]byte("Xen saved domain, xl format\n \x00 \r"), 0x01020304, 3, 0, uint32(4+len(config)), uint32(len(config)))
+	b := u32([]byte("Xen saved domain, xl format\n \x00 \r"), 0x01020304, 3, 0, uint32(4+len(config)),
+		uint32(len(config)))
 	b = append(append(b, config...), "LibxlFmt\x00\x00\x00\x02\x00\x00\x00\x00"...)
 	b = append(append(b, Record(1, nil)...), "\xff\xff\xff\xff\xff\xff\xff\xffXENF"...)
 	b = binary.BigEndian.AppendUint32(b, version)
 	return u32(append(b, make([]byte, 8)...), guest, 12, 4, 17)
 }
 
-// Pages is a PAGE_DATA record. frames bear their type in the highest four bits.
+// Pages returns a PAGE_DATA record. The highest four bits of each frame hold its type.
 func Pages(frames []uint64, contents ...[]byte) []byte {
 	b := u32(nil, uint32(len(frames)), 0)
 	for _, f := range frames {
@@ -50,7 +53,7 @@ func Pages(frames []uint64, contents ...[]byte) []byte {
 	return Record(1, b)
 }
 
-// Tail of a stream, behind the last page.
+// Tail returns the part of a stream after the last page.
 func Tail() []byte {
 	b := append(Record(8, make([]byte, 24)), Record(9, []byte("the virtual CPUs' state"))...)
 	b = append(append(b, Record(10, make([]byte, 16))...), Record(0, nil)...)

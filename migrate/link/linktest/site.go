@@ -1,4 +1,4 @@
-// Package linktest makes certificates for tests, the way a site has them.
+// Package linktest creates a site's CA and host certificates for tests.
 package linktest
 
 import (
@@ -15,29 +15,32 @@ import (
 	"time"
 )
 
-// Site is an authority with its files in a directory of the test.
+// Site is a test CA that keeps its files in a temporary directory.
 type Site struct {
 	t    testing.TB
 	dir  string
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 
-	revoked int64 // lists that were made
+	revoked int64 // the number of the last CRL
 
-	// Valid gives a certificate's dates; an hour each way unless it is set.
+	// Valid returns the validity period for a new certificate. If it is nil, the period is now plus or minus one hour.
 	Valid func(name string) (from, until time.Time)
 }
 
-// NewSite makes an authority.
+// NewSite creates a CA.
 func NewSite(t testing.TB) *Site {
 	t.Helper()
 	s := &Site{t: t, dir: t.TempDir()}
-	s.cert, s.key = s.issue("ca", &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}, nil, nil)
+	s.cert, s.key = s.issue("ca", &x509.Certificate{
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+	}, nil, nil)
 	return s
 }
 
-// Host makes a host's certificate and returns the paths of it, of its key and
-// of the authority's certificate.
+// Host issues a host certificate, and returns the paths of the certificate, its key and the CA's certificate.
 func (s *Site) Host(name string) (cert, key, ca string) {
 	s.t.Helper()
 	s.issue(name, &x509.Certificate{DNSNames: []string{name}, KeyUsage: x509.KeyUsageDigitalSignature,
@@ -45,21 +48,28 @@ func (s *Site) Host(name string) (cert, key, ca string) {
 	return s.path(name + ".crt"), s.path(name + ".key"), s.path("ca.crt")
 }
 
-// Revocations is where Revoke writes.
+// Revocations returns the path of the CRL that Revoke writes.
 func (s *Site) Revocations() string { return s.path("ca.crl") }
 
-// Revoke the newest certificates of these hosts, and no others (RFC 5280, section 5).
+// Revoke writes a CRL (RFC 5280, section 5) that lists exactly the latest certificates of the named hosts.
 func (s *Site) Revoke(names ...string) {
 	s.t.Helper()
 	s.revoked++
-	list := &x509.RevocationList{Number: big.NewInt(s.revoked), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
+	list := &x509.RevocationList{
+		Number:     big.NewInt(s.revoked),
+		ThisUpdate: time.Now(),
+		NextUpdate: time.Now().Add(time.Hour),
+	}
 	for _, name := range names {
 		text, err := os.ReadFile(s.path(name + ".crt"))
 		s.must(err)
 		block, _ := pem.Decode(text)
 		c, err := x509.ParseCertificate(block.Bytes)
 		s.must(err)
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: time.Now()})
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{
+			SerialNumber:   c.SerialNumber,
+			RevocationTime: time.Now(),
+		})
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, s.cert, s.key)
 	s.must(err)
@@ -68,7 +78,8 @@ func (s *Site) Revoke(names ...string) {
 
 func (s *Site) path(name string) string { return filepath.Join(s.dir, name) }
 
-func (s *Site) issue(name string, c, by *x509.Certificate, signer *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey) {
+func (s *Site) issue(name string, c, by *x509.Certificate,
+	signer *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey) {
 	s.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	s.must(err)

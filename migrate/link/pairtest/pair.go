@@ -16,13 +16,13 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// Files of a host's certificate.
+// Files issues a certificate for the named host and returns its paths.
 func Files(s *linktest.Site, name string) link.Files {
 	cert, key, ca := s.Host(name)
 	return link.Files{Cert: cert, Key: key, CA: ca}
 }
 
-// Connect a source, "src", and a destination, "dst": the two ends of one connection.
+// Connect returns both ends of a TLS connection from a source named "src" to a destination named "dst".
 func Connect(t testing.TB) (c, peer link.Conn, raw *net.TCPConn) {
 	t.Helper()
 	site := linktest.NewSite(t)
@@ -42,7 +42,7 @@ func Connect(t testing.TB) (c, peer link.Conn, raw *net.TCPConn) {
 	must(t, err)
 	peer, err = link.Server(accepted.(*net.TCPConn), theirs, "src", new(link.Meter))
 	must(t, err)
-	go func() { _ = peer.Handshake() }() // it fails at the client too
+	go func() { _ = peer.Handshake() }() // a failure also shows at the client
 	must(t, c.Handshake())
 	return c, peer, raw
 }

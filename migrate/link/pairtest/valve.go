@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// Valve is a link that can be shut: nothing is lost, nothing passes.
+// Valve is a TCP proxy that can be shut. While it is shut, it holds all data back without losing any.
 type Valve struct {
 	t    testing.TB
 	mu   sync.Mutex
 	shut chan struct{} // not nil while it is shut; closed when it opens
 
-	Delay atomic.Int64 // ns, of what comes at a time
+	Delay atomic.Int64 // added to each forwarded chunk, in nanoseconds
 }
 
-// To makes an address that leads to another one through the valve.
+// To returns a new local address whose connections are forwarded to address through the valve.
 func (v *Valve) To(address string) string {
 	v.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -45,7 +45,7 @@ func (v *Valve) To(address string) string {
 }
 
 func (v *Valve) pass(from, to net.Conn) {
-	defer func() { _ = to.(*net.TCPConn).CloseWrite() }() // closed already is fine
+	defer func() { _ = to.(*net.TCPConn).CloseWrite() }() // the connection may be closed already
 	buffer := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buffer)
@@ -58,7 +58,7 @@ func (v *Valve) pass(from, to net.Conn) {
 		time.Sleep(time.Duration(v.Delay.Load()))
 		if _, werr := to.Write(buffer[:n]); err != nil || werr != nil {
 			if err != io.EOF {
-				from.Close() // an error is passed on; an end leaves the other way open
+				from.Close() // an error closes both directions; EOF closes only one
 				to.Close()
 			}
 			return
@@ -66,14 +66,14 @@ func (v *Valve) pass(from, to net.Conn) {
 	}
 }
 
-// Shut it.
+// Shut stops forwarding data.
 func (v *Valve) Shut() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.shut = make(chan struct{})
 }
 
-// Open it; an open one stays open.
+// Open resumes forwarding. It does nothing if the valve is open.
 func (v *Valve) Open() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -83,5 +83,5 @@ func (v *Valve) Open() {
 	}
 }
 
-// NewValve that is open.
+// NewValve returns an open Valve.
 func NewValve(t testing.TB) *Valve { return &Valve{t: t} }

@@ -13,42 +13,42 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Acceptor takes the peer's connections, and the streams that the peer opens on them.
+// Acceptor accepts the peer's connections, and the streams that the peer opens on them.
 type Acceptor struct {
 	cfg      *Config
 	carry    func(*Stream)
 	instance string
-	lobby    lobby
+	pending  pendingConns
 
 	mu     sync.Mutex
 	trunks map[string]*trunk
 }
 
-// Bounds of what a peer may make here at a time. Two trunks of one peer are one that was
-// started again and what is left of the one before.
+// Limits on a peer's concurrent trunks and connections. A peer has several trunks only after a restart, until the old
+// ones expire.
 const (
-	maxTrunks   = 4
-	maxGreeting = 2 * MaxConnections
-	// maxJoined connections of one trunk: all of them, and all again while the old ones are not
-	// known to be broken.
+	maxTrunks  = 4
+	maxPending = 2 * MaxConnections
+	// maxJoined is the most connections of one trunk. It allows a second full set, because the old connections may
+	// not be known to be broken yet.
 	maxJoined = 2 * (MaxConnections + 1)
 )
 
-// NewAcceptor has carry called with each stream that the peer opens, in a goroutine of its own.
+// NewAcceptor returns an Acceptor that calls carry in a new goroutine for each stream that the peer opens.
 func NewAcceptor(cfg *Config, carry func(*Stream)) *Acceptor {
 	return &Acceptor{cfg: cfg, carry: carry, instance: cmp.Or(cfg.Instance, randomName()), trunks: map[string]*trunk{}}
 }
 
-// Run accepts until ctx ends.
+// Run accepts connections on l until ctx is done.
 func (a *Acceptor) Run(ctx context.Context, l net.Listener) {
 	var all sync.WaitGroup
 	Accept(ctx, l, a.cfg.Log, func(raw *net.TCPConn) {
-		a.lobby.enter(raw)
+		a.pending.enter(raw)
 		all.Go(func() { a.serve(ctx, raw) })
 	})
 	a.mu.Lock()
 	for _, t := range a.trunks {
-		t.close(errors.New("the relay ends"))
+		t.close(errors.New("the relay is shutting down"))
 	}
 	a.mu.Unlock()
 	all.Wait()
@@ -58,16 +58,16 @@ func (a *Acceptor) serve(ctx context.Context, raw *net.TCPConn) {
 	defer raw.Close()
 	t, c, index, err := a.greet(ctx, raw)
 	if err != nil {
-		partWithAWord(raw)
+		lingerAfterRefusal(raw)
 	}
-	a.lobby.leave(raw)
+	a.pending.leave(raw)
 	if err != nil {
-		if say, more := a.lobby.failed(time.Now()); say && ctx.Err() == nil {
+		if shouldLog, more := a.pending.failed(time.Now()); shouldLog && ctx.Err() == nil {
 			a.cfg.Log.Warn("a connection is refused", "from", raw.RemoteAddr(), "reason", err, "more_before", more)
 		}
 		return
 	}
-	defer a.part(t)
+	defer a.leave(t)
 	if err := t.serve(c, index); err != nil && ctx.Err() == nil {
 		a.cfg.Log.Warn("a connection of the peer has ended", "from", raw.RemoteAddr(), "reason", err)
 	}
@@ -76,7 +76,7 @@ func (a *Acceptor) serve(ctx context.Context, raw *net.TCPConn) {
 // greet authenticates the peer, and finds the trunk that the connection belongs to.
 func (a *Acceptor) greet(ctx context.Context, raw *net.TCPConn) (t *trunk, c link.Conn, index int, err error) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	if err := raw.SetDeadline(time.Now().Add(greetWait)); err != nil {
+	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, c, 0, err
 	}
 	meter := new(link.Meter)
@@ -86,25 +86,25 @@ func (a *Acceptor) greet(ctx context.Context, raw *net.TCPConn) (t *trunk, c lin
 	if err = c.HandshakeContext(ctx); err != nil {
 		return nil, c, 0, err
 	}
-	h, err := hear(c)
+	h, err := readHello(c)
 	if err == nil {
 		t, err = a.admit(h)
 	}
 	answer := hello{Version: wireVersion, Instance: a.instance}
 	if err != nil {
 		answer.Refused = err.Error()
-		_ = say(c, answer) // it may have gone
-		return nil, c, 0, fmt.Errorf("read the greeting: %w", err)
+		_ = writeHello(c, answer) // it may have gone
+		return nil, c, 0, fmt.Errorf("read the peer's HELLO: %w", err)
 	}
-	if err = errors.Join(say(c, answer), raw.SetDeadline(time.Time{})); err != nil {
-		a.part(t)
+	if err = errors.Join(writeHello(c, answer), raw.SetDeadline(time.Time{})); err != nil {
+		a.leave(t)
 	}
 	return t, c, h.Index, err
 }
 
-// partWithAWord has the other end read why it is refused: to close a connection with something
-// unread resets it.
-func partWithAWord(raw *net.TCPConn) {
+// lingerAfterRefusal gives the peer time to read why it was refused. Closing a connection with unread data would reset
+// it, and the peer would lose the reason.
+func lingerAfterRefusal(raw *net.TCPConn) {
 	if raw.CloseWrite() == nil && raw.SetReadDeadline(time.Now().Add(time.Second)) == nil {
 		_, _ = io.CopyN(io.Discard, raw, 2*maxControl)
 	}
@@ -112,19 +112,20 @@ func partWithAWord(raw *net.TCPConn) {
 
 func (a *Acceptor) admit(h hello) (*trunk, error) {
 	if h.Trunk == "" || len(h.Trunk) > 64 || h.Index < 0 || h.Index > MaxConnections {
-		return nil, fmt.Errorf("a greeting with the trunk %.80q and the index %d", h.Trunk, h.Index)
+		return nil, fmt.Errorf("invalid HELLO with the trunk name %.80q and the index %d", h.Trunk, h.Index)
 	}
 	return a.find(h.Trunk)
 }
 
-// find the trunk, or make it. It counts the connection.
+// find returns the named trunk, which it creates if necessary, and adds one to its connection count.
 func (a *Acceptor) find(name string) (*trunk, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t := a.trunks[name]
 	if t == nil {
 		if len(a.trunks) >= maxTrunks {
-			return nil, fmt.Errorf("the peer has %d trunks already: is its relay started again and again?", maxTrunks)
+			return nil, fmt.Errorf("the peer has %d trunks already; check whether its relay keeps restarting",
+				maxTrunks)
 		}
 		t = newTrunk(a.cfg, a.carry)
 		a.trunks[name] = t
@@ -136,13 +137,14 @@ func (a *Acceptor) find(name string) (*trunk, error) {
 	return t, nil
 }
 
-// part with a connection. Without any the peer is given time to come back, if it has streams.
-func (a *Acceptor) part(t *trunk) {
+// leave removes one connection from the trunk. A trunk without connections is dropped at once if it has no streams, and
+// otherwise after giveUpAfter.
+func (a *Acceptor) leave(t *trunk) {
 	t.parted(func() { a.drop(t, maxStreams) })
 	a.drop(t, 0)
 }
 
-// drop a trunk that has no connection, and no more than so many streams.
+// drop closes the trunk if it has no connections and at most the given number of streams.
 func (a *Acceptor) drop(t *trunk, streams int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -154,11 +156,11 @@ func (a *Acceptor) drop(t *trunk, streams int64) {
 			delete(a.trunks, name)
 		}
 	}
-	t.close(fmt.Errorf("the peer has not been heard for %v", giveUpAfter))
+	t.close(fmt.Errorf("the peer has been disconnected for %v", giveUpAfter))
 }
 
-// Accept hands over each connection until ctx ends. A failure is not the end: a process that
-// has no file descriptor left has some a moment later.
+// Accept passes each connection on l to take until ctx is done. It retries after errors, because they are usually
+// temporary, such as running out of file descriptors.
 func Accept(ctx context.Context, l net.Listener, log interface{ Warn(string, ...any) }, take func(*net.TCPConn)) {
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	for ctx.Err() == nil {
@@ -168,8 +170,8 @@ func Accept(ctx context.Context, l net.Listener, log interface{ Warn(string, ...
 			continue
 		}
 		if ctx.Err() == nil {
-			log.Warn("cannot accept a connection; it is tried again", "address", l.Addr(), "reason", err)
-			time.Sleep(firstWait)
+			log.Warn("cannot accept a connection; retrying", "address", l.Addr(), "reason", err)
+			time.Sleep(minRetryDelay)
 		}
 	}
 }

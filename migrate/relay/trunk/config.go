@@ -5,25 +5,26 @@ import (
 	"log/slog"
 )
 
-// MaxConnections that carry data.
+// MaxConnections is the maximum number of data connections.
 const MaxConnections = 64
 
-// Config of one end. Both ends of a pair have the same, except for Peer, PeerName and TLS.
+// Config configures one end of a trunk. Both ends use the same values, except for Peer, PeerName and TLS.
 type Config struct {
 	Peer     string // host:port
-	PeerName string // that its certificate must bear
+	PeerName string // the name that the peer's certificate must be valid for
 	TLS      *tls.Config
-	// Revoked is asked for the peer's certificate as long as a connection lives; nil: none is.
+	// Revoked, if not nil, is called periodically for each connection to check whether the peer's certificate is
+	// revoked.
 	Revoked func(serial string) bool
-	// Connections that the Dialer keeps for data, 1 to MaxConnections.
+	// Connections is the number of data connections that the Dialer keeps open, from 1 to MaxConnections.
 	Connections int
-	// RateMbitPerS that may be sent; 0: as much as the path carries. ReserveMbitPerS of it is
-	// kept for what else this host sends.
+	// RateMbitPerS limits the send rate; 0 means no limit. ReserveMbitPerS is the part of it that is reserved for this
+	// host's other traffic.
 	RateMbitPerS, ReserveMbitPerS int
-	// Instance is this process's name, unguessable: a Dialer that is answered by it has reached
-	// itself. "": an Acceptor makes one.
+	// Instance is a random ID of this process. A Dialer that receives its own ID has connected to itself. If Instance
+	// is empty, the Acceptor generates one.
 	Instance string
-	// Memory for what is in flight on all streams.
+	// Memory limits the data in flight on all streams together.
 	Memory *Memory
 	Log    *slog.Logger
 }

@@ -8,62 +8,64 @@ import (
 	"strings"
 )
 
-// trouble is why connections to the peer are lost or cannot be made.
-type trouble struct {
-	now  string          // "": none
-	said map[string]bool // since there was a connection
-	once bool            // there has been one
+// connectErrors tracks why connections to the peer fail, so that each reason is logged only once.
+type connectErrors struct {
+	now    string          // the latest reason, or "" after a success
+	logged map[string]bool // the reasons logged since the last success
+	once   bool            // a connection has succeeded at least once
 }
 
-// maxSaid reasons are logged until there is a connection again.
-const maxSaid = 10
+// maxLogged is the most distinct reasons that are logged between two successful connections.
+const maxLogged = 10
 
-// Trouble is the last reason why a connection could not be made; "" if there was none since one
-// was.
-func (d *Dialer) Trouble() string {
+// ConnectError returns the reason for the latest connection failure, or "" if a connection has succeeded since.
+func (d *Dialer) ConnectError() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.trouble.now
+	return d.connectErrs.now
 }
 
-// well notes that the peer answers.
-func (d *Dialer) well() {
+// markConnected records a successful connection to the peer.
+func (d *Dialer) markConnected() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.trouble.once || d.trouble.now != "" {
+	if !d.connectErrs.once || d.connectErrs.now != "" {
 		d.cfg.Log.Info("connected to the peer", "peer", d.cfg.Peer)
 	}
-	d.trouble = trouble{once: true}
+	d.connectErrs = connectErrors{once: true}
 }
 
-// report each reason once, not at each try.
+// report records a connection failure. It logs each distinct reason once, not on every retry.
 func (d *Dialer) report(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	t, why := &d.trouble, reason(err, d.cfg.Peer)
+	t, why := &d.connectErrs, reason(err, d.cfg.Peer)
 	t.now = why
-	if t.said[why] || len(t.said) >= maxSaid {
+	if t.logged[why] || len(t.logged) >= maxLogged {
 		return
 	}
-	if t.said == nil {
-		t.said = map[string]bool{}
+	if t.logged == nil {
+		t.logged = map[string]bool{}
 	}
-	t.said[why] = true
-	d.cfg.Log.Warn("a connection to the peer is lost or cannot be made; it is tried again", "peer", d.cfg.Peer, "reason", why)
+	t.logged[why] = true
+	d.cfg.Log.Warn("a connection to the peer is lost or cannot be made; retrying", "peer", d.cfg.Peer, "reason", why)
 }
 
-// reason of a failure, with what would help. It leaves out the ports, which differ at each try.
+// reason describes a connection failure, with advice. It omits port numbers, which differ on each attempt.
 func reason(err error, peer string) string {
 	var op *net.OpError
 	switch {
 	case err == nil:
 		return "the peer has closed a connection"
-	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate"): // crypto/tls on an alert
-		return fmt.Sprintf("%s refuses this host's certificate (%v): is --cert the one of this host, with the ca.crt that is there too, and not revoked? The log there says why", peer, op.Err)
+	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate"):
+		// This is how crypto/tls reports a certificate alert from the peer.
+		return fmt.Sprintf("%s refuses this host's certificate (%v); check that --cert belongs to this host, "+
+			"is signed by the peer's CA and is not revoked; the peer's log has the details", peer, op.Err)
 	case op != nil:
 		return op.Err.Error()
 	case errors.Is(err, io.EOF):
-		return fmt.Sprintf("%s closes the connection without a greeting: is a relay of this release there? Its log says why", peer)
+		return fmt.Sprintf("%s closed the connection during the handshake; "+
+			"check that it runs a relay of the same release; the peer's log has the details", peer)
 	}
 	return err.Error()
 }

@@ -14,7 +14,7 @@ import (
 	"bumpless/migrate/link/linktest"
 )
 
-// lines of a log.
+// lines is a log buffer that is safe for concurrent use.
 type lines struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -32,7 +32,7 @@ func (l *lines) String() string {
 	return l.text.String()
 }
 
-// end of a pair whose certificate has the name.
+// end returns the configuration and the log of a relay with a certificate for name.
 func end(t *testing.T, site *linktest.Site, name, peer string) (*Config, *lines) {
 	t.Helper()
 	cert, key, ca := site.Host(name)
@@ -44,7 +44,7 @@ func end(t *testing.T, site *linktest.Site, name, peer string) (*Config, *lines)
 	return c, log
 }
 
-// accept at an address until the test ends.
+// accept runs an Acceptor on the address until the test ends, and returns its actual address.
 func accept(t *testing.T, c *Config, address string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", address)
@@ -53,7 +53,7 @@ func accept(t *testing.T, c *Config, address string) string {
 	return l.Addr().String()
 }
 
-// run until the result is called, or the test ends.
+// run runs f in a goroutine until stop is called or the test ends.
 func run(t *testing.T, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -63,50 +63,53 @@ func run(t *testing.T, f func(context.Context)) (stop func()) {
 	return stop
 }
 
-// eventually within 10 s.
+// eventually fails the test unless ok returns true within 10 s.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("after 10 s not: %s", what)
+			t.Fatalf("timed out after 10 s waiting until %s", what)
 		}
 	}
 }
 
-func TestEachReasonIsLoggedOnceAndTheLastOneIsKnown(t *testing.T) {
+func TestConnectErrorsLoggedOnce(t *testing.T) {
 	site := linktest.NewSite(t)
 	near, log := end(t, site, "near", "far")
-	far, _ := end(t, site, "far", "somebody else")
+	far, _ := end(t, site, "far", "other")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	near.Peer = l.Addr().String()
 	must(t, l.Close())
 	d := NewDialer(near)
 	run(t, d.Run)
-	eventually(t, "nobody listens", func() bool { return strings.Contains(d.Trouble(), "connection refused") })
+	eventually(t, "the connection is refused", func() bool {
+		return strings.Contains(d.ConnectError(), "connection refused")
+	})
 	accept(t, far, near.Peer)
 	const refused = "refuses this host's certificate"
-	eventually(t, "the certificate is refused", func() bool { return strings.Contains(d.Trouble(), refused) })
-	time.Sleep(time.Second) // it is tried again
-	if text := log.String(); strings.Count(text, "connection refused") != 1 || strings.Count(text, refused) != 1 || strings.Count(text, "\n") > 4 {
+	eventually(t, "the certificate is refused", func() bool { return strings.Contains(d.ConnectError(), refused) })
+	time.Sleep(time.Second) // let the dialer retry
+	if text := log.String(); strings.Count(text, "connection refused") != 1 || strings.Count(text, refused) != 1 ||
+		strings.Count(text, "\n") > 4 {
 		t.Errorf("the log is\n%s\nwant each reason once", text)
 	}
 }
 
-func TestADialerThatReachesItselfSaysSo(t *testing.T) {
+func TestDialerDetectsItself(t *testing.T) {
 	site := linktest.NewSite(t)
 	c, log := end(t, site, "near", "near")
 	c.Instance = "this process"
 	c.Peer = accept(t, c, "127.0.0.1:0")
 	d := NewDialer(c)
 	run(t, d.Run)
-	eventually(t, "it is known", func() bool { return strings.Contains(d.Trouble(), "is this relay itself") })
+	eventually(t, "it is known", func() bool { return strings.Contains(d.ConnectError(), "is this relay itself") })
 	if text := log.String(); strings.Contains(text, "connected to the peer") || d.Connections() != 0 {
 		t.Errorf("%d connections to itself; the log is\n%s", d.Connections(), text)
 	}
 }
 
-func TestAPeerOfAnotherReleaseIsToldWhichOneIsHere(t *testing.T) {
+func TestVersionMismatchIsReported(t *testing.T) {
 	site := linktest.NewSite(t)
 	near, _ := end(t, site, "near", "far")
 	far, _ := end(t, site, "far", "near")
@@ -124,8 +127,8 @@ func TestAPeerOfAnotherReleaseIsToldWhichOneIsHere(t *testing.T) {
 	}
 }
 
-// A relay that is started again and again gets its connections each time, and fills no log.
-func TestAPeerThatStartsAgainOftenIsNotLockedOut(t *testing.T) {
+// A relay that keeps restarting must be able to connect each time, and must not flood the log.
+func TestRestartingPeerReconnects(t *testing.T) {
 	site := linktest.NewSite(t)
 	far, log := end(t, site, "far", "near")
 	address := accept(t, far, "127.0.0.1:0")

@@ -13,31 +13,31 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Times of a connection between the pair.
+// Timeouts and retry delays for the connections between the relays.
 const (
-	greetWait = 10 * time.Second
-	firstWait = 100 * time.Millisecond // before another try
-	longWait  = 3 * time.Second
-	// pathWait is how long data may stay unacknowledged before TCP gives the connection up, and
-	// its data goes over another one.
-	pathWait = 5 * time.Second
+	handshakeTimeout = 10 * time.Second
+	minRetryDelay    = 100 * time.Millisecond // doubles with each failed attempt
+	maxRetryDelay    = 3 * time.Second
+	// ackTimeout is how long data may stay unacknowledged before TCP closes the connection. The data are then resent
+	// on another connection.
+	ackTimeout = 5 * time.Second
 )
 
-// Dialer keeps this end's connections to the peer, and opens streams on them.
+// Dialer maintains the outgoing connections to the peer, and opens streams on them.
 type Dialer struct {
 	cfg *Config
 	t   *trunk
 
-	mu       sync.Mutex
-	instance string
-	plainCC  bool // the lack of BBR was logged
-	trouble  trouble
+	mu          sync.Mutex
+	instance    string
+	plainCC     bool // the lack of BBR was logged
+	connectErrs connectErrors
 }
 
-// NewDialer makes one, without a connection yet.
+// NewDialer returns a Dialer. It does not connect until Run is called.
 func NewDialer(cfg *Config) *Dialer { return &Dialer{cfg: cfg, t: newTrunk(cfg, nil)} }
 
-// Run keeps the connections until ctx ends: 0 for control, the others for data.
+// Run maintains the connections until ctx is done. Connection 0 carries control frames, and the others carry data.
 func (d *Dialer) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for index := range d.cfg.Connections + 1 {
@@ -47,36 +47,36 @@ func (d *Dialer) Run(ctx context.Context) {
 		all.Go(func() { runPacer(ctx, d.cfg, d.t) })
 	}
 	<-ctx.Done()
-	d.t.close(errors.New("the relay ends"))
+	d.t.close(errors.New("the relay is shutting down"))
 	all.Wait()
 }
 
-// Open begins a stream to a target beside the peer.
+// Open opens a stream to a target at the peer's site.
 func (d *Dialer) Open(to Target) (*Stream, error) {
 	s, err := d.t.open(to)
-	if why := d.Trouble(); err != nil && why != "" {
+	if why := d.ConnectError(); err != nil && why != "" {
 		err = fmt.Errorf("%w (%s)", err, why)
 	}
 	return s, err
 }
 
-// Connections that there are now, that for control included.
+// Connections returns the number of open connections, including the control connection.
 func (d *Dialer) Connections() int { return d.t.connections() }
 
-// RoundTrip of the control connection.
+// RoundTrip returns the round-trip time of the control connection.
 func (d *Dialer) RoundTrip() time.Duration { return d.t.roundTrip() }
 
 func (d *Dialer) keep(ctx context.Context, index int) {
-	for wait := firstWait; ctx.Err() == nil; wait = min(2*wait, longWait) {
+	for wait := minRetryDelay; ctx.Err() == nil; wait = min(2*wait, maxRetryDelay) {
 		c, err := d.connect(ctx, index)
 		if err == nil {
 			began := time.Now()
 			d.t.joined()
-			d.well()
+			d.markConnected()
 			err = d.t.serve(c, index)
 			d.t.parted(d.lost)
-			if time.Since(began) > longWait {
-				wait = firstWait
+			if time.Since(began) > maxRetryDelay {
+				wait = minRetryDelay
 			}
 		}
 		if ctx.Err() != nil {
@@ -91,12 +91,12 @@ func (d *Dialer) keep(ctx context.Context, index int) {
 }
 
 func (d *Dialer) lost() {
-	d.t.resetAll(fmt.Errorf("the peer %s has not been reached for %v", d.cfg.Peer, giveUpAfter))
+	d.t.resetAll(fmt.Errorf("the peer %s has been unreachable for %v", d.cfg.Peer, giveUpAfter))
 }
 
-// connect makes one connection and greets the peer.
+// connect opens one connection and exchanges HELLO with the peer.
 func (d *Dialer) connect(ctx context.Context, index int) (link.Conn, error) {
-	dialler := net.Dialer{Timeout: greetWait}
+	dialler := net.Dialer{Timeout: handshakeTimeout}
 	raw, err := dialler.DialContext(ctx, "tcp", d.cfg.Peer)
 	if err != nil {
 		return link.Conn{}, err
@@ -114,7 +114,7 @@ func (d *Dialer) connect(ctx context.Context, index int) (link.Conn, error) {
 
 func (d *Dialer) greet(ctx context.Context, c link.Conn, index int) error {
 	defer context.AfterFunc(ctx, c.Cut)()
-	if err := c.SetDeadline(time.Now().Add(greetWait)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return err
 	}
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -122,25 +122,25 @@ func (d *Dialer) greet(ctx context.Context, c link.Conn, index int) error {
 	}
 	answer, err := exchange(c, hello{Version: wireVersion, Trunk: d.t.name, Index: index})
 	if err != nil {
-		return fmt.Errorf("greet the peer: %w", err)
+		return fmt.Errorf("exchange HELLO with the peer: %w", err)
 	}
 	switch {
 	case answer.Refused != "":
 		return fmt.Errorf("%s refuses this relay: %.200s", d.cfg.Peer, answer.Refused)
 	case answer.Instance == d.cfg.Instance && answer.Instance != "":
-		return fmt.Errorf("--peer %s is this relay itself: name the one at the other site", d.cfg.Peer)
+		return fmt.Errorf("--peer %s is this relay itself; pass the address of the relay at the other site", d.cfg.Peer)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.instance != "" && d.instance != answer.Instance {
-		d.t.resetAll(errors.New("the peer's relay was started again"))
+		d.t.resetAll(errors.New("the peer's relay has restarted"))
 	}
 	d.instance = answer.Instance
 	return c.SetDeadline(time.Time{})
 }
 
-// tune sets what has to be there before the first data: BBR keeps its rate when segments are
-// lost, where cubic, the kernel's default, falls to a few Mbit/s.
+// tune sets the socket options that must be in place before data are sent. It selects BBR, which keeps its rate under
+// packet loss. The kernel's default, cubic, drops to a few Mbit/s.
 func (d *Dialer) tune(c *net.TCPConn) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -149,12 +149,13 @@ func (d *Dialer) tune(c *net.TCPConn) {
 	var bbr error
 	_ = raw.Control(func(fd uintptr) {
 		bbr = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "bbr")
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(pathWait.Milliseconds()))
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(ackTimeout.Milliseconds()))
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if bbr != nil && !d.plainCC {
 		d.plainCC = true
-		d.cfg.Log.Warn("this kernel does not give BBR congestion control: lost segments will slow migrations down; `modprobe tcp_bbr` as root", "reason", bbr)
+		d.cfg.Log.Warn("BBR congestion control is not available, so packet loss will slow migrations down; "+
+			"run `modprobe tcp_bbr` as root", "reason", bbr)
 	}
 }

@@ -1,15 +1,15 @@
-// Package trunk carries many streams over a few connections between a pair of relays: 1 control
-// and N data connections, mutual TLS.
+// Package trunk multiplexes many streams over a few mutual-TLS connections between two relays. There is one control
+// connection, and several data connections.
 //
-// A stream is bytes in both directions, in order. They go in pieces over whichever data
-// connection is free, and are put in order in the peer's memory, within a window that the
-// receiver grants. What was not acknowledged when a data connection breaks goes over another
-// one. Streams that have had no connection for some time are reset.
+// A stream is an ordered, bidirectional byte stream. Its data are split into pieces, and each piece uses whichever data
+// connection is free. The receiver reorders the pieces in memory, within a window that it grants to the sender. When a
+// data connection breaks, its unacknowledged pieces are resent on another. Streams are reset after some time without
+// any connection.
 //
-// A Dialer makes the connections and opens streams; an Acceptor takes the peer's. Control frames
-// never wait behind data: they have a connection of their own.
+// A Dialer makes the connections and opens streams, and an Acceptor accepts them. Control frames have their own
+// connection, so they never wait behind data.
 //
-// # The wire
+// # Wire format
 //
-// Frames, all numbers big-endian; see frame. Each connection begins with a HELLO of both ends.
+// Each connection carries frames with big-endian numbers; see frame. Both ends start by sending HELLO.
 package trunk

@@ -8,10 +8,10 @@ import (
 	"bumpless/migrate/link"
 )
 
-// wireVersion is the protocol's. A peer with another one is refused in its HELLO.
+// wireVersion is the protocol version. A peer whose HELLO has a different version is rejected.
 const wireVersion = 1
 
-// kind of a frame. The number is on the wire.
+// kind is the type of a frame. Its values are part of the wire format.
 type kind uint8
 
 const (
@@ -19,20 +19,22 @@ const (
 	openFrame                  // JSON, Target: connect there for a new stream
 	dataFrame                  // a piece of a stream, at offset
 	endFrame                   // the stream ends at offset
-	ackFrame                   // all before offset was delivered; the body is the offset up to which may be sent, u64
-	resetFrame                 // the stream has failed; the body says why
+	ackFrame                   // everything before offset was delivered; the body is the end of the send window, u64
+	resetFrame                 // the stream has failed; the body is the reason
 )
 
-// headerSize in bytes: u8 kind | u8 codec | u16 zero | u32 stream | u64 offset | u32 length of the body.
+// headerSize is the size of a frame header in bytes:
+//
+//	u8 kind | u8 codec | u16 zero | u32 stream | u64 offset | u32 length of the body
 const headerSize = 20
 
 // PieceSize is the most that a stream sends at once, in bytes.
 const PieceSize = 64 << 10
 
-// maxControl is the bound of all other frames' bodies, in bytes.
+// maxControl is the size limit, in bytes, of the body of every frame except dataFrame.
 const maxControl = 4 << 10
 
-// frame is one frame. Its body is valid until the next read.
+// frame is one message on a trunk connection. Its body is valid until the next read.
 type frame struct {
 	kind   kind
 	codec  link.Codec
@@ -60,7 +62,12 @@ func (r *frameReader) read() (frame, error) {
 	if _, err := io.ReadFull(r.in, head[:]); err != nil {
 		return frame{}, err
 	}
-	f := frame{kind: kind(head[0]), codec: link.Codec(head[1]), stream: binary.BigEndian.Uint32(head[4:]), offset: binary.BigEndian.Uint64(head[8:])}
+	f := frame{
+		kind:   kind(head[0]),
+		codec:  link.Codec(head[1]),
+		stream: binary.BigEndian.Uint32(head[4:]),
+		offset: binary.BigEndian.Uint64(head[8:]),
+	}
 	n, limit := int64(binary.BigEndian.Uint32(head[16:])), int64(maxControl)
 	switch f.kind {
 	case helloFrame, openFrame, ackFrame, resetFrame, endFrame:
@@ -70,7 +77,8 @@ func (r *frameReader) read() (frame, error) {
 		return frame{}, fmt.Errorf("read frame: unknown kind %d", f.kind)
 	}
 	if n > limit {
-		return frame{}, fmt.Errorf("read frame of kind %d: a body of %d bytes, at most %d are allowed", f.kind, n, limit)
+		return frame{}, fmt.Errorf("read frame of kind %d: a body of %d bytes, at most %d are allowed",
+			f.kind, n, limit)
 	}
 	if int64(cap(r.body)) < n {
 		r.body = make([]byte, limit)

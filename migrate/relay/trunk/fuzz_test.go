@@ -8,13 +8,13 @@ import (
 	"bumpless/migrate/link"
 )
 
-// FuzzFrames: whatever a peer sends ends in an error, and not in a panic or in memory that it
-// was not granted.
+// FuzzFrames checks that no input from a peer causes a panic, or makes a stream hold more memory than its window.
 func FuzzFrames(f *testing.F) {
 	open := appendFrame(nil, frame{kind: openFrame, stream: 1, body: []byte(`{"address":"127.0.0.1:1"}`)})
 	f.Add(open)
 	f.Add(appendFrame(open, frame{kind: dataFrame, stream: 1, body: []byte("data")}))
-	f.Add(appendFrame(appendFrame(open, frame{kind: endFrame, stream: 1, offset: 4}), frame{kind: ackFrame, stream: 1, body: make([]byte, 8)}))
+	f.Add(appendFrame(appendFrame(open, frame{kind: endFrame, stream: 1, offset: 4}),
+		frame{kind: ackFrame, stream: 1, body: make([]byte, 8)}))
 	f.Add(appendFrame(open, frame{kind: resetFrame, stream: 1, body: []byte("why")}))
 	f.Add(appendFrame(open, frame{kind: dataFrame, codec: link.Zstd, stream: 1, body: []byte{0x28, 0xb5, 0x2f, 0xfd}}))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -8,27 +8,27 @@ import (
 	"bumpless/migrate/link"
 )
 
-// hello is what both ends say first on each connection.
+// hello is the first message that each end sends on a connection.
 type hello struct {
 	Version int `json:"version"`
-	// Trunk is the dialling end's name for all its connections; Index is this one's place.
+	// Trunk is the name that the dialer uses on all its connections. Index is the number of this connection.
 	Trunk string `json:"trunk,omitempty"`
 	Index int    `json:"index,omitempty"`
-	// Instance is the accepting process. Another one than before knows nothing of the streams.
+	// Instance identifies the accepting process. A changed ID means that it has restarted and lost all streams.
 	Instance string `json:"instance,omitempty"`
-	// Refused is why the accepting end does not take the connection.
+	// Refused is the reason if the acceptor rejects the connection.
 	Refused string `json:"refused,omitempty"`
 }
 
-// exchange says h and reads the answer.
+// exchange sends h and returns the peer's hello.
 func exchange(c link.Conn, h hello) (hello, error) {
-	if err := say(c, h); err != nil {
+	if err := writeHello(c, h); err != nil {
 		return hello{}, err
 	}
-	return hear(c)
+	return readHello(c)
 }
 
-func say(c link.Conn, h hello) error {
+func writeHello(c link.Conn, h hello) error {
 	b, err := json.Marshal(h)
 	if err != nil {
 		return err
@@ -36,22 +36,23 @@ func say(c link.Conn, h hello) error {
 	return c.WriteAtOnce(appendFrame(nil, frame{kind: helloFrame, body: b}))
 }
 
-func hear(c link.Conn) (h hello, err error) {
+func readHello(c link.Conn) (h hello, err error) {
 	f, err := (&frameReader{in: c}).read()
 	if err != nil {
 		return h, err
 	}
 	if f.kind != helloFrame {
-		return h, fmt.Errorf("a frame of kind %d where a greeting was expected", f.kind)
+		return h, fmt.Errorf("received a frame of kind %d, want HELLO", f.kind)
 	}
 	if err := json.Unmarshal(f.body, &h); err != nil {
 		return h, err
 	}
 	if h.Version != wireVersion {
-		return h, fmt.Errorf("the peer speaks version %d of the protocol, this relay version %d: install the same release at both ends", h.Version, wireVersion)
+		return h, fmt.Errorf("the peer uses protocol version %d, and this relay uses version %d; "+
+			"install the same release at both ends", h.Version, wireVersion)
 	}
 	return h, nil
 }
 
-// randomName is unguessable: whoever knows a trunk's name may join it.
+// randomName returns an unguessable name. Any authenticated client that knows a trunk's name can join the trunk.
 func randomName() string { return rand.Text() }

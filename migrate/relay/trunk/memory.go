@@ -2,20 +2,20 @@ package trunk
 
 import "sync/atomic"
 
-// Memory is a limit in bytes that many users share. For the streams of a relay each stream has
-// minWindow of its own beside it, in each direction, so that none waits for another one.
+// Memory is a shared memory budget in bytes. Each stream also has minWindow bytes per direction outside the budget, so
+// that no stream can block another.
 type Memory struct {
 	limit int64
 	taken atomic.Int64
 }
 
-// NewMemory of so many bytes.
+// NewMemory returns a budget of limit bytes.
 func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
 
-// minWindow of a stream that gets nothing of the shared memory, in bytes.
+// minWindow is the window, in bytes, that a stream has even when the shared budget is exhausted.
 const minWindow = 256 << 10
 
-// Take gives up to n bytes, and says how many.
+// Take reserves up to n bytes, and returns how many it has reserved.
 func (m *Memory) Take(n int64) int64 {
 	for {
 		taken := m.taken.Load()
@@ -26,17 +26,17 @@ func (m *Memory) Take(n int64) int64 {
 	}
 }
 
-// Overdraw takes n bytes whether or not they are free.
+// Overdraw reserves n bytes even if that exceeds the limit.
 func (m *Memory) Overdraw(n int64) { m.taken.Add(n) }
 
-// Give n bytes back.
+// Give releases n reserved bytes.
 func (m *Memory) Give(n int64) { m.taken.Add(-n) }
 
-// Taken and not given back, in bytes.
+// Taken returns the number of reserved bytes.
 func (m *Memory) Taken() int64 { return m.taken.Load() }
 
-// Free is the part that nobody has taken, 0 to 1.
+// Free returns the unreserved fraction of the budget, from 0 to 1.
 func (m *Memory) Free() float64 { return 1 - float64(m.taken.Load())/float64(max(1, m.limit)) }
 
-// window is the most that one stream may have in flight: a quarter of the memory.
+// window returns the most bytes that one stream may have in flight, which is a quarter of the budget.
 func (m *Memory) window() int64 { return max(minWindow, m.limit/4) }

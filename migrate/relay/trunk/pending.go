@@ -6,48 +6,47 @@ import (
 	"time"
 )
 
-// lobby has the connections whose other end has not proved who it is. When all seats are taken,
-// whoever has sat there longest goes: the peer is through in some round trips, and strangers
-// who say nothing cannot keep it out.
-type lobby struct {
-	mu    sync.Mutex
-	seats []net.Conn // longest first
-	said  time.Time  // when a failure was logged last
-	more  int        // that were not, since then
+// pendingConns holds the connections that are not authenticated yet. When it is full, it closes the oldest. The real
+// peer authenticates within a few round trips, so idle connections from an attacker cannot lock it out.
+type pendingConns struct {
+	mu      sync.Mutex
+	conns   []net.Conn // oldest first
+	lastLog time.Time  // when a failure was last logged
+	more    int        // failures that were not logged since then
 }
 
-func (l *lobby) enter(c net.Conn) {
+func (l *pendingConns) enter(c net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.seats) >= maxGreeting {
-		_ = l.seats[0].Close() // ends its greeting
-		l.seats = l.seats[1:]
+	if len(l.conns) >= maxPending {
+		_ = l.conns[0].Close() // aborts its handshake
+		l.conns = l.conns[1:]
 	}
-	l.seats = append(l.seats, c)
+	l.conns = append(l.conns, c)
 }
 
-func (l *lobby) leave(c net.Conn) {
+func (l *pendingConns) leave(c net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for i, one := range l.seats {
+	for i, one := range l.conns {
 		if one == c {
-			l.seats = append(l.seats[:i:i], l.seats[i+1:]...)
+			l.conns = append(l.conns[:i:i], l.conns[i+1:]...)
 			return
 		}
 	}
 }
 
-// sayEvery so often that a greeting has failed: strangers do not fill the log.
-const sayEvery = time.Second
+// logInterval is the minimum time between log messages about failed handshakes, so that attackers cannot flood the log.
+const logInterval = time.Second
 
-// failed tells whether to log a greeting that has failed, and how many were left out before.
-func (l *lobby) failed(now time.Time) (say bool, more int) {
+// failed counts a failed handshake. It returns whether to log it, and how many earlier failures were not logged.
+func (l *pendingConns) failed(now time.Time) (shouldLog bool, more int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.said) < sayEvery {
+	if now.Sub(l.lastLog) < logInterval {
 		l.more++
 		return false, 0
 	}
-	more, l.more, l.said = l.more, 0, now
+	more, l.more, l.lastLog = l.more, 0, now
 	return true, more
 }

@@ -11,8 +11,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// readFrames until the connection ends. An error is a peer that does not keep to the protocol,
-// or a broken connection.
+// readFrames handles frames until the connection ends. It returns an error for a protocol violation or a broken
+// connection.
 func (t *trunk) readFrames(in io.Reader) error {
 	z, err := link.NewDecompressor()
 	if err != nil {
@@ -25,7 +25,7 @@ func (t *trunk) readFrames(in io.Reader) error {
 			return nil
 		}
 		if err == nil {
-			err = t.take(f, z)
+			err = t.handleFrame(f, z)
 		}
 		if err != nil {
 			return err
@@ -33,8 +33,8 @@ func (t *trunk) readFrames(in io.Reader) error {
 	}
 }
 
-// take carries out one frame.
-func (t *trunk) take(f frame, z *link.Decompressor) error {
+// handleFrame processes one frame from the peer.
+func (t *trunk) handleFrame(f frame, z *link.Decompressor) error {
 	if f.kind == openFrame {
 		return t.opened(f)
 	}
@@ -42,11 +42,11 @@ func (t *trunk) take(f frame, z *link.Decompressor) error {
 	s := t.streams[f.stream]
 	var err error
 	if s == nil && f.kind == ackFrame {
-		err = t.refuse(f.stream, "the stream is not known here")
+		err = t.refuse(f.stream, "unknown stream")
 	}
 	t.mu.Unlock()
 	if s == nil {
-		return err // it has ended here
+		return err // the stream has already ended on this side
 	}
 	switch f.kind {
 	case dataFrame:
@@ -66,7 +66,7 @@ func (t *trunk) take(f frame, z *link.Decompressor) error {
 		}
 		err := s.acknowledge(f.offset, min(binary.BigEndian.Uint64(f.body), math.MaxInt64))
 		if s.over() {
-			t.answer(s) // forgets it
+			t.queueAck(s) // the control writer then removes the stream
 		}
 		return err
 	case resetFrame:
@@ -76,25 +76,25 @@ func (t *trunk) take(f frame, z *link.Decompressor) error {
 		s.fail(fmt.Errorf("the peer's relay: %.200q", f.body))
 		return nil
 	}
-	return fmt.Errorf("a frame of kind %d after the greeting", f.kind)
+	return fmt.Errorf("unexpected frame of kind %d after HELLO", f.kind)
 }
 
-// refuse a stream that is not here. A peer that does not read the answers loses its connection.
-// t.mu is held.
+// refuse queues a reset for a stream that does not exist on this side. It returns an error, which closes the
+// connection, if the peer does not read its resets. The caller must hold t.mu.
 func (t *trunk) refuse(stream uint32, why string) error {
 	if len(t.resets) >= maxResets {
-		return fmt.Errorf("the peer has not read that %d of its streams are refused", len(t.resets))
+		return fmt.Errorf("the peer is not reading: %d stream resets are waiting to be sent", len(t.resets))
 	}
 	t.resets[stream] = why
-	t.tell()
+	t.wakeControl()
 	return nil
 }
 
-// opened begins a stream that the peer wants.
+// opened handles an OPEN frame by creating the stream that the peer requests.
 func (t *trunk) opened(f frame) error {
 	var to Target
 	if t.accept == nil {
-		return errors.New("the peer opens a stream on a connection that it did not make")
+		return errors.New("protocol violation: the accepting relay tried to open a stream")
 	}
 	if err := json.Unmarshal(f.body, &to); err != nil {
 		return fmt.Errorf("read the target of a stream: %w", err)
@@ -102,11 +102,11 @@ func (t *trunk) opened(f frame) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if f.stream <= t.last || t.isClosed() {
-		return nil // said again, or too late
+		return nil // a duplicate OPEN, or the trunk is closed
 	}
 	t.last = f.stream
 	if len(t.streams) >= maxStreams {
-		return t.refuse(f.stream, fmt.Sprintf("%d connections are carried already, which is the most", maxStreams))
+		return t.refuse(f.stream, fmt.Sprintf("the relay already forwards the maximum of %d connections", maxStreams))
 	}
 	s := newStream(t, f.stream, to)
 	t.streams[s.id] = s

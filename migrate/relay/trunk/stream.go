@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// maxPieces of a stream are under way, or wait for an earlier one, at a time: pieces of one
-// byte must not cost more memory than their bytes.
+// maxPieces is the most pieces that a stream may have in flight or waiting for reordering. It bounds the bookkeeping
+// overhead of tiny pieces.
 const maxPieces = 4096
 
-// Target of a stream: where the peer connects to, and where the connection came from.
+// Target holds the address that the peer connects a stream to, and the address of the original client.
 type Target struct {
 	Address string `json:"address"`
 	From    string `json:"from"`
@@ -25,13 +25,13 @@ type Target struct {
 type piece struct {
 	s      *Stream
 	offset uint64
-	body   []byte // nil: the end of the stream, which takes one place in the count of bytes
+	body   []byte // nil marks the end of the stream, and occupies one offset
 	at     time.Time
 }
 
 func (p piece) length() uint64 { return max(1, uint64(len(p.body))) }
 
-// Stream is one end of a connection that is carried: both directions of it.
+// Stream is the local end of one forwarded connection, with both its directions.
 type Stream struct {
 	t      *trunk
 	id     uint32
@@ -40,26 +40,26 @@ type Stream struct {
 	mu      sync.Mutex
 	changed sync.Cond
 	err     error         // why it failed
-	failed  chan struct{} // closed then
+	failed  chan struct{} // closed when err is set
 	opened  bool          // the peer has answered OPEN
 
 	out outgoing
 	in  incoming
 
-	content, wire atomic.Int64 // bytes sent: as they came, and on the data connections
+	content, wire atomic.Int64 // bytes sent, before and after compression
 }
 
-// outgoing is what is sent to the peer.
+// outgoing is the state of a stream's sending direction.
 type outgoing struct {
 	next, acked, granted uint64
 	closed               bool
-	pieces               []piece // that are not acknowledged, in order
-	reserved             int64   // bytes of the common memory
+	pieces               []piece // unacknowledged pieces, in order
+	reserved             int64   // bytes reserved from the shared Memory
 }
 
 func (o *outgoing) inFlight() int64 { return int64(o.next - o.acked) }
 
-// incoming is what comes from the peer.
+// incoming is the state of a stream's receiving direction.
 type incoming struct {
 	next, granted uint64
 	held          map[uint64][]byte // pieces by their offset
@@ -70,12 +70,18 @@ type incoming struct {
 }
 
 func newStream(t *trunk, id uint32, to Target) *Stream {
-	s := &Stream{t: t, id: id, target: to, failed: make(chan struct{}), in: incoming{held: map[uint64][]byte{}, end: math.MaxUint64}}
+	s := &Stream{
+		t:      t,
+		id:     id,
+		target: to,
+		failed: make(chan struct{}),
+		in:     incoming{held: map[uint64][]byte{}, end: math.MaxUint64},
+	}
 	s.changed.L = &s.mu
 	return s
 }
 
-// fail ends the stream. The first reason counts.
+// fail ends the stream with err, unless it has already failed.
 func (s *Stream) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,15 +98,15 @@ func (s *Stream) fail(err error) {
 // Reset ends the stream on both sides.
 func (s *Stream) Reset(why error) { s.t.reset(s, why) }
 
-// Err is why the stream failed; nil as long as it has not.
+// Err returns the error that ended the stream, or nil if it has not failed.
 func (s *Stream) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
-// Send hands a piece over, and returns when a connection has taken it. body must not be
-// changed any more.
+// Send sends body as one piece, and returns when a connection has accepted it. The caller must not modify body
+// afterwards.
 func (s *Stream) Send(body []byte) error {
 	p, err := s.reserve(body)
 	if err != nil {
@@ -114,10 +120,10 @@ func (s *Stream) Send(body []byte) error {
 	}
 }
 
-// CloseWrite says that nothing more will be sent.
+// CloseWrite ends the sending direction of the stream.
 func (s *Stream) CloseWrite() error { return s.Send(nil) }
 
-// CopyFrom sends bytes as they come, until the end of in.
+// CopyFrom sends everything that it reads from in, until EOF.
 func (s *Stream) CopyFrom(in io.Reader) error {
 	buffer := make([]byte, PieceSize)
 	for {
@@ -149,7 +155,7 @@ func (s *Stream) reserve(body []byte) (piece, error) {
 		return p, s.err
 	}
 	if s.out.closed {
-		return p, errors.New("the stream has been ended")
+		return p, errors.New("the stream is closed for writing")
 	}
 	s.out.closed = body == nil
 	p.offset = s.out.next
@@ -160,7 +166,7 @@ func (s *Stream) reserve(body []byte) (piece, error) {
 	return p, nil
 }
 
-// room for n more bytes under way. Below minWindow they cost nothing of the budget.
+// room reports whether n more bytes may be in flight, and reserves shared memory for the part above minWindow.
 func (s *Stream) room(n uint64) bool {
 	o := &s.out
 	under := o.inFlight() + int64(n)
@@ -175,9 +181,8 @@ func (s *Stream) room(n uint64) bool {
 	return true
 }
 
-// Repeat what is not acknowledged over another connection, until done: the guest is stopped, the
-// link has nothing else to do, and a segment that is lost at the end of a connection is missed
-// only after a time-out.
+// Repeat resends overdue pieces on any free connection until done is closed. Call it while the guest is stopped. The
+// link is then idle, and TCP would detect the loss of a connection's last segment only after a timeout.
 func (s *Stream) Repeat(done <-chan struct{}) {
 	wait := s.t.roundTrip()*5/4 + repeatMargin
 	ticker := time.NewTicker(wait)
@@ -193,39 +198,39 @@ func (s *Stream) Repeat(done <-chan struct{}) {
 		s.mu.Lock()
 		late := slices.DeleteFunc(slices.Clone(s.out.pieces), func(p piece) bool { return time.Since(p.at) < wait })
 		s.mu.Unlock()
-		s.t.again(late[:min(len(late), maxRepeated)])
+		s.t.resend(late[:min(len(late), maxRepeated)])
 	}
 }
 
-// repeatMargin is for what an acknowledgement takes beside the round trip; maxRepeated pieces are
-// sent again at a time, the oldest, for which all others wait.
+// repeatMargin is the time allowed for an acknowledgement in addition to the round trip. maxRepeated is the most pieces
+// that are resent at a time. The oldest are resent first, because they block all later pieces.
 const (
 	repeatMargin = 20 * time.Millisecond
 	maxRepeated  = 32
 )
 
-// Target of the stream, as its opener said.
+// Target returns the target that the stream was opened with.
 func (s *Stream) Target() Target { return s.target }
 
-// Failed is closed when the stream fails; Err says why.
+// Failed returns a channel that is closed when the stream fails. Err then returns the cause.
 func (s *Stream) Failed() <-chan struct{} { return s.failed }
 
-// RoundTrip of the control connection.
+// RoundTrip returns the round-trip time of the control connection.
 func (s *Stream) RoundTrip() time.Duration { return s.t.roundTrip() }
 
-// Content is what was handed over for the peer, in bytes.
+// Content returns the number of bytes that have been passed to Send.
 func (s *Stream) Content() int64 { return s.content.Load() }
 
-// LinkBytes is what of it went over the data connections, compressed, without TLS and TCP.
+// LinkBytes returns the bytes sent on the data connections, after compression and without TLS and TCP overhead.
 func (s *Stream) LinkBytes() int64 { return s.wire.Load() }
 
-// acknowledge takes in what the peer says of what it got, and may still get.
+// acknowledge processes an ACK. delivered is the offset that the peer has consumed, and granted is its window's end.
 func (s *Stream) acknowledge(delivered, granted uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := &s.out
 	if delivered > o.next {
-		return fmt.Errorf("the peer acknowledges byte %d of stream %d, of which %d were sent", delivered, s.id, o.next)
+		return fmt.Errorf("the peer acknowledges byte %d of stream %d, but only %d were sent", delivered, s.id, o.next)
 	}
 	s.opened = true
 	o.acked, o.granted = max(o.acked, delivered), max(o.granted, granted)
@@ -233,7 +238,7 @@ func (s *Stream) acknowledge(delivered, granted uint64) error {
 	for done < len(o.pieces) && o.pieces[done].offset+o.pieces[done].length() <= o.acked {
 		done++
 	}
-	clear(o.pieces[:done]) // their bodies are free
+	clear(o.pieces[:done]) // let the garbage collector free the bodies
 	o.pieces = o.pieces[done:]
 	if spare := o.reserved - max(0, o.inFlight()-minWindow); spare > 0 && s.err == nil {
 		o.reserved -= spare
@@ -243,31 +248,35 @@ func (s *Stream) acknowledge(delivered, granted uint64) error {
 	return nil
 }
 
-// arrived tells whether the peer has all of the piece.
+// arrived reports whether the piece needs no resending, because it is acknowledged or its stream has failed.
 func (p piece) arrived() bool {
 	p.s.mu.Lock()
 	defer p.s.mu.Unlock()
 	return p.s.err != nil || p.offset+p.length() <= p.s.out.acked
 }
 
-// InFlight is what was handed over and is not acknowledged, in bytes.
+// InFlight returns the number of bytes that have been sent but not yet acknowledged.
 func (s *Stream) InFlight() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.out.inFlight()
 }
 
-// put takes a piece that came, in any order and perhaps twice. An error means that the peer
-// does not keep to the protocol.
+// put stores a received piece. Pieces may arrive out of order or twice. An error means a protocol violation by the
+// peer.
 func (s *Stream) put(offset uint64, body []byte, end bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	in, n := &s.in, uint64(max(1, len(body)))
 	switch _, twice := in.held[offset]; {
 	case s.err != nil || offset+n <= in.next || twice:
-		return nil // it was sent again over another connection
-	case !end && len(body) == 0, offset+n > in.granted || offset+n < offset, in.heldBytes+n > in.granted-in.next, len(in.held) >= maxPieces:
-		return fmt.Errorf("%d bytes at offset %d of stream %d are more than was granted (up to %d)", n, offset, s.id, in.granted)
+		return nil // a duplicate, or the stream has failed
+	case !end && len(body) == 0,
+		offset+n > in.granted || offset+n < offset,
+		in.heldBytes+n > in.granted-in.next,
+		len(in.held) >= maxPieces:
+		return fmt.Errorf("%d bytes at offset %d of stream %d are more than was granted (up to %d)",
+			n, offset, s.id, in.granted)
 	}
 	if end {
 		in.end = offset
@@ -280,7 +289,7 @@ func (s *Stream) put(offset uint64, body []byte, end bool) error {
 	return nil
 }
 
-// CopyTo delivers what comes, in order, until the end.
+// CopyTo writes the received data to w in order, until the stream ends.
 func (s *Stream) CopyTo(w io.Writer) error {
 	for {
 		body, err := s.receive()
@@ -301,7 +310,7 @@ func (s *Stream) CopyTo(w io.Writer) error {
 func (s *Stream) receive() ([]byte, error) {
 	body, err := s.await()
 	if err == io.EOF {
-		s.t.answer(s)
+		s.t.queueAck(s)
 	}
 	return body, err
 }
@@ -316,18 +325,18 @@ func (s *Stream) await() ([]byte, error) {
 		case there && in.next == in.end:
 			in.next++
 			in.finished = true
-			s.t.cfg.Memory.Give(in.reserved) // what was granted and not used
+			s.t.cfg.Memory.Give(in.reserved) // release the unused window
 			in.reserved = 0
 			return nil, io.EOF
 		case there:
-			return body, nil // it stays until it is delivered: it may come again
+			return body, nil // keep the piece until it is delivered, to detect duplicates
 		}
 		s.changed.Wait()
 	}
 	return nil, s.err
 }
 
-// delivered n bytes: the peer may forget them, and send more.
+// delivered records that n bytes were consumed. It acknowledges them and extends the peer's window.
 func (s *Stream) delivered(n uint64) {
 	s.mu.Lock()
 	if s.err == nil {
@@ -337,18 +346,18 @@ func (s *Stream) delivered(n uint64) {
 		s.grant()
 	}
 	s.mu.Unlock()
-	s.t.answer(s)
+	s.t.queueAck(s)
 }
 
-// Begin lets the peer send: its target is connected.
+// Begin grants the peer its first window. Call it once the stream's target is connected.
 func (s *Stream) Begin() {
 	s.mu.Lock()
 	s.grant()
 	s.mu.Unlock()
-	s.t.answer(s)
+	s.t.queueAck(s)
 }
 
-// grant the peer as much as there is memory for. s.mu is held.
+// grant extends the peer's window as far as the memory budget allows. The caller must hold s.mu.
 func (s *Stream) grant() {
 	if s.err != nil {
 		return
@@ -372,7 +381,7 @@ func (s *Stream) grant() {
 	in.granted += uint64(own + got)
 }
 
-// over tells whether both directions have ended.
+// over reports whether the stream has failed, or has ended in both directions.
 func (s *Stream) over() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,46 +13,56 @@ import (
 	"bumpless/migrate/link"
 )
 
-// maxStreams of one peer at a time: 15 migrations with 16 multifd channels each.
+// maxStreams is the most concurrent streams per trunk. It allows 15 migrations with 16 multifd channels each.
 const maxStreams = 256
 
-// maxResets wait for the peer to read them.
+// maxResets is the most stream resets that may be queued for the peer.
 const maxResets = 4 * maxStreams
 
-// giveUpAfter is how long a trunk without any connection is given. Then what it carried is
-// reset, and the guests run on where they are.
+// giveUpAfter is how long a trunk may be without any connection. After that its streams are reset, and the guests keep
+// running at their source.
 const giveUpAfter = 15 * time.Second
 
-// trunk is the connections between the pair that one end has made, and the streams that they
-// carry. Connection 0 carries control frames only: they never wait behind data.
+// trunk is the set of connections that one relay has made to its peer, with the streams that they carry. Connection 0
+// carries only control frames, so that they never wait behind data.
 type trunk struct {
 	cfg    *Config
 	name   string        // unguessable
-	accept func(*Stream) // what becomes of a stream that the peer opens; nil: it may open none
+	accept func(*Stream) // handles streams that the peer opens; nil on the dialing side
 
-	work   chan piece    // data for whichever connection is free
-	told   chan struct{} // there is something in answers or resets
-	closed chan struct{}
-	count  atomic.Int64 // streams
-	trip   atomic.Int64 // round trip of the control connection, in nanoseconds
+	work         chan piece    // data for whichever connection is free
+	controlReady chan struct{} // signals new entries in answers or resets
+	closed       chan struct{}
+	count        atomic.Int64 // the number of streams
+	trip         atomic.Int64 // round trip of the control connection, in nanoseconds
 
-	mu      sync.Mutex
-	streams map[uint32]*Stream
-	last    uint32 // id of the newest stream
-	answers map[*Stream]bool
-	resets  map[uint32]string
-	live    int // connections
-	data    map[link.Conn]bool
-	silent  *time.Timer
-	meter   link.Meter
+	mu          sync.Mutex
+	streams     map[uint32]*Stream
+	last        uint32 // id of the newest stream
+	answers     map[*Stream]bool
+	resets      map[uint32]string
+	live        int // the number of open connections
+	data        map[link.Conn]bool
+	giveUpTimer *time.Timer
+	meter       link.Meter
 }
 
 func newTrunk(cfg *Config, accept func(*Stream)) *trunk {
-	return &trunk{cfg: cfg, name: randomName(), accept: accept, work: make(chan piece), told: make(chan struct{}, 1), closed: make(chan struct{}),
-		streams: map[uint32]*Stream{}, answers: map[*Stream]bool{}, resets: map[uint32]string{}, data: map[link.Conn]bool{}}
+	return &trunk{
+		cfg:          cfg,
+		name:         randomName(),
+		accept:       accept,
+		work:         make(chan piece),
+		controlReady: make(chan struct{}, 1),
+		closed:       make(chan struct{}),
+		streams:      map[uint32]*Stream{},
+		answers:      map[*Stream]bool{},
+		resets:       map[uint32]string{},
+		data:         map[link.Conn]bool{},
+	}
 }
 
-// open begins a stream to a target beside the peer.
+// open opens a stream to a target at the peer's site.
 func (t *trunk) open(to Target) (*Stream, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -60,7 +70,7 @@ func (t *trunk) open(to Target) (*Stream, error) {
 		return nil, fmt.Errorf("there is no connection to the peer %s", t.cfg.Peer)
 	}
 	if len(t.streams) >= maxStreams {
-		return nil, fmt.Errorf("%d connections are carried already, which is the most", maxStreams)
+		return nil, fmt.Errorf("the relay already forwards the maximum of %d connections", maxStreams)
 	}
 	t.last++
 	s := newStream(t, t.last, to)
@@ -68,23 +78,23 @@ func (t *trunk) open(to Target) (*Stream, error) {
 	t.streams[s.id] = s
 	t.count.Store(int64(len(t.streams)))
 	t.answers[s] = true
-	t.tell()
+	t.wakeControl()
 	return s, nil
 }
 
 func (t *trunk) roundTrip() time.Duration { return time.Duration(t.trip.Load()) }
 
-// answer has the peer told what stands with the stream. t.mu is not held.
-func (t *trunk) answer(s *Stream) {
+// queueAck schedules an ACK with the stream's current state. The caller must not hold t.mu.
+func (t *trunk) queueAck(s *Stream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.answers[s] = true
-	t.tell()
+	t.wakeControl()
 }
 
-func (t *trunk) tell() {
+func (t *trunk) wakeControl() {
 	select {
-	case t.told <- struct{}{}:
+	case t.controlReady <- struct{}{}:
 	default:
 	}
 }
@@ -99,7 +109,7 @@ func (t *trunk) reset(s *Stream, why error) {
 	}
 	t.forget(s)
 	t.resets[s.id] = why.Error()
-	t.tell()
+	t.wakeControl()
 }
 
 func (t *trunk) forget(s *Stream) {
@@ -107,7 +117,7 @@ func (t *trunk) forget(s *Stream) {
 	t.count.Store(int64(len(t.streams)))
 }
 
-// resetAll streams, since the peer is gone or is another one than before.
+// resetAll fails all streams. It is called when the peer is unreachable or has restarted.
 func (t *trunk) resetAll(why error) {
 	t.mu.Lock()
 	list := t.streams
@@ -119,7 +129,7 @@ func (t *trunk) resetAll(why error) {
 	}
 }
 
-// close ends the trunk for good.
+// close shuts the trunk down permanently.
 func (t *trunk) close(why error) {
 	t.mu.Lock()
 	if !t.isClosed() {
@@ -129,7 +139,7 @@ func (t *trunk) close(why error) {
 	t.resetAll(why)
 }
 
-// isClosed tells whether nobody would end a new stream. t.mu is held.
+// isClosed reports whether the trunk is closed. The caller must hold t.mu, so that no stream is added after close.
 func (t *trunk) isClosed() bool {
 	select {
 	case <-t.closed:
@@ -139,20 +149,20 @@ func (t *trunk) isClosed() bool {
 	}
 }
 
-// connections that there are.
+// connections returns the number of open connections.
 func (t *trunk) connections() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.live
 }
 
-// joined and parted count the connections. Without any the streams are given some time.
+// joined counts a new connection, and cancels the timer that parted starts when the last connection is lost.
 func (t *trunk) joined() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.live++
-	if t.silent != nil {
-		t.silent.Stop()
+	if t.giveUpTimer != nil {
+		t.giveUpTimer.Stop()
 	}
 }
 
@@ -160,7 +170,7 @@ func (t *trunk) parted(lost func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.live--; t.live == 0 {
-		t.silent = time.AfterFunc(giveUpAfter, func() {
+		t.giveUpTimer = time.AfterFunc(giveUpAfter, func() {
 			t.mu.Lock()
 			back := t.live > 0
 			t.mu.Unlock()
@@ -171,7 +181,7 @@ func (t *trunk) parted(lost func()) {
 	}
 }
 
-// serve runs one connection until it breaks or the trunk is closed. Its HELLO is over.
+// serve runs one connection, after its HELLO, until it breaks or the trunk is closed.
 func (t *trunk) serve(c link.Conn, index int) error {
 	broken := make(chan struct{})
 	ended := make(chan error, 1)
@@ -180,7 +190,7 @@ func (t *trunk) serve(c link.Conn, index int) error {
 		close(broken)
 	}()
 	stop := make(chan struct{})
-	go func() { // a writer that is blocked in the kernel
+	go func() { // Cut unblocks a writer that waits in the kernel
 		t.watch(c, broken, stop)
 		c.Cut()
 	}()
@@ -193,12 +203,12 @@ func (t *trunk) serve(c link.Conn, index int) error {
 	return errors.Join(err, <-ended)
 }
 
-// recheck the peer's certificate so often.
-const recheck = 2 * time.Second
+// revokeCheckInterval is how often an open connection checks whether the peer's certificate has been revoked.
+const revokeCheckInterval = 2 * time.Second
 
-// watch a connection until it is to end.
+// watch blocks until the connection should be closed: it broke, the trunk is closed, or the certificate is revoked.
 func (t *trunk) watch(c link.Conn, broken, stop <-chan struct{}) {
-	ticker := time.NewTicker(recheck)
+	ticker := time.NewTicker(revokeCheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -214,13 +224,14 @@ func (t *trunk) watch(c link.Conn, broken, stop <-chan struct{}) {
 			continue
 		}
 		if serial := link.Serial(c.ConnectionState().PeerCertificates[0].SerialNumber); t.cfg.Revoked(serial) {
-			t.cfg.Log.Warn("a connection of the peer is cut: its certificate is revoked", "peer", c.RemoteAddr(), "serial", serial)
+			t.cfg.Log.Warn("a connection of the peer is cut: its certificate is revoked", "peer", c.RemoteAddr(),
+				"serial", serial)
 			return
 		}
 	}
 }
 
-// dataConns are the connections that carry data just now.
+// dataConns returns the open data connections.
 func (t *trunk) dataConns() []link.Conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()

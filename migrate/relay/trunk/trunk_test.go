@@ -27,7 +27,7 @@ func testConfig() *Config {
 	return &Config{Connections: 4, Memory: NewMemory(32 << 20), Log: slog.New(slog.DiscardHandler)}
 }
 
-// pair is both ends on this host.
+// pair is a Dialer and an Acceptor that are connected over loopback.
 type pair struct {
 	near *Dialer
 	cfg  *Config // of the near end
@@ -77,7 +77,7 @@ func digest(s *Stream) {
 	}
 }
 
-// send data on a stream of its own, and check that the far end got the same.
+// send sends data on a new stream, and checks that the far end received the same bytes.
 func (p *pair) send(t *testing.T, data []byte) {
 	t.Helper()
 	s, err := p.near.Open(Target{})
@@ -87,18 +87,18 @@ func (p *pair) send(t *testing.T, data []byte) {
 	var got bytes.Buffer
 	must(t, s.CopyTo(&got))
 	if want := sha256.Sum256(data); !bytes.Equal(got.Bytes(), want[:]) {
-		t.Errorf("of %d bytes the far end got others: %x; want %x", len(data), got.Bytes(), want)
+		t.Errorf("digest of %d bytes at the far end = %x; want %x", len(data), got.Bytes(), want)
 	}
 }
 
-func TestAStreamArrivesWholeAndIsAnswered(t *testing.T) {
+func TestStreamRoundTrip(t *testing.T) {
 	p := newPair(t, digest)
 	for _, n := range []int{0, 1, PieceSize, 5*PieceSize + 1, 8 << 20} {
 		p.send(t, bytes.Repeat([]byte("0123456789abcde"), n/15+1)[:n])
 	}
 }
 
-func TestAResetSaysWhyAtTheOtherEnd(t *testing.T) {
+func TestResetCarriesReason(t *testing.T) {
 	failed := make(chan error, 1)
 	p := newPair(t, func(s *Stream) {
 		s.Begin()

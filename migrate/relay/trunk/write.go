@@ -11,8 +11,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// writeData sends pieces. What may not have arrived when the connection breaks goes over
-// another one.
+// writeData sends pieces on one data connection. When the connection breaks, its unacknowledged pieces are resent on
+// the others.
 func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 	z, err := link.NewCompressor()
 	if err != nil {
@@ -22,10 +22,10 @@ func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 	defer t.carries(c, false)
 	var sent []piece
 	defer func() {
-		go t.again(sent)
+		go t.resend(sent)
 	}()
 	var buffer []byte
-	look := leastSent
+	pruneAt := leastSent
 	for {
 		var p piece
 		select {
@@ -35,9 +35,9 @@ func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 		case <-t.closed:
 			return nil
 		}
-		if len(sent) >= look { // a piece that waits for its stream must not keep all others behind it
+		if len(sent) >= pruneAt { // prune by piece, so that one stalled stream does not pin all later pieces
 			sent = slices.DeleteFunc(sent, piece.arrived)
-			look = max(leastSent, 2*len(sent))
+			pruneAt = max(leastSent, 2*len(sent))
 		}
 		if p.arrived() {
 			continue
@@ -51,11 +51,11 @@ func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 	}
 }
 
-// leastSent pieces are kept before a connection looks which of them have arrived.
+// leastSent is the length at which a connection first prunes acknowledged pieces from its list of sent pieces.
 const leastSent = 16
 
-// again sends pieces that a broken connection may have lost.
-func (t *trunk) again(list []piece) {
+// resend queues the unacknowledged pieces of list resend, for any free connection.
+func (t *trunk) resend(list []piece) {
 	for _, p := range list {
 		if p.arrived() {
 			continue
@@ -69,8 +69,8 @@ func (t *trunk) again(list []piece) {
 	}
 }
 
-// idle is from where a connection has so little to send that the link waits for the CPU: to
-// compress would make the stream slower, not faster. In bytes.
+// idle is the amount of unsent data, in bytes, below which the CPU limits a connection, not the link. Compression would
+// then slow the stream down.
 const idle = 16 << 10
 
 func effort(c link.Conn) link.Effort {
@@ -90,44 +90,44 @@ func packPiece(b []byte, p piece, z *link.Compressor, e link.Effort) []byte {
 	return appendFrame(b, f)
 }
 
-// writeControl sends answers and resets as they come up. A new connection begins with what
-// stands with every stream, since the one before may have lost some of it.
+// writeControl sends ACKs and resets on the control connection. It starts with the state of every stream, because the
+// previous control connection may have lost frames.
 func (t *trunk) writeControl(c link.Conn, broken <-chan struct{}) error {
 	t.mu.Lock()
 	for _, s := range t.streams {
 		t.answers[s] = true
 	}
-	t.tell()
+	t.wakeControl()
 	t.mu.Unlock()
 	t.trip.Store(int64(c.RoundTrip()))
 	var buffer []byte
 	for {
 		select {
-		case <-t.told:
+		case <-t.controlReady:
 		case <-broken:
 			return nil
 		case <-t.closed:
 			return nil
 		}
 		var err error
-		if buffer, err = t.news(buffer[:0]); err != nil {
+		if buffer, err = t.pendingFrames(buffer[:0]); err != nil {
 			return err
 		}
 		if len(buffer) == 0 {
 			continue
 		}
 		if err := c.WriteAtOnce(buffer); err != nil {
-			t.tell()
+			t.wakeControl()
 			return fmt.Errorf("send control frames: %w", err)
 		}
 	}
 }
 
-// news are the frames that the peer has not had yet.
-func (t *trunk) news(b []byte) ([]byte, error) {
+// pendingFrames appends the queued control frames to b, and clears the queues.
+func (t *trunk) pendingFrames(b []byte) ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	// In the order of their numbers: the peer takes a lower one for a stream that has ended.
+	// Sort by stream ID, because the peer ignores an OPEN with a lower ID than the previous one.
 	list := slices.SortedFunc(maps.Keys(t.answers), func(a, b *Stream) int { return cmp.Compare(a.id, b.id) })
 	clear(t.answers)
 	for _, s := range list {
@@ -135,7 +135,7 @@ func (t *trunk) news(b []byte) ([]byte, error) {
 		opened, failed, next, granted := s.opened, s.err != nil, s.in.next, s.in.granted
 		s.mu.Unlock()
 		if failed {
-			continue // the reset says it
+			continue // a reset frame reports the failure
 		}
 		if t.accept == nil && !opened {
 			to, err := json.Marshal(s.target)
@@ -144,7 +144,12 @@ func (t *trunk) news(b []byte) ([]byte, error) {
 			}
 			b = appendFrame(b, frame{kind: openFrame, stream: s.id, body: to})
 		}
-		b = appendFrame(b, frame{kind: ackFrame, stream: s.id, offset: next, body: binary.BigEndian.AppendUint64(nil, granted)})
+		b = appendFrame(b, frame{
+			kind:   ackFrame,
+			stream: s.id,
+			offset: next,
+			body:   binary.BigEndian.AppendUint64(nil, granted),
+		})
 		if s.over() {
 			t.forget(s)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/bougou/go-ipmi/pkg/transport/udp"
 )
 
-// Account of the one user, who may control the power.
+// Credentials of the only user, who may control the power.
 const (
 	User     = "fence"
 	Password = "a-secret"
@@ -23,24 +23,29 @@ const (
 // Chassis is the server behind the BMC.
 type Chassis interface {
 	PowerOn() bool
-	// Switch the power; nil is answered as "OK", whatever was done.
+	// Switch switches the power. If it returns nil, the BMC replies "OK", even if the power did not change.
 	Switch(on bool) error
 }
 
-// BMC answers until Close.
+// BMC is a fake BMC that serves requests until Close is called.
 type BMC struct {
 	server *server.Server
 	stop   context.CancelFunc
 }
 
-// Listen starts one at a UDP address, such as 127.0.0.1:623.
+// Listen starts a BMC on a UDP address, such as 127.0.0.1:623.
 func Listen(address string, c Chassis) (*BMC, error) {
 	conn, err := udp.Listen(address)
 	if err != nil {
 		return nil, fmt.Errorf("start a BMC: %w", err)
 	}
 	board := &board{HAL: mock.New(), chassis: chassis{ChassisHAL: mock.New().Chassis(), is: c}}
-	b := bmc.New(bmc.DeviceInfo{DeviceID: 32, DeviceRevision: 1, FirmwareMajor: 1, IPMIVersion: 0x20}, [16]byte{1}, board, bmc.WithClock(clock.Real))
+	b := bmc.New(bmc.DeviceInfo{
+		DeviceID:       32,
+		DeviceRevision: 1,
+		FirmwareMajor:  1,
+		IPMIVersion:    0x20,
+	}, [16]byte{1}, board, bmc.WithClock(clock.Real))
 	u, err := b.Users.Add(2, User)
 	if err != nil {
 		conn.Close()
@@ -55,7 +60,7 @@ func Listen(address string, c Chassis) (*BMC, error) {
 	return &BMC{s, stop}, nil
 }
 
-// Close ends it without a word to its clients, as when its mains are lost.
+// Close stops the BMC without notifying its clients, as if it had lost mains power.
 func (b *BMC) Close() error {
 	b.stop()
 	return b.server.Close()

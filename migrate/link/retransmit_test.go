@@ -2,7 +2,7 @@ package link
 
 import "testing"
 
-func TestAConnectionIsUnansweredOnlyWhenNoAnswerComes(t *testing.T) {
+func TestUnanswered(t *testing.T) {
 	client, _ := loopback(t)
 	c := Conn{raw: client}
 	if n := c.Unanswered(); n != 0 {

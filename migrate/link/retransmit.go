@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unanswered is how many time-outs TCP has had in a row, each after sending the
-// same again; 0 as long as answers come. The first comes after 200 ms at least,
-// the second 400 ms later. A connection that is closed has no answer to come.
+// Unanswered returns the number of consecutive TCP retransmission timeouts, which is 0 while the peer acknowledges
+// data. The first timeout occurs after at least 200 ms, and the second 400 ms later. For a closed connection it
+// returns math.MaxInt.
 func (c Conn) Unanswered() int {
 	n := math.MaxInt
 	raw, err := c.raw.SyscallConn()

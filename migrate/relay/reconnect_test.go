@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// way is a TCP forwarder between the pair, whose connections can be cut.
-type way struct {
-	oneWay time.Duration // what comes is held that long
+// testProxy is a TCP proxy between the two relays. It can delay data and cut connections.
+type testProxy struct {
+	oneWay time.Duration // one-way delay
 	mu     sync.Mutex
 	conns  []net.Conn
 }
 
-func newWay(t *testing.T, to string, oneWay time.Duration) (*way, string) {
+func newTestProxy(t *testing.T, to string, oneWay time.Duration) (*testProxy, string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { l.Close() })
-	w := &way{oneWay: oneWay}
+	w := &testProxy{oneWay: oneWay}
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -51,8 +51,8 @@ func newWay(t *testing.T, to string, oneWay time.Duration) (*way, string) {
 	return w, l.Addr().String()
 }
 
-// pass on what comes, each piece so much later.
-func (w *way) pass(to io.Writer, from io.Reader) {
+// pass copies data from one side to the other, with the one-way delay.
+func (w *testProxy) pass(to io.Writer, from io.Reader) {
 	type held struct {
 		due time.Time
 		b   []byte
@@ -77,12 +77,12 @@ func (w *way) pass(to io.Writer, from io.Reader) {
 			break
 		}
 	}
-	for range queue { // so that the reader ends
+	for range queue { // drain the queue so that the reading goroutine ends
 	}
 }
 
-// cut n of the connections, the oldest first; all with n < 0.
-func (w *way) cut(n int) {
+// cut resets the n oldest connections, or all connections if n is negative.
+func (w *testProxy) cut(n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(w.conns) > 0 && n != 0 {
@@ -92,14 +92,14 @@ func (w *way) cut(n int) {
 	}
 }
 
-func TestLostConnectionsAreReplacedAndNothingIsLost(t *testing.T) {
-	var w *way
-	p := newPair(t, func(near, far *Options) { w, near.Peer = newWay(t, far.Listen, 0) })
+func TestSurvivesLostConnections(t *testing.T) {
+	var w *testProxy
+	p := newPair(t, func(near, far *Options) { w, near.Peer = newTestProxy(t, far.Listen, 0) })
 	p.serve(t, digest)
 	done := make(chan error, 1)
 	c, data := p.dial(t), noise(1, 48<<20)
 	go func() { done <- sendAll(c, data) }()
-	for _, n := range []int{1, 1, 2, -1, 1, 3} { // one of them is that for control
+	for _, n := range []int{1, 1, 2, -1, 1, 3} { // this also cuts the control connection
 		select {
 		case err := <-done:
 			t.Fatalf("the stream ended early: %v", err)
@@ -110,7 +110,7 @@ func TestLostConnectionsAreReplacedAndNothingIsLost(t *testing.T) {
 	must(t, <-done)
 }
 
-func TestAPeerThatStartsAgainEndsWhatItCarriedAndTakesNew(t *testing.T) {
+func TestPeerRestartResetsStreams(t *testing.T) {
 	p := newPair(t, nil)
 	p.serve(t, digest)
 	c := p.dial(t)
@@ -120,13 +120,13 @@ func TestAPeerThatStartsAgainEndsWhatItCarriedAndTakesNew(t *testing.T) {
 	p.stopFar()
 	p.startFar()
 	if _, err := io.ReadAll(c); err == nil {
-		t.Error("the connection ended as if all had arrived; want a reset")
+		t.Error("the connection ended with EOF; want a reset")
 	}
 	p.await(t, "the connections", func(s Status) bool { return s.Connections == s.WantConnections })
 	must(t, sendAll(p.dial(t), noise(2, 1<<20)))
 }
 
-// resets tells whether a new connection is reset, which may be before it is used.
+// resets reports whether the relay resets a new connection. The reset may already make the dial fail.
 func (p *pair) resets(t *testing.T) bool {
 	t.Helper()
 	c, err := net.Dial("tcp", p.entry)
@@ -138,18 +138,20 @@ func (p *pair) resets(t *testing.T) bool {
 	return errors.Is(err, syscall.ECONNRESET)
 }
 
-func TestATargetThatDoesNotListenIsAReset(t *testing.T) {
+func TestClosedTargetCausesReset(t *testing.T) {
 	p := newPair(t, nil)
 	if !p.resets(t) {
-		t.Error("a connection to nobody ended in order; want a reset")
+		t.Error("a connection to a closed port ended with EOF; want a reset")
 	}
-	s := p.await(t, "its end", func(s Status) bool { return len(s.Migrations) == 1 && s.Migrations[0].State != Running })
+	s := p.await(t, "its end", func(s Status) bool {
+		return len(s.Migrations) == 1 && s.Migrations[0].State != Running
+	})
 	if m := s.Migrations[0]; m.State != Failed || m.Note == "" {
-		t.Errorf("%+v; want failed, and why", m)
+		t.Errorf("%+v; want state failed, with a note", m)
 	}
 }
 
-func TestAPortThatIsNoMigrationsIsRefused(t *testing.T) {
+func TestUnlistedPortIsRefused(t *testing.T) {
 	p := newPair(t, func(_, far *Options) { far.Ports = []string{"1"} })
 	p.serve(t, digest)
 	if !p.resets(t) {
@@ -157,9 +159,9 @@ func TestAPortThatIsNoMigrationsIsRefused(t *testing.T) {
 	}
 }
 
-// 200 connections at once, half of whose targets do not read: the others arrive, and memory
-// stays in its bounds.
-func TestManyConnectionsShareTheMemoryAndDoNotWaitForEachOther(t *testing.T) {
+// Of 200 concurrent connections, half have a target that does not read. The others must complete, and memory use must
+// stay within the limit.
+func TestStalledStreamsBlockNoOther(t *testing.T) {
 	p := newPair(t, nil)
 	stuck := make(chan struct{})
 	p.serve(t, func(c *net.TCPConn) {
@@ -202,7 +204,7 @@ func TestManyConnectionsShareTheMemoryAndDoNotWaitForEachOther(t *testing.T) {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	// Both relays' budgets, and window of each stream at both ends; as much again for buffers.
+	// Allow both relays' memory limits plus each stream's window at both ends, doubled for buffers.
 	if limit := uint64(2 * (2*64<<20 + 2*2*each*window)); m.HeapInuse > limit {
 		t.Errorf("%d MiB are in use; want at most %d", m.HeapInuse>>20, limit>>20)
 	}

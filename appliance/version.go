@@ -4,12 +4,11 @@ import (
 	"runtime/debug"
 )
 
-// release is what this program is a version of; a release's build may set it by
-// the linker (-X main.release=…).
+// release is the release number. A release build may set it with the linker flag -X main.release=….
 var release = "0.1.0-dev"
 
-// version says also which commit the program was built from, as Go noted it:
-// two builds of one release can differ.
+// version returns the release number and the commit that the program was built from, because two builds of one release
+// can differ.
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -14,7 +14,7 @@ type Alarm struct {
 	Priority Priority `json:"priority"`
 	// SinceMs is when the condition began, in milliseconds since 1970. It does not change while the condition lasts.
 	SinceMs int64 `json:"since_ms"`
-	// Text is for operators only. It may change while the condition lasts.
+	// Text describes the condition to operators. Programs must not parse it. It may change while the condition lasts.
 	Text string `json:"text"`
 }
 
@@ -36,9 +36,9 @@ type Priority string
 
 // The priorities of alarms.
 const (
-	PriorityUrgent Priority = "urgent" // now
-	PriorityHigh   Priority = "high"   // today
-	PriorityLow    Priority = "low"    // at the next visit
+	PriorityUrgent Priority = "urgent" // act now
+	PriorityHigh   Priority = "high" // act today
+	PriorityLow    Priority = "low" // act at the next visit
 )
 
 // Priorities lists the priorities, the most pressing first.
@@ -51,10 +51,12 @@ type AlarmID string
 type AlarmType struct {
 	ID       AlarmID
 	Priority Priority
-	Meaning  string
+	// Meaning states the condition, its consequence, and what the operator should do.
+	Meaning string
 }
 
-// AlarmCatalogue lists every kind of alarm, except those of HardwareAlarm. OPERATING.md has the same table.
+// AlarmCatalogue lists every kind of alarm, except those that HardwareAlarm returns. The alarm reference page is
+// generated from it.
 var AlarmCatalogue []AlarmType
 
 func defineAlarm(id AlarmID, priority Priority, meaning string) AlarmID {
@@ -65,75 +67,75 @@ func defineAlarm(id AlarmID, priority Priority, meaning string) AlarmID {
 // The kinds of alarms.
 var (
 	AlarmNoLeader = defineAlarm("site.no-leader", PriorityUrgent,
-		"The host knows no Raft leader. No guest is started or moved.")
+		"The host knows no Raft leader, so no guest is started or moved. Check that more than half of the hosts are running and can reach each other. On a new site, run `bumpless init`.")
 	AlarmWatchdogWithheld = defineAlarm("host.watchdog-withheld", PriorityUrgent,
-		"The daemon has stopped petting the watchdog. The host will be reset.")
+		"The daemon has stopped petting the watchdog, so the host will be reset. The alarm's text gives the reason. Check that the host's guests start again.")
 	AlarmNoLease = defineAlarm("host.no-lease", PriorityUrgent,
-		"The leader refuses the host a lease. The host starts no guest.")
+		"The leader refuses to grant the host a lease, so the host starts no guest. The alarm's text gives the reason.")
 	AlarmBridgeSilences = defineAlarm("bridge.silences", PriorityUrgent,
-		"The bridge does not connect guests to their network.")
+		"The bridge does not connect guests to their network, so their frames are lost. Run `bumpless doctor` on the host for the remedy.")
 	AlarmGuestNotHeard = defineAlarm("guest.not-heard", PriorityUrgent,
-		"The guest sends frames, but they do not reach the station bus.")
+		"The guest sends frames, but they do not reach the station bus. Check the host's bridge, its cable and the switch.")
 
 	AlarmWatchdogTimeout = defineAlarm("host.watchdog-timeout", PriorityHigh,
-		"The watchdog does not run with the configured timeout.")
+		"The watchdog does not run with the configured timeout. Run `bumpless doctor` on the host to see which timeouts the device supports.")
 	AlarmHostSilent = defineAlarm("host.silent", PriorityHigh,
-		"A voting host has not answered on any LAN for 10 s.")
+		"A voting host has not answered on any LAN for 10 s. The site may not survive another failure. Check the host's power, its daemon and its cables.")
 	AlarmLANPathLost = defineAlarm("lan.path-lost", PriorityHigh,
-		"A host has not answered on one LAN for 10 s.")
+		"A host has not answered on one LAN for 10 s. The hosts now depend on the other LAN. Check the cables and the switch.")
 	AlarmBridgeDelays = defineAlarm("bridge.delays", PriorityHigh,
-		"The bridge blocks a guest's frames for some seconds after each start or move.")
+		"The bridge blocks a guest's frames for some seconds after each start or move. Run `bumpless doctor` on the host for the remedy.")
 	AlarmBridgeLosesFrames = defineAlarm("bridge.loses-frames", PriorityHigh,
-		"The bridge drops some kinds of frames.")
+		"The bridge drops some kinds of frames. Run `bumpless doctor` on the host for the remedy.")
 	AlarmGuestPaused = defineAlarm("guest.paused", PriorityHigh,
-		"A user has paused the guest.")
+		"A user has paused the guest, so it provides no protection. Run `bumpless unpause GUEST` to continue it.")
 	AlarmNoReplica = defineAlarm("disk-copy.none", PriorityHigh,
-		"No other server can hold a replica of the guest's disks.")
+		"No other server can hold a replica of the guest's disks, so the guest cannot fail over. The alarm's text gives the reason.")
 	AlarmReplicaBehind = defineAlarm("disk-copy.behind", PriorityHigh,
-		"The replica of the guest's disks is out of sync.")
+		"The replica of the guest's disks is out of sync, so the guest does not fail over automatically. Check the replica's host and the LANs.")
 	AlarmLogWaiting = defineAlarm("log.waiting", PriorityHigh,
-		"The host is not yet a member of the Raft cluster.")
+		"The host is not yet a member of the Raft cluster. On a new site, run `bumpless init`. Otherwise, follow the alarm's text.")
 	AlarmLogDisk = defineAlarm("log.disk", PriorityHigh,
-		"The disk under the Raft log has failed or is too slow.")
+		"The disk that holds the Raft log has failed or is too slow. Check the disk under `state_dir`.")
 	AlarmLogOtherSite = defineAlarm("log.other-site", PriorityHigh,
-		"Another host has the Raft log of a different site.")
+		"Another host has the Raft log of a different site, so the two hosts cannot form a cluster. Check which host was set up wrongly.")
 	AlarmLogRelease = defineAlarm("log.release", PriorityHigh,
-		"The host's release is too old for the site's Raft log.")
+		"The host's release is too old for the site's Raft log. Update the host.")
 	AlarmConfigLocalFile = defineAlarm("config.local-file", PriorityHigh,
-		"The host's local configuration file is invalid. The last good one is in use.")
+		"The host's local configuration file is invalid. The last valid version is in use. Correct the file.")
 	AlarmConfigNotApplied = defineAlarm("config.not-applied", PriorityHigh,
-		"The host cannot read or save the cluster's configuration.")
+		"The host cannot read or save the cluster's configuration. The alarm's text gives the reason.")
 	AlarmConfigRestartPending = defineAlarm("config.restart-pending", PriorityLow,
-		"A changed address, role, hypervisor or watchdog takes effect when the host's daemon is restarted.")
+		"An address, role, hypervisor or watchdog has changed. Restart the host's daemon to apply the change.")
 	AlarmServiceFailed = defineAlarm("service.failed", PriorityHigh,
-		"A part of the daemon has failed and is being restarted.")
+		"A component of the daemon has failed and is being restarted. See the daemon's log for the cause.")
 	AlarmCertificateEnded = defineAlarm("certificate.ended", PriorityHigh,
-		"A certificate has expired.")
+		"A certificate has expired. Issue a new one with `bumpless pki`.")
 	AlarmCertificateUnreadable = defineAlarm("certificate.unreadable", PriorityHigh,
-		"A certificate file cannot be read. The daemon would not restart.")
+		"A certificate file cannot be read, so the daemon would fail at its next start. Restore the file in `pki_dir`.")
 	AlarmClockOutside = defineAlarm("clock.outside", PriorityHigh,
-		"The host's clock is before the start of a certificate's validity.")
+		"The host's clock is before the start of a certificate's validity. Correct the clock.")
 
 	AlarmReplicaSyncing = defineAlarm("disk-copy.being-made", PriorityLow,
-		"The replica of the guest's disks is being synchronised.")
+		"The replica of the guest's disks is being synchronised. The guest cannot fail over until that has finished. No action is needed.")
 	AlarmDrillNotDone = defineAlarm("drill.not-done", PriorityLow,
-		"A scheduled drill was refused or has failed.")
+		"A scheduled drill was refused or has failed. The alarm's text gives the reason.")
 	AlarmDrillAwaitsApproval = defineAlarm("drill.awaits-approval", PriorityLow,
-		"A drill is waiting for a second user's approval.")
+		"A drill is waiting for a second user's approval. Run `bumpless drill approve ID` as that user.")
 	AlarmFenceUnusable = defineAlarm("fence.unusable", PriorityLow,
-		"The host's fence device cannot be used.")
+		"The host's fence device cannot be used, so a failover waits for the full failover delay. Run `bumpless fence` for the reason.")
 	AlarmFenceDisagrees = defineAlarm("fence.disagrees", PriorityLow,
-		"The fence device reports that a running host is off.")
+		"The fence device reports that a running host is off. Check that the configuration names the right device for the host.")
 	AlarmCertificateEnds = defineAlarm("certificate.ends", PriorityLow,
-		"A certificate expires within 180 days.")
+		"A certificate expires within 180 days. Issue a new one with `bumpless pki`.")
 	AlarmLogSetAside = defineAlarm("log.set-aside", PriorityLow,
-		"The host's Raft log was damaged and has been replaced.")
+		"The host's Raft log was damaged and has been replaced. Check the disk under `state_dir`.")
 	AlarmGuestCPUDiffers = defineAlarm("guest.cpu-differs", PriorityLow,
-		"The guest cannot move between some servers, because their CPUs differ.")
+		"The guest cannot move between some servers, because their CPUs differ. Configure a CPU model that all servers support.")
 	AlarmGuestOldSettings = defineAlarm("guest.old-settings", PriorityLow,
-		"A site or host setting has changed the guest's virtual hardware. It applies at the guest's next start.")
+		"A site or host setting has changed the guest's virtual hardware. Restart the guest to apply the change.")
 	AlarmSourceUnreadable = defineAlarm("source.unreadable", PriorityLow,
-		"The daemon cannot read something that it monitors.")
+		"The daemon cannot read something that it monitors, so a fault there would go unnoticed. The alarm's text names the source.")
 )
 
 // NewAlarm returns an alarm with the priority that the catalogue gives id. An id that is not in the catalogue is urgent.

@@ -2,7 +2,7 @@ package api
 
 import "bumpless/appliance/config"
 
-// Requests for the site's configuration. Changing it needs the role ENGINEER, because it names users, and
+// Endpoints for the site's configuration. Changing it needs the role ENGINEER, because it defines users and names
 // programs that the hosts run as root.
 var (
 	GetConfig = endpoint[Nothing, Config](Route{
@@ -27,14 +27,14 @@ var (
 type Config struct {
 	// Revision is 0 if the host has only its initial configuration.
 	Revision int `json:"revision"`
-	// Text is a site file. Password hashes are redacted unless the caller is an ENGINEER or a host.
+	// Text is the configuration in YAML. Password hashes are redacted unless the caller is an ENGINEER or a host.
 	Text string `json:"text"`
 }
 
 // ConfigOptions are the options of every change of the whole configuration.
 type ConfigOptions struct {
-	// Base is the revision that the user has compared the change with. The request is refused if
-	// another one is in force. 0 accepts any revision.
+	// Base is the revision that the user has compared the change with. The request is refused if a different revision
+	// is current. 0 accepts any revision.
 	Base int `json:"base,omitempty"`
 	// Prune allows the change to remove guests.
 	Prune bool `json:"prune,omitempty"`
@@ -45,7 +45,7 @@ type ConfigOptions struct {
 
 // ApplyConfigRequest replaces the configuration.
 type ApplyConfigRequest struct {
-	// Text is a site file without references to SCL files. File names it in errors.
+	// Text is the new configuration in YAML, without references to SCL files. File is its name in error messages.
 	Text string `json:"text"`
 	File string `json:"file,omitempty"`
 	ConfigOptions
@@ -53,14 +53,14 @@ type ApplyConfigRequest struct {
 
 // RollbackConfigRequest commits the content of an earlier revision as a new one.
 type RollbackConfigRequest struct {
-	// Revision to restore; 0 is the one before the newest.
+	// Revision is the revision to restore; 0 means the previous revision.
 	Revision int `json:"revision,omitempty"`
 	ConfigOptions
 }
 
 // ConfigResult describes a change of the configuration.
 type ConfigResult struct {
-	// Revision is in force after the request. After a dry run, it is the revision that Changes refer to.
+	// Revision is the current revision after the request. After a dry run, it is the revision that Changes refer to.
 	Revision int `json:"revision"`
 	// Changes is empty if the configuration already was as requested.
 	Changes []config.Change `json:"changes"`
@@ -71,8 +71,8 @@ type ConfigResult struct {
 // ConfigRevision is one entry of the configuration's history.
 type ConfigRevision struct {
 	Revision int `json:"revision"`
-	// By committed the revision at AtMs, in milliseconds since 1970 by the clock of the host that took
-	// the request.
+	// By is the user who committed the revision. AtMs is the time of the commit, in milliseconds since 1970, by the
+	// clock of the host that received the request.
 	By   Caller `json:"by"`
 	AtMs int64  `json:"at_ms"`
 	// Summary names the parts that changed, such as "settings changed, guest main1 added".

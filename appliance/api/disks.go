@@ -1,6 +1,6 @@
 package api
 
-// Requests that replicate disks.
+// Endpoints that replicate disks.
 var (
 	PeerOpenReplica = stream[DiskRequest](Route{
 		Name: "peer/open-replica", Effect: EffectInternal, Roles: hosts,
@@ -8,23 +8,21 @@ var (
 	})
 	PeerCommitReplica = endpoint[GuestNameRequest, Nothing](Route{
 		Name: "peer/commit-replica", Effect: EffectInternal, Roles: hosts,
-		Summary: "replace a guest's old replicas by the new, complete ones",
+		Summary: "replace a guest's old disk replicas with the new, complete replicas",
 	})
 )
 
-// DiskRequest is of a guest's host to the one that keeps a second copy of its local disks. The
-// stream speaks NBD.
+// DiskRequest opens an NBD stream from a guest's host to the host that keeps the replica of one local disk.
 type DiskRequest struct {
 	Guest string `json:"guest"`
-	Disk  int    `json:"disk"` // from 0, as in the guest's definition
-	// Stage is DiskBegin (an empty image is made beside the old copy), DiskContinue with that
-	// one, or DiskComplete: it has taken the old one's place.
+	Disk  int    `json:"disk"` // zero-based index into the disks of the guest's definition
+	// Stage selects the image to open: DiskBegin, DiskContinue or DiskComplete.
 	Stage string `json:"stage"`
 }
 
 // Stages of a DiskRequest.
 const (
-	DiskBegin    = "begin"
-	DiskContinue = "continue"
-	DiskComplete = "complete"
+	DiskBegin    = "begin" // create an empty image next to the old replica
+	DiskContinue = "continue" // reopen the image that DiskBegin created
+	DiskComplete = "complete" // open that image after it has replaced the old replica
 )

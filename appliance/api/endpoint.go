@@ -12,8 +12,8 @@ import (
 // Nothing is an empty request or response.
 type Nothing struct{}
 
-// Conn carries JSON-encoded requests to one daemon in the name of one caller. *rpc.Client implements it over the
-// network, and *Session in the same process. Use it through Endpoint.Call, Watch.Call and Stream.Open.
+// Conn carries JSON-encoded requests to one daemon on behalf of one caller. *rpc.Client implements it over the network,
+// and *Session in the same process. Use it through Endpoint.Call, Watch.Call and Stream.Open.
 type Conn interface {
 	// Call sends a request and returns the response.
 	Call(ctx context.Context, r *Route, request []byte) ([]byte, error)

@@ -1,6 +1,6 @@
 package api
 
-// Requests about fencing.
+// Endpoints for fencing.
 var (
 	ListFences = endpoint[Nothing, []Fence](Route{
 		Name: "host/fences", Effect: EffectRead, Roles: everyone,
@@ -16,23 +16,23 @@ var (
 	})
 )
 
-// Fence is what the answering host reads at another host's fence device.
+// Fence is the state of one host's fence device (a BMC or a power strip), as read by the answering host.
 type Fence struct {
 	Host string `json:"host"`
-	Kind string `json:"kind"` // ipmi, redfish, exec; "" for a host without a device
+	Kind string `json:"kind"` // ipmi, redfish or exec; "" if the host has no device
 	// Power is on, off or unknown.
 	Power string `json:"power"`
-	// Usable: a reading "off" would be taken for a proof, and the host's guests started
-	// elsewhere at once.
+	// Usable is true if the reading "off" would count as proof that the host is stopped. The host's guests would then
+	// fail over immediately.
 	Usable bool `json:"usable"`
-	// Reason it is not usable, and what to do.
+	// Reason explains why the device is not usable, and what to do.
 	Reason string `json:"reason,omitempty"`
-	// TookMs is how long the reading took.
+	// TookMs is how long it took to read the device, in milliseconds.
 	TookMs float64 `json:"took_ms"`
 }
 
-// ConfirmOffRequest hands a person's word on to the leader.
+// ConfirmOffRequest forwards to the leader a user's confirmation that a host is powered off.
 type ConfirmOffRequest struct {
-	By Caller `json:"by"` // as the asking host has identified him
+	By Caller `json:"by"` // the user, as authenticated by the forwarding host
 	HostRequest
 }

@@ -1,6 +1,6 @@
 package api
 
-// Requests about guests.
+// Endpoints for guests.
 var (
 	GetDefinition = endpoint[GuestNameRequest, GuestDefinition](Route{
 		Name: "guest/definition", Effect: EffectRead, Roles: everyone,
@@ -16,11 +16,11 @@ var (
 	})
 	ResizeGuest = endpoint[ResizeRequest, Accepted](Route{
 		Name: "guest/resize", Effect: EffectConfigure, Roles: operators,
-		Summary: "change a guest's memory, vCPUs or disk sizes from its next start on",
+		Summary: "change a guest's memory, vCPUs or disk sizes; takes effect at its next start",
 	})
 	RemoveGuest = endpoint[GuestActionRequest, Accepted](Route{
 		Name: "guest/remove", Effect: EffectConfigure, Roles: operators,
-		Summary: "remove a stopped guest from the site; its disks stay",
+		Summary: "remove a stopped guest from the site; its disks are kept",
 	})
 	UseReplica = endpoint[GuestActionRequest, Accepted](Route{
 		Name: "guest/use-replica", Effect: EffectConfigure, Roles: engineers,
@@ -52,7 +52,7 @@ var (
 	})
 	WriteConsole = endpoint[TypeRequest, Nothing](Route{
 		Name: "guest/console-input", Effect: EffectAccess, Roles: operatorsOrHosts, Frequent: true,
-		Summary: "write to a guest's serial line",
+		Summary: "write to a guest's serial console",
 	})
 	PeerCheckGuest = endpoint[CheckGuestRequest, GuestCheck](Route{
 		Name: "peer/check-guest", Effect: EffectInternal, Roles: hosts,
@@ -62,14 +62,14 @@ var (
 
 // GuestRequest adds a guest or replaces its definition.
 type GuestRequest struct {
-	// Guest to edit; a new one is named by its definition.
+	// Guest names the guest to edit. A new guest takes its name from Definition.
 	Guest string `json:"guest,omitempty"`
-	// Definition in YAML, and the name of its file, for errors.
+	// Definition is the guest's definition in YAML. File is its file name, for error messages.
 	Definition string `json:"definition,omitempty"`
 	File       string `json:"file,omitempty"`
-	// PrevIndex is GuestDefinition.Index of what was edited.
+	// PrevIndex is the GuestDefinition.Index of the definition that the user edited.
 	PrevIndex uint64 `json:"prev_index,omitempty"`
-	// Off: do not start a new guest.
+	// Off adds the guest without starting it.
 	Off    bool `json:"off,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
@@ -87,11 +87,11 @@ type GuestActionRequest struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// GuestSize is what a guest has from its next start on. What is 0 or left out stays as it is.
+// GuestSize is the size that a guest has from its next start. Zero or omitted values stay unchanged.
 type GuestSize struct {
 	MemoryMiB int `json:"memory_mib,omitempty"`
 	VCPUs     int `json:"vcpus,omitempty"`
-	// DisksMiB are sizes of local disks, by their paths.
+	// DisksMiB maps the paths of local disks to their new sizes in MiB.
 	DisksMiB map[string]int `json:"disks_mib,omitempty"`
 }
 
@@ -100,82 +100,84 @@ type GuestNameRequest struct {
 	Guest string `json:"guest"`
 }
 
-// GuestDefinition is what a guest is started from.
+// GuestDefinition is the stored configuration of one guest.
 type GuestDefinition struct {
 	Guest string `json:"guest"`
 	Text  string `json:"text"` // YAML
-	// Index of the log at which it was entered.
+	// Index is the Raft log index at which the definition was committed.
 	Index uint64 `json:"index"`
-	// PendingRestart: the guest runs with an earlier one, and changes when it is started anew.
+	// PendingRestart is true if the guest still runs with an older definition.
 	PendingRestart bool `json:"pending_restart,omitempty"`
-	// DiskHost is the only host that has what the guest wrote to its local disks; "" where it has
-	// none, or has never run.
+	// DiskHost is the only host that has the current data of the guest's local disks. It is "" if the guest has no
+	// local disks or has never run.
 	DiskHost string `json:"disk_host,omitempty"`
 }
 
 // PowerRequest starts, stops, restarts or pauses a guest.
 type PowerRequest struct {
 	Guest string `json:"guest"`
-	// GraceMs is how long the guest may take to shut itself down for a stop or a restart; 0 kills it.
+	// GraceMs is how long a stop or restart waits for the guest to shut down, in milliseconds. 0 kills the guest
+	// immediately.
 	GraceMs int  `json:"grace_ms,omitempty"`
 	DryRun  bool `json:"dry_run,omitempty"`
 }
 
 // CheckGuestRequest asks a host whether it could run a guest.
 type CheckGuestRequest struct {
-	// Definition of the guest. If it is empty, the host checks only that it has the QEMU binary of Site.
+	// Definition is the guest's definition in YAML. If it is empty, the host checks only that it has the QEMU binary
+	// that Site names.
 	Definition string `json:"definition"`
-	// Site is a proposed configuration, in YAML, whose settings count instead of the current ones.
+	// Site is a proposed configuration in YAML. If it is set, the host checks against it, not the current one.
 	Site string `json:"site,omitempty"`
-	// New: the guest does not run yet, and nobody else may have its disks open.
+	// New is true if the guest does not run yet. No other process may then have its disks open.
 	New bool `json:"new,omitempty"`
-	// DisksPending: those that are made of an image need not be there yet.
+	// DisksPending is true if disks that are created from an image need not exist yet.
 	DisksPending bool `json:"disks_pending,omitempty"`
 }
 
-// GuestCheck is its answer.
+// GuestCheck is the response to a CheckGuestRequest.
 type GuestCheck struct {
-	// Missing is what the host lacks; empty when it can run the guest.
+	// Missing lists what the host lacks. It is empty if the host can run the guest.
 	Missing []string `json:"missing"`
-	// HasDisks: the images of all its local disks are there.
+	// HasDisks is true if the image files of all the guest's local disks exist on the host.
 	HasDisks bool `json:"has_disks"`
-	// DisksModifiedMs: when the newest of its local disks was written to last, in ms since 1970; 0 where
-	// there is none.
+	// DisksModifiedMs is the time of the last write to any of the guest's local disks, in milliseconds since 1970. It
+	// is 0 if the host has none of them.
 	DisksModifiedMs int64 `json:"disks_modified_ms,omitempty"`
-	// DisksInUse and DisksWrongFormat keep a new guest from its disks: another program has them open,
-	// or they are of another format than the definition says.
+	// DisksInUse lists the disks that another process has open. DisksWrongFormat lists the disks whose format differs
+	// from the definition. A new guest cannot use either kind.
 	DisksInUse       []string `json:"disks_in_use,omitempty"`
 	DisksWrongFormat []string `json:"disks_wrong_format,omitempty"`
-	// SharedDevices by path: those of its shared disks that are block devices there.
+	// SharedDevices maps the path of each shared disk that is a block device on the host to its identity.
 	SharedDevices map[string]BlockDevice `json:"shared_devices,omitempty"`
 }
 
-// BlockDevice is by what two hosts find out whether they mean the same disk. A field is "" or 0 where
-// the device has none.
+// BlockDevice identifies a block device, so that two hosts can check that a path refers to the same disk. A field is ""
+// or 0 if the device has no such attribute.
 type BlockDevice struct {
 	SizeBytes int64  `json:"size_bytes,omitempty"`
 	LVM       string `json:"lvm,omitempty"`  // UUID of the logical volume
-	WWID      string `json:"wwid,omitempty"` // of the disk, or of the LUN
+	WWID      string `json:"wwid,omitempty"` // World Wide Identifier of the disk or LUN
 }
 
-// ConsoleRequest follows a guest's serial line.
+// ConsoleRequest asks for the output of a guest's serial console.
 type ConsoleRequest struct {
 	Guest string `json:"guest"`
-	// NoFollow: end after what the guest said so far, at most 64 KiB.
+	// NoFollow ends the response after the buffered output, which is at most 64 KiB.
 	NoFollow bool `json:"no_follow,omitempty"`
-	// Local: end when the guest does not run on the asked host.
+	// Local ends the response when the guest does not run on the called host.
 	Local bool `json:"local,omitempty"`
 }
 
-// ConsoleLine is a part of what a guest says; the last one is Final.
+// ConsoleLine is a chunk of a guest's serial output. The last chunk has Final set.
 type ConsoleLine struct {
 	Text []byte `json:"text,omitempty"`
-	// Host that the guest runs on, when that has changed.
+	// Host is the host that runs the guest. It is set only when that host has changed.
 	Host  string `json:"host,omitempty"`
 	Final bool   `json:"final,omitempty"`
 }
 
-// TypeRequest types at a guest's serial line.
+// TypeRequest sends input to a guest's serial console.
 type TypeRequest struct {
 	Guest string `json:"guest"`
 	Text  []byte `json:"text"`

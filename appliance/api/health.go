@@ -4,7 +4,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// Requests about hardware health.
+// Endpoints for hardware health.
 var (
 	GetHealth = endpoint[HealthRequest, []HostHealth](Route{
 		Name: "host/health", Effect: EffectRead, Roles: everyone,
@@ -12,17 +12,17 @@ var (
 	})
 )
 
-// HealthRequest asks how the hardware of a host is; "" for all hosts of the site.
+// HealthRequest asks for the hardware health of one host, or of all hosts if Host is "".
 type HealthRequest struct {
 	Host string `json:"host,omitempty"`
 }
 
-// HostHealth is what a host's daemon measures of its own hardware.
+// HostHealth is the health of a host's hardware, as measured by that host's daemon.
 type HostHealth struct {
 	Host string `json:"host"`
 	health.Report
-	// AgeS since the host looked, in seconds.
+	// AgeS is the time since the host last read its sensors, in seconds.
 	AgeS float64 `json:"age_s"`
-	// Reason nothing is known of the host; "" if something is.
+	// Reason explains why there is no report for the host. It is "" if there is a report.
 	Reason string `json:"reason,omitempty"`
 }

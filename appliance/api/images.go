@@ -1,6 +1,6 @@
 package api
 
-// Requests about disk images.
+// Endpoints for disk images.
 var (
 	ListImages = endpoint[ImagesRequest, []Image](Route{
 		Name: "image/list", Effect: EffectRead, Roles: everyone,
@@ -28,37 +28,37 @@ var (
 	})
 )
 
-// Image of a disk, of which guests' disks are made. Every server keeps it under its hash.
+// Image is a disk image from which guests' disks are created. Every server stores it under its hash.
 type Image struct {
 	Name   string `json:"name"`
-	SHA256 string `json:"sha256"` // of the file, in hex
-	Bytes  int64  `json:"bytes"`  // of the file
+	SHA256 string `json:"sha256"` // hash of the file, in hexadecimal
+	Bytes  int64  `json:"bytes"` // size of the file
 	Format string `json:"format"` // raw or qcow2
-	// Hosts that have it whole; of a list only.
+	// Hosts lists the hosts that have the complete file. Only ListImages sets it.
 	Hosts []string `json:"hosts,omitempty"`
 }
 
 // ImagesRequest lists images.
 type ImagesRequest struct {
-	// Local: those of the asked host alone.
+	// Local lists only the images on the called host.
 	Local bool `json:"local,omitempty"`
 }
 
 // ImageRequest names an image, or for CreateDisks holds the definition of a guest.
 type ImageRequest struct {
-	Image string `json:"image,omitempty"` // its name
-	// Definition of the guest whose disks are to be made.
+	Image string `json:"image,omitempty"` // name of the image
+	// Definition is the YAML definition of the guest whose disks CreateDisks creates.
 	Definition string `json:"definition,omitempty"`
-	Local      bool   `json:"local,omitempty"` // on the asked host alone
+	Local      bool   `json:"local,omitempty"` // act only on the called host
 	DryRun     bool   `json:"dry_run,omitempty"`
 }
 
-// ImageLine is a line about an image; the last one is Final.
+// ImageLine reports the progress of an operation on an image. The last line has Final set.
 type ImageLine struct {
 	Host string `json:"host,omitempty"`
 	// Phase is copy, verify, remove, make or done.
 	Phase string `json:"phase"`
-	Bytes int64  `json:"bytes,omitempty"` // done so far
+	Bytes int64  `json:"bytes,omitempty"` // bytes processed so far
 	Total int64  `json:"total,omitempty"`
 	Final bool   `json:"final,omitempty"`
 }

@@ -4,7 +4,7 @@ import (
 	"bumpless/appliance/host/latency"
 )
 
-// Requests that observe a host or a guest.
+// Endpoints that observe a host or a guest.
 var (
 	MeasureLatency = watch[LatencyRequest, LatencyLine](Route{
 		Name: "host/latency", Effect: EffectOperate, Roles: operatorsOrHosts,
@@ -16,16 +16,16 @@ var (
 	})
 )
 
-// LatencyRequest measures how late a host's CPUs wake up.
+// LatencyRequest starts a measurement of the wake-up latency of a host's CPUs.
 type LatencyRequest struct {
 	Host    string `json:"host"`
 	Seconds int    `json:"seconds"` // 1 to MaxLatencySeconds
 }
 
-// MaxLatencySeconds bounds a measurement.
+// MaxLatencySeconds is the maximum duration of a latency measurement.
 const MaxLatencySeconds = 3600
 
-// LatencyLine is a line about a measurement; the last one is Final, and has the result.
+// LatencyLine reports the progress of a latency measurement. The last line has Final set and holds the result.
 type LatencyLine struct {
 	// Phase is measure or done.
 	Phase string        `json:"phase"`

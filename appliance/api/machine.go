@@ -1,6 +1,6 @@
 package api
 
-// Requests about an appliance. The daemon authorises them and forwards them to MachineSocket.
+// Endpoints for an appliance's software. The daemon authorises the requests and forwards them to MachineSocket.
 var (
 	GetVersions = endpoint[Nothing, Versions](Route{
 		Name: "machine/versions", Effect: EffectRead, Roles: everyone,
@@ -24,52 +24,53 @@ var (
 	})
 )
 
-// MachineSocket is where an appliance's own process listens. On a host that was
-// installed by hand there is none.
+// MachineSocket is the unix socket of an appliance's machine process. It does not exist on a host that was installed by
+// hand.
 const MachineSocket = "/run/machine.sock"
 
-// MachineNotes has what `status` says of an appliance, a line each.
+// MachineNotes is the file with the notes that `status` prints about an appliance, one on each line.
 const MachineNotes = "/run/machine.notes"
 
-// Versions of an appliance.
+// Versions lists the software versions that are installed on an appliance.
 type Versions struct {
 	Running string `json:"running"`
-	// Good starts when nothing else is said, Before was good before it, Trial is
-	// installed and not proved yet, Refused were given up.
+	// Good is the version that boots by default, and Previous was the good version before it. Trial is installed but
+	// has not passed its health check yet. Refused lists the versions that were rolled back.
 	Good     string   `json:"good"`
 	Previous string   `json:"previous,omitempty"`
 	Trial    string   `json:"trial,omitempty"`
 	Refused  []string `json:"refused,omitempty"`
-	// Ended is how the last run ended: power, watchdog, unhealthy or ordered.
+	// Ended is the cause of the last shutdown: power, watchdog, unhealthy or ordered.
 	Ended string `json:"last_run_ended_by,omitempty"`
 	// UpdatingTo is the version whose update has taken this host out of service.
 	UpdatingTo string `json:"updating_to,omitempty"`
-	// Installing is true until Install has ended; Problem is then why it failed.
+	// Installing is true while InstallBundle is in progress. If the installation fails, Problem holds the error.
 	Installing bool   `json:"installing,omitempty"`
 	Problem    string `json:"problem,omitempty"`
-	// Boot is random at each start of the host.
+	// Boot is a random ID that changes each time the host boots.
 	Boot string `json:"boot"`
 }
 
-// TurnRequest of an update to Version; "" when the host's turn is over.
+// TurnRequest records that the update to Version is working on this host. An empty Version clears the record.
 type TurnRequest struct {
 	Version string `json:"version"`
 }
 
-// BundlePart is up to MaxBundlePart bytes of a bundle.
+// BundlePart is a chunk of an update bundle, of at most MaxBundlePart bytes.
 type BundlePart struct {
 	Offset int64  `json:"offset"`
 	Data   []byte `json:"data"`
 }
 
-// MaxBundlePart keeps a request, with its data in base64, below the server's bound.
+// MaxBundlePart is the maximum size of a BundlePart's data, in bytes. It keeps the base64-encoded request below the
+// server's size limit.
 const MaxBundlePart = 512 << 10
 
-// InstallRequest for the bundle that was written.
+// InstallRequest starts the installation of the uploaded bundle.
 type InstallRequest struct {
-	// Retry installs a version that was given up on this host.
+	// Retry allows a version that this host has rolled back before.
 	Retry bool `json:"retry,omitempty"`
 }
 
-// NoAppliance is the code of a refusal by a host that was installed by hand.
+// NoAppliance is the error code that a host returns for appliance requests if it was installed by hand.
 const NoAppliance = "not-appliance"

@@ -118,8 +118,8 @@ type Session struct {
 	logAttrs []any
 }
 
-// As returns a connection whose requests are authorised and logged as those of c. The code that calls As must have
-// authenticated c. logAttrs are key-value pairs for the log, such as the address of the caller.
+// As returns a connection whose requests are authorised and logged as requests of c. The code that calls As must have
+// authenticated c. logAttrs are key-value pairs for each log record, such as the address of the caller.
 func (m *Mux) As(c Caller, logAttrs ...any) *Session { return &Session{m, c, logAttrs} }
 
 // Call implements Conn.
@@ -200,7 +200,7 @@ func (s *Session) gate(ctx context.Context, r *Route, kind Kind, request []byte,
 	return err
 }
 
-// subject holds the fields of a request that the log shows. Other fields can hold secrets, such as keystrokes.
+// subject holds the fields of a request that are logged. Other fields can hold secrets, such as keystrokes.
 type subject struct {
 	Guest  string `json:"guest"`
 	Host   string `json:"host"`

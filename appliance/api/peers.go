@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Requests that daemons send to each other.
+// Endpoints that daemons call on each other.
 var (
 	PeerLease = endpoint[LeaseRequest, LeaseAnswer](Route{
 		Name: "peer/lease", Effect: EffectInternal, Roles: hosts, Urgent: true,
@@ -16,7 +16,7 @@ var (
 	})
 	PeerPing = endpoint[Nothing, Pong](Route{
 		Name: "peer/ping", Effect: EffectInternal, Roles: hosts, Urgent: true,
-		Summary: "check a path, and report load and connectivity",
+		Summary: "check a network path, and report this host's load and connectivity",
 	})
 	PeerPropose = endpoint[ProposeRequest, ProposeAnswer](Route{
 		Name: "peer/propose", Effect: EffectInternal, Roles: hosts,
@@ -24,7 +24,7 @@ var (
 	})
 	PeerCommit = endpoint[CommitRequest, CommitAnswer](Route{
 		Name: "peer/commit-move", Effect: EffectInternal, Roles: hosts, Urgent: true,
-		Summary: "repeat the COMMIT of a move, bypassing its gateways",
+		Summary: "repeat the COMMIT of a move directly, bypassing the migration processes",
 	})
 	PeerCapabilities = endpoint[Nothing, json.RawMessage](Route{
 		Name: "peer/capabilities", Effect: EffectInternal, Roles: hosts,
@@ -36,65 +36,67 @@ var (
 	})
 )
 
-// LeaseRequest of a host to the leader.
+// LeaseRequest asks the leader to grant or renew a host's lease.
 type LeaseRequest struct {
-	AskedAt time.Duration `json:"asked_at_ns"` // the asker's clock, echoed
-	// Boot is the asking machine's, and Hardware the addresses of its network ports: two
-	// machines may have one host's certificate.
+	AskedAt time.Duration `json:"asked_at_ns"` // the requester's clock; echoed back
+	// Boot is the boot ID of the requesting machine, and Hardware lists the MAC addresses of its network ports. They
+	// distinguish two machines that have the same host certificate.
 	Boot     string   `json:"boot"`
 	Hardware []string `json:"hardware,omitempty"`
-	// WatchdogTimeout is what the asker's watchdog runs with; 0 if it does not know.
+	// WatchdogTimeout is the actual timeout of the requester's watchdog, or 0 if it is unknown.
 	WatchdogTimeout time.Duration `json:"watchdog_timeout_ns,omitempty"`
-	// Forward asks a host that does not lead to pass the request on to the one that does.
+	// Forward asks a follower to forward the request to the leader.
 	Forward bool `json:"forward,omitempty"`
-	// OnBehalfOf names the asker in a request that another host has passed on; "" means the caller.
+	// OnBehalfOf names the original requester of a forwarded request; "" means the caller.
 	OnBehalfOf string `json:"on_behalf_of,omitempty"`
 }
 
-// Pong answers a ping between hosts.
+// Pong is the response to a ping between hosts.
 type Pong struct {
-	// RequestsLeases: it is a server that asks for leases, and Unanswered for how long no leader has
-	// decided about its requests, beyond the usual time between two of them.
+	// RequestsLeases is true if the host is a server that requests leases. Unanswered is how long no leader has decided
+	// on those requests, beyond the usual interval between two of them.
 	RequestsLeases bool          `json:"requests_leases"`
 	Unanswered     time.Duration `json:"unanswered_ns"`
-	// Reachable are the other hosts that it exchanges requests with.
+	// Reachable lists the other hosts that this host can exchange requests with.
 	Reachable []string `json:"reachable"`
-	// Load of the host and its guests, measured at LoadAtMs by its clock; null when it is not known.
+	// Load is the load of the host and its guests, or null if it is unknown. LoadAtMs is the time of the measurement by
+	// the host's clock.
 	Load     *plan.HostLoad `json:"load"`
 	LoadAtMs int64          `json:"load_at_ms"`
 }
 
-// LeaseAnswer of the leader.
+// LeaseAnswer is the response to a LeaseRequest.
 type LeaseAnswer struct {
 	Granted bool `json:"granted"`
-	// Decided: a leader refused, or granted. Else there was none to ask.
+	// Decided is true if a leader granted or refused the lease, and false if no leader was reachable.
 	Decided bool   `json:"decided"`
 	Index   uint64 `json:"index"`
 	Reason  string `json:"reason,omitempty"`
-	// Terms of a granted lease.
+	// Terms are the conditions of the lease, if it was granted.
 	Terms agent.Terms `json:"terms,omitzero"`
 }
 
-// ProposeRequest enters a command into the leader's log.
+// ProposeRequest asks the leader to append a command to the Raft log.
 type ProposeRequest struct {
 	Command json.RawMessage `json:"command"`
 }
 
-// ProposeAnswer is its result. NotAppended: it certainly never entered the log.
+// ProposeAnswer is the response to a ProposeRequest. If NotAppended is true, the command is certainly not in the Raft
+// log.
 type ProposeAnswer struct {
 	Result      json.RawMessage `json:"result,omitempty"`
 	NotAppended bool            `json:"not_appended,omitempty"`
 	Reason      string          `json:"reason,omitempty"`
 }
 
-// CommitRequest of a move's source to its destination: it has committed, and
-// hears nothing of the gateways.
+// CommitRequest notifies a move's destination that the source has committed the move. The source sends it when it gets
+// no response through the gateways.
 type CommitRequest struct {
 	Move string `json:"move"`
 }
 
-// CommitAnswer tells whether the guest runs at the destination.
+// CommitAnswer reports whether the guest runs at the destination.
 type CommitAnswer struct {
 	Running bool   `json:"running"`
-	Reason  string `json:"reason,omitempty"` // it does not
+	Reason  string `json:"reason,omitempty"` // why the guest does not run
 }

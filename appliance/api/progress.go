@@ -7,7 +7,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Requests about events and moves in progress.
+// Endpoints for events and for moves in progress.
 var (
 	ListEvents = endpoint[EventsRequest, []Event](Route{
 		Name: "events", Effect: EffectRead, Roles: everyone,
@@ -19,16 +19,16 @@ var (
 	})
 	PeerProgress = watch[ProgressRequest, Progress](Route{
 		Name: "peer/progress", Effect: EffectInternal, Roles: hosts,
-		Summary: "follow the gateways of a move on this host",
+		Summary: "follow the migration processes of a move on this host",
 	})
 )
 
-// EventsRequest asks for what happened after an index of the log.
+// EventsRequest asks for the events whose Raft log index is greater than After.
 type EventsRequest struct {
 	After uint64 `json:"after,omitempty"`
 }
 
-// Event is one thing that was requested or decided. Fields that do not apply to its Kind are empty.
+// Event records a request or a decision in the cluster. Fields that do not apply to its Kind are empty.
 type Event struct {
 	Index uint64               `json:"index"`
 	AtMs  int64                `json:"at_ms,omitempty"` // wall clock, since 1970
@@ -50,13 +50,13 @@ type Event struct {
 	Text string `json:"text"`
 }
 
-// ProgressRequest follows one move, or all of a host's drain.
+// ProgressRequest selects the progress to follow: one move by its ID, or the drain of a host.
 type ProgressRequest struct {
 	Move string `json:"move,omitempty"`
 	Host string `json:"host,omitempty"`
 }
 
-// Progress is a line about a move under way; the last one is Final.
+// Progress reports one step of a move or a drain. The last line has Final set.
 type Progress struct {
 	AtMs  int64  `json:"at_ms"` // wall clock, since 1970
 	Move  string `json:"move,omitempty"`
@@ -64,28 +64,29 @@ type Progress struct {
 	From  string `json:"from,omitempty"`
 	To    string `json:"to,omitempty"`
 	Phase string `json:"phase"`
-	// What the last pass over the guest's memory brought; nil between passes.
+	// Pass holds the statistics of the latest pass over the guest's memory. It is nil between passes.
 	Pass *Pass `json:"pass,omitempty"`
-	// Outcome and Reason of a finished move, and what its gateway measured.
+	// Outcome and Reason are set when the move has finished. Result holds the gateway's measurements.
 	Outcome string          `json:"outcome,omitempty"`
 	Reason  string          `json:"reason,omitempty"`
 	Result  json.RawMessage `json:"result,omitempty"`
-	// FirstFrame tells of a guest that has moved; nil when nobody could listen.
+	// FirstFrame is set after a successful move, unless the station bus could not be monitored.
 	FirstFrame *FirstFrame `json:"first_frame,omitempty"`
-	Final      bool        `json:"final,omitempty"` // nothing more comes
+	Final      bool        `json:"final,omitempty"` // no more lines follow
 }
 
-// FirstFrame is whether the station bus hears a guest from its new host.
+// FirstFrame reports whether a moved guest has sent a frame to the station bus from its new host.
 type FirstFrame struct {
 	Received bool `json:"received"`
-	// AfterMs until its first frame left that host, or without one, in ms from COMMIT.
+	// AfterMs is the time from COMMIT until the first frame left the new host, in milliseconds. If no frame was
+	// received, it is how long the host waited.
 	AfterMs int `json:"after_ms"`
-	// IdleBefore: it sent nothing at its old host either, while the move was under way. Many guests
-	// have nothing to say on the station bus.
+	// IdleBefore is true if the guest also sent nothing from its old host during the move. Many guests never send on
+	// the station bus.
 	IdleBefore bool `json:"idle_before,omitempty"`
 }
 
-// Pass over a guest's memory.
+// Pass holds the statistics of one pass of a live migration over the guest's memory.
 type Pass struct {
 	Number        uint32  `json:"number"`
 	Pages         int     `json:"pages"`

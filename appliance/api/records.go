@@ -4,7 +4,7 @@ import (
 	"bumpless/appliance/audit"
 )
 
-// Requests about audit records and drills.
+// Endpoints for audit records and drills.
 var (
 	ListRecords = endpoint[RecordsRequest, []audit.Envelope](Route{
 		Name: "record/list", Effect: EffectRead, Roles: everyone, LargeResponse: true,
@@ -52,32 +52,32 @@ var (
 	})
 )
 
-// RecordsRequest asks for signed records: one by its name, or the newest.
+// RecordsRequest asks for signed audit records: the record with the given ID, or else the newest records.
 type RecordsRequest struct {
 	ID    string `json:"id,omitempty"`
-	Limit int    `json:"limit,omitempty"` // 0: as many as fit into an answer
+	Limit int    `json:"limit,omitempty"` // 0 means as many as fit into one response
 }
 
-// MaxRecordsBytes bounds the records of one answer.
+// MaxRecordsBytes is the maximum total size of the records in one response.
 const MaxRecordsBytes = 8 << 20
 
-// NoteRequest appends a person's words to a record.
+// NoteRequest appends a user's note to an audit record.
 type NoteRequest struct {
 	ID   string `json:"id"`
 	Text string `json:"text"`
 }
 
-// DrillRequest orders a drill. See package drill.
+// DrillRequest starts a drill. See package drill.
 type DrillRequest struct {
-	Kind   string `json:"kind"`   // move, failover: of a guest; power, hang, link: of a host
+	Kind   string `json:"kind"` // move or failover for a guest; power, hang or link for a host
 	Target string `json:"target"` // the guest or the host
 	Reason string `json:"reason,omitempty"`
-	// Force although guests have no partner that does their work meanwhile: needs the role ENGINEER.
+	// Force runs the drill even if an affected guest has no partner to take over its work. It needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// Endpoint returns the request that runs a drill of this kind.
+// Endpoint returns the endpoint that runs a drill of this kind.
 func (r DrillRequest) Endpoint() Watch[DrillRequest, DrillLine] {
 	if r.Kind == "move" || r.Kind == "link" {
 		return RunDrill
@@ -85,52 +85,53 @@ func (r DrillRequest) Endpoint() Watch[DrillRequest, DrillLine] {
 	return RunDisruptiveDrill
 }
 
-// ApproveRequest lets another person's drill begin that waits for it.
+// ApproveRequest approves another user's drill, which then starts.
 type ApproveRequest struct {
-	ID     string `json:"id"` // as DrillLine.Approve has it
+	ID     string `json:"id"` // from DrillLine.Approve
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// HostApproveRequest hands it on to the host on which the drill waits.
+// HostApproveRequest forwards an approval to the host on which the drill is waiting.
 type HostApproveRequest struct {
-	By Caller `json:"by"` // as the asking host has identified him
+	By Caller `json:"by"` // the user, as authenticated by the forwarding host
 	ApproveRequest
 }
 
-// DrillLine is a line about a drill; the last one is Final.
+// DrillLine reports one step of a drill. The last line has Final set.
 type DrillLine struct {
 	AtMs  int64  `json:"at_ms"` // wall clock, since 1970
 	Phase string `json:"phase"` // plan, waiting, step, finished
 	Text  string `json:"text"`
-	// Approve is the ID of a drill that waits for the approval of a second person.
+	// Approve is the ID of the drill while it waits for a second user's approval.
 	Approve string `json:"approve,omitempty"`
-	// Outcome and Record of a drill that has ended; with a dry run there is no record.
+	// Outcome and Record (the ID of the audit record) are set when the drill has ended. A dry run has no record.
 	Outcome string `json:"outcome,omitempty"`
 	Record  string `json:"record,omitempty"`
-	Final   bool   `json:"final,omitempty"` // nothing more comes
+	Final   bool   `json:"final,omitempty"` // no more lines follow
 }
 
-// MeasureRequest asks how the station bus heard guests since so long ago.
+// MeasureRequest asks a host which station bus frames it has received from Guests in the last AgoMs milliseconds.
 type MeasureRequest struct {
 	AgoMs  int64    `json:"ago_ms"`
 	Guests []string `json:"guests"`
 }
 
-// MeasureAnswer of one host. Measured is empty where it does not hear the bus.
+// MeasureAnswer is the response to a MeasureRequest. Measured is empty if the host does not monitor the station bus.
 type MeasureAnswer struct {
 	Host     audit.Host          `json:"host"`
 	Measured []audit.Measurement `json:"measured"`
 }
 
-// MissedRequest asks for records that are newer than those numbers, by chain.
+// MissedRequest asks for the audit records that the caller lacks. Newest maps each record chain to the highest record
+// number that the caller has.
 type MissedRequest struct {
 	Newest map[string]int `json:"newest"`
 }
 
-// FaultRequest is a drill's fault on the called host.
+// FaultRequest injects a drill's fault on the called host.
 type FaultRequest struct {
-	By      Caller `json:"by"`    // as the asking host has identified him
-	Fault   string `json:"fault"` // hang; failover of Guest; lan_a or lan_b is down for Seconds
+	By      Caller `json:"by"` // the user, as authenticated by the calling host
+	Fault   string `json:"fault"` // hang, failover (kills Guest), or lan_a or lan_b (link down for Seconds)
 	Guest   string `json:"guest,omitempty"`
 	Seconds int    `json:"seconds,omitempty"`
 }

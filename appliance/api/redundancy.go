@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Redundancy reports whether a host can be taken away from the site now. The zero value means that it cannot.
+// Redundancy reports whether the site can afford to lose a host now. The zero value means that it cannot.
 type Redundancy struct {
 	Redundant bool `json:"redundant"`
 	// Reasons lists what is missing. It is empty if Redundant is true.
@@ -18,7 +18,7 @@ type Redundancy struct {
 type RedundancyReason struct {
 	Code    RedundancyCode `json:"code"`
 	Subject Subject        `json:"subject"`
-	// Text is for operators only.
+	// Text describes the reason to operators. Programs must not parse it.
 	Text string `json:"text"`
 }
 
@@ -27,14 +27,14 @@ type RedundancyCode string
 
 // The reasons why a site is not fully redundant.
 const (
-	RedundancyNoLeader        RedundancyCode = "no-leader"
-	RedundancyOutOfService    RedundancyCode = "host-out-of-service"
-	RedundancyNoVote          RedundancyCode = "host-without-vote"
-	RedundancyHostUnreachable RedundancyCode = "host-unreachable"
-	RedundancyLANDown         RedundancyCode = "lan-down"
-	RedundancyGuestMoving     RedundancyCode = "guest-moving"
-	RedundancyGuestPaused     RedundancyCode = "guest-paused"
-	RedundancyGuestUnplaced   RedundancyCode = "guest-unplaced"
+	RedundancyNoLeader        RedundancyCode = "no-leader" // the answering host knows no Raft leader
+	RedundancyOutOfService    RedundancyCode = "host-out-of-service" // a host is not in service
+	RedundancyNoVote          RedundancyCode = "host-without-vote" // a host has no Raft vote
+	RedundancyHostUnreachable RedundancyCode = "host-unreachable" // a host does not answer or renew its lease
+	RedundancyLANDown         RedundancyCode = "lan-down" // a host does not answer on one LAN
+	RedundancyGuestMoving     RedundancyCode = "guest-moving" // a guest is being moved
+	RedundancyGuestPaused     RedundancyCode = "guest-paused" // a guest is paused
+	RedundancyGuestUnplaced   RedundancyCode = "guest-unplaced" // a guest does not run on exactly one host
 )
 
 // Missing returns the texts of the reasons in one line. It returns "" only if the site is redundant.

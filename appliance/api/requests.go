@@ -1,6 +1,6 @@
 package api
 
-// Requests that move guests and change the cluster.
+// Endpoints that move guests and change the cluster.
 var (
 	Move = endpoint[MoveRequest, Accepted](Route{
 		Name: "guest/move", Effect: EffectOperate, Roles: operators,
@@ -32,11 +32,11 @@ var (
 	})
 	ReplaceHost = endpoint[MemberRequest, Accepted](Route{
 		Name: "host/replace", Effect: EffectConfigure, Roles: installers,
-		Summary: "retire a host's machine, so that another one can take its name",
+		Summary: "retire a host's machine, so that a new machine can take its name",
 	})
 	Revoke = endpoint[RevokeRequest, Accepted](Route{
 		Name: "certificate/revoke", Effect: EffectInterrupt, Roles: []string{Engineer, SecurityAdmin},
-		Summary: "revoke a certificate; a host loses its lease with its certificate",
+		Summary: "revoke a certificate; a host whose certificate is revoked loses its lease",
 	})
 )
 
@@ -44,29 +44,29 @@ var (
 type MoveRequest struct {
 	Guest string `json:"guest"`
 	To    string `json:"to"` // "" lets the leader choose
-	// Reason is a free comment for the event and the signed record.
+	// Reason is a free-text comment for the event and the audit record.
 	Reason string `json:"reason,omitempty"`
 	// Drill marks the move as a step of the drill that the caller has in progress. Without one, the move is refused.
 	Drill bool `json:"drill,omitempty"`
-	// Force on it although the partner in the redundancy group is not able to trip:
-	// needs the role ENGINEER. Never onto the partner's host.
+	// Force moves the guest even if its partner is not able to trip. It needs the role ENGINEER, and never allows a
+	// move to the partner's host.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// HostRequest names a host to drain, or to take back into service.
+// HostRequest names the host to drain, to return to service, or to confirm as powered off.
 type HostRequest struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
-	// Force on a drain that leaves no quorum in service: needs the role ENGINEER.
+	// Force allows a drain that leaves fewer hosts than a quorum in service. It needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // InitRequest bootstraps or recovers the Raft log on one host.
 type InitRequest struct {
-	// Absent hosts do not answer, and the caller vouches that none of them has the site's log
-	// or runs guests.
+	// Absent lists hosts that do not answer. The caller guarantees that none of them has the site's Raft log or runs
+	// guests.
 	Absent []string `json:"absent,omitempty"`
 	DryRun bool     `json:"dry_run,omitempty"`
 }
@@ -78,30 +78,30 @@ type MemberRequest struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// RevokeRequest makes every daemon refuse a certificate from now on.
+// RevokeRequest makes every daemon reject a certificate from now on.
 type RevokeRequest struct {
 	Serial string `json:"serial"`         // hexadecimal
-	Name   string `json:"name,omitempty"` // in the certificate, for the log
+	Name   string `json:"name,omitempty"` // the certificate's common name, for the event
 	Reason string `json:"reason,omitempty"`
-	// Force although a host of the site uses it just now, and would lose its guests.
+	// Force revokes the certificate even if a host is using it. That host then loses its guests.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// Accepted is the answer to an order.
+// Accepted is the response to a request that changes the site.
 type Accepted struct {
-	// Move that was begun, "" when there is none to follow.
+	// Move is the ID of the move that was started, or "" if there is no move to follow.
 	Move string `json:"move,omitempty"`
-	// Text says what happens now, or would.
+	// Text describes what happens next, or what would happen after a dry run.
 	Text string `json:"text"`
-	// Plan of a drain, a line for each guest; Stays counts those that do not move
-	// before something changes.
+	// Plan has one line for each guest of a drained host. Remaining counts the guests that cannot move under the
+	// current conditions.
 	Plan      []string `json:"plan,omitempty"`
 	Remaining int      `json:"remaining,omitempty"`
 }
 
-// Refusal is an order that is not carried out, with what would help. It is not
-// a failure of the host.
+// Refusal is the error for a request that the daemon declines to carry out. It does not indicate a fault of the host.
+// Code is a stable error code (see `bumpless help refusals`). Text gives the reason and the remedy.
 type Refusal struct {
 	Code string `json:"code"`
 	Text string `json:"text"`

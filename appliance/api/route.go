@@ -64,7 +64,7 @@ type Route struct {
 	// Name is the path of the request below /v1/.
 	Name   string
 	Effect Effect
-	// Roles may send the request.
+	// Roles lists the roles that may send the request.
 	Roles []string
 	// Summary is one line for the reference page.
 	Summary string

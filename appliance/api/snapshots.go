@@ -1,6 +1,6 @@
 package api
 
-// Requests about snapshots.
+// Endpoints for snapshots.
 var (
 	ListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
 		Name: "snapshot/list", Effect: EffectRead, Roles: everyone,
@@ -31,7 +31,7 @@ var (
 // SnapshotRequest names a snapshot of a guest's disks.
 type SnapshotRequest struct {
 	Guest  string `json:"guest"`
-	Name   string `json:"name"` // of the snapshot
+	Name   string `json:"name"` // name of the snapshot
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
@@ -42,19 +42,19 @@ type PeerSnapshotRequest struct {
 	Change string `json:"change"`
 }
 
-// Snapshot of a guest's disks.
+// Snapshot describes a snapshot of a guest's disks.
 type Snapshot struct {
 	Name string `json:"name"`
 	AtMs int64  `json:"at_ms"` // wall clock, since 1970
-	// Missing are the guest's disks that do not have it: it cannot be restored.
+	// Missing lists the guest's disks that lack the snapshot. If there are any, the snapshot cannot be restored.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// SnapshotDone answers a SnapshotRequest.
+// SnapshotDone is the response to a SnapshotRequest.
 type SnapshotDone struct {
 	Accepted
-	// FrozenMs is how long the guest's file systems were held still for it; 0: they were not,
-	// and NotFrozen says why, unless the guest did not run.
+	// FrozenMs is how long the guest's file systems were frozen for the snapshot, in milliseconds. If it is 0 and the
+	// guest was running, NotFrozen gives the reason.
 	FrozenMs  float64 `json:"frozen_ms,omitempty"`
 	NotFrozen string  `json:"not_frozen,omitempty"`
 }

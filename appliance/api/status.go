@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 )
 
-// Requests about the state of the site.
+// Endpoints for the state of the site.
 var (
 	GetStatus = endpoint[Nothing, Status](Route{
 		Name: "status", Effect: EffectRead, Roles: everyone,
@@ -20,28 +20,28 @@ var (
 	})
 )
 
-// Status of a host, and of the site as that host knows it.
+// Status is the state of the answering host, and of the site as that host knows it.
 type Status struct {
 	Site   string `json:"site"`
 	Host   string `json:"host"`
 	Leader string `json:"leader"`
 	AtMs   int64  `json:"at_ms,omitempty"` // wall clock of the answering host, since 1970
-	// Index of the newest entry of the replicated log that the host has applied.
+	// Index is the index of the newest Raft log entry that the host has applied.
 	Index uint64 `json:"index"`
-	// LeaseLeftS: for how long the host may still run guests, in seconds; it
-	// is renewed all the time.
+	// LeaseLeftS is how much longer the host may run guests, in seconds. The host renews its lease continually.
 	LeaseLeftS float64 `json:"lease_left_s"`
 	// Alarms are the conditions that need an operator, as the answering host knows them, the most pressing first.
 	Alarms []Alarm `json:"alarms"`
-	// Redundancy is what drills and updates require before they take a host away.
+	// Redundancy must be full before a drill or an update takes a host out of service.
 	Redundancy Redundancy `json:"redundancy"`
-	// FailoverDelayS before a silent host's guests are started elsewhere.
+	// FailoverDelayS is the time until the guests of an unreachable host are started elsewhere, in seconds.
+	// FailoverDelay shows the terms of that sum as text.
 	FailoverDelayS float64      `json:"failover_delay_s"`
 	FailoverDelay  string       `json:"failover_delay"`
 	Hosts          []HostStatus `json:"hosts"`
-	// Notes are true of the site as it is built, and no fault: guests that have nowhere to go.
+	// Notes describe properties of the site that are not faults, such as guests that no other host could run.
 	Notes []string `json:"notes,omitempty"`
-	// Paths from the answering host to each other one.
+	// Paths lists the network paths from the answering host to each other host.
 	Paths  []HostPaths `json:"paths"`
 	Guests []Guest     `json:"guests"`
 }
@@ -50,19 +50,19 @@ type Status struct {
 type HostStatus struct {
 	Name    string `json:"name"`
 	Role    string `json:"role"`
-	Service string `json:"service"` // in-service, draining, maintenance, removed; emptying, asleep or waking to save power
-	// Votes: the host has a vote in the site's log. Most of those that vote must be there.
+	Service string `json:"service"` // in-service, draining, maintenance, removed; for power saving: emptying, asleep, waking
+	// Votes is true if the host is a Raft voter. A majority of the voters must be running.
 	Votes bool `json:"votes"`
-	// LastContactS since the leader last granted it a lease. Only the leader knows it: null
-	// where that cannot be asked, and of a witness, which has no lease.
+	// LastContactS is the time since the leader last granted the host a lease, in seconds. It is null if the leader is
+	// unreachable, and for a witness, which has no lease.
 	LastContactS *float64 `json:"last_contact_s"`
-	// Health as the host reported it last: ok, degraded, failing or unknown; "" of a witness.
+	// Health is the host's last reported health: ok, degraded, failing or unknown. It is "" for a witness.
 	Health        string `json:"health,omitempty"`
 	MemoryMiB     int    `json:"memory_mib"`
 	FreeMemoryMiB int    `json:"free_memory_mib"`
 }
 
-// HostPaths are the ways to one other host.
+// HostPaths lists the network paths to one other host.
 type HostPaths struct {
 	Host  string       `json:"host"`
 	Paths []PathStatus `json:"paths"` // LAN A first
@@ -71,14 +71,14 @@ type HostPaths struct {
 // LANName returns "lan-a" or "lan-b" for an index into HostPaths.Paths.
 func LANName(index int) string { return "lan-" + string(rune('a'+index)) }
 
-// PathStatus is how one LAN's way to a host does.
+// PathStatus is the state of the path to a host over one LAN.
 type PathStatus struct {
 	Address string `json:"address"`
-	// Up: the last exchange completed. A connection alone does not count.
+	// Up is true if the last request got a complete response. An established connection alone does not count.
 	Up bool `json:"up"`
-	// LastContactS since an exchange completed, in seconds; null when none ever has.
+	// LastContactS is the time since the last complete response, in seconds, or null if there has been none.
 	LastContactS *float64 `json:"last_contact_s"`
-	RoundTripMs  float64  `json:"round_trip_ms"` // of the last exchange, the daemon's work included
+	RoundTripMs  float64  `json:"round_trip_ms"` // of the last request, including its handling
 	Error        string   `json:"error,omitempty"`
 }
 
@@ -92,48 +92,68 @@ type Guest struct {
 	MemoryMiB   int      `json:"memory_mib"`
 	BudgetMs    int      `json:"budget_ms"`
 	Group       string   `json:"redundancy_group,omitempty"`
-	// Paused: a person has ordered it to pause.
+	// Paused is true if a user has paused the guest.
 	Paused bool `json:"paused,omitempty"`
-	// LocalState is the state of the copy on the answering host, "" for none.
+	// LocalState is the state of the guest's instance on the answering host, or "" if there is none. See State for a
+	// value that is the same on every host.
 	LocalState string `json:"local_state,omitempty"`
-	// StartError says why the answering host, which is to run the guest, could not start it; it
-	// tries again.
+	// StartError is set if the answering host should run the guest but could not start it. The host keeps retrying.
 	StartError string `json:"start_error,omitempty"`
-	// Replica is the second copy of the guest's local disks; null where there is none.
+	// Replica describes the replica of the guest's local disks. It is null if there is none.
 	Replica *Replica `json:"replica,omitempty"`
-	// Move in progress, "" for none.
+	// Move is the ID of the move in progress, or "" if there is none.
 	Move      string `json:"move,omitempty"`
 	MoveTo    string `json:"move_to,omitempty"`
 	MovePhase string `json:"move_phase,omitempty"`
 }
 
-// Replica of a guest's local disks on another host.
+// State summarises the guest in one word: running, moving, paused, waiting (for a host to start on), stopping or
+// stopped. It uses only fields that come from the cluster state, so every host that is up to date returns the same
+// value. "running" means that the cluster has assigned the guest to a host; it does not prove that the guest works.
+func (g Guest) State() string {
+	switch {
+	case !g.WantRunning && g.Owner == "" && len(g.MayRun) == 0:
+		return "stopped"
+	case !g.WantRunning:
+		return "stopping"
+	case g.Move != "":
+		return "moving"
+	case g.Owner == "":
+		return "waiting"
+	case g.Paused:
+		return "paused"
+	}
+	return "running"
+}
+
+// Replica describes the replica of a guest's local disks on another host.
 type Replica struct {
 	Host string `json:"host"`
-	// InSync: it has all that the guest wrote. Otherwise it is as old as SinceMs says, or is being
-	// made (0).
+	// InSync is true if the replica has every write of the guest. Otherwise SinceMs is when it fell behind, or 0 while
+	// it is being created.
 	InSync  bool  `json:"in_sync"`
 	SinceMs int64 `json:"since_ms,omitempty"` // wall clock, since 1970
 }
 
-// ExplainRequest asks why things are as they are: for one guest, or for all.
+// ExplainRequest asks for the reasons behind the placement of one guest, or of all guests if Guest is "".
 type ExplainRequest struct {
 	Guest string `json:"guest,omitempty"`
 }
 
-// Explanation of one guest's place.
+// Explanation gives the reasons for one guest's placement.
 type Explanation struct {
 	Guest string `json:"guest"`
-	// Text is the answer in a sentence, Detail has every named number.
+	// Text is the explanation in one sentence. Detail holds all the numbers behind it.
 	Text   string          `json:"text"`
 	Detail json.RawMessage `json:"detail"`
 }
 
-// Advice is what the leader sees, what it does about it, and what it leaves to people.
+// Advice is the leader's assessment of the site: the moves that it makes itself, and those that it recommends to
+// operators.
 type Advice struct {
-	// Situation: place, drain, evacuate, restore, relieve, spread, consolidate, wake or nothing.
+	// Situation is place, drain, evacuate, restore, relieve, spread, consolidate, wake or nothing.
 	Situation string `json:"situation"`
-	// Text has a line for each host, proposal and guest that cannot be helped; Detail has every
+	// Text has one line for each host, each proposed move, and each guest that no host can take. Detail holds every
 	// input, candidate and cost.
 	Text   []string        `json:"text"`
 	Detail json.RawMessage `json:"detail"`

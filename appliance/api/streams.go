@@ -1,6 +1,6 @@
 package api
 
-// Requests about the station bus.
+// Endpoints for the station bus.
 var (
 	ListStreams = endpoint[StreamsRequest, []GuestStreams](Route{
 		Name: "guest/streams", Effect: EffectRead, Roles: everyone,
@@ -13,34 +13,34 @@ type StreamsRequest struct {
 	Guest string `json:"guest,omitempty"`
 }
 
-// GuestStreams is what a guest publishes, as the answering host hears it on the station bus.
+// GuestStreams lists the streams that a guest publishes, as the answering host receives them on the station bus.
 type GuestStreams struct {
 	Guest string `json:"guest"`
-	// ReadyToTrip: the guest is proved able to trip, so that its partners may be moved.
+	// ReadyToTrip is true if the streams prove that the guest is able to trip. Its partners may then be moved.
 	ReadyToTrip bool           `json:"ready_to_trip"`
 	Streams     []StreamStatus `json:"streams"`
-	// VCPUWaitPercent of the last seconds in which the guest's virtual CPUs wanted to run and
-	// had no CPU of the host; null on hosts where it does not run.
+	// VCPUWaitPercent is the share of the last few seconds in which the guest's vCPUs were runnable but had no host
+	// CPU. It is null if the guest does not run on the answering host.
 	VCPUWaitPercent *float64 `json:"vcpu_wait_percent"`
 }
 
-// StreamStatus is one GOOSE or Sampled Values stream. Its counters begin with the host's daemon.
+// StreamStatus is the state of one GOOSE or Sampled Values stream. Its counters start at 0 when the daemon starts.
 type StreamStatus struct {
-	Kind string `json:"kind"` // goose, sv; heartbeat, where the guest runs
+	Kind string `json:"kind"` // goose or sv; also heartbeat on the guest's own host
 	Ref  string `json:"ref"`  // gocbRef, svID, or the cycle
-	// OfPartner: the guest's partner outside of the site publishes it, not the guest.
+	// OfPartner is true if the publisher is the guest's partner outside the site, not the guest itself.
 	OfPartner bool `json:"of_partner,omitempty"`
-	// State is on-time, late, lost, test, simulated, invalid or unknown, and Why says more of
-	// all but the first.
+	// State is on-time, late, lost, test, simulated, invalid or unknown. Reason gives details for every state except
+	// on-time.
 	State  string `json:"state"`
 	Reason string `json:"reason,omitempty"`
-	// LastFrameMs since the last frame; one is due DeadlineMs after it. IntervalMs was between
-	// the last two.
+	// LastFrameMs is the time since the last frame. The next frame is due DeadlineMs after the last. IntervalMs is the
+	// time between the last two frames. All are in milliseconds.
 	LastFrameMs float64 `json:"last_frame_ms"`
 	IntervalMs  float64 `json:"interval_ms"`
 	DeadlineMs  float64 `json:"deadline_ms"`
 	Frames      uint64  `json:"frames"`
-	Missed      uint64  `json:"missed"`   // frames or samples
-	Late        uint64  `json:"late"`     // times that a deadline was exceeded
-	Restarts    uint64  `json:"restarts"` // of the publisher
+	Missed      uint64  `json:"missed"` // number of missing frames or samples
+	Late        uint64  `json:"late"` // number of missed deadlines
+	Restarts    uint64  `json:"restarts"` // number of restarts of the publisher
 }

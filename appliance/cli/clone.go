@@ -18,20 +18,20 @@ import (
 
 func (v *verbs) cloneGuestCommand(t *target) *cobra.Command {
 	start, dryRun := false, false
-	c := &cobra.Command{Use: "clone GUEST NEW", Short: "make a new guest of a stopped one, with copies of its disks", Args: commands.AtMost("GUEST", "NEW"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "Say it on the server that has GUEST's disks. NEW stays off, as both have the same host name\nand addresses inside: change those before both run in one network.",
+	c := &cobra.Command{Use: "clone GUEST NEW", Short: "create a new guest from a stopped guest, with copies of its disks", Args: commands.AtMost("GUEST", "NEW"), ValidArgsFunction: v.Complete(commands.GuestNames),
+		Long: "Run this command on the server that has GUEST's disks. NEW is not started, because it has the\nsame host name and addresses as GUEST. Change those before both guests run in one network.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, commands.AGuest); err != nil {
 				return err
 			}
 			if len(args) < 2 {
-				return commands.Misuse("guest clone: NEW is missing, the clone's name; say `%sguest clone %s NEW`", v.Prefix, args[0])
+				return commands.Misuse("guest clone: NEW is missing, the clone's name; run `%sguest clone %s NEW`", v.Prefix, args[0])
 			}
 			if err := config.GuestName(args[1]); err != nil {
 				return commands.Misuse("guest clone: NEW is the clone's name: %v", err)
 			}
 			if t.host != "" {
-				return commands.Misuse("guest clone: the disks are read where it is typed: say it on the server that has them, without --host")
+				return commands.Misuse("guest clone reads the disks locally: run it on the server that has them, without --host")
 			}
 			made, here, err := v.cloneOf(c.Context(), t, args[0], args[1])
 			if err != nil {
@@ -48,12 +48,13 @@ func (v *verbs) cloneGuestCommand(t *target) *cobra.Command {
 			}
 			return v.addClone(c.Context(), made, here, r)
 		}}
-	c.Flags().BoolVar(&start, "start", false, "start it")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "say what would be made, ask each server whether it could run it, and do nothing")
+	c.Flags().BoolVar(&start, "start", false, "start the clone")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be created and check that the servers could run it, but change nothing")
 	return c
 }
 
-// cloneOf a guest that is off, and whose disks are on this host; here is the host's name.
+// cloneOf returns the definition of a clone of the guest name, and this host's name. The guest must be stopped, and its
+// disks must be on this host.
 func (v *verbs) cloneOf(ctx context.Context, t *target, name, as string) (made importer.Cloned, here string, err error) {
 	site, err := t.load()
 	if err != nil {
@@ -88,38 +89,39 @@ func (v *verbs) cloneOf(ctx context.Context, t *target, name, as string) (made i
 	return made, status.Host, nil
 }
 
-// mayClone refuses a guest whose disks change, or are old here: a move leaves the former host's.
+// mayClone returns a refusal if the clone's name is taken, if the guest may be running, or if this host has only the
+// stale disks that a move left behind.
 func (v *verbs) mayClone(s api.Status, was api.GuestDefinition, as string) error {
 	for _, g := range s.Guests {
 		switch {
 		case g.Name == as:
-			return commands.Refuse("already-exists", "guest %s is there already: give the clone another name", as)
+			return commands.Refuse("already-exists", "guest %s already exists: give the clone another name", as)
 		case g.Name == was.Guest && (g.WantRunning || len(g.MayRun) > 0):
-			return commands.Refuse("busy", "guest %s is not off, and its disks change: say `%sstop %s` first", g.Name, v.Prefix, g.Name)
+			return commands.Refuse("busy", "guest %s is not stopped, so its disks may change: run `%sstop %s` first", g.Name, v.Prefix, g.Name)
 		}
 	}
 	if was.DiskHost != "" && was.DiskHost != s.Host {
-		return commands.Refuse("disk-elsewhere", "what guest %s wrote to its disks is on host %s: say it there", was.Guest, was.DiskHost)
+		return commands.Refuse("disk-elsewhere", "the current disks of guest %s are on host %s: run the command there", was.Guest, was.DiskHost)
 	}
 	return nil
 }
 
-// copiable refuses what is no file, and to write over one.
+// copiable returns a refusal if the source is not a regular file or the destination exists.
 func copiable(c importer.Copy) error {
 	info, err := os.Stat(c.From)
 	switch {
 	case err != nil:
-		return commands.Refuse("missing-prerequisite", "disk %s cannot be read here (%v): say it on the server that has it", c.From, err)
+		return commands.Refuse("missing-prerequisite", "disk %s cannot be read here (%v): run the command on the server that has it", c.From, err)
 	case !info.Mode().IsRegular():
-		return commands.Refuse("malformed", "disk %s is a whole block device: copy it by `qemu-img convert`, and add the clone by a definition with that disk (`bumpless guest export`)", c.From)
+		return commands.Refuse("malformed", "disk %s is a block device: copy it with `qemu-img convert`, then add the clone from a definition that names the copy (see `bumpless guest export`)", c.From)
 	}
 	if _, err := os.Stat(c.To); !errors.Is(err, fs.ErrNotExist) {
-		return commands.Refuse("already-exists", "%s is there already, where the copy of disk %s would be: remove it if nothing needs it", c.To, c.From)
+		return commands.Refuse("already-exists", "%s already exists, so disk %s cannot be copied there: remove the file if nothing needs it", c.To, c.From)
 	}
 	return nil
 }
 
-// addClone copies the disks by way of images, which go again, and adds the guest.
+// addClone copies the disks through temporary images, adds the guest, and removes the images.
 func (v *verbs) addClone(ctx context.Context, made importer.Cloned, here string, r api.GuestRequest) (err error) {
 	if err := v.wouldTake(ctx, r); err != nil {
 		return err
@@ -131,7 +133,7 @@ func (v *verbs) addClone(ctx context.Context, made importer.Cloned, here string,
 			return err
 		}
 		sent = append(sent, c.Image)
-		if host := made.Guest.PreferredHost; host != "" && host != here { // which makes the disks
+		if host := made.Guest.PreferredHost; host != "" && host != here { // that host creates the disks
 			if err := v.FollowImage(ctx, api.CopyImage, api.ImageRequest{Image: c.Image}); err != nil {
 				return err
 			}
@@ -142,12 +144,12 @@ func (v *verbs) addClone(ctx context.Context, made importer.Cloned, here string,
 	}
 	err = v.addWithDisks(ctx, made.Guest, r)
 	if err != nil && !v.JSON {
-		v.Screen.Printf("the clone's disks were made; where `%sguests` does not list it, nothing needs them\n", v.Prefix)
+		v.Screen.Printf("the clone's disks were created; you can delete them if `%sguests` does not list the clone\n", v.Prefix)
 	}
 	return err
 }
 
-// addWithDisks adds a guest whose disks were made, without the names of their images, which go.
+// addWithDisks adds a guest whose disks already exist. It removes the references to the temporary images.
 func (v *verbs) addWithDisks(ctx context.Context, g config.Guest, r api.GuestRequest) error {
 	g.Disks = slices.Clone(g.Disks)
 	for n := range g.Disks {
@@ -158,8 +160,8 @@ func (v *verbs) addWithDisks(ctx context.Context, g config.Guest, r api.GuestReq
 	return v.addGuest(ctx, r)
 }
 
-// sendCopy of a disk to this host's daemon, as an image. A name that is taken is not taken over:
-// the image goes in the end.
+// sendCopy uploads a disk to this host's daemon as a temporary image. It refuses a name that is in use, because the
+// image is deleted afterwards.
 func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
 	err := v.Call(ctx, func(ctx context.Context, _ api.Conn) error {
 		b, err := v.Open()
@@ -168,7 +170,7 @@ func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
 		}
 		list, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
 		if slices.ContainsFunc(list, func(i api.Image) bool { return i.Name == c.Image }) {
-			return commands.Refuse("already-exists", "there is an image %s, as a clone that was broken off leaves it: say `%simage remove %s` first", c.Image, v.Prefix, c.Image)
+			return commands.Refuse("already-exists", "image %s already exists, probably from an interrupted clone: run `%simage remove %s` first", c.Image, v.Prefix, c.Image)
 		}
 		return err
 	})
@@ -182,7 +184,7 @@ func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
 	return v.sendImage(ctx, i, c.From)
 }
 
-// dropImages that the clone's disks were made of.
+// dropImages removes the temporary images of a clone.
 func (v *verbs) dropImages(ctx context.Context, names []string) (err error) {
 	for _, name := range names {
 		b, failed := v.Open()
@@ -192,7 +194,7 @@ func (v *verbs) dropImages(ctx context.Context, names []string) (err error) {
 			cancel()
 		}
 		if failed != nil {
-			err = errors.Join(err, fmt.Errorf("image %s is not needed any more, and could not be removed: %w: say `%simage remove %s`", name, failed, v.Prefix, name))
+			err = errors.Join(err, fmt.Errorf("temporary image %s could not be removed: %w; run `%simage remove %s`", name, failed, v.Prefix, name))
 		}
 	}
 	return err

@@ -22,7 +22,7 @@ func (v *verbs) applyConfigCommand(t *target) *cobra.Command {
 	var f commands.ConfigFlags
 	c := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "replace the configuration by a site file; - is standard input",
+		Short: "replace the configuration with a site file; - reads standard input",
 		Long:  "It validates the file and shows the differences first. The change takes effect on all hosts without\na restart. Applying the same file again changes nothing.",
 		Args:  commands.AtMost("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {

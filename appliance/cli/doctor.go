@@ -9,17 +9,17 @@ import (
 	"bumpless/appliance/cli/doctor"
 )
 
-// doctorStatus of a report by its worst finding. What was not checked is not fine.
+// doctorStatus maps a report's worst severity to the exit status. A check that could not run counts as a warning.
 var doctorStatus = map[doctor.Severity]int{doctor.OK: commands.Done, doctor.NotChecked: commands.Warned, doctor.Warning: commands.Warned, doctor.Critical: commands.Failed}
 
 func (p Program) doctorCommand(v *verbs, t *target) *cobra.Command {
-	c := &cobra.Command{Use: "doctor", Short: "check this machine against the site file", Args: commands.NothingMore,
-		Long: `It looks at addresses, LANs, station bus, watchdog, QEMU, guests' files, CPUs, clock,
-certificates and disks, before the first start or at any time, and changes nothing.
-Run it as root on each host. Without --host it finds the machine in the site file by
-its certificate, its addresses or its name.
+	c := &cobra.Command{Use: "doctor", Short: "check this machine against the site's configuration", Args: commands.NothingMore,
+Long: `It checks addresses, LANs, station bus, watchdog, QEMU, guests' files, CPUs, clock,
+certificates and disks. It changes nothing, so you can run it before the first start or at any
+later time. Run it as root on each host. Without --host it identifies the machine by its
+certificate, its addresses or its name.
 
-Exit status: 0 all is fine; 1 something costs a guest; 4 there are warnings, or
+Exit status: 0 all is fine; 1 a critical problem can stop a guest; 4 there are warnings, or
 something could not be checked.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			site, err := t.load()
@@ -44,7 +44,7 @@ something could not be checked.`,
 	return c
 }
 
-// showReport prints it, and ends with the status of its worst finding.
+// showReport prints r and returns an error that carries the exit status for its worst finding.
 func (v *verbs) showReport(r doctor.Report) error {
 	if err := v.Answer("doctor", "report", r, func() { PrintReport(v.Screen, r) }); err != nil {
 		return err

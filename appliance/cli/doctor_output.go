@@ -8,10 +8,10 @@ import (
 	"bumpless/appliance/cli/doctor"
 )
 
-// marks of the findings, in a column of their own.
+// marks maps each severity to its label in the report's first column.
 var marks = map[doctor.Severity]string{doctor.Critical: "CRITICAL", doctor.Warning: "warning", doctor.NotChecked: "not checked", doctor.OK: "ok"}
 
-// PrintReport of the doctor: counts, then each finding.
+// PrintReport prints a doctor report: the count for each severity, then each finding.
 func PrintReport(w io.Writer, r doctor.Report) {
 	var counts []string
 	for _, s := range []doctor.Severity{doctor.Critical, doctor.Warning, doctor.NotChecked, doctor.OK} {

@@ -20,40 +20,40 @@ import (
 
 // guestCommand returns the guest commands that read local files or run an editor.
 func (v *verbs) guestCommand(t *target) *cobra.Command {
-	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest; take over one of libvirt or SEAPATH"}
+	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest, or import it from libvirt or SEAPATH"}
 	c.AddCommand(v.addGuestCommand(t), v.cloneGuestCommand(t), v.editGuestCommand(), v.importGuestCommand(t))
 	return c
 }
 
-// importFlags are for files of other programs.
+// importFlags holds the flags that control the import of a libvirt or SEAPATH file.
 type importFlags struct {
 	budgetMs    int
 	networks    map[string]string
 	disks, only string
 	preferred   string
-	flags       *pflag.FlagSet // which of them were given
+	flags       *pflag.FlagSet // to find out which flags the user has set
 }
 
 func (f *importFlags) add(c *cobra.Command) {
 	f.flags = c.Flags()
-	c.Flags().StringVar(&f.preferred, "preferred-host", "", "`host` on which the guest should run, and whose images of its local disks count")
-	c.Flags().IntVar(&f.budgetMs, "budget-ms", 300, "downtime budget of a guest whose file has none, in `ms`")
-	c.Flags().StringToStringVar(&f.networks, "network", nil, "a bridge or network of the file, and the site's network in its place: `NAME=NETWORK`")
-	c.Flags().StringVar(&f.disks, "disks", "", "`shared` if every server reaches the images by their paths, local if not; default: what their file systems say")
-	c.Flags().StringVar(&f.only, "only", "", "this `guest` of an inventory alone")
+	c.Flags().StringVar(&f.preferred, "preferred-host", "", "`host` on which the guest should run, and which has the current data of its local disks")
+	c.Flags().IntVar(&f.budgetMs, "budget-ms", 300, "downtime budget in `ms`, for a guest whose file sets none")
+	c.Flags().StringToStringVar(&f.networks, "network", nil, "map a bridge or network in the file to a network of the site: `NAME=NETWORK`")
+	c.Flags().StringVar(&f.disks, "disks", "", "`shared` if every server reaches the disks by the same paths, otherwise local; default: detected from their file systems")
+	c.Flags().StringVar(&f.only, "only", "", "import only this `guest` from an inventory")
 }
 
-const aboutFiles = `FILE is a definition in YAML (the fields of the site file's guests), libvirt's XML
-(virsh dumpxml), or SEAPATH's inventory; - is standard input.`
+const aboutFiles = `FILE is a guest definition in YAML (an entry of the configuration's guests), a libvirt XML file
+(virsh dumpxml), or a SEAPATH inventory; - reads standard input.`
 
 func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 	var o commands.OrderFlags
 	var f importFlags
 	off := false
-	c := &cobra.Command{Use: "add FILE", Short: "make a guest part of the site, and start it", Long: aboutFiles, Args: commands.AtMost("FILE"),
+	c := &cobra.Command{Use: "add FILE", Short: "add a guest to the site and start it", Long: aboutFiles, Args: commands.AtMost("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return commands.Misuse("guest add: FILE is missing; say `%sguest add FILE`", v.Prefix)
+				return commands.Misuse("guest add: FILE is missing; run `%sguest add FILE`", v.Prefix)
 			}
 			file, err := readFile(t, args[0])
 			if err != nil {
@@ -70,7 +70,7 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 				}
 				r := api.GuestRequest{Definition: one.YAML, File: file.name, Off: off, DryRun: o.DryRun}
 				if importer.IsForeign(file.name, file.text) {
-					r.File = "definition made of " + file.name // its lines are not the file's
+					r.File = "definition converted from " + file.name // line numbers in errors refer to the converted text
 				}
 				if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
 					return err
@@ -85,8 +85,8 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 			return nil
 		}}
 	f.add(c)
-	c.Flags().BoolVar(&off, "off", false, "do not start it")
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "ask each server whether it could run it, and do nothing")
+	c.Flags().BoolVar(&off, "off", false, "add the guest without starting it")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check that the servers could run the guest, but change nothing")
 	return c
 }
 
@@ -94,7 +94,7 @@ func (v *verbs) addGuest(ctx context.Context, r api.GuestRequest) error {
 	return commands.Submit(ctx, v.Verbs, "guest", api.AddGuest, r)
 }
 
-// printNotes of an import, if it has any.
+// printNotes prints the notes of an import, if there are any.
 func (v *verbs) printNotes(notes []importer.Note) error {
 	if len(notes) == 0 {
 		return nil
@@ -106,13 +106,13 @@ func (v *verbs) printNotes(notes []importer.Note) error {
 	})
 }
 
-// file that was read.
+// file is the name and the content of an input file.
 type file struct {
 	name string
 	text []byte
 }
 
-// maxDefinition bounds what is read: libvirt's XML of a large guest has 20 KiB.
+// maxDefinition is the maximum size of an input file, in bytes. The libvirt XML of a large guest has 20 KiB.
 const maxDefinition = 256 << 10
 
 func readFile(t *target, path string) (file, error) {
@@ -135,7 +135,7 @@ func readFile(t *target, path string) (file, error) {
 	})
 }
 
-// read a definition as it stands, or make it out of another program's file.
+// read returns the guest definitions in from. It converts libvirt and SEAPATH files.
 func (f importFlags) read(from file, loadSite func() (config.Site, error)) ([]importer.Text, error) {
 	if !importer.IsForeign(from.name, from.text) {
 		text, err := f.complete(from)
@@ -147,16 +147,16 @@ func (f importFlags) read(from file, loadSite func() (config.Site, error)) ([]im
 	}
 	list, err := importer.Import(from.name, from.text, f.only, importer.Options{Site: site, BudgetMs: f.budgetMs, Networks: f.networks, Disks: f.disks, PreferredHost: f.preferred})
 	if err != nil {
-		return nil, &api.Refusal{Code: "malformed", Text: fmt.Sprintf("%s cannot be taken as it is:\n%v", from.name, err)}
+		return nil, &api.Refusal{Code: "malformed", Text: fmt.Sprintf("%s cannot be imported:\n%v", from.name, err)}
 	}
 	return list, nil
 }
 
-// complete a definition with what flags say. Those that translate another program's file are refused.
+// complete adds the values of the flags to a native definition. It rejects the flags that apply only to imports.
 func (f importFlags) complete(from file) (text string, err error) {
 	for _, name := range []string{"network", "disks", "only"} {
 		if f.flags.Changed(name) {
-			return "", commands.Misuse("guest: --%s is for files of libvirt and SEAPATH: %s is a definition, say it there", name, from.name)
+			return "", commands.Misuse("guest: --%s is for files of libvirt and SEAPATH; %s is a guest definition, so set the value in that file", name, from.name)
 		}
 	}
 	text = string(from.text)
@@ -173,10 +173,10 @@ func (f importFlags) complete(from file) (text string, err error) {
 
 func (v *verbs) importGuestCommand(t *target) *cobra.Command {
 	var f importFlags
-	c := &cobra.Command{Use: "import FILE", Short: "print the definition that a file of libvirt or SEAPATH becomes, and change nothing", Long: aboutFiles, Args: commands.AtMost("FILE"),
+	c := &cobra.Command{Use: "import FILE", Short: "convert a libvirt or SEAPATH file to a guest definition and print it", Long: aboutFiles, Args: commands.AtMost("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return commands.Misuse("guest import: FILE is missing; say `%sguest import FILE`", v.Prefix)
+				return commands.Misuse("guest import: FILE is missing; run `%sguest import FILE`", v.Prefix)
 			}
 			file, err := readFile(t, args[0])
 			if err != nil {
@@ -212,7 +212,7 @@ func (v *verbs) importGuestCommand(t *target) *cobra.Command {
 	return c
 }
 
-// checkDefinition of a guest against the site file alone: the servers are not asked.
+// checkDefinition validates a guest definition against the configuration, without contacting the servers.
 func checkDefinition(t *target, name, text string) error {
 	site, err := t.load()
 	if err != nil {
@@ -226,8 +226,8 @@ func checkDefinition(t *target, name, text string) error {
 
 func (v *verbs) editGuestCommand() *cobra.Command {
 	var o commands.OrderFlags
-	c := &cobra.Command{Use: "edit GUEST [FILE]", Short: "change a guest's definition, in your editor or by a file", Args: commands.AtMost("GUEST", "FILE"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "Memory, disks and ports change when the guest is started anew (`bumpless restart`), the\nrest at once. The editor is $VISUAL, $EDITOR or vi.",
+	c := &cobra.Command{Use: "edit GUEST [FILE]", Short: "change a guest's definition, in your editor or from a file", Args: commands.AtMost("GUEST", "FILE"), ValidArgsFunction: v.Complete(commands.GuestNames),
+		Long: "Changes to memory, disks and ports take effect at the guest's next start (`bumpless restart`).\nOther changes take effect immediately. The editor is $VISUAL, $EDITOR or vi.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, commands.AGuest); err != nil {
 				return err
@@ -266,6 +266,6 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 			}
 			return nil
 		}}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say whether it could be done, and do nothing")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the request, but change nothing")
 	return c
 }

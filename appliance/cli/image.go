@@ -25,11 +25,11 @@ func (v *verbs) imageCommand() *cobra.Command {
 
 func (v *verbs) addImageCommand() *cobra.Command {
 	name, dryRun := "", false
-	c := &cobra.Command{Use: "add FILE", Short: "take a disk image in, and copy it to every server", Args: commands.AtMost("FILE"),
-		Long: "FILE is a raw or qcow2 image. It is known by the hash of its content. Copies leave the\nreserve of each LAN alone. An interrupted one goes on when the command is given again.",
+	c := &cobra.Command{Use: "add FILE", Short: "upload a disk image and copy it to every server", Args: commands.AtMost("FILE"),
+		Long: "FILE is a raw or qcow2 image. It is identified by the hash of its content. The transfer leaves\neach LAN's reserved bandwidth free. Run the command again to resume an interrupted transfer.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return commands.Misuse("image add: FILE is missing; say `%simage add FILE`", v.Prefix)
+				return commands.Misuse("image add: FILE is missing; run `%simage add FILE`", v.Prefix)
 			}
 			i, err := v.hashed(args[0], name)
 			if err != nil {
@@ -45,16 +45,16 @@ func (v *verbs) addImageCommand() *cobra.Command {
 			}
 			return v.FollowImage(c.Context(), api.CopyImage, api.ImageRequest{Image: i.Name})
 		}}
-	c.Flags().StringVar(&name, "name", "", "of the image; default: the file's, without its ending")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "say what would be added, and do nothing")
+	c.Flags().StringVar(&name, "name", "", "name of the image; default: the file name without its extension")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be added, but change nothing")
 	return c
 }
 
-// hashed describes an image's file.
+// hashed returns the name, size, format and SHA-256 hash of the image file at path.
 func (v *verbs) hashed(path, name string) (api.Image, error) {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
-		return api.Image{}, commands.Misuse("image add: %s is no file that can be read", path)
+		return api.Image{}, commands.Misuse("image add: %s is not a readable file", path)
 	}
 	i := api.Image{Bytes: info.Size(), Name: cmp.Or(name, strings.ToLower(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))))}
 	if i.Format, err = importer.ImageFormat(path); err != nil {
@@ -76,12 +76,12 @@ func (v *verbs) sendImage(ctx context.Context, i api.Image, path string) error {
 		return err
 	}
 	defer to.Close()
-	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // Ctrl-C
+	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // Ctrl-C aborts the upload
 	return diskimage.Send(to, i, path, func(bytes int64) { v.ShowTransfer("send", "", bytes, i.Bytes) })
 }
 
-// makeDisks of a guest that is to be added, where its definition names images. A guest that would
-// be refused gets none.
+// makeDisks creates the disks of a new guest whose definition names images. It creates nothing if the guest would be
+// refused.
 func (v *verbs) makeDisks(ctx context.Context, r api.GuestRequest) error {
 	if !strings.Contains(r.Definition, "image:") {
 		return nil
@@ -92,7 +92,7 @@ func (v *verbs) makeDisks(ctx context.Context, r api.GuestRequest) error {
 	return v.FollowImage(ctx, api.CreateDisks, api.ImageRequest{Definition: r.Definition, DryRun: r.DryRun})
 }
 
-// wouldTake asks whether the site would take a guest's definition.
+// wouldTake returns the error that adding the guest would give, using a dry run.
 func (v *verbs) wouldTake(ctx context.Context, r api.GuestRequest) error {
 	r.DryRun = true
 	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {

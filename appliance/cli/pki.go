@@ -23,16 +23,16 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 		file := dir + "/" + name + ".crt"
 		return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s and its key\n", file) })
 	}
-	c := &cobra.Command{Use: "pki", Short: "make the site's certificates", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{Use: "pki", Short: "create and revoke the site's certificates", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	c.AddCommand(
-		&cobra.Command{Use: "init DIR SITE", Short: "make the site's authority; its key belongs in a safe", Args: between(2, 2),
+		&cobra.Command{Use: "init DIR SITE", Short: "create the site's CA; keep its key in a safe", Args: between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
 				if _, err := pki.Init(args[0], args[1]); err != nil {
 					return err
 				}
 				return made(args[0], "ca")
 			}},
-		&cobra.Command{Use: "host DIR NAME [IP..]", Short: "make a host's certificate", Args: between(2, 18),
+		&cobra.Command{Use: "host DIR NAME [IP..]", Short: "create a host's certificate", Args: between(2, 18),
 			RunE: func(_ *cobra.Command, args []string) error {
 				addresses, err := parseIPs(args[2:])
 				if err != nil {
@@ -47,7 +47,7 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 				}
 				return made(args[0], args[1])
 			}},
-		&cobra.Command{Use: "sign DIR FILE", Short: "make the certificate that an appliance requested at its console", Args: between(2, 2),
+		&cobra.Command{Use: "sign DIR FILE", Short: "sign the certificate request that an appliance printed at its console", Args: between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
 				request, err := os.ReadFile(args[1])
 				if err != nil {
@@ -63,7 +63,7 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 				}
 				return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s\n", file) })
 			}},
-		&cobra.Command{Use: "pair DIR HERE THERE", Short: "make an authority and the certificates of two relays; HERE and THERE are names or addresses", Args: between(3, 3),
+		&cobra.Command{Use: "pair DIR HERE THERE", Short: "create a CA and certificates for two relays; HERE and THERE are names or addresses", Args: between(3, 3),
 			RunE: func(_ *cobra.Command, args []string) error {
 				files, err := pki.Pair(args[0], [2]string(args[1:]))
 				if err != nil {
@@ -74,7 +74,7 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 				}
 				return err
 			}},
-		&cobra.Command{Use: "renew DIR HOST", Short: "make a relay's certificate and key anew, and revoke those that it has", Args: between(2, 2),
+		&cobra.Command{Use: "renew DIR HOST", Short: "create a new certificate and key for a relay, and revoke its old certificates", Args: between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
 				a, err := pki.Open(args[0])
 				if err != nil {
@@ -86,7 +86,7 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 				}
 				return errors.Join(made(args[0], strings.ReplaceAll(args[1], ":", ".")), v.revocations(list))
 			}},
-		&cobra.Command{Use: "operator DIR NAME ROLE", Short: "make a person's certificate; ROLE is one of " + strings.Join(pki.Roles, ", "), Args: between(3, 3),
+		&cobra.Command{Use: "operator DIR NAME ROLE", Short: "create a user's certificate; ROLE is one of " + strings.Join(pki.Roles, ", "), Args: between(3, 3),
 			RunE: func(_ *cobra.Command, args []string) error {
 				a, err := pki.Open(args[0])
 				if err != nil {
@@ -103,14 +103,14 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 }
 
 func (p Program) passwordCommand(v *verbs) *cobra.Command {
-	return &cobra.Command{Use: "password NAME ROLE", Short: "make a person's entry in the site file, who logs in at serial consoles; asks for the password", Args: between(2, 2),
+	return &cobra.Command{Use: "password NAME ROLE", Short: "ask for a password, and print a user entry for login at the serial consoles", Args: between(2, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			name, role := args[0], args[1]
-			if err := config.HostName(name); err != nil { // the same rule
+			if err := config.HostName(name); err != nil { // user names follow the rules for host names
 				return commands.Misuse("pki password: name %v", err)
 			}
 			if !slices.Contains(pki.Roles, role) {
-				return commands.Misuse("pki password: %.60q is no role, want one of %s", role, strings.Join(pki.Roles, ", "))
+				return commands.Misuse("pki password: %.60q is not a role, want one of %s", role, strings.Join(pki.Roles, ", "))
 			}
 			password, err := terminal.Password(c.Context(), p.In, p.Err)
 			if err != nil {
@@ -130,7 +130,7 @@ func (p Program) passwordCommand(v *verbs) *cobra.Command {
 func between(low, high int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < low || len(args) > high {
-			return commands.Misuse("say `%s`, got %d arguments", c.Parent().CommandPath()+" "+c.Use, len(args))
+			return commands.Misuse("usage: `%s`; got %d arguments", c.Parent().CommandPath()+" "+c.Use, len(args))
 		}
 		return nil
 	}
@@ -147,7 +147,8 @@ func parseIPs(words []string) (list []net.IP, err error) {
 	return list, nil
 }
 
-// revokeCommand extends the serial console's command by arguments that are read from files.
+// revokeCommand returns `pki revoke`. Unlike the serial console's version, it also accepts a name or a certificate
+// file.
 func (v *verbs) revokeCommand(t *target) *cobra.Command {
 	var relays string
 	c := v.RevokeCommand("NAME|FILE|SERIAL", t.revocation)
@@ -159,11 +160,11 @@ func (v *verbs) revokeCommand(t *target) *cobra.Command {
 		}
 		return revoke(c, args)
 	}
-	c.Flags().StringVar(&relays, "relays", "", "it is a relay's, whose authority is in this `folder`: only write the list there that relays read")
+	c.Flags().StringVar(&relays, "relays", "", "revoke a relay's certificate: only update the revocation list in this CA `folder`")
 	return c
 }
 
-// revokeRelay by its name in the authority's folder, or by a certificate's file.
+// revokeRelay revokes a relay's certificate. what is a certificate file, or a name in the CA folder dir.
 func (v *verbs) revokeRelay(dir, what string) error {
 	a, err := pki.Open(dir)
 	if err != nil {
@@ -184,18 +185,18 @@ func (v *verbs) revokeRelay(dir, what string) error {
 	return v.revocations(list)
 }
 
-// revocations says what is to be done with the list.
+// revocations prints the path of the new revocation list and where to install it.
 func (v *verbs) revocations(file string) error {
 	return v.Answer("pki", "revocations", file, func() {
 		v.Screen.Printf("made %s: copy it beside ca.crt of the other relay, which reads it within seconds\n", file)
 	})
 }
 
-// serialNumber as `openssl x509 -serial` prints it, with or without colons.
+// serialNumber matches a serial number as `openssl x509 -serial` prints it, with or without colons.
 var serialNumber = regexp.MustCompile(`^[0-9a-fA-F]{2}(:?[0-9a-fA-F]{2}){3,19}$`)
 
-// revocation finds the certificate: a file, NAME.crt in the site's pki_dir, or a serial
-// number.
+// revocation returns the request that revokes what, which is a certificate file, the NAME of NAME.crt in the site's
+// pki_dir, or a serial number.
 func (t *target) revocation(what string) (api.RevokeRequest, error) {
 	files := []string{what}
 	if site, err := t.local(); err == nil && !strings.ContainsRune(what, filepath.Separator) {
@@ -215,6 +216,6 @@ func (t *target) revocation(what string) (api.RevokeRequest, error) {
 	if serialNumber.MatchString(what) {
 		return api.RevokeRequest{Serial: what}, nil
 	}
-	return api.RevokeRequest{}, commands.Misuse("no certificate %s here (looked for %s), and it is no serial number: name its .crt file, where the site's authority is kept, or say what `openssl x509 -noout -serial` prints",
+	return api.RevokeRequest{}, commands.Misuse("no certificate %s here (tried %s), and it is not a serial number: pass its .crt file from the CA's folder, or the output of `openssl x509 -noout -serial`",
 		what, strings.Join(files, ", "))
 }

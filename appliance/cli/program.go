@@ -26,24 +26,24 @@ type RunOptions struct {
 	Log            *slog.Logger
 }
 
-// Program is `bumpless`, with what its parts bring.
+// Program is the `bumpless` command line. Package main supplies the parts that this package must not import.
 type Program struct {
 	Version string
-	// Run is a host's daemon; it returns when ctx ends.
+	// Run runs a host's daemon until ctx ends.
 	Run func(context.Context, RunOptions) error
-	// Gateway is one end of a move; it returns the exit status.
+	// Gateway runs the source or destination process of a move, and returns its exit status.
 	Gateway func(role string, in io.Reader, out io.Writer) int
-	// FailoverDelay says what the site's waiting period consists of, or which
-	// inequality of its times does not hold.
+	// FailoverDelay returns the terms of the site's failover delay as text, or an error if the timing settings are
+	// inconsistent.
 	FailoverDelay func(config.Site) (string, error)
-	// FailoverDelayS is its length, in seconds.
+	// FailoverDelayS returns the site's failover delay in seconds.
 	WaitingPeriodS func(config.Site) float64
 
 	In       io.Reader
 	Out, Err io.Writer
 }
 
-// verbs are the grammar's, and those of the command line alone.
+// verbs extends the shared commands with those that exist only on the command line.
 type verbs struct{ *commands.Verbs }
 
 // Main runs one command line, without the program's name, and returns the exit
@@ -62,7 +62,7 @@ func (p Program) Main(ctx context.Context, args []string) int {
 	return v.Execute(ctx, root, args, errs)
 }
 
-// screenOn finds out whether w is a terminal.
+// screenOn returns a Screen for w, with live lines enabled if w is a terminal.
 func screenOn(w io.Writer) *output.Screen {
 	columns, is := terminal.Columns(w)
 	return &output.Screen{Out: w, Now: time.Now, Rewrite: is, Columns: columns}
@@ -85,8 +85,8 @@ func (p Program) commands(v *verbs, t *target) []*cobra.Command {
 
 func (p Program) runCommand(t *target) *cobra.Command {
 	level, format, silent := "info", "text", false
-	c := &cobra.Command{Use: "run --host NAME", Short: "be the daemon of a host; guests live on when it ends", Args: commands.NothingMore,
-		Long: "--host NAME is required here: the name that this machine has in the site file.",
+	c := &cobra.Command{Use: "run --host NAME", Short: "run a host's daemon; guests keep running when it exits", Args: commands.NothingMore,
+		Long: "--host NAME is required: it is this machine's name in the configuration.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if t.site != "" {
 				return commands.Misuse("run: a daemon does not read a site file; run `bumpless setup %s` once, and omit --site", t.site)
@@ -102,7 +102,7 @@ func (p Program) runCommand(t *target) *cobra.Command {
 		}}
 	c.Flags().StringVar(&level, "log-level", level, "debug, info, warn or error")
 	c.Flags().StringVar(&format, "log-format", format, "text or json")
-	c.Flags().BoolVar(&silent, "no-console", silent, "leave the serial console of the site file alone: an appliance serves it itself")
+	c.Flags().BoolVar(&silent, "no-console", silent, "do not serve the configured serial console; an appliance serves it separately")
 	return c
 }
 
@@ -123,10 +123,10 @@ func (p Program) logTo(level, format string) (slog.Handler, error) {
 }
 
 func (p Program) gatewayCommand() *cobra.Command {
-	return &cobra.Command{Use: "gateway source|destination", Short: "one end of a move (started by the daemon)", Hidden: true, // xen-pipe is started by xl
+	return &cobra.Command{Use: "gateway source|destination", Short: "run the migration process of one side of a move (started by the daemon)", Hidden: true, // xen-pipe is started by xl
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || !slices.Contains([]string{"source", "destination", "xen-pipe"}, args[0]) {
-				return commands.Misuse("gateway: say `bumpless gateway source` or `bumpless gateway destination`")
+				return commands.Misuse("gateway: run `bumpless gateway source` or `bumpless gateway destination`")
 			}
 			if status := p.Gateway(args[0], p.In, p.Out); status != 0 {
 				return &commands.Ended{Status: status}
@@ -136,14 +136,14 @@ func (p Program) gatewayCommand() *cobra.Command {
 }
 
 func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
-	return &cobra.Command{Use: "check", Short: "check the site file, and print the waiting period",
+	return &cobra.Command{Use: "check", Short: "validate a site file and print the failover delay",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return commands.Misuse("check takes no argument: say `bumpless check --site %s`", args[0])
+				return commands.Misuse("check takes no argument: run `bumpless check --site %s`", args[0])
 			}
 			return nil
 		},
-		Long: "It reads the file, and nothing else. `bumpless doctor` checks whether this machine has\nwhat the file names.",
+		Long: "It reads only the file. `bumpless doctor` checks whether this machine has the devices and files\nthat the configuration names.",
 		RunE: func(*cobra.Command, []string) error {
 			site, err := t.load()
 			if err != nil {
@@ -167,37 +167,37 @@ func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
 		}}
 }
 
-// stranded warns of guests that could not be moved away from a failing host.
+// stranded returns a note for each set of guests that could not be moved away from a failing host.
 func stranded(site config.Site) []string {
 	list := []string{}
 	for _, group := range slices.Sorted(maps.Keys(site.Stranded())) {
-		list = append(list, fmt.Sprintf("guests %s of group %s hold every server that could run them: they have nowhere to go when a host is drained or fails; a further server would take them, or automation.partners_may_share: true",
+		list = append(list, fmt.Sprintf("guests %s of group %s occupy every server that could run them, so they have nowhere to go when a host is drained or fails; add a server, or set automation.partners_may_share: true",
 			strings.Join(site.Stranded()[group], " and "), group))
 	}
 	for _, host := range slices.Sorted(maps.Keys(site.OnOneServer())) {
 		server, _ := site.Host(host)
-		list = append(list, fmt.Sprintf("host %s is the only server with hypervisor: %s: when it is drained or fails, no other takes %s; a further such server would",
+		list = append(list, fmt.Sprintf("host %s is the only server with hypervisor: %s, so no other server can take %s when it is drained or fails; add a server with that hypervisor",
 			host, server.Hypervisor, strings.Join(site.OnOneServer()[host], " and ")))
 	}
 	return list
 }
 
 func (p Program) versionCommand(v *verbs) *cobra.Command {
-	return &cobra.Command{Use: "version", Short: "the version of this program", Args: commands.NothingMore,
+	return &cobra.Command{Use: "version", Short: "print the version of this program", Args: commands.NothingMore,
 		RunE: func(*cobra.Command, []string) error {
 			return v.Answer("version", "release", p.Version, func() { v.Screen.Printf("bumpless %s\n", p.Version) })
 		}}
 }
 
 func (p Program) completionCommand() *cobra.Command {
-	return &cobra.Command{Use: "completion SHELL", Short: "a script that completes commands and names in bash, zsh or fish", ValidArgs: []string{"bash", "zsh", "fish"},
-		Long: "`make install` installs it for all three. For this shell only: `source <(bumpless completion bash)`.\nNames of guests and hosts come from the daemon: as root, while it runs.",
+	return &cobra.Command{Use: "completion SHELL", Short: "print a completion script for bash, zsh or fish", ValidArgs: []string{"bash", "zsh", "fish"},
+		Long: "`make install` installs the scripts for all three shells. For the current shell only, run\n`source <(bumpless completion bash)`. Completing guest and host names needs root and a running daemon.",
 		RunE: func(c *cobra.Command, args []string) error {
 			shell := ""
 			if len(args) == 1 {
 				shell = args[0]
 			}
-			// The scripts hold tabs and are not for a person: past the Screen.
+			// Bypass the Screen, which would replace the tabs in the scripts.
 			switch out := p.Out; shell {
 			case "bash":
 				return c.Root().GenBashCompletionV2(out, true)
@@ -206,6 +206,6 @@ func (p Program) completionCommand() *cobra.Command {
 			case "fish":
 				return c.Root().GenFishCompletion(out, true)
 			}
-			return commands.Misuse("completion: say bash, zsh or fish")
+			return commands.Misuse("completion: pass bash, zsh or fish")
 		}}
 }

@@ -18,13 +18,13 @@ import (
 )
 
 func (p Program) qemuCommand(v *verbs, t *target) *cobra.Command {
-	c := &cobra.Command{Use: "qemu", Short: "between which point releases of QEMU running guests move", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{Use: "qemu", Short: "test and list the QEMU point releases between which running guests can move", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	c.AddCommand(p.qemuTestCommand(v, t), v.qemuListCommand(t))
 	return c
 }
 
 func (v *verbs) qemuListCommand(t *target) *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "the moves that were tested: on this host, or before the release", Args: commands.NothingMore,
+	return &cobra.Command{Use: "list", Short: "list the QEMU versions that were tested, on this host or for this release", Args: commands.NothingMore,
 		RunE: func(*cobra.Command, []string) error {
 			site, err := t.load()
 			if err != nil {
@@ -42,16 +42,16 @@ func (p Program) qemuTestCommand(v *verbs, t *target) *cobra.Command {
 	var machines []string
 	var kernel compattest.Kernel
 	c := &cobra.Command{Use: "test PROGRAM", Short: "move a test guest between this host's QEMU and another point release", Args: commands.AtMost("PROGRAM"),
-		Long: `PROGRAM is the other QEMU: its qemu-system-x86_64, or Debian's package of it, as
-` + "`apt-get download qemu-system-x86=VERSION`" + ` fetches it. Nothing is installed. The test guest
-is moved to and fro three times, for each machine type, in about a minute. If all goes well,
-running guests may move between hosts with the two from now on.
-It needs root and 800 MiB of free memory, and touches no guest.
+Long: `PROGRAM is the other QEMU: its qemu-system-x86_64 binary, or the Debian package from
+` + "`apt-get download qemu-system-x86=VERSION`" + `. Nothing is installed. For each machine type, a test
+guest is moved back and forth three times, which takes about a minute. If the test passes,
+running guests may then move between hosts with these two versions.
+The test needs root and 800 MiB of free memory, and does not affect other guests.
 
 Exit status: 0 running guests may move in both directions; 1 they may not.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return commands.Misuse("qemu test: say which PROGRAM is the other QEMU; see `%s`", commands.HelpOn(c, v.Prefix))
+				return commands.Misuse("qemu test: PROGRAM, the other QEMU, is missing; see `%s`", commands.HelpOn(c, v.Prefix))
 			}
 			site, err := t.load()
 			if err != nil {
@@ -72,13 +72,14 @@ Exit status: 0 running guests may move in both directions; 1 they may not.`,
 			keepOffGuests(site)
 			return v.testQEMU(c.Context(), o, machines, compat.FileIn(site.StateDir))
 		}}
-	c.Flags().StringSliceVar(&machines, "machine", nil, "machine `type` of guests; can be repeated; default: those of the site file's guests")
+	c.Flags().StringSliceVar(&machines, "machine", nil, "machine `type` to test; can be repeated; default: the types of the configured guests")
 	c.Flags().StringVar(&kernel.Image, "kernel", "", "a Linux kernel's `file` for the test guest; default: this host's, in /boot")
-	c.Flags().StringVar(&kernel.Modules, "modules", "", "the `folder` of its modules; default: this host's, in /lib/modules")
+	c.Flags().StringVar(&kernel.Modules, "modules", "", "the `folder` with that kernel's modules; default: this host's, in /lib/modules")
 	return c
 }
 
-// keepOffGuests' own CPUs. Without them, or where this host is not known, the kernel shares the CPUs.
+// keepOffGuests keeps this process off the CPUs that are reserved for guests. It does nothing if there are none, or if
+// this machine cannot be identified.
 func keepOffGuests(site config.Site) {
 	if name, err := doctor.Identify(site); err == nil {
 		self, _ := site.Host(name)
@@ -86,7 +87,7 @@ func keepOffGuests(site config.Site) {
 	}
 }
 
-// testQEMU with each machine type, and keep the records.
+// testQEMU runs the migration test for each machine type and adds the results to file.
 func (v *verbs) testQEMU(ctx context.Context, o compattest.Options, machines []string, file string) error {
 	here, err := compattest.HostKernel()
 	if err != nil {
@@ -101,7 +102,7 @@ func (v *verbs) testQEMU(ctx context.Context, o compattest.Options, machines []s
 	_, noImage := os.Stat(o.Kernel.Image)
 	_, noModules := os.Stat(o.Kernel.Modules)
 	if err := cmp.Or(noImage, noModules); err != nil {
-		return commands.Misuse("the test guest wants a Linux kernel (%v): say --kernel FILE and --modules FOLDER", err)
+		return commands.Misuse("the test guest needs a Linux kernel (%v): pass --kernel FILE and --modules FOLDER", err)
 	}
 	tested, failed := []compat.Record{}, error(nil)
 	for _, o.Machine = range machines {

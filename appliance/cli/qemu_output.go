@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/vm/compat"
 )
 
-// PrintPointReleases of QEMU between which running guests move, a line for each direction.
+// PrintPointReleases prints the results of migration tests between QEMU point releases, one line for each direction.
 func PrintPointReleases(s *output.Screen, list []compat.Record) {
 	if len(list) == 0 {
 		s.Printf("no move between two point releases of QEMU was tested: `bumpless qemu test PROGRAM`\n")

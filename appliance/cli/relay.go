@@ -19,7 +19,7 @@ import (
 	"bumpless/migrate/relay"
 )
 
-// relayFlags are the options of `bumpless relay`, and of the verbs below it.
+// relayFlags holds the options of `bumpless relay` and its subcommands.
 type relayFlags struct {
 	relay.Options
 	file string // the configuration file
@@ -27,25 +27,25 @@ type relayFlags struct {
 
 func (r *relayFlags) add(f *pflag.FlagSet) {
 	r.Options = relay.Defaults()
-	f.StringVar(&r.file, "config", "", "read flags from this `file` too: a line each, as `peer = 10.0.2.2`; the command line wins")
+	f.StringVar(&r.file, "config", "", "also read flags from this `file`, one on each line, such as `peer = 10.0.2.2`; the command line takes precedence")
 	f.StringVar(&r.Peer, "peer", "", "the relay at the other site: `host` or host:port")
-	f.StringVar(&r.PeerName, "peer-name", "", "the `name` in its certificate; default: that of --peer")
-	f.StringVar(&r.Listen, "listen", r.Listen, "where the peer connects: `address`:port")
-	f.IntVar(&r.Intercept, "intercept", r.Intercept, "the `port` of this host to which the rule redirects migrations")
+	f.StringVar(&r.PeerName, "peer-name", "", "the `name` in the peer's certificate; default: the host of --peer")
+	f.StringVar(&r.Listen, "listen", r.Listen, "the `address`:port on which to accept the peer's connections")
+	f.IntVar(&r.Intercept, "intercept", r.Intercept, "the local `port` to which the nftables rule redirects migrations")
 	f.StringSliceVar(&r.Hosts, "hosts", nil, "hypervisors at the other site, `addresses` or networks; default: the peer's own address")
-	f.StringSliceVar(&r.Serve, "serve", nil, "`addresses` or networks here that the peer may reach; default: this host's own")
-	f.StringSliceVar(&r.Ports, "ports", r.Ports, "`ports` of migrations; the default is libvirt's and Proxmox's")
-	f.StringSliceVar(&r.Forward, "forward", nil, "`LISTEN=TARGET`: carry what connects to LISTEN here to TARGET there, without any rule")
-	f.BoolVar(&r.Transparent, "transparent", false, "this is a router between the hypervisors: it needs tproxy and keeps their addresses")
+	f.StringSliceVar(&r.Serve, "serve", nil, "local `addresses` or networks that the peer may reach; default: this host's own")
+	f.StringSliceVar(&r.Ports, "ports", r.Ports, "`ports` that migrations use; the default covers libvirt and Proxmox")
+	f.StringSliceVar(&r.Forward, "forward", nil, "`LISTEN=TARGET`: forward connections from LISTEN here to TARGET at the other site, without an nftables rule")
+	f.BoolVar(&r.Transparent, "transparent", false, "run on a router between the hypervisors and preserve their addresses; needs tproxy")
 	f.IntVar(&r.Connections, "connections", r.Connections, "`number` of parallel connections for data, 1 to 64")
 	f.IntVar(&r.MemoryMiB, "memory-mib", r.MemoryMiB, "memory for all migrations together, in `MiB`")
-	f.IntVar(&r.RateMbitPerS, "rate-mbit", 0, "send at most so many `Mbit/s`; 0: what the path carries")
-	f.IntVar(&r.ReserveMbitPerS, "reserve-mbit", 0, "keep so many `Mbit/s` of --rate-mbit for this host's other traffic")
-	f.DurationVar(&r.MaxStop, "max-stop", 0, "roll a migration back whose guest is stopped for longer, as `300ms`; 0: never")
-	f.StringVar(&r.Status, "status-socket", r.Status, "the `path` at which `bumpless relay status` asks")
+	f.IntVar(&r.RateMbitPerS, "rate-mbit", 0, "maximum send rate in `Mbit/s`; 0 means no limit")
+	f.IntVar(&r.ReserveMbitPerS, "reserve-mbit", 0, "`Mbit/s` of --rate-mbit to reserve for this host's other traffic")
+	f.DurationVar(&r.MaxStop, "max-stop", 0, "roll a migration back if its guest is stopped for longer than this, such as `300ms`; 0 means never")
+	f.StringVar(&r.Status, "status-socket", r.Status, "`path` of the unix socket for `bumpless relay status`")
 }
 
-// load the configuration file, and check that there is a peer.
+// load reads the configuration file, if there is one, and checks that a peer is set.
 func (r *relayFlags) load(c *cobra.Command) error {
 	if r.file != "" {
 		b, err := os.ReadFile(r.file)
@@ -57,12 +57,13 @@ func (r *relayFlags) load(c *cobra.Command) error {
 		}
 	}
 	if r.Peer == "" {
-		return commands.Misuse("relay: say --peer HOST, the relay at the other site")
+		return commands.Misuse("relay: pass --peer HOST, the relay at the other site")
 	}
 	return nil
 }
 
-// setFlags that the command line does not have to what a configuration file says.
+// setFlags sets flags from the text of a configuration file. Flags that were given on the command line keep their
+// values.
 func setFlags(c *cobra.Command, file, text string) error {
 	given := map[string]bool{}
 	c.Flags().Visit(func(f *pflag.Flag) { given[f.Name] = true })
@@ -93,16 +94,16 @@ func (p Program) relayCommand(v *verbs, t *target) *cobra.Command {
 	var r relayFlags
 	var install bool
 	level, format := "info", "text"
-	c := &cobra.Command{Use: "relay --peer HOST", Short: "make live migrations of libvirt, QEMU and Proxmox to another site fast; needs nothing else of Bumpless", Args: commands.NothingMore,
-		Long: `One runs at each site, with the other one as its --peer. Neither hypervisor nor guest is
-changed. ` + "`bumpless pki pair DIR HERE THERE`" + ` makes the two certificates; --cert names this
-host's, with its key and ca.crt beside it.`,
+	c := &cobra.Command{Use: "relay --peer HOST", Short: "speed up libvirt, QEMU and Proxmox live migrations to another site; works standalone", Args: commands.NothingMore,
+Long: `Run one relay at each site, with the other relay as its --peer. Hypervisors and guests need no
+changes. ` + "`bumpless pki pair DIR HERE THERE`" + ` creates the two certificates. --cert names this
+host's certificate; its key and ca.crt must be in the same folder.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := r.load(c); err != nil {
 				return err
 			}
 			if t.cert == "" {
-				return commands.Misuse("relay: say --cert FILE, this host's certificate (`bumpless pki pair DIR HERE THERE` makes two)")
+				return commands.Misuse("relay: pass --cert FILE, this host's certificate (`bumpless pki pair DIR HERE THERE` creates one for each relay)")
 			}
 			handler, err := p.logTo(level, format)
 			if err != nil {
@@ -114,7 +115,7 @@ host's, with its key and ca.crt beside it.`,
 			return relay.Run(c.Context(), r.Options, install)
 		}}
 	r.add(c.PersistentFlags())
-	c.Flags().BoolVar(&install, "install", false, "set the nftables rule that redirects migrations, and take it back at the end (root)")
+	c.Flags().BoolVar(&install, "install", false, "install the nftables rule that redirects migrations, and remove it on exit (needs root)")
 	c.Flags().StringVar(&level, "log-level", level, "debug, info, warn or error")
 	c.Flags().StringVar(&format, "log-format", format, "text or json")
 	c.AddCommand(v.relayStatusCommand(&r), v.relayRulesCommand(&r))
@@ -122,7 +123,7 @@ host's, with its key and ca.crt beside it.`,
 }
 
 func (v *verbs) relayStatusCommand(r *relayFlags) *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "the migrations that leave this host: progress, rates, the guest's stop, what was saved", Args: commands.NothingMore,
+	return &cobra.Command{Use: "status", Short: "show the outgoing migrations: progress, rates, guest downtime and saved traffic", Args: commands.NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), commands.CallWait)
 			defer cancel()
@@ -136,7 +137,7 @@ func (v *verbs) relayStatusCommand(r *relayFlags) *cobra.Command {
 
 func (v *verbs) relayRulesCommand(r *relayFlags) *cobra.Command {
 	var remove bool
-	c := &cobra.Command{Use: "rules", Short: "the nftables rule that has migrations go through the relay, for `nft -f -`", Args: commands.NothingMore,
+	c := &cobra.Command{Use: "rules", Short: "print the nftables rule that redirects migrations to the relay, for `nft -f -`", Args: commands.NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if remove {
 				return relay.RemoveRules()
@@ -150,6 +151,6 @@ func (v *verbs) relayRulesCommand(r *relayFlags) *cobra.Command {
 			}
 			return v.Answer("relay", "rules", text, func() { v.Screen.Print(text) })
 		}}
-	c.Flags().BoolVar(&remove, "remove", false, "take back what a `bumpless relay --install` has set that was killed")
+	c.Flags().BoolVar(&remove, "remove", false, "remove the rule that a killed `bumpless relay --install` has left behind")
 	return c
 }

@@ -17,19 +17,19 @@ import (
 
 func (v *verbs) screenCommand() *cobra.Command {
 	listen := "127.0.0.1:5900"
-	c := &cobra.Command{Use: "screen GUEST", Short: "a guest's screen, for a VNC viewer on this machine; Ctrl-C ends it", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "The viewer connects to this program, which reaches the guest's host over the site's TLS.\nWhen the guest moves the viewer is disconnected, and connects again. While it runs, every\nuser of this machine reaches the screen.",
+	c := &cobra.Command{Use: "screen GUEST", Short: "forward a guest's screen to a VNC viewer on this machine, until Ctrl-C", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
+		Long: "The viewer connects to this program, which connects to the guest's host over TLS. When the guest\nmoves, the viewer is disconnected and must reconnect. While this command runs, every user of\nthis machine can reach the screen.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, commands.AGuest); err != nil {
 				return err
 			}
 			return v.serveScreen(c.Context(), api.GuestNameRequest{Guest: args[0]}, listen)
 		}}
-	c.Flags().StringVar(&listen, "listen", listen, "`address` for the viewer; port 0: a free one")
+	c.Flags().StringVar(&listen, "listen", listen, "`address` to listen on for the viewer; port 0 picks a free port")
 	return c
 }
 
-// serveScreen to viewers until ctx ends.
+// serveScreen accepts VNC viewers at address and connects them to the guest's screen until ctx ends.
 func (v *verbs) serveScreen(ctx context.Context, r api.GuestNameRequest, address string) error {
 	client, err := v.Open()
 	if err != nil {
@@ -40,14 +40,14 @@ func (v *verbs) serveScreen(ctx context.Context, r api.GuestNameRequest, address
 		defer cancel()
 		return api.OpenScreen.Open(ctx, client, r)
 	}
-	first, err := open() // a refusal is told now, not to the viewer
+	first, err := open() // report a refusal to the user before a viewer connects
 	if err != nil {
 		return err
 	}
 	first.Close()
 	l, err := net.Listen("tcp", address)
 	if err != nil {
-		return fmt.Errorf("screen: %w; say another address with --listen", err)
+		return fmt.Errorf("screen: %w; pass another address with --listen", err)
 	}
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	if err := v.Answer("screen", "address", l.Addr().String(), func() {
@@ -72,7 +72,7 @@ func (v *verbs) serveScreen(ctx context.Context, r api.GuestNameRequest, address
 			if err != nil {
 				telling.Lock()
 				defer telling.Unlock()
-				v.Screen.Printf("a viewer was sent away: %v\n", err)
+				v.Screen.Printf("a viewer could not be connected: %v\n", err)
 				return
 			}
 			defer context.AfterFunc(ctx, func() { guest.Close() })()

@@ -48,6 +48,6 @@ cluster. After that, FILE is not read again: use ` + "`bumpless config edit` or 
 			})
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "replace the configuration that this host has saved; the cluster's replaces it again")
+	c.Flags().BoolVar(&force, "force", false, "replace the configuration that this host has saved; the cluster's configuration later overrides it")
 	return c
 }

@@ -19,10 +19,10 @@ import (
 	"bumpless/migrate/link"
 )
 
-// target is the daemon that a command line talks to.
+// target holds the global flags that select the daemon to connect to.
 type target struct {
 	program Program
-	ctx     context.Context // of the command line, which the target is for
+	ctx     context.Context // context of the current command
 
 	socket, site, hostFile, host string
 	cert, key, ca                string
@@ -30,13 +30,13 @@ type target struct {
 
 func (t *target) addFlags(root *cobra.Command) error {
 	f := root.PersistentFlags()
-	f.StringVar(&t.socket, "socket", "", "talk to the daemon at this unix `path`")
+	f.StringVar(&t.socket, "socket", "", "connect to the daemon at this unix socket `path`")
 	f.StringVar(&t.site, "site", "", "a site `file`, on a machine that is not a host of the site; default $BUMPLESS_SITE")
 	f.StringVar(&t.hostFile, "host-file", "", "this host's local `file`; default $BUMPLESS_HOST_FILE, then "+config.DefaultHostFile)
-	f.StringVar(&t.host, "host", "", "talk to the daemon of the host `name` by mutual TLS; default: this host's own, by its socket")
-	f.StringVar(&t.cert, "cert", "", "your certificate's `file`")
-	f.StringVar(&t.key, "key", "", "its key's `file`; default: that of --cert, ending in .key")
-	f.StringVar(&t.ca, "ca", "", "the site's authority's `file`; default ca.crt in the site's pki_dir")
+	f.StringVar(&t.host, "host", "", "connect to the host with this `name` by mutual TLS; default: the local daemon's socket")
+	f.StringVar(&t.cert, "cert", "", "your certificate `file`")
+	f.StringVar(&t.key, "key", "", "your private key `file`; default: the --cert path with the extension .key")
+	f.StringVar(&t.ca, "ca", "", "the site's CA certificate `file`; default ca.crt in the site's pki_dir")
 	return root.RegisterFlagCompletionFunc("host", t.hosts)
 }
 
@@ -78,10 +78,10 @@ func (t *target) local() (config.Local, error) {
 	})
 }
 
-// open chooses the daemon: --socket, this host's own socket, or --host by TLS.
+// open returns a client for the selected daemon: at --socket, at --host by TLS, or else at this host's own socket.
 func (t *target) open() (api.Conn, error) {
 	if t.socket != "" && t.host != "" {
-		return nil, commands.Misuse("say --socket or --host, not both")
+		return nil, commands.Misuse("pass --socket or --host, not both")
 	}
 	if t.socket != "" {
 		return rpc.NewLocalClient(t.socket), nil
@@ -107,10 +107,10 @@ func (t *target) at(host string) (*rpc.Client, error) {
 		return nil, commands.Misuse("no host %q in %s, there are %s", host, t.source(), strings.Join(named(site), ", "))
 	}
 	if t.cert == "" {
-		return nil, commands.Misuse("host %s wants your certificate: say --cert FILE (`bumpless pki operator` makes one)", h.Name)
+		return nil, commands.Misuse("host %s needs your certificate: pass --cert FILE (`bumpless pki operator` creates one)", h.Name)
 	}
 	if strings.HasSuffix(t.cert, ".key") {
-		return nil, commands.Misuse("--cert %s: --cert wants the .crt (its key is found beside it, or named by --key)", t.cert)
+		return nil, commands.Misuse("--cert %s: pass the .crt file; its key is read from the same folder, or from --key", t.cert)
 	}
 	files := link.Files{Cert: t.cert, Key: cmp.Or(t.key, strings.TrimSuffix(t.cert, ".crt")+".key"), CA: cmp.Or(t.ca, site.PKIDir+"/ca.crt")}
 	tlsConfig, err := terminal.Interruptible(t.ctx, files.Load)
@@ -123,7 +123,7 @@ func (t *target) at(host string) (*rpc.Client, error) {
 	return rpc.NewClient(h.Name, h.Addresses, h.APIPort, tlsConfig).WithFiles(files.Cert, files.CA), nil
 }
 
-// hosts completes --host.
+// hosts returns the shell completions for --host.
 func (t *target) hosts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	site, err := t.local()
 	if err != nil {

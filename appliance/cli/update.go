@@ -12,14 +12,14 @@ import (
 	"bumpless/image/bundle"
 )
 
-// updatePatience with a single thing that is waited for: a host that is on trial has
-// five minutes to become healthy, and may start several times.
+// updatePatience is the timeout of one update step. A new version has five minutes to become healthy, and the host may
+// boot it several times.
 const updatePatience = 20 * time.Minute
 
 func (p Program) updateCommand(v *verbs, t *target) *cobra.Command {
 	var status, dryRun, again bool
-	c := &cobra.Command{Use: "update [BUNDLE]", Short: "bring the site's appliances to a new version, one host at a time", Args: commands.AtMost("BUNDLE"),
-		Long: "Each host is emptied, updated, restarted and taken back into service before the next\none's turn. The update stops at the first surprise; the same command goes on where it\nstopped. Guests keep running. It wants --cert of an ENGINEER or INSTALLER who may\ndrain, so ENGINEER.",
+	c := &cobra.Command{Use: "update [BUNDLE]", Short: "update the site's appliances to a new version, one host at a time", Args: commands.AtMost("BUNDLE"),
+		Long: "Each host is drained, updated, rebooted and returned to service before the next host starts.\nGuests keep running. The update stops at the first unexpected condition; run the same command\nagain to continue. It needs --cert with the role ENGINEER, because it both drains and installs.",
 		RunE: func(c *cobra.Command, args []string) error {
 			run, err := t.update(v, args, again)
 			if err != nil {
@@ -41,20 +41,21 @@ func (p Program) updateCommand(v *verbs, t *target) *cobra.Command {
 			}
 			return v.Answer("update", "updated", run.Version, func() { v.Screen.Printf("every host runs version %s\n", run.Version) })
 		}}
-	c.Flags().BoolVar(&status, "status", false, "say which versions the hosts have, and do nothing")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "say what would come next, and do nothing")
-	c.Flags().BoolVar(&again, "retry", false, "also on hosts that have given this version up")
+	c.Flags().BoolVar(&status, "status", false, "show the versions on each host, and change nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the next step, but change nothing")
+	c.Flags().BoolVar(&again, "retry", false, "also install on hosts that have rolled this version back before")
 	return c
 }
 
-// update of the site with a bundle; without one it can only look.
+// update prepares an update with the bundle file in args. Without a bundle, the result can only read the hosts'
+// versions.
 func (t *target) update(v *verbs, args []string, again bool) (*update.Run, error) {
 	site, err := t.load()
 	if err != nil {
 		return nil, err
 	}
 	r := &update.Run{Clients: map[string]api.Conn{}, Site: site, Again: again, Patience: updatePatience, Tell: func(step update.Step) {
-		_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) }) // the last answer tells how it ended
+		_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) }) // the final result reports the outcome
 	}}
 	for _, h := range site.Hosts {
 		if r.Clients[h.Name], err = t.at(h.Name); err != nil {
@@ -68,8 +69,8 @@ func (t *target) update(v *verbs, args []string, again bool) (*update.Run, error
 	if err != nil {
 		return nil, err
 	}
-	r.Bundle = f // read until the program ends
-	// Each host proves the signature by the keys that it trusts.
+	r.Bundle = f // stays open until the program exits
+	// The signature is not checked here: each host verifies it with the keys that it trusts.
 	m, err := bundle.Peek(f)
 	r.Version = m.Version
 	return r, err

@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/cli/update"
 )
 
-// PrintVersions of each host.
+// PrintVersions prints one line with the installed versions of each host.
 func PrintVersions(s *output.Screen, site update.Site) {
 	for _, h := range site.Hosts {
 		text := h.Problem
@@ -23,7 +23,7 @@ func PrintVersions(s *output.Screen, site update.Site) {
 
 func describeVersions(v api.Versions) string {
 	text := "runs " + v.Running
-	for _, part := range [][2]string{{"good", v.Good}, {"before it", v.Previous}, {"on trial", v.Trial}, {"given up", strings.Join(v.Refused, ", ")}, {"last run ended by", v.Ended}} {
+	for _, part := range [][2]string{{"good", v.Good}, {"previous", v.Previous}, {"on trial", v.Trial}, {"rolled back", strings.Join(v.Refused, ", ")}, {"last run ended by", v.Ended}} {
 		if part[1] != "" {
 			text += fmt.Sprintf(", %s %s", part[0], part[1])
 		}

@@ -15,18 +15,18 @@ import (
 	"bumpless/appliance/cli/terminal"
 )
 
-// verifyCommand needs no daemon: an auditor has the records and the authority's certificate.
+// verifyCommand returns `drill verify`. It needs no daemon, only the exported records and the CA certificate.
 func (v *verbs) verifyCommand(t *target) *cobra.Command {
 	page := ""
-	c := &cobra.Command{Use: "verify FILE..", Short: "check exported records offline: signatures, and that none is missing", Args: cobra.ArbitraryArgs,
-		Long: "The site's authority is --ca, or ca.crt in the site's pki_dir. `-` is standard input.\nStatus 1 when a record was changed, is missing, or was signed by one host only.",
+	c := &cobra.Command{Use: "verify FILE..", Short: "verify exported records offline: check their signatures, and that none is missing", Args: cobra.ArbitraryArgs,
+		Long: "The CA certificate is --ca, or ca.crt in the site's pki_dir. `-` reads standard input.\nThe exit status is 1 if a record was changed, is missing, or was signed by only one host.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("drill verify: FILE is missing; `%srecords export > FILE` makes one", v.Prefix)
 			}
 			return v.verify(t, args, page)
 		}}
-	c.Flags().StringVar(&page, "html", "", "write a page for an auditor into this `file`, too")
+	c.Flags().StringVar(&page, "html", "", "also write an HTML report for an auditor to this `file`")
 	return c
 }
 
@@ -35,7 +35,7 @@ func (v *verbs) verify(t *target, files []string, page string) error {
 	if ca == "" {
 		site, err := t.local()
 		if err != nil {
-			return fmt.Errorf("the site's authority is not known, say --ca FILE: %w", err)
+			return fmt.Errorf("the site's CA is not known; pass --ca FILE: %w", err)
 		}
 		ca = filepath.Join(site.PKIDir, "ca.crt")
 	}
@@ -88,7 +88,7 @@ func writePage(path string, r audit.Report, ca string) error {
 	if err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
-	checked := fmt.Sprintf("Checked on %s against the authority in %s.", time.Now().Format("2006-01-02 15:04 MST"), filepath.Base(ca))
+	checked := fmt.Sprintf("Checked on %s against the CA in %s.", time.Now().Format("2006-01-02 15:04 MST"), filepath.Base(ca))
 	if err := errors.Join(audit.Page(f, r, checked), f.Close()); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}

@@ -1,5 +1,4 @@
-// Package apitest helps to test whatever talks to a daemon: a daemon that answers from memory,
-// and expected output in files.
+// Package apitest supports tests of API clients. It provides a fake daemon and comparison with golden files.
 package apitest
 
 import (
@@ -16,17 +15,17 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Daemon notes what it is asked, and plays progress that was written down.
+// Daemon is a fake daemon. It records each request and returns canned responses.
 type Daemon struct {
 	mu      sync.Mutex
-	Asked   []string             // VERB ROLE{REQUEST}, one for each call
-	Refuse  error                // answers every order and question
-	Known   *api.Status          // nil: Site
-	Defined *api.GuestDefinition // answers Definition; nil: one with a name only
-	Stays   int                  // guests that a drain leaves
+	Asked   []string // one entry for each call, in the form NAME ROLE{REQUEST}
+	Refuse  error // if not nil, the error that every request returns
+	Known   *api.Status // the response of Status; nil means Site
+	Defined *api.GuestDefinition // the response of Definition; nil means a minimal definition
+	Stays   int // the number of guests that a drain cannot move
 	Plays   []api.Progress
 	Hosts   []api.HostHealth
-	// Hold makes Progress wait for its context after it has played.
+	// Hold makes Progress block until its context ends, after it has sent the lines in Plays.
 	Hold bool
 }
 
@@ -67,7 +66,7 @@ func (f *Daemon) Register(mux *api.Mux) {
 	api.Handle(mux, api.ApproveDrill, f.ApproveDrill)
 }
 
-// accepts registers handlers that note the request under the name of its route. plan is a line of the response.
+// accepts registers handlers that record each request under its route name. plan is a line of the response.
 func accepts[In any](f *Daemon, mux *api.Mux, plan string, endpoints ...api.Endpoint[In, api.Accepted]) {
 	for _, e := range endpoints {
 		api.Handle(mux, e, func(_ context.Context, by api.Caller, r In) (api.Accepted, error) {
@@ -100,14 +99,14 @@ func (f *Daemon) note(verb string, by api.Caller, r any) error {
 	return f.Refuse
 }
 
-// All that was asked, in order.
+// All returns every recorded request, oldest first.
 func (f *Daemon) All() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]string(nil), f.Asked...)
 }
 
-// Last that was asked, "" for nothing.
+// Last returns the newest recorded request, or "" if there is none.
 func (f *Daemon) Last() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,7 +116,7 @@ func (f *Daemon) Last() string {
 	return f.Asked[len(f.Asked)-1]
 }
 
-// Site is what Status answers.
+// Site is the default response of Status.
 var Site = api.Status{
 	Site: "north", Host: "host-a", Leader: "host-b", Index: 41, LeaseLeftS: 2.5, Alarms: []api.Alarm{}, FailoverDelayS: 10.01, FailoverDelay: "waiting period 10.01s = lease 3s + ...",
 	Redundancy: api.Redundancy{Reasons: []api.RedundancyReason{
@@ -249,10 +248,10 @@ func (f *Daemon) Type(_ context.Context, by api.Caller, r api.TypeRequest) (api.
 	return api.Nothing{}, f.note("type", by, r)
 }
 
-// MovedResult is what a gateway tells of a move that ended well.
+// MovedResult is the JSON result that a gateway reports for a successful move.
 const MovedResult = `{"outcome":"moved","policy":"bumpless","budget_ms":300,"estimate_ms":28.5,"stop_ms":31.25,"total_s":4.5,"link_bytes":12300000,"ram_bytes":2147483648,"digest_equal":true,"passes":3,"parts":{}}`
 
-// Drained is what a daemon tells of a drain that moves one guest.
+// Drained returns the progress lines of a drain that moves one guest.
 func Drained() []api.Progress {
 	line := func(phase string) api.Progress {
 		return api.Progress{AtMs: 1, Move: "main1-4", Guest: "main1", From: "host-a", To: "host-b", Phase: phase}
@@ -272,13 +271,13 @@ func Drained() []api.Progress {
 	return append(list, end, api.Progress{AtMs: 2, From: "host-a", Phase: "maintenance", Final: true, Reason: "host host-a runs no guest and can be switched off; no other host may fail until it is back"})
 }
 
-// RefusedMove is what a daemon tells of a move that its gateway refused.
+// RefusedMove returns the progress lines of a move that the gateway refused.
 func RefusedMove() []api.Progress {
 	return []api.Progress{{AtMs: 1, Move: "main1-4", Guest: "main1", From: "host-a", To: "host-b", Phase: "finished", Outcome: "refused",
 		Reason: "needs 1.4x the link, or a budget of 84 ms", Final: true}}
 }
 
-// EndedMove is what a daemon tells of a move that ended so, with its gateway's figures.
+// EndedMove returns the progress lines of a move with the given outcome, reason and JSON gateway result.
 func EndedMove(outcome, reason, result string) []api.Progress {
 	p := RefusedMove()
 	p[0].Outcome, p[0].Reason, p[0].Result = outcome, reason, json.RawMessage(result)
@@ -290,7 +289,7 @@ func (f *Daemon) Records(_ context.Context, r api.RecordsRequest) ([]audit.Envel
 }
 
 func (f *Daemon) ApproveDrill(_ context.Context, by api.Caller, r api.ApproveRequest) (api.Accepted, error) {
-	return api.Accepted{Text: "drill move main1, ordered by anna (OPERATOR), begins"}, f.note("drill/approve", by, r)
+	return api.Accepted{Text: "drill move main1, requested by anna (OPERATOR), begins"}, f.note("drill/approve", by, r)
 }
 
 func (f *Daemon) Note(_ context.Context, by api.Caller, r api.NoteRequest) (api.Accepted, error) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Golden compares with testdata/name; UPDATE=1 writes it.
+// Golden fails the test if got differs from the file testdata/name. With UPDATE=1 it rewrites the file first.
 func Golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)

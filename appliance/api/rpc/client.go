@@ -17,27 +17,25 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Client talks to one host's daemon, over any of its LANs.
+// Client sends requests to one host's daemon, over any of the host's LANs.
 type Client struct {
 	name  string
 	paths []*path
-	// For errors: the unix socket, "" for a host elsewhere; the caller's own
-	// certificate, and that of the authority, "" where there is no need to name them.
+	// These paths appear in error messages. socket is "" for a remote host. cert and ca are the caller's certificate
+	// and the CA certificate, and may be "".
 	socket, cert, ca string
 }
 
 const (
-	// hedgeAfter: a request without an answer goes out once more after that long, over
-	// the next path. A LAN that works answers in a few milliseconds, or in a hundred on a
-	// host whose CPUs are taken.
+	// hedgeAfter is how long the client waits for a response before it sends a duplicate over the next path. A working
+	// LAN responds in a few milliseconds, or in 100 ms if the host's CPUs are busy.
 	hedgeAfter = 200 * time.Millisecond
-	// attemptsPerPath bounds the copies of a request. The later ones are for links that
-	// come and go: TCP repeats what was lost more and more rarely, a new connection begins
-	// at once.
+	// attemptsPerPath limits the duplicates of a request. The later attempts help on flapping links: TCP backs off its
+	// retransmissions, but a new connection starts immediately.
 	attemptsPerPath = 4
 )
 
-// NewClient makes a client for a host by its addresses, LAN A first.
+// NewClient returns a client for the named host. addresses lists the host's IP addresses, LAN A first.
 func NewClient(host string, addresses []string, port int, config *tls.Config) *Client {
 	config = config.Clone()
 	config.ServerName = host
@@ -48,8 +46,8 @@ func NewClient(host string, addresses []string, port int, config *tls.Config) *C
 	return c
 }
 
-// WithElection makes the client as patient as the site's hosts are slow: election is how long
-// a living leader may be silent.
+// WithElection scales the delay before a duplicate request to the site's Raft election timeout, so that the client
+// waits longer for slow hosts. It returns c.
 func (c *Client) WithElection(election time.Duration) *Client {
 	for _, p := range c.paths {
 		p.hedge = max(hedgeAfter, election/4)
@@ -57,13 +55,13 @@ func (c *Client) WithElection(election time.Duration) *Client {
 	return c
 }
 
-// WithFiles names the files of the certificates, for errors.
+// WithFiles sets the certificate file names that error messages show. It returns c.
 func (c *Client) WithFiles(cert, ca string) *Client {
 	c.cert, c.ca = cert, ca
 	return c
 }
 
-// NewLocalClient talks to this host's daemon over its unix socket.
+// NewLocalClient returns a client for this host's daemon at the given unix socket.
 func NewLocalClient(socket string) *Client {
 	return &Client{name: "this host", socket: socket, paths: []*path{through(func(ctx context.Context) (net.Conn, error) {
 		var d net.Dialer
@@ -72,22 +70,21 @@ func NewLocalClient(socket string) *Client {
 }
 
 // NewLocalClientAs is NewLocalClient for a front end that runs as root and has authenticated its user. The daemon
-// authorises and logs each request as one of that user.
+// authorises and logs each request as a request of that user.
 func NewLocalClientAs(socket string, user api.Caller) *Client {
 	c := NewLocalClient(socket)
 	c.paths[0].onBehalfOf = url.Values{"name": {user.Name}, "role": {user.Role}}.Encode()
 	return c
 }
 
-// NewAbsentClient stands for a host that the site file does not have: no call
-// reaches it.
+// NewAbsentClient returns a client for a host that is not in the configuration. Every call fails.
 func NewAbsentClient(host string) *Client {
 	return &Client{name: host, paths: []*path{through(func(context.Context) (net.Conn, error) {
-		return nil, errors.New("this host's site file does not have it: put the same file on every host")
+		return nil, errors.New("that host is not in this host's configuration; check `bumpless config show`")
 	})}}
 }
 
-// through is a path without TLS.
+// through returns a path that connects with dial and uses no TLS.
 func through(dial func(context.Context) (net.Conn, error)) *path {
 	client := &http.Client{Transport: &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
@@ -96,7 +93,7 @@ func through(dial func(context.Context) (net.Conn, error)) *path {
 	return &path{url: "http://bumpless/v1/", hedge: hedgeAfter, http: client, urgent: client, followed: client}
 }
 
-// Paths says how each path to the host does.
+// Paths returns the status of each network path to the host.
 func (c *Client) Paths() (list []api.PathStatus) {
 	for _, p := range c.paths {
 		list = append(list, p.status())
@@ -104,7 +101,7 @@ func (c *Client) Paths() (list []api.PathStatus) {
 	return list
 }
 
-// Uses tells whether the daemon has proved itself by the certificate with that serial number.
+// Uses reports whether the daemon has authenticated with the certificate that has this serial number.
 func (c *Client) Uses(serial string) bool {
 	return slices.ContainsFunc(c.paths, func(p *path) bool {
 		p.mu.Lock()
@@ -113,7 +110,7 @@ func (c *Client) Uses(serial string) bool {
 	})
 }
 
-// inOrder are the paths, those first whose last exchange completed.
+// inOrder returns the paths, starting with those whose last exchange completed.
 func (c *Client) inOrder() (list []*path) {
 	var suspected []*path
 	for _, p := range c.paths {
@@ -126,8 +123,8 @@ func (c *Client) inOrder() (list []*path) {
 	return append(list, suspected...)
 }
 
-// Ping tries each path by itself, all at a time, so that the next request goes over one
-// that works. It returns the first answer; it fails when no path has one before ctx ends.
+// Ping probes all paths concurrently, so that the next request uses a working path. It returns the first response, or
+// an error if no path responds before ctx ends.
 func (c *Client) Ping(ctx context.Context) (api.Pong, error) {
 	type outcome struct {
 		answer
@@ -159,9 +156,9 @@ func (c *Client) Ping(ctx context.Context) (api.Pong, error) {
 	return pong, c.unreached(api.PeerPing.Route, errors.Join(errs...))
 }
 
-// ask sends a request over the best path, and over the others too when no answer comes
-// soon. The first answer counts; connections that did not answer are dropped. The
-// server carries the copies of a request out once (see replays).
+// ask sends a request over the best path, and sends duplicates over the other paths if the response is late. It returns
+// the first response and drops the connections that did not respond. The server handles the duplicates only once (see
+// replays).
 func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -186,7 +183,7 @@ func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer
 	send()
 	hedge := time.NewTicker(paths[0].patience())
 	defer hedge.Stop()
-	errs := make([]error, len(paths)) // the first of each path
+	errs := make([]error, len(paths)) // the first error of each path
 	for {
 		select {
 		case o := <-outcomes:
@@ -210,7 +207,7 @@ func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer
 	}
 }
 
-// refused is the error in an answer, nil when there is none.
+// refused returns the error that a response carries, or nil if the request succeeded.
 func (c *Client) refused(route *api.Route, a answer) error {
 	if a.status == http.StatusOK {
 		return nil

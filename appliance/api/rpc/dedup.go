@@ -8,16 +8,14 @@ import (
 )
 
 const (
-	// replayFor is how long the answer to a request is kept for its copies: longer than
-	// any client sends them.
+	// replayFor is how long a response is cached for duplicates of its request. No client sends duplicates for longer.
 	replayFor = 2 * api.CallTimeout
-	// maxReplays bounds the kept answers. Hosts ask some ten times a second.
+	// maxReplays limits the number of cached responses. Hosts send about ten requests a second.
 	maxReplays = 4096
 )
 
-// replays lets a request that comes several times, over several LANs, be carried out
-// once: each copy gets the same answer. So an order for a move is as safe to repeat as a
-// question.
+// replays caches responses, so that a request that arrives over several LANs is handled only once. Each duplicate gets
+// the same response. This makes every request, even a move, safe to repeat.
 type replays struct {
 	mu    sync.Mutex
 	known map[string]*replay
@@ -31,8 +29,8 @@ type replay struct {
 	err  error
 }
 
-// once carries do out for the first request with this key; "" stands for a request that
-// has no copies.
+// once calls do for the first request with this key, and returns the same result for its duplicates. An empty key
+// bypasses the cache.
 func (r *replays) once(key string, do func() ([]byte, error)) ([]byte, error) {
 	if key == "" {
 		return do()
@@ -52,7 +50,7 @@ func (r *replays) once(key string, do func() ([]byte, error)) ([]byte, error) {
 	return one.out, one.err
 }
 
-// begin remembers a request, and forgets old ones.
+// begin adds a cache entry for key and evicts old entries.
 func (r *replays) begin(key string) *replay {
 	if r.known == nil {
 		r.known = map[string]*replay{}

@@ -14,13 +14,13 @@ import (
 	"bumpless/appliance/api"
 )
 
-// unreached says why a daemon did not answer, and what the caller can look at.
+// unreached wraps a connection error with its likely cause and a remedy.
 func (c *Client) unreached(route *api.Route, err error) error {
 	switch {
 	case c.socket != "" && errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("only root may use %s: be root, or say --host NAME --cert FILE", c.socket)
+		return fmt.Errorf("only root may use %s: run as root, or pass --host NAME --cert FILE", c.socket)
 	case c.socket != "" && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)):
-		return fmt.Errorf("the daemon of this host does not answer (%s): systemctl status bumpless; or ask another: --host NAME --cert FILE", c.socket)
+		return fmt.Errorf("the daemon of this host does not answer (%s): check `systemctl status bumpless`, or ask another host with --host NAME --cert FILE", c.socket)
 	}
 	if mistrust := c.mistrust(err); mistrust != nil {
 		return mistrust
@@ -28,20 +28,19 @@ func (c *Client) unreached(route *api.Route, err error) error {
 	return fmt.Errorf("%s on %s: %w", route.Name, c.name, err)
 }
 
-// mistrust is about certificates that one side did not take from the other, nil
-// when that was not it.
+// mistrust returns a descriptive error if either side rejected the other's certificate, and nil otherwise.
 func (c *Client) mistrust(err error) error {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
-		return fmt.Errorf("%s's certificate is not of %s: is --ca this site's?", c.name, cmp.Or(c.ca, "the site's authority"))
+		return fmt.Errorf("%s's certificate is not signed by %s: check that --ca names this site's CA", c.name, cmp.Or(c.ca, "the site's CA"))
 	}
 	var failed *tls.CertificateVerificationError
 	if errors.As(err, &failed) {
-		return fmt.Errorf("%s's certificate is not taken: %w", c.name, failed.Err)
+		return fmt.Errorf("%s's certificate is rejected: %w", c.name, failed.Err)
 	}
-	// The other side's alert (RFC 8446, 6.2) is a type that crypto/tls keeps to
-	// itself. A client has no certificate to show when its own is of none of the
-	// authorities that the server names.
+	// crypto/tls does not export the type of the peer's alert (RFC 8446, 6.2), so match its text. The alert
+	// "certificate required" also means a wrong CA: a client sends no certificate unless it is signed by a CA that the
+	// server lists.
 	var alert *net.OpError
 	if !errors.As(err, &alert) || alert.Op != "remote error" {
 		return nil
@@ -49,10 +48,10 @@ func (c *Client) mistrust(err error) error {
 	mine, said := cmp.Or(c.cert, "this certificate"), strings.TrimPrefix(alert.Err.Error(), "tls: ")
 	switch said {
 	case "certificate required", "unknown certificate authority":
-		return fmt.Errorf("%s does not take %s: it is not of this site's authority", c.name, mine)
+		return fmt.Errorf("%s rejects %s: it is not signed by this site's CA", c.name, mine)
 	}
 	if !strings.Contains(said, "certificate") {
 		return nil
 	}
-	return fmt.Errorf("%s does not take %s: %s", c.name, mine, said)
+	return fmt.Errorf("%s rejects %s: %s", c.name, mine, said)
 }

@@ -18,47 +18,46 @@ import (
 	"bumpless/migrate/link"
 )
 
-// path is one way to a daemon: an address of it, or its socket.
+// path is one route to a daemon: one of its IP addresses, or its unix socket.
 type path struct {
-	address string // "ip:port", "" of a socket
+	address string // "ip:port", or "" for a unix socket
 	url     string
 	// onBehalfOf is the value of callerHeader, or "" to send none.
 	onBehalfOf string
-	// Each kind of request has connections of its own, and waits for no other kind: urgent
-	// ones, answers that are followed for as long as they last, and all else.
+	// Ordinary requests, urgent requests and long-lived responses (watches and streams) have separate connection pools,
+	// so that they never wait for each other.
 	http, urgent, followed *http.Client
 
-	// hedge is how long an answer may take at least before a copy of the request goes out.
+	// hedge is the minimum time to wait for a response before a duplicate of the request is sent.
 	hedge time.Duration
 
 	mu      sync.Mutex
 	state   api.PathStatus
-	last    time.Time // of the last exchange that completed
-	suspect bool      // another path is to be preferred
-	serial  string    // of the daemon's certificate, "" before the first answer
+	last    time.Time // when the last exchange completed
+	suspect bool // prefer another path
+	serial  string // of the daemon's certificate; "" before the first response
 }
 
-// answer to a request, whole.
+// answer is a complete HTTP response.
 type answer struct {
 	status int
-	text   string // of the status
+	text   string // the status line, such as "200 OK"
 	body   []byte
-	serial string // of the answering daemon's certificate, "" of a socket
+	serial string // of the daemon's certificate; "" over a unix socket
 }
 
-// requestID marks the copies of one request, see replays.
+// requestID is the HTTP header whose value all duplicates of a request share. See replays.
 const requestID = "Bumpless-Request"
 
 // callerHeader names the user for whom root sends a request over the unix socket, as a URL-encoded name and role.
 const callerHeader = "Bumpless-Caller"
 
-// maxAnswer bounds an answer that is not followed line by line, in bytes.
+// maxAnswer is the maximum size of a response in bytes. It does not apply to watches and streams.
 const maxAnswer = 16 * maxBody
 
-// connsPerPath bounds the connections to one address, those that are being made
-// included. Without a bound, hosts that are slow for a moment ask again by new
-// connections, whose handshakes keep them slow: three emulated servers made 90 a second
-// and never got to an answer.
+// connsPerPath limits the connections to one address, including those being established. Without a limit, clients retry
+// a slow host over new connections, whose TLS handshakes keep it slow: three emulated servers opened 90 connections a
+// second and never got a response.
 const connsPerPath = 8 * attemptsPerPath
 
 func newPath(address string, config *tls.Config) *path {
@@ -70,10 +69,10 @@ func newPath(address string, config *tls.Config) *path {
 		}}
 	}
 	return &path{address: address, url: "https://bumpless/v1/", hedge: hedgeAfter, state: api.PathStatus{Address: address},
-		http: client(connsPerPath), urgent: client(connsPerPath), followed: client(0)} // what is followed is asked for once
+		http: client(connsPerPath), urgent: client(connsPerPath), followed: client(0)} // watches and streams are never duplicated
 }
 
-// client for a request that has one answer.
+// client returns the connection pool for a request with a single response.
 func (p *path) client(route *api.Route) *http.Client {
 	if route.Urgent {
 		return p.urgent
@@ -85,7 +84,7 @@ func (p *path) post(ctx context.Context, client *http.Client, route *api.Route, 
 	return p.send(ctx, client, route, body, http.Header{requestID: {id}})
 }
 
-// upgrade asks for a stream.
+// upgrade sends a request to turn the connection into a byte stream.
 func (p *path) upgrade(ctx context.Context, route *api.Route, id string, body []byte) (*http.Response, error) {
 	return p.send(ctx, p.followed, route, body, http.Header{requestID: {id}, "Connection": {"Upgrade"}, "Upgrade": {streamProtocol}})
 }
@@ -102,14 +101,13 @@ func (p *path) send(ctx context.Context, client *http.Client, route *api.Route, 
 	response, err := client.Do(r)
 	var failed *url.Error
 	if errors.As(err, &failed) {
-		err = failed.Err // the HTTP client's words about methods and addresses help nobody
+		err = failed.Err // drop the HTTP method and URL, which mean nothing to a user
 	}
 	return response, err
 }
 
-// exchange sends a request and reads the whole answer. Only that shows that a path
-// works: on one that drops large frames, or all frames in one direction, a connection
-// may well be made.
+// exchange sends a request and reads the complete response. Only a complete response proves that a path works:
+// connecting can succeed on a path that drops large frames, or all frames in one direction.
 func (p *path) exchange(ctx context.Context, route *api.Route, id string, body []byte) (answer, error) {
 	type outcome struct {
 		answer
@@ -139,12 +137,11 @@ func (p *path) exchange(ctx context.Context, route *api.Route, id string, body [
 	return answer{}, err
 }
 
-// lateAnswers are waited for that many times as long as the usual ones, though nobody wants them any
-// more: a request that is given up takes its connection along, and the handshakes of new ones keep a
-// slow host slow.
+// lateAnswers is how many hedge intervals an abandoned request stays open. Cancelling a request closes its connection,
+// and the handshakes of new connections keep a slow host slow.
 const lateAnswers = 3
 
-// whole answer to a request.
+// whole sends a request and reads the response body, up to maxAnswer bytes.
 func (p *path) whole(ctx context.Context, route *api.Route, id string, body []byte) (answer, error) {
 	response, err := p.post(ctx, p.client(route), route, id, body)
 	if err != nil {
@@ -156,14 +153,13 @@ func (p *path) whole(ctx context.Context, route *api.Route, id string, body []by
 		a.serial = link.Serial(response.TLS.PeerCertificates[0].SerialNumber)
 	}
 	if a.body, err = io.ReadAll(io.LimitReader(response.Body, maxAnswer+1)); err == nil && len(a.body) > maxAnswer {
-		err = fmt.Errorf("the answer is longer than %d bytes", maxAnswer)
+		err = fmt.Errorf("the response is longer than %d bytes", maxAnswer)
 	}
 	return a, err
 }
 
-// note the outcome of an exchange that began then. One that was silent may have been
-// given up too early: another path is preferred, and no more is said. That stays so when its
-// answer comes late.
+// note records the outcome of an exchange that started at began. silent means that the caller gave up, possibly too
+// early: the path then loses preference but is not reported as down. A late response does not restore the preference.
 func (p *path) note(began time.Time, a answer, err error, silent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -180,11 +176,9 @@ func (p *path) note(began time.Time, a answer, err error, silent bool) {
 	}
 }
 
-// patience is how long an answer may take before a copy of the request goes out: more on
-// a path whose last answer took long. The copies of a request that was only slow end with
-// their connections, and new ones cost a busy host the time that it does not have. It is
-// bounded, since a path that was slow once may be dead now: a request for a lease has to go
-// out over the other LAN soon enough.
+// patience returns how long to wait for a response before sending a duplicate. It grows if the last response was slow,
+// because duplicates need new connections, which add load to a busy host. It is capped, because a slow path may have
+// failed since, and a lease request must reach the other LAN in time.
 func (p *path) patience() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -198,7 +192,7 @@ func (p *path) suspected() bool {
 	return p.suspect
 }
 
-// ping tries this path alone, and says what came back.
+// ping probes only this path and returns the response. Any error marks the path as down.
 func (p *path) ping(ctx context.Context) (answer, error) {
 	a, err := p.exchange(ctx, api.PeerPing.Route, "", []byte("{}"))
 	if err != nil {

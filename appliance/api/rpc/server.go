@@ -23,18 +23,18 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Bounds of a request.
+// Limits of a request.
 const (
 	maxBody       = 1 << 20
-	headerWait    = 15 * time.Second // handshake included, which takes a host without CPU time long
+	headerWait    = 15 * time.Second // includes the TLS handshake, which is slow on an overloaded host
 	idleWait      = 60 * time.Second
 	maxHeader     = 16 << 10
 	maxPerRequest = "the request is longer than 1 MiB"
 )
 
-// Server answers on any number of listeners.
+// Server serves the API on any number of listeners.
 type Server struct {
-	host    string // whose daemon this is
+	host    string // name of this host
 	http    *http.Server
 	mux     *api.Mux
 	replays replays
@@ -42,8 +42,8 @@ type Server struct {
 	now     func() time.Time
 }
 
-// complaints of package http go to the log. A client that was answered over another LAN
-// drops its connection: that is nothing to warn of.
+// complaints passes the errors of package http to the logger. Dropped connections get the debug level, because a client
+// drops its connection whenever another LAN responds first.
 type complaints struct{ log *slog.Logger }
 
 func (c complaints) Write(b []byte) (int, error) {
@@ -55,8 +55,8 @@ func (c complaints) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Revoking makes the server refuse certificates of which revoked says so, also on
-// connections that were made before. To be called before Serve.
+// Revoking makes the server reject every certificate for which revoked returns true, even on existing connections. Call
+// it before Serve.
 func (s *Server) Revoking(revoked func(serial string) bool) { s.revoked = revoked }
 
 type callerKey struct{}
@@ -78,8 +78,8 @@ func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
 	return s
 }
 
-// Serve answers on a listener until Close: TLS with config, or a unix socket
-// when config is nil.
+// Serve accepts connections on l until Close is called. It uses TLS with config, or expects a unix socket if config is
+// nil.
 func (s *Server) Serve(l net.Listener, config *tls.Config) error {
 	if config != nil {
 		config = config.Clone()
@@ -93,11 +93,11 @@ func (s *Server) Serve(l net.Listener, config *tls.Config) error {
 	return fmt.Errorf("serve the control API on %s: %w", l.Addr(), err)
 }
 
-// Close ends all connections.
+// Close closes all listeners and connections.
 func (s *Server) Close() error { return s.http.Close() }
 
-// identify finds out who is on a unix socket, by the kernel's word. Over TLS
-// the certificate says it later, when the handshake is done.
+// identify adds the caller of a unix socket connection to ctx, using SO_PEERCRED. TLS callers are identified later, by
+// their certificate.
 func (s *Server) identify(ctx context.Context, c net.Conn) context.Context {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
@@ -114,7 +114,7 @@ func (s *Server) identify(ctx context.Context, c net.Conn) context.Context {
 	if cred.Uid != 0 && int(cred.Uid) != os.Getuid() {
 		return ctx
 	}
-	// Root on the host may do anything to it anyway.
+	// Root gets the role ENGINEER, because root already has full control of the host.
 	return context.WithValue(ctx, callerKey{}, api.Caller{Name: userName(cred.Uid) + "@" + s.host, Role: api.Engineer})
 }
 
@@ -122,7 +122,7 @@ func userName(uid uint32) string {
 	if uid == 0 {
 		return "root"
 	}
-	return fmt.Sprintf("uid-%d", uid) // the daemon's own, in a test
+	return fmt.Sprintf("uid-%d", uid) // tests run the daemon as an ordinary user
 }
 
 func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
@@ -130,7 +130,7 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 		return onBehalfOf(c, r.Header.Get(callerHeader))
 	}
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the caller has not proved who it is"}
+		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the caller is not authenticated"}
 	}
 	leaf := r.TLS.PeerCertificates[0]
 	subject := leaf.Subject
@@ -158,21 +158,21 @@ func onBehalfOf(root api.Caller, header string) (api.Caller, error) {
 	return user, nil
 }
 
-// valid refuses a revoked certificate, and a person's outside its dates. A host's dates
-// do not count: its guests depend on it, and clocks are wrong at times.
+// valid returns an error if the certificate is revoked, or if a user's certificate is outside its validity period. The
+// dates of a host's certificate are ignored, because its guests depend on it and clocks can be wrong.
 func (s *Server) valid(c api.Caller, leaf *x509.Certificate) error {
 	const day = "2006-01-02 15:04 MST"
 	serial, now := link.Serial(leaf.SerialNumber), s.now()
-	clock := fmt.Sprintf("the clock of %s says %s", s.host, now.UTC().Format(day))
+	clock := fmt.Sprintf("the clock of %s shows %s", s.host, now.UTC().Format(day))
 	switch {
 	case s.revoked(serial):
 		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s with the serial number %s is revoked", c.Name, serial)}
 	case c.Role == api.HostRole:
 		return nil
 	case now.After(leaf.NotAfter):
-		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s ended on %s, and %s: make a new one (`bumpless pki operator`), or set the clock right", c.Name, leaf.NotAfter.UTC().Format(day), clock)}
+		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s expired on %s, and %s: issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name, leaf.NotAfter.UTC().Format(day), clock)}
 	case now.Before(leaf.NotBefore):
-		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s begins on %s, and %s: set the clock right", c.Name, leaf.NotBefore.UTC().Format(day), clock)}
+		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s is not valid before %s, and %s: correct the clock", c.Name, leaf.NotBefore.UTC().Format(day), clock)}
 	}
 	return nil
 }
@@ -209,7 +209,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(response) // the caller went away
+		_, _ = w.Write(response) // fails only if the caller has disconnected
 	case api.KindWatch:
 		serveWatch(w, r, session, route, request)
 	case api.KindStream:
@@ -238,10 +238,10 @@ func duplicateKey(c api.Caller, route *api.Route, r *http.Request) string {
 	return c.Role + " " + c.Name + " " + route.Name + " " + id
 }
 
-// failedCode marks an error on the wire that is a failure and no refusal.
+// failedCode is the error code on the wire for a failure, as opposed to a refusal.
 const failedCode = "failed"
 
-// fail answers with the error; a Refusal keeps its code.
+// fail writes err as an HTTP error response. A Refusal keeps its code.
 func fail(w http.ResponseWriter, err error) {
 	var refusal *api.Refusal
 	status := http.StatusConflict
@@ -256,5 +256,5 @@ func fail(w http.ResponseWriter, err error) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(refusal) // the caller went away
+	_ = json.NewEncoder(w).Encode(refusal) // fails only if the caller has disconnected
 }

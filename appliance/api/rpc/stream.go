@@ -16,16 +16,15 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Some of what hosts send each other is no answer but a stream of bytes both ways: a guest's
-// disk, an image. It begins as any other request, with the same rights, and the connection
-// then is the stream's (RFC 9110, 7.8: Upgrade).
-
+// streamProtocol is the value of the Upgrade header (RFC 9110, 7.8) for a bidirectional byte stream, such as a guest's
+// disk or an image. A stream starts as an ordinary request with the same authorisation, and then takes over the
+// connection.
 const streamProtocol = "bumpless-stream"
 
-// ByteStream between two daemons.
+// ByteStream is a bidirectional byte stream between two daemons.
 type ByteStream struct {
 	io.ReadWriteCloser
-	// Socket under it, for its pace. The zero value where there is none, as in tests.
+	// Socket is the underlying socket, for rate limiting. It is the zero value if there is none, as in tests.
 	Socket link.Conn
 }
 
@@ -56,7 +55,7 @@ func serveStream(w http.ResponseWriter, r *http.Request, session *api.Session, r
 	serve(taken{Conn: conn, in: buffered})
 }
 
-// taken is a connection whose first bytes the HTTP server may have read.
+// taken is a hijacked connection. It reads through the HTTP server's buffer, which may hold the first bytes.
 type taken struct {
 	net.Conn
 	in io.Reader
@@ -64,7 +63,7 @@ type taken struct {
 
 func (t taken) Read(b []byte) (int, error) { return t.in.Read(b) }
 
-// closed is a stream that never began.
+// closed is an already closed stream. A handler gets it if the upgrade fails.
 type closed struct{}
 
 func (closed) Read([]byte) (int, error)  { return 0, io.EOF }
@@ -105,12 +104,12 @@ func (c *Client) openStream(ctx context.Context, route *api.Route, body []byte, 
 		errs = append(errs, err)
 	}
 	if len(errs) == 0 {
-		errs = append(errs, errors.New("it has no address in a LAN"))
+		errs = append(errs, errors.New("the host has no LAN address"))
 	}
 	return ByteStream{}, c.unreached(route, errors.Join(errs...))
 }
 
-// indexOf a path among the host's addresses: LAN A, LAN B, station bus.
+// indexOf returns the position of p among the host's addresses: LAN A, LAN B, station bus.
 func (c *Client) indexOf(p *path) int {
 	for i, one := range c.paths {
 		if one == p {
@@ -138,7 +137,7 @@ func (c *Client) openStreamOver(ctx context.Context, p *path, route *api.Route, 
 	both, ok := response.Body.(io.ReadWriteCloser)
 	if !ok {
 		response.Body.Close()
-		return ByteStream{}, errors.New("the connection cannot be written to")
+		return ByteStream{}, errors.New("the upgraded connection is not writable")
 	}
 	s := ByteStream{ReadWriteCloser: both}
 	if t, is := under.(*tls.Conn); is {
@@ -152,7 +151,7 @@ func (c *Client) openStreamOver(ctx context.Context, p *path, route *api.Route, 
 	return s, nil
 }
 
-// Join passes bytes both ways until one side ends, and closes both.
+// Join copies bytes between a and b in both directions until either side ends. It then closes both.
 func Join(a, b io.ReadWriteCloser) {
 	ended := make(chan struct{}, 2)
 	pass := func(to, from io.ReadWriteCloser) {

@@ -36,7 +36,7 @@ func serveWatch(w http.ResponseWriter, r *http.Request, session *api.Session, ro
 		send(frame{Line: line})
 		return nil
 	})
-	switch refusal, refused := err.(*api.Refusal); { // a wrapped refusal is one part of a failure, whose text must stay
+	switch refusal, refused := err.(*api.Refusal); { // no errors.As: a wrapped refusal must keep its full text
 	case r.Context().Err() != nil: // the response is incomplete, whatever the handler returned
 	case err == nil:
 		send(frame{End: true})

@@ -11,10 +11,11 @@ import (
 	"bumpless/appliance/api"
 )
 
-// completeWait bounds completion: a shell, and a person, waits for it.
+// completeWait limits the daemon request of a tab completion, because the user is waiting.
 const completeWait = 2 * time.Second
 
-// Complete offers names that the daemon knows, for each argument in turn.
+// Complete returns a completion function that offers names from the daemon's status. each has one function for each
+// positional argument.
 func (v *Verbs) Complete(each ...func(api.Status) []string) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= len(each) {
@@ -38,14 +39,13 @@ func (v *Verbs) Complete(each ...func(api.Status) []string) cobra.CompletionFunc
 	}
 }
 
-// Completions of the last word of a line that is being typed at the serial console:
-// commands, flags and the names that the daemon knows.
+// Completions returns the commands, flags and names that complete the last of words at the serial console.
 func Completions(ctx context.Context, backend api.Conn, words []string) (list []string) {
 	var out bytes.Buffer
 	Run(ctx, backend, &out, append([]string{"__completeNoDesc"}, words...))
 	for found := range strings.Lines(out.String()) {
 		found = strings.TrimSpace(found)
-		if strings.HasPrefix(found, ":") { // cobra's directive: the end
+		if strings.HasPrefix(found, ":") { // cobra's directive line ends the list
 			break
 		}
 		if strings.HasPrefix(found, words[len(words)-1]) {

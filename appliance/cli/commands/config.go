@@ -12,7 +12,7 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-// configCommand has the subcommands that need no file. The command line adds `apply` and `edit`.
+// configCommand returns `config` with the subcommands that need no file. Package cli adds `apply` and `edit`.
 func (v *Verbs) configCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "config",

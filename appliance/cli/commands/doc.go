@@ -7,15 +7,15 @@
 //
 // # Exit status
 //
-//	0 done   1 failed, or no longer followed   2 the command is not understood   3 refused, or a guest stays
+//	0 done   1 failed or interrupted   2 usage error   3 refused, or a guest cannot be moved
 //
 // # JSON
 //
 // With --json everything on standard output is JSON, one object on each line:
 //
-//	{"version":1,"command":VERB,KIND:VALUE}
+//	{"version":1,"command":COMMAND,KIND:VALUE}
 //
-// KIND says what VALUE is; the types are those of package api, and Result:
+// KIND names the type of VALUE. The types are defined in package api, except for output.Result:
 //
 //	status        Status           of `status`
 //	guests        [Guest]          of `guests`
@@ -26,9 +26,9 @@
 //	fences        [Fence]          of `fence`
 //	health        [HostHealth]     of `health`
 //	streams       [GuestStreams]   of `streams`
-//	accepted      Accepted         of an order; the only line with --dry-run or --no-wait
-//	progress      Progress         of an order that is followed, one on each line; of `drill` DrillLine
-//	result        Result           the last line of an order that was followed
+//	accepted      Accepted         of a request that changes the site; the only line with --dry-run or --no-wait
+//	progress      Progress         of a move or drain, one on each line; of `drill`: DrillLine
+//	result        Result           the last line of a move or drain
 //	help          string           of `help`
 //	release       string           of `version`
 //	check         object           of `check`: file, site, hosts, guests, failover_delay, failover_delay_s, notes
@@ -38,22 +38,22 @@
 //	snapshots     []Snapshot       of `guest snapshots`
 //	snapshot      SnapshotDone     of `guest snapshot`, `guest restore` and `guest remove-snapshot`
 //	definition    object           of `guest export`: GuestDefinition; of `guest import`: text, notes
-//	notes         [Note]           of `guest add` and `guest clone`, before accepted: what became of elements of the file, or the old guest
+//	notes         [Note]           of `guest add` and `guest clone`, before accepted: how the source was converted
 //	line          ConsoleLine      of `console`, one on each line
-//	address       string           of `screen`: where a VNC viewer finds it
+//	address       string           of `screen`: the address for a VNC viewer
 //	latency       [latency.CPU]    of `latency`
 //	tested        [compat.Record]  of `qemu test` and `qemu list`
 //	relay         object           of `relay status`: peer, connections, migrations with their progress and outcome
 //	rules         string           of `relay rules`: for `nft -f -`
-//	report        object           of `doctor`: site, host, findings (check, severity, what, why, do), the worst first;
+//	report        object           of `doctor`: site, host, findings (the worst first);
 //	                               of `drill verify`: audit.Report
 //	records       [audit.Record]  of `records`
 //	record        audit.Record    of `records show`
-//	certificate   string           of `pki`: the file that was made
-//	revocations   string           of `pki`: the list that relays read
-//	person        object           of `pki password`: name, role, password (its hash), for the site file
+//	certificate   string           of `pki`: the file that was created
+//	revocations   string           of `pki`: the revocation list for relays
+//	person        object           of `pki password`: name, role and password hash, for the configuration
 //	hosts         [update.Host]    of `update --status`: versions of each host
-//	step          update.Step      of `update`: what begins, one on each line; with --dry-run what would come next
+//	step          update.Step      of `update`: each step as it starts; with --dry-run the next step
 //	updated       string           the last line of `update`: the version that every host runs
 //	error         {code,text}      the only or last line; code is "usage", "failed" or
 //	                               the code of a refusal: `help refusals` lists them

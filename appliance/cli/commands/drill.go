@@ -12,17 +12,17 @@ import (
 )
 
 func (v *Verbs) drillCommand() *cobra.Command {
-	c := &cobra.Command{Use: "drill", Short: "try on the running site that it does what it promises; a signed record is kept", Args: cobra.ArbitraryArgs, RunE: v.Family,
-		Long: "Refused unless redundancy is whole and each guest's partner is heard. `--dry-run` shows what\nwould happen, and the limits. Those that stop guests need the role ENGINEER.\n\nOn the command line, `drill verify --ca FILE --html PAGE FILE..` checks exported records offline."}
+	c := &cobra.Command{Use: "drill", Short: "test the running site by injecting a fault, and keep a signed record", Args: cobra.ArbitraryArgs, RunE: v.Family,
+		Long: "A drill is refused unless the site is fully redundant and each guest's partner is publishing.\n`--dry-run` shows the steps and the limits. Drills that stop guests need the role ENGINEER.\n\nOn the command line, `drill verify --ca FILE --html PAGE FILE..` checks exported records offline."}
 	for _, k := range []struct {
 		use, about string
 		names      func(api.Status) []string
 	}{
-		{"move GUEST", "the guest moves to another server and back", GuestNames},
-		{"link HOST", "each LAN of the host is down for 10 s, one at a time", ServerNames},
-		{"failover GUEST", "the guest's copy is killed, and started anew", GuestNames},
-		{"power HOST", "the host's fence device switches it off, and on again", ServerNames},
-		{"hang HOST", "the host's watchdog is not petted, and resets it", ServerNames},
+		{"move GUEST", "move the guest to another server and back", GuestNames},
+		{"link HOST", "take each LAN of the host down for 10 s, one at a time", ServerNames},
+		{"failover GUEST", "kill the guest's instance and check that it is restarted", GuestNames},
+		{"power HOST", "switch the host off and on again through its fence device", ServerNames},
+		{"hang HOST", "stop petting the host's watchdog, so that it resets the host", ServerNames},
 	} {
 		c.AddCommand(v.drillKind(k.use, k.about, k.names))
 	}
@@ -30,14 +30,14 @@ func (v *Verbs) drillCommand() *cobra.Command {
 	return c
 }
 
-// approveCommand is for the second person, where the site demands one.
+// approveCommand returns `drill approve`, for sites that require a second user to approve each drill.
 func (v *Verbs) approveCommand() *cobra.Command {
 	var o OrderFlags
 	var r api.ApproveRequest
-	c := &cobra.Command{Use: "approve ID", Short: "approve a drill that another person has ordered, where drill_approval_s demands it", Args: AtMost("ID")}
+	c := &cobra.Command{Use: "approve ID", Short: "approve another user's drill (required if drill_approval_s is set)", Args: AtMost("ID")}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return Misuse("drill approve: ID is missing; `%sdrill` tells it to who orders one, and `%sstatus` shows it on the same host", v.Prefix, v.Prefix)
+			return Misuse("drill approve: ID is missing; `%sdrill` prints it for the requester, and `%sstatus` shows it on the same host", v.Prefix, v.Prefix)
 		}
 		r.ID, r.DryRun = args[0], o.DryRun
 		return v.Order(c.Context(), "drill", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
@@ -45,7 +45,7 @@ func (v *Verbs) approveCommand() *cobra.Command {
 			return a, api.ProgressRequest{}, err
 		})
 	}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would begin, and approve nothing")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show which drill would start, but do not approve it")
 	return c
 }
 
@@ -53,7 +53,7 @@ func (v *Verbs) drillKind(use, about string, names func(api.Status) []string) *c
 	var r api.DrillRequest
 	var target string
 	c := &cobra.Command{Use: use, Short: about, ValidArgsFunction: v.Complete(names)}
-	_, _ = fmt.Sscan(use, &r.Kind, &target) // both are there
+	_, _ = fmt.Sscan(use, &r.Kind, &target) // use always has two words
 	c.Args = AtMost(target)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := v.Need(c, args, Argument{target, names}); err != nil {
@@ -62,13 +62,13 @@ func (v *Verbs) drillKind(use, about string, names func(api.Status) []string) *c
 		r.Target = args[0]
 		return v.drill(c.Context(), r)
 	}
-	c.Flags().StringVar(&r.Reason, "reason", "", fmt.Sprintf("why, for the record; a `text` of at most %d bytes", replicated.MaxText))
-	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, and do nothing")
-	c.Flags().BoolVar(&r.Force, "force", false, "although a guest that stops has no partner (role ENGINEER)")
+	c.Flags().StringVar(&r.Reason, "reason", "", fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, but change nothing")
+	c.Flags().BoolVar(&r.Force, "force", false, "run the drill even if it stops a guest that has no partner (role ENGINEER)")
 	return c
 }
 
-// drill orders one and follows it. It goes on when nobody does.
+// drill starts a drill and prints its progress. The drill continues if the command is interrupted.
 func (v *Verbs) drill(ctx context.Context, r api.DrillRequest) error {
 	b, err := v.Open()
 	if err != nil {
@@ -87,7 +87,7 @@ func (v *Verbs) drill(ctx context.Context, r api.DrillRequest) error {
 	})
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("no longer followed; the drill goes on, see `%srecords`", v.Prefix)
+		return fmt.Errorf("stopped following; the drill continues, see `%srecords`", v.Prefix)
 	case err != nil || told != nil:
 		return errors.Join(err, told)
 	case last.Outcome != "passed" && last.Outcome != "planned":

@@ -14,28 +14,28 @@ const (
 	Failed  = 1
 	Misused = 2
 	Refused = 3
-	Warned  = 4 // of doctor
+	Warned  = 4 // doctor, health and latency found warnings
 )
 
-// misuse is a command that is not understood. Its text says what would be.
+// misuse is a usage error. Its text describes the correct usage.
 type misuse struct{ text string }
 
 func (m *misuse) Error() string { return m.text }
 
-// Misuse is the error of a command that is not understood.
+// Misuse returns a usage error, which gives the exit status Misused.
 func Misuse(format string, args ...any) error { return &misuse{fmt.Sprintf(format, args...)} }
 
-// Refuse makes a refusal of the command line's own, with a code as the daemon's have.
+// Refuse returns a refusal that the client itself has decided. It uses the same codes as the daemon.
 func Refuse(code, format string, args ...any) error {
 	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// Ended is an order whose end has been shown already.
+// Ended is the error of a command that has already printed its result and only needs to set the exit status.
 type Ended struct{ Status int } // the exit status
 
 func (e *Ended) Error() string { return fmt.Sprintf("exit status %d", e.Status) }
 
-// verdict of an error: the exit status, and what --json says of it.
+// verdict returns the exit status for err, and the error object that --json prints.
 func verdict(err error) (int, api.Refusal) {
 	var m *misuse
 	var r *api.Refusal

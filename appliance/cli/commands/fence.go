@@ -11,8 +11,8 @@ import (
 )
 
 func (v *Verbs) fenceCommand() *cobra.Command {
-	c := &cobra.Command{Use: "fence", Short: "the fence devices, read now: whether each can be used, and the power of its host", Args: NothingMore,
-		Long: "A fence device (a BMC, a power strip) tells the other hosts that a silent one is off, so that\nits guests are started elsewhere at once and not after the waiting period. It is read from\nthe host that answers.",
+	c := &cobra.Command{Use: "fence", Short: "read each host's fence device: its power state, and whether it is usable", Args: NothingMore,
+		Long: "A fence device (a BMC or a power strip) proves that an unreachable host is off. Its guests then\nfail over immediately, without the failover delay. The host that answers this command reads\nthe devices.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				list, err := api.ListFences.Call(ctx, b, api.Nothing{})
@@ -22,15 +22,15 @@ func (v *Verbs) fenceCommand() *cobra.Command {
 				return v.Answer("fence", "fences", list, func() { output.PrintFences(v.Screen, list) })
 			})
 		}}
-	c.Flags().Bool("status", true, "read every device; there is nothing else to do so far")
+	c.Flags().Bool("status", true, "read every device (currently the only action)")
 	return c
 }
 
 func (v *Verbs) confirmOffCommand() *cobra.Command {
 	var o OrderFlags
 	var yes bool
-	c := &cobra.Command{Use: "confirm-off HOST", Short: "say that a silent host is switched off or unplugged: its guests are started elsewhere", Args: AtMost("HOST"),
-		Long:              "Needed where no fence device can tell, for guests that run on when their host is isolated.\nGo and look first: if the host runs, its guests run twice. Role ENGINEER.",
+	c := &cobra.Command{Use: "confirm-off HOST", Short: "confirm that an unreachable host is powered off, so that its guests fail over", Args: AtMost("HOST"),
+		Long:              "Use it for guests that keep running on an isolated host, if no fence device can prove that the\nhost is off. Check the host on site first: if it is still running, its guests will run twice.\nNeeds the role ENGINEER.",
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, AServer); err != nil {
@@ -48,17 +48,17 @@ func (v *Verbs) confirmOffCommand() *cobra.Command {
 			})
 		}}
 	o.Add(c, false)
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask back: the host has been looked at, and is off")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation; you have checked that the host is off")
 	return c
 }
 
-// confirm asks back, with what would happen, where somebody can answer.
+// confirm shows what confirm-off would do and asks the user to confirm. It fails if the session is not interactive.
 func (v *Verbs) confirm(ctx context.Context, r api.HostRequest) error {
 	if v.Ask == nil || v.JSON {
-		return Misuse("confirm-off cannot ask back here: say --yes once you have seen that host %s is off", r.Host)
+		return Misuse("confirm-off needs confirmation: pass --yes once you have seen that host %s is off", r.Host)
 	}
 	r.DryRun = true
-	question := fmt.Sprintf("If it runs, these guests run twice. Have you seen that host %s is off?", r.Host)
+	question := fmt.Sprintf("If the host is still running, these guests will run twice. Have you seen that host %s is off?", r.Host)
 	return v.askBack(ctx, "confirm-off", question, r.Host, func(ctx context.Context, b api.Conn) (api.Accepted, error) {
 		return api.ConfirmOff.Call(ctx, b, r)
 	})

@@ -12,30 +12,29 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-// CallWait bounds a question or an order; followWait is the time between two
-// looks at the log.
+// CallWait is the timeout of one request. followWait is the interval at which commands poll the daemon.
 const (
 	CallWait   = 30 * time.Second
 	followWait = time.Second
 )
 
-// Verbs are the operator's grammar, for one command.
+// Verbs holds the connection, the output and the options that the commands share during one invocation.
 type Verbs struct {
-	// Open reaches the daemon; it is called once a command is understood.
+	// Open connects to the daemon. It is called only after the command line has been parsed.
 	Open   func() (api.Conn, error)
 	Screen *output.Screen
-	JSON   bool // print JSON, one object on a line
-	// Machine: commands may look at the machine that they are typed on; not at the serial console.
+	JSON   bool // print JSON, one object on each line
+	// Machine is true if commands may inspect the local machine. It is false at the serial console.
 	Machine bool
-	// Prefix of a command in advice: "bumpless " on the command line.
+	// Prefix precedes the commands that messages suggest. It is "bumpless " on the command line.
 	Prefix string
 	// In is the input of an interactive command. It is nil at the serial console, which reads command lines itself.
 	In io.Reader
-	// Ask a person at the terminal; nil where nobody can be asked.
+	// Ask prompts the user at the terminal and returns the answer. It is nil if the session is not interactive.
 	Ask func(ctx context.Context, question string) (string, error)
 }
 
-// Call runs do with the backend and a bounded time.
+// Call connects to the daemon and runs do with a timeout of CallWait.
 func (v *Verbs) Call(ctx context.Context, do func(context.Context, api.Conn) error) error {
 	b, err := v.Open()
 	if err != nil {
@@ -46,7 +45,7 @@ func (v *Verbs) Call(ctx context.Context, do func(context.Context, api.Conn) err
 	return do(ctx, b)
 }
 
-// Status asks for it; its lists are never null, for those who read JSON.
+// Status returns the daemon's status. Nil lists are replaced by empty ones, so that JSON output has no null.
 func (v *Verbs) Status(ctx context.Context, b api.Conn) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallWait)
 	defer cancel()
@@ -63,7 +62,7 @@ func (v *Verbs) Status(ctx context.Context, b api.Conn) (api.Status, error) {
 	return s, err
 }
 
-// Answer prints value as JSON, or with print.
+// Answer prints value as JSON if --json is set, and calls print otherwise.
 func (v *Verbs) Answer(command, kind string, value any, print func()) error {
 	if v.JSON {
 		return v.Screen.Emit(command, kind, value)
@@ -72,8 +71,8 @@ func (v *Verbs) Answer(command, kind string, value any, print func()) error {
 	return nil
 }
 
-// answerAsOf is Answer with the warning before it. There is nothing to print of a
-// site that is not known.
+// answerAsOf is like Answer, but first warns if the host's state may be stale. It does not call print if the host has
+// no cluster state yet.
 func (v *Verbs) answerAsOf(command string, s api.Status, kind string, value any, print func()) error {
 	if v.JSON {
 		return v.Screen.EmitAsOf(command, s, kind, value)
@@ -88,7 +87,7 @@ func (v *Verbs) answerAsOf(command string, s api.Status, kind string, value any,
 }
 
 func (v *Verbs) statusCommand() *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "the site as this host knows it: hosts, guests, lease, waiting period", Args: NothingMore,
+	return &cobra.Command{Use: "status", Short: "show the state of the site: redundancy, alarms, hosts and guests", Args: NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				s, err := v.Status(ctx, b)
@@ -101,8 +100,9 @@ func (v *Verbs) statusCommand() *cobra.Command {
 }
 
 func (v *Verbs) guestsCommand() *cobra.Command {
-	return &cobra.Command{Use: "guests", Short: "the guests: where they run, their budgets, moves in progress", Args: NothingMore,
-		RunE: func(c *cobra.Command, _ []string) error {
+	return &cobra.Command{Use: "guests", Short: "list the guests with their state, host and downtime budget", Args: NothingMore,
+Long: "STATE comes from the cluster state, so it is the same on every host: running, moving, paused,\nwaiting (for a host to start on), stopping or stopped. `streams` shows whether a running guest\npublishes on time.",
+RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				s, err := v.Status(ctx, b)
 				if err != nil {
@@ -114,8 +114,8 @@ func (v *Verbs) guestsCommand() *cobra.Command {
 }
 
 func (v *Verbs) explainCommand() *cobra.Command {
-	return &cobra.Command{Use: "explain [GUEST]", Short: "why a guest is where it is, and what would move it", Args: AtMost("GUEST"),
-		Long:              "Without GUEST it explains all of them. It names each host that cannot take the guest, with the\nreason, and what the guest waits for. It changes nothing.",
+	return &cobra.Command{Use: "explain [GUEST]", Short: "explain why a guest is on its host, and what would move it", Args: AtMost("GUEST"),
+		Long:              "Without GUEST it explains all guests, and shows how the failover delay is calculated. It lists\neach host that cannot take the guest, with the reason, and what the guest is waiting for.\nIt changes nothing.",
 		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			r := api.ExplainRequest{}
@@ -128,7 +128,7 @@ func (v *Verbs) explainCommand() *cobra.Command {
 					return err
 				}
 				list := []api.Explanation{}
-				if s.Index > 0 { // no guest is known by name before
+				if s.Index > 0 { // without cluster state, the host knows no guests
 					list, err = api.Explain.Call(ctx, b, r)
 				}
 				if err != nil {
@@ -140,15 +140,18 @@ func (v *Verbs) explainCommand() *cobra.Command {
 					}
 					for _, e := range list {
 						v.Screen.Printf("%s: %s\n", e.Guest, e.Text)
-					}
+}
+if r.Guest == "" && s.FailoverDelay != "" {
+v.Screen.Printf("%s\n", s.FailoverDelay)
+}
 				})
 			})
 		}}
 }
 
 func (v *Verbs) adviseCommand() *cobra.Command {
-	return &cobra.Command{Use: "advise", Short: "which guests should be moved now, and why", Args: NothingMore,
-		Long: "It shows each server's health and load, the hosts that were considered for a guest, and guests that\nno other host can take. It changes nothing. Which of the moves are made without an order, the site file\nsays under `automation`.",
+	return &cobra.Command{Use: "advise", Short: "recommend which guests to move now, and why", Args: NothingMore,
+		Long: "It shows each server's health and load, the candidate hosts for each guest, and the guests that\nno other host can take. It changes nothing. The `automation` section of the configuration\ndecides which of these moves are made automatically.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				a, err := api.Advise.Call(ctx, b, api.Nothing{})
@@ -165,8 +168,8 @@ func (v *Verbs) adviseCommand() *cobra.Command {
 }
 
 func (v *Verbs) streamsCommand() *cobra.Command {
-	return &cobra.Command{Use: "streams [GUEST]", Short: "GOOSE and Sampled Values of the guests: on time or not, as this host hears them", Args: AtMost("GUEST"),
-		Long:              "A guest is moved only while its partners are able to trip: each of their streams is on time, of\ngood quality, and neither simulated nor in test. Which streams: `guests[].streams` of the site file.",
+	return &cobra.Command{Use: "streams [GUEST]", Short: "show whether the guests' GOOSE and Sampled Values reach this host on time", Args: AtMost("GUEST"),
+		Long:              "A guest is moved only while its partners are able to trip: each of their streams must be on time,\nof good quality, and neither simulated nor in test mode. `guests[].streams` in the configuration\nlists the streams to monitor.",
 		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			r := api.StreamsRequest{}
@@ -186,7 +189,7 @@ func (v *Verbs) streamsCommand() *cobra.Command {
 func (v *Verbs) eventsCommand() *cobra.Command {
 	var after uint64
 	var follow bool
-	c := &cobra.Command{Use: "events", Short: "what was ordered and decided, from the replicated log", Args: NothingMore,
+	c := &cobra.Command{Use: "events", Short: "list the requests and decisions recorded in the cluster", Args: NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if follow {
 				return v.followEvents(c.Context(), after)
@@ -203,12 +206,12 @@ func (v *Verbs) eventsCommand() *cobra.Command {
 				})
 			})
 		}}
-	c.Flags().Uint64Var(&after, "after", 0, "only events after this `entry` of the log, 0 or more; the log keeps the newest 512")
-	c.Flags().BoolVar(&follow, "follow", false, "go on until interrupted")
+	c.Flags().Uint64Var(&after, "after", 0, "show only events after this Raft log `index`; the cluster keeps the newest 512")
+	c.Flags().BoolVar(&follow, "follow", false, "print new events until interrupted")
 	return c
 }
 
-// followEvents looks again and again until ctx ends.
+// followEvents polls for new events and prints them until ctx ends.
 func (v *Verbs) followEvents(ctx context.Context, after uint64) error {
 	b, err := v.Open()
 	if err != nil {
@@ -217,7 +220,7 @@ func (v *Verbs) followEvents(ctx context.Context, after uint64) error {
 	for {
 		list, err := api.ListEvents.Call(ctx, b, api.EventsRequest{After: after})
 		if ctx.Err() != nil {
-			return nil // the way to end it
+			return nil // an interrupt is the normal way to stop
 		}
 		if err != nil {
 			return err
@@ -236,7 +239,7 @@ func (v *Verbs) followEvents(ctx context.Context, after uint64) error {
 	}
 }
 
-// NothingMore refuses arguments.
+// NothingMore is the argument validator of commands that take no arguments.
 func NothingMore(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return Misuse("%s takes no argument, got %q", c.Name(), args)
@@ -244,17 +247,17 @@ func NothingMore(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// AtMost refuses more arguments than names.
+// AtMost returns an argument validator that allows at most one argument for each of names.
 func AtMost(names ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) > len(names) {
-			return Misuse("%s takes %v, got %q too", c.Name(), names, args[len(names):])
+			return Misuse("%s takes only %v; unexpected arguments %q", c.Name(), names, args[len(names):])
 		}
 		return nil
 	}
 }
 
-// Report shows an error and returns the exit status.
+// Report prints err and returns the exit status for it.
 func (v *Verbs) Report(command string, err error, errs *output.Screen) int {
 	var e *Ended
 	if errors.As(err, &e) {

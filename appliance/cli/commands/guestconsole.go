@@ -14,19 +14,20 @@ import (
 	"bumpless/appliance/cli/terminal"
 )
 
-// serverTimeout is for what a guest says to the end of a file that was typed at it.
+// answerWait is how long to keep printing the guest's output after piped input has ended.
 const answerWait = 2 * time.Second
 
 // leaveKey ends a session at a guest's console: Ctrl-], as in telnet and virsh.
 const leaveKey = 0x1d
 
-// forTerminals are carriage returns and control sequences (ECMA-48, 5.4), which a file or a pipe does without.
+// forTerminals matches carriage returns and control sequences (ECMA-48, 5.4). They are removed from output that goes to
+// a file or a pipe.
 var forTerminals = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 
 func (v *Verbs) consoleCommand() *cobra.Command {
 	last := false
-	c := &cobra.Command{Use: "console GUEST", Short: "a guest's serial line: what it said last, and then what it says; Ctrl-] leaves", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
-		Long: "What you type goes to the guest. The line stays open while the guest moves.",
+	c := &cobra.Command{Use: "console GUEST", Short: "connect to a guest's serial console; Ctrl-] disconnects", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
+		Long: "It prints the guest's recent output first. What you type is sent to the guest. The connection\nstays open while the guest moves.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, AGuest); err != nil {
 				return err
@@ -37,14 +38,14 @@ func (v *Verbs) consoleCommand() *cobra.Command {
 			}
 			return v.talk(c.Context(), b, v.In, api.ConsoleRequest{Guest: args[0], NoFollow: last || v.In == nil})
 		}}
-	c.Flags().BoolVar(&last, "no-follow", false, "end after what it said so far, 64 KiB at most")
+	c.Flags().BoolVar(&last, "no-follow", false, "print the recent output, 64 KiB at most, and exit")
 	if v.In == nil {
 		c.Short, c.Long = "print the recent output of a guest's serial line, 64 KiB at most", ""
 	}
 	return c
 }
 
-// talk until the person leaves, or input ends.
+// talk connects in and the screen to the guest's console until the user disconnects or the input ends.
 func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
@@ -54,7 +55,7 @@ func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.Consol
 	if !r.NoFollow {
 		go func() {
 			failed <- v.pass(ctx, b, in, r.Guest)
-			if !typed { // a file that has ended: the guest has yet to answer
+			if !typed { // piped input has ended; wait for the guest's response
 				select {
 				case <-ctx.Done():
 				case <-time.After(answerWait):
@@ -70,7 +71,7 @@ func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.Consol
 		case l.Host != "" && typed:
 			fmt.Fprintf(v.Screen.Out, "[guest %s on %s; Ctrl-] leaves]\r\n", r.Guest, l.Host)
 		case typed:
-			_, _ = v.Screen.Out.Write(l.Text) // its escape sequences are for this terminal
+			_, _ = v.Screen.Out.Write(l.Text) // pass the guest's escape sequences to the terminal
 		default:
 			v.Screen.Print(forTerminals.ReplaceAllString(string(l.Text), ""))
 		}
@@ -82,11 +83,11 @@ func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.Consol
 	case err := <-failed:
 		return err
 	default:
-		return nil // left by a signal
+		return nil // interrupted by a signal
 	}
 }
 
-// pass what is typed to the guest, until leaveKey or the end of in.
+// pass sends in to the guest's console until it reads leaveKey or the end of the input.
 func (v *Verbs) pass(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
 	buffer := make([]byte, 1024)
 	for ctx.Err() == nil {

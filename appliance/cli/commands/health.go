@@ -17,30 +17,31 @@ import (
 	"bumpless/watchdog/sensors"
 )
 
-// healthStatus of the worst state. What is not known is not fine.
+// healthStatus maps the worst health state to the exit status. An unknown state counts as a warning.
 var healthStatus = map[health.State]int{health.OK: Done, health.Unknown: Warned, health.Degraded: Warned, health.Failing: Failed}
 
 func (v *Verbs) healthCommand() *cobra.Command {
 	var all, local bool
 	root := ""
-	c := &cobra.Command{Use: "health [HOST]", Short: "the hosts' hardware: what fails, what is worn, what nothing is known of", Args: AtMost("HOST"),
-		Long: `failing: the host shows damage, and its guests are better moved away. degraded: it serves
-on with less redundancy or time. unknown: something does not answer. ` + "`" + v.Prefix + `help thresholds` + "`" + `
-has the thresholds.
+	c := &cobra.Command{Use: "health [HOST]", Short: "show the hardware health of the hosts", Args: AtMost("HOST"),
+Long: `failing:  the hardware is damaged; move the host's guests away.
+degraded: the host still works, but with less redundancy or less accurate time.
+unknown:  a sensor or the host does not answer.
+` + "`" + v.Prefix + "help thresholds` lists the thresholds." + `
 
-Exit status: 0 ok; 1 a host is failing; 4 one is degraded or unknown.`,
+Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			r := api.HealthRequest{Host: strings.Join(args, "")}
 			if local || root != "" {
 				if r.Host != "" {
-					return Misuse("health: say HOST or --local, not both")
+					return Misuse("health: pass HOST or --local, not both")
 				}
 				if !slices.ContainsFunc([]string{"sys", "proc", "dev"}, func(name string) bool {
 					_, err := os.Stat(filepath.Join("/", root, name))
 					return err == nil
 				}) {
-					return Misuse("health: %s holds none of sys, proc and dev: say --root FOLDER, the folder that they were copied to", root)
+					return Misuse("health: %s contains none of sys, proc and dev: pass the folder that they were copied to with --root FOLDER", root)
 				}
 				return v.showHealth([]api.HostHealth{lookHere(c.Context(), root)}, all, true)
 			}
@@ -51,21 +52,21 @@ Exit status: 0 ok; 1 a host is failing; 4 one is degraded or unknown.`,
 			})
 			if err != nil {
 				if status, _ := verdict(err); status == Failed && v.Machine {
-					return fmt.Errorf("%w; `bumpless health --local` looks at this machine without a daemon", err)
+					return fmt.Errorf("%w; `bumpless health --local` checks this machine without a daemon", err)
 				}
 				return err
 			}
 			return v.showHealth(list, all, r.Host != "")
 		}}
-	c.Flags().BoolVar(&all, "all", false, "show what is fine too")
+	c.Flags().BoolVar(&all, "all", false, "also show healthy values")
 	if v.Machine {
-		c.Flags().BoolVar(&local, "local", false, "look at this machine now; needs neither a daemon nor a site file")
-		c.Flags().StringVar(&root, "root", "", "as --local, for a copy of a machine's /sys, /proc and /dev below this `folder`")
+		c.Flags().BoolVar(&local, "local", false, "read this machine's sensors now; needs no daemon and no configuration")
+		c.Flags().StringVar(&root, "root", "", "like --local, but read a copy of a machine's /sys, /proc and /dev in this `folder`")
 	}
 	return c
 }
 
-// lookHere is this machine, or a copy of one's files.
+// lookHere reads this machine's sensors, or the copied files under root if root is set.
 func lookHere(ctx context.Context, root string) api.HostHealth {
 	name, err := os.Hostname()
 	if root != "" || err != nil {

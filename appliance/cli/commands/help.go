@@ -20,7 +20,7 @@ func topicNames() (list []string) {
 }
 
 func (v *Verbs) helpCommand(root *cobra.Command) *cobra.Command {
-	return &cobra.Command{Use: "help [TOPIC]", Short: "about a command or a topic",
+	return &cobra.Command{Use: "help [TOPIC]", Short: "show help for a command or a topic",
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			list := topicNames()
 			for _, c := range root.Commands() {
@@ -48,12 +48,12 @@ func (v *Verbs) helpCommand(root *cobra.Command) *cobra.Command {
 		}}
 }
 
-// page shows a page of help.
+// page prints a help text.
 func (v *Verbs) page(text string) error {
 	return v.Answer("help", "help", text, func() { v.Screen.Print(text) })
 }
 
-// help is a command's own page, or the overview.
+// help returns the help text of c. For the root command, that is the overview of all commands.
 func (v *Verbs) help(c *cobra.Command) string {
 	text := c.Short + "\n\n"
 	if c.Long != "" {
@@ -76,7 +76,7 @@ func (v *Verbs) help(c *cobra.Command) string {
 	return text
 }
 
-// usage of a command, below others too.
+// usage returns the usage line of c, including the names of its parent commands.
 func usage(c *cobra.Command) string {
 	return strings.TrimPrefix(c.CommandPath()+strings.TrimPrefix(c.Use, c.Name()), "bumpless ")
 }
@@ -90,18 +90,18 @@ func (v *Verbs) overview(root *cobra.Command) string {
 				lines += fmt.Sprintf("  %-18s %s\n", c.Use, c.Short)
 			}
 		}
-		if g == Tools && v.Prefix == "" { // the serial console, whose session ends by a word
-			lines += fmt.Sprintf("  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "about a command or a topic", "exit", "end the session; so does Ctrl-D")
+		if g == Tools && v.Prefix == "" { // only the serial console has `exit`
+			lines += fmt.Sprintf("  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "show help for a command or a topic", "exit", "end the session; so does Ctrl-D")
 		}
 		if lines != "" {
 			fmt.Fprintf(&text, "%s:\n%s\n", g, lines)
 		}
 	}
-	fmt.Fprintf(&text, "`%shelp COMMAND` says more; there is help on %s too\n", v.Prefix, strings.Join(topicNames(), ", "))
+	fmt.Fprintf(&text, "Run `%shelp COMMAND` for details. Other help topics: %s\n", v.Prefix, strings.Join(topicNames(), ", "))
 	return text.String()
 }
 
-// HelpOn is the command line that helps with c.
+// HelpOn returns the command line that shows the help of c.
 func HelpOn(c *cobra.Command, prefix string) string {
 	if !c.HasParent() {
 		return prefix + "help"

@@ -15,16 +15,16 @@ import (
 type imageEndpoint = api.Watch[api.ImageRequest, api.ImageLine]
 
 func (v *Verbs) imageCommand() *cobra.Command {
-	c := &cobra.Command{Use: "image", Short: "keep disk images on the servers, of which guests' disks are made", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{Use: "image", Short: "manage the disk images from which guests' disks are created", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	c.AddCommand(v.listImagesCommand(),
-		v.changeImageCommand("copy", api.CopyImage, "copy an image to the servers that lack it; one that was interrupted goes on"),
-		v.changeImageCommand("verify", api.VerifyImage, "compare an image's file with its hash, on every server"),
-		v.changeImageCommand("remove", api.RemoveImage, "delete an image on every server; disks that were made of it stay"))
+		v.changeImageCommand("copy", api.CopyImage, "copy an image to the servers that lack it; resumes an interrupted copy"),
+		v.changeImageCommand("verify", api.VerifyImage, "check an image's hash on every server"),
+		v.changeImageCommand("remove", api.RemoveImage, "delete an image on every server; disks created from it are kept"))
 	return c
 }
 
 func (v *Verbs) listImagesCommand() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "the images, and the servers that have them", Args: NothingMore,
+	return &cobra.Command{Use: "list", Short: "list the images and the servers that have them", Args: NothingMore,
 		RunE: func(c *cobra.Command, _ []string) error {
 			b, err := v.Open()
 			if err != nil {
@@ -49,7 +49,7 @@ func (v *Verbs) changeImageCommand(use string, change imageEndpoint, short strin
 			}
 			return v.FollowImage(c.Context(), change, api.ImageRequest{Image: args[0], DryRun: dryRun})
 		}}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "say on which servers, and do nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the affected servers, but change nothing")
 	return c
 }
 
@@ -63,7 +63,7 @@ func (v *Verbs) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageReq
 	err = e.Call(ctx, b, r, func(l api.ImageLine) {
 		switch {
 		case v.JSON:
-			_ = v.Screen.Emit("image", "progress", l) // the command's end tells how it ended
+			_ = v.Screen.Emit("image", "progress", l) // the exit status reports the outcome
 		case l.Final:
 		case l.Total > 0 && !r.DryRun:
 			v.ShowTransfer(l.Phase, l.Host, l.Bytes, l.Total)
@@ -77,7 +77,7 @@ func (v *Verbs) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageReq
 	return err
 }
 
-// ShowTransfer shows how many bytes of a file are done.
+// ShowTransfer updates the progress line of a file transfer.
 func (v *Verbs) ShowTransfer(what, host string, bytes, total int64) {
 	if !v.JSON {
 		v.Screen.Live(what+host, strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))

@@ -16,9 +16,9 @@ import (
 func (v *Verbs) latencyCommand() *cobra.Command {
 	seconds, local := 10, false
 	var cpus []int
-	c := &cobra.Command{Use: "latency HOST", Short: "measure how late a host's CPUs wake up, as cyclictest does", Args: AtMost("HOST"),
-		Long: "It measures the CPUs of the guests (guest_cpus), or all where the guests have none of their\nown. Guests run on. An hour under load tells more than a minute.\n\n" +
-			"Exit status: 0 fine; 1 nothing was measured; 4 a CPU was later than vendors of protection allow.",
+	c := &cobra.Command{Use: "latency HOST", Short: "measure the wake-up latency of a host's CPUs, like cyclictest", Args: AtMost("HOST"),
+		Long: "It measures the guests' CPUs (guest_cpus), or all CPUs if none are reserved for guests. Guests\nkeep running. An hour under load gives a more reliable result than a minute.\n\n" +
+			"Exit status: 0 ok; 1 the measurement failed; 4 the latency exceeds what protection vendors allow.",
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if seconds < 1 || seconds > api.MaxLatencySeconds {
@@ -37,7 +37,7 @@ func (v *Verbs) latencyCommand() *cobra.Command {
 			var list []latency.CPU
 			err = api.MeasureLatency.Call(c.Context(), client, api.LatencyRequest{Host: args[0], Seconds: seconds}, func(l api.LatencyLine) {
 				if list = l.CPUs; !l.Final && !v.JSON {
-					v.Screen.Printf("%s is measured for %d s\n", args[0], seconds)
+					v.Screen.Printf("measuring %s for %d s\n", args[0], seconds)
 				}
 			})
 			if err != nil {
@@ -45,15 +45,15 @@ func (v *Verbs) latencyCommand() *cobra.Command {
 			}
 			return v.showLatency(list)
 		}}
-	c.Flags().IntVar(&seconds, "seconds", seconds, "how long")
+	c.Flags().IntVar(&seconds, "seconds", seconds, "duration of the measurement")
 	if v.Machine {
 		c.Flags().BoolVar(&local, "local", false, "measure this machine, without a daemon; needs root")
-		c.Flags().IntSliceVar(&cpus, "cpu", nil, "with --local: this `CPU`; can be repeated")
+		c.Flags().IntSliceVar(&cpus, "cpu", nil, "with --local: measure this `CPU`; can be repeated")
 	}
 	return c
 }
 
-// latencyHere measures this machine's CPUs, all of them if none are named.
+// latencyHere measures the given CPUs of this machine, or all of them if cpus is empty.
 func (v *Verbs) latencyHere(ctx context.Context, cpus []int, long time.Duration) error {
 	if len(cpus) == 0 {
 		var usable unix.CPUSet

@@ -8,15 +8,15 @@ import (
 	"bumpless/appliance/api"
 )
 
-// initCommand begins the site's log.
+// initCommand returns `init`, which bootstraps or recovers the cluster.
 func (v *Verbs) initCommand() *cobra.Command {
 	var o OrderFlags
 	var r api.InitRequest
 	recovery := false
-	c := &cobra.Command{Use: "init", Short: "begin the site's log on this host, once in the site's life", Args: NothingMore,
-		Long: `Start the daemon on all hosts first, then say this on one of them. The other hosts
-take part by themselves. It is refused when another host has the site's log already,
-runs guests, or does not answer.`,
+	c := &cobra.Command{Use: "init", Short: "bootstrap the cluster on this host; needed once for a new site", Args: NothingMore,
+Long: `Start the daemon on all hosts first, then run this command on one of them. The other hosts
+join automatically. It is refused if another host already has the site's Raft log, runs guests,
+or does not answer.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r.DryRun = o.DryRun
 			e := api.Init
@@ -28,22 +28,22 @@ runs guests, or does not answer.`,
 				return a, api.ProgressRequest{}, err
 			})
 		}}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say whether it could be done, and do nothing")
-	c.Flags().StringSliceVar(&r.Absent, "absent", nil, "a `host` that does not answer, and that you know to be new or switched off; once for each")
-	c.Flags().BoolVar(&recovery, "recover", false, "go on with the log of this host, when most hosts have lost theirs for good (role ENGINEER)")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the request, but change nothing")
+	c.Flags().StringSliceVar(&r.Absent, "absent", nil, "a `host` that does not answer and that you know is new or powered off; can be repeated")
+	c.Flags().BoolVar(&recovery, "recover", false, "continue from this host's Raft log after most hosts have permanently lost theirs (role ENGINEER)")
 	return c
 }
 
-// hostCommand changes which hosts belong to the site.
+// hostCommand returns `host`, which changes the membership of the cluster.
 func (v *Verbs) hostCommand() *cobra.Command {
 	c := &cobra.Command{Use: "host", Short: "add, remove or replace a host of the site", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	c.AddCommand(
-		v.memberCommand("add", api.AddHost, "let a host take part, for the first time or again",
-			"The site file of the host that you ask must name it. It needs a certificate\n(`bumpless pki host`), and the same site file; then start its daemon."),
-		v.memberCommand("remove", api.RemoveHost, "take a host's vote and lease away until it is added again",
-			"Drain it first. A witness that is in repair for long is better removed."),
-		v.memberCommand("replace", api.ReplaceHost, "give a machine up, so that another one takes its name",
-			"Switch the old machine off first. The new one needs a certificate of its own\n(`bumpless pki host`) and the site file; it takes part when its daemon starts."))
+		v.memberCommand("add", api.AddHost, "let a host join the cluster, for the first time or again",
+			"The configuration must already list the host. Give the host a certificate (`bumpless pki host`),\nrun `bumpless setup` on it, and then start its daemon."),
+		v.memberCommand("remove", api.RemoveHost, "remove a host's vote and lease until it is added again",
+			"Drain the host first. Also remove a witness that will be away for a long repair."),
+		v.memberCommand("replace", api.ReplaceHost, "retire a host's machine, so that a new machine can take its name",
+			"Switch the old machine off first. The new machine needs its own certificate (`bumpless pki host`)\nand `bumpless setup`. It joins the cluster when its daemon starts."))
 	return c
 }
 

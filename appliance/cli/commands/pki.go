@@ -18,7 +18,7 @@ func (v *Verbs) pkiCommand() *cobra.Command {
 func (v *Verbs) RevokeCommand(argument string, identify func(string) (api.RevokeRequest, error)) *cobra.Command {
 	var o OrderFlags
 	var force bool
-	c := &cobra.Command{Use: "revoke " + argument, Short: "have every host refuse a certificate from now on, as when its key was stolen", Args: AtMost(argument),
+	c := &cobra.Command{Use: "revoke " + argument, Short: "revoke a certificate on every host, for example after its key was stolen", Args: AtMost(argument),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return Misuse("pki revoke: %s is missing; run `%s%s`", argument, v.Prefix, usage(c))
@@ -31,6 +31,6 @@ func (v *Verbs) RevokeCommand(argument string, identify func(string) (api.Revoke
 			return Submit(c.Context(), v, "pki", api.Revoke, r)
 		}}
 	o.Add(c, false)
-	c.Flags().BoolVar(&force, "force", false, "although a host of the site uses it, and loses its guests")
+	c.Flags().BoolVar(&force, "force", false, "revoke it even if a host is using it; that host loses its guests")
 	return c
 }

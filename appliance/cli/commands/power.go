@@ -12,36 +12,36 @@ import (
 	"bumpless/appliance/api"
 )
 
-// shutDownWithin is what a guest has to shut itself down, unless a person says otherwise: a
-// Windows server that installs updates takes longer, and is killed in the middle.
+// shutDownWithin is the default time for a guest to shut down before it is killed. A Windows server that installs
+// updates takes longer and needs --timeout.
 const shutDownWithin = 3 * time.Minute
 
 type powerEndpoint = api.Endpoint[api.PowerRequest, api.Accepted]
 
 func (v *Verbs) startCommand() *cobra.Command {
-	return v.powerCommand("start GUEST", "start a guest, where there is room", api.StartGuest)
+	return v.powerCommand("start GUEST", "start a guest on a host that has room for it", api.StartGuest)
 }
 
 func (v *Verbs) stopCommand() *cobra.Command {
-	return v.powerCommand("stop GUEST", "shut a guest down, and leave it off until it is started", api.StopGuest)
+	return v.powerCommand("stop GUEST", "shut a guest down and keep it off until it is started", api.StopGuest)
 }
 
 func (v *Verbs) restartCommand() *cobra.Command {
-	return v.powerCommand("restart GUEST", "shut a guest down and start it anew on its host", api.RestartGuest)
+	return v.powerCommand("restart GUEST", "shut a guest down and start it again on its host", api.RestartGuest)
 }
 
 func (v *Verbs) pauseCommand() *cobra.Command {
-	return v.powerCommand("pause GUEST", "halt a guest, which keeps its memory; asks back", api.PauseGuest)
+	return v.powerCommand("pause GUEST", "pause a guest, which keeps its memory; asks for confirmation", api.PauseGuest)
 }
 
 func (v *Verbs) unpauseCommand() *cobra.Command {
-	return v.powerCommand("unpause GUEST", "let a paused guest run on", api.UnpauseGuest)
+	return v.powerCommand("unpause GUEST", "let a paused guest continue", api.UnpauseGuest)
 }
 
-// confirmPause asks back: a paused protection looks as if it were there, and does not trip.
+// confirmPause asks the user to confirm a pause, because a paused protection seems present but cannot trip.
 func (v *Verbs) confirmPause(ctx context.Context, r api.PowerRequest) error {
 	if v.Ask == nil || v.JSON {
-		return Misuse("pause cannot ask back here: say --yes if guest %s shall stop working until `%sunpause %s`", r.Guest, v.Prefix, r.Guest)
+		return Misuse("pause needs confirmation: pass --yes to stop guest %s from working until `%sunpause %s`", r.Guest, v.Prefix, r.Guest)
 	}
 	r.DryRun = true
 	return v.askBack(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest, func(ctx context.Context, b api.Conn) (api.Accepted, error) {
@@ -69,19 +69,19 @@ func (v *Verbs) powerCommand(use, short string, to powerEndpoint) *cobra.Command
 		}
 		return v.power(c.Context(), c.Name(), o, to, r)
 	}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say what would happen, and do nothing")
-	c.Flags().BoolVar(&o.noWait, "no-wait", false, "do not wait until it is done")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
+	c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
 	if to == api.PauseGuest {
-		c.Flags().BoolVar(&yes, "yes", false, "do not ask back")
+		c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	}
 	if ends {
-		c.Flags().DurationVar(&within, "timeout", within, "kill the guest if it has not shut itself down by then, at most 1h; it is asked as by the power button")
-		c.Flags().BoolVar(&now, "now", false, "kill it at once; what it has not written is lost")
+		c.Flags().DurationVar(&within, "timeout", within, "time for the guest to shut down after its power button is pressed, at most 1h; then it is killed")
+		c.Flags().BoolVar(&now, "now", false, "kill the guest immediately; unsaved data is lost")
 	}
 	return c
 }
 
-// power gives the order, and waits until it is done.
+// power sends a power request and waits until the guest has reached the requested state.
 func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, to powerEndpoint, r api.PowerRequest) error {
 	b, err := v.Open()
 	if err != nil {
@@ -102,10 +102,10 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, to powe
 	for began := time.Now(); time.Since(began) < limit; {
 		now, host, known, err := v.guest(ctx, b, r.Guest)
 		if ctx.Err() != nil {
-			return errors.New("no longer waited for; the order stands")
+			return errors.New("stopped waiting; the request is still being carried out")
 		}
 		if err == nil && now.StartError != "" {
-			return fmt.Errorf("guest %s does not start on %s, which tries again: %s", now.Name, now.Owner, now.StartError)
+			return fmt.Errorf("guest %s does not start on %s, which keeps retrying: %s", now.Name, now.Owner, now.StartError)
 		}
 		if err == nil && known && powered(to, before, now, host) {
 			return v.Answer(command, "result", now, func() { v.Screen.Printf("guest %s %s\n", now.Name, place(now)) })
@@ -115,13 +115,14 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, to powe
 		case <-time.After(followWait):
 		}
 	}
-	return fmt.Errorf("not done after %v; the order stands: `%sexplain %s` says what it waits for", limit, v.Prefix, r.Guest)
+	return fmt.Errorf("not finished after %v; the request is still being carried out, and `%sexplain %s` shows what it waits for", limit, v.Prefix, r.Guest)
 }
 
-// powerSlack for the log, a start and a look at the processes.
+// powerSlack is added to the wait for a power request. It covers the Raft commit, the guest's start, and the daemon's
+// next poll of its processes.
 const powerSlack = 30 * time.Second
 
-// guest as the answering host knows it.
+// guest returns the status of the named guest and the name of the answering host.
 func (v *Verbs) guest(ctx context.Context, b api.Conn, name string) (g api.Guest, host string, known bool, err error) {
 	s, err := v.Status(ctx, b)
 	i := slices.IndexFunc(s.Guests, func(g api.Guest) bool { return g.Name == name })
@@ -131,8 +132,8 @@ func (v *Verbs) guest(ctx context.Context, b api.Conn, name string) (g api.Guest
 	return s.Guests[i], s.Host, true, nil
 }
 
-// powered tells whether an order to a guest is done. The answering host knows of its own copies
-// whether they run.
+// powered reports whether a power request has taken effect. If the guest is on the answering host, it also checks the
+// state of the local instance.
 func powered(to powerEndpoint, before, now api.Guest, host string) bool {
 	runs := now.Owner != "" && !now.Paused && (now.Owner != host || now.LocalState == "running")
 	switch to {

@@ -20,10 +20,10 @@ func (v *Verbs) recordsCommand() *cobra.Command {
 			return v.Answer("records", "records", list, func() { output.PrintRecords(v.Screen, list) })
 		})
 	}
-	c := &cobra.Command{Use: "records", Short: "signed records of moves, drains, failovers and drills", Args: NothingMore, RunE: list}
-	c.Flags().IntVar(&newest, "limit", newest, "so many of them; 0: all that fit into an answer")
+	c := &cobra.Command{Use: "records", Short: "list the signed records of moves, drains, failovers and drills", Args: NothingMore, RunE: list}
+	c.Flags().IntVar(&newest, "limit", newest, "maximum number of records; 0 means as many as fit into one response")
 	c.AddCommand(
-		&cobra.Command{Use: "show [ID]", Short: "what a record says; without ID the newest one", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
+		&cobra.Command{Use: "show [ID]", Short: "show a record; without ID, the newest record", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
 			return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {
 				if len(list) == 0 {
 					return &api.Refusal{Code: "not-found", Text: "there is no record yet"}
@@ -31,7 +31,7 @@ func (v *Verbs) recordsCommand() *cobra.Command {
 				return v.Answer("records", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
 			})
 		}},
-		&cobra.Command{Use: "export [ID]", Short: "the signed records as they are, for `drill verify`; without ID all", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
+		&cobra.Command{Use: "export [ID]", Short: "export a signed record for `drill verify`; without ID, all records", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
 			r := api.RecordsRequest{}
 			if len(args) == 1 {
 				r.ID = args[0]
@@ -77,12 +77,12 @@ func (v *Verbs) withRecords(ctx context.Context, r api.RecordsRequest, do func([
 	})
 }
 
-// noteCommand appends words to a record.
+// noteCommand returns `drill note`, which appends a note to an audit record.
 func (v *Verbs) noteCommand() *cobra.Command {
-	return &cobra.Command{Use: "note ID TEXT", Short: "add what was learnt to a record, which itself stays as it is", Args: cobra.ArbitraryArgs,
+	return &cobra.Command{Use: "note ID TEXT", Short: "append a note to a record; the record itself stays unchanged", Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return Misuse("drill note: say `%sdrill note ID TEXT`; `%srecords` lists them", v.Prefix, v.Prefix)
+				return Misuse("drill note: run `%sdrill note ID TEXT`; `%srecords` lists the IDs", v.Prefix, v.Prefix)
 			}
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				a, err := api.AddNote.Call(ctx, b, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})

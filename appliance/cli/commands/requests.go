@@ -14,18 +14,18 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// OrderFlags are common to orders.
+// OrderFlags holds the flags that are common to commands that change the site.
 type OrderFlags struct {
 	Reason         string
 	DryRun, noWait bool
 }
 
-// Add the flags to a command; follows: the order can be followed to its end.
+// Add declares the flags on c. If follows is true, the command prints progress and also gets --no-wait.
 func (o *OrderFlags) Add(c *cobra.Command, follows bool) {
-	c.Flags().StringVar(&o.Reason, "reason", "", fmt.Sprintf("why, for the log; a `text` of at most %d bytes", replicated.MaxText))
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "say what would happen, and do nothing")
+	c.Flags().StringVar(&o.Reason, "reason", "", fmt.Sprintf("reason for the event list: a `text` of at most %d bytes", replicated.MaxText))
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	if follows {
-		c.Flags().BoolVar(&o.noWait, "no-wait", false, "do not follow the order to its end")
+		c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
 	}
 }
 
@@ -45,14 +45,14 @@ func (v *Verbs) moveCommand() *cobra.Command {
 			})
 		}}
 	o.Add(c, true)
-	c.Flags().BoolVar(&force, "force", false, "although its partner is not able to trip (role ENGINEER); never onto its partner's host")
+	c.Flags().BoolVar(&force, "force", false, "move even if the guest's partner is not able to trip (role ENGINEER); never to the partner's host")
 	return c
 }
 
 func (v *Verbs) drainCommand() *cobra.Command {
 	var o OrderFlags
 	var force bool
-	c := &cobra.Command{Use: "drain HOST", Short: "take a host out of service: its guests are moved away", Args: AtMost("HOST"),
+	c := &cobra.Command{Use: "drain HOST", Short: "take a host out of service and move its guests away", Args: AtMost("HOST"),
 		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
@@ -65,13 +65,13 @@ func (v *Verbs) drainCommand() *cobra.Command {
 			})
 		}}
 	o.Add(c, true)
-	c.Flags().BoolVar(&force, "force", false, "although fewer hosts than a quorum are left in service (role ENGINEER)")
+	c.Flags().BoolVar(&force, "force", false, "drain even if fewer hosts than a quorum stay in service (role ENGINEER)")
 	return c
 }
 
 func (v *Verbs) resumeCommand() *cobra.Command {
 	var o OrderFlags
-	c := &cobra.Command{Use: "resume HOST", Short: "take a host back into service", Args: AtMost("HOST"),
+	c := &cobra.Command{Use: "resume HOST", Short: "return a host to service", Args: AtMost("HOST"),
 		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
@@ -87,8 +87,8 @@ func (v *Verbs) resumeCommand() *cobra.Command {
 	return c
 }
 
-// Order gives one, shows the answer, and follows it when there is something to
-// follow.
+// Order sends a request by calling give, and prints the response. If give returns a non-zero ProgressRequest, Order
+// then prints the progress until the operation ends.
 func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give func(context.Context, api.Conn) (api.Accepted, api.ProgressRequest, error)) error {
 	b, err := v.Open()
 	if err != nil {
@@ -107,7 +107,7 @@ func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give fu
 		}
 	})
 	if err == nil && o.DryRun && a.Remaining > 0 {
-		return &Ended{Refused} // it would not come to its end
+		return &Ended{Refused} // the drain would not finish
 	}
 	if err != nil || o.DryRun || o.noWait || follow == (api.ProgressRequest{}) {
 		return err
@@ -123,23 +123,23 @@ func Submit[In any](ctx context.Context, v *Verbs, command string, e api.Endpoin
 	})
 }
 
-// Argument of a command, with the names that it can be.
+// Argument describes a positional argument and how to list its possible values.
 type Argument struct {
 	name  string
 	names func(api.Status) []string
 }
 
-// Arguments of many commands.
+// AGuest and AServer are the arguments GUEST and HOST, which many commands take.
 var AGuest, AServer = Argument{"GUEST", GuestNames}, Argument{"HOST", ServerNames}
 
-// Need refuses a command with arguments missing, and lists what they could be
-// where the daemon answers.
+// Need returns a usage error if a required argument is missing. The error lists the possible values if the daemon is
+// reachable.
 func (v *Verbs) Need(c *cobra.Command, args []string, all ...Argument) error {
 	for i, w := range all {
 		if i < len(args) && args[i] != "" {
 			continue
 		}
-		text := fmt.Sprintf("%s: %s is missing; say `%s%s`", c.Name(), w.name, v.Prefix, usage(c))
+		text := fmt.Sprintf("%s: %s is missing; run `%s%s`", c.Name(), w.name, v.Prefix, usage(c))
 		if b, err := v.Open(); err == nil {
 			if s, err := v.Status(c.Context(), b); err == nil {
 				text += fmt.Sprintf(", %s is one of: %s", w.name, cmp.Or(strings.Join(w.names(s), ", "), "none is known"))
@@ -150,7 +150,7 @@ func (v *Verbs) Need(c *cobra.Command, args []string, all ...Argument) error {
 	return nil
 }
 
-// GuestNames of a site.
+// GuestNames returns the names of the site's guests.
 func GuestNames(s api.Status) (list []string) {
 	for _, g := range s.Guests {
 		list = append(list, g.Name)
@@ -165,7 +165,7 @@ func hostNames(s api.Status) (list []string) {
 	return list
 }
 
-// ServerNames are the hosts that run guests.
+// ServerNames returns the names of the hosts that can run guests.
 func ServerNames(s api.Status) (list []string) {
 	for _, h := range s.Hosts {
 		if h.Role == "server" {
@@ -175,8 +175,7 @@ func ServerNames(s api.Status) (list []string) {
 	return list
 }
 
-// follow shows the order's progress until its end. The order goes on when the
-// follower is interrupted.
+// follow prints the progress of a move or drain until it ends. The operation continues if the command is interrupted.
 func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.ProgressRequest) error {
 	budgets := map[string]int{}
 	f := output.NewFollower(v.Screen, v.JSON, command, budgets)
@@ -192,7 +191,7 @@ func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.Pr
 		return errors.New(v.stands(r))
 	}
 	if err = errors.Join(err, told); err != nil {
-		return fmt.Errorf("the order stands, but cannot be followed (see `%sevents`): %w", v.Prefix, err)
+		return fmt.Errorf("the request is still being carried out, but its progress is unavailable (see `%sevents`): %w", v.Prefix, err)
 	}
 	outcome, err := f.End()
 	switch {
@@ -206,16 +205,16 @@ func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.Pr
 	return &Ended{Failed}
 }
 
-// stands: whoever stops watching has not stopped the order.
+// stands returns the message for a user who interrupts the command: the operation itself continues.
 func (v *Verbs) stands(r api.ProgressRequest) string {
-	text := fmt.Sprintf("no longer followed; the order stands, see `%sevents`", v.Prefix)
+	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%sevents`", v.Prefix)
 	if r.Host != "" {
-		text += fmt.Sprintf("; `%sresume %s` takes it back", v.Prefix, r.Host)
+		text += fmt.Sprintf("; `%sresume %s` cancels the drain", v.Prefix, r.Host)
 	}
 	return text
 }
 
-// askBack shows what an order would do, and returns nil when the person has typed the name of its object.
+// askBack prints the result of dryRun and asks the user to confirm by typing name. It returns nil if the user does.
 func (v *Verbs) askBack(ctx context.Context, command, question, name string, dryRun func(context.Context, api.Conn) (api.Accepted, error)) error {
 	err := v.Call(ctx, func(ctx context.Context, b api.Conn) error {
 		a, err := dryRun(ctx, b)

@@ -21,12 +21,12 @@ import (
 func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{Use: "bumpless", Short: about, SilenceErrors: true, SilenceUsage: true, Args: cobra.ArbitraryArgs, RunE: v.Family,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
-	root.PersistentFlags().BoolVar(&v.JSON, "json", false, "print JSON, one object on a line")
+	root.PersistentFlags().BoolVar(&v.JSON, "json", false, "print JSON, one object on each line")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return Misuse("%s; see `%s`", flagProblem(err), HelpOn(c, v.Prefix))
 	})
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
-		_ = v.page(v.help(c)) // cobra has no way to hand it on
+		_ = v.page(v.help(c)) // cobra's help function cannot return an error
 	})
 	for _, g := range groups {
 		root.AddGroup(&cobra.Group{ID: string(g), Title: string(g)})
@@ -41,7 +41,7 @@ func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
 	return root
 }
 
-// Family is a command that only has others below it.
+// Family is the RunE function of a command that only groups subcommands.
 func (v *Verbs) Family(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return unknown(c, args[0], v.Prefix)
@@ -49,22 +49,22 @@ func (v *Verbs) Family(c *cobra.Command, args []string) error {
 	return c.Help()
 }
 
-// parsing is Go's own account of a flag's value that is not of the flag's kind.
+// parsing matches the strconv error for a flag value of the wrong type.
 var parsing = regexp.MustCompile(`(?s)strconv\.(\w+): parsing .*`)
 
-// wants of values, by the function that reads them.
+// wants maps the name of a strconv function to a description of the values that it accepts.
 var wants = map[string]string{"ParseUint": "want a whole number of 0 or more", "ParseInt": "want a whole number", "ParseBool": "want true or false"}
 
-// flagProblem says what is wrong with a flag in the operator's terms.
+// flagProblem returns the text of a flag error, with strconv's wording replaced for operators.
 func flagProblem(err error) string {
 	m := parsing.FindStringSubmatch(err.Error())
 	if m == nil {
 		return err.Error()
 	}
-	return strings.Replace(err.Error(), m[0], cmp.Or(wants[m[1]], "not of its kind"), 1)
+	return strings.Replace(err.Error(), m[0], cmp.Or(wants[m[1]], "wrong type of value"), 1)
 }
 
-// unknown verb: the nearest ones are offered.
+// unknown returns the usage error for an unknown command. It suggests similar commands.
 func unknown(root *cobra.Command, verb, prefix string) error {
 	root.SuggestionsMinimumDistance = 2
 	near := root.SuggestionsFor(verb)
@@ -89,7 +89,7 @@ func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string,
 	if err == nil {
 		return Done
 	}
-	// A flag that is not understood may stand before --json.
+	// Parsing may have stopped at an invalid flag before it reached --json.
 	v.JSON = v.JSON || slices.Contains(args, "--json")
 	// An error has the same command name as a result: "config" for `config apply`.
 	for c.HasParent() && c.Parent().HasParent() {
@@ -98,8 +98,8 @@ func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string,
 	return v.Report(c.Name(), err, errs)
 }
 
-// Run carries out one line of the serial console, and returns its exit status. It answers
-// no more once ctx has ended.
+// Run executes one command of the serial console and returns its exit status. It discards the command's output once ctx
+// has ended.
 func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) int {
 	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
 	v := &Verbs{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
@@ -111,7 +111,7 @@ func Exists(name string) bool {
 	return slices.ContainsFunc(new(Verbs).commands(), func(c *cobra.Command) bool { return c.Name() == name })
 }
 
-// untilCancelled drops what a cancelled command still writes.
+// untilCancelled is a writer that discards everything once ctx has ended.
 type untilCancelled struct {
 	ctx context.Context
 	out io.Writer
@@ -124,20 +124,19 @@ func (u untilCancelled) Write(p []byte) (int, error) {
 	return u.out.Write(p)
 }
 
-// flagLike is what was meant as a flag, typographic dashes of a copied text too.
+// flagLike matches a word that looks like a flag, also with the typographic dashes of pasted text.
 var flagLike = regexp.MustCompile(`^[-‐‑‒–—−]+[a-zA-Z][^\s]*$`)
 
-// guarded is a flag's value that refuses what was not meant as one: the parser
-// takes the next word whatever it is, and `drain host-a --reason --dry-run` would
-// drain the host. A flag that is there twice and says two things is refused too, unless
-// it takes a list, or pairs.
+// guarded wraps a flag value and rejects a value that looks like a flag. The parser takes any next word as the value,
+// so `drain host-a --reason --dry-run` would really drain the host. guarded also rejects a flag that is repeated with a
+// different value, unless the flag takes a list or a map.
 type guarded struct {
 	pflag.Value
-	form  string // of the value, as help has it
+	form  string // the placeholder that help shows for the value
 	given bool
 }
 
-// takesMany: each time that the flag is there adds to it.
+// takesMany reports whether the flag can be repeated to add values.
 func (g *guarded) takesMany() bool {
 	_, list := g.Value.(pflag.SliceValue)
 	return list || strings.HasPrefix(g.Type(), "stringTo")
@@ -155,19 +154,19 @@ func (g *guarded) Set(text string) error {
 		return err
 	}
 	if g.given && g.String() != before && !g.takesMany() {
-		return fmt.Errorf("it was %s before", before)
+		return fmt.Errorf("the flag is already set to %s", before)
 	}
 	g.given = true
 	return nil
 }
 
-// guard the flags of c and of all commands below it.
+// guard wraps every flag of c and of its subcommands in a guarded.
 func guard(c *cobra.Command) {
 	one := func(f *pflag.Flag) {
 		if _, done := f.Value.(*guarded); !done {
 			form, _ := pflag.UnquoteUsage(f)
 			f.Value = &guarded{Value: f.Value, form: form}
-			f.DefValue = strings.TrimPrefix(f.DefValue, "[]") // help does not say that a list is empty at first
+			f.DefValue = strings.TrimPrefix(f.DefValue, "[]") // hide the default of an empty list from help
 		}
 	}
 	c.PersistentFlags().VisitAll(one)

@@ -10,13 +10,13 @@ import (
 	"bumpless/appliance/api"
 )
 
-// snapshotCommands keep a guest's disks as they are, and go back to that.
+// snapshotCommands returns the commands that take, list, restore and remove snapshots of a guest's disks.
 func (v *Verbs) snapshotCommands() []*cobra.Command {
-	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]", "keep a guest's disks as they are now, also while it runs")
-	take.Long = "Its disks must be `shared` and `qcow2`. A guest with `agent: true` has its file systems held\nstill for the moment, for no longer than its budget; the answer says whether they were.\nWithout NAME it is named by the time."
-	restore := v.snapshotCommand(api.RestoreSnapshot, "restore GUEST NAME", "go back to a snapshot of a stopped guest's disks (ENGINEER)")
-	restore.Long = "What was written since is gone: take another snapshot before, if you may want it back.\nUEFI variables and the TPM stay as they are."
-	remove := v.snapshotCommand(api.RemoveSnapshot, "remove-snapshot GUEST NAME", "remove a snapshot, and what only it needed of the disks (ENGINEER)")
+	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]", "take a snapshot of a guest's disks, even while it runs")
+	take.Long = "The disks must be `shared` and `qcow2`. If the guest has `agent: true`, its file systems are frozen\nbriefly, for no longer than its downtime budget. The output states whether they were frozen.\nThe default NAME is the current time."
+	restore := v.snapshotCommand(api.RestoreSnapshot, "restore GUEST NAME", "revert a stopped guest's disks to a snapshot (role ENGINEER)")
+	restore.Long = "Everything written since the snapshot is lost. Take another snapshot first if you may need it.\nUEFI variables and the TPM state are not reverted."
+	remove := v.snapshotCommand(api.RemoveSnapshot, "remove-snapshot GUEST NAME", "remove a snapshot and free its disk space (role ENGINEER)")
 	return []*cobra.Command{take, v.listSnapshotsCommand(), restore, remove}
 }
 
@@ -48,12 +48,12 @@ func (v *Verbs) snapshotCommand(change api.Endpoint[api.SnapshotRequest, api.Sna
 			}
 			return v.Answer("guest", "snapshot", done, func() { v.Screen.Printf("%s\n", done.Text) })
 		}}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "say whether it could be done, and do nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the request, but change nothing")
 	return c
 }
 
 func (v *Verbs) listSnapshotsCommand() *cobra.Command {
-	return &cobra.Command{Use: "snapshots GUEST", Short: "the snapshots of a guest's disks", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
+	return &cobra.Command{Use: "snapshots GUEST", Short: "list the snapshots of a guest's disks", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.Need(c, args, AGuest); err != nil {
 				return err
@@ -83,5 +83,5 @@ func lacks(s api.Snapshot) string {
 	if len(s.Missing) == 0 {
 		return ""
 	}
-	return "  (cannot be restored: " + strings.Join(s.Missing, " and ") + " has none)"
+	return "  (cannot be restored: missing on " + strings.Join(s.Missing, " and ") + ")"
 }

@@ -20,7 +20,7 @@ const (
 	Tools    Group = "Other tools"
 )
 
-// groups is the order of the overview.
+// groups lists the groups as they appear in the help overview.
 var groups = []Group{Observe, Maintain, Guests, Prove, SetUp, Tools}
 
 // Of assigns top-level commands to the group, and returns them.

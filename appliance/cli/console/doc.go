@@ -1,8 +1,7 @@
-// Package console is a host's serial console, the last way in: one session at a port, with a
-// line editor for terminals of any kind. It survives a port that goes away, a line that echoes,
-// and other programs at the same port.
+// Package console implements a host's serial console, the access of last resort. It serves one session on each port,
+// with a line editor that works on any terminal. It tolerates a port that disappears, a line that echoes, and other
+// programs on the same port.
 //
-// Serve is the console of a host that belongs to a site: each line is a command (package
-// commands). ServeAppliance is that of a host whose only system is Bumpless; it has the
-// machine's own commands too.
+// Serve runs the console of a host that belongs to a site: each line is a command of package commands. ServeAppliance
+// runs the console of an appliance, which adds commands for the machine itself.
 package console

@@ -8,31 +8,29 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-// chatter ends the talk with what is no person: another console that is cabled
-// to this one, or a line that echoes. Each answer would be answered, for ever.
+// chatter breaks the endless loop that arises if the serial line echoes, or is cabled to another console: each reply
+// would be read as input and get another reply.
 //
-// Everything that is said in reply to what is no command costs its bytes. When
-// they are used up the console neither listens nor speaks until the line has
-// been quiet for a moment, or somebody presses Ctrl-C, which no console says. A
-// command that is understood gives them all back.
+// Output that does not follow a valid command counts against a byte budget. When the budget is used up, the console
+// ignores input and sends nothing. It resumes after quietTime without input, or on Ctrl-C, which no console sends. A
+// valid command resets the budget.
 type chatter struct {
-	said   int // bytes, since a command was understood
+	said   int // bytes sent since the last valid command
 	silent bool
-	heard  time.Time // the last byte
+	heard  time.Time // when the last byte arrived
 }
 
 const (
-	// maxChatter is some 40 mistyped lines in a row.
+	// maxChatter is the output budget in bytes. It allows about 40 mistyped lines in a row.
 	maxChatter = 4096
-	// wakeChatter is left to whoever types after the silence.
+	// wakeChatter is the output budget in bytes after the console has resumed.
 	wakeChatter = 1024
-	// quietTime is longer than the gaps of a machine that talks, and no longer than
-	// a person waits before the next try.
+	// quietTime is longer than the gaps in a machine's output, and no longer than a user waits before retrying.
 	quietTime = time.Second
 )
 
-// hears takes the bytes that came at now. It returns those that count, and
-// whether the console wakes up with them.
+// hears filters the input that arrived at now. It returns the bytes to process, and reports whether they make a muted
+// console resume.
 func (c *chatter) hears(now time.Time, input []byte) (counts []byte, wakes bool) {
 	quiet := now.Sub(c.heard) >= quietTime
 	c.heard = now
@@ -47,7 +45,7 @@ func (c *chatter) hears(now time.Time, input []byte) (counts []byte, wakes bool)
 	return input[pressed+1:], true
 }
 
-// says takes note of n bytes, and tells whether they are the last for now.
+// says counts n bytes of output and reports whether they have just exhausted the budget.
 func (c *chatter) says(n int) (last bool) {
 	c.said += n
 	last = !c.silent && c.said > maxChatter
@@ -55,17 +53,17 @@ func (c *chatter) says(n int) (last bool) {
 	return last
 }
 
-// understood: a person, or a program that knows the commands.
+// understood resets the budget after a valid command.
 func (c *chatter) understood() { c.said = 0 }
 
-// spent n bytes on what may be no person.
+// spent counts n bytes of output against the budget, and prints a notice if that mutes the console.
 func (s *session) spent(n int) {
 	if s.talk.says(n) {
-		_, _ = io.WriteString(s.out, "\nToo much came that is no command: does this line echo, or lead to another console? Ctrl-C, or a pause of 1 s, wakes this one.\n")
+		_, _ = io.WriteString(s.out, "\nToo much invalid input: this line may echo, or lead to another console. Press Ctrl-C or wait 1 s to continue.\n")
 	}
 }
 
-// judge the command that has ended.
+// judge updates the output budget after a command has ended: only the output of a usage error counts against it.
 func (s *session) judge() {
 	if s.status == commands.Misused {
 		s.spent(s.said)
@@ -74,13 +72,13 @@ func (s *session) judge() {
 	s.understood()
 }
 
-// understood: somebody is there.
+// understood records that a user is active: it resets the output budget and the idle time.
 func (s *session) understood() {
 	s.talk.understood()
 	s.active = time.Now()
 }
 
-// countingWriter counts the bytes that pass.
+// countingWriter counts the bytes written through it.
 type countingWriter struct {
 	to io.Writer
 	n  int

@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// maxLine bounds a line on the serial console, in bytes.
+// maxLine is the maximum length of a line on the serial console, in bytes.
 const maxLine = 512
 
-// Keys of a terminal.
+// Control characters that a terminal sends.
 const (
 	ctrlA     = 0x01
 	ctrlB     = 0x02
@@ -38,11 +38,11 @@ const (
 
 const eraseOne = "\b \b"
 
-// stroke is what a byte from the port means to the session.
+// stroke is the action that an input byte asks of the session.
 type stroke int
 
 const (
-	typed    stroke = iota // the line goes on
+	typed    stroke = iota // the line is not complete yet
 	enter                  // the line is complete: see take
 	cancel                 // Ctrl-C
 	finish                 // Ctrl-D on an empty line
@@ -52,21 +52,20 @@ const (
 
 // editor keeps the line that is being typed. Its memory is bounded by maxLine.
 //
-// A line that lost a byte, because it was too long or because something was no
-// text, is not carried out: "drain host-a --dry-run" with its end cut off is
-// another order.
+// A line that has lost a byte, because it was too long or contained a control character, is not executed. "drain host-a
+// --dry-run" with its end cut off would be a different command.
 type editor struct {
 	line    []byte
-	damage  string // why the line must not be carried out
+	damage  string // why the line must not be executed; "" if it is intact
 	afterCR bool   // the LF of CR LF does not end another line
 	skipped sequence
-	before  string // the line before this one, for the arrow up
-	hidden  bool   // a password: nothing of it is shown
-	// sevenBit: the terminal is set to 7E1, and its parity comes as the highest bit.
+	before  string // the previous line, which the up arrow recalls
+	hidden  bool // do not echo the input, which is a password
+	// sevenBit is true if the terminal is set to 7E1, so that the highest bit of each byte is parity.
 	sevenBit bool
 }
 
-// put takes one byte and returns what it means, and what to echo.
+// put processes one input byte. It returns the resulting action and the text to echo.
 func (e *editor) put(b byte) (stroke, string) {
 	b = e.withoutParity(b)
 	if e.skipped.skip(b) {
@@ -101,13 +100,13 @@ func (e *editor) put(b byte) (stroke, string) {
 		e.damage = ""
 		return typed, e.erase(utf8.RuneCount(e.line))
 	case ctrlA, ctrlB, ctrlE, ctrlF, ctrlK, ctrlN, ctrlP:
-		return typed, "" // move a cursor in other editors; this line has one end
+		return typed, "" // cursor movement is not supported
 	}
 	return typed, e.add(b)
 }
 
-// withoutParity recognises a terminal that is set to 7E1 by its Enter, and takes
-// the parity off from then on, until an Enter comes without.
+// withoutParity strips the parity bit from b if the terminal is set to 7E1. It detects that setting from the parity bit
+// of each Enter key.
 func (e *editor) withoutParity(b byte) byte {
 	odd := func(b byte) bool { return bits.OnesCount8(b)%2 != 0 }
 	switch {
@@ -117,7 +116,7 @@ func (e *editor) withoutParity(b byte) byte {
 		e.damage = "a byte with a wrong parity"
 	case e.sevenBit:
 		return b & 0x7f
-	case b == evenCR && !slices.ContainsFunc(e.line, odd): // else a part of a UTF-8 character
+	case b == evenCR && !slices.ContainsFunc(e.line, odd): // otherwise b is part of a UTF-8 character
 		typed := e.line
 		*e = editor{sevenBit: true, damage: e.damage, before: e.before, hidden: e.hidden}
 		for _, b := range typed {
@@ -141,13 +140,12 @@ func (e *editor) add(b byte) string {
 	return visible([]byte{b})
 }
 
-// visible is what stands in the line, without what a terminal of 8 bits takes for
-// control characters.
+// visible returns line without the bytes that an 8-bit terminal treats as control characters.
 func visible(line []byte) string {
 	return string(slices.DeleteFunc(slices.Clone(line), func(b byte) bool { return b >= 0x80 && b < 0xa0 }))
 }
 
-// erase takes n characters off the end.
+// erase removes up to n characters from the end of the line and returns the text to echo.
 func (e *editor) erase(n int) string {
 	erased := 0
 	for ; erased < n && len(e.line) > 0; erased++ {
@@ -157,7 +155,7 @@ func (e *editor) erase(n int) string {
 	return strings.Repeat(eraseOne, erased)
 }
 
-// recall puts the line before this one in its place, after an arrow up.
+// recall replaces the line with the previous line if the up arrow was pressed. It returns the text to echo.
 func (e *editor) recall() string {
 	if !e.skipped.up || e.before == "" {
 		return ""
@@ -170,17 +168,17 @@ func (e *editor) recall() string {
 
 func (e *editor) clear() { e.line, e.damage = e.line[:0], "" }
 
-// take returns the complete line and begins a new one. A no-break space, which
-// comes with text that was copied from a page, is a blank.
+// take returns the completed line and starts a new one. It converts no-break spaces, which text pasted from a web page
+// can contain, to spaces.
 func (e *editor) take() (string, error) {
 	line, damage := strings.ReplaceAll(string(e.line), "\u00a0", " "), e.damage
 	e.clear()
 	if damage != "" {
-		return "", fmt.Errorf("the line held %s and is not carried out", damage)
+		return "", fmt.Errorf("the line contained %s and was not executed", damage)
 	}
 	for _, r := range line {
 		if r >= utf8.RuneSelf {
-			return "", fmt.Errorf("the line held %+q, which is no ASCII text, and is not carried out", r)
+			return "", fmt.Errorf("the line contained %+q, which is not ASCII, and was not executed", r)
 		}
 	}
 	if line != "" {

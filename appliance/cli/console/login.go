@@ -11,19 +11,19 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Login lets people say who they are before a port takes their commands. It outlives the
-// sessions of its port: who unplugs the cable gets no new tries.
+// Login authenticates users before a port accepts their commands. It outlives the port's sessions, so unplugging the
+// cable does not reset the count of failed attempts.
 type Login struct {
 	config *config.Live
 	host   string
-	idle   time.Duration // without a command ends a session; 0: none does
+	idle   time.Duration // a session ends after this long without a command; 0 means never
 	log    *slog.Logger
 
 	tries tries
 }
 
-// NewLogin for a host's port; nil where the site has no people: whoever sits there is
-// taken for granted.
+// NewLogin returns the Login for a host's port. It returns nil if the configuration has no users; the port then needs
+// no authentication.
 func NewLogin(cfg *config.Live, host string, log *slog.Logger) *Login {
 	if len(cfg.Current().Users) == 0 {
 		return nil
@@ -31,11 +31,11 @@ func NewLogin(cfg *config.Live, host string, log *slog.Logger) *Login {
 	return &Login{config: cfg, host: host, idle: time.Duration(cfg.Host(host).Console.LogoutS) * time.Second, log: log}
 }
 
-// tries are the wrong passwords in a row at one port. The port is the last way in, so
-// that it is locked for minutes and never for good.
+// tries counts consecutive wrong passwords at one port. The port is the access of last resort, so it is locked only for
+// minutes, never permanently.
 type tries struct {
 	wrong int
-	until time.Time // locked
+	until time.Time // the port is locked until this time
 }
 
 const (
@@ -44,7 +44,7 @@ const (
 	longestLock = 15 * time.Minute
 )
 
-// failed once more. Each one behind freeTries locks the port for twice as long.
+// failed returns t with one more failure. From freeTries on, each failure doubles the lock time, up to longestLock.
 func (t tries) failed(now time.Time) tries {
 	t.wrong++
 	if t.wrong >= freeTries {
@@ -55,13 +55,13 @@ func (t tries) failed(now time.Time) tries {
 
 func (t tries) locked(now time.Time) time.Duration { return max(0, t.until.Sub(now)) }
 
-// entry is somebody who is about to log in.
+// entry is the state of a login in progress.
 type entry struct {
-	name  string       // "" until it is said
-	found *config.User // once the password was right
+	name  string // "" until the user has typed it
+	found *config.User // set once the password is verified
 }
 
-// outside: nobody has logged in, and the port wants it.
+// outside reports whether the port requires a login and no user is logged in.
 func (s *session) outside() bool { return s.login != nil && s.user.Name == "" }
 
 func (s *session) askWho() {
@@ -73,7 +73,8 @@ func (s *session) askWho() {
 	s.say("Password: ")
 }
 
-// identify takes a name, then a password. No line of it can be recalled.
+// identify handles one line of the login dialogue: first the name, then the password. The up arrow cannot recall these
+// lines.
 func (s *session) identify(ctx context.Context, line string, err error) {
 	name := s.entry.name
 	s.entry, s.edit.hidden, s.edit.before = entry{}, false, ""
@@ -82,7 +83,7 @@ func (s *session) identify(ctx context.Context, line string, err error) {
 		s.say("%s\n", err)
 	case line == "" && name == "":
 	case locked > 0:
-		s.say("This port takes no password for another %v: too many were wrong.\n", locked.Round(time.Second))
+		s.say("Too many wrong passwords. This port is locked for another %v.\n", locked.Round(time.Second))
 	case name == "":
 		s.entry.name = line
 	default:
@@ -92,23 +93,23 @@ func (s *session) identify(ctx context.Context, line string, err error) {
 	s.prompt()
 }
 
-// check a password. It takes a moment, so that the session goes on meanwhile.
+// check verifies a password and returns an exit status. Hashing is slow, so it runs in the background like a command.
 func (s *session) check(out io.Writer, name, password string) int {
 	l := s.login
 	who, ok := l.config.Current().LogIn(name, password)
 	if !ok {
 		l.tries = l.tries.failed(time.Now())
-		l.log.Warn("serial console: a log-in failed", "name", name, "in_a_row", l.tries.wrong, "locked_for", l.tries.locked(time.Now()).Round(time.Second))
+		l.log.Warn("serial console: login failed", "name", name, "in_a_row", l.tries.wrong, "locked_for", l.tries.locked(time.Now()).Round(time.Second))
 		fmt.Fprintln(out, "The name or the password is wrong.")
 		return commands.Misused
 	}
 	l.tries = tries{}
-	l.log.Info("serial console: somebody has logged in", "name", who.Name, "role", who.Role)
+	l.log.Info("serial console: user logged in", "name", who.Name, "role", who.Role)
 	s.entry.found = &who
 	return commands.Done
 }
 
-// admit who has just logged in.
+// admit starts the session of the user whose password has just been verified, if there is one.
 func (s *session) admit() {
 	if s.entry.found == nil {
 		return
@@ -119,11 +120,11 @@ func (s *session) admit() {
 	s.say("\n%s\n", s.greeting)
 }
 
-// idleCheck ends the session of somebody who went away, with the command that is
-// followed: an order stands. It returns when to look again.
+// idleCheck logs an idle user out and interrupts the running command; a request that the daemon has accepted continues.
+// It returns the time until the next check.
 func (s *session) idleCheck(now time.Time) time.Duration {
 	if s.login == nil || s.login.idle == 0 {
-		return time.Hour // nothing to look for
+		return time.Hour // there is no idle timeout
 	}
 	if s.outside() {
 		return s.login.idle

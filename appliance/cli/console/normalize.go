@@ -4,9 +4,8 @@ import (
 	"strings"
 )
 
-// asMeant takes what people bring from other terminals: Caps Lock, `?` for help, alone or
-// behind a command, and `bumpless` before it, as messages and pages write it. No name of a
-// site has capital letters.
+// asMeant normalizes input that is usual on other terminals: Caps Lock, `?` for help (alone or after a command), and a
+// leading `bumpless`, as in messages and manuals. Lowercasing is safe because no name in a site has capital letters.
 func asMeant(words []string) []string {
 	line := strings.Join(words, " ")
 	if line == strings.ToUpper(line) {

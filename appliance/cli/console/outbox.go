@@ -8,15 +8,14 @@ import (
 	"sync/atomic"
 )
 
-// outbox is the way to the port: bounded, with CR LF for each end of a line. A
-// port that takes nothing (nobody reads the other end of a pty) must not stop
-// the session from reading Ctrl-C.
+// outbox is a bounded output queue for the port. It converts LF to CR LF. A port that accepts no output, such as a pty
+// without a reader, must not keep the session from reading Ctrl-C.
 type outbox struct {
 	queue chan []byte
 	ended chan struct{} // closed by stop
-	done  chan struct{} // closed when the last byte is out, or never will be
+	done  chan struct{} // closed when the writer goroutine has exited
 	once  sync.Once
-	// evenParity: the terminal wants the highest bit as parity (7E1).
+	// evenParity is true if the terminal expects even parity in the highest bit (7E1).
 	evenParity atomic.Bool
 }
 
@@ -46,8 +45,8 @@ func (o *outbox) run(port io.Writer) {
 	}
 }
 
-// writeAll writes b; a tty may take a part of it. After stop the port may be
-// closed and its number another file's: it is not touched again.
+// writeAll writes all of b, retrying partial writes, and reports whether to continue. It never uses the port after
+// stop, because the file descriptor may have been closed and reused.
 func (o *outbox) writeAll(port io.Writer, b []byte) bool {
 	if o.evenParity.Load() {
 		for i, c := range b {
@@ -69,7 +68,7 @@ func (o *outbox) writeAll(port io.Writer, b []byte) bool {
 	return true
 }
 
-// drop lets go of what waits: a slow line has seconds of it.
+// drop discards the queued output, which can take seconds to send on a slow line.
 func (o *outbox) drop() {
 	for {
 		select {
@@ -80,10 +79,10 @@ func (o *outbox) drop() {
 	}
 }
 
-// stop lets go of everything that waits.
+// stop ends the writer goroutine and unblocks every pending Write.
 func (o *outbox) stop() { o.once.Do(func() { close(o.ended) }) }
 
-// Write waits for room, for as long as the session lasts.
+// Write queues p. It blocks while the queue is full, until the session ends.
 func (o *outbox) Write(p []byte) (int, error) {
 	lines := bytes.ReplaceAll(p, []byte("\n"), []byte("\r\n"))
 	for len(lines) > 0 {
@@ -98,7 +97,7 @@ func (o *outbox) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// echo sends what was typed back, or drops it when the port is behind.
+// echo queues the echo of typed keys, or drops it if the queue is full.
 func (o *outbox) echo(keys []byte) {
 	if len(keys) == 0 {
 		return

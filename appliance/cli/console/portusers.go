@@ -13,16 +13,14 @@ import (
 	"bumpless/appliance/host/devusers"
 )
 
-// lookWait: how often it is looked who else uses the port. A getty is often
-// started after the daemon.
+// lookWait is the interval between checks for other processes on the port. A getty often starts after the daemon.
 const lookWait = 30 * time.Second
 
-// portUsers watches for other programs at the console's port. Each key would
-// reach only one of them; a getty, which systemd starts on the kernel's console,
-// is the usual one.
+// portUsers watches for other processes that use the console's port, because each key would reach only one reader. The
+// usual case is a getty, which systemd starts on the kernel's console.
 type portUsers struct {
 	device  string
-	warning atomic.Value // string; "" when there is no other
+	warning atomic.Value // string; "" if no other process uses the port
 }
 
 func (p *portUsers) watch(ctx context.Context, log *slog.Logger) {
@@ -36,11 +34,11 @@ func (p *portUsers) watch(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// look again, and log what has changed.
+// look checks for other processes on the port, and logs a warning if the result is new.
 func (p *portUsers) look(log *slog.Logger) {
 	text := ""
 	if names := othersAt(p.device); len(names) > 0 {
-		text = fmt.Sprintf("%s uses this port too, and takes keys away. End it; a getty with: systemctl mask --now serial-getty@%s.service",
+		text = fmt.Sprintf("%s uses this port too, and steals input. Stop that process; for a getty, run: systemctl mask --now serial-getty@%s.service",
 			strings.Join(names, ", "), filepath.Base(p.device))
 	}
 	if before := p.warning.Swap(text); text != "" && before != text {
@@ -53,7 +51,7 @@ func (p *portUsers) text() string {
 	return text
 }
 
-// othersAt names the other processes that use the device.
+// othersAt returns the names of the other processes that have the device open.
 func othersAt(path string) (names []string) {
 	for _, p := range devusers.Users(path) {
 		if p.ID != os.Getpid() {

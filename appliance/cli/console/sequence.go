@@ -1,7 +1,6 @@
 package console
 
-// Bytes of telnet (RFC 854), which reach the port through a terminal server that
-// passes everything on.
+// Telnet command bytes (RFC 854). They reach the port if a terminal server does not filter them.
 const (
 	telnetEnd    = 0xf0 // SE
 	telnetBegin  = 0xfa // SB: up to SE
@@ -10,23 +9,22 @@ const (
 	telnetEscape = 0xff // IAC
 )
 
-// sequence drops what a terminal sends by itself: flow control, keep-alives, the
-// sequences of arrow and function keys and its answers (ECMA-48, 5.4 and 5.6),
-// and telnet's commands. An Escape before other text is dropped alone: people
-// press it to be sure.
+// sequence filters out the bytes that are not typed text: flow control, keep-alives, the escape sequences of arrow
+// keys, function keys and terminal reports (ECMA-48, 5.4 and 5.6), and telnet commands. If ordinary text follows an
+// Escape, only the Escape is dropped, because users often press it before they type.
 type sequence struct {
 	in part
-	up bool // the sequence that has ended was that of the arrow up
+	up bool // the sequence that has just ended was the up arrow
 }
 
-// part of a sequence that was read.
+// part is the parser's state within a sequence.
 type part int
 
 const (
 	outside     part = iota
 	escaped          // ESC
 	arrow            // ESC [: parameters, then a final character
-	parameters       // the same, behind the first parameter
+	parameters // ESC [ after the first parameter
 	application      // ESC O: one character
 	linuxKey         // ESC [ [: one character
 	stringText       // ESC ] or ESC P: up to BEL or ESC \
@@ -35,7 +33,7 @@ const (
 	telnetMany       // options up to SE
 )
 
-// skip tells whether b is no text and no key of a person.
+// skip consumes b and reports whether the editor should ignore it.
 func (s *sequence) skip(b byte) bool {
 	s.up = false
 	switch s.in {
@@ -51,14 +49,14 @@ func (s *sequence) skip(b byte) bool {
 		s.in = outside
 		return true
 	case telnetMany:
-		if b == telnetEnd || b == '\r' { // an Enter is never lost
+		if b == telnetEnd || b == '\r' { // never swallow an Enter
 			s.in = outside
 		}
 		return b != '\r'
 	}
 	switch {
 	case b == 0 || b == xon || b == xoff:
-		return true // telnet sends Enter as CR NUL, serial over LAN keeps itself alive with NUL
+		return true // telnet sends Enter as CR NUL; serial over LAN sends NUL as a keep-alive
 	case b == telnetEscape:
 		s.in = telnet
 		return true
@@ -67,7 +65,7 @@ func (s *sequence) skip(b byte) bool {
 		return true
 	case s.in == outside:
 		return false
-	case b < ' ' || b > '~': // a control character is never lost in a sequence
+	case b < ' ' || b > '~': // a control character ends the sequence and is kept
 		ends := s.in == stringText && b == bell
 		s.in = outside
 		return ends
@@ -75,7 +73,7 @@ func (s *sequence) skip(b byte) bool {
 	return s.text(b)
 }
 
-// text is a printable character within a sequence.
+// text consumes a printable character within a sequence and reports whether the editor should ignore it.
 func (s *sequence) text(b byte) bool {
 	in := s.in
 	s.in = outside

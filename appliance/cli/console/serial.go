@@ -17,17 +17,15 @@ import (
 	"bumpless/appliance/api"
 )
 
-// An absent or unplugged device is tried again after reopenMin, doubling up to
-// reopenMax.
+// The delay before reopening a missing or unplugged device starts at reopenMin and doubles up to reopenMax.
 const (
 	reopenMin = 500 * time.Millisecond
 	reopenMax = 5 * time.Second
-	// readWait: how often a reader looks whether it is to end.
+	// readWait is the port's read timeout, after which the reader checks for cancellation.
 	readWait = 500 * time.Millisecond
 )
 
-// Serve is the console on a serial device, until ctx ends. It survives a device
-// that is absent, or goes away and comes back.
+// Serve runs the console on a serial device until ctx ends. It keeps retrying if the device is missing or disappears.
 func Serve(ctx context.Context, device string, baud int, id Identity, mux *api.Mux, log *slog.Logger) {
 	others := &portUsers{device: device}
 	others.look(log)
@@ -35,7 +33,7 @@ func Serve(ctx context.Context, device string, baud int, id Identity, mux *api.M
 	serveAgain(ctx, device, log, func(ctx context.Context) error { return serveDevice(ctx, device, baud, id, mux, others) })
 }
 
-// serveAgain serves a device again whenever it went away, until ctx ends.
+// serveAgain calls serve repeatedly, with exponential backoff, until ctx ends.
 func serveAgain(ctx context.Context, device string, log *slog.Logger, serve func(context.Context) error) {
 	wait, told := reopenMin, ""
 	for ctx.Err() == nil {
@@ -44,7 +42,7 @@ func serveAgain(ctx context.Context, device string, log *slog.Logger, serve func
 		if ctx.Err() != nil {
 			return
 		}
-		// The same trouble is logged once, not every few seconds for years.
+		// Log a repeated error only once; a device can be missing for years.
 		if err.Error() != told {
 			told = err.Error()
 			log.Warn("serial console", "device", device, "error", err)
@@ -76,8 +74,7 @@ func serveDevice(ctx context.Context, device string, baud int, id Identity, mux 
 // modem lines: a console cable has three wires, and a pty has none
 // (go.bug.st/serial touches them only for Mode.InitialStatusBits).
 func openSerial(device string, baud int) (serial.Port, error) {
-	// The library opens without O_CLOEXEC: no process may be started between
-	// the opening and the marking.
+	// The library opens the device without O_CLOEXEC, so block forks until keepFromChildren has set that flag.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	port, err := serial.Open(device, &serial.Mode{BaudRate: baud, DataBits: 8, Parity: serial.NoParity, StopBits: serial.OneStopBit})
@@ -91,20 +88,18 @@ func openSerial(device string, baud int) (serial.Port, error) {
 	return port, nil
 }
 
-// keepFromChildren marks every open file but the standard three: a guest that
-// inherited the port would keep it open after the daemon's end. The files of
-// the Go runtime are marked already.
+// keepFromChildren sets close-on-exec on every file descriptor above 2. A guest that inherited the port would keep it
+// open after the daemon exits. The Go runtime's own descriptors already have the flag.
 func keepFromChildren() error {
 	if err := unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
-		return fmt.Errorf("keep the port from child processes: %w", err)
+		return fmt.Errorf("set close-on-exec on the port: %w", err)
 	}
 	return nil
 }
 
-// share undoes the library's TIOCEXCL. The flag stays with a pty after a
-// process that died holding it, and would keep the next daemon out of its own
-// console where it has no CAP_SYS_ADMIN (measured: EBUSY). It keeps nobody else
-// out: whoever may open the device is root.
+// share clears the TIOCEXCL flag that the serial library sets. On a pty, the flag outlives a process that dies, and a
+// restarted daemon without CAP_SYS_ADMIN then cannot open its console (measured: EBUSY). The flag protects nothing,
+// because only root may open the device.
 func share(device string) error {
 	var want unix.Stat_t
 	if err := unix.Stat(device, &want); err != nil {
@@ -121,7 +116,7 @@ func share(device string) error {
 		}
 		var is unix.Stat_t
 		if unix.Fstat(fd, &is) == nil && is.Rdev == want.Rdev && is.Mode&unix.S_IFMT == unix.S_IFCHR {
-			_ = unix.IoctlSetInt(fd, unix.TIOCNXCL, 0) // no tty: nothing to share
+			_ = unix.IoctlSetInt(fd, unix.TIOCNXCL, 0) // fails harmlessly if the device is not a tty
 		}
 	}
 	return nil

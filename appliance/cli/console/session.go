@@ -11,59 +11,58 @@ import (
 	"bumpless/appliance/config"
 )
 
-// maxAhead bounds what may be typed while a command runs, in bytes.
+// maxAhead is the size of the type-ahead buffer that holds input while a command runs, in bytes.
 const maxAhead = 4096
 
-// Identity of the console: where it is, and what whoever sits at it may do.
+// Identity describes where a console is and how its users are authorised.
 type Identity struct {
 	Site, Host string
-	Role       string // of IEC 62351-8, where nobody logs in
-	Login      *Login // nil: nobody does
+	Role       string // the IEC 62351-8 role of a port without login
+	Login      *Login // nil if the port needs no login
 }
 
-// offer is what somebody finds at the port.
+// offer is the greeting, the prompt and the commands that one user gets.
 type offer struct {
 	greeting string
-	name     string // of the prompt
+	name     string // shown in the prompt
 	grammar  grammar
 }
 
-// entrance to a port.
+// entrance holds the settings of a port that all its sessions share.
 type entrance struct {
 	login *Login
-	// offers to a person; to config.Person{} where nobody logs in.
+	// offers returns the offer for a user. On a port without login it gets the zero User.
 	offers  func(config.User) offer
 	warning func() string
 }
 
-// session is one person at the port, until the port is gone.
+// session is the state of the dialogue on one port. It lasts until the port fails.
 type session struct {
 	entrance
 	offer
-	user   config.User // who has logged in, as configured at that time
+	user   config.User // the logged-in user, as configured at login
 	entry  entry
-	text   *pasted // lines that belong to a command, nil when a command is expected
+	text   *pasted // collects pasted lines for a command; nil if a command is expected
 	out    *outbox
 	edit   editor
-	echoed []byte // not sent yet: one chunk for one read
+	echoed []byte // pending echo, sent as one chunk for each read
 	talk   chatter
-	warned string    // said last
-	active time.Time // the last command that was understood
+	warned string // the last warning that was printed
+	active time.Time // time of the last valid command
 
-	// Of the command that runs, nil when none does.
+	// These fields describe the running command. stop and done are nil if no command runs.
 	stop    context.CancelFunc
 	done    chan struct{}
 	began   time.Time
-	expired bool // nobody waits for it any more
-	status  int  // its exit status, once done is closed
-	said    int  // bytes that it wrote, likewise
-	// ahead was typed meanwhile.
+	expired bool // the idle timeout has interrupted the command
+	status  int // exit status; valid once done is closed
+	said    int // bytes of output; valid once done is closed
+	// ahead holds the input that was typed while the command ran.
 	ahead []byte
 }
 
-// serveSession talks over the port until it fails or ctx ends. The port's Read
-// must return (0, nil) now and then. What warning returns is said before a
-// prompt when it has changed, and to each new person.
+// serveSession runs the console on port until the port fails or ctx ends. The port's Read must return (0, nil)
+// periodically. The text from warning is printed before a prompt whenever it has changed, and once for each new user.
 func serveSession(ctx context.Context, port io.ReadWriter, id Identity, mux *api.Mux, warning func() string) error {
 	return serveEntrance(ctx, port, entrance{login: id.Login, warning: warning, offers: func(who config.User) offer {
 		caller := id.Caller(who)
@@ -72,7 +71,7 @@ func serveSession(ctx context.Context, port io.ReadWriter, id Identity, mux *api
 	}})
 }
 
-// Caller in whose name orders are given.
+// Caller returns the API caller for a user at this console. The zero User stands for a port without login.
 func (id Identity) Caller(who config.User) api.Caller {
 	if who.Name == "" {
 		return api.Caller{Name: "console@" + id.Host, Role: id.Role}
@@ -83,7 +82,7 @@ func (id Identity) Caller(who config.User) api.Caller {
 func serveEntrance(ctx context.Context, port io.ReadWriter, e entrance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &session{entrance: e, out: newOutbox(port)}
-	// Whoever waits for room in the outbox waits no longer than ctx.
+	// Unblock writers that wait for the outbox when ctx ends.
 	context.AfterFunc(ctx, s.out.stop)
 	input, failed := readPort(ctx, port)
 	defer func() {
@@ -119,7 +118,7 @@ func serveEntrance(ctx context.Context, port io.ReadWriter, e entrance) error {
 	}
 }
 
-// ended: what the command leaves to do, and what was typed while it ran.
+// ended cleans up after a command, prints the next prompt, and returns the input that was typed meanwhile.
 func (s *session) ended() (ahead []byte) {
 	s.finishCommand()
 	ahead, s.ahead = s.ahead, nil
@@ -134,8 +133,7 @@ func (s *session) ended() (ahead []byte) {
 	return ahead
 }
 
-// writerGrace: a write that the port never takes cannot be called back; it is
-// given that long before the port is given up.
+// writerGrace is how long to wait for a blocked write before abandoning the port. Such a write cannot be cancelled.
 const writerGrace = time.Second
 
 func awaitWriter(o *outbox) {
@@ -145,7 +143,7 @@ func awaitWriter(o *outbox) {
 	}
 }
 
-// reading is the port's reader; err is valid once gone is closed.
+// reading is the result of the goroutine that reads the port. err is valid once gone is closed.
 type reading struct {
 	gone chan struct{}
 	err  error
@@ -174,7 +172,7 @@ func readPort(ctx context.Context, port io.Reader) (<-chan []byte, *reading) {
 	return input, r
 }
 
-// greet the next person.
+// greet logs the current user out, and prints the greeting and the prompt.
 func (s *session) greet() {
 	s.warned, s.user, s.entry = "", config.User{}, entry{}
 	if s.outside() {
@@ -201,7 +199,7 @@ func (s *session) prompt() {
 	s.say("%s> ", s.name)
 }
 
-// say gives up silently when the port is gone: the loop sees that too.
+// say prints to the port. It ignores write errors, because the main loop also notices a failed port.
 func (s *session) say(format string, args ...any) {
 	s.sendEcho()
 	if s.talk.silent {
@@ -235,8 +233,7 @@ func (s *session) take(ctx context.Context, input []byte) {
 	}
 }
 
-// takeAhead keeps what is typed while a command runs. Ctrl-C ends the command
-// and forgets what was typed ahead.
+// takeAhead buffers the input that arrives while a command runs. Ctrl-C interrupts the command and clears the buffer.
 func (s *session) takeAhead(input []byte) {
 	for _, b := range input {
 		if b == ctrlC {
@@ -248,8 +245,8 @@ func (s *session) takeAhead(input []byte) {
 			continue
 		}
 		if len(s.ahead) == maxAhead {
-			// The rest of the line that was cut must not be taken for a command.
-			s.ahead, s.edit.damage = nil, "the end of more than was taken while a command ran"
+			// The buffer has overflowed. The rest of the truncated line must not run as a command.
+			s.ahead, s.edit.damage = nil, "the remainder of input that overflowed while a command ran"
 			s.out.echo([]byte{bell})
 		}
 		s.ahead = append(s.ahead, b)
@@ -289,14 +286,14 @@ func (s *session) redraw() {
 	}
 }
 
-// reset begins a new session, for the next person.
+// reset ends the user's session and starts a new one.
 func (s *session) reset() {
 	s.edit, s.text = editor{}, nil
 	s.say("bye\n\n")
 	s.greet()
 }
 
-// run begins a command; the loop sees its end.
+// run handles a completed input line: a login step, a line of pasted text, or a command.
 func (s *session) run(ctx context.Context, line string, err error) {
 	if s.outside() {
 		s.identify(ctx, line, err)
@@ -307,7 +304,7 @@ func (s *session) run(ctx context.Context, line string, err error) {
 		words, err = s.text.add(line, err)
 		if words == nil && err == nil {
 			s.understood()
-			return // more lines come
+			return // the pasted text continues
 		}
 		s.text = nil
 		s.start(ctx, words, err)
@@ -319,14 +316,14 @@ func (s *session) run(ctx context.Context, line string, err error) {
 	if err == nil && len(words) > 0 {
 		words = asMeant(words)
 		if s.text = s.grammar.pastes(words); s.text != nil {
-			s.say("Paste the text; a line with a dot alone ends it, Ctrl-C drops it.\n")
+			s.say("Paste the text, then type a line with only a dot. Ctrl-C cancels.\n")
 			return
 		}
 	}
 	s.start(ctx, words, err)
 }
 
-// start runs a command that is complete.
+// start executes the command in words, or prints err if it is not nil.
 func (s *session) start(ctx context.Context, words []string, err error) {
 	switch {
 	case err != nil:
@@ -350,7 +347,7 @@ func (s *session) start(ctx context.Context, words []string, err error) {
 	s.begin(ctx, func(ctx context.Context, out io.Writer) int { return commands.run(ctx, out, words) })
 }
 
-// begin what takes a while; the loop sees its end.
+// begin runs do in the background. The main loop notices its end through s.done.
 func (s *session) begin(ctx context.Context, do func(context.Context, io.Writer) int) {
 	if s.sendEcho(); s.talk.silent {
 		return
@@ -365,7 +362,7 @@ func (s *session) begin(ctx context.Context, do func(context.Context, io.Writer)
 	}(s.done)
 }
 
-// finishCommand waits for the command that runs, if one does.
+// finishCommand cancels the running command, if there is one, and waits for it to return.
 func (s *session) finishCommand() {
 	if s.stop == nil {
 		return

@@ -13,17 +13,17 @@ import (
 	"bumpless/appliance/config"
 )
 
-// grammar is what a session's lines are made of.
+// grammar is the set of commands that a session offers.
 type grammar interface {
-	// run carries out one command and returns its exit status.
+	// run executes one command and returns its exit status.
 	run(ctx context.Context, out io.Writer, words []string) int
-	// completions of the last word of a line.
+	// completions returns the last word of line and its possible completions.
 	completions(ctx context.Context, line string) (last string, list []string)
-	// pastes returns where the lines behind this command go; nil when it takes none.
+	// pastes returns a collector for the text that follows this command, or nil if the command takes no text.
 	pastes(words []string) *pasted
 }
 
-// operator is the grammar of a host that belongs to a site.
+// operator is the command set of a host that belongs to a site.
 type operator struct{ backend api.Conn }
 
 func (o operator) run(ctx context.Context, out io.Writer, words []string) int {
@@ -42,11 +42,10 @@ type pasted struct {
 	text  strings.Builder
 }
 
-// maxPasted bounds a text, in bytes: the site file's own bound.
+// maxPasted is the maximum size of a pasted text, in bytes. It equals the size limit of a site file.
 const maxPasted = 256 << 10
 
-// add takes one line. Behind the last one it returns the command with the text as
-// its last word.
+// add appends one line. After the closing line ".", it returns the command with the text as its last word.
 func (p *pasted) add(line string, err error) ([]string, error) {
 	switch {
 	case err != nil:
@@ -60,27 +59,27 @@ func (p *pasted) add(line string, err error) ([]string, error) {
 	return nil, nil
 }
 
-// Command of an appliance itself, beside those of its site.
+// Command is a console command for the appliance itself, as opposed to a command for its site.
 type Command struct {
-	Use   string // the verb, then its arguments
+	Use   string // the command's name, then its arguments
 	Short string
-	// Text: the lines behind the command belong to it. Run gets them as its last word.
+	// Text is true if pasted lines follow the command. Run gets them as its last argument.
 	Text bool
 	Run  func(out io.Writer, args []string) error
 }
 
 func (c Command) verb() string { return strings.Fields(c.Use)[0] }
 
-// Appliance is the grammar of a host whose only system is Bumpless. It has the
-// machine's commands, and the operator's too once there is a daemon.
+// Appliance is the command set of an appliance. It has the machine's commands, and also the site's commands once a
+// daemon runs.
 type Appliance struct {
 	Greeting, Prompt string
 	Commands         []Command
 	Backend          api.Conn // nil before the host belongs to a site
 }
 
-// ServeAppliance is the console on a serial device, as Serve. open says what a person who
-// has logged in finds there; where nobody does (login is nil), it gets config.Person{}.
+// ServeAppliance is like Serve, for an appliance. open returns the commands for a logged-in user. If login is nil, open
+// gets the zero User.
 func ServeAppliance(ctx context.Context, device string, baud int, login *Login, open func(config.User) Appliance, log *slog.Logger) {
 	serveAgain(ctx, device, log, func(ctx context.Context) error {
 		port, err := openSerial(device, baud)
@@ -105,7 +104,7 @@ func (a Appliance) find(verb string) (Command, bool) {
 
 func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
 	c, ok := a.find(words[0])
-	// A command without arguments does not hide one of the site that has some: `start` and `start GUEST`.
+	// A machine command without arguments does not hide a site command that has some: `start` and `start GUEST`.
 	if ok && c.Use == c.verb() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
 		ok = false
 	}
@@ -129,7 +128,7 @@ func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
 func (a Appliance) help(ctx context.Context, out io.Writer) {
 	if a.Backend != nil {
 		commands.Run(ctx, a.Backend, out, []string{"help"})
-		fmt.Fprint(out, "\nof this machine:\n")
+		fmt.Fprint(out, "\nCommands for this machine:\n")
 	}
 	for _, c := range a.Commands {
 		fmt.Fprintf(out, "  %-26s %s\n", c.Use, c.Short)

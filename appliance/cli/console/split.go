@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// split makes words of a line. Quotes, '…' or "…", keep blanks in a word; there
-// is no other magic.
+// split splits a line into words. Single or double quotes keep spaces within a word. There are no escapes or
+// expansions.
 func split(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder

@@ -8,9 +8,8 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-// complete the word that is typed as far as it is certain. What cannot be
-// completed gets a blank, so that columns can be pasted; where there is a choice
-// it is shown.
+// complete handles Tab. It extends the last word as far as it is unambiguous, or lists the choices. If there is no
+// completion it inserts a space, so that tab-separated text can be pasted.
 func (s *session) complete(ctx context.Context) {
 	last, list := s.grammar.completions(ctx, string(s.edit.line))
 	more := " "
@@ -30,8 +29,7 @@ func (s *session) complete(ctx context.Context) {
 	}
 }
 
-// completions of the last word of a line that is being typed: commands, flags
-// and the names that the daemon knows.
+// completions returns the last word of line, and the commands, flags and names that complete it.
 func completions(ctx context.Context, backend api.Conn, line string) (last string, list []string) {
 	words, err := split(line)
 	if err != nil {
@@ -44,7 +42,7 @@ func completions(ctx context.Context, backend api.Conn, line string) (last strin
 	return last, commands.Completions(ctx, backend, words)
 }
 
-// common is the longest text that all of them begin with.
+// common returns the longest common prefix of list.
 func common(list []string) string {
 	prefix := list[0]
 	for _, s := range list {

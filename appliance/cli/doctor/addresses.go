@@ -28,7 +28,7 @@ func nics() (list []nic, err error) {
 		n := nic{name: i.Name, up: i.Flags&net.FlagUp != 0, carrier: i.Flags&net.FlagRunning != 0, mtu: i.MTU}
 		addresses, err := i.Addrs()
 		if err != nil {
-			continue // it has just gone
+			continue // the interface has just disappeared
 		}
 		for _, a := range addresses {
 			if a, ok := a.(*net.IPNet); ok {
@@ -40,9 +40,9 @@ func nics() (list []nic, err error) {
 	return list, nil
 }
 
-// nicWith the address; ok is false when none has it.
+// nicWith returns the interface that has the address, and reports whether there is one.
 func nicWith(list []nic, address string) (nic, bool) {
-	address, _, _ = strings.Cut(address, "%") // a zone
+	address, _, _ = strings.Cut(address, "%") // strip the IPv6 zone
 	i := slices.IndexFunc(list, func(n nic) bool { return slices.ContainsFunc(n.addresses, net.ParseIP(address).Equal) })
 	if i < 0 {
 		return nic{}, false
@@ -50,7 +50,7 @@ func nicWith(list []nic, address string) (nic, bool) {
 	return list[i], true
 }
 
-// lanNames in the order of a host's addresses.
+// lanNames lists the names of the LANs, indexed like a host's addresses.
 var lanNames = []string{"LAN A", "LAN B"}
 
 func (m *machine) checkAddresses(context.Context) []Finding {
@@ -62,14 +62,14 @@ func (m *machine) checkAddresses(context.Context) []Finding {
 }
 
 func judgeAddresses(self config.Host, list []nic) (found []Finding) {
-	usable := map[string]string{} // interface by LAN
+	usable := map[string]string{} // interface name for each working LAN
 	for i, address := range self.Addresses() {
 		n, ok := nicWith(list, address)
 		f := Finding{Severity: Warning, Impact: "this host has no connection over " + lanNames[i]}
 		switch {
 		case !ok:
 			f.Summary = fmt.Sprintf("no interface has the address %s (%s)", address, lanNames[i])
-			f.Remedy = fmt.Sprintf("configure it, or correct the site file; until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address)
+			f.Remedy = fmt.Sprintf("configure the address, or correct the configuration; until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address)
 		case !n.up:
 			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) is down", n.name, lanNames[i]), fmt.Sprintf("`ip link set %s up`", n.name)
 		case !n.carrier:
@@ -78,7 +78,7 @@ func judgeAddresses(self config.Host, list []nic) (found []Finding) {
 			usable[lanNames[i]] = n.name
 			if n.name == self.BusBridge {
 				found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("%s is on the station bus bridge %s", lanNames[i], n.name),
-					Impact: "moves and the hosts' own traffic load the station bus", Remedy: "give it an interface and a switch of its own"})
+					Impact: "moves and cluster traffic load the station bus", Remedy: "give the LAN its own interface and switch"})
 			}
 			continue
 		}
@@ -93,16 +93,17 @@ func judgeAddresses(self config.Host, list []nic) (found []Finding) {
 	return append(found, judgeRedundancy(self, usable)...)
 }
 
-// judgeRedundancy of the LANs that can be used, by their interfaces.
+// judgeRedundancy checks that the host has two LANs on separate interfaces. usable maps each working LAN to its
+// interface.
 func judgeRedundancy(self config.Host, usable map[string]string) []Finding {
 	a, b := usable[lanNames[0]], usable[lanNames[1]]
 	switch {
 	case self.LanB == "":
-		return []Finding{{Severity: Warning, Summary: "the site file gives this host one LAN", Impact: "the loss of a cable or a switch stops its guests", Remedy: "give it a second one: hosts[].lan_b"}}
+		return []Finding{{Severity: Warning, Summary: "this host is configured with only one LAN", Impact: "the loss of a cable or a switch stops its guests", Remedy: "add a second LAN: hosts[].lan_b"}}
 	case a == "" || b == "":
-		return nil // said already
+		return nil // judgeAddresses has reported the unusable LAN
 	case a == b:
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("LAN A and LAN B are both on interface %s", a), Impact: "one cable or switch takes both", Remedy: "use a port and a switch for each"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("LAN A and LAN B are both on interface %s", a), Impact: "the failure of one cable or switch disconnects both LANs", Remedy: "use a separate port and switch for each LAN"}}
 	}
 	return []Finding{fine("LAN A %s on %s, LAN B %s on %s", self.LanA, a, self.LanB, b)}
 }

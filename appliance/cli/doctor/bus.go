@@ -21,7 +21,7 @@ func (m *machine) checkBus(context.Context) []Finding {
 	return append(found, judgeBridge(s)...)
 }
 
-// judgeBridge by package bridge's own rules.
+// judgeBridge converts the problems that package bridge detects into findings.
 func judgeBridge(s bridge.State) (found []Finding) {
 	for _, p := range s.Problems() {
 		f := Finding{Severity: Warning, Summary: p.Summary, Impact: p.Impact, Remedy: p.Remedy, topic: bridgeTopic(s.Name)}

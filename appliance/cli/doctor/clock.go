@@ -10,19 +10,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clockApart is how far two hosts' dates may differ. To ask takes some milliseconds, and
-// longer on a busy host.
+// clockApart is the largest tolerated difference between two hosts' clocks. The request that reads the other clock
+// takes some milliseconds, and longer on a busy host.
 const clockApart = time.Second
 
-// clocks of the hosts.
+// clocks holds the state of this host's clock and the offsets of the other hosts' clocks.
 type clocks struct {
 	synchronised bool
-	ahead        map[string]time.Duration // of this host's clock, by host
+	ahead        map[string]time.Duration // how far each host's clock is ahead of this host's
 }
 
 func (m *machine) checkClock(context.Context) []Finding {
 	var t unix.Timex
-	state, err := unix.Adjtimex(&t) // reads only: no mode is set
+	state, err := unix.Adjtimex(&t) // read-only, because no mode is set
 	if err != nil {
 		return []Finding{notChecked("the clock", err, "run it as root")}
 	}
@@ -37,7 +37,7 @@ func (m *machine) checkClock(context.Context) []Finding {
 }
 
 func judgeClocks(c clocks) (found []Finding) {
-	const why = "leases do not depend on it, but the hosts' logs cannot be compared, and people's certificates are judged by a wrong date"
+	const why = "leases do not depend on the clock, but the hosts' logs cannot be compared, and users' certificates are checked against a wrong date"
 	if !c.synchronised {
 		found = append(found, Finding{Severity: Warning, Summary: "the clock is not synchronised", Impact: why, Remedy: "`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`"})
 	}

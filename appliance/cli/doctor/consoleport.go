@@ -14,20 +14,20 @@ import (
 	"bumpless/appliance/host/devusers"
 )
 
-// port is the serial port of the operator's console.
+// port describes the serial port of the operator's console.
 type port struct {
-	name   string             // of the device
-	err    error              // it cannot be used
-	usedBy []devusers.Process // other than our daemon
-	// kernel: the kernel writes its messages there, so that systemd starts a getty at
-	// each boot unless that is masked.
+	name   string // path of the device
+	err    error // why the port cannot be used
+	usedBy []devusers.Process // processes other than the daemon
+	// kernel is true if the port is a kernel console. systemd then starts a getty on it at each boot, unless the
+	// getty's unit is masked.
 	kernel, masked bool
 }
 
 func (m *machine) checkConsole(context.Context) []Finding {
 	path := m.self.Console.Device
 	if path == "" {
-		return []Finding{fine("the site file gives this host no serial console")}
+		return []Finding{fine("this host is configured without a serial console")}
 	}
 	p := port{name: path, err: isTerminal(path)}
 	p.usedBy = slices.DeleteFunc(devusers.Users(path), isDaemon)
@@ -37,18 +37,18 @@ func (m *machine) checkConsole(context.Context) []Finding {
 		return []Finding{notChecked("the kernel's consoles", err, "run it as root")}
 	}
 	p.kernel = slices.Contains(strings.Fields(string(active)), name)
-	link, _ := os.Readlink("/etc/systemd/system/serial-getty@" + name + ".service") // none: not masked
+	link, _ := os.Readlink("/etc/systemd/system/serial-getty@" + name + ".service") // no link means not masked
 	p.masked = link == "/dev/null"
 	return judgeConsole(p)
 }
 
-// isDaemon tells whether the process is `bumpless run`.
+// isDaemon reports whether the process is `bumpless run`.
 func isDaemon(p devusers.Process) bool {
 	return len(p.Words) > 1 && filepath.Base(p.Words[0]) == "bumpless" && p.Words[1] == "run"
 }
 
-// isTerminal says why the device cannot be a console. To open it may wait for a carrier,
-// hence O_NONBLOCK.
+// isTerminal returns an error if the device cannot be opened as a terminal. O_NONBLOCK keeps the open from waiting for
+// a carrier.
 func isTerminal(path string) error {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -62,10 +62,10 @@ func isTerminal(path string) error {
 func judgeConsole(p port) (found []Finding) {
 	getty := "serial-getty@" + filepath.Base(p.name) + ".service"
 	mask := "`systemctl mask --now " + getty + "`"
-	const why = "the operator's console gets only some of the keys, and its answers are mixed with others"
+	const why = "the operator's console receives only some of the keys, and its output is mixed with the other program's"
 	switch {
 	case p.err != nil:
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("serial port %s cannot be used: %v", p.name, p.err), Impact: "the last way in is missing when the network is", Remedy: "correct hosts[].console.device in the site file, or switch the port on in the firmware"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("serial port %s cannot be used: %v", p.name, p.err), Impact: "the host cannot be reached at all if the network fails", Remedy: "correct hosts[].console.device in the configuration, or enable the port in the firmware"}}
 	case len(p.usedBy) > 0:
 		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("serial port %s is used by %v", p.name, p.usedBy[0]), Impact: why, Remedy: mask + ", or end that program"})
 	case p.kernel && !p.masked:

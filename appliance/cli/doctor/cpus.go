@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxCPU bounds the numbers in a list of CPUs, as the site file does.
+// maxCPU is the highest CPU number that a CPU list may contain. The configuration has the same limit.
 const maxCPU = 1023
 
-// cpus of this host.
+// cpus describes the CPUs of this host.
 type cpus struct {
 	online   []int
-	services []int // that systemd lets services run on
+	services []int // the CPUs on which systemd lets services run
 }
 
 func (m *machine) checkCPUs(context.Context) []Finding {
@@ -59,7 +59,7 @@ func parseCPUs(text string) (list []int, err error) {
 			to, err = strconv.Atoi(high)
 		}
 		if err != nil || from < 0 || to < from || to > maxCPU {
-			return nil, fmt.Errorf("a list of CPUs: %.60q is not understood", text)
+			return nil, fmt.Errorf("invalid CPU list %.60q", text)
 		}
 		for i := from; i <= to; i++ {
 			list = append(list, i)
@@ -68,7 +68,8 @@ func parseCPUs(text string) (list []int, err error) {
 	return list, nil
 }
 
-// judgeCPUs of the guests. Isolated ones (isolcpus) are as good: each vCPU has one of them.
+// judgeCPUs checks the CPUs that are reserved for guests. Isolated CPUs (isolcpus) work too, because each vCPU is
+// pinned to one CPU.
 func judgeCPUs(guests []int, c cpus) (found []Finding) {
 	if len(guests) == 0 {
 		return []Finding{fine("guests share all %d CPUs with the host (no guest_cpus)", len(c.online))}
@@ -76,19 +77,19 @@ func judgeCPUs(guests []int, c cpus) (found []Finding) {
 	missing, free := without(guests, c.online), without(c.online, guests)
 	if len(missing) > 0 {
 		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("guest_cpus names CPUs %v, which this host does not have", missing), Impact: "no guest starts here",
-			Remedy: fmt.Sprintf("name some of %v", c.online)}}
+			Remedy: fmt.Sprintf("choose guest_cpus from %v", c.online)}}
 	}
 	if len(free) == 0 {
-		found = append(found, Finding{Severity: Warning, Summary: "guest_cpus names all CPUs of this host", Impact: "a move takes CPU time from the guests", Remedy: "leave one or two to the host"})
+		found = append(found, Finding{Severity: Warning, Summary: "guest_cpus names all CPUs of this host", Impact: "a move takes CPU time from the guests", Remedy: "leave one or two CPUs to the host"})
 	}
 	if shared := without(guests, without(guests, c.services)); len(shared) > 0 && len(free) > 0 {
 		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("services of this host run on the guests' CPUs %v", shared), Impact: "they take time from protection functions",
 			Remedy: fmt.Sprintf("set `CPUAffinity=%s` in /etc/systemd/system.conf, then reboot", strings.Trim(fmt.Sprint(free), "[]"))})
 	}
-	return ifNone(found, fine("CPUs %v are the guests' alone", guests))
+	return ifNone(found, fine("CPUs %v are reserved for guests", guests))
 }
 
-// without are the numbers of list that are not in other.
+// without returns the numbers in list that are not in other.
 func without(list, other []int) []int {
 	return slices.DeleteFunc(slices.Clone(list), func(i int) bool { return slices.Contains(other, i) })
 }

@@ -1,9 +1,9 @@
-// Package doctor checks a machine against the site file: before the daemon's first
-// start, and at any time later.
+// Package doctor checks a machine against the site's configuration, before the daemon's first start or at any later
+// time.
 //
-// Each check has a file of its own. It reads the machine into a struct of facts, and
-// a pure function makes findings of them. A check changes nothing on the machine; in
-// particular it never opens the watchdog's device, which would arm it.
+// Each check has its own file. It reads facts about the machine into a struct, and a pure function turns them into
+// findings. A check changes nothing on the machine. In particular, it never opens the watchdog device, because that
+// would arm the watchdog.
 package doctor
 
 import (
@@ -22,45 +22,45 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Options of a check-up.
+// Options selects the machine that Run checks.
 type Options struct {
 	Site   config.Site
-	Host   string // this machine's name in the site file
-	Socket string // of this host's daemon
+	Host   string // this machine's name in the configuration
+	Socket string // unix socket of this host's daemon
 }
 
-// machine that is checked.
+// machine is the host that is being checked.
 type machine struct {
 	site   config.Site
 	self   config.Host
 	socket string
-	peers  func() map[string]peer // other hosts, as their daemons describe them; asked once
+	peers  func() map[string]peer // the other hosts' responses; queried only once
 }
 
-// check is one of them. It has the time limit, and what it found is dropped when it
-// takes longer: a file system that does not answer blocks for ever.
+// check is one named check. Its findings are discarded if it exceeds its time limit, because a hung file system can
+// block it forever.
 type check struct {
 	name  string
 	limit time.Duration
 	run   func(ctx context.Context) []Finding
 }
 
-// quick bounds checks that read this machine only, remote those that wait for other
+// quick is the time limit of checks that read only this machine. remote is the limit of checks that wait for other
 // hosts.
 const (
 	quick  = 5 * time.Second
 	remote = 15 * time.Second
 )
 
-// Run makes all checks that the host's role needs, side by side. It needs root: others
-// do not see who uses a device, and would take it for free.
+// Run runs all checks for the host's role concurrently. It returns an error unless it runs as root, because other users
+// cannot see which processes use a device.
 func Run(ctx context.Context, o Options) (Report, error) {
 	if os.Geteuid() != 0 {
 		return Report{}, errors.New("check this host: only root can read all that is checked: run it as root")
 	}
 	self, ok := o.Site.Host(o.Host)
 	if !ok {
-		return Report{}, fmt.Errorf("check host %s: the site file does not name it", o.Host)
+		return Report{}, fmt.Errorf("check host %s: the configuration has no such host", o.Host)
 	}
 	m := &machine{site: o.Site, self: self, socket: o.Socket}
 	asking, cancel := context.WithTimeout(ctx, remote)
@@ -83,7 +83,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	return r, ctx.Err()
 }
 
-// forRole: a witness runs no guest, so that its faults cost the site a vote.
+// forRole downgrades critical findings on a witness to warnings. A witness runs no guests, so its faults cost only a
+// vote.
 func forRole(role string, list []Finding) []Finding {
 	for i := range list {
 		if role == config.Witness && list[i].Severity == Critical {
@@ -132,14 +133,14 @@ func (m *machine) checks() []check {
 		return list
 	}
 	list = append(list, check{"bus", quick, m.checkBus}, check{"watchdog", quick, m.checkWatchdog}, check{"guests", quick, m.checkGuests})
-	if m.self.Hypervisor == config.XenHypervisor { // this system sees its own CPUs and memory only
+	if m.self.Hypervisor == config.XenHypervisor { // dom0 sees only its own CPUs and memory
 		return append(list, check{"xen", quick, m.checkXen}, check{"cpus", quick, m.checkXenCPUs})
 	}
 	return append(list, check{"memory", quick, m.checkMemory}, check{"cpus", remote, m.checkCPUs}, check{"limits", quick, m.checkLimits},
 		check{"realtime", quick, m.checkRealtime}, check{"qemu", remote, m.checkQEMU})
 }
 
-// Names of all checks, as findings bear them.
+// Names returns the names of all checks, as they appear in Finding.Check.
 func Names() (names []string) {
 	for _, hypervisor := range []string{config.QEMUHypervisor, config.XenHypervisor} {
 		for _, c := range (&machine{self: config.Host{Role: config.Server, Hypervisor: hypervisor}}).checks() {
@@ -151,23 +152,23 @@ func Names() (names []string) {
 	return names
 }
 
-var errTime = errors.New("it took too long")
+var errTime = errors.New("the check timed out")
 
-// within the check's limit; its findings bear its name.
+// within runs the check with its time limit, and labels the findings with the check's name.
 func (c check) within(ctx context.Context) []Finding {
 	limited, cancel := context.WithTimeout(ctx, c.limit)
 	defer cancel()
 	done := make(chan []Finding, 1)
 	go func() { done <- c.run(limited) }()
 	var found []Finding
-	// A check that ends with its context has some time to say what it knows.
+	// Allow an extra second, so that a check that honours its context can return partial findings.
 	timer := time.NewTimer(c.limit + time.Second)
 	defer timer.Stop()
 	select {
 	case found = <-done:
 	case <-ctx.Done():
 	case <-timer.C:
-		found = []Finding{notChecked("no answer within "+c.limit.String(), errTime, "look for a disk or a network file system that does not answer: `dmesg`")}
+		found = []Finding{notChecked("no answer within "+c.limit.String(), errTime, "check `dmesg` for a disk or a network file system that hangs")}
 	}
 	for i := range found {
 		found[i].Check = c.name
@@ -175,7 +176,7 @@ func (c check) within(ctx context.Context) []Finding {
 	return found
 }
 
-// certificates of this host, by which its daemon proves itself.
+// certificates returns the paths of this host's certificate, its key and the CA certificate.
 func (m *machine) certificates() link.Files {
 	at := func(file string) string { return filepath.Join(m.site.PKIDir, file) }
 	return link.Files{Cert: at(m.self.Name + ".crt"), Key: at(m.self.Name + ".key"), CA: at("ca.crt")}

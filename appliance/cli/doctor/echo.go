@@ -17,19 +17,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Times of an echo test: a round each echoPause, and echoWait for the last answers.
+// An echo test sends one round every echoPause, and then waits echoWait for the last replies.
 const (
 	echoPause = 50 * time.Millisecond
 	echoWait  = time.Second
 )
 
-// protocol is ICMP in one of its versions (RFC 792, RFC 4443).
+// protocol holds the parameters of ICMP (RFC 792) or ICMPv6 (RFC 4443).
 type protocol struct {
 	network       string
 	number        int
 	request       icmp.Type
 	reply         icmp.Type
-	headers       int // bytes of an echo request's headers, that of IP included
+	headers       int // size of the IP and ICMP headers of an echo request, in bytes
 	level, option int // the socket option that forbids fragments
 	value         int
 }
@@ -39,10 +39,9 @@ var (
 	icmp6 = protocol{"ip6:ipv6-icmp", 58, ipv6.ICMPTypeEchoRequest, ipv6.ICMPTypeEchoReply, 48, unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_PROBE}
 )
 
-// echo sends ICMP echo requests that must not be fragmented, each of the sizes once in
-// each round, and returns how many of each size were answered. A size is in bytes of
-// the whole IP packet. The answer has the size of the request, so that both directions
-// are tested.
+// echo sends ICMP echo requests with fragmentation forbidden, one of each size in each round. It returns the number of
+// replies for each size. Sizes are in bytes and include the IP header. A reply has the size of its request, so both
+// directions are tested.
 func echo(ctx context.Context, from, to string, sizes []int, rounds int) ([]int, error) {
 	source, err := netip.ParseAddr(from)
 	if err != nil {
@@ -90,7 +89,7 @@ func (p protocol) send(conn net.PacketConn, to netip.Addr, id int, sizes []int, 
 				return err
 			}
 			_, err = conn.WriteTo(b, &net.IPAddr{IP: to.AsSlice(), Zone: to.Zone()})
-			if err != nil && !errors.Is(err, unix.EMSGSIZE) { // too long for the interface: not answered
+			if err != nil && !errors.Is(err, unix.EMSGSIZE) { // a packet above the interface's MTU counts as lost
 				return fmt.Errorf("send to %s: %w", to, err)
 			}
 		}
@@ -99,7 +98,7 @@ func (p protocol) send(conn net.PacketConn, to netip.Addr, id int, sizes []int, 
 	return nil
 }
 
-// receive counts each answer once.
+// receive returns the number of replies for each size. It ignores duplicate replies.
 func (p protocol) receive(conn net.PacketConn, from netip.Addr, id, sizes, rounds int) ([]int, error) {
 	answered, seen := make([]int, sizes), map[int]bool{}
 	if err := conn.SetReadDeadline(time.Now().Add(time.Duration(rounds)*echoPause + echoWait)); err != nil {
@@ -116,7 +115,7 @@ func (p protocol) receive(conn net.PacketConn, from netip.Addr, id, sizes, round
 		}
 		m, err := icmp.ParseMessage(p.number, packet[:n])
 		if err != nil || m.Type != p.reply || !peer.(*net.IPAddr).IP.Equal(from.AsSlice()) {
-			continue // a raw socket hears all of the host's ICMP
+			continue // a raw socket receives all ICMP packets of the host
 		}
 		e, ok := m.Body.(*icmp.Echo)
 		if !ok || e.ID != id || e.Seq >= sizes*rounds || seen[e.Seq] {

@@ -7,43 +7,42 @@ import (
 	"strings"
 )
 
-// Severity of a finding.
+// Severity is how serious a finding is.
 type Severity string
 
 // Severities, the worst first.
 const (
-	// Critical: a guest cannot start or run on this host, or stops although nobody
-	// has to stop it.
+	// Critical means that a guest cannot start or run on this host, or may be stopped needlessly.
 	Critical Severity = "critical"
-	// Warning: guests run, and something is lost: redundancy, time, a planned move.
+	// Warning means that guests run, but redundancy, timing or a planned move is at risk.
 	Warning Severity = "warning"
-	// NotChecked: nothing is known, which is not the same as fine.
+	// NotChecked means that the check could not run, so a problem may be hidden.
 	NotChecked Severity = "not-checked"
 	OK         Severity = "ok"
 )
 
 var ranks = map[Severity]int{Critical: 3, Warning: 2, NotChecked: 1, OK: 0}
 
-// Finding is what a check says.
+// Finding is one result of a check.
 type Finding struct {
 	Check    string   `json:"check"`
 	Severity Severity `json:"severity"`
-	Summary  string   `json:"summary"`          // was found
-	Impact   string   `json:"impact,omitempty"` // that matters
-	Remedy   string   `json:"remedy,omitempty"` // to mend it, with a command where there is one
+	Summary  string   `json:"summary"` // what the check found
+	Impact   string   `json:"impact,omitempty"` // why it matters
+	Remedy   string   `json:"remedy,omitempty"` // how to fix it, with a command if there is one
 
 	// topic is set if both a check and an alarm of the daemon can report the finding. See dropRepeated.
 	topic string
 }
 
-// Report of all checks.
+// Report holds the findings of all checks on one host.
 type Report struct {
 	Site     string    `json:"site"`
 	Host     string    `json:"host"`
 	Findings []Finding `json:"findings"` // the worst first
 }
 
-// Worst severity in the report.
+// Worst returns the highest severity in the report.
 func (r Report) Worst() Severity {
 	if len(r.Findings) == 0 {
 		return OK
@@ -51,7 +50,7 @@ func (r Report) Worst() Severity {
 	return r.Findings[0].Severity
 }
 
-// Count of the findings with that severity.
+// Count returns the number of findings with severity s.
 func (r Report) Count(s Severity) (n int) {
 	for _, f := range r.Findings {
 		if f.Severity == s {
@@ -69,15 +68,15 @@ func fine(format string, args ...any) Finding {
 	return Finding{Severity: OK, Summary: fmt.Sprintf(format, args...)}
 }
 
-// notChecked says what is not known, and what to do so that it can be.
+// notChecked returns a finding that what could not be checked because of cause. do is the remedy.
 func notChecked(what string, cause error, do string) Finding {
 	return Finding{Severity: NotChecked, Summary: what, Impact: oneLine(cause), Remedy: do}
 }
 
-// oneLine is an error's text; joined errors stand on a line each.
+// oneLine returns the text of err on a single line. errors.Join separates errors with newlines.
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
-// ifNone is the finding, unless something else was found.
+// ifNone returns found, or only f if found is empty.
 func ifNone(found []Finding, f Finding) []Finding {
 	if len(found) > 0 {
 		return found

@@ -21,14 +21,14 @@ import (
 type image struct {
 	guest   string
 	disk    config.Disk
-	err     error // of opening it
-	direct  error // of opening it past the page cache
-	locked  bool  // by another process
-	lock    error // of asking for that
+	err     error // error from opening the image
+	direct  error // error from opening it with O_DIRECT
+	locked  bool // another process has locked the image
+	lock    error // error from querying the lock
 	sizeMiB int64
-	here    bool  // the guest has a copy on this host
-	room    error // a move that makes the image here has no room
-	first   bool  // the guest may be started here before it is moved here
+	here    bool // the guest has an instance on this host
+	room    error // set if a move could not create the image here for lack of space
+	first   bool // the guest's first start may be on this host
 }
 
 func (m *machine) checkGuests(ctx context.Context) []Finding {
@@ -56,7 +56,7 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 		found = append(found, judgeUser(g)...)
 		for _, d := range g.Disks {
 			if d.Kind == config.DiskCD {
-				continue // one of its files
+				continue // filesOf includes CD images
 			}
 			if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
 				found = append(found, judgeCeph(g.Name, image, image.Look(ctx, vm.ImageTool(m.site.QEMU.Binary)))...)
@@ -70,19 +70,19 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 	if hook := m.site.Move.BeforeStop; hook != "" && unix.Access(hook, unix.X_OK) != nil {
 		found = append(found, Finding{Severity: Warning, Summary: "move.before_stop names " + hook + ", which cannot be run", Impact: "every move from this host is refused", Remedy: "copy it from another server, with mode 755"})
 	}
-	return ifNone(found, fine("the files of all guests are there (%d)", len(m.site.Guests)))
+	return ifNone(found, fine("the files of all guests are present (%d)", len(m.site.Guests)))
 }
 
-// judgeUser names a guest whose QEMU cannot have a user of its own (see vm/qemu/user.go).
+// judgeUser warns about a guest whose QEMU cannot run as an unprivileged user (see vm/qemu/user.go).
 func judgeUser(g config.Guest) []Finding {
 	if !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor != "" }) {
 		return nil
 	}
-	return []Finding{{Severity: Warning, Summary: fmt.Sprintf("guest %s: its QEMU runs as root", g.Name), Impact: "it opens the guest's network card anew after a move: who breaks out of this guest is root on its host",
-		Remedy: "run trusted software in it only, or take standby_for out: the guest then does not move while it runs"}}
+	return []Finding{{Severity: Warning, Summary: fmt.Sprintf("guest %s: its QEMU runs as root", g.Name), Impact: "QEMU needs root to reopen the guest's network card after a move, so an attacker who escapes from this guest is root on the host",
+		Remedy: "run only trusted software in the guest, or remove standby_for; without it, the guest cannot move while it runs"}}
 }
 
-// filesOf a guest that only have to be read.
+// filesOf returns the read-only files of a guest: its kernel, initrd and CD images.
 func filesOf(g config.Guest) (paths []string) {
 	if g.Kernel != "" {
 		paths = append(paths, g.Kernel, g.Initrd)
@@ -103,7 +103,7 @@ func readable(path string) error {
 	defer f.Close()
 	info, err := f.Stat()
 	if err == nil && (!info.Mode().IsRegular() || info.Size() == 0) {
-		err = fmt.Errorf("%s is empty, or no file", path)
+		err = fmt.Errorf("%s is empty or not a regular file", path)
 	}
 	return err
 }
@@ -127,13 +127,13 @@ func (i *image) look() {
 	}
 }
 
-// judgeCeph has what opening the image said.
+// judgeCeph returns a finding if err, the result of opening a Ceph image, is not nil.
 func judgeCeph(guest string, image rbd.Image, err error) []Finding {
 	if err == nil {
 		return nil
 	}
 	return []Finding{{Severity: Critical, Summary: fmt.Sprintf("disk %s%s of guest %s: %v", rbd.Prefix, image, guest, err), Impact: "the guest does not start on this host, and cannot be moved to it",
-		Remedy: "mend that; \"Disks in Ceph\" in OPERATING.md has all that a server needs"}}
+		Remedy: "fix that error; the documentation on disks in Ceph lists what a server needs"}}
 }
 
 func judgeImage(i image) []Finding {
@@ -143,21 +143,21 @@ func judgeImage(i image) []Finding {
 	switch {
 	case local && errors.Is(i.err, fs.ErrNotExist) && i.room == nil:
 		if !i.first {
-			return nil // a move makes it
+			return nil // a move creates the image
 		}
-		return []Finding{{Severity: Warning, Summary: name + " does not exist", Impact: "a move makes it, a first start does not", Remedy: "make it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format + fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB)}}
+		return []Finding{{Severity: Warning, Summary: name + " does not exist", Impact: "a move creates the disk, but a first start does not", Remedy: "create it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format + fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB)}}
 	case local && !i.here && i.room != nil:
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s: %v", name, i.room), Impact: "the guest cannot be moved to this host", Remedy: "make room"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s: %v", name, i.room), Impact: "the guest cannot be moved to this host", Remedy: "free some disk space"}}
 	case i.err != nil:
-		costs.Summary, costs.Remedy = fmt.Sprintf("%s: %v", name, i.err), "mount the storage that holds it, or correct the path in the site file"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: %v", name, i.err), "mount the storage that holds the disk, or correct the path in the configuration"
 	case i.lock != nil:
-		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no locks: %v", name, i.lock), "put it on one that has: they keep a second copy of the guest from the disk"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no locks: %v", name, i.lock), "move the disk to a file system with locks: they keep a second instance of the guest from writing to it"
 	case i.direct != nil:
-		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no direct I/O: %v", name, i.direct), "put it on one that has"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no direct I/O: %v", name, i.direct), "move the disk to a file system that supports O_DIRECT"
 	case local && i.locked && !i.here:
 		costs.Summary, costs.Remedy = name+" is locked by another program", "end that program: `lsof "+i.disk.Path+"`"
 	case i.disk.SizeMiB > 0 && i.disk.Format == config.FormatRaw && i.sizeMiB < int64(i.disk.SizeMiB):
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB; the site file says %d", name, i.sizeMiB, i.disk.SizeMiB), Impact: "the other hosts make it with another size, and its moves fail", Remedy: "correct size_mib in the site file"}}
+		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB, but is configured with %d", name, i.sizeMiB, i.disk.SizeMiB), Impact: "the other hosts create the disk with a different size, so moves fail", Remedy: "correct size_mib in the configuration"}}
 	default:
 		return nil
 	}

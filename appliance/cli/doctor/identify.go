@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Identify finds this machine in the site file.
+// Identify returns the name that this machine has in the configuration.
 func Identify(site config.Site) (string, error) {
 	var e evidence
 	for _, h := range site.Hosts {
@@ -19,7 +19,7 @@ func Identify(site config.Site) (string, error) {
 			e.keys = append(e.keys, h.Name)
 		}
 	}
-	addresses, _ := net.InterfaceAddrs() // none: the keys and the name are left
+	addresses, _ := net.InterfaceAddrs() // on error, rely on the keys and the host name
 	for _, a := range addresses {
 		if n, ok := a.(*net.IPNet); ok {
 			e.addresses = append(e.addresses, n.IP)
@@ -29,15 +29,15 @@ func Identify(site config.Site) (string, error) {
 	return e.host(site)
 }
 
-// evidence of which host this machine is.
+// evidence holds the facts that indicate which host this machine is.
 type evidence struct {
 	keys      []string // hosts whose private keys are here
 	addresses []net.IP
 	hostname  string
 }
 
-// host is the one whose key is here, or whose address, or whose name: the first of
-// these that fits one host only.
+// host returns the host that matches the evidence. It tries the private keys, the addresses and the host name, and uses
+// the first that matches exactly one host.
 func (e evidence) host(site config.Site) (string, error) {
 	var addressed, named []string
 	for _, h := range site.Hosts {
@@ -57,10 +57,10 @@ func (e evidence) host(site config.Site) (string, error) {
 	for _, h := range site.Hosts {
 		all = append(all, h.Name)
 	}
-	return "", fmt.Errorf("which host is this machine? It has no host's certificate, address or name, or those of several: say --host NAME, one of %s", strings.Join(all, ", "))
+	return "", fmt.Errorf("cannot identify this machine by its certificate, address or name: pass --host NAME, one of %s", strings.Join(all, ", "))
 }
 
 func (e evidence) has(address string) bool {
-	address, _, _ = strings.Cut(address, "%") // a zone
+	address, _, _ = strings.Cut(address, "%") // strip the IPv6 zone
 	return slices.ContainsFunc(e.addresses, net.ParseIP(address).Equal)
 }

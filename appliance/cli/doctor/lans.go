@@ -15,20 +15,20 @@ import (
 	"bumpless/appliance/config"
 )
 
-// path to another host over one LAN, and what passed over it.
+// path holds the test results for the route to another host over one LAN.
 type path struct {
 	host, lan string
 	from, to  string // addresses
 
-	// echo requests of these sizes in bytes, the smallest and the largest that the
-	// interface takes among them; how many of each were answered.
+	// sizes lists the sizes of the echo requests in bytes, ascending up to the interface's MTU. answered counts the
+	// replies for each size.
 	sizes, answered []int
-	unsent          error // they could not be sent
-	api, raft       error // of the other daemon's ports; nil when it answered
+	unsent          error // set if the echo requests could not be sent
+	api, raft       error // errors from the other daemon's two ports; nil if the port answered
 }
 
 const (
-	maxPacket  = 1<<16 - 1 // bytes, of IP
+	maxPacket  = 1<<16 - 1 // maximum size of an IP packet, in bytes
 	echoRounds = 8
 	portWait   = 3 * time.Second
 )
@@ -48,7 +48,7 @@ func (m *machine) checkLANs(ctx context.Context) []Finding {
 			p := &path{host: h.Name, lan: lanNames[i], from: m.self.Addresses()[i], to: to}
 			n, ok := nicWith(list, p.from)
 			if !ok {
-				continue // the check of addresses says so
+				continue // checkAddresses reports the missing address
 			}
 			paths = append(paths, p)
 			wait.Add(2)
@@ -60,10 +60,10 @@ func (m *machine) checkLANs(ctx context.Context) []Finding {
 	return judgeLANs(paths)
 }
 
-// echoSizes end with the interface's MTU. Between are those that tunnels and VLANs leave
-// of an Ethernet frame, so that the finding can say what passes.
+// echoSizes returns the packet sizes to test, ending with the interface's MTU. The smaller sizes are typical MTUs of
+// tunnels and VLANs, so that a finding can name the largest size that passes.
 func echoSizes(mtu int) (sizes []int) {
-	mtu = min(mtu, maxPacket) // the loopback interface takes more
+	mtu = min(mtu, maxPacket) // the loopback interface has a larger MTU
 	for _, size := range []int{64, 576, 1280, 1400, 1450, 1492, 1496, 1500, 4000} {
 		if size < mtu {
 			sizes = append(sizes, size)
@@ -79,7 +79,7 @@ func (p *path) sendEchoes(ctx context.Context) {
 	}
 }
 
-// tryPorts asks the daemon over this LAN alone.
+// tryPorts connects to the other daemon's API and Raft ports over this LAN only.
 func (m *machine) tryPorts(ctx context.Context, h config.Host, p *path) {
 	ctx, cancel := context.WithTimeout(ctx, portWait)
 	defer cancel()
@@ -96,7 +96,7 @@ func (m *machine) tryPorts(ctx context.Context, h config.Host, p *path) {
 	}
 }
 
-// largest packet that was answered, in bytes; 0 for none.
+// largest returns the size of the largest packet that got a reply, in bytes, or 0 if none did.
 func (p *path) largest() int {
 	for i := len(p.sizes) - 1; i >= 0; i-- {
 		if p.answered[i] > 0 {
@@ -108,8 +108,10 @@ func (p *path) largest() int {
 
 func (p *path) mtu() int { return p.sizes[len(p.sizes)-1] }
 
-// dead: nothing came back. whole: all sizes did.
-func (p *path) dead() bool  { return p.largest() == 0 && p.api != nil }
+// dead reports whether neither the echo requests nor the API request got a response.
+func (p *path) dead() bool { return p.largest() == 0 && p.api != nil }
+
+// whole reports whether packets as large as the MTU got a reply.
 func (p *path) whole() bool { return p.largest() == p.mtu() }
 
 func judgeLANs(paths []*path) (found []Finding) {
@@ -127,7 +129,7 @@ func judgeLANs(paths []*path) (found []Finding) {
 		if !slices.ContainsFunc(list, func(p *path) bool { return !p.dead() }) {
 			unreached++
 			found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("host %s does not answer over any LAN", host),
-				Impact: "while it is away no other host may fail", Remedy: "check that it is switched on, then its addresses and cables"})
+				Impact: "the site may not survive the failure of another host", Remedy: "check that it is switched on, then its addresses and cables"})
 			continue
 		}
 		for _, p := range list {
@@ -136,13 +138,13 @@ func judgeLANs(paths []*path) (found []Finding) {
 	}
 	if unreached > 0 && unreached == len(hosts) {
 		for i := range found {
-			found[i].Severity, found[i].Impact = Critical, "a host that reaches no other one gets no lease, and runs no guest"
+			found[i].Severity, found[i].Impact = Critical, "a host that reaches no other host gets no lease, and runs no guest"
 		}
 	}
 	return found
 }
 
-// judge one path to a host that answers over one of them at least.
+// judge returns the findings for p. all lists every path to the same host, of which at least one works.
 func (p *path) judge(all []*path) []Finding {
 	at := fmt.Sprintf("host %s over %s (%s)", p.host, p.lan, p.to)
 	answers := slices.ContainsFunc(all, func(p *path) bool { return p.api == nil })
@@ -161,7 +163,7 @@ func (p *path) judge(all []*path) []Finding {
 		return []Finding{p.blocked("replicated log", p.raft, at)}
 	case p.answered[0] < echoRounds:
 		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
-			Impact: "moves are slow or refused, and leases come late", Remedy: "check the cable, and the counters of errors: `ip -s link`"}}
+			Impact: "moves are slow or refused, and leases are renewed late", Remedy: "check the cable and the error counters: `ip -s link`"}}
 	}
 	list := []Finding{fine("%s: packets of %d bytes pass both ways", at, p.mtu())}
 	if !answers && p == all[0] {
@@ -172,7 +174,7 @@ func (p *path) judge(all []*path) []Finding {
 
 func (p *path) tooSmall(all []*path, at string) Finding {
 	f := Finding{Severity: Critical, Summary: fmt.Sprintf("packets of %d bytes to %s are lost; those of %d bytes pass", p.mtu(), at, p.largest()),
-		Impact: "small messages pass and large ones do not: the replicated log and moves hang",
+		Impact: "small messages pass but large messages do not, so Raft replication and moves hang",
 		Remedy: fmt.Sprintf("set the same MTU on both hosts and all switches between them; until then `ip link set INTERFACE mtu %d` on both hosts", p.largest())}
 	if slices.ContainsFunc(all, func(p *path) bool { return p.api == nil && p.whole() }) {
 		f.Severity = Warning
@@ -182,5 +184,5 @@ func (p *path) tooSmall(all []*path, at string) Finding {
 
 func (p *path) blocked(what string, err error, at string) Finding {
 	return Finding{Severity: Warning, Summary: fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
-		Impact: "the hosts have one LAN less than they seem to have", Remedy: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`"}
+		Impact: "the hosts cannot use this LAN, although it answers pings", Remedy: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`"}
 }

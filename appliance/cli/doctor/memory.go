@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostMiB is what the host itself needs at least: kernel, daemon, a move's gateway.
+// hostMiB is the minimum memory that the host itself needs for the kernel, the daemon and a move's gateway.
 const hostMiB = 512
 
 func (m *machine) checkMemory(context.Context) []Finding {
@@ -21,7 +21,7 @@ func (m *machine) checkMemory(context.Context) []Finding {
 func judgeMemory(forGuestsMiB, totalMiB int) []Finding {
 	if forGuestsMiB+hostMiB > totalMiB {
 		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("memory_for_guests_mib is %d, and this host has %d MiB", forGuestsMiB, totalMiB),
-			Impact: "guests that are placed here do not start, or the kernel kills one", Remedy: fmt.Sprintf("set it to %d at most: the host needs some itself", max(0, totalMiB-hostMiB))}}
+			Impact: "guests that are placed here fail to start, or the kernel kills one of them", Remedy: fmt.Sprintf("set it to %d at most, because the host needs memory too", max(0, totalMiB-hostMiB))}}
 	}
 	return []Finding{fine("%d of %d MiB are for guests", forGuestsMiB, totalMiB)}
 }

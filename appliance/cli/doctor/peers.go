@@ -15,11 +15,11 @@ import (
 
 // peer is another host, as its daemon describes it.
 type peer struct {
-	err          error         // it does not answer
-	unasked      bool          // this host has no certificate to ask it with
-	ahead        time.Duration // of this host's clock is its own
+	err          error // set if the host does not answer
+	unasked      bool // this host has no certificate, so it sent no request
+	ahead        time.Duration // how far the peer's clock is ahead of this host's
 	capabilities vm.Capabilities
-	unable       error // why it has no capabilities: a witness has no QEMU
+	unable       error // why capabilities is empty; a witness has no QEMU
 }
 
 // askPeers asks all other hosts at the same time.
@@ -54,7 +54,7 @@ func askPeer(ctx context.Context, c *rpc.Client) (p peer) {
 	if err != nil {
 		return peer{err: err}
 	}
-	p.ahead = time.Until(time.UnixMilli(s.AtMs)) // it was written right before the answer
+	p.ahead = time.Until(time.UnixMilli(s.AtMs)) // the daemon sets AtMs just before it responds
 	raw, err := api.PeerCapabilities.Call(ctx, c, api.Nothing{})
 	if err == nil {
 		err = json.Unmarshal(raw, &p.capabilities)
@@ -63,7 +63,7 @@ func askPeer(ctx context.Context, c *rpc.Client) (p peer) {
 	return p
 }
 
-// silentPeers makes a finding of the hosts that did not answer; none when all did.
+// silentPeers returns one NotChecked finding for the hosts that did not answer, or nil if all answered.
 func silentPeers(what string, peers map[string]peer) (found []Finding) {
 	var names []string
 	for name, p := range peers {
@@ -75,7 +75,7 @@ func silentPeers(what string, peers map[string]peer) (found []Finding) {
 		return nil
 	}
 	slices.Sort(names)
-	do := "where a daemon does not run, start it: `systemctl start bumpless` there"
+	do := "if the daemon is not running on such a host, run `systemctl start bumpless` there"
 	if peers[names[0]].unasked {
 		do = "give this host its certificate first: see the check `certificates`"
 	}

@@ -15,8 +15,8 @@ import (
 	"bumpless/appliance/vm/qemu"
 )
 
-// kvmGetAPIVersion is KVM_GET_API_VERSION, whose answer is 12 for good (kernel,
-// Documentation/virt/kvm/api.rst, 4.1).
+// kvmGetAPIVersion is the ioctl KVM_GET_API_VERSION, which always returns 12 (kernel, Documentation/virt/kvm/api.rst,
+// 4.1).
 const kvmGetAPIVersion, kvmAPIVersion = 0xae00, 12
 
 func (m *machine) checkQEMU(ctx context.Context) []Finding {
@@ -28,17 +28,17 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 	}
 	here, err := (&qemu.Runner{Binary: m.site.QEMU.Binary}).Program(ctx)
 	if err != nil {
-		return append(found, Finding{Severity: Critical, Summary: err.Error(), Impact: "no guest starts here", Remedy: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), or correct qemu.binary in the site file"})
+		return append(found, Finding{Severity: Critical, Summary: err.Error(), Impact: "no guest starts here", Remedy: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), or correct qemu.binary in the configuration"})
 	}
 	for _, g := range m.site.Guests {
 		if g.Hypervisor == config.QEMUHypervisor && !slices.Contains(here.Machines, g.Machine) {
 			found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion, g.Machine, g.Name),
-				Impact: "it does not start here", Remedy: "install the QEMU of the other servers, or name a type that all have: `" + m.site.QEMU.Binary + " -M help`"})
+				Impact: "the guest does not start here", Remedy: "install the same QEMU as on the other servers, or choose a machine type that all servers have: `" + m.site.QEMU.Binary + " -M help`"})
 		}
 	}
 	here.Tested, err = compat.Known(compat.FileIn(m.site.StateDir))
 	if err != nil {
-		found = append(found, notChecked("moves between QEMU's point releases", err, "try them again: `bumpless qemu test PROGRAM`"))
+		found = append(found, notChecked("moves between QEMU's point releases", err, "repeat the tests: `bumpless qemu test PROGRAM`"))
 	}
 	var guests []compat.Pair
 	for _, machine := range m.site.QEMUMachines() {
@@ -48,7 +48,7 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 	return append(append(found, judgeVersions(here, guests, peers)...), silentPeers("the QEMU", peers)...)
 }
 
-// serverPeers are the other hosts that run guests.
+// serverPeers returns the other hosts that can run guests.
 func (m *machine) serverPeers() map[string]peer {
 	servers := map[string]peer{}
 	for name, p := range m.peers() {
@@ -59,7 +59,7 @@ func (m *machine) serverPeers() map[string]peer {
 	return servers
 }
 
-// kvm opens it and asks for its version.
+// kvm returns an error unless /dev/kvm can be opened and has the expected API version.
 func kvm() error {
 	f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
 	if err != nil {
@@ -80,15 +80,16 @@ func judgeKVM(err error) []Finding {
 	return []Finding{fine("KVM can be used")}
 }
 
-// judgeVersions of this host and of the others. guests has their machine types, and how they run.
+// judgeVersions compares this host's QEMU version with the peers'. guests lists the machine types and accelerators in
+// use.
 func judgeVersions(here vm.Capabilities, guests []compat.Pair, peers map[string]peer) (found []Finding) {
 	var same []string
 	for name, p := range peers {
 		switch {
-		case p.err != nil: // silentPeers says so
+		case p.err != nil: // silentPeers reports this host
 		case p.unable != nil:
 			found = append(found, notChecked("the QEMU of host "+name, p.unable, "run `bumpless doctor` there"))
-		case p.capabilities.XenVersion != "": // it has no QEMU to compare
+		case p.capabilities.XenVersion != "": // a Xen host has no QEMU to compare
 		case p.capabilities.QEMUVersion != here.QEMUVersion:
 			found = append(found, judgeDifference(here, guests, name, p.capabilities))
 		default:
@@ -102,12 +103,13 @@ func judgeVersions(here vm.Capabilities, guests []compat.Pair, peers map[string]
 	return append(found, fine("QEMU %s here, and on %s", here.QEMUVersion, strings.Join(same, ", ")))
 }
 
-// judgeDifference: guests move between point releases where that was tested, in both directions.
+// judgeDifference evaluates a peer with a different QEMU version. Guests may move between two point releases only if
+// both directions were tested.
 func judgeDifference(here vm.Capabilities, guests []compat.Pair, host string, there vm.Capabilities) Finding {
 	differ := fmt.Sprintf("QEMU is %s here, and %s on host %s", here.QEMUVersion, there.QEMUVersion, host)
 	const install = "install the same version on all servers, then `apt-mark hold qemu-system-x86`"
 	if !compat.Comparable(here.QEMUVersion, there.QEMUVersion) {
-		return Finding{Severity: Warning, Summary: differ, Impact: "no guest moves between them while it runs", Remedy: install}
+		return Finding{Severity: Warning, Summary: differ, Impact: "running guests cannot move between these hosts", Remedy: install}
 	}
 	tested := slices.Concat(here.Tested, there.Tested)
 	for _, p := range guests {
@@ -123,5 +125,5 @@ func judgeDifference(here vm.Capabilities, guests []compat.Pair, host string, th
 			}
 		}
 	}
-	return fine("%s: moves between them were tested, guests move", differ)
+	return fine("%s: moves between these versions were tested and are allowed", differ)
 }

@@ -15,18 +15,17 @@ import (
 	"bumpless/appliance/host/latency"
 )
 
-// timing of the guests' CPUs: what of the host makes a vCPU late, although it has its CPU for
-// itself.
+// timing holds the host settings that can delay a vCPU even when it has a dedicated CPU.
 type timing struct {
 	governors map[string][]int // CPUs by their frequency governor
-	slowest   wake             // way out of an idle state that the guests' CPUs may enter
-	siblings  []int            // CPUs that share a core with a guest's CPU, and are not the guests'
+	slowest   wake // the slowest idle state that the guests' CPUs may enter
+	siblings  []int // host CPUs that share a core with a guest's CPU
 	clock     string           // clocksource
-	throttled int              // µs of each second that realtime threads may have; -1: all
+	throttled int // µs of each second that realtime threads may run; -1 means no limit
 	virtual   bool             // this host is a virtual machine itself
 }
 
-// wake is a time in µs, and the state's name.
+// wake is the exit latency in µs and the name of a CPU idle state.
 type wake struct {
 	us    int
 	state string
@@ -37,7 +36,7 @@ const cpuDir = "/sys/devices/system/cpu"
 func (m *machine) checkRealtime(context.Context) []Finding {
 	guests := m.self.GuestCPUs
 	if len(guests) == 0 {
-		return []Finding{fine("guests have no CPUs of their own here (no guest_cpus): nothing is promised about their timing")}
+		return []Finding{fine("no CPUs are reserved for guests here (no guest_cpus), so their timing is not guaranteed")}
 	}
 	t, err := readTiming("/", guests)
 	if err != nil {
@@ -46,7 +45,7 @@ func (m *machine) checkRealtime(context.Context) []Finding {
 	return judgeTiming(t)
 }
 
-// readTiming of the CPUs, from the files below root. What a machine does not have does not count.
+// readTiming reads the timing settings of cpus from the files below root. It ignores files that do not exist.
 func readTiming(root string, cpus []int) (timing, error) {
 	t := timing{governors: map[string][]int{}}
 	var failed []error
@@ -95,22 +94,22 @@ func judgeTiming(t timing) (found []Finding) {
 		}
 	}
 	if t.slowest.us > latency.VendorsUs {
-		warn(fmt.Sprintf("the guests' CPUs sleep as deeply as %s, and need %d µs to wake up", t.slowest.state, t.slowest.us), "each interrupt and each timer of a guest is late by that",
+		warn(fmt.Sprintf("the guests' CPUs may enter idle state %s, and need %d µs to wake up", t.slowest.state, t.slowest.us), "each interrupt and timer of a guest can be late by that time",
 			fmt.Sprintf("`cpupower idle-set -D %d`, and the same at each boot", latency.VendorsUs))
 	}
 	if len(t.siblings) > 0 {
-		warn(fmt.Sprintf("CPUs %v share cores with the guests' CPUs (SMT)", t.siblings), "what runs there slows guests down",
-			"name them in guest_cpus, too, or switch them off: `echo off > /sys/devices/system/cpu/smt/control`")
+		warn(fmt.Sprintf("CPUs %v share cores with the guests' CPUs (SMT)", t.siblings), "programs on those CPUs slow the guests down",
+			"add them to guest_cpus, or disable SMT: `echo off > /sys/devices/system/cpu/smt/control`")
 	}
 	if slices.Contains([]string{"hpet", "acpi_pm", "jiffies"}, t.clock) {
-		warn("the host's clocksource is "+t.clock, "each look at the clock takes a microsecond and more", "see why the kernel gave up the TSC: `dmesg | grep -i tsc`; look for a new firmware")
+		warn("the host's clocksource is "+t.clock, "each read of the clock takes a microsecond or more", "find out why the kernel rejected the TSC (`dmesg | grep -i tsc`), and check for a firmware update")
 	}
 	if t.throttled >= 0 {
-		warn(fmt.Sprintf("realtime threads may have %d µs of each second", t.throttled), "a realtime guest that is always busy is stopped for the rest of it",
+		warn(fmt.Sprintf("realtime threads may run for only %d µs of each second", t.throttled), "a realtime guest that is always busy is stopped for the rest of each second",
 			"`sysctl kernel.sched_rt_runtime_us=-1`, and the same in /etc/sysctl.d")
 	}
 	if t.virtual {
-		warn("this host is a virtual machine", "its own host decides when guests run", "run guests that protect on a real server")
+		warn("this host is a virtual machine", "the underlying hypervisor can delay guests at any time", "run protection guests on a physical server")
 	}
-	return ifNone(found, fine("nothing is known that would delay guests on their CPUs; `bumpless latency HOST` measures it"))
+	return ifNone(found, fine("no known setting delays the guests' CPUs; `bumpless latency HOST` measures the latency"))
 }

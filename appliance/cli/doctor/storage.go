@@ -15,23 +15,23 @@ import (
 
 // volume is the file system that holds a directory, or will hold it.
 type volume struct {
-	dir      string // as the site file says
+	dir      string // the configured path
 	exists   bool
 	kind     int64 // statfs(2), f_type
 	readOnly bool
 	freeMiB  int64
-	syncs    []time.Duration // of small writes, each forced to the disk
-	failed   error           // a write
+	syncs    []time.Duration // durations of small writes with fsync, sorted
+	failed   error // error from a test write
 }
 
-// kinds of file systems that forget at a reboot, or may.
+// kinds maps the magic numbers of file systems that may lose their data at a reboot to their names.
 var kinds = map[int64]string{unix.TMPFS_MAGIC: "tmpfs", unix.RAMFS_MAGIC: "ramfs", unix.OVERLAYFS_SUPER_MAGIC: "overlay", unix.SQUASHFS_MAGIC: "squashfs"}
 
 const (
 	syncTries = 10
-	// slowSync is a tenth of the default election_ms: the log forces each entry to the disk.
+	// slowSync is a tenth of the default election_ms. Raft syncs each log entry to the disk.
 	slowSync = 50 * time.Millisecond
-	// leastMiB for the log and its snapshots; some have a few MiB.
+	// leastMiB is the minimum free space for the Raft log and its snapshots, which can have a few MiB each.
 	leastMiB = 256
 )
 
@@ -48,7 +48,7 @@ func (m *machine) checkStorage(context.Context) []Finding {
 	return append(judgeState(state), judgeRun(run)...)
 }
 
-// look at the directory, or at the nearest one above it that exists.
+// look describes the file system of dir, or of its nearest existing parent.
 func look(dir string) (v volume, err error) {
 	v.dir, v.exists = dir, true
 	var fsys unix.Statfs_t
@@ -62,7 +62,7 @@ func look(dir string) (v volume, err error) {
 	return v, err
 }
 
-// try how long small writes take, in a file without a name.
+// try measures the duration of small synced writes to an unnamed temporary file.
 func (v *volume) try() {
 	if !v.exists || v.readOnly {
 		return
@@ -91,27 +91,27 @@ func (v *volume) try() {
 func judgeState(v volume) (found []Finding) {
 	name := "state_dir " + v.dir
 	if kind := kinds[v.kind]; kind != "" {
-		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s is on a file system that may forget at a reboot (%s)", name, kind),
-			Impact: "a host that has lost its log does not know who runs a guest", Remedy: "put it on a disk: mount one there, or set state_dir in the site file"})
+		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s is on a file system that may lose its data at a reboot (%s)", name, kind),
+			Impact: "a host that has lost its Raft log does not know where guests run", Remedy: "mount a disk there, or change state_dir in the configuration"})
 	}
-	const lost = "a host that cannot write its log cannot lead, and takes no new guest"
+	const lost = "a host that cannot write its Raft log cannot be the leader, and accepts no new guest"
 	switch {
 	case v.readOnly:
-		found = append(found, Finding{Severity: Critical, Summary: name + " is read-only", Impact: lost, Remedy: "look for errors of its disk (`dmesg`), then `mount -o remount,rw` it"})
+		found = append(found, Finding{Severity: Critical, Summary: name + " is read-only", Impact: lost, Remedy: "check `dmesg` for disk errors, then remount it with `mount -o remount,rw`"})
 	case v.failed != nil:
-		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s takes no write: %v", name, v.failed), Impact: lost, Remedy: "look for errors of its disk (`dmesg`), and for room (`df`)"})
+		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s cannot be written: %v", name, v.failed), Impact: lost, Remedy: "check `dmesg` for disk errors, and `df` for free space"})
 	case v.freeMiB < leastMiB:
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB free", name, v.freeMiB), Impact: lost, Remedy: fmt.Sprintf("make room for %d MiB at least", leastMiB)})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB free", name, v.freeMiB), Impact: lost, Remedy: fmt.Sprintf("free at least %d MiB", leastMiB)})
 	}
 	if n := len(v.syncs); n > 0 && v.syncs[n/2] > slowSync {
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("a small write to %s takes %v until it is on the disk", name, v.syncs[n/2].Round(time.Millisecond)),
-			Impact: "every decision waits for it on a quorum of hosts", Remedy: "use a disk with power-loss protection, or one that nothing else loads: `iostat -x 1`"})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("a small synced write to %s takes %v", name, v.syncs[n/2].Round(time.Millisecond)),
+			Impact: "every cluster decision waits for such a write on a quorum of hosts", Remedy: "use a disk with power-loss protection, or one that nothing else loads: `iostat -x 1`"})
 	}
 	switch {
 	case len(found) > 0:
 		return found
 	case !v.exists:
-		return []Finding{fine("%s will be made at the first start; %d MiB are free", name, v.freeMiB)}
+		return []Finding{fine("%s will be created at the first start; %d MiB are free", name, v.freeMiB)}
 	}
 	return []Finding{fine("%s has %d MiB free; a small write takes %v", name, v.freeMiB, v.syncs[len(v.syncs)/2].Round(10*time.Microsecond))}
 }
@@ -119,7 +119,7 @@ func judgeState(v volume) (found []Finding) {
 func judgeRun(v volume) []Finding {
 	if v.kind != unix.TMPFS_MAGIC {
 		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("run_dir %s is not on a tmpfs", v.dir),
-			Impact: "marks of guests and moves outlive a reboot, and are taken for those of this boot", Remedy: "set run_dir in the site file to a folder on a tmpfs: `findmnt -t tmpfs` lists them; /run is one wherever systemd runs"}}
+			Impact: "the state files of guests and moves survive a reboot, and are mistaken for current state", Remedy: "set run_dir to a folder on a tmpfs: `findmnt -t tmpfs` lists them; with systemd, /run is a tmpfs"}}
 	}
 	return []Finding{fine("run_dir %s is on a tmpfs", v.dir)}
 }

@@ -16,9 +16,9 @@ import (
 func (m *machine) checkWatchdog(context.Context) []Finding {
 	w, timeout := m.self.Watchdog, config.Ms(m.site.Timing.WatchdogTimeoutMs)
 	if w.Kind == config.WatchdogPowerStrip {
-		strip, err := device.OpenPowerStrip(w.Path, timeout) // to connect pets nothing
+		strip, err := device.OpenPowerStrip(w.Path, timeout) // connecting does not pet the watchdog
 		if err != nil {
-			return []Finding{noWatchdog(err, "check hosts[].watchdog in the site file")}
+			return []Finding{noWatchdog(err, "check hosts[].watchdog in the configuration")}
 		}
 		strip.Close()
 		return []Finding{fine("the power strip %s answers", w.Path)}
@@ -31,7 +31,7 @@ func (m *machine) checkWatchdog(context.Context) []Finding {
 }
 
 func noWatchdog(err error, do string) Finding {
-	return Finding{Severity: Critical, Summary: err.Error(), Impact: "nothing would reset this host when it hangs, so that it may run no guest", Remedy: do}
+	return Finding{Severity: Critical, Summary: err.Error(), Impact: "nothing would reset this host if it hangs, so it may not run guests", Remedy: do}
 }
 
 func judgeWatchdog(d device.Description, timeout time.Duration, users []devusers.Process) (found []Finding) {
@@ -42,21 +42,21 @@ func judgeWatchdog(d device.Description, timeout time.Duration, users []devusers
 		}
 	}
 	if !d.Known {
-		return append(found, notChecked("timeouts and nowayout of watchdog "+d.Device, errors.New("the kernel has no attributes of it"), "see them with `wdctl "+d.Device+"` while no guest runs here: that arms it"))
+		return append(found, notChecked("timeouts and nowayout of watchdog "+d.Device, errors.New("the kernel does not expose its attributes"), "run `wdctl "+d.Device+"` only while no guest runs here, because that arms the watchdog"))
 	}
 	if d.Disarms != nil {
 		found = append(found, noWatchdog(d.Disarms, "`echo 'options DRIVER nowayout=1' >/etc/modprobe.d/watchdog.conf`, then reboot"))
 	}
 	switch {
 	case d.Min > timeout:
-		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("watchdog %s (%s) waits for %v at least; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Min, timeout),
+		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("watchdog %s (%s) has a minimum timeout of %v, but timing.watchdog_timeout_ms is %v", d.Device, d.Identity, d.Min, timeout),
 			Impact: "the failover delay does not cover this watchdog, so the host runs no guest", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Min.Milliseconds())})
 	case d.Max > 0 && d.Max < timeout:
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s (%s) waits for %v at most; timing.watchdog_timeout_ms says %v", d.Device, d.Identity, d.Max, timeout),
-			Impact: "it resets the host earlier than the site file says", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Max.Milliseconds())})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s (%s) has a maximum timeout of %v, but timing.watchdog_timeout_ms is %v", d.Device, d.Identity, d.Max, timeout),
+			Impact: "the watchdog resets the host earlier than configured", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Max.Milliseconds())})
 	}
 	if strings.Contains(d.Identity, "Software Watchdog") {
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s is the kernel's own (softdog)", d.Device), Impact: "it does not reset a host whose kernel hangs, and guests may then run twice", Remedy: "use a hardware watchdog"})
+		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s is the kernel's software watchdog (softdog)", d.Device), Impact: "it does not reset a host whose kernel hangs, and guests may then run twice", Remedy: "use a hardware watchdog"})
 	}
-	return ifNone(found, fine("watchdog %s: %s, now %v; %v to %v are possible", d.Device, d.Identity, d.Timeout, d.Min, d.Max))
+	return ifNone(found, fine("watchdog %s: %s, timeout %v; supports %v to %v", d.Device, d.Identity, d.Timeout, d.Min, d.Max))
 }

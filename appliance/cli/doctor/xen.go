@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/vm/xen"
 )
 
-// checkXen of a host that runs it in the place of QEMU.
+// checkXen checks a host whose hypervisor is Xen.
 func (m *machine) checkXen(ctx context.Context) []Finding {
 	info, err := (&xen.Runner{Binary: xen.Program}).Host(ctx)
 	if err != nil {
@@ -17,15 +17,15 @@ func (m *machine) checkXen(ctx context.Context) []Finding {
 	return append(judgeXen(info, m.self.MemoryForGuestsMiB), checkXendomains("/etc")...)
 }
 
-// checkXendomains looks for Debian's service of that name, which saves every domain when dom0 is shut down,
-// and brings it back at the next boot.
+// checkXendomains checks that Debian's xendomains service is disabled. That service saves every domain when dom0 shuts
+// down, and restores it at the next boot.
 func checkXendomains(etc string) []Finding {
 	links, _ := filepath.Glob(filepath.Join(etc, "rc[2-5].d/S*xendomains")) // the pattern is well formed
 	units, _ := filepath.Glob(filepath.Join(etc, "systemd/system/*.wants/xendomains.service"))
 	if len(links)+len(units) == 0 {
 		return nil
 	}
-	return []Finding{{Severity: Critical, Summary: "the service xendomains is enabled", Impact: "it brings guests back when dom0 boots, though they run on another host by then: twice, on the same disks",
+	return []Finding{{Severity: Critical, Summary: "the service xendomains is enabled", Impact: "it restores guests when dom0 boots, even if they now run on another host, so they would run twice on the same disks",
 		Remedy: "`systemctl disable xendomains`, stop it while no guest runs here, and empty /var/lib/xen/save and /etc/xen/auto"}}
 }
 
@@ -37,15 +37,15 @@ func judgeXen(x xen.Info, forGuestsMiB int) []Finding {
 	}
 	if !x.Disks {
 		found = append(found, Finding{Severity: Warning, Summary: "dom0's kernel finds no module xen-blkback", Impact: "guests with disks do not start here",
-			Remedy: "`apt install --reinstall linux-image-$(uname -r)`; where that kernel is not to be had any more, boot the one that is installed"})
+			Remedy: "`apt install --reinstall linux-image-$(uname -r)`; if that package is no longer available, boot the installed kernel"})
 	}
 	if forGuestsMiB+hostMiB > x.TotalMiB {
 		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("memory_for_guests_mib is %d, and this host has %d MiB", forGuestsMiB, x.TotalMiB),
-			Impact: "guests that are placed here do not start", Remedy: fmt.Sprintf("set it to %d at most: dom0 needs some itself", max(0, x.TotalMiB-hostMiB))})
+			Impact: "guests that are placed here do not start", Remedy: fmt.Sprintf("set it to %d at most, because dom0 needs memory too", max(0, x.TotalMiB-hostMiB))})
 	}
 	if left := x.TotalMiB - x.Dom0MiB; forGuestsMiB > left && forGuestsMiB+hostMiB <= x.TotalMiB {
 		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("dom0 has %d of the host's %d MiB, and guests may take %d", x.Dom0MiB, x.TotalMiB, forGuestsMiB),
-			Impact: "a guest that is placed here does not start", Remedy: fmt.Sprintf("give dom0 a fixed part: dom0_mem=%dM,max:%dM in GRUB_CMDLINE_XEN_DEFAULT", hostMiB, hostMiB)})
+			Impact: "a guest that is placed here does not start", Remedy: fmt.Sprintf("limit dom0's memory: dom0_mem=%dM,max:%dM in GRUB_CMDLINE_XEN_DEFAULT", hostMiB, hostMiB)})
 	}
 	return found
 }

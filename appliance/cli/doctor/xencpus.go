@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/vm/xen"
 )
 
-// checkXenCPUs asks Xen: dom0 sees its own CPUs only.
+// checkXenCPUs checks guest_cpus against Xen's CPU pool, because dom0 sees only its own CPUs.
 func (m *machine) checkXenCPUs(ctx context.Context) []Finding {
 	text, err := exec.CommandContext(ctx, xen.Program, "cpupool-list", "--cpus").Output()
 	if err != nil {
@@ -22,8 +22,8 @@ func (m *machine) checkXenCPUs(ctx context.Context) []Finding {
 	return []Finding{judgeXenCPUs(m.self.GuestCPUs, there)}
 }
 
-// parsePool reads the CPUs of Xen's first pool, which guests belong to: NAME LIST, below a heading
-// (xl(1), cpupool-list).
+// parsePool returns the CPUs of Xen's first pool, which the guests use. text has a heading and then lines of the form
+// NAME LIST (xl(1), cpupool-list).
 func parsePool(text string) ([]int, error) {
 	lines := strings.Split(text, "\n")
 	if len(lines) > 1 {
@@ -40,7 +40,7 @@ func judgeXenCPUs(guests, there []int) Finding {
 	}
 	if missing := without(guests, there); len(missing) > 0 {
 		return Finding{Severity: Critical, Summary: fmt.Sprintf("guest_cpus names CPUs %v, which Xen does not have for guests", missing),
-			Impact: "a guest that gets no other does not start here", Remedy: fmt.Sprintf("name some of %v", there)}
+			Impact: "a guest that is assigned only those CPUs does not start here", Remedy: fmt.Sprintf("choose guest_cpus from %v", there)}
 	}
 	return fine("Xen has the CPUs %v for guests", guests)
 }

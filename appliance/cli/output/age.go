@@ -6,16 +6,16 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Age is a warning that what a host knows of the site may be old, "" when it hears
-// from a leader. A host that is cut off has nothing newer, and does not know it.
+// Age returns a warning if the host's view of the site is missing or may be stale, and "" otherwise. A host without a
+// leader cannot know whether it has missed changes.
 func Age(s api.Status) string {
 	switch {
 	case s.Index == 0 && s.Leader == "":
 		return "the site is not known yet: no leader"
 	case s.Index == 0:
-		return fmt.Sprintf("the site is not known yet: %s leads, and %s has its log still to come", s.Leader, s.Host)
+		return fmt.Sprintf("the site is not known yet: %s is the leader, but %s has not received the Raft log yet", s.Leader, s.Host)
 	case s.Leader == "":
-		return fmt.Sprintf("no leader is known: what follows is as of log entry %d and may be old", s.Index)
+		return fmt.Sprintf("no leader is known: this information is from log entry %d and may be out of date", s.Index)
 	}
 	return ""
 }

@@ -1,3 +1,3 @@
-// Package output prints what commands answer: text and tables for people, progress on a live
-// line, and the objects of --json. Screen is where it goes.
+// Package output formats the results of commands: text and tables for users, live progress lines, and the objects of
+// --json. All output goes through a Screen.
 package output

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// PrintFences with the power of their hosts.
+// PrintFences prints a table of the fence devices and the power state of their hosts.
 func PrintFences(w io.Writer, list []api.Fence) {
 	rows := [][]string{{"HOST", "DEVICE", "POWER", "USABLE", "READ IN", "WHY NOT"}}
 	for _, f := range list {

@@ -8,33 +8,32 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Result of an order that was followed to its end.
+// Result is the final outcome of a move or a drain.
 type Result struct {
-	// Outcome: of a move, its own; of a drain, "maintenance" when the host is
-	// empty, otherwise why it is not.
+	// Outcome is the outcome of the move. For a drain, it is "maintenance" if the host is empty, and otherwise why the
+	// host is not.
 	Outcome string  `json:"outcome"`
 	Reason  string  `json:"reason,omitempty"`
 	Moves   []Moved `json:"moves"`
 }
 
-// Follower shows the progress of an order, and keeps its result.
+// Follower prints the progress of a move or a drain, and collects its result.
 type Follower struct {
 	screen  *Screen
 	json    bool
 	command string
-	budgets map[string]int // of guests, in ms
+	budgets map[string]int // downtime budget of each guest, in ms
 	began   time.Time
-	phase   map[string]string // of moves
+	phase   map[string]string // last printed phase of each move
 	result  Result
 }
 
-// NewFollower shows on the screen what happens of a command; budgets are the guests' downtime
-// budgets in ms, by their names.
+// NewFollower returns a Follower that prints to s. budgets maps guest names to their downtime budgets in milliseconds.
 func NewFollower(s *Screen, json bool, command string, budgets map[string]int) *Follower {
 	return &Follower{screen: s, json: json, command: command, budgets: budgets, began: s.Now(), phase: map[string]string{}, result: Result{Moves: []Moved{}}}
 }
 
-// Tell shows a line of the order's progress.
+// Tell prints one progress line and adds it to the result.
 func (f *Follower) Tell(p api.Progress) error {
 	if p.Move != "" && p.Outcome != "" {
 		f.result.Moves = append(f.result.Moves, newMoved(p, f.budgets[p.Guest]))
@@ -64,16 +63,16 @@ func (f *Follower) show(p api.Progress) {
 	}
 }
 
-// words for a phase. The log and the gateway both have a "ready": the log's
-// comes before the gateways connect.
+// words describes the phase of p. Both the cluster state and the gateway have a phase "ready"; the cluster's comes
+// before the gateways connect.
 func (f *Follower) words(p api.Progress) string {
 	if before := f.phase[p.Move]; p.Phase == "ready" && (before == "" || before == "preparing") {
-		return "destination has made room"
+		return "destination is prepared"
 	}
 	return cmp.Or(phases[p.Phase], p.Phase)
 }
 
-// End shows the result, and returns its outcome.
+// End prints the result and returns its outcome.
 func (f *Follower) End() (outcome string, err error) {
 	if f.json {
 		err = f.screen.Emit(f.command, "result", f.result)

@@ -11,7 +11,8 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// PrintHealth of a host: what is wrong; with all what is fine too, with details what was read.
+// PrintHealth prints a host's health problems. With all it also prints the healthy values, and with details the sensors
+// that were read.
 func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
 	fmt.Fprintf(w, "%s: %s", h.Host, strings.ToUpper(string(h.State)))
 	if h.AgeS > 0 {
@@ -51,7 +52,7 @@ func printFinding(w io.Writer, f health.Finding) {
 	}
 }
 
-// printSources that say nothing, and what a look at the others costs.
+// printSources prints the sensor sources that are absent, and how long reading the others took.
 func printSources(w io.Writer, list []health.SourceStatus) {
 	tookMs, read := 0.0, []string{}
 	for _, s := range list {

@@ -6,7 +6,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// PrintImages with the servers that have them.
+// PrintImages prints a table of the images and the servers that have them.
 func PrintImages(s *Screen, list []api.Image) {
 	if len(list) == 0 {
 		s.Print("there is no image: `bumpless image add FILE` adds one\n")

@@ -6,7 +6,7 @@ import (
 	"bumpless/appliance/host/latency"
 )
 
-// PrintLatency of a host's CPUs.
+// PrintLatency prints a table of the wake-up latency of each CPU, and advice if the latency is too high.
 func PrintLatency(s *Screen, list []latency.CPU) {
 	rows := [][]string{{"CPU", "WAKES", "MEDIAN", "99.9 %", "LONGEST"}}
 	late := false
@@ -23,6 +23,6 @@ func PrintLatency(s *Screen, list []latency.CPU) {
 		Table(s, rows)
 	}
 	if late {
-		s.Printf("Protection in a guest is late by that; vendors allow %d µs. `bumpless doctor` names what of this host delays guests;\nlook then for the firmware's own interrupts (SMI) in its settings.\n", latency.VendorsUs)
+		s.Printf("These latencies delay protection in a guest; vendors allow %d µs. Run `bumpless doctor` to find host settings that delay guests.\nThen check the firmware settings for sources of system management interrupts (SMI).\n", latency.VendorsUs)
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Moved is one move that ended. The figures are the source gateway's own; they
-// are null when it did not tell them.
+// Moved describes a finished move. Figures is null if the source gateway did not report its measurements.
 type Moved struct {
 	Move    string `json:"move"`
 	Guest   string `json:"guest"`
@@ -20,13 +19,13 @@ type Moved struct {
 
 	BudgetMs int      `json:"budget_ms"`
 	Figures  *Figures `json:"figures"`
-	// FirstFrame on the station bus from the new host; null when it was not measured.
+	// FirstFrame describes the guest's first station bus frame from the new host. It is null if it was not measured.
 	FirstFrame *api.FirstFrame `json:"first_frame,omitempty"`
 
-	compared bool // the digests: VERIFY was reached
+	compared bool // the move reached VERIFY, which compares the memory digests
 }
 
-// Figures of a move, as the source's gateway measured them.
+// Figures holds the measurements of a move, taken by the source gateway.
 type Figures struct {
 	Policy      string  `json:"policy"`
 	StopMs      float64 `json:"stop_ms"`
@@ -38,15 +37,25 @@ type Figures struct {
 	Passes      uint32  `json:"passes"`
 }
 
-// phases in a person's words.
+// phases maps the phases of a move to descriptions for operators.
 var phases = map[string]string{
-	"preparing": "destination makes room", "in-doubt": "COMMIT was sent and not answered: the log decides",
-	"connect": "connecting the gateways", "mirror": "mirroring the local disks, the guest runs", "stream": "sending memory, the guest runs", "about-to-stop": "asking whether the guest may be stopped",
-	"stop": "guest stopped", "drain": "sending what is left", "load": "destination loads the guest", "ready": "destination is ready, digests compared",
-	"commit": "committed: the source has given the guest up", "running": "guest runs at the destination", "rollback": "rolling back", "resumed": "rolled back: guest runs on at the source",
+"preparing": "destination is preparing",
+"in-doubt": "COMMIT was sent but not acknowledged; the cluster decides where the guest runs",
+"connect": "connecting the migration processes",
+"mirror": "mirroring the local disks, the guest runs",
+"stream": "sending memory, the guest runs",
+"about-to-stop": "checking that the guest may be stopped",
+"stop": "guest stopped",
+"drain": "sending the remaining memory",
+"load": "destination loads the guest",
+"ready": "destination is ready, digests compared",
+"commit": "committed: the source has handed the guest over",
+"running": "guest runs at the destination",
+"rollback": "rolling back",
+"resumed": "rolled back: the guest continues at the source",
 }
 
-// newMoved makes it of the line that ends the move; budget is the guest's, in ms.
+// newMoved builds a Moved from the last progress line of a move. budget is the guest's downtime budget in ms.
 func newMoved(p api.Progress, budget int) Moved {
 	m := Moved{Move: p.Move, Guest: p.Guest, From: p.From, To: p.To, Outcome: p.Outcome, Reason: p.Reason, BudgetMs: budget, FirstFrame: p.FirstFrame}
 	var told struct {
@@ -59,7 +68,7 @@ func newMoved(p api.Progress, budget int) Moved {
 	if p.Result != nil && json.Unmarshal(p.Result, &told) == nil {
 		m.Figures, m.compared = &told.Figures, told.DigestEqual || told.Parts.ReadyMs > 0
 		if told.BudgetMs > 0 {
-			m.BudgetMs = told.BudgetMs // the one that the move was held to
+			m.BudgetMs = told.BudgetMs // the budget that the gateway enforced
 		}
 	}
 	return m
@@ -70,7 +79,7 @@ func passLine(p api.Progress, budget int) string {
 		Size(p.Pass.HeldBytes), Size(p.Pass.QueuedBytes), Size(p.Pass.LinkBytes), Size(int64(p.Pass.LinkBytesPerS)), p.Pass.EstimateMs, of(budget))
 }
 
-// of is the budget that a pause is compared with, if it is known.
+// of returns the suffix " of N ms" for a downtime budget, or "" if the budget is unknown.
 func of(budgetMs int) string {
 	if budgetMs == 0 {
 		return ""
@@ -78,10 +87,10 @@ func of(budgetMs int) string {
 	return fmt.Sprintf(" of %d ms", budgetMs)
 }
 
-// Size in MB, of 10^6 bytes.
+// Size formats a byte count in MB (10^6 bytes).
 func Size(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) }
 
-// sentence about a move that ended.
+// sentence describes a finished move for operators.
 func sentence(m Moved) string {
 	text := fmt.Sprintf("guest %s %s from %s to %s", m.Guest, m.Outcome, m.From, m.To)
 	if m.Outcome != "moved" {
@@ -96,7 +105,7 @@ func sentence(m Moved) string {
 	return text + "\n           " + strings.Join(m.figures(), ", ")
 }
 
-// figures of a move, in words: only those of what was reached.
+// figures formats the measurements of a move. It omits those of phases that the move did not reach.
 func (m Moved) figures() []string {
 	stopped := "never stopped"
 	if m.Figures.StopMs > 0 {
@@ -119,11 +128,11 @@ func (m Moved) figures() []string {
 func (m Moved) heard() string {
 	switch {
 	case m.FirstFrame.Received:
-		return fmt.Sprintf("heard on the station bus %d ms after COMMIT", m.FirstFrame.AfterMs)
+		return fmt.Sprintf("first frame on the station bus %d ms after COMMIT", m.FirstFrame.AfterMs)
 	case m.FirstFrame.IdleBefore:
 		return "silent on the station bus, as before the move"
 	}
-	return fmt.Sprintf("NOT HEARD on the station bus within %d ms: see `status` on %s", m.FirstFrame.AfterMs, m.To)
+	return fmt.Sprintf("NO FRAME on the station bus within %d ms: see `status` on %s", m.FirstFrame.AfterMs, m.To)
 }
 
 func (m Moved) digests() string {

@@ -12,7 +12,7 @@ import (
 
 func clock(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04:05") }
 
-// PrintRecords, one on each line.
+// PrintRecords prints a table with one line for each audit record.
 func PrintRecords(w io.Writer, list []audit.Record) {
 	rows := [][]string{{"TIME", "RECORD", "WHAT", "LIMITS"}}
 	for _, r := range list {
@@ -36,7 +36,7 @@ func PrintRecords(w io.Writer, list []audit.Record) {
 	Table(w, rows)
 }
 
-// PrintRecord whole.
+// PrintRecord prints all details of an audit record.
 func PrintRecord(s *Screen, r audit.Record) {
 	s.Printf("%s  %s\n%s\n", r.ID, clock(r.EndedMs), r.Text)
 	line := func(name, text string) {
@@ -67,7 +67,7 @@ func PrintRecord(s *Screen, r audit.Record) {
 		line("limit", text)
 	}
 	for _, m := range r.Measured {
-		line("heard", fmt.Sprintf("guest %s by %s: %d frames, longest gap %.1f ms, usual %.1f ms; lost: %d GOOSE, %d samples", m.Guest, m.Host, m.Frames, m.GapMs, m.IntervalMs, m.LostGOOSE, m.LostSV))
+line("received", fmt.Sprintf("guest %s by %s: %d frames, longest gap %.1f ms, usual %.1f ms; lost: %d GOOSE, %d samples", m.Guest, m.Host, m.Frames, m.GapMs, m.IntervalMs, m.LostGOOSE, m.LostSV))
 	}
 	for _, h := range r.Hosts {
 		tested := ""
@@ -88,7 +88,7 @@ func orNone(text string) string {
 	return text
 }
 
-// PrintEvidence of a check, the problems last.
+// PrintEvidence prints the result of verifying audit records: each record, the gaps, and a summary.
 func PrintEvidence(s *Screen, r audit.Report) {
 	for _, c := range r.Records {
 		state := "signed by " + strings.Join(c.SignedBy, " and ")

@@ -8,7 +8,7 @@ import (
 	"bumpless/migrate/relay"
 )
 
-// PrintRelay with the migrations that left this host.
+// PrintRelay prints the status of a relay and its outgoing migrations.
 func PrintRelay(w io.Writer, s relay.Status) {
 	fmt.Fprintf(w, "peer %s: %d of %d connections, round trip %.1f ms\n", s.Peer, s.Connections, s.WantConnections, s.RoundTripMs)
 	if s.ConnectError != "" && s.Connections < s.WantConnections {
@@ -21,7 +21,7 @@ func PrintRelay(w io.Writer, s relay.Status) {
 		fmt.Fprintln(w, s.InterceptError)
 	}
 	if len(s.Migrations) == 0 {
-		fmt.Fprintln(w, "no migration has come to this relay")
+		fmt.Fprintln(w, "this relay has not carried a migration yet")
 		return
 	}
 	rows := [][]string{{"BEGAN", "TO", "WHAT", "STATE", "TIME", "TAKEN", "ON THE LINK", "SAVED", "RATE", "WAITING", "STOP"}}

@@ -10,33 +10,31 @@ import (
 	"bumpless/appliance/api"
 )
 
-// JSONVersion of what --json prints.
+// JSONVersion is the version of the --json output format.
 const JSONVersion = 1
 
-// Rates of the live line. A terminal takes ten a second; a line of 100 bytes
-// takes 0.1 s at 9600 baud, and a person reads one a second.
+// Minimum intervals between updates of a live progress line. A terminal can show ten a second. Plain output gets one a
+// second: that is a readable rate, and a line of 100 bytes takes 0.1 s at 9600 baud.
 const (
 	rewriteEvery = 100 * time.Millisecond
 	plainEvery   = time.Second
 )
 
-// Screen is where a command's answer goes. It is not safe for concurrent use.
+// Screen receives the output of a command. It is not safe for concurrent use.
 type Screen struct {
 	Out io.Writer
-	// Rewrite: Out is a terminal that understands CR and "erase line". It has
-	// Columns.
+	// Rewrite is true if Out is a terminal that understands CR and "erase line". Columns is then its width.
 	Rewrite bool
 	Columns int
-	// Now is the local clock, for the rate of live lines.
+	// Now returns the current time. It limits the rate of live lines.
 	Now func() time.Time
 
-	shown    bool // a live line stands there
+	shown    bool // the cursor is at the end of a live line
 	lastKey  string
 	lastLive time.Time
 }
 
-// Printf writes text. What came from elsewhere may hold anything: control
-// characters are not passed on to a terminal.
+// Printf formats and prints text. It replaces control characters, because text from other hosts or guests is untrusted.
 func (s *Screen) Printf(format string, args ...any) { s.Print(fmt.Sprintf(format, args...)) }
 
 // Print is Printf without a format.
@@ -51,8 +49,8 @@ func (s *Screen) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Live shows a line that the next one with this key replaces. Where nothing can
-// be rewritten it is a plain line, at most one in plainEvery.
+// Live prints a progress line that the next line with the same key overwrites. If Out is not a terminal, it prints
+// ordinary lines, at most one each plainEvery.
 func (s *Screen) Live(key, text string) {
 	every := plainEvery
 	if s.Rewrite {
@@ -74,7 +72,7 @@ func (s *Screen) Live(key, text string) {
 	s.shown = true
 }
 
-// Settle leaves a live line standing.
+// Settle ends the current live line, so that later output does not overwrite it.
 func (s *Screen) Settle() {
 	if s.shown {
 		s.write("\n")
@@ -82,8 +80,7 @@ func (s *Screen) Settle() {
 	}
 }
 
-// write gives up silently: whoever looked at the screen went away, and an order
-// that was given is carried out all the same.
+// write ignores errors. They mean that the reader has gone, which does not affect a request that was already sent.
 func (s *Screen) write(text string) { _, _ = io.WriteString(s.Out, text) }
 
 // printable replaces control characters except the end of a line.
@@ -97,21 +94,21 @@ func printable(text string) string {
 	return string(clean)
 }
 
-// Emit writes one object of --json: kind says what value is.
+// Emit writes one line of --json output, with value under the key kind.
 func (s *Screen) Emit(command, kind string, value any) error {
 	return s.emit(command, "", kind, value)
 }
 
-// EmitAsOf is Emit of a list, with what says how old it is.
+// EmitAsOf is like Emit, and adds the leader and the Raft log index, which show how current the value is.
 func (s *Screen) EmitAsOf(command string, of api.Status, kind string, value any) error {
 	return s.emit(command, fmt.Sprintf(`"leader":%s,"index":%d,`, quoted(of.Leader), of.Index), kind, value)
 }
 
-// emit writes more, which are fields of its own, before the value.
+// emit writes one line of --json output. more holds extra encoded fields, which precede the value.
 func (s *Screen) emit(command, more, kind string, value any) error {
 	b, err := json.Marshal(value)
 	if err != nil {
-		return fmt.Errorf("%s: encode the answer: %w", command, err)
+		return fmt.Errorf("%s: encode the result: %w", command, err)
 	}
 	var line bytes.Buffer
 	fmt.Fprintf(&line, `{"version":%d,"command":%s,%s%s:%s}`+"\n", JSONVersion, quoted(command), more, quoted(kind), b)

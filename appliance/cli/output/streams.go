@@ -8,12 +8,12 @@ import (
 	"bumpless/appliance/api"
 )
 
-// PrintStreams of guests, and whether they are on time.
+// PrintStreams prints a table of the guests' streams and whether they are on time.
 func PrintStreams(w io.Writer, list []api.GuestStreams) {
 	rows := [][]string{{"GUEST", "STREAM", "STATE", "SILENT", "DUE AFTER", "LAST INTERVAL", "MISSED", "LATE", "WHY"}}
 	for _, g := range list {
 		if len(g.Streams) == 0 {
-			rows = append(rows, []string{g.Guest, "-", "-", "-", "-", "-", "-", "-", "the site file names no streams of it"})
+			rows = append(rows, []string{g.Guest, "-", "-", "-", "-", "-", "-", "-", "no streams are configured for this guest"})
 		}
 		for _, s := range g.Streams {
 			publisher := g.Guest

@@ -12,7 +12,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// table writes rows with their columns aligned.
+// Table writes rows with their columns aligned.
 func Table(w io.Writer, rows [][]string) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
@@ -21,7 +21,7 @@ func Table(w io.Writer, rows [][]string) {
 	_ = t.Flush() // a Screen does not fail
 }
 
-// PrintStatus of the site, as the answering host knows it.
+// PrintStatus prints the state of the site as the answering host knows it.
 func PrintStatus(w io.Writer, s api.Status) {
 	fmt.Fprintf(w, "site %s, host %s; leader %s, log entry %d\n", s.Site, s.Host, cmp.Or(s.Leader, "none known"), s.Index)
 	if warning := Age(s); warning != "" {
@@ -42,12 +42,12 @@ func PrintStatus(w io.Writer, s api.Status) {
 	for _, text := range s.Notes {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
-	fmt.Fprintf(w, "%s\n", s.FailoverDelay)
+fmt.Fprintf(w, "failover delay: %.1f s\n", s.FailoverDelayS)
 	if s.Index == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-	rows := [][]string{{"HOST", "ROLE", "SERVICE", "VOTES", "HEALTH", "MEMORY MiB", "FREE MiB", "SILENT"}}
+rows := [][]string{{"HOST", "ROLE", "SERVICE", "VOTES", "HEALTH", "MEMORY MiB", "FREE MiB", "LAST SEEN"}}
 	for _, h := range s.Hosts {
 		memory, free := "-", "-"
 		if h.MemoryMiB > 0 {
@@ -57,18 +57,18 @@ func PrintStatus(w io.Writer, s api.Status) {
 	}
 	Table(w, rows)
 	if slices.ContainsFunc(s.Hosts, silenceUnknown) {
-		fmt.Fprintln(w, "SILENT is known to the leader only: "+whomToAsk(s))
+		fmt.Fprintln(w, "only the leader knows LAST SEEN: "+whomToAsk(s))
 	}
 	fmt.Fprintln(w)
 	PrintGuests(w, s)
 }
 
-// runsGuests tells whether the answering host needs a lease: a witness does not.
+// runsGuests reports whether the answering host is a server. A witness runs no guests and has no lease.
 func runsGuests(s api.Status) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == s.Host && h.Role == "server" })
 }
 
-// silence of a host: since its last lease, in seconds. A witness has none.
+// silence formats the time since the host's last lease. A witness has no lease.
 func silence(h api.HostStatus) string {
 	switch {
 	case silenceUnknown(h):
@@ -79,68 +79,62 @@ func silence(h api.HostStatus) string {
 	return fmt.Sprintf("%.1f s", *h.LastContactS)
 }
 
-// silenceUnknown: the host may be dead, and the answer does not tell. A daemon of
-// an earlier release says -1.
+// silenceUnknown reports whether the status lacks the time of a server's last lease, so that the server may be dead.
+// Daemons of earlier releases report -1 in that case.
 func silenceUnknown(h api.HostStatus) bool {
 	return h.Role == "server" && (h.LastContactS == nil || *h.LastContactS < 0)
 }
 
-// whomToAsk for what only the leader knows.
+// whomToAsk returns advice on how to get the status from the leader.
 func whomToAsk(s api.Status) string {
 	if s.Leader == "" || s.Leader == s.Host {
-		return "ask each host which one leads, and that one again"
+		return "run `status` on the other hosts to find the leader, then run it there"
 	}
-	return fmt.Sprintf("%s does not answer %s, ask on %s itself", s.Leader, s.Host, s.Leader)
+	return fmt.Sprintf("%s does not answer %s, so run `status` on %s", s.Leader, s.Host, s.Leader)
 }
 
-// isSilent: the host has missed more than one request for a lease, and may be dead. The
-// waiting period is longer than a lease, which is asked for three times.
+// isSilent reports whether the host has missed more than one lease renewal and may be dead. A host renews three times
+// in each lease, and the failover delay is longer than a lease.
 func isSilent(s api.Status, host string) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 		return h.Name == host && h.LastContactS != nil && *h.LastContactS > s.FailoverDelayS/3
 	})
 }
 
-// PrintGuests with their hosts, budgets and moves.
+// PrintGuests prints a table of the guests. The STATE column is the same on every host. Problems that only the
+// answering host can see follow below the table.
 func PrintGuests(w io.Writer, s api.Status) {
 	if len(s.Guests) == 0 {
 		fmt.Fprintln(w, "no guests")
 		return
 	}
-	rows := [][]string{{"GUEST", "RUNS ON", "HERE", "BUDGET", "MEMORY MiB", "GROUP", "MOVE"}}
+rows := [][]string{{"GUEST", "STATE", "HOST", "BUDGET", "MEMORY MiB", "GROUP", "MOVE"}}
 	var waits, fails []string
 	for _, g := range s.Guests {
 		owner := cmp.Or(g.Owner, "-")
 		if isSilent(s, g.Owner) {
-			owner += " (silent)"
+owner += " (unreachable)"
 			waits = append(waits, g.Name)
 		}
-		if !g.WantRunning {
-			owner += " (not wanted)"
-		}
-		if g.Paused {
-			owner += " (paused)"
-		}
 		if g.StartError != "" {
-			owner += " (does not start)"
 			fails = append(fails, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))
 		}
 		move := "-"
 		if g.Move != "" {
 			move = fmt.Sprintf("to %s: %s", g.MoveTo, g.MovePhase)
 		}
-		rows = append(rows, []string{g.Name, owner, cmp.Or(g.LocalState, "-"), fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB), cmp.Or(g.Group, "-"), move})
+rows = append(rows, []string{g.Name, g.State(), owner, fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB), cmp.Or(g.Group, "-"), move})
 	}
 	Table(w, rows)
 	for _, text := range fails {
 		fmt.Fprintln(w, text)
 	}
 	if len(waits) > 0 {
-		fmt.Fprintf(w, "%s may be down: `bumpless explain %s` says what it takes to start it elsewhere\n", strings.Join(waits, ", "), waits[0])
+		fmt.Fprintf(w, "%s may be down: `bumpless explain %s` shows what is needed to start it elsewhere\n", strings.Join(waits, ", "), waits[0])
 	}
 }
 
-// PrintEvent as one line.
+// PrintEvent prints an event on one line.
 func PrintEvent(w io.Writer, e api.Event) {
 	at := "-"
 	if e.AtMs > 0 {
@@ -152,7 +146,7 @@ func PrintEvent(w io.Writer, e api.Event) {
 			about += "  " + f.name + "=" + f.value
 		}
 	}
-	// One event is one line, whatever the operator's reason held.
+	// Keep the event on one line, even if the operator's reason contains newlines.
 	what := strings.ReplaceAll(e.Text, "\n", " ")
 	fmt.Fprintf(w, "%d  %s  %s (%s)  %s%s\n", e.Index, at, e.By, e.Role, what, about)
 }

@@ -10,7 +10,7 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// Topics of help that are not commands, by their names.
+// Topics maps the name of each help topic that is not a command to a function that returns its text.
 var Topics = map[string]func() string{
 	"policies":   policies,
 	"json":       func() string { return jsonHelp },
@@ -21,86 +21,100 @@ var Topics = map[string]func() string{
 
 const jsonHelp = `With --json everything on standard output is JSON, one object on each line:
 
-  {"version":1,"command":VERB,KIND:VALUE}
+  {"version":1,"command":COMMAND,KIND:VALUE}
 
-KIND is status, guests, explanations, advice, events, fences, health, streams,
-accepted, help, release (of version), check, report (of doctor and drill verify),
-certificate, revocations and person (of pki), relay, rules (of relay), records,
-record, error; of update: hosts, step (many), updated; for an order
-that is followed: accepted, then progress (many), then result; for events --follow:
-event (many). Guests
-and explanations stand behind leader ("" when none is known) and index, the entry of
-the log that they are as of; a status has both in it. An order with --dry-run or
---no-wait ends with accepted;
-guest import and export have definition, guest add has notes, guest snapshot, restore and remove-snapshot
-have snapshot, guest snapshots has snapshots, image has images and progress (many), console
-has line (many), screen has address, latency has latency, qemu has tested, config has config, history or
-result, setup has host_file. The kind error
-has code and text: see the topic refusals. Units are in the names of the fields.
-Fields may be added; none changes its meaning within a version. run, gateway and
-completion do not answer in JSON.
+KIND depends on the command:
+
+  status, guests, health, streams, latency, check, help
+                     the name of the command
+  explain            explanations
+  advise             advice
+  events             events; with --follow: event (many)
+  fence              fences
+  move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
+  other changes      accepted
+  guest              definition (import, export), notes (add, clone), snapshots,
+                     snapshot (snapshot, restore, remove-snapshot)
+  image              images, progress (many)
+  console            line (many)
+  screen             address
+  config             config, history or result
+  setup              host_file
+  doctor             report
+  drill              progress (many), report (verify)
+  records            records, record
+  pki                certificate, revocations, person
+  update             hosts, step (many), updated
+  qemu               tested
+  relay              relay, rules
+  version            release
+
+Any command can end with the kind error, which has code and text: see the topic refusals.
+Lines of the kinds guests and explanations also have leader ("" if none is known) and index, the
+Raft log entry that they reflect. A status contains both itself.
+
+Field names include their units. Fields may be added, but none changes its meaning within a version.
+The commands run, gateway and completion do not print JSON.
 `
 
 const exitHelp = `Exit status:
-
-  0  done; of a move or drain that is followed: the guests have moved
-  1  failed, or the move was rolled back; or the following of an order was
-     interrupted (the order stands)
-  2  the command is not understood
-  3  refused, or of a drain, with --dry-run too: a guest stays; the text says what
-     would help
-  4  of doctor: nothing costs a guest, but there are warnings, or something could not
-     be checked; of health: a host is degraded, or its state is unknown; of latency: a
-     CPU woke up later than vendors of protection allow
-
-doctor ends with 1 when something costs a guest, health when a host is failing.
+  0  Success. For a move or drain that was followed to its end, the guests have moved.
+  1  The command failed, or the move was rolled back. Also if you interrupt a command while it
+     waits; the request is then still carried out.
+     doctor: a critical problem can stop a guest. health: a host is failing.
+  2  Usage error.
+  3  The request was refused, or a drain (also with --dry-run) cannot move a guest.
+     The message gives the remedy.
+  4  doctor: there are warnings, or something could not be checked.
+     health: a host is degraded, or its state is unknown.
+     latency: a CPU woke up later than protection vendors allow.
 `
 
-// rules of the policies, by name.
+// rules maps the name of each migration policy to its description.
 var rules = map[string]string{
-	"precopy":        "send what is dirty, in passes; stop the guest when the rest fits the budget",
-	"delayed":        "pages that are dirtied pass after pass wait until they go quiet, or until the switchover",
-	"bumpless":       "what the guest writes again waits until the link has no other work, and goes first what is expected to stay as it is for longest; what did not change is dropped, the rest compressed; the default",
-	"layered":        "pages are sorted into levels by how often they are dirtied; each level has its own treatment",
-	"ar":             "a page is sent when its predicted next write is far enough off",
-	"memory-pattern": "a guest that would never converge is recognised from its passes and stopped early",
+	"precopy":        "send dirty pages in passes, and stop the guest when the rest fits the budget",
+	"delayed":        "hold back pages that are dirtied in every pass, until they stop changing or the guest is stopped",
+	"bumpless":       "the default: send rewritten pages only when the link is idle, the most stable first; skip unchanged data and compress the rest",
+	"layered":        "sort pages into levels by how often they are dirtied, and treat each level differently",
+	"ar":             "send a page when its predicted next write is far enough away",
+	"memory-pattern": "detect from the passes that a guest will never converge, and stop it early",
 }
 
-// codes of what is not done, as --json prints them.
+// codes maps each error code that --json prints to its meaning.
 var codes = map[string]string{
-	"usage":                  "the command is not understood (exit status 2)",
-	"failed":                 "it was tried and failed, or the daemon does not answer (exit status 1)",
-	"invalid-certificate":    "the caller's certificate is revoked, or outside its dates by the host's clock",
-	"permission-denied":      "the caller's role may not give the order",
-	"no-leader":              "the hosts have no leader just now",
-	"no-quorum":              "too few hosts would be left in service to decide anything",
-	"busy":                   "another drill is on, the host that is to restart has guests, or another program has the disk",
-	"wrong-host":             "the guest runs on another host, which must be asked",
-	"missing-prerequisite":   "the host lacks what the guest needs: an image, a network, a firmware; or a disk what a snapshot needs",
-	"malformed":              "the order itself is wrong: a name, a text or a number is out of bounds",
-	"update-required":        "some host's release does not know the command: update it first",
-	"bus-unreachable":        "the station bus would not hear the guest from that host, and not answer it",
-	"not-found":              "no host, guest or move has that name",
-	"stale":                  "the guest or the move has changed since the order was given: look again",
-	"already-exists":         "the guest runs on that host",
-	"moving":                 "the guest is being moved",
-	"not-in-service":         "the host takes no guests: it is out of service, or a witness",
-	"host-device":            "the guest has a device of its host, and cannot move while it runs",
-	"unhealthy":              "the host is degraded or failing, and takes no guest that nobody ordered there",
-	"anti-affinity":          "a partner of the guest's redundancy group is on that host",
-	"wrong-hypervisor":       "the host runs another hypervisor than the guest is made for",
-	"partner-moving":         "a partner is being moved",
-	"partner-down":           "a partner does not run, or is not proved able to trip: see `bumpless streams`",
-	"may-still-run":          "another host has not been proved stopped",
-	"not-running":            "the guest does not run, or not in exactly one known place",
-	"not-appliance":          "the host was installed by hand, and is updated in the same way",
-	"insufficient-resources": "the host has not enough memory for guests",
-	"membership":             "the site's log cannot be begun here, or its hosts cannot be changed so",
-	"not-allowed":            "the role or the host may not give this order to the log",
-	"disk-elsewhere":         "what the guest wrote is on another host",
-	"not-approved":           "a drill needs the approval of another person (drill_approval_s)",
-	"not-redundant":          "a host or a guest is missing, so that a drill could cost more than it shows",
-	"limit-exceeded":         "the site has as many hosts or guests as it may have",
+	"usage":                  "the command line is invalid (exit status 2)",
+	"failed":                 "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
+	"invalid-certificate":    "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
+	"permission-denied":      "the caller is not authenticated, or the caller's role may not send this request",
+	"no-leader":              "the cluster has no leader at the moment; check that most hosts are running, and retry",
+	"no-quorum":              "too few hosts would stay in service to form a quorum",
+	"busy":                   "another drill is running, the host to reboot still has guests, or the disk is in use",
+	"wrong-host":             "this host cannot handle the request; send it to another host, such as the guest's",
+	"missing-prerequisite":   "the host lacks an image, network or firmware that the guest needs, or a disk does not support snapshots",
+	"malformed":              "the request is invalid: a name, text or number is not allowed",
+	"update-required":        "a host's release is too old for this request; update that host first",
+	"bus-unreachable":        "the guest could not exchange frames with the station bus from that host",
+	"not-found":              "no host, guest, move or record has that name",
+	"stale":                  "the guest or the move has changed since the request was made; check the state and retry",
+	"already-exists":         "the name or file already exists, or the guest already runs on that host",
+	"moving":                 "the guest is being moved; retry when the move has finished",
+	"not-in-service":         "the host accepts no guests, because it is out of service or a witness",
+	"host-device":            "the guest uses a device of its host, so it cannot move while it runs",
+	"unhealthy":              "the host is degraded or failing, so it accepts only guests that a user moves there",
+	"anti-affinity":          "a partner from the guest's redundancy group is on that host",
+	"wrong-hypervisor":       "the host's hypervisor differs from the one that the guest needs",
+	"partner-moving":         "a partner of the guest is being moved; retry when that move has finished",
+	"partner-down":           "a partner of the guest is not running, or is not proved able to trip; see `bumpless streams`",
+	"may-still-run":          "the guest may still run on another host, which has not been proved stopped",
+	"not-running":            "the guest is not running, or its location is in doubt",
+	"not-appliance":          "the host was installed by hand, so it must also be updated by hand",
+	"insufficient-resources": "the host has too little free memory for the guest",
+	"membership":             "the cluster cannot be bootstrapped on this host, or this change of its members is not possible",
+	"not-allowed":            "the caller's role or host may not propose this Raft command",
+	"disk-elsewhere":         "the current data of the guest's local disks is on another host",
+	"not-approved":           "the drill needs the approval of a second user (drill_approval_s)",
+	"not-redundant":          "the site is not fully redundant, so a drill could interrupt protection",
+	"limit-exceeded":         "the site already has the maximum number of hosts or guests",
 }
 
 func refusals() string {
@@ -109,13 +123,13 @@ func refusals() string {
 		rows = append(rows, []string{"  " + code, codes[code]})
 	}
 	var b strings.Builder
-	b.WriteString("Codes of what is not done (`code` of the kind error with --json). All but usage and\nfailed are refusals, exit status 3: nothing was done, and the text says what would help.\n\n")
+	b.WriteString("Error codes (the field `code` of the kind error with --json). All except usage and failed are\nrefusals with exit status 3: nothing was changed, and the message gives the remedy.\n\n")
 	Table(&b, rows)
 	return b.String()
 }
 
 func policies() string {
-	text := "The policy (move.policy in the site file) decides which pages cross the link\nwhile the guest runs, and when it is stopped. None stops a guest for longer than\nits budget.\n\n"
+	text := "The policy (move.policy in the configuration) decides which memory pages are sent while the\nguest runs, and when the guest is stopped. No policy stops a guest for longer than its budget.\n\n"
 	var rows [][]string
 	for _, name := range policy.Names() {
 		rows = append(rows, []string{"  " + name, cmp.Or(rules[name], "see the manual")})
@@ -125,7 +139,7 @@ func policies() string {
 	return text + b.String()
 }
 
-// healthRules is the topic of help.
+// healthRules returns the text of the help topic "thresholds".
 func healthRules() string {
 	rows := [][]string{{"  RULE", "DEGRADED", "FAILING"}}
 	for _, r := range health.Rules {
@@ -133,13 +147,13 @@ func healthRules() string {
 		rows = append(rows, []string{"  " + r.Name, degraded, failing})
 	}
 	var b strings.Builder
-	b.WriteString(`From these values on a host counts as degraded or failing. "-": never; "yes": as soon as
-it is so; "for 30 s": when it has stayed so for that long. Thresholds that a device names
-itself count before these, and those of the site file before both:
+b.WriteString(`A host counts as degraded or failing from these values on. "-" means never, "yes" means as soon
+as the condition occurs, and "for 30 s" means once it has lasted that long. A device's own thresholds
+override these defaults, and thresholds in the configuration override both:
 
   health: {thresholds: [{rule: disk_write, degraded: 80}]}   # in the rule's unit; 0: never
 
-OPERATING.md, "Hardware health", says what each rule measures, and why these values.
+The documentation on hardware health explains what each rule measures, and why it has these values.
 
 `)
 	Table(&b, rows)

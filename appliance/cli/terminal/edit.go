@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// Edit a text in the person's editor: $VISUAL, $EDITOR or vi. The file at path has what was typed,
-// and stays until the caller removes it: nobody types it twice. Its name begins with name.
+// Edit opens the text before in the user's editor ($VISUAL, $EDITOR or vi) and returns the edited text. path is a
+// temporary file whose name starts with name. It stays until the caller removes it, so that a rejected edit is not
+// lost.
 func Edit(ctx context.Context, name, before string) (after, path string, err error) {
 	f, err := os.CreateTemp("", name+"-*.yaml")
 	if err != nil {

@@ -40,9 +40,9 @@ func Raw(in io.Reader) (ok bool, restore func()) {
 	return false, func() {}
 }
 
-// Interruptible does what may never end, such as reading from a medium that does
-// not answer, and leaves it alone once ctx ends: the signals that would end the
-// program are caught.
+// Interruptible runs do and returns its result, or abandons it and returns ctx.Err() when ctx ends. The program catches
+// SIGINT and SIGTERM, so a call that blocks forever, such as a read from a hung device, could otherwise not be
+// interrupted.
 func Interruptible[T any](ctx context.Context, do func() (T, error)) (T, error) {
 	var result T
 	var err error

@@ -1,12 +1,11 @@
-// Package update brings a whole site to a new version, one host at a time. What comes
-// next is read from the hosts each time, so that an update goes on where it stopped,
-// from any machine.
+// Package update performs a rolling update of a site, one host at a time. It derives each step from the hosts' current
+// state, so an interrupted update can be continued from any machine.
 //
-//	in service --turn, drain--> empty --send, install--> installed --restart--> on trial --healthy--> good --resume--> in service
+//	in service --drain--> empty --install--> installed --restart--> on trial --healthy--> good --resume--> in service
 //
-// It begins with a host only while the site is fully redundant (api.Redundancy), and it
-// stops at the first surprise. Each host keeps a note of the update that took it out of
-// service: one that a person took out stays there, and nothing is begun meanwhile.
+// It starts on a host only while the site is fully redundant (api.Redundancy), and stops at the first unexpected
+// condition. Each host records which update took it out of service. If a user has drained a host, the host stays
+// drained and the update does not proceed.
 package update
 
 import (
@@ -17,31 +16,31 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Host of the site, as it says itself.
+// Host is the state that one host reports.
 type Host struct {
 	Name     string       `json:"name"`
 	Witness  bool         `json:"-"`
 	Service  string       `json:"service"` // in-service, draining, maintenance
 	Versions api.Versions `json:"versions"`
-	Problem  string       `json:"problem,omitempty"` // why it does not answer, "" when it does
-	ByHand   bool         `json:"-"`                 // it was installed by hand, and is updated so
+	Problem  string       `json:"problem,omitempty"` // why the host does not answer; "" if it does
+	ByHand   bool         `json:"-"` // the host is not an appliance, and must be updated by hand
 }
 
-// Site is what is known before each step.
+// Site is the state from which Next decides.
 type Site struct {
 	Target     string
 	Leader     string
 	Hosts      []Host
 	Guests     []api.Guest
 	Redundancy api.Redundancy
-	// Stays is why guests of a host that is drained are still there.
+	// Stays explains why a draining host still has guests.
 	Stays string
 }
 
 // Action is what a step does.
 type Action string
 
-// Steps.
+// The actions of an update.
 const (
 	Wait    Action = "wait"
 	Drain   Action = "drain"
@@ -52,7 +51,7 @@ const (
 	Stop    Action = "stop"
 )
 
-// Step is the next one. Why explains a Wait or a Stop.
+// Step is one step of an update. Reason explains a Wait or a Stop.
 type Step struct {
 	Action Action `json:"action"`
 	Host   string `json:"host,omitempty"`
@@ -83,13 +82,13 @@ func Next(s Site) Step {
 			return Step{Stop, h.Name, h.Problem}
 		}
 		if slices.Contains(h.Versions.Refused, s.Target) && h.Versions.Trial != s.Target {
-			return Step{Stop, h.Name, fmt.Sprintf("%s has given version %s up and runs %s: its `log` says why; `resume %s` takes it back into service", h.Name, s.Target, h.Versions.Running, h.Name)}
+			return Step{Stop, h.Name, fmt.Sprintf("%s has rolled version %s back and runs %s: its `log` command shows why; `resume %s` returns it to service", h.Name, s.Target, h.Versions.Running, h.Name)}
 		}
 	}
 	hosts := inOrder(s)
 	for _, h := range hosts {
 		if h.takenOut(s.Target) {
-			return Step{Stop, h.Name, fmt.Sprintf("%s was taken out of service, and not by this update: `resume %s` takes it back, then give the same order again", h.Name, h.Name)}
+			return Step{Stop, h.Name, fmt.Sprintf("%s was taken out of service, and not by this update: run `resume %s`, then run the update again", h.Name, h.Name)}
 		}
 		if h.begun(s.Target) {
 			return s.goOn(h)
@@ -105,7 +104,7 @@ func Next(s Site) Step {
 	return s.goOn(hosts[i])
 }
 
-// inOrder: the witness first, which has no guest to lose; the leader last.
+// inOrder returns the hosts in update sequence: first the witness, which has no guests, and the leader last.
 func inOrder(s Site) []Host {
 	rank := func(h Host) int {
 		switch {
@@ -121,22 +120,22 @@ func inOrder(s Site) []Host {
 	return list
 }
 
-// takenOut tells whether somebody else than this update took the host out of service.
+// takenOut reports whether something other than this update has taken the host out of service.
 func (h Host) takenOut(target string) bool {
 	return h.Problem == "" && !h.Witness && h.Service != inService && h.Versions.UpdatingTo != target
 }
 
-// begun tells whether this host's turn is not over.
+// begun reports whether the host is in the middle of its update, or does not answer.
 func (h Host) begun(target string) bool {
 	return h.Problem != "" || !h.Witness && h.Service != inService || h.back(target) || h.Versions.Trial == target || h.Versions.Installing
 }
 
-// back tells whether the host is in service again, and its note is still there.
+// back reports whether the updated host is in service again but its UpdatingTo mark is not cleared yet.
 func (h Host) back(target string) bool {
 	return h.Versions.Good == target && h.Service == inService && h.Versions.UpdatingTo != ""
 }
 
-// goOn with the one host whose turn it is.
+// goOn returns the next step for the host that is being updated.
 func (s Site) goOn(h Host) Step {
 	v := h.Versions
 	switch {
@@ -145,16 +144,16 @@ func (s Site) goOn(h Host) Step {
 	case v.Good == s.Target && !h.Witness && h.Service != inService, h.back(s.Target):
 		return Step{Action: Resume, Host: h.Name}
 	case v.Installing:
-		return Step{Wait, h.Name, "the version is written"}
+		return Step{Wait, h.Name, "the version is being written"}
 	case v.Running == s.Target:
 		return Step{Wait, h.Name, "the version is on trial"}
 	case !h.Witness && h.Service == inService:
 		return Step{Action: Drain, Host: h.Name}
 	case !h.Witness && h.Service != maintenance:
 		if s.Stays != "" {
-			return Step{Wait, h.Name, "its guests are moved away; " + s.Stays}
+			return Step{Wait, h.Name, "its guests are being moved away; " + s.Stays}
 		}
-		return Step{Wait, h.Name, "its guests are moved away"}
+		return Step{Wait, h.Name, "its guests are being moved away"}
 	}
 	if guest := s.guestAt(h.Name); guest != "" {
 		return Step{Wait, h.Name, fmt.Sprintf("guest %s may still run there", guest)}
@@ -165,7 +164,7 @@ func (s Site) goOn(h Host) Step {
 	return Step{Action: Install, Host: h.Name}
 }
 
-// guestAt names a guest that is not proved to be elsewhere.
+// guestAt returns the name of a guest that may be on the host, or "" if there is none.
 func (s Site) guestAt(host string) string {
 	for _, g := range s.Guests {
 		if g.Owner == host || slices.Contains(g.MayRun, host) || g.Move != "" && g.MoveTo == host {

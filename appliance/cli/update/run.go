@@ -13,31 +13,31 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Run updates a site.
+// Run holds the parameters and the state of one rolling update.
 type Run struct {
 	Clients map[string]api.Conn
 	Site    config.Site
 	Bundle  io.ReaderAt
 	Version string
-	// Again also installs where the version was given up before.
+	// Again also installs the version on hosts that have rolled it back before.
 	Again bool
-	// Tell is told each step that begins.
+	// Tell is called when a step starts.
 	Tell func(Step)
-	// Patience with one thing that is waited for.
+	// Patience is the timeout of a single step.
 	Patience time.Duration
 
-	// forgiven are hosts whose earlier refusal does not count, until they try again.
+	// forgiven holds the hosts whose earlier rollback is ignored until their new trial starts.
 	forgiven map[string]bool
 }
 
 const (
 	askWait = 15 * time.Second
 	poll    = 2 * time.Second
-	// tellAgain is how often a person is told why something is still waited for.
+	// tellAgain is the minimum interval between two reports about the same waiting step.
 	tellAgain = 30 * time.Second
 )
 
-// Look asks every host.
+// Look queries every host and returns the current state of the site.
 func (r *Run) Look(ctx context.Context) Site {
 	s := Site{Target: r.Version}
 	var newest api.Status
@@ -72,7 +72,7 @@ func (r *Run) Look(ctx context.Context) Site {
 	return s
 }
 
-// stays says what keeps guests on a host that is drained, and are not being moved.
+// stays returns the leader's explanations for the guests that are on a draining host and are not being moved.
 func (r *Run) stays(ctx context.Context, s Site) string {
 	var why []string
 	for _, g := range s.Guests {
@@ -84,7 +84,7 @@ func (r *Run) stays(ctx context.Context, s Site) string {
 		all, err := api.Explain.Call(ctx, r.Clients[s.Leader], api.ExplainRequest{Guest: g.Name})
 		cancel()
 		if err != nil {
-			continue // the next look asks again
+			continue // the next poll retries
 		}
 		for _, e := range all {
 			why = append(why, e.Text)
@@ -93,7 +93,7 @@ func (r *Run) stays(ctx context.Context, s Site) string {
 	return strings.Join(why, "; ")
 }
 
-// forgive what a host refused before this update began.
+// forgive hides the rollbacks that h did before this update started, if Again is set.
 func (r *Run) forgive(h *Host) {
 	if r.forgiven == nil {
 		r.forgiven = map[string]bool{}
@@ -109,7 +109,7 @@ func (r *Run) forgive(h *Host) {
 	}
 }
 
-// All updates one host after the other. It can be called again after any end.
+// All updates every host, one at a time. If it fails or is interrupted, calling it again continues the update.
 func (r *Run) All(ctx context.Context) error {
 	var last Step
 	since, told := time.Now(), time.Now()
@@ -133,7 +133,7 @@ func (r *Run) All(ctx context.Context) error {
 			return errors.New(step.Reason)
 		case Wait:
 			if time.Since(since) > r.Patience {
-				return fmt.Errorf("%s %s for %v: look there, then give the same order again to go on", step.Host, step.Reason, r.Patience)
+				return fmt.Errorf("%s %s for %v: check the cause, then run the update again to continue", step.Host, step.Reason, r.Patience)
 			}
 		}
 		if err := r.do(ctx, step); err != nil {
@@ -177,12 +177,12 @@ func (r *Run) do(ctx context.Context, s Step) error {
 	return nil
 }
 
-// awaitSilence until a host that restarts no longer answers as it did: otherwise it
-// would be asked to restart again.
+// awaitSilence waits until a rebooting host stops answering or reports a new boot ID. Otherwise the next step would
+// reboot it again.
 func (r *Run) awaitSilence(ctx context.Context, host string) error {
 	before, err := api.GetVersions.Call(ctx, r.Clients[host], api.Nothing{})
 	if err != nil {
-		return nil // it is gone already
+		return nil // the host is already down
 	}
 	for {
 		ask, cancel := context.WithTimeout(ctx, askWait)
@@ -199,7 +199,7 @@ func (r *Run) awaitSilence(ctx context.Context, host string) error {
 	}
 }
 
-// install sends the bundle, and waits until it is written.
+// install uploads the bundle and waits until the host has installed it.
 func (r *Run) install(ctx context.Context, c api.Conn) error {
 	part := make([]byte, api.MaxBundlePart)
 	for at := int64(0); ; {

@@ -18,7 +18,7 @@ import (
 	"bumpless/watchdog/device"
 )
 
-// asProgram in the environment makes the test binary the program itself.
+// asProgram is the environment variable that makes the test binary run as the bumpless program.
 const asProgram = "BUMPLESS_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
@@ -28,8 +28,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// loopback is an address of 127/8 that belongs to this process alone: two runs
-// at the same time do not collide.
+// loopback returns an address in 127/8 that is derived from the process ID, so that concurrent test runs do not
+// collide.
 func loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 64+pid>>16&63, pid>>8&255, pid&255)
@@ -41,9 +41,8 @@ func program(args ...string) *exec.Cmd {
 	return c
 }
 
-// A gateway writes progress to its daemon. When the daemon dies after COMMIT,
-// the gateway must go on to its own end.
-func TestAGatewayOutlivesWhoReadsIt(t *testing.T) {
+// A gateway writes progress to its daemon. If the daemon dies after COMMIT, the gateway must still finish the move.
+func TestGatewaySurvivesClosedOutput(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -59,9 +58,9 @@ func TestAGatewayOutlivesWhoReadsIt(t *testing.T) {
 	}
 }
 
-// At a host's shutdown every process gets SIGTERM at once. A gateway has a guest
-// in its hands and ends when its daemon tells it to.
-func TestAGatewayIsNotEndedBySIGTERM(t *testing.T) {
+// At host shutdown, every process gets SIGTERM at the same time. A gateway may be in the middle of a move, so it must
+// exit only when its daemon closes its input.
+func TestGatewayIgnoresSIGTERM(t *testing.T) {
 	c := program("gateway", "source")
 	in, err := c.StdinPipe()
 	if err != nil {
@@ -70,7 +69,7 @@ func TestAGatewayIsNotEndedBySIGTERM(t *testing.T) {
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// More than a pipe holds: when it is written the gateway is reading.
+	// Write more than a pipe buffers. When Write returns, the gateway has started to read.
 	if _, err := in.Write(bytes.Repeat([]byte(" "), 256<<10)); err != nil {
 		t.Fatal(err)
 	}
@@ -85,19 +84,19 @@ func TestAGatewayIsNotEndedBySIGTERM(t *testing.T) {
 	}
 }
 
-func TestTheProgramIsWired(t *testing.T) {
+func TestCheckOfExampleSite(t *testing.T) {
 	var errs bytes.Buffer
 	c := program("check", "--site", "config/example.yaml")
 	c.Stderr = &errs
 	out, err := c.Output()
 	if err != nil || !strings.Contains(string(out), "waiting period 10.01s = lease 3s") {
-		t.Errorf("check = %v %s %s; want the waiting period of the example", err, out, &errs)
+		t.Errorf("check = %v %s %s; want the failover delay of the example", err, out, &errs)
 	}
 }
 
-// The holder keeps the watchdog's device for the host's life, whatever ends the
-// host's services. A regular file is no watchdog: it is opened and refused.
-func TestTheHolderIsWiredAndIsNotEndedBySIGTERM(t *testing.T) {
+// The holder must keep the watchdog device open even when the host's services are stopped. The test uses a regular
+// file, which the holder opens and rejects.
+func TestHolderIgnoresSIGTERM(t *testing.T) {
 	dir, err := os.MkdirTemp("", "bl")
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +131,7 @@ func TestTheHolderIsWiredAndIsNotEndedBySIGTERM(t *testing.T) {
 	_ = holder.Wait() // killed
 }
 
-// newSite writes a site of one witness, with its certificates.
+// newSite sets up a site with one witness and its certificates, and returns its directory.
 func newSite(t *testing.T, more string) (dir string) {
 	dir, err := os.MkdirTemp("", "bl")
 	if err != nil {
@@ -140,7 +139,8 @@ func newSite(t *testing.T, more string) (dir string) {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	address := loopback()
-	site := "version: 1\nsite: t\nstate_dir: " + dir + "/s\nrun_dir: " + dir + "/r\npki_dir: " + dir + "/p\nhosts:\n  - {name: h, role: witness, lan_a: " + address + more + "}\n"
+	site := "version: 1\nsite: t\nstate_dir: " + dir + "/s\nrun_dir: " + dir + "/r\npki_dir: " + dir +
+		"/p\nhosts:\n  - {name: h, role: witness, lan_a: " + address + more + "}\n"
 	if err := os.WriteFile(dir+"/site.yaml", []byte(site), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func newSite(t *testing.T, more string) (dir string) {
 	return dir
 }
 
-func TestADaemonWhoseWatchdogCannotBeUsedDoesNotStart(t *testing.T) {
+func TestDaemonNeedsUsableWatchdog(t *testing.T) {
 	dir := newSite(t, ", watchdog: {kind: device, path: /nonexistent/watchdog}")
 	out, err := program("run", "--host-file", dir+"/host.yaml", "--host", "h", "--log-level", "error").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "is its driver loaded?") {
@@ -162,7 +162,7 @@ func TestADaemonWhoseWatchdogCannotBeUsedDoesNotStart(t *testing.T) {
 	endHolder(t, dir+"/r/watchdog.sock")
 }
 
-// endHolder ends the holder that a daemon has left, as it should.
+// endHolder kills the watchdog holder, which by design outlives the daemon.
 func endHolder(t *testing.T, socket string) {
 	c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: socket, Net: "unixpacket"})
 	if err != nil {
@@ -186,7 +186,7 @@ func endHolder(t *testing.T, socket string) {
 	}
 }
 
-// SIGTERM ends the daemon in order: its guests are not its own.
+// SIGTERM shuts the daemon down cleanly. Guests are separate processes and keep running.
 func TestSIGTERMEndsTheDaemonWithStatus0(t *testing.T) {
 	dir := newSite(t, "")
 	var err error
@@ -198,19 +198,20 @@ func TestSIGTERMEndsTheDaemonWithStatus0(t *testing.T) {
 	}
 	var out []byte
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		_ = program("init", "--host-file", dir+"/host.yaml").Run() // refused until the daemon listens, and once it is done
+		// fails before the daemon listens, and after the first success
+		_ = program("init", "--host-file", dir+"/host.yaml").Run()
 		out, err = program("status", "--json", "--host-file", dir+"/host.yaml").CombinedOutput()
 		if err == nil && strings.Contains(string(out), `"leader":"h"`) {
 			break
 		}
 	}
 	if !strings.Contains(string(out), `"leader":"h"`) {
-		t.Errorf("status = %v %s; want that h leads", err, out)
+		t.Errorf("status = %v %s; want h as the leader", err, out)
 	}
 	if err := daemon.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	kill := time.AfterFunc(10*time.Second, func() { _ = daemon.Process.Kill() }) // it ended in time
+	kill := time.AfterFunc(10*time.Second, func() { _ = daemon.Process.Kill() }) // fails only if the daemon has exited
 	defer kill.Stop()
 	if err := daemon.Wait(); err != nil {
 		t.Errorf("run after SIGTERM = %v; want exit status 0; log: %s", err, &log)

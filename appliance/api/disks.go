@@ -22,7 +22,7 @@ type DiskRequest struct {
 
 // Stages of a DiskRequest.
 const (
-	DiskBegin    = "begin" // create an empty image next to the old replica
+	DiskBegin    = "begin"    // create an empty image next to the old replica
 	DiskContinue = "continue" // reopen the image that DiskBegin created
 	DiskComplete = "complete" // open that image after it has replaced the old replica
 )

@@ -79,31 +79,34 @@ func (w Watch[In, Line]) Call(ctx context.Context, conn Conn, in In, onLine func
 }
 
 func (w Watch[In, Line]) bind(handle func(context.Context, Caller, In, func(Line)) error) handler {
-	return handler{route: w.Route, watch: func(ctx context.Context, by Caller, request []byte, onLine func([]byte) error) error {
-		in, err := decodeRequest[In](request)
-		if err != nil {
+	return handler{
+		route: w.Route,
+		watch: func(ctx context.Context, by Caller, request []byte, onLine func([]byte) error) error {
+			in, err := decodeRequest[In](request)
+			if err != nil {
+				return err
+			}
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			var lost error // the first line that could not be delivered ends the watch
+			err = handle(ctx, by, in, func(line Line) {
+				if lost != nil {
+					return
+				}
+				var b []byte
+				if b, lost = w.encode(line); lost == nil {
+					lost = onLine(b)
+				}
+				if lost != nil {
+					cancel()
+				}
+			})
+			if lost != nil {
+				return lost
+			}
 			return err
-		}
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		var lost error // the first line that could not be delivered ends the watch
-		err = handle(ctx, by, in, func(line Line) {
-			if lost != nil {
-				return
-			}
-			var b []byte
-			if b, lost = w.encode(line); lost == nil {
-				lost = onLine(b)
-			}
-			if lost != nil {
-				cancel()
-			}
-		})
-		if lost != nil {
-			return lost
-		}
-		return err
-	}}
+		},
+	}
 }
 
 // Stream is a request that turns its connection into a byte stream in both directions.
@@ -121,13 +124,16 @@ func (s Stream[In]) Open(ctx context.Context, conn Conn, in In) (io.ReadWriteClo
 }
 
 func (s Stream[In]) bind(handle func(context.Context, Caller, In) (func(io.ReadWriteCloser), error)) handler {
-	return handler{route: s.Route, accept: func(ctx context.Context, by Caller, request []byte) (func(io.ReadWriteCloser), error) {
-		in, err := decodeRequest[In](request)
-		if err != nil {
-			return nil, err
-		}
-		return handle(ctx, by, in)
-	}}
+	return handler{
+		route: s.Route,
+		accept: func(ctx context.Context, by Caller, request []byte) (func(io.ReadWriteCloser), error) {
+			in, err := decodeRequest[In](request)
+			if err != nil {
+				return nil, err
+			}
+			return handle(ctx, by, in)
+		},
+	}
 }
 
 func (r *Route) encode(value any) ([]byte, error) {

@@ -32,7 +32,7 @@ var (
 type Image struct {
 	Name   string `json:"name"`
 	SHA256 string `json:"sha256"` // hash of the file, in hexadecimal
-	Bytes  int64  `json:"bytes"` // size of the file
+	Bytes  int64  `json:"bytes"`  // size of the file
 	Format string `json:"format"` // raw or qcow2
 	// Hosts lists the hosts that have the complete file. Only ListImages sets it.
 	Hosts []string `json:"hosts,omitempty"`

@@ -65,7 +65,9 @@ func Handle[H any](m *Mux, declaration interface{ bind(H) handler }, handle H) {
 }
 
 // IgnoreCaller adapts a function whose result does not depend on the caller to the handler type of an Endpoint.
-func IgnoreCaller[In, Out any](f func(context.Context, In) (Out, error)) func(context.Context, Caller, In) (Out, error) {
+func IgnoreCaller[In, Out any](
+	f func(context.Context, In) (Out, error),
+) func(context.Context, Caller, In) (Out, error) {
 	return func(ctx context.Context, _ Caller, in In) (Out, error) { return f(ctx, in) }
 }
 
@@ -75,7 +77,9 @@ func IgnoreRequest[Out any](f func(context.Context) (Out, error)) func(context.C
 }
 
 // FromHost adapts a function that takes the name of the calling host to the handler type of an Endpoint.
-func FromHost[In, Out any](f func(context.Context, string, In) (Out, error)) func(context.Context, Caller, In) (Out, error) {
+func FromHost[In, Out any](
+	f func(context.Context, string, In) (Out, error),
+) func(context.Context, Caller, In) (Out, error) {
 	return func(ctx context.Context, by Caller, in In) (Out, error) { return f(ctx, by.Name, in) }
 }
 

@@ -12,7 +12,7 @@ import (
 
 var olga = Caller{Name: "olga@host-a", Role: Operator}
 
-func TestTheGateAuthorisesEveryRouteForEveryRole(t *testing.T) {
+func TestMuxAuthorisesEveryRoute(t *testing.T) {
 	mux, handled := NewMux(slog.New(slog.DiscardHandler)), false
 	for _, kind := range []Kind{KindEndpoint, KindWatch, KindStream} {
 		for _, r := range Routes() {
@@ -26,7 +26,10 @@ func TestTheGateAuthorisesEveryRouteForEveryRole(t *testing.T) {
 					mux.handlers[r] = h
 					_, err = session.Call(t.Context(), r, nil)
 				case KindWatch:
-					h.watch = func(context.Context, Caller, []byte, func([]byte) error) error { handled = true; return nil }
+					h.watch = func(context.Context, Caller, []byte, func([]byte) error) error {
+						handled = true
+						return nil
+					}
 					mux.handlers[r] = h
 					err = session.Watch(t.Context(), r, nil, nil)
 				case KindStream:
@@ -40,7 +43,8 @@ func TestTheGateAuthorisesEveryRouteForEveryRole(t *testing.T) {
 				var refusal *Refusal
 				denied := errors.As(err, &refusal) && refusal.Code == "permission-denied"
 				if want := slices.Contains(r.Roles, role); handled != want || denied == want {
-					t.Errorf("%s (kind %d) as %q: handled = %v, error %v; want handled = %v", r.Name, kind, role, handled, err, want)
+					t.Errorf("%s (kind %d) as %q: handled = %v, error %v; want handled = %v", r.Name, kind, role,
+						handled, err, want)
 				}
 			}
 		}
@@ -55,10 +59,12 @@ func TestAHandlerGetsTheCallerAndADeadline(t *testing.T) {
 		}
 		return Accepted{Text: by.Name + " drains " + r.Host}, nil
 	})
-	if a, err := Drain.Call(t.Context(), mux.As(olga), HostRequest{Host: "host-b"}); err != nil || a.Text != "olga@host-a drains host-b" {
+	if a, err := Drain.Call(t.Context(), mux.As(olga),
+		HostRequest{Host: "host-b"}); err != nil || a.Text != "olga@host-a drains host-b" {
 		t.Errorf("Drain.Call() = %+v, %v; want the handler's response", a, err)
 	}
-	if _, err := Resume.Call(t.Context(), mux.As(olga), HostRequest{}); err == nil || !strings.Contains(err.Error(), "no handler") {
+	if _, err := Resume.Call(t.Context(), mux.As(olga),
+		HostRequest{}); err == nil || !strings.Contains(err.Error(), "no handler") {
 		t.Errorf("Resume.Call() = %v; want an error about the missing handler", err)
 	}
 	if missing := mux.Unhandled(); slices.Contains(missing, Drain.Name) || !slices.Contains(missing, Resume.Name) {
@@ -81,14 +87,15 @@ func TestAStreamWorksInTheSameProcess(t *testing.T) {
 	}
 }
 
-func TestTheGateLogsCallerEndpointEffectAndResult(t *testing.T) {
+func TestMuxLogsRequests(t *testing.T) {
 	var log strings.Builder
-	mux := NewMux(slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.TimeKey {
-			return slog.Attr{}
-		}
-		return a
-	}})))
+	mux := NewMux(slog.New(slog.NewTextHandler(&log,
+		&slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+			if a.Key == slog.TimeKey {
+				return slog.Attr{}
+			}
+			return a
+		}})))
 	Handle(mux, GetStatus, func(context.Context, Caller, Nothing) (Status, error) { return Status{}, nil })
 	Handle(mux, Drain, func(context.Context, Caller, HostRequest) (Accepted, error) { return Accepted{}, nil })
 	Handle(mux, Move, func(context.Context, Caller, MoveRequest) (Accepted, error) { return Accepted{}, io.EOF })
@@ -99,7 +106,7 @@ func TestTheGateLogsCallerEndpointEffectAndResult(t *testing.T) {
 		return nil
 	})
 	ctx, conn := t.Context(), mux.As(olga)
-	// The log shows each result.
+	// The results are ignored here, because the test checks them in the log.
 	_, _ = GetStatus.Call(ctx, conn, Nothing{})
 	_, _ = Drain.Call(ctx, conn, HostRequest{Host: "host-b", DryRun: true})
 	_, _ = Move.Call(ctx, conn, MoveRequest{Guest: "main1"})

@@ -69,7 +69,7 @@ type NoteRequest struct {
 
 // DrillRequest starts a drill. See package drill.
 type DrillRequest struct {
-	Kind   string `json:"kind"` // move or failover for a guest; power, hang or link for a host
+	Kind   string `json:"kind"`   // move or failover for a guest; power, hang or link for a host
 	Target string `json:"target"` // the guest or the host
 	Reason string `json:"reason,omitempty"`
 	// Force runs the drill even if an affected guest has no partner to take over its work. It needs the role ENGINEER.
@@ -130,7 +130,7 @@ type MissedRequest struct {
 
 // FaultRequest injects a drill's fault on the called host.
 type FaultRequest struct {
-	By      Caller `json:"by"` // the user, as authenticated by the calling host
+	By      Caller `json:"by"`    // the user, as authenticated by the calling host
 	Fault   string `json:"fault"` // hang, failover (kills Guest), or lan_a or lan_b (link down for Seconds)
 	Guest   string `json:"guest,omitempty"`
 	Seconds int    `json:"seconds,omitempty"`

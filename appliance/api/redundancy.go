@@ -27,14 +27,14 @@ type RedundancyCode string
 
 // The reasons why a site is not fully redundant.
 const (
-	RedundancyNoLeader        RedundancyCode = "no-leader" // the answering host knows no Raft leader
+	RedundancyNoLeader        RedundancyCode = "no-leader"           // the answering host knows no Raft leader
 	RedundancyOutOfService    RedundancyCode = "host-out-of-service" // a host is not in service
-	RedundancyNoVote          RedundancyCode = "host-without-vote" // a host has no Raft vote
-	RedundancyHostUnreachable RedundancyCode = "host-unreachable" // a host does not answer or renew its lease
-	RedundancyLANDown         RedundancyCode = "lan-down" // a host does not answer on one LAN
-	RedundancyGuestMoving     RedundancyCode = "guest-moving" // a guest is being moved
-	RedundancyGuestPaused     RedundancyCode = "guest-paused" // a guest is paused
-	RedundancyGuestUnplaced   RedundancyCode = "guest-unplaced" // a guest does not run on exactly one host
+	RedundancyNoVote          RedundancyCode = "host-without-vote"   // a host has no Raft vote
+	RedundancyHostUnreachable RedundancyCode = "host-unreachable"    // a host does not answer or renew its lease
+	RedundancyLANDown         RedundancyCode = "lan-down"            // a host does not answer on one LAN
+	RedundancyGuestMoving     RedundancyCode = "guest-moving"        // a guest is being moved
+	RedundancyGuestPaused     RedundancyCode = "guest-paused"        // a guest is paused
+	RedundancyGuestUnplaced   RedundancyCode = "guest-unplaced"      // a guest does not run on exactly one host
 )
 
 // Missing returns the texts of the reasons in one line. It returns "" only if the site is redundant.
@@ -114,7 +114,8 @@ func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, limitS float64) {
 	for i, p := range to.Paths {
 		// A path that has never worked does not count: the answering host may not be on that LAN.
 		if p.LastContactS != nil && !fresh(p.LastContactS) {
-			r.add(RedundancyLANDown, Subject{Host: h.Name, Component: LANName(i)}, "no answer from host %s at %s", h.Name, p.Address)
+			r.add(RedundancyLANDown, Subject{Host: h.Name, Component: LANName(i)}, "no answer from host %s at %s",
+				h.Name, p.Address)
 		}
 	}
 }

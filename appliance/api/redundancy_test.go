@@ -19,7 +19,8 @@ func TestAssessRedundancy(t *testing.T) {
 		{"healthy", lease, func(*Status) {}, ""},
 		{"no leader", lease, func(s *Status) { s.Leader = "" }, "no-leader "},
 		{"drained", lease, func(s *Status) { s.Hosts[1].Service = "maintenance" }, "host-out-of-service b"},
-		{"asleep", lease, func(s *Status) { s.Hosts[1] = HostStatus{Name: "b", Role: "server", Service: "asleep"} }, ""},
+		{"asleep", lease, func(s *Status) { s.Hosts[1] = HostStatus{Name: "b", Role: "server", Service: "asleep"} },
+			""},
 		{"removed", lease, func(s *Status) { s.Hosts[2].Service, s.Paths[1].Paths = "removed", nil }, ""},
 		{"no vote", lease, func(s *Status) { s.Hosts[2].Votes = false }, "host-without-vote w"},
 		{"old lease", lease, func(s *Status) { s.Hosts[1].LastContactS = old }, "host-unreachable b"},
@@ -55,7 +56,8 @@ func TestAssessRedundancy(t *testing.T) {
 		for _, reason := range r.Reasons {
 			reasons = append(reasons, fmt.Sprint(reason.Code, " ", reason.Subject))
 		}
-		if got := strings.Join(reasons, ", "); got != tt.want || r.Redundant != (got == "") || r.Redundant != (r.Missing() == "") {
+		if got := strings.Join(reasons,
+			", "); got != tt.want || r.Redundant != (got == "") || r.Redundant != (r.Missing() == "") {
 			t.Errorf("%s: AssessRedundancy() = %+v; want the reasons %q", tt.name, r, tt.want)
 		}
 	}

@@ -20,7 +20,8 @@ var (
 	})
 	Recover = endpoint[InitRequest, Accepted](Route{
 		Name: "cluster/recover", Effect: EffectInterrupt, Roles: engineers,
-		Summary: "continue with this host's Raft log after a loss of quorum; an absent host that still runs causes split brain",
+		Summary: "continue with this host's Raft log after a loss of quorum; " +
+			"an absent host that still runs causes split brain",
 	})
 	AddHost = endpoint[MemberRequest, Accepted](Route{
 		Name: "host/add", Effect: EffectConfigure, Roles: installers,

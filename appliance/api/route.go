@@ -83,7 +83,10 @@ func (r *Route) Allow(c Caller) error {
 	if slices.Contains(r.Roles, c.Role) {
 		return nil
 	}
-	return &Refusal{Code: "permission-denied", Text: fmt.Sprintf("%s has the role %s; %s needs one of %v", c.Name, c.Role, r.Name, r.Roles)}
+	return &Refusal{
+		Code: "permission-denied",
+		Text: fmt.Sprintf("%s has the role %s; %s needs one of %v", c.Name, c.Role, r.Name, r.Roles),
+	}
 }
 
 // routes holds every declared route by name. It does not change after package initialisation.

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// These rules are part of the threat model. The exact roles are pinned by the table in SECURITY.md.
+// These rules are part of the threat model. The table in SECURITY.md pins the exact roles.
 func TestRolesFitTheEffect(t *testing.T) {
 	all := append(slices.Clone(pki.Roles), HostRole)
 	// A daemon forwards these requests to another host.
@@ -29,7 +29,8 @@ func TestRolesFitTheEffect(t *testing.T) {
 		case r.Effect == EffectInternal || r.Effect == EffectRead:
 		case has(Viewer) || has(RoleManager):
 			t.Errorf("%s has the effect %s and the roles %v; want no read-only role", r.Name, r.Effect, r.Roles)
-		case has(HostRole) && !slices.ContainsFunc(forwarded, func(p string) bool { return strings.HasPrefix(r.Name, p) }):
+		case has(HostRole) &&
+			!slices.ContainsFunc(forwarded, func(p string) bool { return strings.HasPrefix(r.Name, p) }):
 			t.Errorf("%s has the effect %s and allows hosts; want users only", r.Name, r.Effect)
 		}
 		if r.LargeResponse && r.Effect != EffectRead && r.Effect != EffectInternal {

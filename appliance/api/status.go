@@ -48,9 +48,10 @@ type Status struct {
 
 // HostStatus is one host of the site.
 type HostStatus struct {
-	Name    string `json:"name"`
-	Role    string `json:"role"`
-	Service string `json:"service"` // in-service, draining, maintenance, removed; for power saving: emptying, asleep, waking
+	Name string `json:"name"`
+	Role string `json:"role"`
+	// in-service, draining, maintenance, removed; for power saving: emptying, asleep, waking
+	Service string `json:"service"`
 	// Votes is true if the host is a Raft voter. A majority of the voters must be running.
 	Votes bool `json:"votes"`
 	// LastContactS is the time since the leader last granted the host a lease, in seconds. It is null if the leader is

@@ -40,7 +40,7 @@ type StreamStatus struct {
 	IntervalMs  float64 `json:"interval_ms"`
 	DeadlineMs  float64 `json:"deadline_ms"`
 	Frames      uint64  `json:"frames"`
-	Missed      uint64  `json:"missed"` // number of missing frames or samples
-	Late        uint64  `json:"late"` // number of missed deadlines
+	Missed      uint64  `json:"missed"`   // number of missing frames or samples
+	Late        uint64  `json:"late"`     // number of missed deadlines
 	Restarts    uint64  `json:"restarts"` // number of restarts of the publisher
 }

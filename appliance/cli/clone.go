@@ -16,22 +16,29 @@ import (
 	"bumpless/appliance/vm/importer"
 )
 
-func (v *verbs) cloneGuestCommand(t *target) *cobra.Command {
+func (v *localCommands) cloneGuestCommand(t *target) *cobra.Command {
 	start, dryRun := false, false
-	c := &cobra.Command{Use: "clone GUEST NEW", Short: "create a new guest from a stopped guest, with copies of its disks", Args: commands.AtMost("GUEST", "NEW"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "Run this command on the server that has GUEST's disks. NEW is not started, because it has the\nsame host name and addresses as GUEST. Change those before both guests run in one network.",
+	c := &cobra.Command{
+		Use:               "clone GUEST NEW",
+		Short:             "create a new guest from a stopped guest, with copies of its disks",
+		Args:              commands.AtMost("GUEST", "NEW"),
+		ValidArgsFunction: v.Complete(commands.GuestNames),
+		Long: "Run this command on the server that has GUEST's disks. NEW is not started, because it " +
+			"has the\nsame host name and addresses as GUEST. Change those before both guests run in one network.",
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
+			if err := v.RequireArgs(c, args, commands.AGuest); err != nil {
 				return err
 			}
 			if len(args) < 2 {
-				return commands.Misuse("guest clone: NEW is missing, the clone's name; run `%sguest clone %s NEW`", v.Prefix, args[0])
+				return commands.Misuse("guest clone: NEW is missing, the clone's name; run `%sguest clone %s NEW`",
+					v.Prefix, args[0])
 			}
 			if err := config.GuestName(args[1]); err != nil {
 				return commands.Misuse("guest clone: NEW is the clone's name: %v", err)
 			}
 			if t.host != "" {
-				return commands.Misuse("guest clone reads the disks locally: run it on the server that has them, without --host")
+				return commands.Misuse("guest clone reads the disks locally: run it on the server that has them, " +
+					"without --host")
 			}
 			made, here, err := v.cloneOf(c.Context(), t, args[0], args[1])
 			if err != nil {
@@ -47,15 +54,19 @@ func (v *verbs) cloneGuestCommand(t *target) *cobra.Command {
 				return v.addGuest(c.Context(), r)
 			}
 			return v.addClone(c.Context(), made, here, r)
-		}}
+		},
+	}
 	c.Flags().BoolVar(&start, "start", false, "start the clone")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be created and check that the servers could run it, but change nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false,
+		"show what would be created and check that the servers could run it, but change nothing")
 	return c
 }
 
 // cloneOf returns the definition of a clone of the guest name, and this host's name. The guest must be stopped, and its
 // disks must be on this host.
-func (v *verbs) cloneOf(ctx context.Context, t *target, name, as string) (made importer.Cloned, here string, err error) {
+func (v *localCommands) cloneOf(
+	ctx context.Context, t *target, name, as string,
+) (made importer.Cloned, here string, err error) {
 	site, err := t.load()
 	if err != nil {
 		return made, "", err
@@ -82,7 +93,7 @@ func (v *verbs) cloneOf(ctx context.Context, t *target, name, as string) (made i
 		return made, "", commands.Refuse("malformed", "guest %s cannot be cloned:\n%v", name, err)
 	}
 	for _, c := range made.Copies {
-		if err := copiable(c); err != nil {
+		if err := checkCopy(c); err != nil {
 			return made, "", err
 		}
 	}
@@ -91,45 +102,54 @@ func (v *verbs) cloneOf(ctx context.Context, t *target, name, as string) (made i
 
 // mayClone returns a refusal if the clone's name is taken, if the guest may be running, or if this host has only the
 // stale disks that a move left behind.
-func (v *verbs) mayClone(s api.Status, was api.GuestDefinition, as string) error {
+func (v *localCommands) mayClone(s api.Status, was api.GuestDefinition, as string) error {
 	for _, g := range s.Guests {
 		switch {
 		case g.Name == as:
 			return commands.Refuse("already-exists", "guest %s already exists: give the clone another name", as)
 		case g.Name == was.Guest && (g.WantRunning || len(g.MayRun) > 0):
-			return commands.Refuse("busy", "guest %s is not stopped, so its disks may change: run `%sstop %s` first", g.Name, v.Prefix, g.Name)
+			return commands.Refuse("busy", "guest %s is not stopped, so its disks may change: run `%sstop %s` first",
+				g.Name, v.Prefix, g.Name)
 		}
 	}
 	if was.DiskHost != "" && was.DiskHost != s.Host {
-		return commands.Refuse("disk-elsewhere", "the current disks of guest %s are on host %s: run the command there", was.Guest, was.DiskHost)
+		return commands.Refuse("disk-elsewhere", "the current disks of guest %s are on host %s: run the command there",
+			was.Guest, was.DiskHost)
 	}
 	return nil
 }
 
-// copiable returns a refusal if the source is not a regular file or the destination exists.
-func copiable(c importer.Copy) error {
+// checkCopy returns a refusal if the source is not a regular file or the destination exists.
+func checkCopy(c importer.Copy) error {
 	info, err := os.Stat(c.From)
 	switch {
 	case err != nil:
-		return commands.Refuse("missing-prerequisite", "disk %s cannot be read here (%v): run the command on the server that has it", c.From, err)
+		return commands.Refuse("missing-prerequisite",
+			"disk %s cannot be read here (%v): run the command on the server that has it", c.From, err)
 	case !info.Mode().IsRegular():
-		return commands.Refuse("malformed", "disk %s is a block device: copy it with `qemu-img convert`, then add the clone from a definition that names the copy (see `bumpless guest export`)", c.From)
+		return commands.Refuse("malformed",
+			"disk %s is a block device: copy it with `qemu-img convert`, "+
+				"then add the clone from a definition that names the copy (see `bumpless guest export`)",
+			c.From)
 	}
 	if _, err := os.Stat(c.To); !errors.Is(err, fs.ErrNotExist) {
-		return commands.Refuse("already-exists", "%s already exists, so disk %s cannot be copied there: remove the file if nothing needs it", c.To, c.From)
+		return commands.Refuse("already-exists",
+			"%s already exists, so disk %s cannot be copied there: remove the file if nothing needs it", c.To, c.From)
 	}
 	return nil
 }
 
 // addClone copies the disks through temporary images, adds the guest, and removes the images.
-func (v *verbs) addClone(ctx context.Context, made importer.Cloned, here string, r api.GuestRequest) (err error) {
-	if err := v.wouldTake(ctx, r); err != nil {
+func (v *localCommands) addClone(
+	ctx context.Context, made importer.Cloned, here string, r api.GuestRequest,
+) (err error) {
+	if err := v.checkAddGuest(ctx, r); err != nil {
 		return err
 	}
 	var sent []string
 	defer func() { err = errors.Join(err, v.dropImages(context.WithoutCancel(ctx), sent)) }()
 	for _, c := range made.Copies {
-		if err := v.sendCopy(ctx, c); err != nil {
+		if err := v.uploadDisk(ctx, c); err != nil {
 			return err
 		}
 		sent = append(sent, c.Image)
@@ -144,13 +164,14 @@ func (v *verbs) addClone(ctx context.Context, made importer.Cloned, here string,
 	}
 	err = v.addWithDisks(ctx, made.Guest, r)
 	if err != nil && !v.JSON {
-		v.Screen.Printf("the clone's disks were created; you can delete them if `%sguests` does not list the clone\n", v.Prefix)
+		v.Screen.Printf("the clone's disks were created; you can delete them if `%sguests` does not list the clone\n",
+			v.Prefix)
 	}
 	return err
 }
 
 // addWithDisks adds a guest whose disks already exist. It removes the references to the temporary images.
-func (v *verbs) addWithDisks(ctx context.Context, g config.Guest, r api.GuestRequest) error {
+func (v *localCommands) addWithDisks(ctx context.Context, g config.Guest, r api.GuestRequest) error {
 	g.Disks = slices.Clone(g.Disks)
 	for n := range g.Disks {
 		g.Disks[n].Image = ""
@@ -160,9 +181,9 @@ func (v *verbs) addWithDisks(ctx context.Context, g config.Guest, r api.GuestReq
 	return v.addGuest(ctx, r)
 }
 
-// sendCopy uploads a disk to this host's daemon as a temporary image. It refuses a name that is in use, because the
+// uploadDisk uploads a disk to this host's daemon as a temporary image. It refuses a name that is in use, because the
 // image is deleted afterwards.
-func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
+func (v *localCommands) uploadDisk(ctx context.Context, c importer.Copy) error {
 	err := v.Call(ctx, func(ctx context.Context, _ api.Conn) error {
 		b, err := v.Open()
 		if err != nil {
@@ -170,14 +191,16 @@ func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
 		}
 		list, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
 		if slices.ContainsFunc(list, func(i api.Image) bool { return i.Name == c.Image }) {
-			return commands.Refuse("already-exists", "image %s already exists, probably from an interrupted clone: run `%simage remove %s` first", c.Image, v.Prefix, c.Image)
+			return commands.Refuse("already-exists",
+				"image %s already exists, probably from an interrupted clone: run `%simage remove %s` first", c.Image,
+				v.Prefix, c.Image)
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	i, err := v.hashed(c.From, c.Image)
+	i, err := v.describeImage(c.From, c.Image)
 	if err != nil {
 		return err
 	}
@@ -185,16 +208,18 @@ func (v *verbs) sendCopy(ctx context.Context, c importer.Copy) error {
 }
 
 // dropImages removes the temporary images of a clone.
-func (v *verbs) dropImages(ctx context.Context, names []string) (err error) {
+func (v *localCommands) dropImages(ctx context.Context, names []string) (err error) {
 	for _, name := range names {
 		b, failed := v.Open()
 		if failed == nil {
-			ctx, cancel := context.WithTimeout(ctx, commands.CallWait)
+			ctx, cancel := context.WithTimeout(ctx, commands.CallTimeout)
 			failed = api.RemoveImage.Call(ctx, b, api.ImageRequest{Image: name}, func(api.ImageLine) {})
 			cancel()
 		}
 		if failed != nil {
-			err = errors.Join(err, fmt.Errorf("temporary image %s could not be removed: %w; run `%simage remove %s`", name, failed, v.Prefix, name))
+			err = errors.Join(err,
+				fmt.Errorf("temporary image %s could not be removed: %w; run `%simage remove %s`", name, failed,
+					v.Prefix, name))
 		}
 	}
 	return err

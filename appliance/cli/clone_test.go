@@ -11,16 +11,20 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-// scada is a guest with a disk at path, as the site knows it.
+// scada returns a fake daemon that knows one guest, "scada", with a disk at path.
 func scada(path string, g api.Guest, diskHost string) *apitest.Daemon {
 	status := apitest.Site
 	g.Name = "scada"
 	status.Guests = []api.Guest{g}
-	text := "name: scada\nmemory_mib: 64\nbudget_ms: 300\nmac: 52:54:00:00:02:01\ndisks: [{path: " + path + ", kind: local, size_mib: 1}]\n"
-	return &apitest.Daemon{Known: &status, Defined: &api.GuestDefinition{Guest: "scada", Text: text, DiskHost: diskHost}}
+	text := "name: scada\nmemory_mib: 64\nbudget_ms: 300\nmac: 52:54:00:00:02:01\ndisks: [{path: " + path +
+		", kind: local, size_mib: 1}]\n"
+	return &apitest.Daemon{
+		Known:   &status,
+		Defined: &api.GuestDefinition{Guest: "scada", Text: text, DiskHost: diskHost},
+	}
 }
 
-func TestAGuestIsClonedWhenItIsOffAndItsDisksAreHere(t *testing.T) {
+func TestClonePreconditions(t *testing.T) {
 	folder := t.TempDir()
 	disk := filepath.Join(folder, "scada.img")
 	for _, path := range []string{disk, filepath.Join(folder, "scada-old.img")} {
@@ -36,16 +40,25 @@ func TestAGuestIsClonedWhenItIsOffAndItsDisksAreHere(t *testing.T) {
 		out    string
 		status int
 	}{
-		{"a guest that is off", scada(disk, off, "host-a"), "guest clone scada scada-test --dry-run", "host-a can run it", commands.Done},
-		{"what becomes of its disk", scada(disk, off, ""), "guest clone scada scada-test --dry-run", "copied to " + folder + "/scada-test.img", commands.Done},
-		{"one that runs", scada(disk, on, "host-a"), "guest clone scada scada-test", "say `bumpless stop scada` first", commands.Refused},
-		{"disks that a move took along", scada(disk, off, "host-b"), "guest clone scada scada-test", "is on host host-b: say it there", commands.Refused},
-		{"a disk that is not here", scada("/none/scada.img", off, ""), "guest clone scada scada-test", "say it on the server that has it", commands.Refused},
-		{"a block device", scada("/dev/null", off, ""), "guest clone scada scada-test", "whole block device", commands.Refused},
-		{"a file in the copy's place", scada(disk, off, ""), "guest clone scada scada-old", "scada-old.img is there already", commands.Refused},
-		{"a name that is taken", scada(disk, off, ""), "guest clone scada scada", "give the clone another name", commands.Refused},
-		{"a name that none can have", scada(disk, off, ""), "guest clone scada Scada_2", "want 1 to 32 of a-z", commands.Misused},
-		{"no name", scada(disk, off, ""), "guest clone scada", "say `bumpless guest clone scada NEW`", commands.Misused},
+		{"stopped guest", scada(disk, off, "host-a"), "guest clone scada scada-test --dry-run", "host-a can run it",
+			commands.Done},
+		{"note about the disk", scada(disk, off, ""), "guest clone scada scada-test --dry-run",
+			"its copy is " + folder + "/scada-test.img", commands.Done},
+		{"running guest", scada(disk, on, "host-a"), "guest clone scada scada-test", "run `bumpless stop scada` first",
+			commands.Refused},
+		{"disks on another host", scada(disk, off, "host-b"), "guest clone scada scada-test",
+			"are on host host-b: run the command there", commands.Refused},
+		{"missing disk", scada("/none/scada.img", off, ""), "guest clone scada scada-test",
+			"run the command on the server that has it", commands.Refused},
+		{"a block device", scada("/dev/null", off, ""), "guest clone scada scada-test", "is a block device",
+			commands.Refused},
+		{"destination file exists", scada(disk, off, ""), "guest clone scada scada-old", "scada-old.img already exists",
+			commands.Refused},
+		{"a name that is taken", scada(disk, off, ""), "guest clone scada scada", "give the clone another name",
+			commands.Refused},
+		{"invalid name", scada(disk, off, ""), "guest clone scada Scada_2", "want 1 to 32 of a-z", commands.Misused},
+		{"no name", scada(disk, off, ""), "guest clone scada", "run `bumpless guest clone scada NEW`",
+			commands.Misused},
 		{"no guest", scada(disk, off, ""), "guest clone", "GUEST is one of: scada", commands.Misused},
 	} {
 		out, status := guestLine(t, c.of, "", strings.Fields(c.line)...)

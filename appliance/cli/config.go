@@ -18,13 +18,14 @@ import (
 	"bumpless/appliance/stationbus"
 )
 
-func (v *verbs) applyConfigCommand(t *target) *cobra.Command {
+func (v *localCommands) applyConfigCommand(t *target) *cobra.Command {
 	var f commands.ConfigFlags
 	c := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "replace the configuration with a site file; - reads standard input",
-		Long:  "It validates the file and shows the differences first. The change takes effect on all hosts without\na restart. Applying the same file again changes nothing.",
-		Args:  commands.AtMost("FILE"),
+		Long: "It validates the file and shows the differences first. The change takes effect on all hosts without\n" +
+			"a restart. Applying the same file again changes nothing.",
+		Args: commands.AtMost("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("config apply: FILE is missing; run `bumpless config apply FILE`")
@@ -40,13 +41,13 @@ func (v *verbs) applyConfigCommand(t *target) *cobra.Command {
 	return c
 }
 
-func (v *verbs) editConfigCommand() *cobra.Command {
+func (v *localCommands) editConfigCommand() *cobra.Command {
 	var f commands.ConfigFlags
 	c := &cobra.Command{
 		Use:   "edit",
 		Short: "change the configuration in your editor",
 		Long:  "The editor is $VISUAL, $EDITOR or vi. If the change is refused, your text stays in a file.",
-		Args:  commands.NothingMore,
+		Args:  commands.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			current, err := v.Config(c.Context())
 			if err != nil {
@@ -75,7 +76,7 @@ func (v *verbs) editConfigCommand() *cobra.Command {
 
 // mayApplyConfig returns the daemon's refusal if the user's role cannot change the configuration, so that the user
 // does not edit in vain. It ignores other errors, because the edit may be what corrects them.
-func (v *verbs) mayApplyConfig(ctx context.Context, current api.Config) error {
+func (v *localCommands) mayApplyConfig(ctx context.Context, current api.Config) error {
 	err := v.Call(ctx, func(ctx context.Context, conn api.Conn) error {
 		r := api.ApplyConfigRequest{Text: current.Text, ConfigOptions: api.ConfigOptions{DryRun: true}}
 		_, err := api.ApplyConfig.Call(ctx, conn, r)
@@ -88,7 +89,7 @@ func (v *verbs) mayApplyConfig(ctx context.Context, current api.Config) error {
 }
 
 // applyConfig submits a site file. Relative paths of SCL files start at dir.
-func (v *verbs) applyConfig(ctx context.Context, f commands.ConfigFlags, from file, dir string) error {
+func (v *localCommands) applyConfig(ctx context.Context, f commands.ConfigFlags, from file, dir string) error {
 	site, err := config.Parse(from.name, from.text)
 	if err != nil {
 		return commands.Refuse("malformed", "%v", err)
@@ -101,20 +102,22 @@ func (v *verbs) applyConfig(ctx context.Context, f commands.ConfigFlags, from fi
 		r.Text, r.File = string(site.YAML()), from.name+" (with the streams of its SCL files)"
 	}
 	prepare := func(ctx context.Context) error { return v.makeDisksOfNewGuests(ctx, site) }
-	return v.ChangeConfig(ctx, f, prepare, func(ctx context.Context, conn api.Conn, o api.ConfigOptions) (api.ConfigResult, error) {
-		r.ConfigOptions = o
-		return api.ApplyConfig.Call(ctx, conn, r)
-	})
+	return v.ChangeConfig(ctx, f, prepare,
+		func(ctx context.Context, conn api.Conn, o api.ConfigOptions) (api.ConfigResult, error) {
+			r.ConfigOptions = o
+			return api.ApplyConfig.Call(ctx, conn, r)
+		})
 }
 
 // makeDisksOfNewGuests creates the disks that come from an image, as `guest add` does.
-func (v *verbs) makeDisksOfNewGuests(ctx context.Context, site config.Site) error {
+func (v *localCommands) makeDisksOfNewGuests(ctx context.Context, site config.Site) error {
 	old, err := v.currentSite(ctx)
 	if err != nil {
 		return err
 	}
 	for _, g := range site.Guests {
-		if _, known := old.Guest(g.Name); known || !slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }) {
+		if _, known := old.Guest(g.Name); known ||
+			!slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }) {
 			continue
 		}
 		if err := v.FollowImage(ctx, api.CreateDisks, api.ImageRequest{Definition: string(g.YAML())}); err != nil {
@@ -125,7 +128,7 @@ func (v *verbs) makeDisksOfNewGuests(ctx context.Context, site config.Site) erro
 }
 
 // currentSite asks the daemon for the configuration.
-func (v *verbs) currentSite(ctx context.Context) (config.Site, error) {
+func (v *localCommands) currentSite(ctx context.Context) (config.Site, error) {
 	c, err := v.Config(ctx)
 	if err != nil {
 		return config.Site{}, err
@@ -151,7 +154,7 @@ func expandSCD(site config.Site, dir string) (config.Site, error) {
 
 // expandDefinition replaces the references to SCL files in the request's guest definition by their
 // streams. Relative paths start at dir.
-func (v *verbs) expandDefinition(ctx context.Context, r *api.GuestRequest, dir string) error {
+func (v *localCommands) expandDefinition(ctx context.Context, r *api.GuestRequest, dir string) error {
 	if !strings.Contains(r.Definition, "scd") {
 		return nil
 	}

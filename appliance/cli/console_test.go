@@ -45,7 +45,7 @@ var localOnly = map[string]string{
 	"version":      "prints the version of the local executable",
 }
 
-// paths returns the commands below c, such as "guest add", without mere families.
+// paths returns the commands below c, such as "guest add". It omits commands that only group subcommands.
 func paths(c *cobra.Command) (list []string) {
 	for _, sub := range c.Commands() {
 		if !sub.HasSubCommands() || sub.Use != sub.Name() {
@@ -57,11 +57,11 @@ func paths(c *cobra.Command) (list []string) {
 }
 
 func commandLineTree() *cobra.Command {
-	v := &verbs{&commands.Verbs{Machine: true}}
+	v := &localCommands{&commands.Verbs{Machine: true}}
 	return v.Root("test", Program{}.commands(v, &target{})...)
 }
 
-func TestOnlyCommandsThatNeedLocalResourcesAreMissingAtTheConsole(t *testing.T) {
+func TestConsoleLacksOnlyLocalCommands(t *testing.T) {
 	atConsole := paths(new(commands.Verbs).Root("test"))
 	missing := slices.DeleteFunc(paths(commandLineTree()), func(p string) bool { return slices.Contains(atConsole, p) })
 	slices.Sort(missing)

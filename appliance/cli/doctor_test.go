@@ -10,9 +10,15 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-func TestADoctorsReportIsShownAndEndsWithItsWorstFinding(t *testing.T) {
+func TestDoctorReportAndExitStatus(t *testing.T) {
 	found := []doctor.Finding{
-		{Check: "watchdog", Severity: doctor.Critical, Summary: "it does not exist", Impact: "no reset", Remedy: "load its driver"},
+		{
+			Check:    "watchdog",
+			Severity: doctor.Critical,
+			Summary:  "it does not exist",
+			Impact:   "no reset",
+			Remedy:   "load its driver",
+		},
 		{Check: "clock", Severity: doctor.NotChecked, Summary: "dates", Impact: "no answer"},
 		{Check: "memory", Severity: doctor.OK, Summary: "enough"},
 	}
@@ -27,7 +33,11 @@ ok             memory: enough
 `
 	for i, status := range []int{commands.Failed, commands.Warned, commands.Done} {
 		var out bytes.Buffer
-		err := (&verbs{&commands.Verbs{Screen: &output.Screen{Out: &out}}}).showReport(doctor.Report{Site: "north", Host: "host-a", Findings: found[i:]})
+		err := (&localCommands{&commands.Verbs{Screen: &output.Screen{Out: &out}}}).showReport(doctor.Report{
+			Site:     "north",
+			Host:     "host-a",
+			Findings: found[i:],
+		})
 		var e *commands.Ended
 		if got := errors.As(err, &e); got != (status != commands.Done) || got && e.Status != status {
 			t.Errorf("the status of %s = %v; want %d", found[i].Severity, err, status)

@@ -19,7 +19,7 @@ import (
 )
 
 // guestCommand returns the guest commands that read local files or run an editor.
-func (v *verbs) guestCommand(t *target) *cobra.Command {
+func (v *localCommands) guestCommand(t *target) *cobra.Command {
 	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest, or import it from libvirt or SEAPATH"}
 	c.AddCommand(v.addGuestCommand(t), v.cloneGuestCommand(t), v.editGuestCommand(), v.importGuestCommand(t))
 	return c
@@ -36,21 +36,29 @@ type importFlags struct {
 
 func (f *importFlags) add(c *cobra.Command) {
 	f.flags = c.Flags()
-	c.Flags().StringVar(&f.preferred, "preferred-host", "", "`host` on which the guest should run, and which has the current data of its local disks")
+	c.Flags().StringVar(&f.preferred, "preferred-host", "",
+		"`host` on which the guest should run, and which has the current data of its local disks")
 	c.Flags().IntVar(&f.budgetMs, "budget-ms", 300, "downtime budget in `ms`, for a guest whose file sets none")
-	c.Flags().StringToStringVar(&f.networks, "network", nil, "map a bridge or network in the file to a network of the site: `NAME=NETWORK`")
-	c.Flags().StringVar(&f.disks, "disks", "", "`shared` if every server reaches the disks by the same paths, otherwise local; default: detected from their file systems")
+	c.Flags().StringToStringVar(&f.networks, "network", nil,
+		"map a bridge or network in the file to a network of the site: `NAME=NETWORK`")
+	c.Flags().StringVar(&f.disks, "disks", "",
+		"`shared` if every server reaches the disks by the same paths, otherwise local; "+
+			"default: detected from their file systems")
 	c.Flags().StringVar(&f.only, "only", "", "import only this `guest` from an inventory")
 }
 
 const aboutFiles = `FILE is a guest definition in YAML (an entry of the configuration's guests), a libvirt XML file
 (virsh dumpxml), or a SEAPATH inventory; - reads standard input.`
 
-func (v *verbs) addGuestCommand(t *target) *cobra.Command {
-	var o commands.OrderFlags
+func (v *localCommands) addGuestCommand(t *target) *cobra.Command {
+	var o commands.RequestFlags
 	var f importFlags
 	off := false
-	c := &cobra.Command{Use: "add FILE", Short: "add a guest to the site and start it", Long: aboutFiles, Args: commands.AtMost("FILE"),
+	c := &cobra.Command{
+		Use:   "add FILE",
+		Short: "add a guest to the site and start it",
+		Long:  aboutFiles,
+		Args:  commands.AtMost("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("guest add: FILE is missing; run `%sguest add FILE`", v.Prefix)
@@ -70,7 +78,8 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 				}
 				r := api.GuestRequest{Definition: one.YAML, File: file.name, Off: off, DryRun: o.DryRun}
 				if importer.IsForeign(file.name, file.text) {
-					r.File = "definition converted from " + file.name // line numbers in errors refer to the converted text
+					// line numbers in errors refer to the converted text
+					r.File = "definition converted from " + file.name
 				}
 				if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
 					return err
@@ -83,19 +92,20 @@ func (v *verbs) addGuestCommand(t *target) *cobra.Command {
 				}
 			}
 			return nil
-		}}
+		},
+	}
 	f.add(c)
 	c.Flags().BoolVar(&off, "off", false, "add the guest without starting it")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check that the servers could run the guest, but change nothing")
 	return c
 }
 
-func (v *verbs) addGuest(ctx context.Context, r api.GuestRequest) error {
+func (v *localCommands) addGuest(ctx context.Context, r api.GuestRequest) error {
 	return commands.Submit(ctx, v.Verbs, "guest", api.AddGuest, r)
 }
 
 // printNotes prints the notes of an import, if there are any.
-func (v *verbs) printNotes(notes []importer.Note) error {
+func (v *localCommands) printNotes(notes []importer.Note) error {
 	if len(notes) == 0 {
 		return nil
 	}
@@ -145,7 +155,13 @@ func (f importFlags) read(from file, loadSite func() (config.Site, error)) ([]im
 	if err != nil {
 		return nil, err
 	}
-	list, err := importer.Import(from.name, from.text, f.only, importer.Options{Site: site, BudgetMs: f.budgetMs, Networks: f.networks, Disks: f.disks, PreferredHost: f.preferred})
+	list, err := importer.Import(from.name, from.text, f.only, importer.Options{
+		Site:          site,
+		BudgetMs:      f.budgetMs,
+		Networks:      f.networks,
+		Disks:         f.disks,
+		PreferredHost: f.preferred,
+	})
 	if err != nil {
 		return nil, &api.Refusal{Code: "malformed", Text: fmt.Sprintf("%s cannot be imported:\n%v", from.name, err)}
 	}
@@ -156,11 +172,15 @@ func (f importFlags) read(from file, loadSite func() (config.Site, error)) ([]im
 func (f importFlags) complete(from file) (text string, err error) {
 	for _, name := range []string{"network", "disks", "only"} {
 		if f.flags.Changed(name) {
-			return "", commands.Misuse("guest: --%s is for files of libvirt and SEAPATH; %s is a guest definition, so set the value in that file", name, from.name)
+			return "", commands.Misuse("guest: --%s is for files of libvirt and SEAPATH; "+
+				"%s is a guest definition, so set the value in that file", name, from.name)
 		}
 	}
 	text = string(from.text)
-	for _, one := range []struct{ flag, field, value string }{{"budget-ms", "budget_ms", strconv.Itoa(f.budgetMs)}, {"preferred-host", "preferred_host", f.preferred}} {
+	for _, one := range []struct{ flag, field, value string }{
+		{"budget-ms", "budget_ms", strconv.Itoa(f.budgetMs)},
+		{"preferred-host", "preferred_host", f.preferred},
+	} {
 		if !f.flags.Changed(one.flag) {
 			continue
 		}
@@ -171,9 +191,13 @@ func (f importFlags) complete(from file) (text string, err error) {
 	return text, nil
 }
 
-func (v *verbs) importGuestCommand(t *target) *cobra.Command {
+func (v *localCommands) importGuestCommand(t *target) *cobra.Command {
 	var f importFlags
-	c := &cobra.Command{Use: "import FILE", Short: "convert a libvirt or SEAPATH file to a guest definition and print it", Long: aboutFiles, Args: commands.AtMost("FILE"),
+	c := &cobra.Command{
+		Use:   "import FILE",
+		Short: "convert a libvirt or SEAPATH file to a guest definition and print it",
+		Long:  aboutFiles,
+		Args:  commands.AtMost("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("guest import: FILE is missing; run `%sguest import FILE`", v.Prefix)
@@ -207,7 +231,8 @@ func (v *verbs) importGuestCommand(t *target) *cobra.Command {
 				}
 			}
 			return nil
-		}}
+		},
+	}
 	f.add(c)
 	return c
 }
@@ -224,12 +249,17 @@ func checkDefinition(t *target, name, text string) error {
 	return nil
 }
 
-func (v *verbs) editGuestCommand() *cobra.Command {
-	var o commands.OrderFlags
-	c := &cobra.Command{Use: "edit GUEST [FILE]", Short: "change a guest's definition, in your editor or from a file", Args: commands.AtMost("GUEST", "FILE"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "Changes to memory, disks and ports take effect at the guest's next start (`bumpless restart`).\nOther changes take effect immediately. The editor is $VISUAL, $EDITOR or vi.",
+func (v *localCommands) editGuestCommand() *cobra.Command {
+	var o commands.RequestFlags
+	c := &cobra.Command{
+		Use:               "edit GUEST [FILE]",
+		Short:             "change a guest's definition, in your editor or from a file",
+		Args:              commands.AtMost("GUEST", "FILE"),
+		ValidArgsFunction: v.Complete(commands.GuestNames),
+		Long: "Changes to memory, disks and ports take effect at the guest's next start (`bumpless " +
+			"restart`).\nOther changes take effect immediately. The editor is $VISUAL, $EDITOR or vi.",
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
+			if err := v.RequireArgs(c, args, commands.AGuest); err != nil {
 				return err
 			}
 			var was api.GuestDefinition
@@ -252,9 +282,17 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 				return err
 			}
 			if text == was.Text {
-				return v.Answer("guest", "accepted", api.Accepted{Text: "nothing was changed"}, func() { v.Screen.Printf("nothing was changed\n") })
+				return v.Answer("guest", "accepted", api.Accepted{Text: "nothing was changed"}, func() {
+					v.Screen.Printf("nothing was changed\n")
+				})
 			}
-			r := api.GuestRequest{Guest: was.Guest, Definition: text, File: path, PrevIndex: was.Index, DryRun: o.DryRun}
+			r := api.GuestRequest{
+				Guest:      was.Guest,
+				Definition: text,
+				File:       path,
+				PrevIndex:  was.Index,
+				DryRun:     o.DryRun,
+			}
 			if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
 				return err
 			}
@@ -265,7 +303,8 @@ func (v *verbs) editGuestCommand() *cobra.Command {
 				return os.Remove(path)
 			}
 			return nil
-		}}
+		},
+	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the request, but change nothing")
 	return c
 }

@@ -16,7 +16,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-// guestLine runs a line of the command line's grammar, with in typed at it.
+// guestLine runs a command with in as its standard input, and returns its output and exit status.
 func guestLine(t *testing.T, f *apitest.Daemon, in string, words ...string) (out string, status int) {
 	t.Helper()
 	site := filepath.Join(t.TempDir(), "site.yaml")
@@ -26,7 +26,12 @@ func guestLine(t *testing.T, f *apitest.Daemon, in string, words ...string) (out
 	var o bytes.Buffer
 	screen := &output.Screen{Out: &o, Now: time.Now}
 	at := &target{ctx: context.Background(), site: site, program: Program{In: strings.NewReader(in)}}
-	v := &verbs{&commands.Verbs{Screen: screen, Prefix: "bumpless ", In: at.program.In, Open: func() (api.Conn, error) { return f.Conn(), nil }}}
+	v := &localCommands{&commands.Verbs{
+		Screen: screen,
+		Prefix: "bumpless ",
+		In:     at.program.In,
+		Open:   func() (api.Conn, error) { return f.Conn(), nil },
+	}}
 	status = v.Execute(context.Background(), v.Root("test", v.guestCommand(at)), words, screen)
 	return o.String(), status
 }
@@ -37,53 +42,72 @@ const domain = `<domain type="kvm"><name>hmi</name><memory unit="GiB">2</memory>
 
 const complete = "name: x\nmemory_mib: 64\nbudget_ms: 1000\nmac: 52:54:00:00:05:02\nkernel: /k\ninitrd: /i\n"
 
-func TestAGuestIsAddedFromWhatPeopleHave(t *testing.T) {
+func TestGuestCommands(t *testing.T) {
 	for _, c := range []struct {
 		what, in, line, asked, out string
 		status                     int
 	}{
-		{"a definition as it stands", "name: x\n", "guest add -", `"definition":"name: x\n","file":"-"`, "host-a can run it", commands.Done},
-		{"libvirt's XML", domain, "guest add - --disks shared --budget-ms 200 --off", `budget_ms: 200`, "host-a can run it", commands.Done},
-		{"XML on an unknown network", strings.Replace(domain, "br-bus", "virbr0", 1), "guest add - --disks shared", "", "--network virbr0=station", commands.Refused},
-		{"that network, named", strings.Replace(domain, "br-bus", "virbr0", 1), "guest add - --disks shared --network virbr0=station", "network: station", "", commands.Done},
+		{"a definition as it stands", "name: x\n", "guest add -", `"definition":"name: x\n","file":"-"`,
+			"host-a can run it", commands.Done},
+		{"libvirt's XML", domain, "guest add - --disks shared --budget-ms 200 --off", `budget_ms: 200`,
+			"host-a can run it", commands.Done},
+		{"XML on an unknown network", strings.Replace(domain, "br-bus", "virbr0", 1), "guest add - --disks shared", "",
+			"--network virbr0=station", commands.Refused},
+		{"that network, named", strings.Replace(domain, "br-bus", "virbr0", 1),
+			"guest add - --disks shared --network virbr0=station", "network: station", "", commands.Done},
 		{"an import changes nothing", domain, "guest import - --disks shared", "", "firmware: uefi", commands.Done},
-		{"an import of a definition that the site takes", complete, "guest import -", "", "name: x", commands.Done},
-		{"an import of one that it does not take", complete + "hypervisor: xen\ntpm: true\n", "guest import -", "", "$.tpm: a guest under Xen cannot have this yet", commands.Refused},
-		{"an import of xl's own file", "name = \"x\"\ntype = \"pvh\"\nmemory = 512\n", "guest import -", "", "write a guest definition", commands.Refused},
-		{"xl's own file", "name=\"x\"\n", "guest add -", "", "write a guest definition", commands.Refused},
+		{"import of a valid definition", complete, "guest import -", "", "name: x", commands.Done},
+		{"import of an invalid definition", complete + "hypervisor: xen\ntpm: true\n", "guest import -", "",
+			"$.tpm: a guest under Xen cannot have this yet", commands.Refused},
+		{"an import of xl's own file", "name = \"x\"\ntype = \"pvh\"\nmemory = 512\n", "guest import -", "",
+			"write a definition of it", commands.Refused},
+		{"xl's own file", "name=\"x\"\n", "guest add -", "", "write a definition of it", commands.Refused},
 		{"an edit by a file", "", "guest edit main1 /dev/null", `guest/edit {"guest":"main1"`, "", commands.Done},
-		{"two networks, each named", strings.Replace(domain, "br-bus", "virbr0", 1), "guest add - --disks shared --network virbr0=station --network virbr1=process", "network: station", "", commands.Done},
-		{"a network without its name", domain, "guest add - --network station", "", `"--network" flag: want NAME=NETWORK`, commands.Misused},
-		{"a definition without a budget", "name: x\n", "guest add - --budget-ms 200 --preferred-host host-b", `"definition":"name: x\nbudget_ms: 200\npreferred_host: host-b\n"`, "", commands.Done},
-		{"a definition with a budget", "name: x\nbudget_ms: 100\n", "guest add - --budget-ms 200", "", "the file already sets budget_ms: change it there", commands.Misused},
-		{"a definition, and a flag for XML", "name: x\n", "guest add - --network a=station", "", "--network is for files of libvirt and SEAPATH", commands.Misused},
-		{"XML with a host", domain, "guest add - --disks shared --preferred-host host-b", "preferred_host: host-b", "", commands.Done},
-		{"XML with a mistyped number", strings.Replace(domain, ">2</memory>", ">2o</memory>", 1), "guest add -", "", `memory: "2o": want a whole number`, commands.Refused},
-		{"libvirt's XML, for a program", domain, "guest add - --disks shared --json", `"file":"definition made of -"`, "Linux will name this port enp0s2", commands.Done},
+		{"two networks, each named", strings.Replace(domain, "br-bus", "virbr0", 1),
+			"guest add - --disks shared --network virbr0=station --network virbr1=process", "network: station", "",
+			commands.Done},
+		{"a network without its name", domain, "guest add - --network station", "",
+			`"--network" flag: want NAME=NETWORK`, commands.Misused},
+		{"a definition without a budget", "name: x\n", "guest add - --budget-ms 200 --preferred-host host-b",
+			`"definition":"name: x\nbudget_ms: 200\npreferred_host: host-b\n"`, "", commands.Done},
+		{"a definition with a budget", "name: x\nbudget_ms: 100\n", "guest add - --budget-ms 200", "",
+			"it has budget_ms already: change it there", commands.Misused},
+		{"a definition, and a flag for XML", "name: x\n", "guest add - --network a=station", "",
+			"--network is for files of libvirt and SEAPATH", commands.Misused},
+		{"XML with a host", domain, "guest add - --disks shared --preferred-host host-b", "preferred_host: host-b", "",
+			commands.Done},
+		{"XML with a mistyped number", strings.Replace(domain, ">2</memory>", ">2o</memory>", 1), "guest add -", "",
+			`memory: "2o": want a whole number`, commands.Refused},
+		{"libvirt's XML with --json", domain, "guest add - --disks shared --json",
+			`"file":"definition converted from -"`, "Linux calls it enp0s2 here", commands.Done},
 		{"no file", "", "guest add", "", "FILE is missing", commands.Misused},
 		{"a missing file", "", "guest add /none.yaml", "", "no such file", commands.Misused},
 		{"export", "", "guest export main1", `definition`, "name: main1", commands.Done},
-		{"remove", "", "guest remove main1 --dry-run", `guest/remove {"guest":"main1","dry_run":true`, "", commands.Done},
-		{"what a guest said last", "", "console main1 --no-follow", `"no_follow":true`, "login: ", commands.Done},
+		{"remove", "", "guest remove main1 --dry-run", `guest/remove {"guest":"main1","dry_run":true`, "",
+			commands.Done},
+		{"recent console output", "", "console main1 --no-follow", `"no_follow":true`, "login: ", commands.Done},
 	} {
 		f := &apitest.Daemon{}
 		out, status := guestLine(t, f, c.in, strings.Fields(c.line)...)
-		if status != c.status || !strings.Contains(out, c.out) || !strings.Contains(strings.Join(f.All(), "\n"), c.asked) {
-			t.Errorf("%s: %s = %d\n%s\nasked %q; want %d, %q, asked %q", c.what, c.line, status, out, f.All(), c.status, c.out, c.asked)
+		if status != c.status || !strings.Contains(out, c.out) ||
+			!strings.Contains(strings.Join(f.All(), "\n"), c.asked) {
+			t.Errorf("%s: %s = %d\n%s\nasked %q; want %d, %q, asked %q", c.what, c.line, status, out, f.All(), c.status,
+				c.out, c.asked)
 		}
 		if strings.Contains(out, "\x1b") {
-			t.Errorf("%s: what the guest said reaches a terminal as it is: %q", c.what, out)
+			t.Errorf("%s: the guest's escape sequence reached the terminal: %q", c.what, out)
 		}
 	}
 }
 
-func TestASnapshotToGoBackToIsNamed(t *testing.T) {
+func TestSnapshotUsageErrors(t *testing.T) {
 	for line, want := range map[string]string{
 		"guest restore main1":  "see `bumpless guest snapshots main1`",
 		"guest restore":        "GUEST is one of: main1, main2",
-		"guest snapshot a b c": "takes [GUEST NAME]",
+		"guest snapshot a b c": "takes only [GUEST NAME]",
 	} {
-		if out, status := guestLine(t, &apitest.Daemon{}, "", strings.Fields(line)...); status != commands.Misused || !strings.Contains(out, want) {
+		if out, status := guestLine(t, &apitest.Daemon{}, "",
+			strings.Fields(line)...); status != commands.Misused || !strings.Contains(out, want) {
 			t.Errorf("%s = %d: %s; want %q", line, status, out, want)
 		}
 	}

@@ -9,16 +9,18 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-func TestHealthOfAFolderWithoutAMachinesFilesIsRefused(t *testing.T) {
+func TestHealthRejectsEmptyRoot(t *testing.T) {
 	var out strings.Builder
 	p := Program{Out: &out, Err: &out}
-	if status := p.Main(t.Context(), []string{"health", "--root", t.TempDir()}); status != commands.Misused || !strings.Contains(out.String(), "none of sys, proc and dev") {
+	if status := p.Main(t.Context(),
+		[]string{"health", "--root", t.TempDir()}); status != commands.Misused ||
+		!strings.Contains(out.String(), "none of sys, proc and dev") {
 		t.Errorf("health --root of an empty folder = status %d, %s; want it to name the missing folders", status, &out)
 	}
 }
 
-// No daemon, no site file, not even this machine.
-func TestHealthOfACopyOfAMachinesFiles(t *testing.T) {
+// `health --root` needs no daemon and no configuration, and does not read this machine.
+func TestHealthReadsRootFolder(t *testing.T) {
 	root := t.TempDir()
 	page := make([]byte, 512)
 	page[0] = 8 // read-only
@@ -30,7 +32,8 @@ func TestHealthOfACopyOfAMachinesFiles(t *testing.T) {
 	}
 	var out strings.Builder
 	p := Program{Out: &out, Err: &out}
-	if status := p.Main(t.Context(), []string{"health", "--root", root}); status != commands.Failed || !strings.Contains(out.String(), "failing   nvme0: the disk is read-only") {
+	status := p.Main(t.Context(), []string{"health", "--root", root})
+	if status != commands.Failed || !strings.Contains(out.String(), "failing   nvme0: the disk is read-only") {
 		t.Errorf("health --root = status %d, %s; want the disk's damage", status, &out)
 	}
 }

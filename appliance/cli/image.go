@@ -17,21 +17,25 @@ import (
 )
 
 // imageCommand returns the image commands that read local files.
-func (v *verbs) imageCommand() *cobra.Command {
+func (v *localCommands) imageCommand() *cobra.Command {
 	c := &cobra.Command{Use: "image"}
 	c.AddCommand(v.addImageCommand())
 	return c
 }
 
-func (v *verbs) addImageCommand() *cobra.Command {
+func (v *localCommands) addImageCommand() *cobra.Command {
 	name, dryRun := "", false
-	c := &cobra.Command{Use: "add FILE", Short: "upload a disk image and copy it to every server", Args: commands.AtMost("FILE"),
-		Long: "FILE is a raw or qcow2 image. It is identified by the hash of its content. The transfer leaves\neach LAN's reserved bandwidth free. Run the command again to resume an interrupted transfer.",
+	c := &cobra.Command{
+		Use:   "add FILE",
+		Short: "upload a disk image and copy it to every server",
+		Args:  commands.AtMost("FILE"),
+		Long: "FILE is a raw or qcow2 image. It is identified by the hash of its content. The transfer leaves\n" +
+			"each LAN's reserved bandwidth free. Run the command again to resume an interrupted transfer.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("image add: FILE is missing; run `%simage add FILE`", v.Prefix)
 			}
-			i, err := v.hashed(args[0], name)
+			i, err := v.describeImage(args[0], name)
 			if err != nil {
 				return err
 			}
@@ -44,19 +48,23 @@ func (v *verbs) addImageCommand() *cobra.Command {
 				return err
 			}
 			return v.FollowImage(c.Context(), api.CopyImage, api.ImageRequest{Image: i.Name})
-		}}
+		},
+	}
 	c.Flags().StringVar(&name, "name", "", "name of the image; default: the file name without its extension")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be added, but change nothing")
 	return c
 }
 
-// hashed returns the name, size, format and SHA-256 hash of the image file at path.
-func (v *verbs) hashed(path, name string) (api.Image, error) {
+// describeImage returns the name, size, format and SHA-256 hash of the image file at path.
+func (v *localCommands) describeImage(path, name string) (api.Image, error) {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return api.Image{}, commands.Misuse("image add: %s is not a readable file", path)
 	}
-	i := api.Image{Bytes: info.Size(), Name: cmp.Or(name, strings.ToLower(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))))}
+	i := api.Image{
+		Bytes: info.Size(),
+		Name:  cmp.Or(name, strings.ToLower(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))),
+	}
 	if i.Format, err = importer.ImageFormat(path); err != nil {
 		return i, commands.Misuse("image add: %v", err)
 	}
@@ -64,12 +72,12 @@ func (v *verbs) hashed(path, name string) (api.Image, error) {
 	return i, err
 }
 
-func (v *verbs) sendImage(ctx context.Context, i api.Image, path string) error {
+func (v *localCommands) sendImage(ctx context.Context, i api.Image, path string) error {
 	client, err := v.Open()
 	if err != nil {
 		return err
 	}
-	opening, cancel := context.WithTimeout(ctx, commands.CallWait)
+	opening, cancel := context.WithTimeout(ctx, commands.CallTimeout)
 	defer cancel()
 	to, err := api.UploadImage.Open(opening, client, i)
 	if err != nil {
@@ -82,18 +90,18 @@ func (v *verbs) sendImage(ctx context.Context, i api.Image, path string) error {
 
 // makeDisks creates the disks of a new guest whose definition names images. It creates nothing if the guest would be
 // refused.
-func (v *verbs) makeDisks(ctx context.Context, r api.GuestRequest) error {
+func (v *localCommands) makeDisks(ctx context.Context, r api.GuestRequest) error {
 	if !strings.Contains(r.Definition, "image:") {
 		return nil
 	}
-	if err := v.wouldTake(ctx, r); err != nil {
+	if err := v.checkAddGuest(ctx, r); err != nil {
 		return err
 	}
 	return v.FollowImage(ctx, api.CreateDisks, api.ImageRequest{Definition: r.Definition, DryRun: r.DryRun})
 }
 
-// wouldTake returns the error that adding the guest would give, using a dry run.
-func (v *verbs) wouldTake(ctx context.Context, r api.GuestRequest) error {
+// checkAddGuest returns the error that adding the guest would give, using a dry run.
+func (v *localCommands) checkAddGuest(ctx context.Context, r api.GuestRequest) error {
 	r.DryRun = true
 	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
 		_, err := api.AddGuest.Call(ctx, b, r)

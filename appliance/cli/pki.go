@@ -18,21 +18,33 @@ import (
 	"bumpless/appliance/pki"
 )
 
-func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
+func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
 	made := func(dir, name string) error {
 		file := dir + "/" + name + ".crt"
 		return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s and its key\n", file) })
 	}
-	c := &cobra.Command{Use: "pki", Short: "create and revoke the site's certificates", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{
+		Use:   "pki",
+		Short: "create and revoke the site's certificates",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  v.Family,
+	}
 	c.AddCommand(
-		&cobra.Command{Use: "init DIR SITE", Short: "create the site's CA; keep its key in a safe", Args: between(2, 2),
+		&cobra.Command{
+			Use:   "init DIR SITE",
+			Short: "create the site's CA; keep its key in a safe",
+			Args:  between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
 				if _, err := pki.Init(args[0], args[1]); err != nil {
 					return err
 				}
 				return made(args[0], "ca")
-			}},
-		&cobra.Command{Use: "host DIR NAME [IP..]", Short: "create a host's certificate", Args: between(2, 18),
+			},
+		},
+		&cobra.Command{
+			Use:   "host DIR NAME [IP..]",
+			Short: "create a host's certificate",
+			Args:  between(2, 18),
 			RunE: func(_ *cobra.Command, args []string) error {
 				addresses, err := parseIPs(args[2:])
 				if err != nil {
@@ -46,8 +58,12 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 					return err
 				}
 				return made(args[0], args[1])
-			}},
-		&cobra.Command{Use: "sign DIR FILE", Short: "sign the certificate request that an appliance printed at its console", Args: between(2, 2),
+			},
+		},
+		&cobra.Command{
+			Use:   "sign DIR FILE",
+			Short: "sign the certificate request that an appliance printed at its console",
+			Args:  between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
 				request, err := os.ReadFile(args[1])
 				if err != nil {
@@ -62,8 +78,12 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 					return err
 				}
 				return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s\n", file) })
-			}},
-		&cobra.Command{Use: "pair DIR HERE THERE", Short: "create a CA and certificates for two relays; HERE and THERE are names or addresses", Args: between(3, 3),
+			},
+		},
+		&cobra.Command{
+			Use:   "pair DIR HERE THERE",
+			Short: "create a CA and certificates for two relays; HERE and THERE are names or addresses",
+			Args:  between(3, 3),
 			RunE: func(_ *cobra.Command, args []string) error {
 				files, err := pki.Pair(args[0], [2]string(args[1:]))
 				if err != nil {
@@ -73,8 +93,12 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 					err = errors.Join(err, made(args[0], strings.TrimSuffix(filepath.Base(file), ".crt")))
 				}
 				return err
-			}},
-		&cobra.Command{Use: "renew DIR HOST", Short: "create a new certificate and key for a relay, and revoke its old certificates", Args: between(2, 2),
+			},
+		},
+		&cobra.Command{
+			Use:   "renew DIR HOST",
+			Short: "create a new certificate and key for a relay, and revoke its old certificates",
+			Args:  between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
 				a, err := pki.Open(args[0])
 				if err != nil {
@@ -85,8 +109,12 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 					return err
 				}
 				return errors.Join(made(args[0], strings.ReplaceAll(args[1], ":", ".")), v.revocations(list))
-			}},
-		&cobra.Command{Use: "operator DIR NAME ROLE", Short: "create a user's certificate; ROLE is one of " + strings.Join(pki.Roles, ", "), Args: between(3, 3),
+			},
+		},
+		&cobra.Command{
+			Use:   "operator DIR NAME ROLE",
+			Short: "create a user's certificate; ROLE is one of " + strings.Join(pki.Roles, ", "),
+			Args:  between(3, 3),
 			RunE: func(_ *cobra.Command, args []string) error {
 				a, err := pki.Open(args[0])
 				if err != nil {
@@ -96,21 +124,26 @@ func (p Program) pkiCommand(v *verbs, t *target) *cobra.Command {
 					return err
 				}
 				return made(args[0], args[1])
-			}},
+			},
+		},
 		p.passwordCommand(v),
 		v.revokeCommand(t))
 	return c
 }
 
-func (p Program) passwordCommand(v *verbs) *cobra.Command {
-	return &cobra.Command{Use: "password NAME ROLE", Short: "ask for a password, and print a user entry for login at the serial consoles", Args: between(2, 2),
+func (p Program) passwordCommand(v *localCommands) *cobra.Command {
+	return &cobra.Command{
+		Use:   "password NAME ROLE",
+		Short: "ask for a password, and print a user entry for login at the serial consoles",
+		Args:  between(2, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			name, role := args[0], args[1]
 			if err := config.HostName(name); err != nil { // user names follow the rules for host names
 				return commands.Misuse("pki password: name %v", err)
 			}
 			if !slices.Contains(pki.Roles, role) {
-				return commands.Misuse("pki password: %.60q is not a role, want one of %s", role, strings.Join(pki.Roles, ", "))
+				return commands.Misuse("pki password: %.60q is not a role, want one of %s", role,
+					strings.Join(pki.Roles, ", "))
 			}
 			password, err := terminal.Password(c.Context(), p.In, p.Err)
 			if err != nil {
@@ -124,7 +157,8 @@ func (p Program) passwordCommand(v *verbs) *cobra.Command {
 			return v.Answer("pki", "person", person, func() {
 				v.Screen.Printf("users:\n  - name: %s\n    role: %s\n    password: %s\n", name, role, hash)
 			})
-		}}
+		},
+	}
 }
 
 func between(low, high int) cobra.PositionalArgs {
@@ -149,7 +183,7 @@ func parseIPs(words []string) (list []net.IP, err error) {
 
 // revokeCommand returns `pki revoke`. Unlike the serial console's version, it also accepts a name or a certificate
 // file.
-func (v *verbs) revokeCommand(t *target) *cobra.Command {
+func (v *localCommands) revokeCommand(t *target) *cobra.Command {
 	var relays string
 	c := v.RevokeCommand("NAME|FILE|SERIAL", t.revocation)
 	revoke := c.RunE
@@ -160,12 +194,13 @@ func (v *verbs) revokeCommand(t *target) *cobra.Command {
 		}
 		return revoke(c, args)
 	}
-	c.Flags().StringVar(&relays, "relays", "", "revoke a relay's certificate: only update the revocation list in this CA `folder`")
+	c.Flags().StringVar(&relays, "relays", "",
+		"revoke a relay's certificate: only update the revocation list in this CA `folder`")
 	return c
 }
 
 // revokeRelay revokes a relay's certificate. what is a certificate file, or a name in the CA folder dir.
-func (v *verbs) revokeRelay(dir, what string) error {
+func (v *localCommands) revokeRelay(dir, what string) error {
 	a, err := pki.Open(dir)
 	if err != nil {
 		return err
@@ -186,7 +221,7 @@ func (v *verbs) revokeRelay(dir, what string) error {
 }
 
 // revocations prints the path of the new revocation list and where to install it.
-func (v *verbs) revocations(file string) error {
+func (v *localCommands) revocations(file string) error {
 	return v.Answer("pki", "revocations", file, func() {
 		v.Screen.Printf("made %s: copy it beside ca.crt of the other relay, which reads it within seconds\n", file)
 	})
@@ -216,6 +251,7 @@ func (t *target) revocation(what string) (api.RevokeRequest, error) {
 	if serialNumber.MatchString(what) {
 		return api.RevokeRequest{Serial: what}, nil
 	}
-	return api.RevokeRequest{}, commands.Misuse("no certificate %s here (tried %s), and it is not a serial number: pass its .crt file from the CA's folder, or the output of `openssl x509 -noout -serial`",
+	return api.RevokeRequest{}, commands.Misuse("no certificate %s here (tried %s), and it is not a serial number: "+
+		"pass its .crt file from the CA's folder, or the output of `openssl x509 -noout -serial`",
 		what, strings.Join(files, ", "))
 }

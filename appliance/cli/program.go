@@ -37,24 +37,31 @@ type Program struct {
 	// inconsistent.
 	FailoverDelay func(config.Site) (string, error)
 	// FailoverDelayS returns the site's failover delay in seconds.
-	WaitingPeriodS func(config.Site) float64
+	FailoverDelayS func(config.Site) float64
 
 	In       io.Reader
 	Out, Err io.Writer
 }
 
-// verbs extends the shared commands with those that exist only on the command line.
-type verbs struct{ *commands.Verbs }
+// localCommands extends the shared commands with those that exist only on the command line.
+type localCommands struct{ *commands.Verbs }
 
 // Main runs one command line, without the program's name, and returns the exit
 // status. ctx ends when the user or the system wants the program to end.
 func (p Program) Main(ctx context.Context, args []string) int {
 	t := &target{program: p, ctx: ctx}
-	v := &verbs{&commands.Verbs{Screen: screenOn(p.Out), Prefix: "bumpless ", Open: t.open, Machine: true, In: p.In}}
+	v := &localCommands{&commands.Verbs{
+		Screen:  screenOn(p.Out),
+		Prefix:  "bumpless ",
+		Open:    t.open,
+		Machine: true,
+		In:      p.In,
+	}}
 	if v.Screen.Rewrite {
 		v.Ask = terminal.Asker(p.In, v.Screen.Print)
 	}
-	root := v.Root("moves virtual machines between a substation's servers within a hard downtime budget", p.commands(v, t)...)
+	root := v.Root("moves virtual machines between a substation's servers within a hard downtime budget",
+		p.commands(v, t)...)
 	errs := screenOn(p.Err)
 	if err := t.addFlags(root); err != nil {
 		return v.Report("bumpless", err, errs)
@@ -69,7 +76,7 @@ func screenOn(w io.Writer) *output.Screen {
 }
 
 // commands returns the commands that need local files or processes, which the serial console cannot offer.
-func (p Program) commands(v *verbs, t *target) []*cobra.Command {
+func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 	drill := &cobra.Command{Use: "drill"}
 	drill.AddCommand(v.verifyCommand(t))
 	conf := &cobra.Command{Use: "config"}
@@ -85,11 +92,15 @@ func (p Program) commands(v *verbs, t *target) []*cobra.Command {
 
 func (p Program) runCommand(t *target) *cobra.Command {
 	level, format, silent := "info", "text", false
-	c := &cobra.Command{Use: "run --host NAME", Short: "run a host's daemon; guests keep running when it exits", Args: commands.NothingMore,
-		Long: "--host NAME is required: it is this machine's name in the configuration.",
+	c := &cobra.Command{
+		Use:   "run --host NAME",
+		Short: "run a host's daemon; guests keep running when it exits",
+		Args:  commands.NoArgs,
+		Long:  "--host NAME is required: it is this machine's name in the configuration.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if t.site != "" {
-				return commands.Misuse("run: a daemon does not read a site file; run `bumpless setup %s` once, and omit --site", t.site)
+				return commands.Misuse("run: a daemon does not read a site file; "+
+					"run `bumpless setup %s` once, and omit --site", t.site)
 			}
 			if t.host == "" {
 				return commands.Misuse("run: pass --host NAME, the name of this machine in the site")
@@ -98,11 +109,18 @@ func (p Program) runCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.Run(c.Context(), RunOptions{HostFile: t.hostFilePath(), Host: t.host, NoConsole: silent, Log: slog.New(handler)})
-		}}
+			return p.Run(c.Context(), RunOptions{
+				HostFile:  t.hostFilePath(),
+				Host:      t.host,
+				NoConsole: silent,
+				Log:       slog.New(handler),
+			})
+		},
+	}
 	c.Flags().StringVar(&level, "log-level", level, "debug, info, warn or error")
 	c.Flags().StringVar(&format, "log-format", format, "text or json")
-	c.Flags().BoolVar(&silent, "no-console", silent, "do not serve the configured serial console; an appliance serves it separately")
+	c.Flags().BoolVar(&silent, "no-console", silent,
+		"do not serve the configured serial console; an appliance serves it separately")
 	return c
 }
 
@@ -123,7 +141,11 @@ func (p Program) logTo(level, format string) (slog.Handler, error) {
 }
 
 func (p Program) gatewayCommand() *cobra.Command {
-	return &cobra.Command{Use: "gateway source|destination", Short: "run the migration process of one side of a move (started by the daemon)", Hidden: true, // xen-pipe is started by xl
+	// xen-pipe is started by xl
+	return &cobra.Command{
+		Use:    "gateway source|destination",
+		Short:  "run the migration process of one side of a move (started by the daemon)",
+		Hidden: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || !slices.Contains([]string{"source", "destination", "xen-pipe"}, args[0]) {
 				return commands.Misuse("gateway: run `bumpless gateway source` or `bumpless gateway destination`")
@@ -132,18 +154,22 @@ func (p Program) gatewayCommand() *cobra.Command {
 				return &commands.Ended{Status: status}
 			}
 			return nil
-		}}
+		},
+	}
 }
 
-func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
-	return &cobra.Command{Use: "check", Short: "validate a site file and print the failover delay",
+func (p Program) checkCommand(v *localCommands, t *target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "check",
+		Short: "validate a site file and print the failover delay",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return commands.Misuse("check takes no argument: run `bumpless check --site %s`", args[0])
 			}
 			return nil
 		},
-		Long: "It reads only the file. `bumpless doctor` checks whether this machine has the devices and files\nthat the configuration names.",
+		Long: "It reads only the file. `bumpless doctor` checks whether this machine has the devices and files\n" +
+			"that the configuration names.",
 		RunE: func(*cobra.Command, []string) error {
 			site, err := t.load()
 			if err != nil {
@@ -157,41 +183,63 @@ func (p Program) checkCommand(v *verbs, t *target) *cobra.Command {
 				return fmt.Errorf("site file %s: %w", t.source(), err)
 			}
 			notes := stranded(site)
-			checked := map[string]any{"notes": notes, "file": t.source(), "site": site.Site, "hosts": len(site.Hosts), "guests": len(site.Guests), "failover_delay": period, "failover_delay_s": p.WaitingPeriodS(site)}
+			checked := map[string]any{
+				"notes":            notes,
+				"file":             t.source(),
+				"site":             site.Site,
+				"hosts":            len(site.Hosts),
+				"guests":           len(site.Guests),
+				"failover_delay":   period,
+				"failover_delay_s": p.FailoverDelayS(site),
+			}
 			return v.Answer("check", "check", checked, func() {
-				v.Screen.Printf("%s: site %s, %d hosts, %d guests\n%s\n", t.source(), site.Site, len(site.Hosts), len(site.Guests), period)
+				v.Screen.Printf("%s: site %s, %d hosts, %d guests\n%s\n", t.source(), site.Site, len(site.Hosts),
+					len(site.Guests), period)
 				for _, w := range notes {
 					v.Screen.Printf("note: %s\n", w)
 				}
 			})
-		}}
+		},
+	}
 }
 
 // stranded returns a note for each set of guests that could not be moved away from a failing host.
 func stranded(site config.Site) []string {
 	list := []string{}
 	for _, group := range slices.Sorted(maps.Keys(site.Stranded())) {
-		list = append(list, fmt.Sprintf("guests %s of group %s occupy every server that could run them, so they have nowhere to go when a host is drained or fails; add a server, or set automation.partners_may_share: true",
-			strings.Join(site.Stranded()[group], " and "), group))
+		list = append(list,
+			fmt.Sprintf("guests %s of group %s occupy every server that could run them, so they have nowhere to go "+
+				"when a host is drained or fails; add a server, or set automation.partners_may_share: true",
+				strings.Join(site.Stranded()[group], " and "), group))
 	}
 	for _, host := range slices.Sorted(maps.Keys(site.OnOneServer())) {
 		server, _ := site.Host(host)
-		list = append(list, fmt.Sprintf("host %s is the only server with hypervisor: %s, so no other server can take %s when it is drained or fails; add a server with that hypervisor",
-			host, server.Hypervisor, strings.Join(site.OnOneServer()[host], " and ")))
+		list = append(list,
+			fmt.Sprintf("host %s is the only server with hypervisor: %s, "+
+				"so no other server can take %s when it is drained or fails; add a server with that hypervisor",
+				host, server.Hypervisor, strings.Join(site.OnOneServer()[host], " and ")))
 	}
 	return list
 }
 
-func (p Program) versionCommand(v *verbs) *cobra.Command {
-	return &cobra.Command{Use: "version", Short: "print the version of this program", Args: commands.NothingMore,
+func (p Program) versionCommand(v *localCommands) *cobra.Command {
+	return &cobra.Command{
+		Use:   "version",
+		Short: "print the version of this program",
+		Args:  commands.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return v.Answer("version", "release", p.Version, func() { v.Screen.Printf("bumpless %s\n", p.Version) })
-		}}
+		},
+	}
 }
 
 func (p Program) completionCommand() *cobra.Command {
-	return &cobra.Command{Use: "completion SHELL", Short: "print a completion script for bash, zsh or fish", ValidArgs: []string{"bash", "zsh", "fish"},
-		Long: "`make install` installs the scripts for all three shells. For the current shell only, run\n`source <(bumpless completion bash)`. Completing guest and host names needs root and a running daemon.",
+	return &cobra.Command{
+		Use:       "completion SHELL",
+		Short:     "print a completion script for bash, zsh or fish",
+		ValidArgs: []string{"bash", "zsh", "fish"},
+		Long: "`make install` installs the scripts for all three shells. For the current shell only, run\n" +
+			"`source <(bumpless completion bash)`. Completing guest and host names needs root and a running daemon.",
 		RunE: func(c *cobra.Command, args []string) error {
 			shell := ""
 			if len(args) == 1 {
@@ -207,5 +255,6 @@ func (p Program) completionCommand() *cobra.Command {
 				return c.Root().GenFishCompletion(out, true)
 			}
 			return commands.Misuse("completion: pass bash, zsh or fish")
-		}}
+		},
+	}
 }

@@ -29,21 +29,21 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// installed is a program with a site whose daemon is a Daemon.
+// installed is a temporary installation with certificates, a site file and a fake daemon.
 type installed struct {
 	t    *testing.T
 	dir  string
 	site string // the site file
 	fake *apitest.Daemon
 
-	ran string // what Run was asked for
+	ran string // the host file and host name that Run received
 	log *slog.Logger
 }
 
 func install(t *testing.T) *installed {
 	t.Helper()
 	t.Setenv("BUMPLESS_SITE", "")
-	// A socket's path is short: the test's own directory may be too deep.
+	// Socket paths have a length limit, which t.TempDir may exceed.
 	dir, err := os.MkdirTemp("", "bl")
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,8 @@ func install(t *testing.T) *installed {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(a.Host("host-a", net.IPv4(127, 0, 0, 1)), a.Operator("eva", "OPERATOR"), a.Operator("vic", "VIEWER")); err != nil {
+	if err := errors.Join(a.Host("host-a", net.IPv4(127, 0, 0, 1)), a.Operator("eva", "OPERATOR"),
+		a.Operator("vic", "VIEWER")); err != nil {
 		t.Fatal(err)
 	}
 	server := rpc.NewServer("host-a", i.fake.Mux(), slog.New(slog.NewTextHandler(io.Discard, nil)))
@@ -63,7 +64,11 @@ func install(t *testing.T) *installed {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tlsConfig, err := link.Files{Cert: dir + "/pki/host-a.crt", Key: dir + "/pki/host-a.key", CA: dir + "/pki/ca.crt"}.Load()
+	tlsConfig, err := link.Files{
+		Cert: dir + "/pki/host-a.crt",
+		Key:  dir + "/pki/host-a.key",
+		CA:   dir + "/pki/ca.crt",
+	}.Load()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +90,7 @@ func (i *installed) write(text string) {
 	}
 }
 
-// enter runs a command line; $D in it is the directory.
+// enter runs a command line, with $D replaced by the installation's directory.
 func (i *installed) enter(line string) (out, errs string, status int) {
 	var o, e bytes.Buffer
 	p := Program{Version: "1.2.3", In: strings.NewReader("config\n"), Out: &o, Err: &e,
@@ -102,22 +107,23 @@ func (i *installed) enter(line string) (out, errs string, status int) {
 			if s.Timing.ResetTimeMs > 5000 {
 				return "", errors.New("reset time is too long")
 			}
-			return "waiting period 10s", nil
+			return "failover delay 10s", nil
 		},
-		WaitingPeriodS: func(config.Site) float64 { return 10.01 },
+		FailoverDelayS: func(config.Site) float64 { return 10.01 },
 	}
 	status = p.Main(context.Background(), strings.Fields(strings.ReplaceAll(line, "$D", i.dir)))
 	return o.String(), e.String(), status
 }
 
-func TestTheTargetIsChosenAsTheHelpSays(t *testing.T) {
+func TestFlagsSelectDaemon(t *testing.T) {
 	i := install(t)
 	const tlsOK = "--host host-a --cert $D/pki/eva.crt"
 	for _, c := range []struct{ line, want string }{
 		{"drain host-a --no-wait --socket $D/api.sock", "drain ENGINEER"},
 		{"drain host-a --no-wait --site $D/site.yaml", "drain ENGINEER"},
 		{"drain host-a --no-wait --site $D/site.yaml " + tlsOK, "drain OPERATOR"},
-		{"drain host-a --no-wait --site $D/site.yaml --key $D/pki/eva.key --ca $D/pki/ca.crt " + tlsOK, "drain OPERATOR"},
+		{"drain host-a --no-wait --site $D/site.yaml --key $D/pki/eva.key --ca $D/pki/ca.crt " + tlsOK,
+			"drain OPERATOR"},
 	} {
 		i.fake.Asked = nil
 		if _, errs, status := i.enter(c.line); status != commands.Done || !strings.HasPrefix(i.fake.Last(), c.want) {
@@ -130,7 +136,7 @@ func TestTheTargetIsChosenAsTheHelpSays(t *testing.T) {
 	}
 }
 
-func TestATargetThatCannotBeReachedSaysWhatWouldHelp(t *testing.T) {
+func TestConnectionErrorsGiveRemedy(t *testing.T) {
 	i := install(t)
 	i.strangers()
 	for _, c := range []struct {
@@ -139,16 +145,27 @@ func TestATargetThatCannotBeReachedSaysWhatWouldHelp(t *testing.T) {
 	}{
 		{"status --site $D/none.yaml", "none.yaml: no such file", commands.Failed},
 		{"status --site $D/site.yaml --host host-x --cert $D/pki/eva.crt", `no host "host-x"`, commands.Misused},
-		{"status --site $D/site.yaml --host host-a", "say --cert FILE", commands.Misused},
+		{"status --site $D/site.yaml --host host-a", "pass --cert FILE", commands.Misused},
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/none.crt", "none.crt", commands.Failed},
-		{"status --site $D/site.yaml --host host-a --cert $D/pki/none.crt", "load the certificate $D/pki/none.crt and its key", commands.Failed},
-		{"status --site $D/site.yaml --host host-a --cert $D/pki/eva.key", "--cert wants the .crt", commands.Misused},
-		{"status --socket $D/none.sock", "the daemon of this host does not answer ($D/none.sock): systemctl status bumpless; or ask another: --host NAME --cert FILE\n", commands.Failed},
-		{"status --socket $D/stale.sock", "the daemon of this host does not answer ($D/stale.sock): systemctl status bumpless", commands.Failed},
-		{"status --socket $D/api.sock --site $D/site.yaml --host host-a --cert $D/pki/eva.crt", "say --socket or --host, not both", commands.Misused},
-		{"status --site $D/site.yaml --host host-a --cert $D/other/eve.crt --ca $D/pki/ca.crt", "host-a does not take $D/other/eve.crt: it is not of this site's authority\n", commands.Failed},
-		{"status --site $D/site.yaml --host host-a --cert $D/pki/eva.crt --ca $D/other/ca.crt", "host-a's certificate is not of $D/other/ca.crt: is --ca this site's?\n", commands.Failed},
-		{"drain host-a --site $D/site.yaml --host host-a --cert $D/pki/vic.crt", "vic has the role VIEWER; host/drain needs one of [OPERATOR ENGINEER]", commands.Refused},
+		{"status --site $D/site.yaml --host host-a --cert $D/pki/none.crt",
+			"load the certificate $D/pki/none.crt and its key", commands.Failed},
+		{"status --site $D/site.yaml --host host-a --cert $D/pki/eva.key", "pass the .crt file", commands.Misused},
+		{"status --socket $D/none.sock",
+			"the daemon of this host does not answer ($D/none.sock): " +
+				"check `systemctl status bumpless`, or ask another host with --host NAME --cert FILE\n",
+			commands.Failed},
+		{"status --socket $D/stale.sock",
+			"the daemon of this host does not answer ($D/stale.sock): check `systemctl status bumpless`",
+			commands.Failed},
+		{"status --socket $D/api.sock --site $D/site.yaml --host host-a --cert $D/pki/eva.crt",
+			"pass --socket or --host, not both", commands.Misused},
+		{"status --site $D/site.yaml --host host-a --cert $D/other/eve.crt --ca $D/pki/ca.crt",
+			"host-a rejects $D/other/eve.crt: it is not signed by this site's CA\n", commands.Failed},
+		{"status --site $D/site.yaml --host host-a --cert $D/pki/eva.crt --ca $D/other/ca.crt",
+			"host-a's certificate is not signed by $D/other/ca.crt: check that --ca names this site's CA\n",
+			commands.Failed},
+		{"drain host-a --site $D/site.yaml --host host-a --cert $D/pki/vic.crt",
+			"vic has the role VIEWER; host/drain needs one of [OPERATOR ENGINEER]", commands.Refused},
 	} {
 		want := strings.ReplaceAll(c.want, "$D", i.dir)
 		if out, errs, status := i.enter(c.line); status != c.status || !strings.Contains(errs, want) || out != "" {
@@ -158,8 +175,9 @@ func TestATargetThatCannotBeReachedSaysWhatWouldHelp(t *testing.T) {
 	if err := os.Remove(i.dir + "/api.sock"); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, status := i.enter("status --site $D/site.yaml"); status != commands.Failed || !strings.Contains(errs, "or ask another: --host NAME") {
-		t.Errorf("status without a daemon = %d %q; want the way to another", status, errs)
+	if _, errs, status := i.enter("status --site $D/site.yaml"); status != commands.Failed ||
+		!strings.Contains(errs, "or ask another host with --host NAME") {
+		t.Errorf("status without a daemon = %d %q; want advice to ask another host", status, errs)
 	}
 }
 
@@ -197,8 +215,7 @@ func TestAJSONErrorHasTheSameCommandAsAResult(t *testing.T) {
 	}
 }
 
-// strangers are a certificate of another site, in other, and the socket that a
-// daemon left behind, stale.sock.
+// strangers creates a certificate of another site in the folder "other", and a socket without a listener, stale.sock.
 func (i *installed) strangers() {
 	i.t.Helper()
 	a, err := pki.Init(i.dir+"/other", "south")
@@ -216,31 +233,31 @@ func (i *installed) strangers() {
 	stale.Close()
 }
 
-// The signals that would end the program are caught for all verbs.
-func TestASiteFileThatCannotBeReadDoesNotHoldTheCommand(t *testing.T) {
+// The program catches SIGINT and SIGTERM for every command, so a blocked read must honour the context.
+func TestBlockedReadIsInterruptible(t *testing.T) {
 	i := install(t)
 	fifo := i.dir + "/fifo"
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, verb := range []string{"status", "check", "doctor"} {
+	for _, name := range []string{"status", "check", "doctor"} {
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		interrupted, stop := context.WithCancel(context.Background())
 		context.AfterFunc(ctx, stop)
 		var out, errs bytes.Buffer
 		status := make(chan int, 1)
-		go func() { status <- Program{Out: &out, Err: &errs}.Main(interrupted, []string{verb, "--site", fifo}) }()
+		go func() { status <- Program{Out: &out, Err: &errs}.Main(interrupted, []string{name, "--site", fifo}) }()
 		select {
 		case got := <-status:
 			if got != commands.Failed || errs.String() != "interrupted\n" {
-				t.Errorf("%s = %d %q; want 1, interrupted", verb, got, &errs)
+				t.Errorf("%s = %d %q; want 1, interrupted", name, got, &errs)
 			}
 		case <-time.After(5 * time.Second):
-			t.Errorf("%s still waits for its site file", verb)
+			t.Errorf("%s still waits for its site file", name)
 		}
 		cancel()
 	}
-	// Whoever still waits sees the other end come and go.
+	// Open and close the FIFO to release the abandoned readers.
 	f, err := os.OpenFile(fifo, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -248,7 +265,7 @@ func TestASiteFileThatCannotBeReadDoesNotHoldTheCommand(t *testing.T) {
 	f.Close()
 }
 
-func TestRunPassesOnTheHostFileTheHostAndTheLog(t *testing.T) {
+func TestRunPassesOptions(t *testing.T) {
 	i := install(t)
 	_, errs, status := i.enter("run --host-file h.yaml --host host-a --log-level debug --log-format json")
 	if status != commands.Done || i.ran != "h.yaml host-a" {
@@ -272,38 +289,42 @@ func TestRunPassesOnTheHostFileTheHostAndTheLog(t *testing.T) {
 	}
 }
 
-func TestAGatewaysExitStatusIsItsOwn(t *testing.T) {
+func TestGatewayExitStatusIsKept(t *testing.T) {
 	i := install(t)
 	if out, errs, status := i.enter("gateway source"); out != "source config\n" || errs != "" || status != 1 {
 		t.Errorf("gateway source = %d %q %q; want what the gateway wrote, and 1", status, out, errs)
 	}
 	if out, _, _ := i.enter("gateway xen-pipe"); out != "xen-pipe config\n" {
-		t.Errorf("gateway xen-pipe = %q; want it to be xl's", out)
+		t.Errorf("gateway xen-pipe = %q; want the gateway's output", out)
 	}
 	if _, _, status := i.enter("gateway sideways"); status != commands.Misused {
 		t.Errorf("gateway sideways = %d; want %d", status, commands.Misused)
 	}
 }
 
-func TestCheckTellsTheWaitingPeriodOrTheFault(t *testing.T) {
+func TestCheckPrintsDelayOrError(t *testing.T) {
 	i := install(t)
-	if out, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Done || !strings.Contains(out, "waiting period 10s") {
-		t.Errorf("check = %d %q %q; want the waiting period", status, out, errs)
+	if out, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Done ||
+		!strings.Contains(out, "failover delay 10s") {
+		t.Errorf("check = %d %q %q; want the failover delay", status, out, errs)
 	}
 	if out, _, _ := i.enter("check --json --site $D/site.yaml"); !strings.Contains(out, `"failover_delay_s":10.01`) {
-		t.Errorf("check --json = %q; want the waiting period as a number", out)
+		t.Errorf("check --json = %q; want the failover delay as a number", out)
 	}
-	i.write("version: 1\nsite: north\ntiming: {reset_time_ms: 6000}\nhosts: [{name: a, role: witness, lan_a: 127.0.0.1}]\n")
-	if _, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Failed || !strings.Contains(errs, "reset time is too long") {
+	i.write("version: 1\n" +
+		"site: north\ntiming: {reset_time_ms: 6000}\nhosts: [{name: a, role: witness, lan_a: 127.0.0.1}]\n")
+	if _, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Failed ||
+		!strings.Contains(errs, "reset time is too long") {
 		t.Errorf("check of bad timing = %d %q; want the inequality", status, errs)
 	}
 	i.write("version: 1\nsite: north\nlocation: here\n")
-	if out, _, status := i.enter("check --json --site $D/site.yaml"); status != commands.Failed || !strings.Contains(out, `site.yaml:3:1`) {
+	if out, _, status := i.enter("check --json --site $D/site.yaml"); status != commands.Failed ||
+		!strings.Contains(out, `site.yaml:3:1`) {
 		t.Errorf("check of an unknown field = %d %q; want its line and column", status, out)
 	}
 }
 
-func TestCheckNotesAGuestThatOneServerAloneCanRun(t *testing.T) {
+func TestCheckNotesSingleServerGuest(t *testing.T) {
 	i := install(t)
 	i.write(`version: 1
 site: north
@@ -313,22 +334,30 @@ hosts:
   - {name: w, role: witness, lan_a: 10.0.0.3}
 guests: [{name: x, memory_mib: 100, mac: "52:54:00:00:00:02", budget_ms: 100, hypervisor: xen, kernel: /k, initrd: /i}]
 `)
-	const want = "note: host b is the only server with hypervisor: xen: when it is drained or fails, no other takes x;"
-	if out, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Done || !strings.Contains(out, want) {
+	const want = "note: host b is the only server with hypervisor: xen, " +
+		"so no other server can take x when it is drained or fails;"
+	if out, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Done ||
+		!strings.Contains(out, want) {
 		t.Errorf("check = %d %q %q; want %q", status, out, errs, want)
 	}
 }
 
 func TestPKIMakesCertificatesThatWork(t *testing.T) {
 	i := install(t)
-	for _, line := range []string{"pki init $D/new south", "pki host $D/new host-c 10.0.0.1 10.0.0.2", "pki operator $D/new ann ENGINEER",
-		"pki pair $D/relays 10.0.1.2 10.0.2.2", "pki renew $D/relays 10.0.2.2", "pki revoke --relays $D/relays 10.0.1.2"} {
+	for _, line := range []string{"pki init $D/new south", "pki host $D/new host-c 10.0.0.1 10.0.0.2",
+		"pki operator $D/new ann ENGINEER",
+		"pki pair $D/relays 10.0.1.2 10.0.2.2", "pki renew $D/relays 10.0.2.2", "pki revoke --relays " +
+			"$D/relays 10.0.1.2"} {
 		if out, errs, status := i.enter(line); status != commands.Done || !strings.Contains(out, "made ") {
 			t.Errorf("%q = %d %q %q; want done", line, status, out, errs)
 		}
 	}
 	for _, name := range []string{"host-c", "ann"} {
-		if _, err := (link.Files{Cert: i.dir + "/new/" + name + ".crt", Key: i.dir + "/new/" + name + ".key", CA: i.dir + "/new/ca.crt"}).Load(); err != nil {
+		if _, err := (link.Files{
+			Cert: i.dir + "/new/" + name + ".crt",
+			Key:  i.dir + "/new/" + name + ".key",
+			CA:   i.dir + "/new/ca.crt",
+		}).Load(); err != nil {
 			t.Errorf("the certificate of %s: %v", name, err)
 		}
 	}
@@ -336,18 +365,27 @@ func TestPKIMakesCertificatesThatWork(t *testing.T) {
 		line, want string
 		status     int
 	}{
-		{"pki init $D/new south", "/new already contains a CA, and replacing it would invalidate every certificate of the site: use another folder\n", commands.Failed},
+		{"pki init $D/new south",
+			"/new already contains a CA, and replacing it would invalidate every certificate of the site: " +
+				"use another folder\n",
+			commands.Failed},
 		{"pki init $D/next " + strings.Repeat("s", 65), "want a name of 1 to 64 bytes", commands.Failed},
-		{"pki host $D/none host-d", "no such file or directory: `bumpless pki init $D/none SITE` first\n", commands.Failed},
-		{"pki host $D/new Host_D", `"Host_D": want 1 to 32 of a-z, 0-9 and -, with no - at the start or end`, commands.Failed},
+		{"pki host $D/none host-d", "no such file or directory: `bumpless pki init $D/none SITE` first\n",
+			commands.Failed},
+		{"pki host $D/new Host_D", `"Host_D": want 1 to 32 of a-z, 0-9 and -, not at an end`, commands.Failed},
 		{"pki host $D/new host-c", "is not replaced", commands.Failed},
 		{"pki revoke --relays $D/relays 10.0.9.9", "10.0.9.9.crt: no such file", commands.Failed},
 		{"pki revoke --relays $D/relays $D/new/ann.crt", "was not issued by the CA", commands.Failed},
-		{"pki foo", "no command \"foo\"; there are host, init, operator, pair, password, renew, revoke, sign (see `bumpless help pki`)", commands.Misused},
-		{"help pki foo", "there are host, init, operator, pair, password, renew, revoke, sign (see `bumpless help pki`)", commands.Misused},
+		{"pki foo",
+			"no command \"foo\"; there are host, init, operator, pair, password, renew, revoke, " +
+				"sign (see `bumpless help pki`)",
+			commands.Misused},
+		{"help pki foo",
+			"there are host, init, operator, pair, password, renew, revoke, sign (see `bumpless help pki`)",
+			commands.Misused},
 		{"pki operator $D/new bob BOSS", `no role "BOSS"`, commands.Failed},
 		{"pki host $D/new host-d 10.0.0.256", "not an IP address", commands.Misused},
-		{"pki host $D/new", "say `bumpless pki host DIR NAME [IP..]`", commands.Misused},
+		{"pki host $D/new", "usage: `bumpless pki host DIR NAME [IP..]`", commands.Misused},
 		{"pki hots $D/new x", "did you mean host", commands.Misused},
 	} {
 		want := strings.ReplaceAll(c.want, "$D", i.dir)
@@ -380,8 +418,8 @@ func TestVersionAndTopics(t *testing.T) {
 	}
 }
 
-// Each kind that the program prints is in the help, and in the package's comment.
-func TestEveryKindOfJSONIsWrittenDown(t *testing.T) {
+// Every JSON kind that the program prints must appear in `help json` and in the comment of package commands.
+func TestEveryJSONKindIsDocumented(t *testing.T) {
 	comment, err := os.ReadFile("commands/doc.go")
 	if err != nil {
 		t.Fatal(err)
@@ -418,15 +456,16 @@ func TestEveryKindOfJSONIsWrittenDown(t *testing.T) {
 		}
 	}
 	if found < 10 {
-		t.Errorf("%d kinds were found", found)
+		t.Errorf("found only %d kinds in the source; want at least 10", found)
 	}
 }
 
-func TestCompletionScriptsAreWhatTheShellTakes(t *testing.T) {
+func TestCompletionScriptsAreValid(t *testing.T) {
 	i := install(t)
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		out, errs, status := i.enter("completion " + shell)
-		if status != commands.Done || !strings.Contains(out, "__complete") || !strings.Contains(out, "\n\t") && !strings.Contains(out, "\n    ") {
+		if status != commands.Done || !strings.Contains(out, "__complete") ||
+			!strings.Contains(out, "\n\t") && !strings.Contains(out, "\n    ") {
 			t.Errorf("completion %s = %d, %d bytes, %q; want a script", shell, status, len(out), errs)
 		}
 		if shell != "bash" {
@@ -435,13 +474,14 @@ func TestCompletionScriptsAreWhatTheShellTakes(t *testing.T) {
 		check := exec.Command("bash", "-n")
 		check.Stdin = strings.NewReader(out)
 		if text, err := check.CombinedOutput(); err != nil {
-			t.Errorf("bash does not take its script: %v\n%s", err, text)
+			t.Errorf("bash rejects the script: %v\n%s", err, text)
 		}
 	}
 	if out, _, _ := i.enter("__complete status --site $D/site.yaml --host h"); !strings.HasPrefix(out, "host-a\n") {
 		t.Errorf("complete --host = %q; want host-a", out)
 	}
-	if _, errs, status := i.enter("completion csh"); status != commands.Misused || !strings.Contains(errs, "bash, zsh or fish") {
+	if _, errs, status := i.enter("completion csh"); status != commands.Misused ||
+		!strings.Contains(errs, "bash, zsh or fish") {
 		t.Errorf("completion csh = %d %q", status, errs)
 	}
 }

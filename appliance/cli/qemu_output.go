@@ -19,7 +19,8 @@ func PrintPointReleases(s *output.Screen, list []compat.Record) {
 		if r.Failed != "" {
 			result = "FAILED: " + r.Failed
 		}
-		rows = append(rows, []string{r.From, r.To, r.Machine, r.Accel, strconv.Itoa(r.Moves), r.At.Format("2006-01-02"), result})
+		rows = append(rows,
+			[]string{r.From, r.To, r.Machine, r.Accel, strconv.Itoa(r.Moves), r.At.Format("2006-01-02"), result})
 	}
 	output.Table(s, rows)
 }

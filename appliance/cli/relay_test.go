@@ -22,20 +22,24 @@ func relayRules(t *testing.T, file string, args ...string) (status int, out stri
 		t.Fatal(err)
 	}
 	var b bytes.Buffer
-	status = Program{Out: &b, Err: &b}.Main(context.Background(), append([]string{"relay", "rules", "--config", path}, args...))
+	status = Program{Out: &b, Err: &b}.Main(context.Background(),
+		append([]string{"relay", "rules", "--config", path}, args...))
 	return status, b.String()
 }
 
-func TestTheRelaysConfigurationFileHasTheFlagsNamesAndTheCommandLineWins(t *testing.T) {
-	status, out := relayRules(t, "# the other site\npeer = 10.0.2.2 # its relay\n\nports = 4444,5000-5010\nintercept=9000\n", "--intercept", "9001")
-	if want := "ip daddr { 10.0.2.2 } tcp dport { 4444, 5000-5010 } redirect to :9001"; status != commands.Done || !strings.Contains(out, want) {
+func TestRelayFlagsOverrideFile(t *testing.T) {
+	status, out := relayRules(t,
+		"# the other site\npeer = 10.0.2.2 # its relay\n\nports = 4444,5000-5010\nintercept=9000\n", "--intercept",
+		"9001")
+	if want := "ip daddr { 10.0.2.2 } tcp dport { 4444, 5000-5010 } redirect to :9001"; status != commands.Done ||
+		!strings.Contains(out, want) {
 		t.Errorf("status %d: %s; want %q", status, out, want)
 	}
 }
 
-func TestWhatIsWrongWithARelaysOptionsIsNamed(t *testing.T) {
+func TestRelayOptionErrors(t *testing.T) {
 	for file, want := range map[string]string{
-		"":                                   "say --peer HOST",
+		"":                                   "pass --peer HOST",
 		"peer = 10.0.2.2\nmaxstop = 3":       "relay.conf:2: there is no flag --maxstop",
 		"peer 10.0.2.2":                      "relay.conf:1: \"peer 10.0.2.2\": want NAME = VALUE",
 		"peer = 10.0.2.2\nmax-stop = 300":    "relay.conf:2: max-stop: ",
@@ -56,10 +60,33 @@ func TestWhatIsWrongWithARelaysOptionsIsNamed(t *testing.T) {
 func TestARelaysStatusIsATable(t *testing.T) {
 	var out bytes.Buffer
 	began := time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC)
-	output.PrintRelay(&out, relay.Status{Peer: "10.0.2.2:7071", Connections: 8, WantConnections: 9, RoundTripMs: 50.1, ConnectError: "connection refused", Intercepts: []string{"migrations to 10.0.2.2, ports 49152-49215"}, Migrations: []relay.Migration{
-		{To: "10.0.2.2:49152", Kind: "QEMU", State: relay.Done, Seconds: 2.4, TakenBytes: 260e6, LinkBytes: 130e6, StopMs: 161, Began: began},
-		{To: "10.0.2.2:49153", Kind: "TLS", State: relay.Running, Note: "carried as bytes", Began: began.Add(time.Minute)},
-	}})
+	output.PrintRelay(&out, relay.Status{
+		Peer:            "10.0.2.2:7071",
+		Connections:     8,
+		WantConnections: 9,
+		RoundTripMs:     50.1,
+		ConnectError:    "connection refused",
+		Intercepts:      []string{"migrations to 10.0.2.2, ports 49152-49215"},
+		Migrations: []relay.Migration{
+			{
+				To:         "10.0.2.2:49152",
+				Kind:       "QEMU",
+				State:      relay.Done,
+				Seconds:    2.4,
+				TakenBytes: 260e6,
+				LinkBytes:  130e6,
+				StopMs:     161,
+				Began:      began,
+			},
+			{
+				To:    "10.0.2.2:49153",
+				Kind:  "TLS",
+				State: relay.Running,
+				Note:  "carried as bytes",
+				Began: began.Add(time.Minute),
+			},
+		},
+	})
 	const want = `peer 10.0.2.2:7071: 8 of 9 connections, round trip 50.1 ms
 connections are missing: connection refused
 takes migrations to 10.0.2.2, ports 49152-49215

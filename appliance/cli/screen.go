@@ -15,28 +15,36 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-func (v *verbs) screenCommand() *cobra.Command {
+func (v *localCommands) screenCommand() *cobra.Command {
 	listen := "127.0.0.1:5900"
-	c := &cobra.Command{Use: "screen GUEST", Short: "forward a guest's screen to a VNC viewer on this machine, until Ctrl-C", Args: commands.AtMost("GUEST"), ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "The viewer connects to this program, which connects to the guest's host over TLS. When the guest\nmoves, the viewer is disconnected and must reconnect. While this command runs, every user of\nthis machine can reach the screen.",
+	c := &cobra.Command{
+		Use:               "screen GUEST",
+		Short:             "forward a guest's screen to a VNC viewer on this machine, until Ctrl-C",
+		Args:              commands.AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(commands.GuestNames),
+		Long: "The viewer connects to this program, which connects to the guest's host over TLS. When " +
+			"the guest\n" +
+			"moves, the viewer is disconnected and must reconnect. While this command runs, every user of\n" +
+			"this machine can reach the screen.",
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, commands.AGuest); err != nil {
+			if err := v.RequireArgs(c, args, commands.AGuest); err != nil {
 				return err
 			}
 			return v.serveScreen(c.Context(), api.GuestNameRequest{Guest: args[0]}, listen)
-		}}
+		},
+	}
 	c.Flags().StringVar(&listen, "listen", listen, "`address` to listen on for the viewer; port 0 picks a free port")
 	return c
 }
 
 // serveScreen accepts VNC viewers at address and connects them to the guest's screen until ctx ends.
-func (v *verbs) serveScreen(ctx context.Context, r api.GuestNameRequest, address string) error {
+func (v *localCommands) serveScreen(ctx context.Context, r api.GuestNameRequest, address string) error {
 	client, err := v.Open()
 	if err != nil {
 		return err
 	}
 	open := func() (io.ReadWriteCloser, error) {
-		ctx, cancel := context.WithTimeout(ctx, commands.CallWait)
+		ctx, cancel := context.WithTimeout(ctx, commands.CallTimeout)
 		defer cancel()
 		return api.OpenScreen.Open(ctx, client, r)
 	}
@@ -57,7 +65,7 @@ func (v *verbs) serveScreen(ctx context.Context, r api.GuestNameRequest, address
 	}
 	var viewers sync.WaitGroup
 	defer viewers.Wait()
-	var telling sync.Mutex
+	var screenMu sync.Mutex
 	for {
 		viewer, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -70,8 +78,8 @@ func (v *verbs) serveScreen(ctx context.Context, r api.GuestNameRequest, address
 			defer viewer.Close()
 			guest, err := open()
 			if err != nil {
-				telling.Lock()
-				defer telling.Unlock()
+				screenMu.Lock()
+				defer screenMu.Unlock()
 				v.Screen.Printf("a viewer could not be connected: %v\n", err)
 				return
 			}

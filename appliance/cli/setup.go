@@ -12,7 +12,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-func (p Program) setupCommand(v *verbs, t *target) *cobra.Command {
+func (p Program) setupCommand(v *localCommands, t *target) *cobra.Command {
 	force := false
 	c := &cobra.Command{
 		Use:   "setup FILE",
@@ -37,7 +37,9 @@ cluster. After that, FILE is not read again: use ` + "`bumpless config edit` or 
 			}
 			err = config.Setup(t.hostFilePath(), site, force)
 			if errors.Is(err, config.ErrAlreadyMember) {
-				return commands.Refuse("already-exists", "%v: change it with `bumpless config apply %s`, or pass --force to set this host up again", err, args[0])
+				return commands.Refuse("already-exists",
+					"%v: change it with `bumpless config apply %s`, or pass --force to set this host up again", err,
+					args[0])
 			}
 			if err != nil {
 				return err
@@ -48,6 +50,7 @@ cluster. After that, FILE is not read again: use ` + "`bumpless config edit` or 
 			})
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "replace the configuration that this host has saved; the cluster's configuration later overrides it")
+	c.Flags().BoolVar(&force, "force", false,
+		"replace the configuration that this host has saved; the cluster's configuration later overrides it")
 	return c
 }

@@ -31,9 +31,12 @@ type target struct {
 func (t *target) addFlags(root *cobra.Command) error {
 	f := root.PersistentFlags()
 	f.StringVar(&t.socket, "socket", "", "connect to the daemon at this unix socket `path`")
-	f.StringVar(&t.site, "site", "", "a site `file`, on a machine that is not a host of the site; default $BUMPLESS_SITE")
-	f.StringVar(&t.hostFile, "host-file", "", "this host's local `file`; default $BUMPLESS_HOST_FILE, then "+config.DefaultHostFile)
-	f.StringVar(&t.host, "host", "", "connect to the host with this `name` by mutual TLS; default: the local daemon's socket")
+	f.StringVar(&t.site, "site", "",
+		"a site `file`, on a machine that is not a host of the site; default $BUMPLESS_SITE")
+	f.StringVar(&t.hostFile, "host-file", "",
+		"this host's local `file`; default $BUMPLESS_HOST_FILE, then "+config.DefaultHostFile)
+	f.StringVar(&t.host, "host", "",
+		"connect to the host with this `name` by mutual TLS; default: the local daemon's socket")
 	f.StringVar(&t.cert, "cert", "", "your certificate `file`")
 	f.StringVar(&t.key, "key", "", "your private key `file`; default: the --cert path with the extension .key")
 	f.StringVar(&t.ca, "ca", "", "the site's CA certificate `file`; default ca.crt in the site's pki_dir")
@@ -104,15 +107,22 @@ func (t *target) at(host string) (*rpc.Client, error) {
 	}
 	h, ok := site.Peer(host)
 	if !ok {
-		return nil, commands.Misuse("no host %q in %s, there are %s", host, t.source(), strings.Join(named(site), ", "))
+		return nil, commands.Misuse("no host %q in %s, there are %s", host, t.source(),
+			strings.Join(peerNames(site), ", "))
 	}
 	if t.cert == "" {
-		return nil, commands.Misuse("host %s needs your certificate: pass --cert FILE (`bumpless pki operator` creates one)", h.Name)
+		return nil, commands.Misuse("host %s needs your certificate: pass --cert FILE (`bumpless pki operator` "+
+			"creates one)", h.Name)
 	}
 	if strings.HasSuffix(t.cert, ".key") {
-		return nil, commands.Misuse("--cert %s: pass the .crt file; its key is read from the same folder, or from --key", t.cert)
+		return nil, commands.Misuse("--cert %s: pass the .crt file; its key is read from the same folder, "+
+			"or from --key", t.cert)
 	}
-	files := link.Files{Cert: t.cert, Key: cmp.Or(t.key, strings.TrimSuffix(t.cert, ".crt")+".key"), CA: cmp.Or(t.ca, site.PKIDir+"/ca.crt")}
+	files := link.Files{
+		Cert: t.cert,
+		Key:  cmp.Or(t.key, strings.TrimSuffix(t.cert, ".crt")+".key"),
+		CA:   cmp.Or(t.ca, site.PKIDir+"/ca.crt"),
+	}
 	tlsConfig, err := terminal.Interruptible(t.ctx, files.Load)
 	if missing := (*fs.PathError)(nil); t.ca == "" && errors.As(err, &missing) && missing.Path == files.CA {
 		return nil, fmt.Errorf("%w; pass the site's ca.crt with --ca FILE", err)
@@ -129,10 +139,10 @@ func (t *target) hosts(*cobra.Command, []string, string) ([]string, cobra.ShellC
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return named(site), cobra.ShellCompDirectiveNoFileComp
+	return peerNames(site), cobra.ShellCompDirectiveNoFileComp
 }
 
-func named(site config.Local) (list []string) {
+func peerNames(site config.Local) (list []string) {
 	for _, h := range site.Peers {
 		list = append(list, h.Name)
 	}

@@ -12,20 +12,25 @@ import (
 	"bumpless/image/bundle"
 )
 
-// updatePatience is the timeout of one update step. A new version has five minutes to become healthy, and the host may
-// boot it several times.
-const updatePatience = 20 * time.Minute
+// updateStepTimeout is the timeout of one update step. A new version has five minutes to become healthy, and the host
+// may boot it several times.
+const updateStepTimeout = 20 * time.Minute
 
-func (p Program) updateCommand(v *verbs, t *target) *cobra.Command {
+func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 	var status, dryRun, again bool
-	c := &cobra.Command{Use: "update [BUNDLE]", Short: "update the site's appliances to a new version, one host at a time", Args: commands.AtMost("BUNDLE"),
-		Long: "Each host is drained, updated, rebooted and returned to service before the next host starts.\nGuests keep running. The update stops at the first unexpected condition; run the same command\nagain to continue. It needs --cert with the role ENGINEER, because it both drains and installs.",
+	c := &cobra.Command{
+		Use:   "update [BUNDLE]",
+		Short: "update the site's appliances to a new version, one host at a time",
+		Args:  commands.AtMost("BUNDLE"),
+		Long: "Each host is drained, updated, rebooted and returned to service before the next host starts.\n" +
+			"Guests keep running. The update stops at the first unexpected condition; run the same command\n" +
+			"again to continue. It needs --cert with the role ENGINEER, because it both drains and installs.",
 		RunE: func(c *cobra.Command, args []string) error {
 			run, err := t.update(v, args, again)
 			if err != nil {
 				return err
 			}
-			site := run.Look(c.Context())
+			site := run.Survey(c.Context())
 			if status || len(args) == 0 {
 				return v.Answer("update", "hosts", site.Hosts, func() { PrintVersions(v.Screen, site) })
 			}
@@ -39,8 +44,11 @@ func (p Program) updateCommand(v *verbs, t *target) *cobra.Command {
 			if err := run.All(c.Context()); err != nil {
 				return err
 			}
-			return v.Answer("update", "updated", run.Version, func() { v.Screen.Printf("every host runs version %s\n", run.Version) })
-		}}
+			return v.Answer("update", "updated", run.Version, func() {
+				v.Screen.Printf("every host runs version %s\n", run.Version)
+			})
+		},
+	}
 	c.Flags().BoolVar(&status, "status", false, "show the versions on each host, and change nothing")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the next step, but change nothing")
 	c.Flags().BoolVar(&again, "retry", false, "also install on hosts that have rolled this version back before")
@@ -49,14 +57,21 @@ func (p Program) updateCommand(v *verbs, t *target) *cobra.Command {
 
 // update prepares an update with the bundle file in args. Without a bundle, the result can only read the hosts'
 // versions.
-func (t *target) update(v *verbs, args []string, again bool) (*update.Run, error) {
+func (t *target) update(v *localCommands, args []string, again bool) (*update.Run, error) {
 	site, err := t.load()
 	if err != nil {
 		return nil, err
 	}
-	r := &update.Run{Clients: map[string]api.Conn{}, Site: site, Again: again, Patience: updatePatience, Tell: func(step update.Step) {
-		_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) }) // the final result reports the outcome
-	}}
+	r := &update.Run{
+		Clients:     map[string]api.Conn{},
+		Site:        site,
+		Retry:       again,
+		StepTimeout: updateStepTimeout,
+		OnStep: func(step update.Step) {
+			// the final result reports the outcome
+			_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) })
+		},
+	}
 	for _, h := range site.Hosts {
 		if r.Clients[h.Name], err = t.at(h.Name); err != nil {
 			return nil, err

@@ -23,7 +23,13 @@ func PrintVersions(s *output.Screen, site update.Site) {
 
 func describeVersions(v api.Versions) string {
 	text := "runs " + v.Running
-	for _, part := range [][2]string{{"good", v.Good}, {"previous", v.Previous}, {"on trial", v.Trial}, {"rolled back", strings.Join(v.Refused, ", ")}, {"last run ended by", v.Ended}} {
+	for _, part := range [][2]string{
+		{"good", v.Good},
+		{"previous", v.Previous},
+		{"on trial", v.Trial},
+		{"rolled back", strings.Join(v.Refused, ", ")},
+		{"last run ended by", v.Ended},
+	} {
 		if part[1] != "" {
 			text += fmt.Sprintf(", %s %s", part[0], part[1])
 		}

@@ -16,21 +16,26 @@ import (
 )
 
 // verifyCommand returns `drill verify`. It needs no daemon, only the exported records and the CA certificate.
-func (v *verbs) verifyCommand(t *target) *cobra.Command {
+func (v *localCommands) verifyCommand(t *target) *cobra.Command {
 	page := ""
-	c := &cobra.Command{Use: "verify FILE..", Short: "verify exported records offline: check their signatures, and that none is missing", Args: cobra.ArbitraryArgs,
-		Long: "The CA certificate is --ca, or ca.crt in the site's pki_dir. `-` reads standard input.\nThe exit status is 1 if a record was changed, is missing, or was signed by only one host.",
+	c := &cobra.Command{
+		Use:   "verify FILE..",
+		Short: "verify exported records offline: check their signatures, and that none is missing",
+		Args:  cobra.ArbitraryArgs,
+		Long: "The CA certificate is --ca, or ca.crt in the site's pki_dir. `-` reads standard input.\n" +
+			"The exit status is 1 if a record was changed, is missing, or was signed by only one host.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("drill verify: FILE is missing; `%srecords export > FILE` makes one", v.Prefix)
 			}
 			return v.verify(t, args, page)
-		}}
+		},
+	}
 	c.Flags().StringVar(&page, "html", "", "also write an HTML report for an auditor to this `file`")
 	return c
 }
 
-func (v *verbs) verify(t *target, files []string, page string) error {
+func (v *localCommands) verify(t *target, files []string, page string) error {
 	ca := t.ca
 	if ca == "" {
 		site, err := t.local()
@@ -88,7 +93,8 @@ func writePage(path string, r audit.Report, ca string) error {
 	if err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
-	checked := fmt.Sprintf("Checked on %s against the CA in %s.", time.Now().Format("2006-01-02 15:04 MST"), filepath.Base(ca))
+	checked := fmt.Sprintf("Checked on %s against the CA in %s.", time.Now().Format("2006-01-02 15:04 MST"),
+		filepath.Base(ca))
 	if err := errors.Join(audit.Page(f, r, checked), f.Close()); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}

@@ -18,11 +18,11 @@ import (
 // Daemon is a fake daemon. It records each request and returns canned responses.
 type Daemon struct {
 	mu      sync.Mutex
-	Asked   []string // one entry for each call, in the form NAME ROLE{REQUEST}
-	Refuse  error // if not nil, the error that every request returns
-	Known   *api.Status // the response of Status; nil means Site
+	Asked   []string             // one entry for each call, in the form NAME ROLE{REQUEST}
+	Refuse  error                // if not nil, the error that every request returns
+	Known   *api.Status          // the response of Status; nil means Site
 	Defined *api.GuestDefinition // the response of Definition; nil means a minimal definition
-	Stays   int // the number of guests that a drain cannot move
+	Stays   int                  // the number of guests that a drain cannot move
 	Plays   []api.Progress
 	Hosts   []api.HostHealth
 	// Hold makes Progress block until its context ends, after it has sent the lines in Plays.
@@ -51,9 +51,10 @@ func (f *Daemon) Register(mux *api.Mux) {
 	accepts(f, mux, "", api.AddHost, api.RemoveHost, api.ReplaceHost)
 	api.Handle(mux, api.WatchConsole, f.Console)
 	api.Handle(mux, api.WriteConsole, f.Type)
-	api.Handle(mux, api.ApplyConfig, func(context.Context, api.Caller, api.ApplyConfigRequest) (api.ConfigResult, error) {
-		return api.ConfigResult{Revision: 1}, nil
-	})
+	api.Handle(mux, api.ApplyConfig,
+		func(context.Context, api.Caller, api.ApplyConfigRequest) (api.ConfigResult, error) {
+			return api.ConfigResult{Revision: 1}, nil
+		})
 	api.Handle(mux, api.GetConfig, func(context.Context, api.Caller, api.Nothing) (api.Config, error) {
 		return api.Config{Revision: 1, Text: string(config.Example)}, nil
 	})
@@ -70,7 +71,10 @@ func (f *Daemon) Register(mux *api.Mux) {
 func accepts[In any](f *Daemon, mux *api.Mux, plan string, endpoints ...api.Endpoint[In, api.Accepted]) {
 	for _, e := range endpoints {
 		api.Handle(mux, e, func(_ context.Context, by api.Caller, r In) (api.Accepted, error) {
-			return api.Accepted{Text: e.Name + " is accepted", Plan: slices.Collect(strings.Lines(plan))}, f.note(e.Name, by, r)
+			return api.Accepted{
+				Text: e.Name + " is accepted",
+				Plan: slices.Collect(strings.Lines(plan)),
+			}, f.note(e.Name, by, r)
 		})
 	}
 }
@@ -85,7 +89,7 @@ func (f *Daemon) Mux() *api.Mux {
 // Conn returns a connection to the fake for an engineer without a name. Asked omits the role of that caller.
 func (f *Daemon) Conn() api.Conn { return f.Mux().As(api.Caller{Role: api.Engineer}) }
 
-func (f *Daemon) note(verb string, by api.Caller, r any) error {
+func (f *Daemon) note(name string, by api.Caller, r any) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	b, err := json.Marshal(r)
@@ -95,7 +99,7 @@ func (f *Daemon) note(verb string, by api.Caller, r any) error {
 	if by.Name == "" {
 		by.Role = ""
 	}
-	f.Asked = append(f.Asked, fmt.Sprintf("%s %s%s", verb, by.Role, b))
+	f.Asked = append(f.Asked, fmt.Sprintf("%s %s%s", name, by.Role, b))
 	return f.Refuse
 }
 
@@ -118,18 +122,65 @@ func (f *Daemon) Last() string {
 
 // Site is the default response of Status.
 var Site = api.Status{
-	Site: "north", Host: "host-a", Leader: "host-b", Index: 41, LeaseLeftS: 2.5, Alarms: []api.Alarm{}, FailoverDelayS: 10.01, FailoverDelay: "waiting period 10.01s = lease 3s + ...",
+	Site:           "north",
+	Host:           "host-a",
+	Leader:         "host-b",
+	Index:          41,
+	LeaseLeftS:     2.5,
+	Alarms:         []api.Alarm{},
+	FailoverDelayS: 10.01,
+	FailoverDelay:  "failover delay 10.01s = lease 3s + ...",
 	Redundancy: api.Redundancy{Reasons: []api.RedundancyReason{
-		{Code: api.RedundancyOutOfService, Subject: api.Subject{Host: "host-b"}, Text: "host host-b is out of service (maintenance)"},
+		{
+			Code:    api.RedundancyOutOfService,
+			Subject: api.Subject{Host: "host-b"},
+			Text:    "host host-b is out of service (maintenance)",
+		},
 	}},
 	Hosts: []api.HostStatus{
-		{Name: "host-a", Role: "server", Service: "in-service", Votes: true, LastContactS: new(0.02), MemoryMiB: 4096, FreeMemoryMiB: 2048},
-		{Name: "host-b", Role: "server", Service: "maintenance", Votes: true, LastContactS: new(0.25), MemoryMiB: 4096, FreeMemoryMiB: 4096},
+		{
+			Name:          "host-a",
+			Role:          "server",
+			Service:       "in-service",
+			Votes:         true,
+			LastContactS:  new(0.02),
+			MemoryMiB:     4096,
+			FreeMemoryMiB: 2048,
+		},
+		{
+			Name:          "host-b",
+			Role:          "server",
+			Service:       "maintenance",
+			Votes:         true,
+			LastContactS:  new(0.25),
+			MemoryMiB:     4096,
+			FreeMemoryMiB: 4096,
+		},
 		{Name: "witness", Role: "witness", Service: "in-service", Votes: true},
 	},
 	Guests: []api.Guest{
-		{Name: "main1", WantRunning: true, Owner: "host-a", Epoch: 3, MayRun: []string{"host-a"}, MemoryMiB: 2048, BudgetMs: 300, Group: "bay-1", LocalState: "running"},
-		{Name: "main2", WantRunning: true, Epoch: 1, MayRun: []string{}, MemoryMiB: 2048, BudgetMs: 250, Move: "main2-2", MoveTo: "host-a", MovePhase: "preparing"},
+		{
+			Name:        "main1",
+			WantRunning: true,
+			Owner:       "host-a",
+			Epoch:       3,
+			MayRun:      []string{"host-a"},
+			MemoryMiB:   2048,
+			BudgetMs:    300,
+			Group:       "bay-1",
+			LocalState:  "running",
+		},
+		{
+			Name:        "main2",
+			WantRunning: true,
+			Epoch:       1,
+			MayRun:      []string{},
+			MemoryMiB:   2048,
+			BudgetMs:    250,
+			Move:        "main2-2",
+			MoveTo:      "host-a",
+			MovePhase:   "preparing",
+		},
 	},
 }
 
@@ -150,9 +201,16 @@ func (f *Daemon) Move(_ context.Context, by api.Caller, r api.MoveRequest) (api.
 
 func (f *Daemon) Drain(_ context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
 	if f.Stays > 0 {
-		return api.Accepted{Text: "would take it out of service; 1 guest stays", Plan: []string{"guest main1 stays: no room"}, Remaining: f.Stays}, f.note("drain", by, r)
+		return api.Accepted{
+			Text:      "would take it out of service; 1 guest stays",
+			Plan:      []string{"guest main1 stays: no room"},
+			Remaining: f.Stays,
+		}, f.note("drain", by, r)
 	}
-	return api.Accepted{Text: "host " + r.Host + " is taken out of service; 1 guest moves", Plan: []string{"guest main1 moves to host-b: only place"}}, f.note("drain", by, r)
+	return api.Accepted{
+		Text: "host " + r.Host + " is taken out of service; 1 guest moves",
+		Plan: []string{"guest main1 moves to host-b: only place"},
+	}, f.note("drain", by, r)
 }
 
 func (f *Daemon) Resume(_ context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
@@ -168,7 +226,10 @@ func (f *Daemon) ConfirmOff(_ context.Context, by api.Caller, r api.HostRequest)
 }
 
 func (f *Daemon) Fences(context.Context) ([]api.Fence, error) {
-	return []api.Fence{{Host: "host-a", Kind: "ipmi", Power: "on", Usable: true, TookMs: 4.2}, {Host: "host-b", Power: "unknown", Reason: "no device"}},
+	return []api.Fence{
+			{Host: "host-a", Kind: "ipmi", Power: "on", Usable: true, TookMs: 4.2},
+			{Host: "host-b", Power: "unknown", Reason: "no device"},
+		},
 		f.note("fence", api.Caller{}, api.Nothing{})
 }
 
@@ -180,17 +241,42 @@ func (f *Daemon) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestSt
 	wait := 1.5
 	return []api.GuestStreams{
 		{Guest: "main1", VCPUWaitPercent: &wait, Streams: []api.StreamStatus{
-			{Kind: "goose", Ref: "MAIN1LD0/LLN0$GO$gcbTrip", State: "on-time", LastFrameMs: 12, IntervalMs: 1000, DeadlineMs: 1500, Frames: 9},
-			{Kind: "sv", Ref: "MU01", State: "late", Reason: "5 samples are missing", LastFrameMs: 0.25, IntervalMs: 0.25, DeadlineMs: 100, Missed: 5}}},
+			{
+				Kind:        "goose",
+				Ref:         "MAIN1LD0/LLN0$GO$gcbTrip",
+				State:       "on-time",
+				LastFrameMs: 12,
+				IntervalMs:  1000,
+				DeadlineMs:  1500,
+				Frames:      9,
+			},
+			{
+				Kind:        "sv",
+				Ref:         "MU01",
+				State:       "late",
+				Reason:      "5 samples are missing",
+				LastFrameMs: 0.25,
+				IntervalMs:  0.25,
+				DeadlineMs:  100,
+				Missed:      5,
+			}}},
 		{Guest: "main2", Streams: []api.StreamStatus{}}}, f.note("streams", api.Caller{}, r)
 }
 
 func (f *Daemon) Explain(_ context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
-	return []api.Explanation{{Guest: "main1", Text: "stays where it is", Detail: json.RawMessage(`{"reason":"stays"}`)}}, f.note("explain", api.Caller{}, r)
+	return []api.Explanation{{
+		Guest:  "main1",
+		Text:   "stays where it is",
+		Detail: json.RawMessage(`{"reason":"stays"}`),
+	}}, f.note("explain", api.Caller{}, r)
 }
 
 func (f *Daemon) Advise(context.Context) (api.Advice, error) {
-	return api.Advice{Situation: "nothing", Text: []string{"host host-a: ok; 1 guests", "nothing should be moved now"}, Detail: json.RawMessage(`{"situation":"nothing"}`)},
+	return api.Advice{
+			Situation: "nothing",
+			Text:      []string{"host host-a: ok; 1 guests", "nothing should be moved now"},
+			Detail:    json.RawMessage(`{"situation":"nothing"}`),
+		},
 		f.note("advise", api.Caller{}, api.Nothing{})
 }
 
@@ -199,15 +285,25 @@ func (f *Daemon) Events(_ context.Context, r api.EventsRequest) ([]api.Event, er
 	if r.After >= 7 {
 		return []api.Event{}, err
 	}
-	return []api.Event{{Index: 7, AtMs: 1700000000000, By: "eva", Role: "OPERATOR", Kind: "move-begun", Cause: "user", Text: "move main1\x1b[2J\nto host-b", Guest: "main1", Move: "main1-4"}}, err
+	return []api.Event{{
+		Index: 7,
+		AtMs:  1700000000000,
+		By:    "eva",
+		Role:  "OPERATOR",
+		Kind:  "move-begun",
+		Cause: "user",
+		Text:  "move main1\x1b[2J\nto host-b",
+		Guest: "main1",
+		Move:  "main1-4",
+	}}, err
 }
 
-func (f *Daemon) Progress(ctx context.Context, _ api.Caller, r api.ProgressRequest, tell func(api.Progress)) error {
+func (f *Daemon) Progress(ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress)) error {
 	if err := f.note("progress", api.Caller{}, r); err != nil {
 		return err
 	}
 	for _, p := range f.Plays {
-		tell(p)
+		send(p)
 	}
 	if f.Hold {
 		<-ctx.Done()
@@ -227,20 +323,21 @@ func (f *Daemon) Definition(_ context.Context, r api.GuestNameRequest) (api.Gues
 	if f.Defined != nil {
 		return *f.Defined, f.note("definition", api.Caller{}, r)
 	}
-	return api.GuestDefinition{Guest: r.Guest, Text: "name: " + r.Guest + "\n", Index: 7}, f.note("definition", api.Caller{}, r)
+	return api.GuestDefinition{Guest: r.Guest, Text: "name: " + r.Guest + "\n", Index: 7}, f.note("definition",
+		api.Caller{}, r)
 }
 
-func (f *Daemon) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, tell func(api.ConsoleLine)) error {
+func (f *Daemon) Console(ctx context.Context, by api.Caller, r api.ConsoleRequest, send func(api.ConsoleLine)) error {
 	if err := f.note("console", by, r); err != nil {
 		return err
 	}
-	tell(api.ConsoleLine{Host: "host-a"})
-	tell(api.ConsoleLine{Text: []byte("login: \x1b[2J")})
+	send(api.ConsoleLine{Host: "host-a"})
+	send(api.ConsoleLine{Text: []byte("login: \x1b[2J")})
 	if !r.NoFollow {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	tell(api.ConsoleLine{Final: true})
+	send(api.ConsoleLine{Final: true})
 	return nil
 }
 
@@ -249,7 +346,8 @@ func (f *Daemon) Type(_ context.Context, by api.Caller, r api.TypeRequest) (api.
 }
 
 // MovedResult is the JSON result that a gateway reports for a successful move.
-const MovedResult = `{"outcome":"moved","policy":"bumpless","budget_ms":300,"estimate_ms":28.5,"stop_ms":31.25,"total_s":4.5,"link_bytes":12300000,"ram_bytes":2147483648,"digest_equal":true,"passes":3,"parts":{}}`
+const MovedResult = `{"outcome":"moved","policy":"bumpless","budget_ms":300,"estimate_ms":28.5,"stop_ms":31.25,` +
+	`"total_s":4.5,"link_bytes":12300000,"ram_bytes":2147483648,"digest_equal":true,"passes":3,"parts":{}}`
 
 // Drained returns the progress lines of a drain that moves one guest.
 func Drained() []api.Progress {
@@ -259,7 +357,15 @@ func Drained() []api.Progress {
 	list := []api.Progress{line("preparing"), line("ready"), line("connect"), line("stream")}
 	for i := range 3 {
 		p := line("stream")
-		p.Pass = &api.Pass{Number: uint32(i + 1), Pages: 1000 >> i, HeldBytes: 1 << 20, QueuedBytes: 4096, LinkBytes: 9e6, LinkBytesPerS: 98.3e6, EstimateMs: 80 / float64(i+1)}
+		p.Pass = &api.Pass{
+			Number:        uint32(i + 1),
+			Pages:         1000 >> i,
+			HeldBytes:     1 << 20,
+			QueuedBytes:   4096,
+			LinkBytes:     9e6,
+			LinkBytesPerS: 98.3e6,
+			EstimateMs:    80 / float64(i+1),
+		}
 		list = append(list, p)
 	}
 	for _, phase := range []string{"about-to-stop", "stop", "drain", "load", "ready", "commit", "running"} {
@@ -268,13 +374,28 @@ func Drained() []api.Progress {
 	end := line("finished")
 	end.Outcome, end.Result = "moved", json.RawMessage(MovedResult)
 	end.FirstFrame = &api.FirstFrame{Received: true, AfterMs: 23}
-	return append(list, end, api.Progress{AtMs: 2, From: "host-a", Phase: "maintenance", Final: true, Reason: "host host-a runs no guest and can be switched off; no other host may fail until it is back"})
+	return append(list, end, api.Progress{
+		AtMs:   2,
+		From:   "host-a",
+		Phase:  "maintenance",
+		Final:  true,
+		Reason: "host host-a runs no guest and can be switched off; no other host may fail until it is back",
+	})
 }
 
 // RefusedMove returns the progress lines of a move that the gateway refused.
 func RefusedMove() []api.Progress {
-	return []api.Progress{{AtMs: 1, Move: "main1-4", Guest: "main1", From: "host-a", To: "host-b", Phase: "finished", Outcome: "refused",
-		Reason: "needs 1.4x the link, or a budget of 84 ms", Final: true}}
+	return []api.Progress{{
+		AtMs:    1,
+		Move:    "main1-4",
+		Guest:   "main1",
+		From:    "host-a",
+		To:      "host-b",
+		Phase:   "finished",
+		Outcome: "refused",
+		Reason:  "needs 1.4x the link, or a budget of 84 ms",
+		Final:   true,
+	}}
 }
 
 // EndedMove returns the progress lines of a move with the given outcome, reason and JSON gateway result.
@@ -296,15 +417,21 @@ func (f *Daemon) Note(_ context.Context, by api.Caller, r api.NoteRequest) (api.
 	return api.Accepted{Text: "noted"}, f.note("note", by, r)
 }
 
-func (f *Daemon) Drill(_ context.Context, by api.Caller, r api.DrillRequest, tell func(api.DrillLine)) error {
+func (f *Daemon) Drill(_ context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
 	if err := f.note("drill", by, r); err != nil {
 		return err
 	}
-	tell(api.DrillLine{Phase: "step", Text: "guest main1 moves"})
+	send(api.DrillLine{Phase: "step", Text: "guest main1 moves"})
 	outcome := "passed"
 	if r.Target == "main2" {
 		outcome = "failed"
 	}
-	tell(api.DrillLine{Phase: "finished", Text: "the drill " + outcome, Outcome: outcome, Record: "host-a-abcd-1", Final: true})
+	send(api.DrillLine{
+		Phase:   "finished",
+		Text:    "the drill " + outcome,
+		Outcome: outcome,
+		Record:  "host-a-abcd-1",
+		Final:   true,
+	})
 	return nil
 }

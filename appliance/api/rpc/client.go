@@ -63,10 +63,14 @@ func (c *Client) WithFiles(cert, ca string) *Client {
 
 // NewLocalClient returns a client for this host's daemon at the given unix socket.
 func NewLocalClient(socket string) *Client {
-	return &Client{name: "this host", socket: socket, paths: []*path{through(func(ctx context.Context) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "unix", socket)
-	})}}
+	return &Client{
+		name:   "this host",
+		socket: socket,
+		paths: []*path{plainPath(func(ctx context.Context) (net.Conn, error) {
+			var d net.Dialer
+			return d.DialContext(ctx, "unix", socket)
+		})},
+	}
 }
 
 // NewLocalClientAs is NewLocalClient for a front end that runs as root and has authenticated its user. The daemon
@@ -79,18 +83,18 @@ func NewLocalClientAs(socket string, user api.Caller) *Client {
 
 // NewAbsentClient returns a client for a host that is not in the configuration. Every call fails.
 func NewAbsentClient(host string) *Client {
-	return &Client{name: host, paths: []*path{through(func(context.Context) (net.Conn, error) {
+	return &Client{name: host, paths: []*path{plainPath(func(context.Context) (net.Conn, error) {
 		return nil, errors.New("that host is not in this host's configuration; check `bumpless config show`")
 	})}}
 }
 
-// through returns a path that connects with dial and uses no TLS.
-func through(dial func(context.Context) (net.Conn, error)) *path {
+// plainPath returns a path that connects with dial and uses no TLS.
+func plainPath(dial func(context.Context) (net.Conn, error)) *path {
 	client := &http.Client{Transport: &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
 		DisableKeepAlives: true,
 	}}
-	return &path{url: "http://bumpless/v1/", hedge: hedgeAfter, http: client, urgent: client, followed: client}
+	return &path{url: "http://bumpless/v1/", hedge: hedgeAfter, http: client, urgent: client, longLived: client}
 }
 
 // Paths returns the status of each network path to the host.
@@ -110,8 +114,8 @@ func (c *Client) Uses(serial string) bool {
 	})
 }
 
-// inOrder returns the paths, starting with those whose last exchange completed.
-func (c *Client) inOrder() (list []*path) {
+// preferredPaths returns the paths, starting with those whose last exchange completed.
+func (c *Client) preferredPaths() (list []*path) {
 	var suspected []*path
 	for _, p := range c.paths {
 		if p.suspected() {
@@ -143,7 +147,7 @@ func (c *Client) Ping(ctx context.Context) (api.Pong, error) {
 	for range c.paths {
 		o := <-outcomes
 		if o.err == nil && !answered {
-			if o.err = c.refused(api.PeerPing.Route, o.answer); o.err == nil {
+			if o.err = c.responseError(api.PeerPing.Route, o.answer); o.err == nil {
 				o.err = json.Unmarshal(o.body, &pong)
 			}
 			answered = o.err == nil
@@ -153,13 +157,13 @@ func (c *Client) Ping(ctx context.Context) (api.Pong, error) {
 	if answered {
 		return pong, nil
 	}
-	return pong, c.unreached(api.PeerPing.Route, errors.Join(errs...))
+	return pong, c.connectionError(api.PeerPing.Route, errors.Join(errs...))
 }
 
-// ask sends a request over the best path, and sends duplicates over the other paths if the response is late. It returns
-// the first response and drops the connections that did not respond. The server handles the duplicates only once (see
-// replays).
-func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer, error) {
+// roundTrip sends a request over the best path, and sends duplicates over the other paths if the response is late. It
+// returns the first response and drops the connections that did not respond. The server handles the duplicates only
+// once (see responseCache).
+func (c *Client) roundTrip(ctx context.Context, route *api.Route, body []byte) (answer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
@@ -167,7 +171,7 @@ func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer
 		err  error
 		path int
 	}
-	paths, id, most := c.inOrder(), rand.Text(), 1
+	paths, id, most := c.preferredPaths(), rand.Text(), 1
 	if c.socket == "" {
 		most = attemptsPerPath * len(c.paths)
 	}
@@ -181,7 +185,7 @@ func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer
 		}()
 	}
 	send()
-	hedge := time.NewTicker(paths[0].patience())
+	hedge := time.NewTicker(paths[0].hedgeDelay())
 	defer hedge.Stop()
 	errs := make([]error, len(paths)) // the first error of each path
 	for {
@@ -207,8 +211,8 @@ func (c *Client) ask(ctx context.Context, route *api.Route, body []byte) (answer
 	}
 }
 
-// refused returns the error that a response carries, or nil if the request succeeded.
-func (c *Client) refused(route *api.Route, a answer) error {
+// responseError returns the error that a response carries, or nil if the request succeeded.
+func (c *Client) responseError(route *api.Route, a answer) error {
 	if a.status == http.StatusOK {
 		return nil
 	}
@@ -226,11 +230,11 @@ var _ api.Conn = (*Client)(nil)
 
 // Call implements api.Conn.
 func (c *Client) Call(ctx context.Context, route *api.Route, request []byte) ([]byte, error) {
-	a, err := c.ask(ctx, route, request)
+	a, err := c.roundTrip(ctx, route, request)
 	if err != nil {
-		return nil, c.unreached(route, err)
+		return nil, c.connectionError(route, err)
 	}
-	if err := c.refused(route, a); err != nil {
+	if err := c.responseError(route, a); err != nil {
 		return nil, err
 	}
 	return a.body, nil

@@ -8,21 +8,22 @@ import (
 )
 
 const (
-	// replayFor is how long a response is cached for duplicates of its request. No client sends duplicates for longer.
-	replayFor = 2 * api.CallTimeout
-	// maxReplays limits the number of cached responses. Hosts send about ten requests a second.
-	maxReplays = 4096
+	// responseCacheTTL is how long a response is cached for duplicates of its request. No client sends duplicates for
+	// longer.
+	responseCacheTTL = 2 * api.CallTimeout
+	// maxCachedResponses limits the number of cached responses. Hosts send about ten requests a second.
+	maxCachedResponses = 4096
 )
 
-// replays caches responses, so that a request that arrives over several LANs is handled only once. Each duplicate gets
-// the same response. This makes every request, even a move, safe to repeat.
-type replays struct {
+// responseCache caches responses, so that a request that arrives over several LANs is handled only once. Each duplicate
+// gets the same response. This makes every request, even a move, safe to repeat.
+type responseCache struct {
 	mu    sync.Mutex
-	known map[string]*replay
+	known map[string]*cachedResponse
 	order []string // oldest first
 }
 
-type replay struct {
+type cachedResponse struct {
 	at   time.Time
 	done chan struct{}
 	out  []byte
@@ -31,7 +32,7 @@ type replay struct {
 
 // once calls do for the first request with this key, and returns the same result for its duplicates. An empty key
 // bypasses the cache.
-func (r *replays) once(key string, do func() ([]byte, error)) ([]byte, error) {
+func (r *responseCache) once(key string, do func() ([]byte, error)) ([]byte, error) {
 	if key == "" {
 		return do()
 	}
@@ -51,15 +52,16 @@ func (r *replays) once(key string, do func() ([]byte, error)) ([]byte, error) {
 }
 
 // begin adds a cache entry for key and evicts old entries.
-func (r *replays) begin(key string) *replay {
+func (r *responseCache) begin(key string) *cachedResponse {
 	if r.known == nil {
-		r.known = map[string]*replay{}
+		r.known = map[string]*cachedResponse{}
 	}
-	for len(r.order) > 0 && (len(r.order) >= maxReplays || time.Since(r.known[r.order[0]].at) > replayFor) {
+	for len(r.order) > 0 &&
+		(len(r.order) >= maxCachedResponses || time.Since(r.known[r.order[0]].at) > responseCacheTTL) {
 		delete(r.known, r.order[0])
 		r.order = r.order[1:]
 	}
-	one := &replay{at: time.Now(), done: make(chan struct{})}
+	one := &cachedResponse{at: time.Now(), done: make(chan struct{})}
 	r.known[key] = one
 	r.order = append(r.order, key)
 	return one

@@ -10,22 +10,22 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Answers are kept for copies of a request. 4096 of 8 MiB would take the memory of the guests.
-func TestLargeAnswersAreNotKept(t *testing.T) {
+// The server caches responses for duplicate requests. 4096 responses of 8 MiB would take the guests' memory.
+func TestLargeResponsesAreNotCached(t *testing.T) {
 	s := NewServer("host-a", new(fake).mux(discard), discard)
-	ask := func(verb, role, body string) {
-		r := httptest.NewRequest(http.MethodPost, "/v1/"+verb, strings.NewReader(body))
-		r.Header.Set(requestID, verb)
+	ask := func(name, role, body string) {
+		r := httptest.NewRequest(http.MethodPost, "/v1/"+name, strings.NewReader(body))
+		r.Header.Set(requestID, name)
 		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, api.Caller{Name: "x", Role: role}))
 		w := httptest.NewRecorder()
 		if s.http.Handler.ServeHTTP(w, r); w.Code != http.StatusOK {
-			t.Errorf("%s: %d %s", verb, w.Code, w.Body)
+			t.Errorf("%s: %d %s", name, w.Code, w.Body)
 		}
 	}
 	ask(api.ListRecords.Name, api.Viewer, "{}")
 	ask(api.PeerMissedRecords.Name, api.HostRole, "{}")
 	ask(api.AddNote.Name, api.Operator, `{"id":"x","text":"y"}`)
-	if len(s.replays.known) != 1 {
-		t.Errorf("%d answers are kept; want that to the note alone", len(s.replays.known))
+	if len(s.responses.known) != 1 {
+		t.Errorf("%d responses are cached; want only the response to the note", len(s.responses.known))
 	}
 }

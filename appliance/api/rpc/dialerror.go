@@ -14,25 +14,27 @@ import (
 	"bumpless/appliance/api"
 )
 
-// unreached wraps a connection error with its likely cause and a remedy.
-func (c *Client) unreached(route *api.Route, err error) error {
+// connectionError wraps a connection error with its likely cause and a remedy.
+func (c *Client) connectionError(route *api.Route, err error) error {
 	switch {
 	case c.socket != "" && errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("only root may use %s: run as root, or pass --host NAME --cert FILE", c.socket)
 	case c.socket != "" && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)):
-		return fmt.Errorf("the daemon of this host does not answer (%s): check `systemctl status bumpless`, or ask another host with --host NAME --cert FILE", c.socket)
+		return fmt.Errorf("the daemon of this host does not answer (%s): check `systemctl status bumpless`, "+
+			"or ask another host with --host NAME --cert FILE", c.socket)
 	}
-	if mistrust := c.mistrust(err); mistrust != nil {
+	if mistrust := c.certificateError(err); mistrust != nil {
 		return mistrust
 	}
 	return fmt.Errorf("%s on %s: %w", route.Name, c.name, err)
 }
 
-// mistrust returns a descriptive error if either side rejected the other's certificate, and nil otherwise.
-func (c *Client) mistrust(err error) error {
+// certificateError returns a descriptive error if either side rejected the other's certificate, and nil otherwise.
+func (c *Client) certificateError(err error) error {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
-		return fmt.Errorf("%s's certificate is not signed by %s: check that --ca names this site's CA", c.name, cmp.Or(c.ca, "the site's CA"))
+		return fmt.Errorf("%s's certificate is not signed by %s: check that --ca names this site's CA", c.name,
+			cmp.Or(c.ca, "the site's CA"))
 	}
 	var failed *tls.CertificateVerificationError
 	if errors.As(err, &failed) {
@@ -45,13 +47,13 @@ func (c *Client) mistrust(err error) error {
 	if !errors.As(err, &alert) || alert.Op != "remote error" {
 		return nil
 	}
-	mine, said := cmp.Or(c.cert, "this certificate"), strings.TrimPrefix(alert.Err.Error(), "tls: ")
-	switch said {
+	mine, reason := cmp.Or(c.cert, "this certificate"), strings.TrimPrefix(alert.Err.Error(), "tls: ")
+	switch reason {
 	case "certificate required", "unknown certificate authority":
 		return fmt.Errorf("%s rejects %s: it is not signed by this site's CA", c.name, mine)
 	}
-	if !strings.Contains(said, "certificate") {
+	if !strings.Contains(reason, "certificate") {
 		return nil
 	}
-	return fmt.Errorf("%s rejects %s: %s", c.name, mine, said)
+	return fmt.Errorf("%s rejects %s: %s", c.name, mine, reason)
 }

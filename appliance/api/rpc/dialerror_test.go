@@ -9,18 +9,20 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Permission is tested on the error: root, who may run the tests, is refused no socket.
-func TestASocketThatOthersMayNotUseSaysWhoMay(t *testing.T) {
+// The test constructs the permission error, because it may run as root, who can open any socket.
+func TestSocketPermissionErrorText(t *testing.T) {
 	c := NewLocalClient("/run/bumpless/api.sock")
-	got := c.unreached(api.GetStatus.Route, &url.Error{Op: "Post", URL: "http://bumpless/v1/status", Err: syscall.EACCES}).Error()
-	if want := "only root may use /run/bumpless/api.sock: be root, or say --host NAME --cert FILE"; got != want {
-		t.Errorf("unreached(EACCES) = %q; want %q", got, want)
+	got := c.connectionError(api.GetStatus.Route,
+		&url.Error{Op: "Post", URL: "http://bumpless/v1/status", Err: syscall.EACCES}).Error()
+	if want := "only root may use /run/bumpless/api.sock: run as root, or pass --host NAME --cert FILE"; got != want {
+		t.Errorf("connectionError(EACCES) = %q; want %q", got, want)
 	}
 }
 
-func TestAHostThatTheSiteFileDoesNotHaveIsNamed(t *testing.T) {
+func TestAbsentClientNamesHost(t *testing.T) {
 	err := NewAbsentClient("host-z").try(api.GetStatus.Route)
-	if err == nil || !strings.HasPrefix(err.Error(), "status on host-z: this host's site file does not have it") {
+	if err == nil ||
+		!strings.HasPrefix(err.Error(), "status on host-z: that host is not in this host's configuration") {
 		t.Errorf("status = %v; want host-z named, and no address", err)
 	}
 }

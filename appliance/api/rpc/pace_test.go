@@ -8,9 +8,12 @@ import (
 	"bumpless/migrate/bandwidth"
 )
 
-// A destination listens at its LAN A address first: so the gateway matches them.
-func TestASourcesGatewayIsToldOfBothLANsInTheOrderOfTheAddresses(t *testing.T) {
-	links := config.Links{LanA: config.Link{CapacityMbitPerS: 1000, ReserveMbitPerS: 100}, LanB: config.Link{ReserveMbitPerS: 10}}
+// The gateway matches limits to addresses by position, and a destination lists its LAN A address first.
+func TestLimitsListLANAFirst(t *testing.T) {
+	links := config.Links{
+		LanA: config.Link{CapacityMbitPerS: 1000, ReserveMbitPerS: 100},
+		LanB: config.Link{ReserveMbitPerS: 10},
+	}
 	want := []bandwidth.LAN{{CapacityMbitPerS: 1000, ReserveMbitPerS: 100}, {ReserveMbitPerS: 10}}
 	if got := Limits(links); !slices.Equal(got, want) {
 		t.Errorf("Limits() = %+v; want %+v", got, want)

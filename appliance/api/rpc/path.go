@@ -26,7 +26,7 @@ type path struct {
 	onBehalfOf string
 	// Ordinary requests, urgent requests and long-lived responses (watches and streams) have separate connection pools,
 	// so that they never wait for each other.
-	http, urgent, followed *http.Client
+	http, urgent, longLived *http.Client
 
 	// hedge is the minimum time to wait for a response before a duplicate of the request is sent.
 	hedge time.Duration
@@ -34,8 +34,8 @@ type path struct {
 	mu      sync.Mutex
 	state   api.PathStatus
 	last    time.Time // when the last exchange completed
-	suspect bool // prefer another path
-	serial  string // of the daemon's certificate; "" before the first response
+	suspect bool      // prefer another path
+	serial  string    // of the daemon's certificate; "" before the first response
 }
 
 // answer is a complete HTTP response.
@@ -46,14 +46,14 @@ type answer struct {
 	serial string // of the daemon's certificate; "" over a unix socket
 }
 
-// requestID is the HTTP header whose value all duplicates of a request share. See replays.
+// requestID is the HTTP header whose value all duplicates of a request share. See responseCache.
 const requestID = "Bumpless-Request"
 
 // callerHeader names the user for whom root sends a request over the unix socket, as a URL-encoded name and role.
 const callerHeader = "Bumpless-Caller"
 
-// maxAnswer is the maximum size of a response in bytes. It does not apply to watches and streams.
-const maxAnswer = 16 * maxBody
+// maxResponse is the maximum size of a response in bytes. It does not apply to watches and streams.
+const maxResponse = 16 * maxBody
 
 // connsPerPath limits the connections to one address, including those being established. Without a limit, clients retry
 // a slow host over new connections, whose TLS handshakes keep it slow: three emulated servers opened 90 connections a
@@ -64,12 +64,15 @@ func newPath(address string, config *tls.Config) *path {
 	client := func(most int) *http.Client {
 		return &http.Client{Transport: &http.Transport{
 			DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return lan.Dial(ctx, address) },
-			TLSClientConfig: config, TLSHandshakeTimeout: headerWait, IdleConnTimeout: idleWait / 2,
+			TLSClientConfig: config, TLSHandshakeTimeout: headerTimeout, IdleConnTimeout: idleTimeout / 2,
 			MaxConnsPerHost: most, MaxIdleConnsPerHost: connsPerPath,
 		}}
 	}
-	return &path{address: address, url: "https://bumpless/v1/", hedge: hedgeAfter, state: api.PathStatus{Address: address},
-		http: client(connsPerPath), urgent: client(connsPerPath), followed: client(0)} // watches and streams are never duplicated
+	return &path{address: address, url: "https://bumpless/v1/", hedge: hedgeAfter, state: api.PathStatus{
+		Address: address,
+	},
+		// watches and streams are never duplicated
+		http: client(connsPerPath), urgent: client(connsPerPath), longLived: client(0)}
 }
 
 // client returns the connection pool for a request with a single response.
@@ -80,16 +83,24 @@ func (p *path) client(route *api.Route) *http.Client {
 	return p.http
 }
 
-func (p *path) post(ctx context.Context, client *http.Client, route *api.Route, id string, body []byte) (*http.Response, error) {
+func (p *path) post(
+	ctx context.Context, client *http.Client, route *api.Route, id string, body []byte,
+) (*http.Response, error) {
 	return p.send(ctx, client, route, body, http.Header{requestID: {id}})
 }
 
 // upgrade sends a request to turn the connection into a byte stream.
 func (p *path) upgrade(ctx context.Context, route *api.Route, id string, body []byte) (*http.Response, error) {
-	return p.send(ctx, p.followed, route, body, http.Header{requestID: {id}, "Connection": {"Upgrade"}, "Upgrade": {streamProtocol}})
+	return p.send(ctx, p.longLived, route, body, http.Header{
+		requestID:    {id},
+		"Connection": {"Upgrade"},
+		"Upgrade":    {streamProtocol},
+	})
 }
 
-func (p *path) send(ctx context.Context, client *http.Client, route *api.Route, body []byte, header http.Header) (*http.Response, error) {
+func (p *path) send(
+	ctx context.Context, client *http.Client, route *api.Route, body []byte, header http.Header,
+) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url+route.Name, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -116,9 +127,9 @@ func (p *path) exchange(ctx context.Context, route *api.Route, id string, body [
 	began, done := time.Now(), make(chan outcome, 1)
 	open, drop := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
-		a, err := p.whole(open, route, id, body)
+		a, err := p.readResponse(open, route, id, body)
 		if open.Err() == nil {
-			p.note(began, a, err, ctx.Err() != nil)
+			p.recordOutcome(began, a, err, ctx.Err() != nil)
 		}
 		done <- outcome{a, err}
 		drop()
@@ -128,21 +139,21 @@ func (p *path) exchange(ctx context.Context, route *api.Route, id string, body [
 		return o.answer, o.err
 	case <-ctx.Done():
 	}
-	time.AfterFunc(lateAnswers*p.hedge, drop)
+	time.AfterFunc(lingerFactor*p.hedge, drop)
 	err := fmt.Errorf("no answer within %v", time.Since(began).Round(time.Millisecond))
 	if p.address != "" {
 		err = fmt.Errorf("%s: %w", p.address, err)
 	}
-	p.note(began, answer{}, err, true)
+	p.recordOutcome(began, answer{}, err, true)
 	return answer{}, err
 }
 
-// lateAnswers is how many hedge intervals an abandoned request stays open. Cancelling a request closes its connection,
+// lingerFactor is how many hedge intervals an abandoned request stays open. Cancelling a request closes its connection,
 // and the handshakes of new connections keep a slow host slow.
-const lateAnswers = 3
+const lingerFactor = 3
 
-// whole sends a request and reads the response body, up to maxAnswer bytes.
-func (p *path) whole(ctx context.Context, route *api.Route, id string, body []byte) (answer, error) {
+// readResponse sends a request and reads the response body, up to maxResponse bytes.
+func (p *path) readResponse(ctx context.Context, route *api.Route, id string, body []byte) (answer, error) {
 	response, err := p.post(ctx, p.client(route), route, id, body)
 	if err != nil {
 		return answer{}, err
@@ -152,15 +163,16 @@ func (p *path) whole(ctx context.Context, route *api.Route, id string, body []by
 	if response.TLS != nil && len(response.TLS.PeerCertificates) > 0 {
 		a.serial = link.Serial(response.TLS.PeerCertificates[0].SerialNumber)
 	}
-	if a.body, err = io.ReadAll(io.LimitReader(response.Body, maxAnswer+1)); err == nil && len(a.body) > maxAnswer {
-		err = fmt.Errorf("the response is longer than %d bytes", maxAnswer)
+	if a.body, err = io.ReadAll(io.LimitReader(response.Body, maxResponse+1)); err == nil && len(a.body) > maxResponse {
+		err = fmt.Errorf("the response is longer than %d bytes", maxResponse)
 	}
 	return a, err
 }
 
-// note records the outcome of an exchange that started at began. silent means that the caller gave up, possibly too
-// early: the path then loses preference but is not reported as down. A late response does not restore the preference.
-func (p *path) note(began time.Time, a answer, err error, silent bool) {
+// recordOutcome records the outcome of an exchange that started at began. silent means that the caller gave up,
+// possibly too early: the path then loses preference but is not reported as down. A late response does not restore the
+// preference.
+func (p *path) recordOutcome(began time.Time, a answer, err error, silent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -176,10 +188,10 @@ func (p *path) note(began time.Time, a answer, err error, silent bool) {
 	}
 }
 
-// patience returns how long to wait for a response before sending a duplicate. It grows if the last response was slow,
-// because duplicates need new connections, which add load to a busy host. It is capped, because a slow path may have
-// failed since, and a lease request must reach the other LAN in time.
-func (p *path) patience() time.Duration {
+// hedgeDelay returns how long to wait for a response before sending a duplicate. It grows if the last response was
+// slow, because duplicates need new connections, which add load to a busy host. It is capped, because a slow path may
+// have failed since, and a lease request must reach the other LAN in time.
+func (p *path) hedgeDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := time.Duration(p.state.RoundTripMs * float64(time.Millisecond))

@@ -14,9 +14,9 @@ import (
 	"bumpless/appliance/api"
 )
 
-// People who follow moves through a host keep connections to the other one busy. A lease that
-// waits for one of those costs the host its guests.
-func TestALeaseIsAskedForWhateverElseIsOnTheWay(t *testing.T) {
+// Users who follow moves keep connections between hosts busy. If a lease request had to wait for such a connection, the
+// host would lose its guests.
+func TestWatchesDoNotBlockLease(t *testing.T) {
 	s := newSite(t)
 	host := s.client("host-b")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -24,34 +24,36 @@ func TestALeaseIsAskedForWhateverElseIsOnTheWay(t *testing.T) {
 	lines := make(chan struct{}, 2*connsPerPath)
 	for range 2 * connsPerPath {
 		go func() {
-			_ = api.PeerProgress.Call(ctx, host, api.ProgressRequest{Move: "endless"}, func(api.Progress) { lines <- struct{}{} }) // ends with the test
+			// ends with the test
+			_ = api.PeerProgress.Call(ctx, host, api.ProgressRequest{Move: "endless"}, func(api.Progress) {
+				lines <- struct{}{}
+			})
 		}()
 	}
 	for range 2 * connsPerPath {
 		select {
 		case <-lines:
 		case <-ctx.Done():
-			t.Fatal("not everybody can follow the move")
+			t.Fatal("timed out before every watcher got a progress line")
 		}
 	}
 	asking, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
 	if a, err := api.PeerLease.Call(asking, host, api.LeaseRequest{}); err != nil || !a.Granted {
-		t.Errorf("Lease() while %d people follow a move = %+v, %v; want it granted", 2*connsPerPath, a, err)
+		t.Errorf("Lease() while %d users follow a move = %+v, %v; want it granted", 2*connsPerPath, a, err)
 	}
 	if _, err := host.Ping(asking); err != nil {
 		t.Errorf("Ping() = %v; want an answer", err)
 	}
 }
 
-// A host whose CPUs are taken answers late. Each new connection costs it a handshake, and it would
-// answer later still.
-func TestAHostThatAnswersLateKeepsItsConnections(t *testing.T) {
+// An overloaded host responds late. Each new connection costs it a TLS handshake, which delays it further.
+func TestSlowHostKeepsConnections(t *testing.T) {
 	t.Parallel()
 	var connections atomic.Int32
 	host := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		time.Sleep(5 * hedgeAfter / 2)
-		_, _ = w.Write([]byte(`{"granted":true}`)) // the test sees what came
+		_, _ = w.Write([]byte(`{"granted":true}`)) // the client checks the response
 	}))
 	host.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
@@ -60,12 +62,15 @@ func TestAHostThatAnswersLateKeepsItsConnections(t *testing.T) {
 	}
 	host.StartTLS()
 	defer host.Close()
-	client := &Client{name: "host-b", paths: []*path{newPath(host.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true})}}
+	client := &Client{
+		name:  "host-b",
+		paths: []*path{newPath(host.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true})},
+	}
 	const requests = 14
 	for i := range requests {
 		patience := 10 * time.Second
 		if i%2 == 1 {
-			patience = hedgeAfter // whoever asked gives up
+			patience = hedgeAfter // the caller gives up before the response
 		}
 		asking, stop := context.WithTimeout(t.Context(), patience)
 		a, err := api.PeerLease.Call(asking, client, api.LeaseRequest{})
@@ -79,7 +84,7 @@ func TestAHostThatAnswersLateKeepsItsConnections(t *testing.T) {
 	}
 }
 
-func TestARequestThatFailsSaysWhyOfEachPath(t *testing.T) {
+func TestErrorNamesEveryPath(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -90,21 +95,25 @@ func TestARequestThatFailsSaysWhyOfEachPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	closed.Close()
-	client := &Client{name: "host-b", paths: []*path{newPath(silent.Addr().String(), &tls.Config{}), newPath(closed.Addr().String(), &tls.Config{})}}
+	client := &Client{
+		name:  "host-b",
+		paths: []*path{newPath(silent.Addr().String(), &tls.Config{}), newPath(closed.Addr().String(), &tls.Config{})},
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*hedgeAfter)
 	defer cancel()
 	_, err = api.PeerLease.Call(ctx, client, api.LeaseRequest{})
-	if err == nil || !strings.Contains(err.Error(), silent.Addr().String()+": no answer within") || !strings.Contains(err.Error(), "connection refused") {
-		t.Errorf("Lease() = %v; want the silent path and the closed one named", err)
+	if err == nil || !strings.Contains(err.Error(), silent.Addr().String()+": no answer within") ||
+		!strings.Contains(err.Error(), "connection refused") {
+		t.Errorf("Lease() = %v; want an error that names both the unresponsive path and the closed path", err)
 	}
 }
 
-func TestALANThatAnswersLateIsNotPreferred(t *testing.T) {
+func TestSlowLANIsNotPreferred(t *testing.T) {
 	t.Parallel()
 	answers := func(after time.Duration) *path {
 		host := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(after)
-			_, _ = w.Write([]byte(`{"granted":true}`)) // the test sees what came
+			_, _ = w.Write([]byte(`{"granted":true}`)) // the client checks the response
 		}))
 		t.Cleanup(host.Close)
 		return newPath(host.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true})
@@ -119,7 +128,7 @@ func TestALANThatAnswersLateIsNotPreferred(t *testing.T) {
 		if time.Since(began) >= hedgeAfter {
 			late++
 		}
-		time.Sleep(5 * hedgeAfter) // the late answer comes
+		time.Sleep(5 * hedgeAfter) // wait for the late response
 	}
 	if late > 1 {
 		t.Errorf("%d of 5 requests waited for the slow LAN; want the first one only", late)

@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// logged is a log that a test reads.
+// logged is a log buffer that is safe for concurrent use.
 type logged struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -32,16 +32,17 @@ func (l *logged) take() (lines []string) {
 	return lines
 }
 
-func TestRootIsNamedAsSuch(t *testing.T) {
+func TestUserNameOfRoot(t *testing.T) {
 	if got := userName(0); got != "root" {
 		t.Errorf("userName(0) = %q; want root", got)
 	}
 }
 
-func TestARefusalIsLoggedOnceWithWhoWasRefusedWhat(t *testing.T) {
+func TestRefusalIsLoggedOnce(t *testing.T) {
 	s, ctx := newSite(t), context.Background()
 	var console logged
-	port := s.fake.mux(slog.New(slog.NewTextHandler(&console, nil))).As(api.Caller{Name: "console@host-a", Role: api.Operator})
+	port := s.fake.mux(slog.New(slog.NewTextHandler(&console,
+		nil))).As(api.Caller{Name: "console@host-a", Role: api.Operator})
 	for _, c := range []struct {
 		what string
 		log  *logged
@@ -52,7 +53,7 @@ func TestARefusalIsLoggedOnceWithWhoWasRefusedWhat(t *testing.T) {
 			_, err := api.Move.Call(ctx, s.client("operator"), api.MoveRequest{Guest: "none", Force: true})
 			return err
 		}, []string{"request refused", "endpoint=guest/move", "caller=operator", "role=OPERATOR", "no guest none"}},
-		{"a role that may not", &s.log, func() error {
+		{"a role without permission", &s.log, func() error {
 			_, err := api.Drain.Call(ctx, s.client("viewer"), api.HostRequest{Host: "host-a"})
 			return err
 		}, []string{"request refused", "endpoint=host/drain", "caller=viewer", "role=VIEWER"}},
@@ -61,12 +62,15 @@ func TestARefusalIsLoggedOnceWithWhoWasRefusedWhat(t *testing.T) {
 			return err
 		}, []string{"request failed", "caller=operator", "the disk is full"}},
 		{"a watch that is refused", &s.log, func() error {
-			return api.WatchProgress.Call(ctx, s.client("operator"), api.ProgressRequest{Host: "none"}, func(api.Progress) {})
+			return api.WatchProgress.Call(ctx, s.client("operator"), api.ProgressRequest{Host: "none"},
+				func(api.Progress) {})
 		}, []string{"request refused", "endpoint=progress", "caller=operator"}},
 		{"a move that the backend refuses, at the serial port", &console, func() error {
 			_, err := api.Move.Call(ctx, port, api.MoveRequest{Guest: "none"})
 			return err
-		}, []string{"request refused", "endpoint=guest/move", "caller=console@host-a", "role=OPERATOR", "no guest none"}},
+		},
+			[]string{"request refused", "endpoint=guest/move", "caller=console@host-a", "role=OPERATOR",
+				"no guest none"}},
 	} {
 		c.log.take()
 		if err := c.do(); err == nil {

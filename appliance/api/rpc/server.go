@@ -25,28 +25,28 @@ import (
 
 // Limits of a request.
 const (
-	maxBody       = 1 << 20
-	headerWait    = 15 * time.Second // includes the TLS handshake, which is slow on an overloaded host
-	idleWait      = 60 * time.Second
-	maxHeader     = 16 << 10
-	maxPerRequest = "the request is longer than 1 MiB"
+	maxBody        = 1 << 20
+	headerTimeout  = 15 * time.Second // includes the TLS handshake, which is slow on an overloaded host
+	idleTimeout    = 60 * time.Second
+	maxHeader      = 16 << 10
+	tooLongMessage = "the request is longer than 1 MiB"
 )
 
 // Server serves the API on any number of listeners.
 type Server struct {
-	host    string // name of this host
-	http    *http.Server
-	mux     *api.Mux
-	replays replays
-	revoked func(serial string) bool
-	now     func() time.Time
+	host      string // name of this host
+	http      *http.Server
+	mux       *api.Mux
+	responses responseCache
+	revoked   func(serial string) bool
+	now       func() time.Time
 }
 
-// complaints passes the errors of package http to the logger. Dropped connections get the debug level, because a client
-// drops its connection whenever another LAN responds first.
-type complaints struct{ log *slog.Logger }
+// httpErrorLog passes the errors of package http to the logger. Dropped connections get the debug level, because a
+// client drops its connection whenever another LAN responds first.
+type httpErrorLog struct{ log *slog.Logger }
 
-func (c complaints) Write(b []byte) (int, error) {
+func (c httpErrorLog) Write(b []byte) (int, error) {
 	text, level := strings.TrimSpace(string(b)), slog.LevelWarn
 	if strings.HasSuffix(text, "EOF") || strings.HasSuffix(text, "connection reset by peer") {
 		level = slog.LevelDebug
@@ -70,10 +70,10 @@ func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
 	s.http = &http.Server{
 		Handler:           paths,
 		ConnContext:       s.identify,
-		ReadHeaderTimeout: headerWait,
-		IdleTimeout:       idleWait,
+		ReadHeaderTimeout: headerTimeout,
+		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
-		ErrorLog:          stdlog.New(complaints{log}, "", 0),
+		ErrorLog:          stdlog.New(httpErrorLog{log}, "", 0),
 	}
 	return s
 }
@@ -108,7 +108,9 @@ func (s *Server) identify(ctx context.Context, c net.Conn) context.Context {
 		return ctx
 	}
 	var cred *unix.Ucred
-	if cerr := raw.Control(func(fd uintptr) { cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); cerr != nil || err != nil {
+	if cerr := raw.Control(func(fd uintptr) {
+		cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	}); cerr != nil || err != nil {
 		return ctx
 	}
 	if cred.Uid != 0 && int(cred.Uid) != os.Getuid() {
@@ -135,13 +137,19 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 	leaf := r.TLS.PeerCertificates[0]
 	subject := leaf.Subject
 	if len(subject.OrganizationalUnit) != 1 {
-		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the certificate of " + subject.CommonName + " names no role"}
+		return api.Caller{}, &api.Refusal{
+			Code: "permission-denied",
+			Text: "the certificate of " + subject.CommonName + " names no role",
+		}
 	}
 	c := api.Caller{Name: subject.CommonName, Role: subject.OrganizationalUnit[0]}
 	if r.Header.Get(callerHeader) != "" {
-		return c, &api.Refusal{Code: "permission-denied", Text: "only root at the unix socket may send a request for another user"}
+		return c, &api.Refusal{
+			Code: "permission-denied",
+			Text: "only root at the unix socket may send a request for another user",
+		}
 	}
-	return c, s.valid(c, leaf)
+	return c, s.checkCertificate(c, leaf)
 }
 
 // onBehalfOf returns the user that root names in header, or root if header is empty. The user cannot be a host:
@@ -153,26 +161,41 @@ func onBehalfOf(root api.Caller, header string) (api.Caller, error) {
 	values, err := url.ParseQuery(header)
 	user := api.Caller{Name: values.Get("name"), Role: values.Get("role")}
 	if err != nil || user.Name == "" || user.Role == "" || user.Role == api.HostRole {
-		return root, &api.Refusal{Code: "permission-denied", Text: fmt.Sprintf("%s %.80q: want the name and the role of a user", callerHeader, header)}
+		return root, &api.Refusal{
+			Code: "permission-denied",
+			Text: fmt.Sprintf("%s %.80q: want the name and the role of a user", callerHeader, header),
+		}
 	}
 	return user, nil
 }
 
-// valid returns an error if the certificate is revoked, or if a user's certificate is outside its validity period. The
-// dates of a host's certificate are ignored, because its guests depend on it and clocks can be wrong.
-func (s *Server) valid(c api.Caller, leaf *x509.Certificate) error {
+// checkCertificate returns an error if the certificate is revoked, or if a user's certificate is outside its validity
+// period. The dates of a host's certificate are ignored, because its guests depend on it and clocks can be wrong.
+func (s *Server) checkCertificate(c api.Caller, leaf *x509.Certificate) error {
 	const day = "2006-01-02 15:04 MST"
 	serial, now := link.Serial(leaf.SerialNumber), s.now()
 	clock := fmt.Sprintf("the clock of %s shows %s", s.host, now.UTC().Format(day))
 	switch {
 	case s.revoked(serial):
-		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s with the serial number %s is revoked", c.Name, serial)}
+		return &api.Refusal{
+			Code: "invalid-certificate",
+			Text: fmt.Sprintf("the certificate of %s with the serial number %s is revoked", c.Name, serial),
+		}
 	case c.Role == api.HostRole:
 		return nil
 	case now.After(leaf.NotAfter):
-		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s expired on %s, and %s: issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name, leaf.NotAfter.UTC().Format(day), clock)}
+		return &api.Refusal{
+			Code: "invalid-certificate",
+			Text: fmt.Sprintf("the certificate of %s expired on %s, and %s: "+
+				"issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name,
+				leaf.NotAfter.UTC().Format(day), clock),
+		}
 	case now.Before(leaf.NotBefore):
-		return &api.Refusal{Code: "invalid-certificate", Text: fmt.Sprintf("the certificate of %s is not valid before %s, and %s: correct the clock", c.Name, leaf.NotBefore.UTC().Format(day), clock)}
+		return &api.Refusal{
+			Code: "invalid-certificate",
+			Text: fmt.Sprintf("the certificate of %s is not valid before %s, and %s: correct the clock", c.Name,
+				leaf.NotBefore.UTC().Format(day), clock),
+		}
 	}
 	return nil
 }
@@ -200,7 +223,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	}
 	switch kind {
 	case api.KindEndpoint:
-		response, err := s.replays.once(duplicateKey(caller, route, r), func() ([]byte, error) {
+		response, err := s.responses.once(duplicateKey(caller, route, r), func() ([]byte, error) {
 			// The handler outlives this connection: a duplicate of the request may wait for its response.
 			return session.Call(context.WithoutCancel(r.Context()), route, request)
 		})
@@ -222,7 +245,7 @@ func readRequest(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	var long *http.MaxBytesError
 	switch {
 	case errors.As(err, &long):
-		return nil, &api.Refusal{Code: "malformed", Text: maxPerRequest}
+		return nil, &api.Refusal{Code: "malformed", Text: tooLongMessage}
 	case err != nil:
 		return nil, &api.Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
 	}

@@ -23,16 +23,16 @@ import (
 	"bumpless/migrate/link"
 )
 
-// fake notes who asked for what.
+// fake records each request with its caller.
 type fake struct {
 	mu    sync.Mutex
 	asked []string
 }
 
-func (f *fake) note(verb string, by api.Caller) {
+func (f *fake) note(name string, by api.Caller) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked = append(f.asked, verb+" by "+by.Name+" "+by.Role)
+	f.asked = append(f.asked, name+" by "+by.Name+" "+by.Role)
 }
 
 func (f *fake) all() []string {
@@ -52,19 +52,22 @@ func (f *fake) mux(log *slog.Logger) *api.Mux {
 	answers(f, mux, api.PeerLease, api.LeaseAnswer{Granted: true})
 	answers(f, mux, api.PeerCommit, api.CommitAnswer{Running: true})
 	answers(f, mux, api.PeerPing, api.Pong{})
-	api.Handle(mux, api.GetStatus, api.IgnoreRequest(func(context.Context) (api.Status, error) { return api.Status{Site: "north"}, nil }))
+	api.Handle(mux, api.GetStatus,
+		api.IgnoreRequest(func(context.Context) (api.Status, error) { return api.Status{Site: "north"}, nil }))
 	api.Handle(mux, api.Move, func(_ context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {
 		f.note(api.Move.Name, by)
 		return api.Accepted{Move: r.Guest + "-1"}, problemOf(r.Guest)
 	})
 	api.Handle(mux, api.WatchProgress, progress)
 	api.Handle(mux, api.PeerProgress, progress)
-	api.Handle(mux, api.PeerOpenReplica, func(_ context.Context, _ api.Caller, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
-		return echo(r.Guest)
-	})
-	api.Handle(mux, api.OpenScreen, func(_ context.Context, _ api.Caller, r api.GuestNameRequest) (func(io.ReadWriteCloser), error) {
-		return echo(r.Guest)
-	})
+	api.Handle(mux, api.PeerOpenReplica,
+		func(_ context.Context, _ api.Caller, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
+			return echo(r.Guest)
+		})
+	api.Handle(mux, api.OpenScreen,
+		func(_ context.Context, _ api.Caller, r api.GuestNameRequest) (func(io.ReadWriteCloser), error) {
+			return echo(r.Guest)
+		})
 	return mux
 }
 
@@ -111,8 +114,8 @@ type site struct {
 	server *Server
 	log    logged
 
-	clock   atomic.Pointer[time.Time] // of the server; nil for the machine's
-	revoked atomic.Pointer[string]    // a serial number
+	clock   atomic.Pointer[time.Time] // the server's clock; nil means real time
+	revoked atomic.Pointer[string]    // serial number of the revoked certificate
 }
 
 func newSite(t *testing.T) *site {
@@ -183,7 +186,7 @@ func (c *Client) try(route *api.Route) error {
 	return err
 }
 
-func TestTheRoleOfTheCertificateMustBeOneOfTheRoute(t *testing.T) {
+func TestCertificateRoleMustMatchRoute(t *testing.T) {
 	s := newSite(t)
 	callers := map[string]*Client{api.HostRole: s.client("host-b")}
 	for _, role := range pki.Roles {
@@ -207,12 +210,17 @@ func TestTheRoleOfTheCertificateMustBeOneOfTheRoute(t *testing.T) {
 	}
 }
 
-func TestTheCertificateSaysWhoCalls(t *testing.T) {
+func TestCertificateIdentifiesCaller(t *testing.T) {
 	s := newSite(t)
 	for _, tt := range []struct {
 		who   string
 		route *api.Route
-	}{{"operator", api.Move.Route}, {"host-b", api.PeerLease.Route}, {"host-a", api.PeerCommit.Route}, {"engineer", api.ConfirmOff.Route}} {
+	}{
+		{"operator", api.Move.Route},
+		{"host-b", api.PeerLease.Route},
+		{"host-a", api.PeerCommit.Route},
+		{"engineer", api.ConfirmOff.Route},
+	} {
 		if err := s.client(tt.who).try(tt.route); err != nil {
 			t.Fatal(err)
 		}
@@ -223,13 +231,14 @@ func TestTheCertificateSaysWhoCalls(t *testing.T) {
 	if err := impostor.try(api.Move.Route); !errors.As(err, &r) || r.Code != "permission-denied" {
 		t.Errorf("a request over TLS for another user = %v; want it refused", err)
 	}
-	if got, want := s.fake.all(), []string{"guest/move by operator OPERATOR", "peer/lease by host-b HOST", "peer/commit-move by host-a HOST",
+	if got, want := s.fake.all(), []string{"guest/move by operator OPERATOR", "peer/lease by host-b HOST",
+		"peer/commit-move by host-a HOST",
 		"host/confirm-off by engineer ENGINEER"}; !slices.Equal(got, want) {
 		t.Errorf("the handlers saw %q; want %q", got, want)
 	}
 }
 
-func TestARefusalKeepsItsCodeAndAFailureIsNone(t *testing.T) {
+func TestRefusalDiffersFromFailure(t *testing.T) {
 	s := newSite(t)
 	c := s.client("operator")
 	_, err := api.Move.Call(context.Background(), c, api.MoveRequest{Guest: "none"})
@@ -243,12 +252,13 @@ func TestARefusalKeepsItsCodeAndAFailureIsNone(t *testing.T) {
 	}
 }
 
-func TestProgressComesLineByLineToItsEnd(t *testing.T) {
+func TestWatchDeliversEveryLine(t *testing.T) {
 	s := newSite(t)
 	var phases []string
-	err := api.WatchProgress.Call(context.Background(), s.client("viewer"), api.ProgressRequest{Move: "main1-1"}, func(p api.Progress) { phases = append(phases, p.Phase) })
+	err := api.WatchProgress.Call(context.Background(), s.client("viewer"), api.ProgressRequest{Move: "main1-1"},
+		func(p api.Progress) { phases = append(phases, p.Phase) })
 	if want := []string{"stream", "finished"}; err != nil || !slices.Equal(phases, want) {
-		t.Errorf("Progress() told %q, %v; want %q", phases, err, want)
+		t.Errorf("Progress() reported %q, %v; want %q", phases, err, want)
 	}
 }
 
@@ -268,29 +278,34 @@ func TestAWatchReturnsTheErrorOfItsHandler(t *testing.T) {
 		err := api.WatchProgress.Call(t.Context(), c, tt.request, func(api.Progress) { lines++ })
 		errors.As(err, &refusal)
 		if err == nil || lines != tt.lines || refusal.Code != tt.code || !strings.Contains(err.Error(), tt.text) {
-			t.Errorf("Call(%+v) = %v after %d lines; want %q with the code %q after %d", tt.request, err, lines, tt.text, tt.code, tt.lines)
+			t.Errorf("Call(%+v) = %v after %d lines; want %q with the code %q after %d", tt.request, err, lines,
+				tt.text, tt.code, tt.lines)
 		}
 	}
 }
 
 func TestAWatchThatIsCutOffIsAnError(t *testing.T) {
 	s := newSite(t)
-	err := api.WatchProgress.Call(t.Context(), s.client("viewer"), api.ProgressRequest{Move: "endless"}, func(api.Progress) { s.server.Close() })
+	err := api.WatchProgress.Call(t.Context(), s.client("viewer"), api.ProgressRequest{Move: "endless"},
+		func(api.Progress) { s.server.Close() })
 	if err == nil {
 		t.Error("Call() = nil after the server closed; want an error")
 	}
 }
 
-// raw posts a body as an operator would who wrote a client of his own.
-func (s *site) raw(verb string, body io.Reader) (*http.Response, string, error) {
+// raw posts body with a plain HTTP client, as a third-party program would.
+func (s *site) raw(name string, body io.Reader) (*http.Response, string, error) {
 	config := s.tls(s.pki, "operator")
 	config.ServerName = "host-a"
-	c := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}, Timeout: 10 * time.Second}
-	r, err := http.NewRequest(http.MethodPost, fmt.Sprintf("https://127.0.0.1:%d/v1/%s", s.port, verb), body)
+	c := &http.Client{
+		Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true},
+		Timeout:   10 * time.Second,
+	}
+	r, err := http.NewRequest(http.MethodPost, fmt.Sprintf("https://127.0.0.1:%d/v1/%s", s.port, name), body)
 	if err != nil {
 		return nil, "", err
 	}
-	r.ContentLength = -1 // nobody is told the size beforehand
+	r.ContentLength = -1 // chunked: the server does not learn the size in advance
 	answer, err := c.Do(r)
 	if err != nil {
 		return nil, "", err
@@ -300,24 +315,26 @@ func (s *site) raw(verb string, body io.Reader) (*http.Response, string, error) 
 	return answer, string(text), err
 }
 
-func TestWhatIsNotUnderstoodIsRefusedAndNotOrdered(t *testing.T) {
+func TestMalformedRequestIsRejected(t *testing.T) {
 	s := newSite(t)
 	for _, c := range []struct {
-		what, verb, body string
+		what, name, body string
 		status           int
 		want             string
 	}{
-		{"unknown field", "guest/move", `{"guest":"main1","to":"host-b","rehearse":true}`, 400, `unknown field \"rehearse\"`},
-		{"another field's type", "guest/move", `{"guest":7}`, 400, "malformed"},
+		{"unknown field", "guest/move", `{"guest":"main1","to":"host-b","rehearse":true}`, 400,
+			`unknown field \"rehearse\"`},
+		{"wrong field type", "guest/move", `{"guest":7}`, 400, "malformed"},
 		{"no JSON", "guest/move", `guest=main1`, 400, "malformed"},
 		{"nothing", "guest/move", ``, 400, "malformed"},
 		{"cut off", "guest/move", `{"guest":"main1","to":"ho`, 400, "malformed"},
 		{"two requests", "host/drain", `{"host":"host-a"}{"host":"host-b"}`, 400, "malformed"},
 		{"oversized", "guest/move", `{"guest":"` + strings.Repeat("x", 2*maxBody) + `"}`, 400, "longer than 1 MiB"},
-		{"oversized blanks", "host/drain", `{"host":"host-a"}` + strings.Repeat(" ", 2*maxBody), 400, "longer than 1 MiB"},
-		{"unknown verb", "format", `{}`, 404, ""},
+		{"oversized blanks", "host/drain", `{"host":"host-a"}` + strings.Repeat(" ", 2*maxBody), 400,
+			"longer than 1 MiB"},
+		{"unknown endpoint", "format", `{}`, 404, ""},
 	} {
-		answer, text, err := s.raw(c.verb, strings.NewReader(c.body))
+		answer, text, err := s.raw(c.name, strings.NewReader(c.body))
 		if err != nil || answer.StatusCode != c.status || !strings.Contains(text, c.want) {
 			t.Errorf("%s: %v, %v, %s; want %d with %q", c.what, answer, err, text, c.status, c.want)
 		}
@@ -327,7 +344,7 @@ func TestWhatIsNotUnderstoodIsRefusedAndNotOrdered(t *testing.T) {
 	}
 }
 
-func TestStrangersDoNotGetIn(t *testing.T) {
+func TestUntrustedPeersAreRejected(t *testing.T) {
 	s := newSite(t)
 	other := t.TempDir()
 	a, err := pki.Init(other, "north")
@@ -338,19 +355,24 @@ func TestStrangersDoNotGetIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	stranger := s.tls(other, "engineer")
-	stranger.VerifyConnection = nil // it trusts us; we must not trust it
-	nobody := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: s.tls(s.pki, "operator").RootCAs}
+	stranger.VerifyConnection = nil // skip client-side checks, so that only the server can reject
+	anonymous := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: s.tls(s.pki, "operator").RootCAs}
 	old := s.tls(s.pki, "operator")
 	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
-	for what, config := range map[string]*tls.Config{"another authority": stranger, "no certificate": nobody, "TLS 1.2": old} {
+	for what, config := range map[string]*tls.Config{
+		"another CA":     stranger,
+		"no certificate": anonymous,
+		"TLS 1.2":        old,
+	} {
 		if err := NewClient("host-a", []string{"127.0.0.1"}, s.port, config).try(api.GetStatus.Route); err == nil {
-			t.Errorf("%s: status is answered; want it refused", what)
+			t.Errorf("%s: the status request succeeded; want it refused", what)
 		}
 	}
-	if err := NewClient("host-b", []string{"127.0.0.1"}, s.port, s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
-		t.Error("a client that wants host-b talks to host-a")
+	if err := NewClient("host-b", []string{"127.0.0.1"}, s.port,
+		s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
+		t.Error("a client for host-b accepted the certificate of host-a")
 	}
-	// An operator's certificate must not do as a host's: its key lies on a laptop.
+	// A user's certificate must not work as a host certificate, because its key is stored on a laptop.
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -358,12 +380,13 @@ func TestStrangersDoNotGetIn(t *testing.T) {
 	server := NewServer("host-a", s.fake.mux(discard), discard)
 	go server.Serve(l, s.tls(s.pki, "engineer"))
 	defer server.Close()
-	if err := NewClient("engineer", []string{"127.0.0.1"}, l.Addr().(*net.TCPAddr).Port, s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
-		t.Error("an engineer's certificate serves as a host's")
+	if err := NewClient("engineer", []string{"127.0.0.1"}, l.Addr().(*net.TCPAddr).Port,
+		s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
+		t.Error("a client accepted an engineer's certificate as a host certificate")
 	}
 }
 
-func TestRootOfTheHostIsAnEngineerAtTheSocket(t *testing.T) {
+func TestRootIsEngineerAtSocket(t *testing.T) {
 	f := &fake{}
 	path := filepath.Join(t.TempDir(), "api.sock")
 	l, err := net.Listen("unix", path)
@@ -373,18 +396,19 @@ func TestRootOfTheHostIsAnEngineerAtTheSocket(t *testing.T) {
 	server := NewServer("host-a", f.mux(discard), discard)
 	go server.Serve(l, nil)
 	defer server.Close()
-	if _, err := api.Drain.Call(context.Background(), NewLocalClient(path), api.HostRequest{Host: "host-a"}); err != nil {
+	if _, err := api.Drain.Call(context.Background(), NewLocalClient(path),
+		api.HostRequest{Host: "host-a"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := NewLocalClient(path).try(api.PeerLease.Route); err == nil {
-		t.Error("the socket gives leases; want hosts only")
+		t.Error("a lease request over the unix socket succeeded; want it allowed for hosts only")
 	}
 	if got, want := f.all(), []string{"host/drain by " + userName(uint32(os.Getuid())) + "@host-a ENGINEER"}; !slices.Equal(got, want) {
 		t.Errorf("the backend saw %q; want %q", got, want)
 	}
 }
 
-func TestRootNamesTheUserOfAFrontEndAtTheSocket(t *testing.T) {
+func TestRootMayActForAnotherUser(t *testing.T) {
 	f := &fake{}
 	path := filepath.Join(t.TempDir(), "api.sock")
 	l, err := net.Listen("unix", path)

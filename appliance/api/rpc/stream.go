@@ -31,7 +31,8 @@ type ByteStream struct {
 // serveStream takes over the connection of a request, and returns when the stream ends.
 func serveStream(w http.ResponseWriter, r *http.Request, session *api.Session, route *api.Route, request []byte) {
 	if r.Header.Get("Upgrade") != streamProtocol {
-		fail(w, &api.Refusal{Code: "malformed", Text: route.Name + " is a stream: ask for an upgrade to " + streamProtocol})
+		fail(w,
+			&api.Refusal{Code: "malformed", Text: route.Name + " is a stream: ask for an upgrade to " + streamProtocol})
 		return
 	}
 	serve, err := session.Accept(r.Context(), route, request)
@@ -43,32 +44,33 @@ func serveStream(w http.ResponseWriter, r *http.Request, session *api.Session, r
 	if err != nil {
 		session.Reject(r.Context(), route, err)
 		fail(w, err)
-		serve(closed{})
+		serve(closedStream{})
 		return
 	}
 	defer conn.Close()
-	_, err = conn.Write([]byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + streamProtocol + "\r\n\r\n"))
+	_, err = conn.Write([]byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " +
+		streamProtocol + "\r\n\r\n"))
 	if err != nil {
-		serve(closed{})
+		serve(closedStream{})
 		return
 	}
-	serve(taken{Conn: conn, in: buffered})
+	serve(hijackedConn{Conn: conn, in: buffered})
 }
 
-// taken is a hijacked connection. It reads through the HTTP server's buffer, which may hold the first bytes.
-type taken struct {
+// hijackedConn is a hijacked connection. It reads through the HTTP server's buffer, which may hold the first bytes.
+type hijackedConn struct {
 	net.Conn
 	in io.Reader
 }
 
-func (t taken) Read(b []byte) (int, error) { return t.in.Read(b) }
+func (t hijackedConn) Read(b []byte) (int, error) { return t.in.Read(b) }
 
-// closed is an already closed stream. A handler gets it if the upgrade fails.
-type closed struct{}
+// closedStream is an already closed stream. A handler gets it if the upgrade fails.
+type closedStream struct{}
 
-func (closed) Read([]byte) (int, error)  { return 0, io.EOF }
-func (closed) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
-func (closed) Close() error              { return nil }
+func (closedStream) Read([]byte) (int, error)  { return 0, io.EOF }
+func (closedStream) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+func (closedStream) Close() error              { return nil }
 
 // Open implements api.Conn. It may use any address of the host, so daemons use OpenOverLAN instead.
 func (c *Client) Open(ctx context.Context, route *api.Route, request []byte) (io.ReadWriteCloser, error) {
@@ -92,7 +94,7 @@ func OpenOverLAN[In any](ctx context.Context, c *Client, s api.Stream[In], in In
 // openStream tries the first lans paths, starting with those whose last exchange completed.
 func (c *Client) openStream(ctx context.Context, route *api.Route, body []byte, lans int) (ByteStream, error) {
 	var errs []error
-	for _, p := range c.inOrder() {
+	for _, p := range c.preferredPaths() {
 		if c.indexOf(p) >= lans && c.socket == "" {
 			continue
 		}
@@ -106,7 +108,7 @@ func (c *Client) openStream(ctx context.Context, route *api.Route, body []byte, 
 	if len(errs) == 0 {
 		errs = append(errs, errors.New("the host has no LAN address"))
 	}
-	return ByteStream{}, c.unreached(route, errors.Join(errs...))
+	return ByteStream{}, c.connectionError(route, errors.Join(errs...))
 }
 
 // indexOf returns the position of p among the host's addresses: LAN A, LAN B, station bus.
@@ -121,7 +123,8 @@ func (c *Client) indexOf(p *path) int {
 
 func (c *Client) openStreamOver(ctx context.Context, p *path, route *api.Route, body []byte) (ByteStream, error) {
 	var under net.Conn
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { under = i.Conn }})
+	ctx = httptrace.WithClientTrace(ctx,
+		&httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { under = i.Conn }})
 	response, err := p.upgrade(ctx, route, rand.Text(), body)
 	if err != nil {
 		return ByteStream{}, err
@@ -132,7 +135,11 @@ func (c *Client) openStreamOver(ctx context.Context, p *path, route *api.Route, 
 		if err != nil {
 			return ByteStream{}, err
 		}
-		return ByteStream{}, c.refused(route, answer{status: response.StatusCode, text: response.Status, body: text})
+		return ByteStream{}, c.responseError(route, answer{
+			status: response.StatusCode,
+			text:   response.Status,
+			body:   text,
+		})
 	}
 	both, ok := response.Body.(io.ReadWriteCloser)
 	if !ok {

@@ -17,39 +17,44 @@ func echo(guest string) (func(io.ReadWriteCloser), error) {
 	return func(s io.ReadWriteCloser) { _, _ = io.Copy(s, s) }, nil
 }
 
-func TestAStreamCarriesBytesBothWaysAndIsRefusedAsAnyRequest(t *testing.T) {
+func TestStreamEchoAndAuthorisation(t *testing.T) {
 	s := newSite(t)
-	stream, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{Guest: "scada"}, 1)
+	stream, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica,
+		api.DiskRequest{Guest: "scada"}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stream.Close()
 	if err := stream.Socket.Pace(1e9); err != nil {
-		t.Errorf("its socket takes no pace: %v", err)
+		t.Errorf("Socket.Pace() = %v; want nil", err)
 	}
-	for _, said := range []string{"one", "two"} {
-		heard := make([]byte, len(said))
-		_, err := io.WriteString(stream, said)
+	for _, sent := range []string{"one", "two"} {
+		received := make([]byte, len(sent))
+		_, err := io.WriteString(stream, sent)
 		if err == nil {
-			_, err = io.ReadFull(stream, heard)
+			_, err = io.ReadFull(stream, received)
 		}
-		if err != nil || string(heard) != said {
-			t.Fatalf("%q came back as %q, %v", said, heard, err)
+		if err != nil || string(received) != sent {
+			t.Fatalf("%q came back as %q, %v", sent, received, err)
 		}
 	}
 	var refused *api.Refusal
-	if _, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{}, 1); !errors.As(err, &refused) || refused.Code != "stale" {
-		t.Errorf("Disk() of no guest = %v; want the host's refusal", err)
+	if _, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{},
+		1); !errors.As(err, &refused) || refused.Code != "stale" {
+		t.Errorf("OpenOverLAN() without a guest = %v; want the host's refusal", err)
 	}
-	if _, err := OpenOverLAN(context.Background(), s.client("engineer"), api.PeerOpenReplica, api.DiskRequest{Guest: "scada"}, 1); !errors.As(err, &refused) || refused.Code != "permission-denied" {
-		t.Errorf("Disk() by a person = %v; want it refused", err)
+	if _, err := OpenOverLAN(context.Background(), s.client("engineer"), api.PeerOpenReplica,
+		api.DiskRequest{Guest: "scada"}, 1); !errors.As(err, &refused) || refused.Code != "permission-denied" {
+		t.Errorf("OpenOverLAN() by a user = %v; want it refused", err)
 	}
-	if screen, err := api.OpenScreen.Open(context.Background(), s.client("engineer"), api.GuestNameRequest{Guest: "scada"}); err != nil {
-		t.Errorf("Screen() by a person = %v; want it shown", err)
+	if screen, err := api.OpenScreen.Open(context.Background(), s.client("engineer"),
+		api.GuestNameRequest{Guest: "scada"}); err != nil {
+		t.Errorf("OpenScreen by a user = %v; want nil", err)
 	} else {
 		screen.Close()
 	}
-	if _, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{Guest: "scada"}, 0); err == nil {
-		t.Error("a disk goes over an address that is in no LAN")
+	if _, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica,
+		api.DiskRequest{Guest: "scada"}, 0); err == nil {
+		t.Error("OpenOverLAN() with no LAN address succeeded; want an error")
 	}
 }

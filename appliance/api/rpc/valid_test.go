@@ -13,28 +13,32 @@ import (
 	"bumpless/appliance/pki"
 )
 
-func TestPeopleAreHeldToTheDatesOfTheirCertificatesAndHostsAreNot(t *testing.T) {
+func TestExpiryAppliesOnlyToUsers(t *testing.T) {
 	s := newSite(t)
 	for _, tt := range []struct {
 		what, who string
 		clock     time.Time
-		want      string // "" when it is answered
+		want      string // "" if the request must succeed
 	}{
-		{"a person today", "operator", time.Now(), ""},
-		{"a person after the end", "operator", time.Date(2099, 1, 2, 3, 4, 0, 0, time.UTC), "the clock of host-a says 2099-01-02 03:04 UTC"},
-		{"a person before the beginning", "operator", time.Date(2006, 1, 2, 3, 4, 0, 0, time.UTC), "begins on"},
-		{"a host after the end", "host-b", time.Date(2099, 1, 2, 3, 4, 0, 0, time.UTC), ""},
+		{"valid user certificate", "operator", time.Now(), ""},
+		{"expired user certificate", "operator", time.Date(2099, 1, 2, 3, 4, 0, 0, time.UTC),
+			"the clock of host-a shows 2099-01-02 03:04 UTC"},
+		{"user certificate that is not yet valid", "operator", time.Date(2006, 1, 2, 3, 4, 0, 0, time.UTC),
+			"is not valid before"},
+		{"expired host certificate", "host-b", time.Date(2099, 1, 2, 3, 4, 0, 0, time.UTC), ""},
 	} {
 		s.clock.Store(&tt.clock)
 		err := s.client(tt.who).try(api.GetStatus.Route)
 		var r *api.Refusal
-		if tt.want == "" && err != nil || tt.want != "" && (!errors.As(err, &r) || r.Code != "invalid-certificate" || !strings.Contains(r.Text, tt.want)) {
+		if tt.want == "" && err != nil ||
+			tt.want != "" &&
+				(!errors.As(err, &r) || r.Code != "invalid-certificate" || !strings.Contains(r.Text, tt.want)) {
 			t.Errorf("%s: %v; want %q", tt.what, err, tt.want)
 		}
 	}
 }
 
-func TestARevokedCertificateIsRefusedOnAConnectionThatExists(t *testing.T) {
+func TestRevocationHitsOpenConnection(t *testing.T) {
 	s := newSite(t)
 	for _, who := range []string{"engineer", "host-b"} {
 		c := s.client(who)
@@ -52,9 +56,9 @@ func TestARevokedCertificateIsRefusedOnAConnectionThatExists(t *testing.T) {
 	}
 }
 
-// A LAN that is slow, and not dead, delivers an order that has gone over the other one.
-func TestTheCopiesOfARequestAreCarriedOutOnce(t *testing.T) {
-	var r replays
+// A slow LAN can deliver a request after its duplicate has arrived over the other LAN.
+func TestDuplicatesAreHandledOnce(t *testing.T) {
+	var r responseCache
 	var done atomic.Int32
 	var all sync.WaitGroup
 	for range 8 {
@@ -77,20 +81,21 @@ func TestTheCopiesOfARequestAreCarriedOutOnce(t *testing.T) {
 	if done.Load() != 4 {
 		t.Errorf("%d requests were carried out; want 4", done.Load())
 	}
-	for i := range 2 * maxReplays {
+	for i := range 2 * maxCachedResponses {
 		if _, err := r.once(strings.Repeat("x", i+1), func() ([]byte, error) { return nil, nil }); err != nil {
 			t.Error(err)
 		}
 	}
-	if len(r.known) > maxReplays || len(r.order) != len(r.known) {
-		t.Errorf("%d answers are kept, %d in order; want %d at most", len(r.known), len(r.order), maxReplays)
+	if len(r.known) > maxCachedResponses || len(r.order) != len(r.known) {
+		t.Errorf("the cache has %d responses and %d queue entries; want equal counts of at most %d", len(r.known),
+			len(r.order), maxCachedResponses)
 	}
 }
 
-func TestARequestGoesOverTheOtherAddressWhenOneIsSilent(t *testing.T) {
+func TestRequestFallsBackToOtherLAN(t *testing.T) {
 	s := newSite(t)
 	c := s.client("host-b")
-	dead := NewClient("host-a", []string{"127.0.0.2"}, s.port, s.tls(s.pki, "host-b")).paths[0] // nobody listens there
+	dead := NewClient("host-a", []string{"127.0.0.2"}, s.port, s.tls(s.pki, "host-b")).paths[0] // nothing listens there
 	c.paths = append([]*path{dead}, c.paths...)
 	for range 3 {
 		if _, err := api.PeerLease.Call(context.Background(), c, api.LeaseRequest{}); err != nil {
@@ -100,7 +105,7 @@ func TestARequestGoesOverTheOtherAddressWhenOneIsSilent(t *testing.T) {
 	if got := c.Paths(); got[0].Up || got[0].Error == "" || !got[1].Up || got[1].LastContactS == nil {
 		t.Errorf("Paths() = %+v; want the second one to work", got)
 	}
-	if c.inOrder()[0] == dead {
-		t.Error("the silent address is asked first again")
+	if c.preferredPaths()[0] == dead {
+		t.Error("the dead address is still the preferred path")
 	}
 }

@@ -89,10 +89,10 @@ func (c *Client) startWatch(ctx context.Context, route *api.Route, request []byt
 			return nil, err
 		}
 	}
-	p := c.inOrder()[0]
-	response, err := p.post(ctx, p.followed, route, rand.Text(), request)
+	p := c.preferredPaths()[0]
+	response, err := p.post(ctx, p.longLived, route, rand.Text(), request)
 	if err != nil {
-		return nil, c.unreached(route, err)
+		return nil, c.connectionError(route, err)
 	}
 	if response.StatusCode == http.StatusOK {
 		return response, nil
@@ -100,7 +100,7 @@ func (c *Client) startWatch(ctx context.Context, route *api.Route, request []byt
 	defer response.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxBody))
 	if err != nil {
-		return nil, c.unreached(route, err)
+		return nil, c.connectionError(route, err)
 	}
-	return nil, c.refused(route, answer{status: response.StatusCode, text: response.Status, body: text})
+	return nil, c.responseError(route, answer{status: response.StatusCode, text: response.Status, body: text})
 }

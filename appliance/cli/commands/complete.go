@@ -11,8 +11,8 @@ import (
 	"bumpless/appliance/api"
 )
 
-// completeWait limits the daemon request of a tab completion, because the user is waiting.
-const completeWait = 2 * time.Second
+// completeTimeout limits the daemon request of a tab completion, because the user is waiting.
+const completeTimeout = 2 * time.Second
 
 // Complete returns a completion function that offers names from the daemon's status. each has one function for each
 // positional argument.
@@ -29,7 +29,7 @@ func (v *Verbs) Complete(each ...func(api.Status) []string) cobra.CompletionFunc
 		if ctx == nil {
 			ctx = context.Background()
 		}
-		ctx, cancel := context.WithTimeout(ctx, completeWait)
+		ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 		defer cancel()
 		s, err := api.GetStatus.Call(ctx, b, api.Nothing{})
 		if err != nil {

@@ -37,7 +37,7 @@ func (v *Verbs) showConfigCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
 		Short: "print the configuration as a site file",
-		Args:  NothingMore,
+		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			config, err := v.Config(c.Context())
 			if err != nil {
@@ -52,8 +52,9 @@ func (v *Verbs) configHistoryCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "history",
 		Short: "list who changed the configuration, and when",
-		Long:  "The cluster keeps up to 64 revisions. `config rollback REVISION --dry-run` shows how one differs from the newest.",
-		Args:  NothingMore,
+		Long: "The cluster keeps up to 64 revisions. `config rollback REVISION --dry-run` shows how one differs " +
+			"from the newest.",
+		Args: NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, conn api.Conn) error {
 				list, err := api.GetConfigHistory.Call(ctx, conn, api.Nothing{})
@@ -64,7 +65,9 @@ func (v *Verbs) configHistoryCommand() *cobra.Command {
 				for _, r := range list {
 					at := time.UnixMilli(r.AtMs).UTC().Format(time.RFC3339)
 					user := r.By.Name + " (" + r.By.Role + ")"
-					rows = append(rows, []string{strconv.Itoa(r.Revision), at, user, r.Summary, strings.Join(strings.Fields(r.Comment), " ")})
+					rows = append(rows,
+						[]string{strconv.Itoa(r.Revision), at, user, r.Summary,
+							strings.Join(strings.Fields(r.Comment), " ")})
 				}
 				return v.Answer("config", "history", list, func() { output.Table(v.Screen, rows) })
 			})
@@ -86,9 +89,13 @@ func (v *Verbs) rollbackConfigCommand() *cobra.Command {
 					return Misuse("config rollback: REVISION is %q; want a number of 1 or more", args[0])
 				}
 			}
-			return v.ChangeConfig(c.Context(), f, nil, func(ctx context.Context, conn api.Conn, o api.ConfigOptions) (api.ConfigResult, error) {
-				return api.RollbackConfig.Call(ctx, conn, api.RollbackConfigRequest{Revision: revision, ConfigOptions: o})
-			})
+			return v.ChangeConfig(c.Context(), f, nil,
+				func(ctx context.Context, conn api.Conn, o api.ConfigOptions) (api.ConfigResult, error) {
+					return api.RollbackConfig.Call(ctx, conn, api.RollbackConfigRequest{
+						Revision:      revision,
+						ConfigOptions: o,
+					})
+				})
 		},
 	}
 	f.Add(c)
@@ -126,7 +133,9 @@ func (v *Verbs) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(co
 		return err
 	}
 	if len(result.Changes) == 0 {
-		return v.Answer("config", "result", result, func() { v.Screen.Printf("no change; revision %d is in force\n", result.Revision) })
+		return v.Answer("config", "result", result, func() {
+			v.Screen.Printf("no change; revision %d is in force\n", result.Revision)
+		})
 	}
 	if !v.JSON {
 		for _, change := range result.Changes {
@@ -137,7 +146,9 @@ func (v *Verbs) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(co
 		}
 	}
 	if f.DryRun {
-		return v.Answer("config", "result", result, func() { v.Screen.Printf("dry run; revision %d stays in force\n", result.Revision) })
+		return v.Answer("config", "result", result, func() {
+			v.Screen.Printf("dry run; revision %d stays in force\n", result.Revision)
+		})
 	}
 	if v.Ask != nil && !v.JSON && !f.Yes {
 		answer, err := v.Ask(ctx, "Apply these changes? [y/N] ")
@@ -157,5 +168,7 @@ func (v *Verbs) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(co
 	if err := submit(f.ConfigOptions); err != nil {
 		return err
 	}
-	return v.Answer("config", "result", result, func() { v.Screen.Printf("revision %d is in force\n", result.Revision) })
+	return v.Answer("config", "result", result, func() {
+		v.Screen.Printf("revision %d is in force\n", result.Revision)
+	})
 }

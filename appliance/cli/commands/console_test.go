@@ -13,7 +13,8 @@ func TestTheSerialConsoleSendsRequestsAsItsUser(t *testing.T) {
 		role, line, asked string
 		status            int
 	}{
-		{api.Operator, "guest resize main1 --vcpus 2", `guest/resize OPERATOR{"guest":"main1","size":{"vcpus":2}}`, Done},
+		{api.Operator, "guest resize main1 --vcpus 2", `guest/resize OPERATOR{"guest":"main1","size":{"vcpus":2}}`,
+			Done},
 		{api.Operator, "console main1", `console OPERATOR{"guest":"main1","no_follow":true}`, Done},
 		{api.Engineer, "guest use-replica main1", `guest/use-replica ENGINEER{"guest":"main1"}`, Done},
 		{api.SecurityAdmin, "pki revoke 1f --reason stolen", `revoke SECADM{"serial":"1f","reason":"stolen"}`, Done},
@@ -28,7 +29,8 @@ func TestTheSerialConsoleSendsRequestsAsItsUser(t *testing.T) {
 		f, out := &apitest.Daemon{}, &strings.Builder{}
 		status := Run(t.Context(), f.Mux().As(api.Caller{Name: "olga", Role: tt.role}), out, strings.Fields(tt.line))
 		if status != tt.status || f.Last() != tt.asked {
-			t.Errorf("%s as %s = status %d, asked %q: %s; want %d, %q", tt.line, tt.role, status, f.Last(), out, tt.status, tt.asked)
+			t.Errorf("%s as %s = status %d, asked %q: %s; want %d, %q", tt.line, tt.role, status, f.Last(), out,
+				tt.status, tt.asked)
 		}
 	}
 }

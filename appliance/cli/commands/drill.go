@@ -12,8 +12,15 @@ import (
 )
 
 func (v *Verbs) drillCommand() *cobra.Command {
-	c := &cobra.Command{Use: "drill", Short: "test the running site by injecting a fault, and keep a signed record", Args: cobra.ArbitraryArgs, RunE: v.Family,
-		Long: "A drill is refused unless the site is fully redundant and each guest's partner is publishing.\n`--dry-run` shows the steps and the limits. Drills that stop guests need the role ENGINEER.\n\nOn the command line, `drill verify --ca FILE --html PAGE FILE..` checks exported records offline."}
+	c := &cobra.Command{
+		Use:   "drill",
+		Short: "test the running site by injecting a fault, and keep a signed record",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  v.Family,
+		Long: "A drill is refused unless the site is fully redundant and each guest's partner is publishing.\n" +
+			"`--dry-run` shows the steps and the limits. Drills that stop guests need the role ENGINEER.\n" +
+			"\nOn the command line, `drill verify --ca FILE --html PAGE FILE..` checks exported records offline.",
+	}
 	for _, k := range []struct {
 		use, about string
 		names      func(api.Status) []string
@@ -32,18 +39,24 @@ func (v *Verbs) drillCommand() *cobra.Command {
 
 // approveCommand returns `drill approve`, for sites that require a second user to approve each drill.
 func (v *Verbs) approveCommand() *cobra.Command {
-	var o OrderFlags
+	var o RequestFlags
 	var r api.ApproveRequest
-	c := &cobra.Command{Use: "approve ID", Short: "approve another user's drill (required if drill_approval_s is set)", Args: AtMost("ID")}
+	c := &cobra.Command{
+		Use:   "approve ID",
+		Short: "approve another user's drill (required if drill_approval_s is set)",
+		Args:  AtMost("ID"),
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return Misuse("drill approve: ID is missing; `%sdrill` prints it for the requester, and `%sstatus` shows it on the same host", v.Prefix, v.Prefix)
+			return Misuse("drill approve: ID is missing; `%sdrill` prints it for the requester, "+
+				"and `%sstatus` shows it on the same host", v.Prefix, v.Prefix)
 		}
 		r.ID, r.DryRun = args[0], o.DryRun
-		return v.Order(c.Context(), "drill", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-			a, err := api.ApproveDrill.Call(ctx, b, r)
-			return a, api.ProgressRequest{}, err
-		})
+		return v.Send(c.Context(), "drill", o,
+			func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+				a, err := api.ApproveDrill.Call(ctx, b, r)
+				return a, api.ProgressRequest{}, err
+			})
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show which drill would start, but do not approve it")
 	return c
@@ -56,15 +69,17 @@ func (v *Verbs) drillKind(use, about string, names func(api.Status) []string) *c
 	_, _ = fmt.Sscan(use, &r.Kind, &target) // use always has two words
 	c.Args = AtMost(target)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := v.Need(c, args, Argument{target, names}); err != nil {
+		if err := v.RequireArgs(c, args, Argument{target, names}); err != nil {
 			return err
 		}
 		r.Target = args[0]
 		return v.drill(c.Context(), r)
 	}
-	c.Flags().StringVar(&r.Reason, "reason", "", fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))
+	c.Flags().StringVar(&r.Reason, "reason", "",
+		fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, but change nothing")
-	c.Flags().BoolVar(&r.Force, "force", false, "run the drill even if it stops a guest that has no partner (role ENGINEER)")
+	c.Flags().BoolVar(&r.Force, "force", false,
+		"run the drill even if it stops a guest that has no partner (role ENGINEER)")
 	return c
 }
 
@@ -76,11 +91,11 @@ func (v *Verbs) drill(ctx context.Context, r api.DrillRequest) error {
 	}
 	began := v.Screen.Now()
 	var last api.DrillLine
-	var told error
+	var printErr error
 	err = r.Endpoint().Call(ctx, b, r, func(l api.DrillLine) {
 		last = l
 		if v.JSON {
-			told = errors.Join(told, v.Screen.Emit("drill", "progress", l))
+			printErr = errors.Join(printErr, v.Screen.Emit("drill", "progress", l))
 			return
 		}
 		v.Screen.Printf("%7.1f s  %s\n", v.Screen.Now().Sub(began).Seconds(), l.Text)
@@ -88,8 +103,8 @@ func (v *Verbs) drill(ctx context.Context, r api.DrillRequest) error {
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("stopped following; the drill continues, see `%srecords`", v.Prefix)
-	case err != nil || told != nil:
-		return errors.Join(err, told)
+	case err != nil || printErr != nil:
+		return errors.Join(err, printErr)
 	case last.Outcome != "passed" && last.Outcome != "planned":
 		return &Ended{Failed}
 	}

@@ -11,8 +11,12 @@ import (
 )
 
 func (v *Verbs) fenceCommand() *cobra.Command {
-	c := &cobra.Command{Use: "fence", Short: "read each host's fence device: its power state, and whether it is usable", Args: NothingMore,
-		Long: "A fence device (a BMC or a power strip) proves that an unreachable host is off. Its guests then\nfail over immediately, without the failover delay. The host that answers this command reads\nthe devices.",
+	c := &cobra.Command{
+		Use:   "fence",
+		Short: "read each host's fence device: its power state, and whether it is usable",
+		Args:  NoArgs,
+		Long: "A fence device (a BMC or a power strip) proves that an unreachable host is off. Its guests then\n" +
+			"fail over immediately, without the failover delay. The host that answers this command reads\nthe devices.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				list, err := api.ListFences.Call(ctx, b, api.Nothing{})
@@ -21,19 +25,25 @@ func (v *Verbs) fenceCommand() *cobra.Command {
 				}
 				return v.Answer("fence", "fences", list, func() { output.PrintFences(v.Screen, list) })
 			})
-		}}
+		},
+	}
 	c.Flags().Bool("status", true, "read every device (currently the only action)")
 	return c
 }
 
 func (v *Verbs) confirmOffCommand() *cobra.Command {
-	var o OrderFlags
+	var o RequestFlags
 	var yes bool
-	c := &cobra.Command{Use: "confirm-off HOST", Short: "confirm that an unreachable host is powered off, so that its guests fail over", Args: AtMost("HOST"),
-		Long:              "Use it for guests that keep running on an isolated host, if no fence device can prove that the\nhost is off. Check the host on site first: if it is still running, its guests will run twice.\nNeeds the role ENGINEER.",
+	c := &cobra.Command{
+		Use:   "confirm-off HOST",
+		Short: "confirm that an unreachable host is powered off, so that its guests fail over",
+		Args:  AtMost("HOST"),
+		Long: "Use it for guests that keep running on an isolated host, if no fence device can prove " +
+			"that the\nhost is off. Check the host on site first: if it is still running, " +
+			"its guests will run twice.\nNeeds the role ENGINEER.",
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AServer); err != nil {
+			if err := v.RequireArgs(c, args, AServer); err != nil {
 				return err
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
@@ -42,11 +52,13 @@ func (v *Verbs) confirmOffCommand() *cobra.Command {
 					return err
 				}
 			}
-			return v.Order(c.Context(), "confirm-off", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := api.ConfirmOff.Call(ctx, b, r)
-				return a, api.ProgressRequest{}, err
-			})
-		}}
+			return v.Send(c.Context(), "confirm-off", o,
+				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+					a, err := api.ConfirmOff.Call(ctx, b, r)
+					return a, api.ProgressRequest{}, err
+				})
+		},
+	}
 	o.Add(c, false)
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation; you have checked that the host is off")
 	return c
@@ -58,8 +70,10 @@ func (v *Verbs) confirm(ctx context.Context, r api.HostRequest) error {
 		return Misuse("confirm-off needs confirmation: pass --yes once you have seen that host %s is off", r.Host)
 	}
 	r.DryRun = true
-	question := fmt.Sprintf("If the host is still running, these guests will run twice. Have you seen that host %s is off?", r.Host)
-	return v.askBack(ctx, "confirm-off", question, r.Host, func(ctx context.Context, b api.Conn) (api.Accepted, error) {
-		return api.ConfirmOff.Call(ctx, b, r)
-	})
+	question := fmt.Sprintf("If the host is still running, these guests will run twice. "+
+		"Have you seen that host %s is off?", r.Host)
+	return v.confirmByName(ctx, "confirm-off", question, r.Host,
+		func(ctx context.Context, b api.Conn) (api.Accepted, error) {
+			return api.ConfirmOff.Call(ctx, b, r)
+		})
 }

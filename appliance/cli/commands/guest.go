@@ -9,7 +9,12 @@ import (
 )
 
 func (v *Verbs) guestCommand() *cobra.Command {
-	c := &cobra.Command{Use: "guest", Short: "show, resize or remove a guest, and manage snapshots of its disks", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{
+		Use:   "guest",
+		Short: "show, resize or remove a guest, and manage snapshots of its disks",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  v.Family,
+	}
 	list := v.guestsCommand()
 	list.Use, list.Short = "list", "list the guests, like `"+v.Prefix+"guests`"
 	c.AddCommand(list, v.exportGuestCommand(), v.resizeGuestCommand(), v.removeGuestCommand(), v.useReplicaCommand())
@@ -18,9 +23,13 @@ func (v *Verbs) guestCommand() *cobra.Command {
 }
 
 func (v *Verbs) exportGuestCommand() *cobra.Command {
-	return &cobra.Command{Use: "export GUEST", Short: "print a guest's definition", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
+	return &cobra.Command{
+		Use:               "export GUEST",
+		Short:             "print a guest's definition",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest); err != nil {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
@@ -30,49 +39,76 @@ func (v *Verbs) exportGuestCommand() *cobra.Command {
 				}
 				return v.Answer("guest", "definition", d, func() { v.Screen.Print(d.Text) })
 			})
-		}}
+		},
+	}
 }
 
 func (v *Verbs) removeGuestCommand() *cobra.Command {
-	var o OrderFlags
-	c := &cobra.Command{Use: "remove GUEST", Short: "remove a stopped guest from the site; its disks are kept", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
+	var o RequestFlags
+	c := &cobra.Command{
+		Use:               "remove GUEST",
+		Short:             "remove a stopped guest from the site; its disks are kept",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest); err != nil {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
-			return Submit(c.Context(), v, "guest", api.RemoveGuest, api.GuestActionRequest{Guest: args[0], DryRun: o.DryRun})
-		}}
+			return Submit(c.Context(), v, "guest", api.RemoveGuest, api.GuestActionRequest{
+				Guest:  args[0],
+				DryRun: o.DryRun,
+			})
+		},
+	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	return c
 }
 
 func (v *Verbs) useReplicaCommand() *cobra.Command {
-	var o OrderFlags
-	c := &cobra.Command{Use: "use-replica GUEST", Short: "start a guest from an outdated disk replica after its host is lost", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
-		Long: "Everything that the guest wrote since the replica was last in sync is lost. `bumpless explain GUEST`\nshows the age of the replica. Needs the role ENGINEER.",
+	var o RequestFlags
+	c := &cobra.Command{
+		Use:               "use-replica GUEST",
+		Short:             "start a guest from an outdated disk replica after its host is lost",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
+		Long: "Everything that the guest wrote since the replica was last in sync is lost. " +
+			"`bumpless explain GUEST`\nshows the age of the replica. Needs the role ENGINEER.",
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest); err != nil {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
-			return Submit(c.Context(), v, "guest", api.UseReplica, api.GuestActionRequest{Guest: args[0], DryRun: o.DryRun})
-		}}
+			return Submit(c.Context(), v, "guest", api.UseReplica, api.GuestActionRequest{
+				Guest:  args[0],
+				DryRun: o.DryRun,
+			})
+		},
+	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show the age of the replica, but change nothing")
 	return c
 }
 
 func (v *Verbs) resizeGuestCommand() *cobra.Command {
-	var o OrderFlags
+	var o RequestFlags
 	var size api.GuestSize
-	c := &cobra.Command{Use: "resize GUEST", Short: "change a guest's memory, vCPUs or local disks at its next start", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
+	c := &cobra.Command{
+		Use:               "resize GUEST",
+		Short:             "change a guest's memory, vCPUs or local disks at its next start",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest); err != nil {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
 			if size.MemoryMiB == 0 && size.VCPUs == 0 && len(size.DisksMiB) == 0 {
 				return Misuse("guest resize: pass a size above 0 with --memory-mib, --vcpus or --disk-mib")
 			}
-			return Submit(c.Context(), v, "guest", api.ResizeGuest, api.ResizeRequest{Guest: args[0], Size: size, DryRun: o.DryRun})
-		}}
+			return Submit(c.Context(), v, "guest", api.ResizeGuest, api.ResizeRequest{
+				Guest:  args[0],
+				Size:   size,
+				DryRun: o.DryRun,
+			})
+		},
+	}
 	c.Flags().IntVar(&size.MemoryMiB, "memory-mib", 0, "new memory size, in `MiB`")
 	c.Flags().IntVar(&size.VCPUs, "vcpus", 0, "new `number` of vCPUs")
 	c.Flags().StringToIntVar(&size.DisksMiB, "disk-mib", nil, "grow a local disk to a new size: `PATH=MiB`")

@@ -14,30 +14,39 @@ import (
 	"bumpless/appliance/cli/terminal"
 )
 
-// answerWait is how long to keep printing the guest's output after piped input has ended.
-const answerWait = 2 * time.Second
+// trailingOutputTime is how long to keep printing the guest's output after piped input has ended.
+const trailingOutputTime = 2 * time.Second
 
 // leaveKey ends a session at a guest's console: Ctrl-], as in telnet and virsh.
 const leaveKey = 0x1d
 
-// forTerminals matches carriage returns and control sequences (ECMA-48, 5.4). They are removed from output that goes to
-// a file or a pipe.
-var forTerminals = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
+// terminalControls matches carriage returns and control sequences (ECMA-48, 5.4). They are removed from output that
+// goes to a file or a pipe.
+var terminalControls = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 
 func (v *Verbs) consoleCommand() *cobra.Command {
 	last := false
-	c := &cobra.Command{Use: "console GUEST", Short: "connect to a guest's serial console; Ctrl-] disconnects", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
-		Long: "It prints the guest's recent output first. What you type is sent to the guest. The connection\nstays open while the guest moves.",
+	c := &cobra.Command{
+		Use:               "console GUEST",
+		Short:             "connect to a guest's serial console; Ctrl-] disconnects",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
+		Long: "It prints the guest's recent output first. What you type is sent to the guest. " +
+			"The connection\nstays open while the guest moves.",
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest); err != nil {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
 			b, err := v.Open()
 			if err != nil {
 				return err
 			}
-			return v.talk(c.Context(), b, v.In, api.ConsoleRequest{Guest: args[0], NoFollow: last || v.In == nil})
-		}}
+			return v.attachConsole(c.Context(), b, v.In, api.ConsoleRequest{
+				Guest:    args[0],
+				NoFollow: last || v.In == nil,
+			})
+		},
+	}
 	c.Flags().BoolVar(&last, "no-follow", false, "print the recent output, 64 KiB at most, and exit")
 	if v.In == nil {
 		c.Short, c.Long = "print the recent output of a guest's serial line, 64 KiB at most", ""
@@ -45,8 +54,8 @@ func (v *Verbs) consoleCommand() *cobra.Command {
 	return c
 }
 
-// talk connects in and the screen to the guest's console until the user disconnects or the input ends.
-func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
+// attachConsole connects in and the screen to the guest's console until the user disconnects or the input ends.
+func (v *Verbs) attachConsole(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	typed, restore := terminal.Raw(in)
@@ -54,11 +63,11 @@ func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.Consol
 	failed := make(chan error, 1)
 	if !r.NoFollow {
 		go func() {
-			failed <- v.pass(ctx, b, in, r.Guest)
+			failed <- v.forwardInput(ctx, b, in, r.Guest)
 			if !typed { // piped input has ended; wait for the guest's response
 				select {
 				case <-ctx.Done():
-				case <-time.After(answerWait):
+				case <-time.After(trailingOutputTime):
 				}
 			}
 			leave()
@@ -73,7 +82,7 @@ func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.Consol
 		case typed:
 			_, _ = v.Screen.Out.Write(l.Text) // pass the guest's escape sequences to the terminal
 		default:
-			v.Screen.Print(forTerminals.ReplaceAllString(string(l.Text), ""))
+			v.Screen.Print(terminalControls.ReplaceAllString(string(l.Text), ""))
 		}
 	})
 	if ctx.Err() == nil {
@@ -87,8 +96,8 @@ func (v *Verbs) talk(ctx context.Context, b api.Conn, in io.Reader, r api.Consol
 	}
 }
 
-// pass sends in to the guest's console until it reads leaveKey or the end of the input.
-func (v *Verbs) pass(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
+// forwardInput sends in to the guest's console until it reads leaveKey or the end of the input.
+func (v *Verbs) forwardInput(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
 	buffer := make([]byte, 1024)
 	for ctx.Err() == nil {
 		n, err := in.Read(buffer)

@@ -18,13 +18,21 @@ import (
 )
 
 // healthStatus maps the worst health state to the exit status. An unknown state counts as a warning.
-var healthStatus = map[health.State]int{health.OK: Done, health.Unknown: Warned, health.Degraded: Warned, health.Failing: Failed}
+var healthStatus = map[health.State]int{
+	health.OK:       Done,
+	health.Unknown:  Warned,
+	health.Degraded: Warned,
+	health.Failing:  Failed,
+}
 
 func (v *Verbs) healthCommand() *cobra.Command {
 	var all, local bool
 	root := ""
-	c := &cobra.Command{Use: "health [HOST]", Short: "show the hardware health of the hosts", Args: AtMost("HOST"),
-Long: `failing:  the hardware is damaged; move the host's guests away.
+	c := &cobra.Command{
+		Use:   "health [HOST]",
+		Short: "show the hardware health of the hosts",
+		Args:  AtMost("HOST"),
+		Long: `failing:  the hardware is damaged; move the host's guests away.
 degraded: the host still works, but with less redundancy or less accurate time.
 unknown:  a sensor or the host does not answer.
 ` + "`" + v.Prefix + "help thresholds` lists the thresholds." + `
@@ -41,9 +49,10 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 					_, err := os.Stat(filepath.Join("/", root, name))
 					return err == nil
 				}) {
-					return Misuse("health: %s contains none of sys, proc and dev: pass the folder that they were copied to with --root FOLDER", root)
+					return Misuse("health: %s contains none of sys, proc and dev: "+
+						"pass the folder that they were copied to with --root FOLDER", root)
 				}
-				return v.showHealth([]api.HostHealth{lookHere(c.Context(), root)}, all, true)
+				return v.showHealth([]api.HostHealth{localHealth(c.Context(), root)}, all, true)
 			}
 			var list []api.HostHealth
 			err := v.Call(c.Context(), func(ctx context.Context, b api.Conn) (err error) {
@@ -51,23 +60,26 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 				return err
 			})
 			if err != nil {
-				if status, _ := verdict(err); status == Failed && v.Machine {
+				if status, _ := classifyError(err); status == Failed && v.Machine {
 					return fmt.Errorf("%w; `bumpless health --local` checks this machine without a daemon", err)
 				}
 				return err
 			}
 			return v.showHealth(list, all, r.Host != "")
-		}}
+		},
+	}
 	c.Flags().BoolVar(&all, "all", false, "also show healthy values")
 	if v.Machine {
-		c.Flags().BoolVar(&local, "local", false, "read this machine's sensors now; needs no daemon and no configuration")
-		c.Flags().StringVar(&root, "root", "", "like --local, but read a copy of a machine's /sys, /proc and /dev in this `folder`")
+		c.Flags().BoolVar(&local, "local", false,
+			"read this machine's sensors now; needs no daemon and no configuration")
+		c.Flags().StringVar(&root, "root", "",
+			"like --local, but read a copy of a machine's /sys, /proc and /dev in this `folder`")
 	}
 	return c
 }
 
-// lookHere reads this machine's sensors, or the copied files under root if root is set.
-func lookHere(ctx context.Context, root string) api.HostHealth {
+// localHealth reads this machine's sensors, or the copied files under root if root is set.
+func localHealth(ctx context.Context, root string) api.HostHealth {
 	name, err := os.Hostname()
 	if root != "" || err != nil {
 		name = cmp.Or(root, "this machine")

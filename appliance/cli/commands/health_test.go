@@ -11,14 +11,43 @@ import (
 	"bumpless/watchdog/health"
 )
 
-func TestHealthLooksAsWrittenDown(t *testing.T) {
+func TestHealthMatchesGolden(t *testing.T) {
 	since := time.Now().Add(-12 * time.Second)
 	f := &apitest.Daemon{Hosts: []api.HostHealth{
 		{Host: "host-a", AgeS: 3.6, Report: health.Report{State: health.Failing,
-			Findings: []health.Finding{{Source: "nvme", Component: "nvme0", State: health.Failing, Rule: "nvme_damage", Summary: "it can only be read", DisplayValue: "it can only be read", Since: since, Remedy: "exchange it"},
-				{Source: "hwmon", Component: "CPU", State: health.Degraded, Rule: "temperature", Summary: "temperature of 85 C or more", DisplayValue: "91 C", Since: since}},
-			Healthy: []health.Finding{{Source: "hwmon", Component: "fan1", State: health.OK, Rule: "fan", DisplayValue: "fine"}},
-			Sources: []health.SourceStatus{{Name: "nvme", TookMs: 0.5}, {Name: "hwmon", TookMs: 2}, {Name: "ptp", Absent: "not present here: no ptp4l runs"}}}},
+			Findings: []health.Finding{
+				{
+					Source:       "nvme",
+					Component:    "nvme0",
+					State:        health.Failing,
+					Rule:         "nvme_damage",
+					Summary:      "it can only be read",
+					DisplayValue: "it can only be read",
+					Since:        since,
+					Remedy:       "exchange it",
+				},
+				{
+					Source:       "hwmon",
+					Component:    "CPU",
+					State:        health.Degraded,
+					Rule:         "temperature",
+					Summary:      "temperature of 85 C or more",
+					DisplayValue: "91 C",
+					Since:        since,
+				},
+			},
+			Healthy: []health.Finding{{
+				Source:       "hwmon",
+				Component:    "fan1",
+				State:        health.OK,
+				Rule:         "fan",
+				DisplayValue: "fine",
+			}},
+			Sources: []health.SourceStatus{
+				{Name: "nvme", TookMs: 0.5},
+				{Name: "hwmon", TookMs: 2},
+				{Name: "ptp", Absent: "not present here: no ptp4l runs"},
+			}}},
 		{Host: "host-b", Report: health.Report{State: health.Unknown}, Reason: "no answer"},
 	}}
 	text := ""
@@ -35,6 +64,6 @@ func TestHealthLooksAsWrittenDown(t *testing.T) {
 	}
 	apitest.Golden(t, "health.txt", text)
 	if _, _, status := enterLine(f, "health", "--local"); status != Misused {
-		t.Errorf("--local at the serial console = status %d; want it unknown there", status)
+		t.Errorf("--local at the serial console = status %d; want a usage error", status)
 	}
 }

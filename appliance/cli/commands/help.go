@@ -20,7 +20,9 @@ func topicNames() (list []string) {
 }
 
 func (v *Verbs) helpCommand(root *cobra.Command) *cobra.Command {
-	return &cobra.Command{Use: "help [TOPIC]", Short: "show help for a command or a topic",
+	return &cobra.Command{
+		Use:   "help [TOPIC]",
+		Short: "show help for a command or a topic",
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			list := topicNames()
 			for _, c := range root.Commands() {
@@ -39,13 +41,14 @@ func (v *Verbs) helpCommand(root *cobra.Command) *cobra.Command {
 			}
 			c, rest, err := root.Find(args)
 			if err == nil && c != root && c.HasSubCommands() && len(rest) > 0 {
-				return unknown(c, rest[0], v.Prefix)
+				return unknownCommand(c, rest[0], v.Prefix)
 			}
 			if err != nil || c == root || len(rest) > 0 {
-				return unknown(root, strings.Join(args, " "), v.Prefix)
+				return unknownCommand(root, strings.Join(args, " "), v.Prefix)
 			}
 			return v.page(v.help(c))
-		}}
+		},
+	}
 }
 
 // page prints a help text.
@@ -91,13 +94,15 @@ func (v *Verbs) overview(root *cobra.Command) string {
 			}
 		}
 		if g == Tools && v.Prefix == "" { // only the serial console has `exit`
-			lines += fmt.Sprintf("  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "show help for a command or a topic", "exit", "end the session; so does Ctrl-D")
+			lines += fmt.Sprintf("  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "show help for a command or a topic",
+				"exit", "end the session; so does Ctrl-D")
 		}
 		if lines != "" {
 			fmt.Fprintf(&text, "%s:\n%s\n", g, lines)
 		}
 	}
-	fmt.Fprintf(&text, "Run `%shelp COMMAND` for details. Other help topics: %s\n", v.Prefix, strings.Join(topicNames(), ", "))
+	fmt.Fprintf(&text, "Run `%shelp COMMAND` for details. Other help topics: %s\n", v.Prefix,
+		strings.Join(topicNames(), ", "))
 	return text.String()
 }
 

@@ -15,40 +15,55 @@ import (
 type imageEndpoint = api.Watch[api.ImageRequest, api.ImageLine]
 
 func (v *Verbs) imageCommand() *cobra.Command {
-	c := &cobra.Command{Use: "image", Short: "manage the disk images from which guests' disks are created", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{
+		Use:   "image",
+		Short: "manage the disk images from which guests' disks are created",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  v.Family,
+	}
 	c.AddCommand(v.listImagesCommand(),
-		v.changeImageCommand("copy", api.CopyImage, "copy an image to the servers that lack it; resumes an interrupted copy"),
+		v.changeImageCommand("copy", api.CopyImage,
+			"copy an image to the servers that lack it; resumes an interrupted copy"),
 		v.changeImageCommand("verify", api.VerifyImage, "check an image's hash on every server"),
-		v.changeImageCommand("remove", api.RemoveImage, "delete an image on every server; disks created from it are kept"))
+		v.changeImageCommand("remove", api.RemoveImage,
+			"delete an image on every server; disks created from it are kept"))
 	return c
 }
 
 func (v *Verbs) listImagesCommand() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "list the images and the servers that have them", Args: NothingMore,
+	return &cobra.Command{
+		Use:   "list",
+		Short: "list the images and the servers that have them",
+		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			b, err := v.Open()
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), CallWait)
+			ctx, cancel := context.WithTimeout(c.Context(), CallTimeout)
 			defer cancel()
 			list, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
 			if err != nil {
 				return err
 			}
 			return v.Answer("image", "images", list, func() { output.PrintImages(v.Screen, list) })
-		}}
+		},
+	}
 }
 
 func (v *Verbs) changeImageCommand(use string, change imageEndpoint, short string) *cobra.Command {
 	dryRun := false
-	c := &cobra.Command{Use: use + " IMAGE", Short: short, Args: AtMost("IMAGE"),
+	c := &cobra.Command{
+		Use:   use + " IMAGE",
+		Short: short,
+		Args:  AtMost("IMAGE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return Misuse("image %s: IMAGE is missing; see `%simage list`", use, v.Prefix)
 			}
 			return v.FollowImage(c.Context(), change, api.ImageRequest{Image: args[0], DryRun: dryRun})
-		}}
+		},
+	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the affected servers, but change nothing")
 	return c
 }
@@ -80,6 +95,7 @@ func (v *Verbs) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageReq
 // ShowTransfer updates the progress line of a file transfer.
 func (v *Verbs) ShowTransfer(what, host string, bytes, total int64) {
 	if !v.JSON {
-		v.Screen.Live(what+host, strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))
+		v.Screen.Live(what+host,
+			strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))
 	}
 }

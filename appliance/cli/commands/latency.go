@@ -16,8 +16,12 @@ import (
 func (v *Verbs) latencyCommand() *cobra.Command {
 	seconds, local := 10, false
 	var cpus []int
-	c := &cobra.Command{Use: "latency HOST", Short: "measure the wake-up latency of a host's CPUs, like cyclictest", Args: AtMost("HOST"),
-		Long: "It measures the guests' CPUs (guest_cpus), or all CPUs if none are reserved for guests. Guests\nkeep running. An hour under load gives a more reliable result than a minute.\n\n" +
+	c := &cobra.Command{
+		Use:   "latency HOST",
+		Short: "measure the wake-up latency of a host's CPUs, like cyclictest",
+		Args:  AtMost("HOST"),
+		Long: "It measures the guests' CPUs (guest_cpus), or all CPUs if none are reserved for guests. Guests\n" +
+			"keep running. An hour under load gives a more reliable result than a minute.\n\n" +
 			"Exit status: 0 ok; 1 the measurement failed; 4 the latency exceeds what protection vendors allow.",
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -25,9 +29,9 @@ func (v *Verbs) latencyCommand() *cobra.Command {
 				return Misuse("latency: --seconds %d, want 1 to %d", seconds, api.MaxLatencySeconds)
 			}
 			if local {
-				return v.latencyHere(c.Context(), cpus, time.Duration(seconds)*time.Second)
+				return v.localLatency(c.Context(), cpus, time.Duration(seconds)*time.Second)
 			}
-			if err := v.Need(c, args, AServer); err != nil {
+			if err := v.RequireArgs(c, args, AServer); err != nil {
 				return err
 			}
 			client, err := v.Open()
@@ -35,16 +39,18 @@ func (v *Verbs) latencyCommand() *cobra.Command {
 				return err
 			}
 			var list []latency.CPU
-			err = api.MeasureLatency.Call(c.Context(), client, api.LatencyRequest{Host: args[0], Seconds: seconds}, func(l api.LatencyLine) {
-				if list = l.CPUs; !l.Final && !v.JSON {
-					v.Screen.Printf("measuring %s for %d s\n", args[0], seconds)
-				}
-			})
+			err = api.MeasureLatency.Call(c.Context(), client, api.LatencyRequest{Host: args[0], Seconds: seconds},
+				func(l api.LatencyLine) {
+					if list = l.CPUs; !l.Final && !v.JSON {
+						v.Screen.Printf("measuring %s for %d s\n", args[0], seconds)
+					}
+				})
 			if err != nil {
 				return err
 			}
 			return v.showLatency(list)
-		}}
+		},
+	}
 	c.Flags().IntVar(&seconds, "seconds", seconds, "duration of the measurement")
 	if v.Machine {
 		c.Flags().BoolVar(&local, "local", false, "measure this machine, without a daemon; needs root")
@@ -53,8 +59,8 @@ func (v *Verbs) latencyCommand() *cobra.Command {
 	return c
 }
 
-// latencyHere measures the given CPUs of this machine, or all of them if cpus is empty.
-func (v *Verbs) latencyHere(ctx context.Context, cpus []int, long time.Duration) error {
+// localLatency measures the given CPUs of this machine, or all of them if cpus is empty.
+func (v *Verbs) localLatency(ctx context.Context, cpus []int, long time.Duration) error {
 	if len(cpus) == 0 {
 		var usable unix.CPUSet
 		if err := unix.SchedGetaffinity(0, &usable); err != nil {

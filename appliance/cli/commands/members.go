@@ -10,11 +10,14 @@ import (
 
 // initCommand returns `init`, which bootstraps or recovers the cluster.
 func (v *Verbs) initCommand() *cobra.Command {
-	var o OrderFlags
+	var o RequestFlags
 	var r api.InitRequest
 	recovery := false
-	c := &cobra.Command{Use: "init", Short: "bootstrap the cluster on this host; needed once for a new site", Args: NothingMore,
-Long: `Start the daemon on all hosts first, then run this command on one of them. The other hosts
+	c := &cobra.Command{
+		Use:   "init",
+		Short: "bootstrap the cluster on this host; needed once for a new site",
+		Args:  NoArgs,
+		Long: `Start the daemon on all hosts first, then run this command on one of them. The other hosts
 join automatically. It is refused if another host already has the site's Raft log, runs guests,
 or does not answer.`,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -23,43 +26,63 @@ or does not answer.`,
 			if recovery {
 				e = api.Recover
 			}
-			return v.Order(c.Context(), "init", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := e.Call(ctx, b, r)
-				return a, api.ProgressRequest{}, err
-			})
-		}}
+			return v.Send(c.Context(), "init", o,
+				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+					a, err := e.Call(ctx, b, r)
+					return a, api.ProgressRequest{}, err
+				})
+		},
+	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the request, but change nothing")
-	c.Flags().StringSliceVar(&r.Absent, "absent", nil, "a `host` that does not answer and that you know is new or powered off; can be repeated")
-	c.Flags().BoolVar(&recovery, "recover", false, "continue from this host's Raft log after most hosts have permanently lost theirs (role ENGINEER)")
+	c.Flags().StringSliceVar(&r.Absent, "absent", nil,
+		"a `host` that does not answer and that you know is new or powered off; can be repeated")
+	c.Flags().BoolVar(&recovery, "recover", false,
+		"continue from this host's Raft log after most hosts have permanently lost theirs (role ENGINEER)")
 	return c
 }
 
 // hostCommand returns `host`, which changes the membership of the cluster.
 func (v *Verbs) hostCommand() *cobra.Command {
-	c := &cobra.Command{Use: "host", Short: "add, remove or replace a host of the site", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{
+		Use:   "host",
+		Short: "add, remove or replace a host of the site",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  v.Family,
+	}
 	c.AddCommand(
 		v.memberCommand("add", api.AddHost, "let a host join the cluster, for the first time or again",
-			"The configuration must already list the host. Give the host a certificate (`bumpless pki host`),\nrun `bumpless setup` on it, and then start its daemon."),
+			"The configuration must already list the host. Give the host a certificate (`bumpless pki host`),\n"+
+				"run `bumpless setup` on it, and then start its daemon."),
 		v.memberCommand("remove", api.RemoveHost, "remove a host's vote and lease until it is added again",
 			"Drain the host first. Also remove a witness that will be away for a long repair."),
 		v.memberCommand("replace", api.ReplaceHost, "retire a host's machine, so that a new machine can take its name",
-			"Switch the old machine off first. The new machine needs its own certificate (`bumpless pki host`)\nand `bumpless setup`. It joins the cluster when its daemon starts."))
+			"Switch the old machine off first. The new machine needs its own certificate (`bumpless pki host`)\n"+
+				"and `bumpless setup`. It joins the cluster when its daemon starts."))
 	return c
 }
 
-func (v *Verbs) memberCommand(name string, e api.Endpoint[api.MemberRequest, api.Accepted], short, long string) *cobra.Command {
-	var o OrderFlags
-	c := &cobra.Command{Use: name + " HOST", Short: short, Long: long, Args: AtMost("HOST"), ValidArgsFunction: v.Complete(hostNames),
+func (v *Verbs) memberCommand(
+	name string, e api.Endpoint[api.MemberRequest, api.Accepted], short, long string,
+) *cobra.Command {
+	var o RequestFlags
+	c := &cobra.Command{
+		Use:               name + " HOST",
+		Short:             short,
+		Long:              long,
+		Args:              AtMost("HOST"),
+		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
+			if err := v.RequireArgs(c, args, Argument{"HOST", hostNames}); err != nil {
 				return err
 			}
 			r := api.MemberRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
-			return v.Order(c.Context(), "host", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := e.Call(ctx, b, r)
-				return a, api.ProgressRequest{}, err
-			})
-		}}
+			return v.Send(c.Context(), "host", o,
+				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+					a, err := e.Call(ctx, b, r)
+					return a, api.ProgressRequest{}, err
+				})
+		},
+	}
 	o.Add(c, false)
 	return c
 }

@@ -16,9 +16,12 @@ func (v *Verbs) pkiCommand() *cobra.Command {
 
 // RevokeCommand returns `pki revoke ARGUMENT`. identify converts the argument to a request with a serial number.
 func (v *Verbs) RevokeCommand(argument string, identify func(string) (api.RevokeRequest, error)) *cobra.Command {
-	var o OrderFlags
+	var o RequestFlags
 	var force bool
-	c := &cobra.Command{Use: "revoke " + argument, Short: "revoke a certificate on every host, for example after its key was stolen", Args: AtMost(argument),
+	c := &cobra.Command{
+		Use:   "revoke " + argument,
+		Short: "revoke a certificate on every host, for example after its key was stolen",
+		Args:  AtMost(argument),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return Misuse("pki revoke: %s is missing; run `%s%s`", argument, v.Prefix, usage(c))
@@ -29,7 +32,8 @@ func (v *Verbs) RevokeCommand(argument string, identify func(string) (api.Revoke
 			}
 			r.Reason, r.Force, r.DryRun = o.Reason, force, o.DryRun
 			return Submit(c.Context(), v, "pki", api.Revoke, r)
-		}}
+		},
+	}
 	o.Add(c, false)
 	c.Flags().BoolVar(&force, "force", false, "revoke it even if a host is using it; that host loses its guests")
 	return c

@@ -12,9 +12,9 @@ import (
 	"bumpless/appliance/api"
 )
 
-// shutDownWithin is the default time for a guest to shut down before it is killed. A Windows server that installs
-// updates takes longer and needs --timeout.
-const shutDownWithin = 3 * time.Minute
+// defaultShutdownTimeout is the default time for a guest to shut down before it is killed. A Windows server that
+// installs updates takes longer and needs --timeout.
+const defaultShutdownTimeout = 3 * time.Minute
 
 type powerEndpoint = api.Endpoint[api.PowerRequest, api.Accepted]
 
@@ -41,21 +41,23 @@ func (v *Verbs) unpauseCommand() *cobra.Command {
 // confirmPause asks the user to confirm a pause, because a paused protection seems present but cannot trip.
 func (v *Verbs) confirmPause(ctx context.Context, r api.PowerRequest) error {
 	if v.Ask == nil || v.JSON {
-		return Misuse("pause needs confirmation: pass --yes to stop guest %s from working until `%sunpause %s`", r.Guest, v.Prefix, r.Guest)
+		return Misuse("pause needs confirmation: pass --yes to stop guest %s from working until `%sunpause %s`",
+			r.Guest, v.Prefix, r.Guest)
 	}
 	r.DryRun = true
-	return v.askBack(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest, func(ctx context.Context, b api.Conn) (api.Accepted, error) {
-		return api.PauseGuest.Call(ctx, b, r)
-	})
+	return v.confirmByName(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest,
+		func(ctx context.Context, b api.Conn) (api.Accepted, error) {
+			return api.PauseGuest.Call(ctx, b, r)
+		})
 }
 
 func (v *Verbs) powerCommand(use, short string, to powerEndpoint) *cobra.Command {
-	var o OrderFlags
-	within, now, yes := shutDownWithin, false, false
+	var o RequestFlags
+	within, now, yes := defaultShutdownTimeout, false, false
 	ends := to == api.StopGuest || to == api.RestartGuest
 	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames)}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := v.Need(c, args, AGuest); err != nil {
+		if err := v.RequireArgs(c, args, AGuest); err != nil {
 			return err
 		}
 		r := api.PowerRequest{Guest: args[0], DryRun: o.DryRun}
@@ -75,14 +77,15 @@ func (v *Verbs) powerCommand(use, short string, to powerEndpoint) *cobra.Command
 		c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	}
 	if ends {
-		c.Flags().DurationVar(&within, "timeout", within, "time for the guest to shut down after its power button is pressed, at most 1h; then it is killed")
+		c.Flags().DurationVar(&within, "timeout", within,
+			"time for the guest to shut down after its power button is pressed, at most 1h; then it is killed")
 		c.Flags().BoolVar(&now, "now", false, "kill the guest immediately; unsaved data is lost")
 	}
 	return c
 }
 
 // power sends a power request and waits until the guest has reached the requested state.
-func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, to powerEndpoint, r api.PowerRequest) error {
+func (v *Verbs) power(ctx context.Context, command string, o RequestFlags, to powerEndpoint, r api.PowerRequest) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -91,10 +94,11 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, to powe
 	if err != nil {
 		return err
 	}
-	err = v.Order(ctx, command, OrderFlags{DryRun: o.DryRun}, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-		a, err := to.Call(ctx, b, r)
-		return a, api.ProgressRequest{}, err
-	})
+	err = v.Send(ctx, command, RequestFlags{DryRun: o.DryRun},
+		func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+			a, err := to.Call(ctx, b, r)
+			return a, api.ProgressRequest{}, err
+		})
 	if err != nil || o.DryRun || o.noWait {
 		return err
 	}
@@ -105,17 +109,19 @@ func (v *Verbs) power(ctx context.Context, command string, o OrderFlags, to powe
 			return errors.New("stopped waiting; the request is still being carried out")
 		}
 		if err == nil && now.StartError != "" {
-			return fmt.Errorf("guest %s does not start on %s, which keeps retrying: %s", now.Name, now.Owner, now.StartError)
+			return fmt.Errorf("guest %s does not start on %s, which keeps retrying: %s", now.Name, now.Owner,
+				now.StartError)
 		}
-		if err == nil && known && powered(to, before, now, host) {
+		if err == nil && known && powerReached(to, before, now, host) {
 			return v.Answer(command, "result", now, func() { v.Screen.Printf("guest %s %s\n", now.Name, place(now)) })
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(followWait):
+		case <-time.After(pollInterval):
 		}
 	}
-	return fmt.Errorf("not finished after %v; the request is still being carried out, and `%sexplain %s` shows what it waits for", limit, v.Prefix, r.Guest)
+	return fmt.Errorf("not finished after %v; the request is still being carried out, "+
+		"and `%sexplain %s` shows what it waits for", limit, v.Prefix, r.Guest)
 }
 
 // powerSlack is added to the wait for a power request. It covers the Raft commit, the guest's start, and the daemon's
@@ -132,9 +138,9 @@ func (v *Verbs) guest(ctx context.Context, b api.Conn, name string) (g api.Guest
 	return s.Guests[i], s.Host, true, nil
 }
 
-// powered reports whether a power request has taken effect. If the guest is on the answering host, it also checks the
-// state of the local instance.
-func powered(to powerEndpoint, before, now api.Guest, host string) bool {
+// powerReached reports whether a power request has taken effect. If the guest is on the answering host, it also checks
+// the state of the local instance.
+func powerReached(to powerEndpoint, before, now api.Guest, host string) bool {
 	runs := now.Owner != "" && !now.Paused && (now.Owner != host || now.LocalState == "running")
 	switch to {
 	case api.StopGuest:

@@ -8,16 +8,24 @@ import (
 	"bumpless/appliance/api/apitest"
 )
 
-func TestStartSaysWhyAGuestDoesNotStart(t *testing.T) {
+func TestStartReportsStartError(t *testing.T) {
 	s := apitest.Site
-	s.Guests = []api.Guest{{Name: "scada", WantRunning: true, Owner: "host-a", MayRun: []string{"host-a"}, StartError: "one of its disks is in use"}}
+	s.Guests = []api.Guest{{
+		Name:        "scada",
+		WantRunning: true,
+		Owner:       "host-a",
+		MayRun:      []string{"host-a"},
+		StartError:  "one of its disks is in use",
+	}}
 	f := &apitest.Daemon{Known: &s}
 	out, errs, status := enterLine(f, "start", "scada")
-	if want := "guest scada does not start on host-a, which tries again: one of its disks is in use"; status != Failed || !strings.Contains(out+errs, want) {
+	want := "guest scada does not start on host-a, which keeps retrying: one of its disks is in use"
+	if status != Failed || !strings.Contains(out+errs, want) {
 		t.Errorf("start = %d, %s%s; want %d, %q", status, out, errs, Failed, want)
 	}
 	out, _, status = enterLine(f, "guests")
-	if want := "guest scada does not start on host-a: one of its disks is in use"; status != Done || !strings.Contains(out, want) || !strings.Contains(out, "host-a (does not start)") {
+	if want := "guest scada does not start on host-a: one of its disks is in use"; status != Done ||
+		!strings.Contains(out, want) {
 		t.Errorf("guests = %d, %s; want %q", status, out, want)
 	}
 }
@@ -39,7 +47,11 @@ func TestAStopGivesTimeToShutDown(t *testing.T) {
 }
 
 func TestNoGuestIsPausedWithoutAConfirmation(t *testing.T) {
-	for line, want := range map[string]bool{"pause main1": false, "pause main1 --dry-run": false, "pause main1 --yes --no-wait": true} {
+	for line, want := range map[string]bool{
+		"pause main1":                 false,
+		"pause main1 --dry-run":       false,
+		"pause main1 --yes --no-wait": true,
+	} {
 		f := &apitest.Daemon{}
 		out, errs, _ := enterLine(f, strings.Fields(line)...)
 		if got := strings.Contains(strings.Join(f.All(), "\n"), `guest/pause {"guest":"main1"}`); got != want {

@@ -16,39 +16,55 @@ import (
 func (v *Verbs) recordsCommand() *cobra.Command {
 	newest := 20
 	list := func(c *cobra.Command, _ []string) error {
-		return v.withRecords(c.Context(), api.RecordsRequest{Limit: newest}, func(_ []audit.Envelope, list []audit.Record) error {
-			return v.Answer("records", "records", list, func() { output.PrintRecords(v.Screen, list) })
-		})
+		return v.withRecords(c.Context(), api.RecordsRequest{Limit: newest},
+			func(_ []audit.Envelope, list []audit.Record) error {
+				return v.Answer("records", "records", list, func() { output.PrintRecords(v.Screen, list) })
+			})
 	}
-	c := &cobra.Command{Use: "records", Short: "list the signed records of moves, drains, failovers and drills", Args: NothingMore, RunE: list}
+	c := &cobra.Command{
+		Use:   "records",
+		Short: "list the signed records of moves, drains, failovers and drills",
+		Args:  NoArgs,
+		RunE:  list,
+	}
 	c.Flags().IntVar(&newest, "limit", newest, "maximum number of records; 0 means as many as fit into one response")
 	c.AddCommand(
-		&cobra.Command{Use: "show [ID]", Short: "show a record; without ID, the newest record", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
-			return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {
-				if len(list) == 0 {
-					return &api.Refusal{Code: "not-found", Text: "there is no record yet"}
-				}
-				return v.Answer("records", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
-			})
-		}},
-		&cobra.Command{Use: "export [ID]", Short: "export a signed record for `drill verify`; without ID, all records", Args: AtMost("ID"), RunE: func(c *cobra.Command, args []string) error {
-			r := api.RecordsRequest{}
-			if len(args) == 1 {
-				r.ID = args[0]
-			}
-			return v.withRecords(c.Context(), r, func(list []audit.Envelope, _ []audit.Record) error {
-				for _, e := range list {
-					b, err := json.Marshal(e)
-					if err != nil {
-						return err
+		&cobra.Command{
+			Use:   "show [ID]",
+			Short: "show a record; without ID, the newest record",
+			Args:  AtMost("ID"),
+			RunE: func(c *cobra.Command, args []string) error {
+				return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {
+					if len(list) == 0 {
+						return &api.Refusal{Code: "not-found", Text: "there is no record yet"}
 					}
-					if _, err := fmt.Fprintf(v.Screen.Out, "%s\n", b); err != nil {
-						return fmt.Errorf("export records: %w", err)
-					}
+					return v.Answer("records", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
+				})
+			},
+		},
+		&cobra.Command{
+			Use:   "export [ID]",
+			Short: "export a signed record for `drill verify`; without ID, all records",
+			Args:  AtMost("ID"),
+			RunE: func(c *cobra.Command, args []string) error {
+				r := api.RecordsRequest{}
+				if len(args) == 1 {
+					r.ID = args[0]
 				}
-				return nil
-			})
-		}})
+				return v.withRecords(c.Context(), r, func(list []audit.Envelope, _ []audit.Record) error {
+					for _, e := range list {
+						b, err := json.Marshal(e)
+						if err != nil {
+							return err
+						}
+						if _, err := fmt.Fprintf(v.Screen.Out, "%s\n", b); err != nil {
+							return fmt.Errorf("export records: %w", err)
+						}
+					}
+					return nil
+				})
+			},
+		})
 	return c
 }
 
@@ -59,7 +75,9 @@ func oneRecord(args []string) api.RecordsRequest {
 	return api.RecordsRequest{Limit: 1}
 }
 
-func (v *Verbs) withRecords(ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error) error {
+func (v *Verbs) withRecords(
+	ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error,
+) error {
 	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
 		envelopes, err := api.ListRecords.Call(ctx, b, r)
 		if err != nil {
@@ -79,7 +97,10 @@ func (v *Verbs) withRecords(ctx context.Context, r api.RecordsRequest, do func([
 
 // noteCommand returns `drill note`, which appends a note to an audit record.
 func (v *Verbs) noteCommand() *cobra.Command {
-	return &cobra.Command{Use: "note ID TEXT", Short: "append a note to a record; the record itself stays unchanged", Args: cobra.ArbitraryArgs,
+	return &cobra.Command{
+		Use:   "note ID TEXT",
+		Short: "append a note to a record; the record itself stays unchanged",
+		Args:  cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
 				return Misuse("drill note: run `%sdrill note ID TEXT`; `%srecords` lists the IDs", v.Prefix, v.Prefix)
@@ -91,5 +112,6 @@ func (v *Verbs) noteCommand() *cobra.Command {
 				}
 				return v.Answer("drill", "accepted", a, func() { v.Screen.Printf("%s\n", a.Text) })
 			})
-		}}
+		},
+	}
 }

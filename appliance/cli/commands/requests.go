@@ -14,15 +14,16 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// OrderFlags holds the flags that are common to commands that change the site.
-type OrderFlags struct {
+// RequestFlags holds the flags that are common to commands that change the site.
+type RequestFlags struct {
 	Reason         string
 	DryRun, noWait bool
 }
 
 // Add declares the flags on c. If follows is true, the command prints progress and also gets --no-wait.
-func (o *OrderFlags) Add(c *cobra.Command, follows bool) {
-	c.Flags().StringVar(&o.Reason, "reason", "", fmt.Sprintf("reason for the event list: a `text` of at most %d bytes", replicated.MaxText))
+func (o *RequestFlags) Add(c *cobra.Command, follows bool) {
+	c.Flags().StringVar(&o.Reason, "reason", "",
+		fmt.Sprintf("reason for the event list: a `text` of at most %d bytes", replicated.MaxText))
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	if follows {
 		c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
@@ -30,73 +31,92 @@ func (o *OrderFlags) Add(c *cobra.Command, follows bool) {
 }
 
 func (v *Verbs) moveCommand() *cobra.Command {
-	var o OrderFlags
+	var o RequestFlags
 	var force bool
-	c := &cobra.Command{Use: "move GUEST HOST", Short: "move a guest to a host within its downtime budget", Args: AtMost("GUEST", "HOST"),
+	c := &cobra.Command{
+		Use:               "move GUEST HOST",
+		Short:             "move a guest to a host within its downtime budget",
+		Args:              AtMost("GUEST", "HOST"),
 		ValidArgsFunction: v.Complete(GuestNames, ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest, AServer); err != nil {
+			if err := v.RequireArgs(c, args, AGuest, AServer); err != nil {
 				return err
 			}
 			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: force, DryRun: o.DryRun}
-			return v.Order(c.Context(), "move", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := api.Move.Call(ctx, b, r)
-				return a, api.ProgressRequest{Move: a.Move}, err
-			})
-		}}
+			return v.Send(c.Context(), "move", o,
+				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+					a, err := api.Move.Call(ctx, b, r)
+					return a, api.ProgressRequest{Move: a.Move}, err
+				})
+		},
+	}
 	o.Add(c, true)
-	c.Flags().BoolVar(&force, "force", false, "move even if the guest's partner is not able to trip (role ENGINEER); never to the partner's host")
+	c.Flags().BoolVar(&force, "force", false,
+		"move even if the guest's partner is not able to trip (role ENGINEER); never to the partner's host")
 	return c
 }
 
 func (v *Verbs) drainCommand() *cobra.Command {
-	var o OrderFlags
+	var o RequestFlags
 	var force bool
-	c := &cobra.Command{Use: "drain HOST", Short: "take a host out of service and move its guests away", Args: AtMost("HOST"),
+	c := &cobra.Command{
+		Use:               "drain HOST",
+		Short:             "take a host out of service and move its guests away",
+		Args:              AtMost("HOST"),
 		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
+			if err := v.RequireArgs(c, args, Argument{"HOST", hostNames}); err != nil {
 				return err
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: force, DryRun: o.DryRun}
-			return v.Order(c.Context(), "drain", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := api.Drain.Call(ctx, b, r)
-				return a, api.ProgressRequest{Host: r.Host}, err
-			})
-		}}
+			return v.Send(c.Context(), "drain", o,
+				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+					a, err := api.Drain.Call(ctx, b, r)
+					return a, api.ProgressRequest{Host: r.Host}, err
+				})
+		},
+	}
 	o.Add(c, true)
 	c.Flags().BoolVar(&force, "force", false, "drain even if fewer hosts than a quorum stay in service (role ENGINEER)")
 	return c
 }
 
 func (v *Verbs) resumeCommand() *cobra.Command {
-	var o OrderFlags
-	c := &cobra.Command{Use: "resume HOST", Short: "return a host to service", Args: AtMost("HOST"),
+	var o RequestFlags
+	c := &cobra.Command{
+		Use:               "resume HOST",
+		Short:             "return a host to service",
+		Args:              AtMost("HOST"),
 		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, Argument{"HOST", hostNames}); err != nil {
+			if err := v.RequireArgs(c, args, Argument{"HOST", hostNames}); err != nil {
 				return err
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
-			return v.Order(c.Context(), "resume", o, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := api.Resume.Call(ctx, b, r)
-				return a, api.ProgressRequest{}, err
-			})
-		}}
+			return v.Send(c.Context(), "resume", o,
+				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+					a, err := api.Resume.Call(ctx, b, r)
+					return a, api.ProgressRequest{}, err
+				})
+		},
+	}
 	o.Add(c, false)
 	return c
 }
 
-// Order sends a request by calling give, and prints the response. If give returns a non-zero ProgressRequest, Order
+// Send sends a request by calling send, and prints the response. If send returns a non-zero ProgressRequest, Order
 // then prints the progress until the operation ends.
-func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give func(context.Context, api.Conn) (api.Accepted, api.ProgressRequest, error)) error {
+func (v *Verbs) Send(
+	ctx context.Context, command string, o RequestFlags,
+	send func(context.Context, api.Conn) (api.Accepted, api.ProgressRequest, error),
+) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
 	}
-	giving, cancel := context.WithTimeout(ctx, CallWait)
+	sendCtx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	a, follow, err := give(giving, b)
+	a, follow, err := send(sendCtx, b)
 	if err != nil {
 		return err
 	}
@@ -117,10 +137,11 @@ func (v *Verbs) Order(ctx context.Context, command string, o OrderFlags, give fu
 
 // Submit sends a request that has no progress to follow, and shows the response.
 func Submit[In any](ctx context.Context, v *Verbs, command string, e api.Endpoint[In, api.Accepted], r In) error {
-	return v.Order(ctx, command, OrderFlags{}, func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-		a, err := e.Call(ctx, b, r)
-		return a, api.ProgressRequest{}, err
-	})
+	return v.Send(ctx, command, RequestFlags{},
+		func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
+			a, err := e.Call(ctx, b, r)
+			return a, api.ProgressRequest{}, err
+		})
 }
 
 // Argument describes a positional argument and how to list its possible values.
@@ -132,9 +153,9 @@ type Argument struct {
 // AGuest and AServer are the arguments GUEST and HOST, which many commands take.
 var AGuest, AServer = Argument{"GUEST", GuestNames}, Argument{"HOST", ServerNames}
 
-// Need returns a usage error if a required argument is missing. The error lists the possible values if the daemon is
-// reachable.
-func (v *Verbs) Need(c *cobra.Command, args []string, all ...Argument) error {
+// RequireArgs returns a usage error if a required argument is missing. The error lists the possible values if the
+// daemon is reachable.
+func (v *Verbs) RequireArgs(c *cobra.Command, args []string, all ...Argument) error {
 	for i, w := range all {
 		if i < len(args) && args[i] != "" {
 			continue
@@ -142,7 +163,8 @@ func (v *Verbs) Need(c *cobra.Command, args []string, all ...Argument) error {
 		text := fmt.Sprintf("%s: %s is missing; run `%s%s`", c.Name(), w.name, v.Prefix, usage(c))
 		if b, err := v.Open(); err == nil {
 			if s, err := v.Status(c.Context(), b); err == nil {
-				text += fmt.Sprintf(", %s is one of: %s", w.name, cmp.Or(strings.Join(w.names(s), ", "), "none is known"))
+				text += fmt.Sprintf(", %s is one of: %s", w.name,
+					cmp.Or(strings.Join(w.names(s), ", "), "none is known"))
 			}
 		}
 		return &misuse{text}
@@ -184,14 +206,15 @@ func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.Pr
 			budgets[g.Name] = g.BudgetMs
 		}
 	}
-	var told error
-	err := api.WatchProgress.Call(ctx, b, r, func(p api.Progress) { told = errors.Join(told, f.Tell(p)) })
-	v.Screen.Settle()
+	var printErr error
+	err := api.WatchProgress.Call(ctx, b, r, func(p api.Progress) { printErr = errors.Join(printErr, f.Update(p)) })
+	v.Screen.EndLive()
 	if ctx.Err() != nil {
-		return errors.New(v.stands(r))
+		return errors.New(v.interruptedText(r))
 	}
-	if err = errors.Join(err, told); err != nil {
-		return fmt.Errorf("the request is still being carried out, but its progress is unavailable (see `%sevents`): %w", v.Prefix, err)
+	if err = errors.Join(err, printErr); err != nil {
+		return fmt.Errorf("the request is still being carried out, but its progress is unavailable (see "+
+			"`%sevents`): %w", v.Prefix, err)
 	}
 	outcome, err := f.End()
 	switch {
@@ -205,8 +228,8 @@ func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.Pr
 	return &Ended{Failed}
 }
 
-// stands returns the message for a user who interrupts the command: the operation itself continues.
-func (v *Verbs) stands(r api.ProgressRequest) string {
+// interruptedText returns the message for a user who interrupts the command: the operation itself continues.
+func (v *Verbs) interruptedText(r api.ProgressRequest) string {
 	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%sevents`", v.Prefix)
 	if r.Host != "" {
 		text += fmt.Sprintf("; `%sresume %s` cancels the drain", v.Prefix, r.Host)
@@ -214,8 +237,11 @@ func (v *Verbs) stands(r api.ProgressRequest) string {
 	return text
 }
 
-// askBack prints the result of dryRun and asks the user to confirm by typing name. It returns nil if the user does.
-func (v *Verbs) askBack(ctx context.Context, command, question, name string, dryRun func(context.Context, api.Conn) (api.Accepted, error)) error {
+// confirmByName prints the result of dryRun and asks the user to confirm by typing name. It returns nil if the user
+// does.
+func (v *Verbs) confirmByName(
+	ctx context.Context, command, question, name string, dryRun func(context.Context, api.Conn) (api.Accepted, error),
+) error {
 	err := v.Call(ctx, func(ctx context.Context, b api.Conn) error {
 		a, err := dryRun(ctx, b)
 		if err == nil {

@@ -19,8 +19,15 @@ import (
 
 // Root returns the tree of commands. more adds commands, also to families that exist: see merge.
 func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
-	root := &cobra.Command{Use: "bumpless", Short: about, SilenceErrors: true, SilenceUsage: true, Args: cobra.ArbitraryArgs, RunE: v.Family,
-		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
+	root := &cobra.Command{
+		Use:               "bumpless",
+		Short:             about,
+		SilenceErrors:     true,
+		SilenceUsage:      true,
+		Args:              cobra.ArbitraryArgs,
+		RunE:              v.Family,
+		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
+	}
 	root.PersistentFlags().BoolVar(&v.JSON, "json", false, "print JSON, one object on each line")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return Misuse("%s; see `%s`", flagProblem(err), HelpOn(c, v.Prefix))
@@ -44,32 +51,36 @@ func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
 // Family is the RunE function of a command that only groups subcommands.
 func (v *Verbs) Family(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return unknown(c, args[0], v.Prefix)
+		return unknownCommand(c, args[0], v.Prefix)
 	}
 	return c.Help()
 }
 
-// parsing matches the strconv error for a flag value of the wrong type.
-var parsing = regexp.MustCompile(`(?s)strconv\.(\w+): parsing .*`)
+// strconvError matches the strconv error for a flag value of the wrong type.
+var strconvError = regexp.MustCompile(`(?s)strconv\.(\w+): parsing .*`)
 
-// wants maps the name of a strconv function to a description of the values that it accepts.
-var wants = map[string]string{"ParseUint": "want a whole number of 0 or more", "ParseInt": "want a whole number", "ParseBool": "want true or false"}
+// expectedValues maps the name of a strconv function to a description of the values that it accepts.
+var expectedValues = map[string]string{
+	"ParseUint": "want a whole number of 0 or more",
+	"ParseInt":  "want a whole number",
+	"ParseBool": "want true or false",
+}
 
 // flagProblem returns the text of a flag error, with strconv's wording replaced for operators.
 func flagProblem(err error) string {
-	m := parsing.FindStringSubmatch(err.Error())
+	m := strconvError.FindStringSubmatch(err.Error())
 	if m == nil {
 		return err.Error()
 	}
-	return strings.Replace(err.Error(), m[0], cmp.Or(wants[m[1]], "wrong type of value"), 1)
+	return strings.Replace(err.Error(), m[0], cmp.Or(expectedValues[m[1]], "wrong type of value"), 1)
 }
 
-// unknown returns the usage error for an unknown command. It suggests similar commands.
-func unknown(root *cobra.Command, verb, prefix string) error {
+// unknownCommand returns the usage error for an unknown command. It suggests similar commands.
+func unknownCommand(root *cobra.Command, name, prefix string) error {
 	root.SuggestionsMinimumDistance = 2
-	near := root.SuggestionsFor(verb)
+	near := root.SuggestionsFor(name)
 	if len(near) > 0 {
-		return Misuse("no command %q; did you mean %s?", verb, strings.Join(near, " or "))
+		return Misuse("no command %q; did you mean %s?", name, strings.Join(near, " or "))
 	}
 	var names []string
 	for _, c := range root.Commands() {
@@ -77,7 +88,7 @@ func unknown(root *cobra.Command, verb, prefix string) error {
 			names = append(names, c.Name())
 		}
 	}
-	return Misuse("no command %q; there are %s (see `%s`)", verb, strings.Join(names, ", "), HelpOn(root, prefix))
+	return Misuse("no command %q; there are %s (see `%s`)", name, strings.Join(names, ", "), HelpOn(root, prefix))
 }
 
 // Execute runs one command and returns its exit status. Errors go to errs, with
@@ -103,7 +114,8 @@ func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string,
 func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) int {
 	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
 	v := &Verbs{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
-	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words, &output.Screen{Out: out, Now: time.Now})
+	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words,
+		&output.Screen{Out: out, Now: time.Now})
 }
 
 // Exists reports whether the serial console has a top-level command with that name.

@@ -12,19 +12,32 @@ import (
 
 // snapshotCommands returns the commands that take, list, restore and remove snapshots of a guest's disks.
 func (v *Verbs) snapshotCommands() []*cobra.Command {
-	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]", "take a snapshot of a guest's disks, even while it runs")
-	take.Long = "The disks must be `shared` and `qcow2`. If the guest has `agent: true`, its file systems are frozen\nbriefly, for no longer than its downtime budget. The output states whether they were frozen.\nThe default NAME is the current time."
-	restore := v.snapshotCommand(api.RestoreSnapshot, "restore GUEST NAME", "revert a stopped guest's disks to a snapshot (role ENGINEER)")
-	restore.Long = "Everything written since the snapshot is lost. Take another snapshot first if you may need it.\nUEFI variables and the TPM state are not reverted."
-	remove := v.snapshotCommand(api.RemoveSnapshot, "remove-snapshot GUEST NAME", "remove a snapshot and free its disk space (role ENGINEER)")
+	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]",
+		"take a snapshot of a guest's disks, even while it runs")
+	take.Long = "The disks must be `shared` and `qcow2`. If the guest has `agent: " +
+		"true`, its file systems are frozen\n" +
+		"briefly, for no longer than its downtime budget. The output states whether they were frozen.\n" +
+		"The default NAME is the current time."
+	restore := v.snapshotCommand(api.RestoreSnapshot, "restore GUEST NAME",
+		"revert a stopped guest's disks to a snapshot (role ENGINEER)")
+	restore.Long = "Everything written since the snapshot is lost. Take another snapshot first if you may need it.\n" +
+		"UEFI variables and the TPM state are not reverted."
+	remove := v.snapshotCommand(api.RemoveSnapshot, "remove-snapshot GUEST NAME",
+		"remove a snapshot and free its disk space (role ENGINEER)")
 	return []*cobra.Command{take, v.listSnapshotsCommand(), restore, remove}
 }
 
-func (v *Verbs) snapshotCommand(change api.Endpoint[api.SnapshotRequest, api.SnapshotDone], use, short string) *cobra.Command {
+func (v *Verbs) snapshotCommand(
+	change api.Endpoint[api.SnapshotRequest, api.SnapshotDone], use, short string,
+) *cobra.Command {
 	dryRun := false
-	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST", "NAME"), ValidArgsFunction: v.Complete(GuestNames),
+	c := &cobra.Command{
+		Use:               use,
+		Short:             short,
+		Args:              AtMost("GUEST", "NAME"),
+		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest); err != nil {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
 			r := api.SnapshotRequest{Guest: args[0], DryRun: dryRun}
@@ -40,29 +53,34 @@ func (v *Verbs) snapshotCommand(change api.Endpoint[api.SnapshotRequest, api.Sna
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), CallWait)
+			ctx, cancel := context.WithTimeout(c.Context(), CallTimeout)
 			defer cancel()
 			done, err := change.Call(ctx, b, r)
 			if err != nil {
 				return err
 			}
 			return v.Answer("guest", "snapshot", done, func() { v.Screen.Printf("%s\n", done.Text) })
-		}}
+		},
+	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the request, but change nothing")
 	return c
 }
 
 func (v *Verbs) listSnapshotsCommand() *cobra.Command {
-	return &cobra.Command{Use: "snapshots GUEST", Short: "list the snapshots of a guest's disks", Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames),
+	return &cobra.Command{
+		Use:               "snapshots GUEST",
+		Short:             "list the snapshots of a guest's disks",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.Need(c, args, AGuest); err != nil {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
 			b, err := v.Open()
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), CallWait)
+			ctx, cancel := context.WithTimeout(c.Context(), CallTimeout)
 			defer cancel()
 			list, err := api.ListSnapshots.Call(ctx, b, api.GuestNameRequest{Guest: args[0]})
 			if err != nil {
@@ -70,13 +88,15 @@ func (v *Verbs) listSnapshotsCommand() *cobra.Command {
 			}
 			return v.Answer("guest", "snapshots", list, func() {
 				if len(list) == 0 {
-					v.Screen.Printf("guest %s has no snapshot: `%sguest snapshot %s` takes one\n", args[0], v.Prefix, args[0])
+					v.Screen.Printf("guest %s has no snapshot: `%sguest snapshot %s` takes one\n", args[0], v.Prefix,
+						args[0])
 				}
 				for _, s := range list {
 					v.Screen.Printf("%s  %s%s\n", time.UnixMilli(s.AtMs).Format(time.DateTime), s.Name, lacks(s))
 				}
 			})
-		}}
+		},
+	}
 }
 
 func lacks(s api.Snapshot) string {

@@ -12,14 +12,14 @@ import (
 	"bumpless/appliance/config"
 )
 
-// newAppliance at a port, whose commands note what they get.
+// newAppliance serves an appliance console on a new pty. Its commands store their arguments in got.
 func newAppliance(t *testing.T, backend *apitest.Daemon, got *[]string) *pty {
 	p := newPTY(t)
 	a := Appliance{Greeting: "a new host", Prompt: "setup", Commands: []Command{
 		{Use: "name NAME", Short: "set the name", Run: func(out io.Writer, args []string) error {
 			*got = args
 			if len(args) != 1 {
-				return errors.New("say `name NAME`")
+				return errors.New("usage: `name NAME`")
 			}
 			return nil
 		}},
@@ -35,7 +35,8 @@ func newAppliance(t *testing.T, backend *apitest.Daemon, got *[]string) *pty {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		ServeAppliance(ctx, p.device, 115200, nil, func(config.User) Appliance { return a }, slog.New(slog.NewTextHandler(io.Discard, nil)))
+		ServeAppliance(ctx, p.device, 115200, nil, func(config.User) Appliance { return a },
+			slog.New(slog.NewTextHandler(io.Discard, nil)))
 	}()
 	t.Cleanup(func() { cancel(); <-done })
 	return p
@@ -46,11 +47,14 @@ func TestAHostIsSetUpAtItsConsole(t *testing.T) {
 	p := newAppliance(t, nil, &got)
 	p.expect("setup> ")
 	for _, c := range []struct{ keys, want string }{
-		{"help\r", "name NAME                  set the name"}, {"name\r", "not done: say `name NAME`"}, {"na\thost-a\r", "name host-a"}, {"guests\r", "no command \"guests\""},
+		{"help\r", "name NAME                  set the name"},
+		{"name\r", "not done: usage: `name NAME`"},
+		{"na\thost-a\r", "name host-a"},
+		{"guests\r", "no command \"guests\""},
 	} {
 		p.enter(c.keys)
-		if said := p.expect("setup> "); !strings.Contains(said, c.want) {
-			t.Errorf("%q = %q; want %q", c.keys, said, c.want)
+		if out := p.expect("setup> "); !strings.Contains(out, c.want) {
+			t.Errorf("%q = %q; want %q", c.keys, out, c.want)
 		}
 	}
 }
@@ -61,7 +65,7 @@ func TestATextIsPasted(t *testing.T) {
 	p.expect("setup> ")
 	text := "-----BEGIN-----\n" + strings.Repeat(strings.Repeat("A", 64)+"\n", 100) + "\nname other\n-----END-----\n"
 	p.enter("certificate\r")
-	p.expect("drops it.")
+	p.expect("Ctrl-C cancels.")
 	for line := range strings.Lines(text) {
 		p.enter(strings.TrimSuffix(line, "\n") + "\r")
 	}
@@ -71,7 +75,7 @@ func TestATextIsPasted(t *testing.T) {
 		t.Errorf("the command got %d words, %q; want the text", len(got), got)
 	}
 	p.enter("certificate\r")
-	p.expect("drops it.")
+	p.expect("Ctrl-C cancels.")
 	p.enter("half\r\x03")
 	p.expect("setup> ")
 	p.enter("name host-a\r")
@@ -86,11 +90,11 @@ func TestAnApplianceHasTheOperatorsCommandsToo(t *testing.T) {
 	p := newAppliance(t, &apitest.Daemon{}, &got)
 	p.expect("setup> ")
 	p.enter("guests\r")
-	if said := p.expect("setup> "); !strings.Contains(said, "main1") {
-		t.Errorf("guests = %q; want the guests", said)
+	if out := p.expect("setup> "); !strings.Contains(out, "main1") {
+		t.Errorf("guests = %q; want the guests", out)
 	}
 	p.enter("help\r")
-	if said := p.expect("setup> "); !strings.Contains(said, "drain HOST") || !strings.Contains(said, "certificate") {
-		t.Errorf("help = %q; want both kinds of commands", said)
+	if out := p.expect("setup> "); !strings.Contains(out, "drain HOST") || !strings.Contains(out, "certificate") {
+		t.Errorf("help = %q; want both kinds of commands", out)
 	}
 }

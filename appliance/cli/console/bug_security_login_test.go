@@ -13,11 +13,20 @@ import (
 )
 
 func loginOfTwo(log io.Writer) *session {
-	site := config.Site{Users: []config.User{{Name: "alice", Role: "ENGINEER", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
-	return &session{entrance: entrance{login: NewLogin(config.NewLive(site), "host-a", slog.New(slog.NewTextHandler(log, nil)))}}
+	site := config.Site{
+		Users: []config.User{
+			{Name: "alice", Role: "ENGINEER", Password: passwordHash},
+			{Name: "vic", Role: "VIEWER", Password: passwordHash},
+		},
+	}
+	return &session{
+		portSettings: portSettings{
+			login: NewLogin(config.NewLive(site), "host-a", slog.New(slog.NewTextHandler(log, nil))),
+		},
+	}
 }
 
-// A VIEWER guesses four times at an ENGINEER's password, logs in as himself, and goes on.
+// A VIEWER guesses an ENGINEER's password four times, logs in to the VIEWER account to reset the count, and repeats.
 func TestOnesOwnPasswordGivesNoNewTriesAtAnothers(t *testing.T) {
 	s, guesses := loginOfTwo(io.Discard), 0
 	for guesses < 200 && s.login.tries.locked(time.Now()) == 0 {
@@ -31,7 +40,7 @@ func TestOnesOwnPasswordGivesNoNewTriesAtAnothers(t *testing.T) {
 	}
 }
 
-// Who is a prompt ahead types the password for the name. Each role may say `log` at an appliance.
+// A user who is one prompt ahead types the password as the name. Every role can run `log` on an appliance.
 func TestAPasswordThatIsTypedForTheNameIsNotLogged(t *testing.T) {
 	var log strings.Builder
 	loginOfTwo(&log).check(io.Discard, "correct horse", "alice")

@@ -10,11 +10,11 @@ import (
 	"bumpless/appliance/api/apitest"
 )
 
-// wire is a port whose written bytes are read elsewhere.
+// wire is a fake serial port that reads from one channel and writes to another.
 type wire struct {
 	in, out chan []byte
 	mu      sync.Mutex
-	said    strings.Builder
+	sent    strings.Builder
 }
 
 func newWire(in, out chan []byte) *wire { return &wire{in: in, out: out} }
@@ -30,9 +30,9 @@ func (w *wire) Read(b []byte) (int, error) {
 
 func (w *wire) Write(b []byte) (int, error) {
 	w.mu.Lock()
-	w.said.Write(b)
+	w.sent.Write(b)
 	w.mu.Unlock()
-	for part := b; len(part) > 0; { // a read takes 256 bytes
+	for part := b; len(part) > 0; { // the session reads at most 256 bytes at a time
 		n := min(len(part), 256)
 		w.out <- append([]byte(nil), part[:n]...)
 		part = part[n:]
@@ -43,10 +43,10 @@ func (w *wire) Write(b []byte) (int, error) {
 func (w *wire) text() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.said.String()
+	return w.sent.String()
 }
 
-// quiet waits until a port has said nothing for longer than the console sleeps.
+// quiet waits until the port has sent nothing for longer than quietTime, and returns all its output.
 func (w *wire) quiet(t *testing.T) string {
 	t.Helper()
 	for range 10 {
@@ -56,7 +56,7 @@ func (w *wire) quiet(t *testing.T) string {
 			return before
 		}
 	}
-	t.Fatalf("%d bytes, and it goes on", len(w.text()))
+	t.Fatalf("the console is still sending after %d bytes", len(w.text()))
 	return ""
 }
 
@@ -73,11 +73,11 @@ func serveWire(t *testing.T, w *wire, host string, f *apitest.Daemon) (stop func
 	return stop
 }
 
-// answers tells whether a person who types after a pause is answered.
-func answers(t *testing.T, w *wire, f *apitest.Daemon) {
+// checkResponds checks that the loop has sent no request, and that the console then executes a typed command.
+func checkResponds(t *testing.T, w *wire, f *apitest.Daemon) {
 	t.Helper()
 	if asked := f.All(); len(asked) != 0 {
-		t.Errorf("the line alone asked %q", asked)
+		t.Errorf("the looped line caused the requests %q; want none", asked)
 	}
 	for _, key := range "guests\r" {
 		w.in <- []byte{byte(key)}
@@ -89,36 +89,38 @@ func answers(t *testing.T, w *wire, f *apitest.Daemon) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	t.Errorf("a person is not answered; said last: %q", w.text()[max(0, len(w.text())-300):])
+	t.Errorf("the console did not execute the typed command; its last output was %q",
+		w.text()[max(0, len(w.text())-300):])
 }
 
-func TestConsolesThatAreCabledTogetherFallSilent(t *testing.T) {
+func TestCrossCabledConsolesMute(t *testing.T) {
 	ab, ba := make(chan []byte, 1024), make(chan []byte, 1024)
 	a, b := newWire(ba, ab), newWire(ab, ba)
 	fa, fb := &apitest.Daemon{}, &apitest.Daemon{}
 	serveWire(t, a, "host-a", fa)
 	unplug := serveWire(t, b, "host-b", fb)
-	if said := len(a.quiet(t)) + len(b.quiet(t)); said > 8*maxChatter {
-		t.Errorf("%d bytes were said; want at most %d", said, 8*maxChatter)
+	if got := len(a.quiet(t)) + len(b.quiet(t)); got > 8*outputBudget {
+		t.Errorf("the consoles sent %d bytes; want at most %d", got, 8*outputBudget)
 	}
 	unplug()
-	answers(t, a, fa)
+	checkResponds(t, a, fa)
 }
 
-func TestALineThatEchoesFallsSilent(t *testing.T) {
+func TestEchoingLineMutesConsole(t *testing.T) {
 	loop := make(chan []byte, 1024)
 	w, f := newWire(loop, loop), &apitest.Daemon{}
 	serveWire(t, w, "host-a", f)
-	if said := w.quiet(t); len(said) > 2*maxChatter || !strings.Contains(said, "does this line echo") {
-		t.Errorf("%d bytes were said, at last %q; want at most %d and the reason", len(said), said[max(0, len(said)-300):], 2*maxChatter)
+	if got := w.quiet(t); len(got) > 2*outputBudget || !strings.Contains(got, "this line may echo") {
+		t.Errorf("the console sent %d bytes, ending with %q; want at most %d and the reason", len(got),
+			got[max(0, len(got)-300):], 2*outputBudget)
 	}
 }
 
-func TestASilentConsoleWakesUp(t *testing.T) {
+func TestMutedConsoleResumes(t *testing.T) {
 	now := time.Unix(1000, 0)
-	c := chatter{}
-	if c.says(maxChatter) || !c.says(1) || !c.silent || c.says(1) {
-		t.Error("want silence, told once, behind the bound")
+	c := echoGuard{}
+	if c.countOutput(outputBudget) || !c.countOutput(1) || !c.muted || c.countOutput(1) {
+		t.Error("want the console to mute itself above the budget, and to report that once")
 	}
 	for _, step := range []struct {
 		after time.Duration
@@ -126,20 +128,20 @@ func TestASilentConsoleWakesUp(t *testing.T) {
 		want  string
 		wakes bool
 	}{
-		{0, "guests\r", "guests\r", true}, // nothing was heard before
+		{0, "guests\r", "guests\r", true}, // no earlier input, so the line counts as quiet
 		{time.Millisecond, "more", "more", false},
 	} {
 		now = now.Add(step.after)
-		if got, wakes := c.hears(now, []byte(step.keys)); string(got) != step.want || wakes != step.wakes {
-			t.Errorf("hears(%q) = %q, %v; want %q, %v", step.keys, got, wakes, step.want, step.wakes)
+		if got, wakes := c.filterInput(now, []byte(step.keys)); string(got) != step.want || wakes != step.wakes {
+			t.Errorf("filterInput(%q) = %q, %v; want %q, %v", step.keys, got, wakes, step.want, step.wakes)
 		}
 	}
-	c.says(maxChatter)
-	if got, wakes := c.hears(now.Add(quietTime/2), []byte("noise")); got != nil || wakes {
-		t.Errorf("woken by noise without a pause: %q, %v", got, wakes)
+	c.countOutput(outputBudget)
+	if got, wakes := c.filterInput(now.Add(quietTime/2), []byte("noise")); got != nil || wakes {
+		t.Errorf("noise without a pause unmuted the console: %q, %v", got, wakes)
 	}
-	if got, wakes := c.hears(now.Add(quietTime), []byte("noise\x03help")); string(got) != "help" || !wakes {
-		t.Errorf("Ctrl-C does not wake it: %q, %v", got, wakes)
+	if got, wakes := c.filterInput(now.Add(quietTime), []byte("noise\x03help")); string(got) != "help" || !wakes {
+		t.Errorf("Ctrl-C did not unmute the console: %q, %v", got, wakes)
 	}
 }
 

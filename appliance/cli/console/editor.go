@@ -60,7 +60,7 @@ type editor struct {
 	afterCR bool   // the LF of CR LF does not end another line
 	skipped sequence
 	before  string // the previous line, which the up arrow recalls
-	hidden  bool // do not echo the input, which is a password
+	hidden  bool   // do not echo the input, which is a password
 	// sevenBit is true if the terminal is set to 7E1, so that the highest bit of each byte is parity.
 	sevenBit bool
 }

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// typeKeys feeds keys and returns the lines that were completed, refused ones
-// as "!reason", and the echo.
+// typeKeys feeds keys to an editor and returns the completed lines and the echo. A rejected line is "!reason".
 func typeKeys(keys string) (lines []string, echo string) {
 	var e editor
 	for _, b := range []byte(keys) {
@@ -35,13 +34,13 @@ func typeKeys(keys string) (lines []string, echo string) {
 
 func TestKeysMakeLines(t *testing.T) {
 	noText := func(r rune) string {
-		return fmt.Sprintf("!the line held %+q, which is no ASCII text, and is not carried out", r)
+		return fmt.Sprintf("!the line contained %+q, which is not ASCII, and was not executed", r)
 	}
 	for _, c := range []struct{ what, keys, want string }{
 		{"CR", "status\r", "status"},
 		{"LF", "status\n", "status"},
-		{"CR LF is one end", "a\r\nb\r\n", "a|b"},
-		{"two CR are two", "a\r\rb\r", "a||b"},
+		{"CR LF ends one line", "a\r\nb\r\n", "a|b"},
+		{"two CRs end two lines", "a\r\rb\r", "a||b"},
 		{"backspace and rubout", "ab\bc\x7fd\r", "ad"},
 		{"backspace at the start", "\b\x7fa\r", "a"},
 		{"Ctrl-U", "drain host-a\x15guests\r", "guests"},
@@ -68,18 +67,21 @@ func TestKeysMakeLines(t *testing.T) {
 		{"Escape before text", "\x1bguests\r", "guests"},
 		{"telnet's options", "\xff\xfd\x03\xff\xfb\x00\xff\xfa\x18\x00vt100\xff\xf0guests\r", "guests"},
 		{"Enter within telnet's options", "\xff\xfa\x18\rguests\r", "|guests"},
-		{"a terminal set to 7E1", withParity("drain hosr\bt-a\r") + withParity("guests\r") + "status\r" + "guests\r", "drain host-a|guests|!the line held a byte with a wrong parity and is not carried out|guests"},
+		{"a terminal set to 7E1", withParity("drain hosr\bt-a\r") + withParity("guests\r") + "status\r" + "guests\r",
+			"drain host-a|guests|!the line contained a byte with a wrong parity and was not executed|guests"},
 		{"a no-break space", "drain\u00a0host-a\r", "drain host-a"},
 		{"a character with 0x8d in it", "m\u010d\r", noText('\u010d')},
 		{"UTF-8", "move m\u00e4in\r", noText('\u00e4')},
 		{"UTF-8 that is erased", "move m\u00e4\bain1\r", "move main1"},
 		{"a typographic dash", "drain host-a \u2013-dry-run\r", noText('\u2013')},
-		{"a control character", "drain\x1c host-a\r", "!the line held a control character and is not carried out"},
+		{"a control character", "drain\x1c host-a\r", "!the line contained a control character and was not executed"},
 		{"damage is gone with Ctrl-U", "a\x1c\x15b\r", "b"},
 		{"damage ends with the line", "\xfe\rstatus\r", noText('\ufffd') + "|status"},
 		{"the longest line", strings.Repeat("x", maxLine) + "\r", strings.Repeat("x", maxLine)},
-		{"one byte more", strings.Repeat("x", maxLine+1) + "\rok\r", "!the line held more than 512 characters and is not carried out|ok"},
-		{"a cut line is not healed by backspace", strings.Repeat("x", maxLine+1) + "\b\b\r", "!the line held more than 512 characters and is not carried out"},
+		{"one byte more", strings.Repeat("x", maxLine+1) + "\rok\r",
+			"!the line contained more than 512 characters and was not executed|ok"},
+		{"backspace does not repair a truncated line", strings.Repeat("x", maxLine+1) + "\b\b\r",
+			"!the line contained more than 512 characters and was not executed"},
 	} {
 		if got, _ := typeKeys(c.keys); strings.Join(got, "|") != c.want {
 			t.Errorf("%s: %q = %q; want %q", c.what, c.keys, got, c.want)
@@ -87,7 +89,7 @@ func TestKeysMakeLines(t *testing.T) {
 	}
 }
 
-// withParity is what a terminal set to 7E1 sends.
+// withParity returns the bytes that a terminal set to 7E1 sends for keys.
 func withParity(keys string) string {
 	b := []byte(keys)
 	for i, c := range b {

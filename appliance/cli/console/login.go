@@ -57,20 +57,20 @@ func (t tries) locked(now time.Time) time.Duration { return max(0, t.until.Sub(n
 
 // entry is the state of a login in progress.
 type entry struct {
-	name  string // "" until the user has typed it
+	name  string       // "" until the user has typed it
 	found *config.User // set once the password is verified
 }
 
-// outside reports whether the port requires a login and no user is logged in.
-func (s *session) outside() bool { return s.login != nil && s.user.Name == "" }
+// needsLogin reports whether the port requires a login and no user is logged in.
+func (s *session) needsLogin() bool { return s.login != nil && s.user.Name == "" }
 
-func (s *session) askWho() {
+func (s *session) promptLogin() {
 	if s.entry.name == "" {
-		s.say("%s login: ", s.login.host)
+		s.printf("%s login: ", s.login.host)
 		return
 	}
 	s.edit.hidden = true
-	s.say("Password: ")
+	s.printf("Password: ")
 }
 
 // identify handles one line of the login dialogue: first the name, then the password. The up arrow cannot recall these
@@ -80,10 +80,10 @@ func (s *session) identify(ctx context.Context, line string, err error) {
 	s.entry, s.edit.hidden, s.edit.before = entry{}, false, ""
 	switch locked := s.login.tries.locked(time.Now()); {
 	case err != nil:
-		s.say("%s\n", err)
+		s.printf("%s\n", err)
 	case line == "" && name == "":
 	case locked > 0:
-		s.say("Too many wrong passwords. This port is locked for another %v.\n", locked.Round(time.Second))
+		s.printf("Too many wrong passwords. This port is locked for another %v.\n", locked.Round(time.Second))
 	case name == "":
 		s.entry.name = line
 	default:
@@ -99,7 +99,8 @@ func (s *session) check(out io.Writer, name, password string) int {
 	who, ok := l.config.Current().LogIn(name, password)
 	if !ok {
 		l.tries = l.tries.failed(time.Now())
-		l.log.Warn("serial console: login failed", "name", name, "in_a_row", l.tries.wrong, "locked_for", l.tries.locked(time.Now()).Round(time.Second))
+		l.log.Warn("serial console: login failed", "name", name, "in_a_row", l.tries.wrong, "locked_for",
+			l.tries.locked(time.Now()).Round(time.Second))
 		fmt.Fprintln(out, "The name or the password is wrong.")
 		return commands.Misused
 	}
@@ -117,7 +118,7 @@ func (s *session) admit() {
 	who := *s.entry.found
 	s.entry, s.user = entry{}, who
 	s.offer = s.offers(who)
-	s.say("\n%s\n", s.greeting)
+	s.printf("\n%s\n", s.greeting)
 }
 
 // idleCheck logs an idle user out and interrupts the running command; a request that the daemon has accepted continues.
@@ -126,7 +127,7 @@ func (s *session) idleCheck(now time.Time) time.Duration {
 	if s.login == nil || s.login.idle == 0 {
 		return time.Hour // there is no idle timeout
 	}
-	if s.outside() {
+	if s.needsLogin() {
 		return s.login.idle
 	}
 	since := s.active
@@ -136,7 +137,7 @@ func (s *session) idleCheck(now time.Time) time.Duration {
 	if left := s.login.idle - now.Sub(since); left > 0 {
 		return left
 	}
-	s.say("\nLogged out: no command for %v.\n", s.login.idle)
+	s.printf("\nLogged out: no command for %v.\n", s.login.idle)
 	if s.stop != nil {
 		s.expired = true
 		s.stop()

@@ -12,10 +12,10 @@ import (
 	"bumpless/appliance/config"
 )
 
-// people with the password "correct horse", hashed with few rounds.
-const alices = "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M"
+// passwordHash is the hash of the password "correct horse", with few rounds to keep the tests fast.
+const passwordHash = "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M"
 
-// newLogin is a console of a site with people.
+// newLogin serves a console that requires a login, and returns its pty.
 func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
 	p, _ := newLiveLogin(t, f, logoutS)
 	return p
@@ -24,7 +24,13 @@ func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
 // newLiveLogin is like newLogin, and also returns the configuration.
 func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.Live) {
 	p := newPTY(t)
-	site := config.Site{Site: "north", Users: []config.User{{Name: "alice", Role: "OPERATOR", Password: alices}, {Name: "vic", Role: "VIEWER", Password: alices}}}
+	site := config.Site{
+		Site: "north",
+		Users: []config.User{
+			{Name: "alice", Role: "OPERATOR", Password: passwordHash},
+			{Name: "vic", Role: "VIEWER", Password: passwordHash},
+		},
+	}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	site.Hosts = []config.Host{{Name: "host-a", Console: config.Console{LogoutS: logoutS}}}
 	login := NewLogin(config.NewLive(site), "host-a", log)
@@ -32,33 +38,34 @@ func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.L
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Serve(ctx, p.device, 115200, Identity{Site: "north", Host: "host-a", Role: "ENGINEER", Login: login}, f.Mux(), log)
+		Serve(ctx, p.device, 115200, Identity{Site: "north", Host: "host-a", Role: "ENGINEER", Login: login}, f.Mux(),
+			log)
 	}()
 	t.Cleanup(func() { cancel(); <-done })
 	return p, login.config
 }
 
-func TestAPersonHasHerOwnRoleAtThePort(t *testing.T) {
+func TestLoginSetsUsersRole(t *testing.T) {
 	f := &apitest.Daemon{Plays: apitest.Drained()}
 	p := newLogin(t, f, 600)
 	p.expect("host-a login: ")
-	p.enter("guests\r\r") // no command yet
+	p.enter("guests\r\r") // read as a name, not as a command
 	p.expect("wrong.")
 	p.expect("login: ")
 	p.enter("vic\r")
 	p.expect("Password: ")
 	p.enter("correct hoX\x7frse\r")
-	said := p.expect(prompt)
-	if strings.Contains(said, "rse") || !strings.Contains(said, "You act as VIEWER") {
-		t.Errorf("after the password = %q; want the role, and no password", said)
+	got := p.expect(prompt)
+	if strings.Contains(got, "rse") || !strings.Contains(got, "You act as VIEWER") {
+		t.Errorf("after the password = %q; want the role, and no password", got)
 	}
-	p.enter("\x1b[A\r") // the line before this one
-	if said := p.expect(prompt); strings.Contains(said, "correct") {
-		t.Errorf("arrow up = %q; want no password", said)
+	p.enter("\x1b[A\r") // try to recall the previous line
+	if got := p.expect(prompt); strings.Contains(got, "correct") {
+		t.Errorf("arrow up = %q; want no password", got)
 	}
 	p.enter("drain host-a\r")
-	if said := p.expect(prompt); !strings.Contains(said, "refused: vic@host-a has the role VIEWER") {
-		t.Errorf("drain = %q; want a refusal by name and role", said)
+	if got := p.expect(prompt); !strings.Contains(got, "refused: vic@host-a has the role VIEWER") {
+		t.Errorf("drain = %q; want a refusal by name and role", got)
 	}
 	p.enter("exit\r")
 	p.expect("host-a login: ")
@@ -84,17 +91,18 @@ func TestWrongPasswordsLockThePortForAWhile(t *testing.T) {
 	}
 	p.expect("login: ")
 	p.enter("alice\r")
-	p.expect("This port takes no password for another 1m0s")
+	p.expect("This port is locked for another 1m0s")
 }
 
-func TestEachWrongPasswordLocksForLongerAndNoneForGood(t *testing.T) {
+func TestLockTimeGrowsUpToLimit(t *testing.T) {
 	now, last := time.Unix(0, 0), time.Duration(0)
 	var got tries
 	for i := range 100 {
 		got = got.failed(now)
 		locked := got.locked(now)
 		if want := i+1 >= freeTries; (locked > 0) != want || locked < last || locked > longestLock {
-			t.Fatalf("locked after %d wrong ones = %v; want at least %v and at most %v", i+1, locked, last, longestLock)
+			t.Fatalf("lock time after %d wrong passwords = %v; want at least %v and at most %v", i+1, locked, last,
+				longestLock)
 		}
 		last = locked
 	}
@@ -103,7 +111,7 @@ func TestEachWrongPasswordLocksForLongerAndNoneForGood(t *testing.T) {
 	}
 }
 
-func TestWhoWentAwayIsLoggedOutAlsoWhileFollowing(t *testing.T) {
+func TestIdleUserIsLoggedOut(t *testing.T) {
 	p := newLogin(t, &apitest.Daemon{Plays: apitest.Drained()[:4], Hold: true}, 1)
 	for _, command := range []string{"", "drain host-a\r"} {
 		p.expect("login: ")
@@ -130,7 +138,7 @@ func TestUsersFollowTheConfiguration(t *testing.T) {
 	}
 	logIn("alice", prompt)
 	next := *cfg.Current()
-	next.Users = []config.User{{Name: "bob", Role: "VIEWER", Password: alices}}
+	next.Users = []config.User{{Name: "bob", Role: "VIEWER", Password: passwordHash}}
 	cfg.Set(&next)
 	p.enter("drain host-a --no-wait\r")
 	p.expect("the account alice was changed or removed")

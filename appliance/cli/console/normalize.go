@@ -4,9 +4,9 @@ import (
 	"strings"
 )
 
-// asMeant normalizes input that is usual on other terminals: Caps Lock, `?` for help (alone or after a command), and a
-// leading `bumpless`, as in messages and manuals. Lowercasing is safe because no name in a site has capital letters.
-func asMeant(words []string) []string {
+// normalize normalizes input that is usual on other terminals: Caps Lock, `?` for help (alone or after a command), and
+// a leading `bumpless`, as in messages and manuals. Lowercasing is safe because no name in a site has capital letters.
+func normalize(words []string) []string {
 	line := strings.Join(words, " ")
 	if line == strings.ToUpper(line) {
 		for i, w := range words {

@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/api/apitest"
 )
 
-func TestLinesAreTakenAsMeant(t *testing.T) {
+func TestNormalize(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"guests", "guests"},
 		{"GUESTS", "guests"},
@@ -19,8 +19,8 @@ func TestLinesAreTakenAsMeant(t *testing.T) {
 		{"drain ?", "help drain"},
 		{"drain host-a ?", "help drain"},
 	} {
-		if got := strings.Join(asMeant(strings.Fields(c.line)), " "); got != c.want {
-			t.Errorf("asMeant(%q) = %q; want %q", c.line, got, c.want)
+		if got := strings.Join(normalize(strings.Fields(c.line)), " "); got != c.want {
+			t.Errorf("normalize(%q) = %q; want %q", c.line, got, c.want)
 		}
 	}
 }
@@ -42,14 +42,14 @@ func TestTabCompletesAtTheConsole(t *testing.T) {
 	}
 }
 
-// Whatever a terminal is set to, what it says is understood.
+// The console adapts to the terminal's parity, and switches back when the terminal does.
 func TestATerminalSetTo7E1IsAnsweredInItsParity(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
 	p.enter(withParity("guests\r"))
-	p.expect(withParity("main1  host-a"))
+	p.expect(withParity("main1  running"))
 	p.expect(withParity(prompt))
 	p.enter("\rguests\r")
-	p.expect("main1  host-a")
+	p.expect("main1  running")
 }

@@ -13,8 +13,9 @@ import (
 	"bumpless/appliance/host/devusers"
 )
 
-// lookWait is the interval between checks for other processes on the port. A getty often starts after the daemon.
-const lookWait = 30 * time.Second
+// portCheckInterval is the interval between checks for other processes on the port. A getty often starts after the
+// daemon.
+const portCheckInterval = 30 * time.Second
 
 // portUsers watches for other processes that use the console's port, because each key would reach only one reader. The
 // usual case is a getty, which systemd starts on the kernel's console.
@@ -26,19 +27,20 @@ type portUsers struct {
 func (p *portUsers) watch(ctx context.Context, log *slog.Logger) {
 	for {
 		select {
-		case <-time.After(lookWait):
-			p.look(log)
+		case <-time.After(portCheckInterval):
+			p.check(log)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// look checks for other processes on the port, and logs a warning if the result is new.
-func (p *portUsers) look(log *slog.Logger) {
+// check checks for other processes on the port, and logs a warning if the result is new.
+func (p *portUsers) check(log *slog.Logger) {
 	text := ""
 	if names := othersAt(p.device); len(names) > 0 {
-		text = fmt.Sprintf("%s uses this port too, and steals input. Stop that process; for a getty, run: systemctl mask --now serial-getty@%s.service",
+		text = fmt.Sprintf("%s uses this port too, and steals input. Stop that process; "+
+			"for a getty, run: systemctl mask --now serial-getty@%s.service",
 			strings.Join(names, ", "), filepath.Base(p.device))
 	}
 	if before := p.warning.Swap(text); text != "" && before != text {

@@ -12,18 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pty is a serial line: the test holds one end, a session the other.
+// pty is a fake serial line. The test holds the master end, and a session opens the device.
 type pty struct {
 	t      *testing.T
 	master *os.File
 	device string
 
-	mu    sync.Mutex
-	heard bytes.Buffer
-	gone  chan struct{} // closed when the master reads no more
+	mu       sync.Mutex
+	received bytes.Buffer
+	gone     chan struct{} // closed when the reader goroutine has exited
 }
 
-// newPTY makes a line and reads what comes over it until the test ends.
+// newPTY opens a pty and collects its output until the test ends.
 func newPTY(t *testing.T) *pty {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -43,20 +43,20 @@ func newPTY(t *testing.T) *pty {
 		t.Fatal(cerr, err)
 	}
 	p := &pty{t: t, master: master, device: fmt.Sprintf("/dev/pts/%d", n), gone: make(chan struct{})}
-	go p.hear()
+	go p.receive()
 	t.Cleanup(p.unplug)
 	return p
 }
 
-func (p *pty) hear() {
+func (p *pty) receive() {
 	defer close(p.gone)
 	buffer := make([]byte, 4096)
 	for {
 		n, err := p.master.Read(buffer)
 		p.mu.Lock()
-		p.heard.Write(buffer[:n])
+		p.received.Write(buffer[:n])
 		p.mu.Unlock()
-		// EIO only says that nobody has the other end open just now.
+		// EIO only means that no process has the device open at the moment.
 		if err != nil && !strings.Contains(err.Error(), "input/output error") {
 			return
 		}
@@ -66,7 +66,7 @@ func (p *pty) hear() {
 	}
 }
 
-// unplug hangs the line up; a second time is fine.
+// unplug hangs up the line. It may be called more than once.
 func (p *pty) unplug() {
 	p.master.Close()
 	<-p.gone
@@ -86,23 +86,22 @@ func (p *pty) enter(keys string) {
 func (p *pty) text() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.heard.String()
+	return p.received.String()
 }
 
-// expect waits until what came since the last expect holds text, and returns it
-// up to there.
+// expect waits until the unread output contains text. It consumes and returns the output up to the end of text.
 func (p *pty) expect(text string) string {
 	p.t.Helper()
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
 		p.mu.Lock()
-		heard := p.heard.String()
-		if i := strings.Index(heard, text); i >= 0 {
-			p.heard.Next(i + len(text))
+		got := p.received.String()
+		if i := strings.Index(got, text); i >= 0 {
+			p.received.Next(i + len(text))
 			p.mu.Unlock()
-			return heard[:i+len(text)]
+			return got[:i+len(text)]
 		}
 		p.mu.Unlock()
 	}
-	p.t.Fatalf("waited for %q, heard %q", text, p.text())
+	p.t.Fatalf("timed out waiting for %q; received %q", text, p.text())
 	return ""
 }

@@ -24,7 +24,7 @@ const (
 	outside     part = iota
 	escaped          // ESC
 	arrow            // ESC [: parameters, then a final character
-	parameters // ESC [ after the first parameter
+	parameters       // ESC [ after the first parameter
 	application      // ESC O: one character
 	linuxKey         // ESC [ [: one character
 	stringText       // ESC ] or ESC P: up to BEL or ESC \

@@ -21,21 +21,23 @@ import (
 const (
 	reopenMin = 500 * time.Millisecond
 	reopenMax = 5 * time.Second
-	// readWait is the port's read timeout, after which the reader checks for cancellation.
-	readWait = 500 * time.Millisecond
+	// readTimeout is the port's read timeout, after which the reader checks for cancellation.
+	readTimeout = 500 * time.Millisecond
 )
 
 // Serve runs the console on a serial device until ctx ends. It keeps retrying if the device is missing or disappears.
 func Serve(ctx context.Context, device string, baud int, id Identity, mux *api.Mux, log *slog.Logger) {
 	others := &portUsers{device: device}
-	others.look(log)
+	others.check(log)
 	go others.watch(ctx, log)
-	serveAgain(ctx, device, log, func(ctx context.Context) error { return serveDevice(ctx, device, baud, id, mux, others) })
+	serveAgain(ctx, device, log, func(ctx context.Context) error {
+		return serveDevice(ctx, device, baud, id, mux, others)
+	})
 }
 
 // serveAgain calls serve repeatedly, with exponential backoff, until ctx ends.
 func serveAgain(ctx context.Context, device string, log *slog.Logger, serve func(context.Context) error) {
-	wait, told := reopenMin, ""
+	wait, lastLogged := reopenMin, ""
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := serve(ctx)
@@ -43,12 +45,12 @@ func serveAgain(ctx context.Context, device string, log *slog.Logger, serve func
 			return
 		}
 		// Log a repeated error only once; a device can be missing for years.
-		if err.Error() != told {
-			told = err.Error()
+		if err.Error() != lastLogged {
+			lastLogged = err.Error()
 			log.Warn("serial console", "device", device, "error", err)
 		}
 		if time.Since(began) > reopenMax {
-			wait, told = reopenMin, ""
+			wait, lastLogged = reopenMin, ""
 		}
 		select {
 		case <-time.After(wait):
@@ -74,33 +76,34 @@ func serveDevice(ctx context.Context, device string, baud int, id Identity, mux 
 // modem lines: a console cable has three wires, and a pty has none
 // (go.bug.st/serial touches them only for Mode.InitialStatusBits).
 func openSerial(device string, baud int) (serial.Port, error) {
-	// The library opens the device without O_CLOEXEC, so block forks until keepFromChildren has set that flag.
+	// The library opens the device without O_CLOEXEC, so block forks until setCloseOnExec has set that flag.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	port, err := serial.Open(device, &serial.Mode{BaudRate: baud, DataBits: 8, Parity: serial.NoParity, StopBits: serial.OneStopBit})
+	port, err := serial.Open(device,
+		&serial.Mode{BaudRate: baud, DataBits: 8, Parity: serial.NoParity, StopBits: serial.OneStopBit})
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(keepFromChildren(), share(device), port.SetReadTimeout(readWait)); err != nil {
+	if err := errors.Join(setCloseOnExec(), clearExclusive(device), port.SetReadTimeout(readTimeout)); err != nil {
 		port.Close()
 		return nil, err
 	}
 	return port, nil
 }
 
-// keepFromChildren sets close-on-exec on every file descriptor above 2. A guest that inherited the port would keep it
+// setCloseOnExec sets close-on-exec on every file descriptor above 2. A guest that inherited the port would keep it
 // open after the daemon exits. The Go runtime's own descriptors already have the flag.
-func keepFromChildren() error {
+func setCloseOnExec() error {
 	if err := unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("set close-on-exec on the port: %w", err)
 	}
 	return nil
 }
 
-// share clears the TIOCEXCL flag that the serial library sets. On a pty, the flag outlives a process that dies, and a
-// restarted daemon without CAP_SYS_ADMIN then cannot open its console (measured: EBUSY). The flag protects nothing,
-// because only root may open the device.
-func share(device string) error {
+// clearExclusive clears the TIOCEXCL flag that the serial library sets. On a pty, the flag outlives a process that
+// dies, and a restarted daemon without CAP_SYS_ADMIN then cannot open its console (measured: EBUSY). The flag protects
+// nothing, because only root may open the device.
+func clearExclusive(device string) error {
 	var want unix.Stat_t
 	if err := unix.Stat(device, &want); err != nil {
 		return fmt.Errorf("find %s: %w", device, err)

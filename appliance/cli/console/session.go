@@ -23,13 +23,13 @@ type Identity struct {
 
 // offer is the greeting, the prompt and the commands that one user gets.
 type offer struct {
-	greeting string
-	name     string // shown in the prompt
-	grammar  grammar
+	greeting   string
+	name       string // shown in the prompt
+	commandSet commandSet
 }
 
-// entrance holds the settings of a port that all its sessions share.
-type entrance struct {
+// portSettings holds the settings of a port that all its sessions share.
+type portSettings struct {
 	login *Login
 	// offers returns the offer for a user. On a port without login it gets the zero User.
 	offers  func(config.User) offer
@@ -38,7 +38,7 @@ type entrance struct {
 
 // session is the state of the dialogue on one port. It lasts until the port fails.
 type session struct {
-	entrance
+	portSettings
 	offer
 	user   config.User // the logged-in user, as configured at login
 	entry  entry
@@ -46,8 +46,8 @@ type session struct {
 	out    *outbox
 	edit   editor
 	echoed []byte // pending echo, sent as one chunk for each read
-	talk   chatter
-	warned string // the last warning that was printed
+	guard  echoGuard
+	warned string    // the last warning that was printed
 	active time.Time // time of the last valid command
 
 	// These fields describe the running command. stop and done are nil if no command runs.
@@ -55,8 +55,8 @@ type session struct {
 	done    chan struct{}
 	began   time.Time
 	expired bool // the idle timeout has interrupted the command
-	status  int // exit status; valid once done is closed
-	said    int // bytes of output; valid once done is closed
+	status  int  // exit status; valid once done is closed
+	written int  // bytes of output; valid once done is closed
 	// ahead holds the input that was typed while the command ran.
 	ahead []byte
 }
@@ -64,9 +64,10 @@ type session struct {
 // serveSession runs the console on port until the port fails or ctx ends. The port's Read must return (0, nil)
 // periodically. The text from warning is printed before a prompt whenever it has changed, and once for each new user.
 func serveSession(ctx context.Context, port io.ReadWriter, id Identity, mux *api.Mux, warning func() string) error {
-	return serveEntrance(ctx, port, entrance{login: id.Login, warning: warning, offers: func(who config.User) offer {
+	return servePort(ctx, port, portSettings{login: id.Login, warning: warning, offers: func(who config.User) offer {
 		caller := id.Caller(who)
-		greeting := fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", id.Site, id.Host, caller.Role)
+		greeting := fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", id.Site,
+			id.Host, caller.Role)
 		return offer{greeting, id.Host, operator{mux.As(caller)}}
 	}})
 }
@@ -79,9 +80,9 @@ func (id Identity) Caller(who config.User) api.Caller {
 	return api.Caller{Name: who.Name + "@" + id.Host, Role: who.Role}
 }
 
-func serveEntrance(ctx context.Context, port io.ReadWriter, e entrance) error {
+func servePort(ctx context.Context, port io.ReadWriter, e portSettings) error {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &session{entrance: e, out: newOutbox(port)}
+	s := &session{portSettings: e, out: newOutbox(port)}
 	// Unblock writers that wait for the outbox when ctx ends.
 	context.AfterFunc(ctx, s.out.stop)
 	input, failed := readPort(ctx, port)
@@ -99,10 +100,10 @@ func serveEntrance(ctx context.Context, port io.ReadWriter, e entrance) error {
 		case now := <-idle.C:
 			idle.Reset(s.idleCheck(now))
 		case b := <-input:
-			b, wakes := s.talk.hears(time.Now(), b)
+			b, wakes := s.guard.filterInput(time.Now(), b)
 			if wakes {
 				s.edit.clear()
-				s.say("\n")
+				s.printf("\n")
 				s.prompt()
 			}
 			s.take(ctx, b)
@@ -127,7 +128,7 @@ func (s *session) ended() (ahead []byte) {
 		s.reset()
 		return nil
 	}
-	s.judge()
+	s.accountCommand()
 	s.admit()
 	s.prompt()
 	return ahead
@@ -175,12 +176,12 @@ func readPort(ctx context.Context, port io.Reader) (<-chan []byte, *reading) {
 // greet logs the current user out, and prints the greeting and the prompt.
 func (s *session) greet() {
 	s.warned, s.user, s.entry = "", config.User{}, entry{}
-	if s.outside() {
+	if s.needsLogin() {
 		s.offer = offer{}
-		s.say("\nBumpless, site %s\n", s.login.config.Current().Site.Site)
+		s.printf("\nBumpless, site %s\n", s.login.config.Current().Site.Site)
 	} else {
 		s.offer = s.offers(config.User{})
-		s.say("\n%s\n", s.greeting)
+		s.printf("\n%s\n", s.greeting)
 	}
 	s.prompt()
 }
@@ -189,31 +190,31 @@ func (s *session) prompt() {
 	if text := s.warning(); text != s.warned {
 		s.warned = text
 		if text != "" {
-			s.say("%s\n", text)
+			s.printf("%s\n", text)
 		}
 	}
-	if s.outside() {
-		s.askWho()
+	if s.needsLogin() {
+		s.promptLogin()
 		return
 	}
-	s.say("%s> ", s.name)
+	s.printf("%s> ", s.name)
 }
 
-// say prints to the port. It ignores write errors, because the main loop also notices a failed port.
-func (s *session) say(format string, args ...any) {
+// printf prints to the port. It ignores write errors, because the main loop also notices a failed port.
+func (s *session) printf(format string, args ...any) {
 	s.sendEcho()
-	if s.talk.silent {
+	if s.guard.muted {
 		return
 	}
 	text := fmt.Sprintf(format, args...)
 	_, _ = io.WriteString(s.out, text)
-	s.spent(len(text))
+	s.countOutput(len(text))
 }
 
 func (s *session) sendEcho() {
-	if !s.talk.silent {
+	if !s.guard.muted {
 		s.out.echo(s.echoed)
-		s.spent(len(s.echoed))
+		s.countOutput(len(s.echoed))
 	}
 	s.echoed = s.echoed[:0]
 }
@@ -222,7 +223,7 @@ func (s *session) sendEcho() {
 func (s *session) take(ctx context.Context, input []byte) {
 	defer s.sendEcho()
 	for i, b := range input {
-		if s.talk.silent {
+		if s.guard.muted {
 			return
 		}
 		if s.stop != nil {
@@ -261,7 +262,7 @@ func (s *session) key(ctx context.Context, b byte) {
 	}
 	switch stroke {
 	case complete:
-		if !s.outside() {
+		if !s.needsLogin() {
 			s.complete(ctx)
 		}
 	case redraw:
@@ -279,23 +280,23 @@ func (s *session) key(ctx context.Context, b byte) {
 }
 
 func (s *session) redraw() {
-	s.say("\n")
+	s.printf("\n")
 	s.prompt()
 	if !s.edit.hidden {
-		s.say("%s", visible(s.edit.line))
+		s.printf("%s", visible(s.edit.line))
 	}
 }
 
 // reset ends the user's session and starts a new one.
 func (s *session) reset() {
 	s.edit, s.text = editor{}, nil
-	s.say("bye\n\n")
+	s.printf("bye\n\n")
 	s.greet()
 }
 
 // run handles a completed input line: a login step, a line of pasted text, or a command.
 func (s *session) run(ctx context.Context, line string, err error) {
-	if s.outside() {
+	if s.needsLogin() {
 		s.identify(ctx, line, err)
 		return
 	}
@@ -303,7 +304,7 @@ func (s *session) run(ctx context.Context, line string, err error) {
 	if s.text != nil {
 		words, err = s.text.add(line, err)
 		if words == nil && err == nil {
-			s.understood()
+			s.markActive()
 			return // the pasted text continues
 		}
 		s.text = nil
@@ -314,9 +315,9 @@ func (s *session) run(ctx context.Context, line string, err error) {
 		words, err = split(line)
 	}
 	if err == nil && len(words) > 0 {
-		words = asMeant(words)
-		if s.text = s.grammar.pastes(words); s.text != nil {
-			s.say("Paste the text, then type a line with only a dot. Ctrl-C cancels.\n")
+		words = normalize(words)
+		if s.text = s.commandSet.pastes(words); s.text != nil {
+			s.printf("Paste the text, then type a line with only a dot. Ctrl-C cancels.\n")
 			return
 		}
 	}
@@ -327,7 +328,7 @@ func (s *session) run(ctx context.Context, line string, err error) {
 func (s *session) start(ctx context.Context, words []string, err error) {
 	switch {
 	case err != nil:
-		s.say("%s\n", err)
+		s.printf("%s\n", err)
 		s.prompt()
 		return
 	case len(words) == 0:
@@ -339,17 +340,17 @@ func (s *session) start(ctx context.Context, words []string, err error) {
 		return
 	}
 	if s.login != nil && !slices.Contains(s.login.config.Current().Users, s.user) {
-		s.say("Logged out: the account %s was changed or removed.\n", s.user.Name)
+		s.printf("Logged out: the account %s was changed or removed.\n", s.user.Name)
 		s.reset()
 		return
 	}
-	commands := s.grammar
+	commands := s.commandSet
 	s.begin(ctx, func(ctx context.Context, out io.Writer) int { return commands.run(ctx, out, words) })
 }
 
 // begin runs do in the background. The main loop notices its end through s.done.
 func (s *session) begin(ctx context.Context, do func(context.Context, io.Writer) int) {
-	if s.sendEcho(); s.talk.silent {
+	if s.sendEcho(); s.guard.muted {
 		return
 	}
 	ctx, s.stop = context.WithCancel(ctx)
@@ -358,7 +359,7 @@ func (s *session) begin(ctx context.Context, do func(context.Context, io.Writer)
 		defer close(done)
 		counted := &countingWriter{to: s.out}
 		s.status = do(ctx, counted)
-		s.said = counted.n
+		s.written = counted.n
 	}(s.done)
 }
 

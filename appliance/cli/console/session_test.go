@@ -25,7 +25,8 @@ func console(t *testing.T, device, role string, f *apitest.Daemon) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Serve(ctx, device, 115200, Identity{Site: "north", Host: "host-a", Role: role}, f.Mux(), slog.New(slog.NewTextHandler(io.Discard, nil)))
+		Serve(ctx, device, 115200, Identity{Site: "north", Host: "host-a", Role: role}, f.Mux(),
+			slog.New(slog.NewTextHandler(io.Discard, nil)))
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -43,34 +44,36 @@ const prompt = "host-a> "
 
 var times = regexp.MustCompile(` +\d+\.\d s  `)
 
-func TestASessionLooksAsWrittenDown(t *testing.T) {
+func TestSessionMatchesGolden(t *testing.T) {
 	p := newPTY(t)
 	console(t, p.device, "OPERATOR", &apitest.Daemon{Plays: apitest.Drained()})
-	said := p.expect(prompt)
-	for _, keys := range []string{"staX\b\x7f\x7f\x7f\x7fguests\r", "drian host-a\r", "\x1b[A\r", "drain host-a --reason 'new fans'\r", "wrong\x15move\r", "half\x03", "exit\r"} {
+	got := p.expect(prompt)
+	for _, keys := range []string{"staX\b\x7f\x7f\x7f\x7fguests\r", "drian host-a\r", "\x1b[A\r",
+		"drain host-a --reason 'new fans'\r", "wrong\x15move\r", "half\x03", "exit\r"} {
 		p.enter(keys)
-		said += p.expect(prompt)
+		got += p.expect(prompt)
 	}
-	if bad := regexp.MustCompile(`[^\r]\n`).FindString(said); bad != "" {
+	if bad := regexp.MustCompile(`[^\r]\n`).FindString(got); bad != "" {
 		t.Errorf("a line ends with %q; want CR LF", bad)
 	}
-	apitest.Golden(t, "session.txt", times.ReplaceAllString(strings.ReplaceAll(strings.ReplaceAll(said, "\r\n", "\n"), "\b \b", "<"), "    T s  "))
+	apitest.Golden(t, "session.txt",
+		times.ReplaceAllString(strings.ReplaceAll(strings.ReplaceAll(got, "\r\n", "\n"), "\b \b", "<"), "    T s  "))
 }
 
-func TestTheConsolesHelpNamesTheWaysOutToo(t *testing.T) {
+func TestHelpListsHelpAndExit(t *testing.T) {
 	p := newPTY(t)
 	console(t, p.device, "OPERATOR", &apitest.Daemon{})
 	p.expect(prompt)
 	p.enter("help\r")
-	said := p.expect(prompt)
+	got := p.expect(prompt)
 	for _, want := range []string{"  help [TOPIC] ", "  exit "} {
-		if !strings.Contains(said, want) {
-			t.Errorf("help = %q; want %q in it", said, want)
+		if !strings.Contains(got, want) {
+			t.Errorf("help = %q; want %q in it", got, want)
 		}
 	}
 }
 
-func TestTheConsoleOrdersWithTheRoleOfTheSiteFile(t *testing.T) {
+func TestConsoleUsesConfiguredRole(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{Plays: apitest.Drained()}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
@@ -81,32 +84,34 @@ func TestTheConsoleOrdersWithTheRoleOfTheSiteFile(t *testing.T) {
 	}
 }
 
-func TestAViewerAtTheConsoleMayLookAndNotOrder(t *testing.T) {
+func TestViewerIsReadOnly(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{}
 	console(t, p.device, "VIEWER", f)
 	p.expect(prompt)
 	p.enter("guests\r")
-	if said := p.expect(prompt); !strings.Contains(said, "main1") {
-		t.Errorf("guests = %q; want the guests", said)
+	if got := p.expect(prompt); !strings.Contains(got, "main1") {
+		t.Errorf("guests = %q; want the guests", got)
 	}
 	p.enter("drain host-a\r")
-	if said := p.expect(prompt); !strings.Contains(said, "refused: console@host-a has the role VIEWER") {
-		t.Errorf("drain = %q; want a refusal", said)
+	if got := p.expect(prompt); !strings.Contains(got, "refused: console@host-a has the role VIEWER") {
+		t.Errorf("drain = %q; want a refusal", got)
 	}
 	if f.Last() != "status {}" {
 		t.Errorf("asked %q; want nothing after the status", f.Last())
 	}
 }
 
-func TestCtrlCEndsTheFollowingAndNotTheMove(t *testing.T) {
+func TestCtrlCDoesNotCancelMove(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{Plays: apitest.Drained()[:4], Hold: true}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
 	p.enter("drain host-a\r")
 	p.expect("sending memory")
 	p.enter("ignored ahead\r\x03")
-	if said := p.expect(prompt); !strings.Contains(said, "^C\r\nno longer followed; the order stands, see `events`; `resume host-a` takes it back") {
-		t.Errorf("after Ctrl-C = %q; want that the order stands", said)
+	if got := p.expect(prompt); !strings.Contains(got,
+		"^C\r\nstopped following; the request is still being carried out, see `events`; "+
+			"`resume host-a` cancels the drain") {
+		t.Errorf("after Ctrl-C = %q; want a notice that the drain continues", got)
 	}
 	p.enter("events --follow\r")
 	p.expect("main1-4")
@@ -114,32 +119,31 @@ func TestCtrlCEndsTheFollowingAndNotTheMove(t *testing.T) {
 	p.expect(prompt)
 }
 
-func TestWhatIsTypedAheadIsCarriedOutAfterwards(t *testing.T) {
+func TestTypeAheadRunsAfterCommand(t *testing.T) {
 	p := newPTY(t)
 	console(t, p.device, "OPERATOR", &apitest.Daemon{Plays: apitest.Drained()})
 	p.expect(prompt)
 	p.enter("drain host-a\rguests\rexplain\r")
 	p.expect("can be switched off")
-	p.expect("RUNS ON")
+	p.expect("MEMORY MiB  GROUP")
 	p.expect("stays where it is")
 	p.expect(prompt)
 }
 
-func TestAnOverlongLineIsNotCarriedOut(t *testing.T) {
+func TestOverlongLineIsRejected(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
 	p.enter("drain host-a --no-wait --reason '" + strings.Repeat("x", 3*maxLine) + "'\r")
-	if said := p.expect(prompt); !strings.Contains(said, "more than 512 characters and is not carried out") {
-		t.Errorf("an overlong line = %q; want a refusal", said)
+	if got := p.expect(prompt); !strings.Contains(got, "more than 512 characters and was not executed") {
+		t.Errorf("an overlong line = %q; want a refusal", got)
 	}
 	if f.Last() != "" {
 		t.Errorf("asked %q; want nothing", f.Last())
 	}
 }
 
-// Noise on the line, and a paste that is far too large, cost bounded memory and
-// leave a session that works.
+// Line noise and a huge paste must use bounded memory and leave the session working.
 func TestGarbageLeavesAWorkingSession(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{}
 	console(t, p.device, "OPERATOR", f)
@@ -147,7 +151,7 @@ func TestGarbageLeavesAWorkingSession(t *testing.T) {
 	noise := make([]byte, 64<<10)
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range noise {
-		// No CR, LF, and no Ctrl-D that would be a session's end 250 times.
+		// Omit CR and LF, and Ctrl-D, which would end the session about 250 times.
 		if noise[i] = byte(r.Uint32()); noise[i] == '\r' || noise[i] == '\n' || noise[i] == ctrlD {
 			noise[i] = 0
 		}
@@ -164,7 +168,7 @@ func TestGarbageLeavesAWorkingSession(t *testing.T) {
 	p.enter("\x03explain\r")
 	p.expect("main1: stays where it is")
 	p.mu.Lock()
-	p.heard.Reset()
+	p.received.Reset()
 	p.mu.Unlock()
 	runtime.GC()
 	runtime.ReadMemStats(&after)
@@ -182,14 +186,14 @@ func TestAPortThatComesBackIsServedAgain(t *testing.T) {
 	device := filepath.Join(t.TempDir(), "ttyS0")
 	console(t, device, "OPERATOR", &apitest.Daemon{})
 	for range 2 {
-		time.Sleep(50 * time.Millisecond) // absent for a while
+		time.Sleep(50 * time.Millisecond) // the device is missing for a while
 		p := newPTY(t)
 		if err := os.Symlink(p.device, device); err != nil {
 			t.Fatal(err)
 		}
 		p.expect(prompt)
 		p.enter("guests\r")
-		p.expect("RUNS ON")
+		p.expect("MEMORY MiB  GROUP")
 		if err := os.Remove(device); err != nil {
 			t.Fatal(err)
 		}
@@ -197,14 +201,15 @@ func TestAPortThatComesBackIsServedAgain(t *testing.T) {
 	}
 }
 
-// A port that nobody reads must not hold up the daemon's end.
-func TestAFullPortDoesNotHoldUpTheEnd(t *testing.T) {
+// A port without a reader must not delay the daemon's shutdown.
+func TestFullPortDoesNotBlockShutdown(t *testing.T) {
 	port := stuckPort{make(chan struct{})}
 	defer close(port.never)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() {
-		done <- serveSession(ctx, port, Identity{Host: strings.Repeat("h", 64<<10)}, new(apitest.Daemon).Mux(), noWarning)
+		done <- serveSession(ctx, port, Identity{Host: strings.Repeat("h", 64<<10)}, new(apitest.Daemon).Mux(),
+			noWarning)
 	}()
 	time.Sleep(20 * time.Millisecond)
 	cancel()
@@ -233,7 +238,7 @@ func TestThePortIsNeitherInheritedNorLocked(t *testing.T) {
 	}
 	fd, err := unix.Open(p.device, unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
-		t.Fatalf("open the port once more: %v; a daemon that died would lock the next one out", err)
+		t.Fatalf("open the port again: %v; a crashed daemon would lock its successor out", err)
 	}
 	defer unix.Close(fd)
 	exclusive, err := unix.IoctlGetInt(fd, unix.TIOCGEXCL)
@@ -242,9 +247,13 @@ func TestThePortIsNeitherInheritedNorLocked(t *testing.T) {
 	}
 }
 
-func TestSplitPortWritesArriveWhole(t *testing.T) {
+func TestPartialWritesAreRetried(t *testing.T) {
 	var got []byte
-	o := newOutbox(writerFunc(func(b []byte) (int, error) { n := min(len(b), 7); got = append(got, b[:n]...); return n, nil }))
+	o := newOutbox(writerFunc(func(b []byte) (int, error) {
+		n := min(len(b), 7)
+		got = append(got, b[:n]...)
+		return n, nil
+	}))
 	text := strings.Repeat("a line\n", 500)
 	if n, err := o.Write([]byte(text)); n != len(text) || err != nil {
 		t.Fatalf("Write() = %d, %v; want %d", n, err, len(text))

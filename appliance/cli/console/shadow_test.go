@@ -8,9 +8,12 @@ import (
 	"bumpless/appliance/api/apitest"
 )
 
-func TestTheMachinesStartDoesNotHideTheStartOfAGuest(t *testing.T) {
+func TestMachineStartAndGuestStart(t *testing.T) {
 	f, setups := &apitest.Daemon{}, 0
-	a := Appliance{Backend: f.Conn(), Commands: []Command{{Use: "start", Run: func(io.Writer, []string) error { setups++; return nil }}}}
+	a := Appliance{
+		Backend:  f.Conn(),
+		Commands: []Command{{Use: "start", Run: func(io.Writer, []string) error { setups++; return nil }}},
+	}
 	a.run(t.Context(), io.Discard, []string{"start"})
 	a.run(t.Context(), io.Discard, []string{"start", "main1"})
 	if want := `guest/start {"guest":"main1"}`; setups != 1 || !slices.Contains(f.All(), want) {

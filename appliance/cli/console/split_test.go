@@ -10,7 +10,11 @@ func TestSplitKeepsQuotedBlanks(t *testing.T) {
 		line string
 		want []string
 	}{
-		{"", nil}, {"  a  b\t", []string{"a", "b"}}, {`a "b c" 'd "e'`, []string{"a", "b c", `d "e`}}, {`--reason=""`, []string{"--reason="}}, {`""`, []string{""}},
+		{"", nil},
+		{"  a  b\t", []string{"a", "b"}},
+		{`a "b c" 'd "e'`, []string{"a", "b c", `d "e`}},
+		{`--reason=""`, []string{"--reason="}},
+		{`""`, []string{""}},
 	} {
 		got, err := split(c.line)
 		if err != nil || strings.Join(got, "|") != strings.Join(c.want, "|") || len(got) != len(c.want) {

@@ -11,14 +11,14 @@ import (
 // complete handles Tab. It extends the last word as far as it is unambiguous, or lists the choices. If there is no
 // completion it inserts a space, so that tab-separated text can be pasted.
 func (s *session) complete(ctx context.Context) {
-	last, list := s.grammar.completions(ctx, string(s.edit.line))
+	last, list := s.commandSet.completions(ctx, string(s.edit.line))
 	more := " "
 	if len(list) > 0 {
-		more = strings.TrimPrefix(common(list), last)
+		more = strings.TrimPrefix(commonPrefix(list), last)
 	}
 	switch {
 	case len(list) > 1 && more == "":
-		s.say("\n%s", strings.Join(list, "  "))
+		s.printf("\n%s", strings.Join(list, "  "))
 		s.redraw()
 		return
 	case len(list) == 1:
@@ -42,8 +42,8 @@ func completions(ctx context.Context, backend api.Conn, line string) (last strin
 	return last, commands.Completions(ctx, backend, words)
 }
 
-// common returns the longest common prefix of list.
-func common(list []string) string {
+// commonPrefix returns the longest common prefix of list.
+func commonPrefix(list []string) string {
 	prefix := list[0]
 	for _, s := range list {
 		for !strings.HasPrefix(s, prefix) {

@@ -43,7 +43,9 @@ func nics() (list []nic, err error) {
 // nicWith returns the interface that has the address, and reports whether there is one.
 func nicWith(list []nic, address string) (nic, bool) {
 	address, _, _ = strings.Cut(address, "%") // strip the IPv6 zone
-	i := slices.IndexFunc(list, func(n nic) bool { return slices.ContainsFunc(n.addresses, net.ParseIP(address).Equal) })
+	i := slices.IndexFunc(list, func(n nic) bool {
+		return slices.ContainsFunc(n.addresses, net.ParseIP(address).Equal)
+	})
 	if i < 0 {
 		return nic{}, false
 	}
@@ -58,10 +60,10 @@ func (m *machine) checkAddresses(context.Context) []Finding {
 	if err != nil {
 		return []Finding{notChecked("this host's addresses", err, "run it as root")}
 	}
-	return append(judgeAddresses(m.self, list), m.checkWake()...)
+	return append(evaluateAddresses(m.self, list), m.checkWake()...)
 }
 
-func judgeAddresses(self config.Host, list []nic) (found []Finding) {
+func evaluateAddresses(self config.Host, list []nic) (found []Finding) {
 	usable := map[string]string{} // interface name for each working LAN
 	for i, address := range self.Addresses() {
 		n, ok := nicWith(list, address)
@@ -69,16 +71,23 @@ func judgeAddresses(self config.Host, list []nic) (found []Finding) {
 		switch {
 		case !ok:
 			f.Summary = fmt.Sprintf("no interface has the address %s (%s)", address, lanNames[i])
-			f.Remedy = fmt.Sprintf("configure the address, or correct the configuration; until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address)
+			f.Remedy = fmt.Sprintf("configure the address, or correct the configuration; "+
+				"until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address)
 		case !n.up:
-			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) is down", n.name, lanNames[i]), fmt.Sprintf("`ip link set %s up`", n.name)
+			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) is down", n.name,
+				lanNames[i]), fmt.Sprintf("`ip link set %s up`", n.name)
 		case !n.carrier:
-			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) has no link", n.name, lanNames[i]), "check the cable and the switch"
+			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) has no link", n.name,
+				lanNames[i]), "check the cable and the switch"
 		default:
 			usable[lanNames[i]] = n.name
 			if n.name == self.BusBridge {
-				found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("%s is on the station bus bridge %s", lanNames[i], n.name),
-					Impact: "moves and cluster traffic load the station bus", Remedy: "give the LAN its own interface and switch"})
+				found = append(found, Finding{
+					Severity: Warning,
+					Summary:  fmt.Sprintf("%s is on the station bus bridge %s", lanNames[i], n.name),
+					Impact:   "moves and cluster traffic load the station bus",
+					Remedy:   "give the LAN its own interface and switch",
+				})
 			}
 			continue
 		}
@@ -90,20 +99,30 @@ func judgeAddresses(self config.Host, list []nic) (found []Finding) {
 			found[i].Impact = "without a LAN this host gets no lease, and runs no guest"
 		}
 	}
-	return append(found, judgeRedundancy(self, usable)...)
+	return append(found, evaluateRedundancy(self, usable)...)
 }
 
-// judgeRedundancy checks that the host has two LANs on separate interfaces. usable maps each working LAN to its
+// evaluateRedundancy checks that the host has two LANs on separate interfaces. usable maps each working LAN to its
 // interface.
-func judgeRedundancy(self config.Host, usable map[string]string) []Finding {
+func evaluateRedundancy(self config.Host, usable map[string]string) []Finding {
 	a, b := usable[lanNames[0]], usable[lanNames[1]]
 	switch {
 	case self.LanB == "":
-		return []Finding{{Severity: Warning, Summary: "this host is configured with only one LAN", Impact: "the loss of a cable or a switch stops its guests", Remedy: "add a second LAN: hosts[].lan_b"}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  "this host is configured with only one LAN",
+			Impact:   "the loss of a cable or a switch stops its guests",
+			Remedy:   "add a second LAN: hosts[].lan_b",
+		}}
 	case a == "" || b == "":
-		return nil // judgeAddresses has reported the unusable LAN
+		return nil // evaluateAddresses has reported the unusable LAN
 	case a == b:
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("LAN A and LAN B are both on interface %s", a), Impact: "the failure of one cable or switch disconnects both LANs", Remedy: "use a separate port and switch for each LAN"}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("LAN A and LAN B are both on interface %s", a),
+			Impact:   "the failure of one cable or switch disconnects both LANs",
+			Remedy:   "use a separate port and switch for each LAN",
+		}}
 	}
 	return []Finding{fine("LAN A %s on %s, LAN B %s on %s", self.LanA, a, self.LanB, b)}
 }

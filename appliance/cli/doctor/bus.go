@@ -12,19 +12,30 @@ import (
 func (m *machine) checkBus(context.Context) []Finding {
 	var found []Finding
 	if _, err := os.Stat("/dev/net/tun"); err != nil {
-		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("guests have no network device: %v", err), Impact: "no guest starts here", Remedy: "`modprobe tun`; the systemd unit loads it at boot"})
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("guests have no network device: %v", err),
+			Impact:   "no guest starts here",
+			Remedy:   "`modprobe tun`; the systemd unit loads it at boot",
+		})
 	}
 	s, err := bridge.Inspect(m.self.BusBridge)
 	if err != nil {
 		return append(found, notChecked("bridge "+m.self.BusBridge, err, "run it as root"))
 	}
-	return append(found, judgeBridge(s)...)
+	return append(found, evaluateBridge(s)...)
 }
 
-// judgeBridge converts the problems that package bridge detects into findings.
-func judgeBridge(s bridge.State) (found []Finding) {
+// evaluateBridge converts the problems that package bridge detects into findings.
+func evaluateBridge(s bridge.State) (found []Finding) {
 	for _, p := range s.Problems() {
-		f := Finding{Severity: Warning, Summary: p.Summary, Impact: p.Impact, Remedy: p.Remedy, topic: bridgeTopic(s.Name)}
+		f := Finding{
+			Severity: Warning,
+			Summary:  p.Summary,
+			Impact:   p.Impact,
+			Remedy:   p.Remedy,
+			topic:    bridgeTopic(s.Name),
+		}
 		switch {
 		case p.Severity >= bridge.Delays:
 			f.Severity = Critical

@@ -16,42 +16,76 @@ import (
 func (m *machine) checkCertificates(context.Context) []Finding {
 	files := m.certificates()
 	if _, err := files.Load(); err != nil {
-		return []Finding{{Severity: Critical, Summary: err.Error(), Impact: "the daemon does not start",
-			Remedy: fmt.Sprintf("create the certificate on the machine that has ca.key (`bumpless pki host DIR %s`), and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir)}}
+		return []Finding{{
+			Severity: Critical,
+			Summary:  err.Error(),
+			Impact:   "the daemon does not start",
+			Remedy: fmt.Sprintf("create the certificate on the machine that has ca.key (`bumpless pki host DIR %s`), "+
+				"and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir),
+		}}
 	}
 	own, err := pki.Load(files.Cert)
 	ca, err2 := pki.Load(files.CA)
 	if err := errors.Join(err, err2); err != nil {
 		return []Finding{notChecked("the certificate", err, "")}
 	}
-	found := judgeCertificate(m.self.Name, own, ca)
+	found := evaluateCertificate(m.self.Name, own, ca)
 	for _, file := range []string{files.Cert, files.CA} {
 		if state, text := pki.CheckValidity(time.Now(), file); state != pki.Valid {
-			found = append(found, Finding{Severity: Warning, topic: certificateTopic, Summary: text, Impact: "users' clients reject a certificate outside its validity period; the hosts' daemons still accept it",
-				Remedy: "check the date (`timedatectl`), then create a new certificate on the machine that has ca.key"})
+			found = append(found, Finding{
+				Severity: Warning,
+				topic:    certificateTopic,
+				Summary:  text,
+				Impact: "users' clients reject a certificate outside its validity period; " +
+					"the hosts' daemons still accept it",
+				Remedy: "check the date (`timedatectl`), then create a new certificate on the machine " +
+					"that has ca.key",
+			})
 		}
 	}
 	if err := pki.Private(files.Key); err != nil {
-		found = append(found, Finding{Severity: Warning, Summary: err.Error(), Impact: "anyone who can read the key can act as this host", Remedy: "`chmod 600 " + files.Key + "`"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  err.Error(),
+			Impact:   "anyone who can read the key can act as this host",
+			Remedy:   "`chmod 600 " + files.Key + "`",
+		})
 	}
 	if _, err := os.Stat(filepath.Join(m.site.PKIDir, "ca.key")); err == nil {
-		found = append(found, Finding{Severity: Warning, Summary: "the private key of the site's CA is on this host", Impact: "anyone who obtains it can create certificates for any role",
-			Remedy: "keep it in a safe, and remove it here: `shred -u " + filepath.Join(m.site.PKIDir, "ca.key") + "`"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  "the private key of the site's CA is on this host",
+			Impact:   "anyone who obtains it can create certificates for any role",
+			Remedy: "keep it in a safe, and remove it here: `shred -u " + filepath.Join(m.site.PKIDir, "ca.key") +
+				"`",
+		})
 	}
 	return found
 }
 
-// judgeCertificate verifies the host's certificate. It ignores the validity period, as the hosts do among themselves.
-func judgeCertificate(host string, own, ca *x509.Certificate) []Finding {
+// evaluateCertificate verifies the host's certificate. It ignores the validity period, as the hosts do among
+// themselves.
+func evaluateCertificate(host string, own, ca *x509.Certificate) []Finding {
 	roots := x509.NewCertPool()
 	roots.AddCert(ca)
-	_, err := own.Verify(x509.VerifyOptions{DNSName: host, Roots: roots, CurrentTime: own.NotBefore.Add(time.Minute), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	if err == nil && (own.Subject.CommonName != host || !slices.Equal(own.Subject.OrganizationalUnit, []string{pki.HostRole})) {
+	_, err := own.Verify(x509.VerifyOptions{
+		DNSName:     host,
+		Roots:       roots,
+		CurrentTime: own.NotBefore.Add(time.Minute),
+		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	})
+	if err == nil &&
+		(own.Subject.CommonName != host || !slices.Equal(own.Subject.OrganizationalUnit, []string{pki.HostRole})) {
 		err = fmt.Errorf("it is for %s with the role %v", own.Subject.CommonName, own.Subject.OrganizationalUnit)
 	}
 	if err != nil {
-		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("the certificate of host %s is not accepted: %v", host, err), Impact: "the other hosts reject connections with this host",
-			Remedy: fmt.Sprintf("create a new certificate on the machine that has ca.key: `bumpless pki host DIR %s`", host)}}
+		return []Finding{{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("the certificate of host %s is not accepted: %v", host, err),
+			Impact:   "the other hosts reject connections with this host",
+			Remedy: fmt.Sprintf("create a new certificate on the machine that has ca.key: `bumpless pki host DIR %s`",
+				host),
+		}}
 	}
 	return []Finding{fine("the certificate of host %s is valid until %s", host, own.NotAfter.Format("2006-01-02"))}
 }

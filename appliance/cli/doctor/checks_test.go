@@ -26,19 +26,21 @@ import (
 	"bumpless/watchdog/fence"
 )
 
-// expect compares findings with what is wanted of them: "SEVERITY text", in any order.
+// expect checks that got matches want, in any sequence. Each entry of want has the form "SEVERITY text".
 func expect(t *testing.T, got []Finding, want ...string) {
 	t.Helper()
 	var texts []string
 	for _, f := range got {
 		texts = append(texts, string(f.Severity)+" "+f.Summary)
 		if bad := f.Severity == Critical || f.Severity == Warning; bad && (f.Impact == "" || f.Remedy == "") {
-			t.Errorf("%q does not say why it matters, or what to do", f.Summary)
+			t.Errorf("finding %q lacks an impact or a remedy", f.Summary)
 		}
 	}
 	for _, w := range want {
 		severity, text, _ := strings.Cut(w, " ")
-		if !slices.ContainsFunc(texts, func(t string) bool { return strings.HasPrefix(t, severity+" ") && strings.Contains(t, text) }) {
+		if !slices.ContainsFunc(texts, func(t string) bool {
+			return strings.HasPrefix(t, severity+" ") && strings.Contains(t, text)
+		}) {
 			t.Errorf("findings are %q; want %q among them", texts, w)
 		}
 	}
@@ -47,7 +49,7 @@ func expect(t *testing.T, got []Finding, want ...string) {
 	}
 }
 
-func TestAddressesAreJudged(t *testing.T) {
+func TestEvaluateAddresses(t *testing.T) {
 	self := config.Host{Name: "host-a", LanA: "10.1.0.1", LanB: "10.2.0.1", BusBridge: "br-bus"}
 	port := func(name, address string) nic {
 		return nic{name: name, up: true, carrier: true, mtu: 1500, addresses: []net.IP{net.ParseIP(address)}}
@@ -69,17 +71,24 @@ func TestAddressesAreJudged(t *testing.T) {
 		{"down", self, []nic{a, down}, []string{"warning interface eth1 (LAN B) is down"}},
 		{"no cable", self, []nic{a, unplugged}, []string{"warning interface eth1 (LAN B) has no link"}},
 		{"one port for both", self, []nic{both}, []string{"warning both on interface eth0"}},
-		{"on the station bus", self, []nic{a, port("br-bus", "10.2.0.1")}, []string{"warning LAN B is on the station bus", "ok LAN A"}},
+		{"on the station bus", self, []nic{a, port("br-bus", "10.2.0.1")},
+			[]string{"warning LAN B is on the station bus", "ok LAN A"}},
 		{"one LAN", config.Host{LanA: "10.1.0.1"}, []nic{a}, []string{"warning one LAN"}},
 	} {
-		t.Run(c.name, func(t *testing.T) { expect(t, judgeAddresses(c.self, c.nics), c.want...) })
+		t.Run(c.name, func(t *testing.T) { expect(t, evaluateAddresses(c.self, c.nics), c.want...) })
 	}
 }
 
-func TestPathsToOtherHostsAreJudged(t *testing.T) {
+func TestEvaluateLANs(t *testing.T) {
 	refused := errors.New("connection refused")
 	over := func(host, lan string, change func(*path)) *path {
-		p := &path{host: host, lan: lan, to: "10.0.0.2", sizes: []int{64, 1400, 1500}, answered: []int{echoRounds, echoRounds, echoRounds}}
+		p := &path{
+			host:     host,
+			lan:      lan,
+			to:       "10.0.0.2",
+			sizes:    []int{64, 1400, 1500},
+			answered: []int{echoRounds, echoRounds, echoRounds},
+		}
 		if change != nil {
 			change(p)
 		}
@@ -93,27 +102,41 @@ func TestPathsToOtherHostsAreJudged(t *testing.T) {
 		want  []string
 	}{
 		{"all is well", []*path{over("b", "LAN A", nil), over("b", "LAN B", nil)}, []string{"ok LAN A", "ok LAN B"}},
-		{"one LAN is dead", []*path{over("b", "LAN A", dead), over("b", "LAN B", nil)}, []string{"warning no answer from host b over LAN A", "ok LAN B"}},
-		{"one host is off", []*path{over("b", "LAN A", dead), over("c", "LAN A", nil)}, []string{"warning host b does not answer over any LAN", "ok host c"}},
-		{"no host answers", []*path{over("b", "LAN A", dead), over("c", "LAN A", dead)}, []string{"critical host b", "critical host c"}},
-		{"large frames are lost on one LAN", []*path{over("b", "LAN A", small), over("b", "LAN B", nil)}, []string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; those of 1400 bytes pass", "ok LAN B"}},
-		{"large frames are lost on both", []*path{over("b", "LAN A", small), over("b", "LAN B", small)}, []string{"critical LAN A", "critical LAN B"}},
-		{"ICMP is blocked", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{0, 0, 0} })}, []string{"not-checked the size of frames"}},
-		{"the API is blocked on one LAN", []*path{over("b", "LAN A", func(p *path) { p.api = refused }), over("b", "LAN B", nil)}, []string{"warning the port of the control API", "ok LAN B"}},
-		{"the log's port is blocked", []*path{over("b", "LAN A", func(p *path) { p.raft = refused })}, []string{"warning the port of the replicated log"}},
-		{"packets are lost", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{5, 6, 7} })}, []string{"warning 3 of 8 small packets"}},
-		{"the daemon does not run", []*path{over("b", "LAN A", func(p *path) { p.api = refused })}, []string{"ok LAN A", "not-checked the daemon of host b"}},
+		{"one LAN is dead", []*path{over("b", "LAN A", dead), over("b", "LAN B", nil)},
+			[]string{"warning no answer from host b over LAN A", "ok LAN B"}},
+		{"one host is off", []*path{over("b", "LAN A", dead), over("c", "LAN A", nil)},
+			[]string{"warning host b does not answer over any LAN", "ok host c"}},
+		{"no host answers", []*path{over("b", "LAN A", dead), over("c", "LAN A", dead)},
+			[]string{"critical host b", "critical host c"}},
+		{"large frames are lost on one LAN", []*path{over("b", "LAN A", small), over("b", "LAN B", nil)},
+			[]string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; those of 1400 bytes pass",
+				"ok LAN B"}},
+		{"large frames are lost on both", []*path{over("b", "LAN A", small), over("b", "LAN B", small)},
+			[]string{"critical LAN A", "critical LAN B"}},
+		{"ICMP is blocked", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{0, 0, 0} })},
+			[]string{"not-checked the size of frames"}},
+		{"the API is blocked on one LAN",
+			[]*path{over("b", "LAN A", func(p *path) { p.api = refused }), over("b", "LAN B", nil)},
+			[]string{"warning the port of the control API", "ok LAN B"}},
+		{"the Raft port is blocked", []*path{over("b", "LAN A", func(p *path) { p.raft = refused })},
+			[]string{"warning the port of the Raft log"}},
+		{"packets are lost", []*path{over("b", "LAN A", func(p *path) { p.answered = []int{5, 6, 7} })},
+			[]string{"warning 3 of 8 small packets"}},
+		{"the daemon does not run", []*path{over("b", "LAN A", func(p *path) { p.api = refused })},
+			[]string{"ok LAN A", "not-checked the daemon of host b"}},
 	} {
-		t.Run(c.name, func(t *testing.T) { expect(t, judgeLANs(c.paths), c.want...) })
+		t.Run(c.name, func(t *testing.T) { expect(t, evaluateLANs(c.paths), c.want...) })
 	}
 }
 
-func TestClocksAreJudged(t *testing.T) {
-	expect(t, judgeClocks(clocks{true, map[string]time.Duration{"b": -time.Second, "c": time.Second}}), "ok agrees with 2 other hosts")
-	expect(t, judgeClocks(clocks{false, map[string]time.Duration{"b": -1024 * 7 * 24 * time.Hour}}), "warning not synchronised", "warning b by -172032h")
+func TestEvaluateClocks(t *testing.T) {
+	expect(t, evaluateClocks(clocks{true, map[string]time.Duration{"b": -time.Second, "c": time.Second}}),
+		"ok agrees with 2 other hosts")
+	expect(t, evaluateClocks(clocks{false, map[string]time.Duration{"b": -1024 * 7 * 24 * time.Hour}}),
+		"warning not synchronised", "warning b by -172032h")
 }
 
-func TestStateDirIsJudged(t *testing.T) {
+func TestEvaluateStateDir(t *testing.T) {
 	const ext4 = unix.EXT4_SUPER_MAGIC
 	quickly := []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond}
 	slowly := []time.Duration{time.Millisecond, 80 * time.Millisecond, time.Second}
@@ -123,45 +146,59 @@ func TestStateDirIsJudged(t *testing.T) {
 		want string
 	}{
 		{"a disk", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: quickly}, "ok 9999 MiB free"},
-		{"not made yet", volume{dir: "/s", kind: ext4, freeMiB: 9999}, "ok will be made"},
-		{"tmpfs", volume{dir: "/s", exists: true, kind: unix.TMPFS_MAGIC, freeMiB: 9999, syncs: quickly}, "critical (tmpfs)"},
+		{"not created yet", volume{dir: "/s", kind: ext4, freeMiB: 9999}, "ok will be created"},
+		{"tmpfs", volume{dir: "/s", exists: true, kind: unix.TMPFS_MAGIC, freeMiB: 9999, syncs: quickly},
+			"critical (tmpfs)"},
 		{"live system", volume{dir: "/s", kind: unix.OVERLAYFS_SUPER_MAGIC, freeMiB: 9999}, "critical (overlay)"},
 		{"read-only", volume{dir: "/s", exists: true, kind: ext4, readOnly: true, freeMiB: 9999}, "critical read-only"},
-		{"broken", volume{dir: "/s", exists: true, kind: ext4, failed: unix.EIO, freeMiB: 9999}, "critical input/output error"},
+		{"broken", volume{dir: "/s", exists: true, kind: ext4, failed: unix.EIO, freeMiB: 9999},
+			"critical input/output error"},
 		{"full", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 12, syncs: quickly}, "warning 12 MiB free"},
 		{"slow", volume{dir: "/s", exists: true, kind: ext4, freeMiB: 9999, syncs: slowly}, "warning takes 80ms"},
 	} {
-		t.Run(c.name, func(t *testing.T) { expect(t, judgeState(c.v), c.want) })
+		t.Run(c.name, func(t *testing.T) { expect(t, evaluateState(c.v), c.want) })
 	}
-	expect(t, judgeRun(volume{dir: "/r", kind: ext4}), "critical not on a tmpfs")
-	expect(t, judgeRun(volume{dir: "/r", kind: unix.TMPFS_MAGIC}), "ok tmpfs")
+	expect(t, evaluateRun(volume{dir: "/r", kind: ext4}), "critical not on a tmpfs")
+	expect(t, evaluateRun(volume{dir: "/r", kind: unix.TMPFS_MAGIC}), "ok tmpfs")
 }
 
-func TestPeersThatCouldNotBeAskedAreNotBlamed(t *testing.T) {
+func TestUnreachablePeersRemedy(t *testing.T) {
 	for _, c := range []struct {
 		unasked bool
 		want    string
-	}{{true, "give this host its certificate"}, {false, "where a daemon does not run, start it"}} {
-		found := silentPeers("the dates", map[string]peer{"host-b": {err: unix.ENOENT, unasked: c.unasked}})
+	}{{true, "give this host its certificate"}, {false, "if the daemon is not running on such a host"}} {
+		found := unreachablePeers("the dates", map[string]peer{"host-b": {err: unix.ENOENT, unasked: c.unasked}})
 		if len(found) != 1 || !strings.HasPrefix(found[0].Remedy, c.want) {
-			t.Errorf("silentPeers(unasked %v) = %+v; want the advice to begin with %q", c.unasked, found, c.want)
+			t.Errorf("unreachablePeers(unasked %v) = %+v; want the advice to begin with %q", c.unasked, found, c.want)
 		}
 	}
 }
 
-func TestConsolePortIsJudged(t *testing.T) {
+func TestEvaluateConsole(t *testing.T) {
 	getty := []devusers.Process{{ID: 12, Words: []string{"/sbin/agetty", "ttyS0"}}}
-	expect(t, judgeConsole(port{name: "/dev/ttyS0"}), "ok free")
-	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true, masked: true}), "ok free")
-	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true}), "warning login prompt on /dev/ttyS0 at each boot")
-	expect(t, judgeConsole(port{name: "/dev/ttyS0", kernel: true, usedBy: getty}), "warning used by agetty (process 12)")
-	expect(t, judgeConsole(port{name: "/dev/ttyS9", err: unix.EIO}), "warning cannot be used")
+	expect(t, evaluateConsole(port{name: "/dev/ttyS0"}), "ok free")
+	expect(t, evaluateConsole(port{name: "/dev/ttyS0", kernel: true, masked: true}), "ok free")
+	expect(t, evaluateConsole(port{name: "/dev/ttyS0", kernel: true}),
+		"warning login prompt on /dev/ttyS0 at each boot")
+	expect(t, evaluateConsole(port{name: "/dev/ttyS0", kernel: true, usedBy: getty}),
+		"warning used by agetty (process 12)")
+	expect(t, evaluateConsole(port{name: "/dev/ttyS9", err: unix.EIO}), "warning cannot be used")
 }
 
-func TestWatchdogIsJudged(t *testing.T) {
-	good := device.Description{Device: "/dev/watchdog", Known: true, Identity: "iTCO_wdt", Timeout: 30 * time.Second, Min: 4 * time.Second, Max: 613 * time.Second}
+func TestEvaluateWatchdog(t *testing.T) {
+	good := device.Description{
+		Device:   "/dev/watchdog",
+		Known:    true,
+		Identity: "iTCO_wdt",
+		Timeout:  30 * time.Second,
+		Min:      4 * time.Second,
+		Max:      613 * time.Second,
+	}
 	with := func(change func(*device.Description)) device.Description { d := good; change(&d); return d }
-	ours, systemd := []devusers.Process{{ID: 7, Words: []string{"/usr/local/bin/bumpless", "watchdog-holder", "/run/x"}}}, []devusers.Process{{ID: 1, Words: []string{"/sbin/init"}}}
+	ours, systemd := []devusers.Process{{
+		ID:    7,
+		Words: []string{"/usr/local/bin/bumpless", "watchdog-holder", "/run/x"},
+	}}, []devusers.Process{{ID: 1, Words: []string{"/sbin/init"}}}
 	for _, c := range []struct {
 		name  string
 		d     device.Description
@@ -171,24 +208,28 @@ func TestWatchdogIsJudged(t *testing.T) {
 		{"free", good, nil, []string{"ok iTCO_wdt"}},
 		{"held by us", good, ours, []string{"ok iTCO_wdt"}},
 		{"held by systemd", good, systemd, []string{"critical used by init (process 1)"}},
-		{"disarms when closed", with(func(d *device.Description) { d.Disarms = errors.New("stops the countdown") }), nil, []string{"critical stops the countdown"}},
-		{"too slow", with(func(d *device.Description) { d.Min = 10 * time.Second }), nil, []string{"critical waits for 10s at least"}},
-		{"too quick", with(func(d *device.Description) { d.Min, d.Max = 0, 2*time.Second }), nil, []string{"warning waits for 2s at most"}},
-		{"of the kernel", with(func(d *device.Description) { d.Identity = "Software Watchdog" }), nil, []string{"warning softdog"}},
+		{"disarms when closed", with(func(d *device.Description) { d.Disarms = errors.New("stops the countdown") }),
+			nil, []string{"critical stops the countdown"}},
+		{"too slow", with(func(d *device.Description) { d.Min = 10 * time.Second }), nil,
+			[]string{"critical has a minimum timeout of 10s"}},
+		{"too quick", with(func(d *device.Description) { d.Min, d.Max = 0, 2*time.Second }), nil,
+			[]string{"warning has a maximum timeout of 2s"}},
+		{"of the kernel", with(func(d *device.Description) { d.Identity = "Software Watchdog" }), nil,
+			[]string{"warning softdog"}},
 		{"not known", device.Description{Device: "/dev/watchdog"}, nil, []string{"not-checked nowayout"}},
 	} {
-		t.Run(c.name, func(t *testing.T) { expect(t, judgeWatchdog(c.d, 4*time.Second, c.users), c.want...) })
+		t.Run(c.name, func(t *testing.T) { expect(t, evaluateWatchdog(c.d, 4*time.Second, c.users), c.want...) })
 	}
 }
 
-func TestMemoryAndKVMAreJudged(t *testing.T) {
-	expect(t, judgeMemory(1024, 4096), "ok 1024 of 4096 MiB")
-	expect(t, judgeMemory(4000, 4096), "critical memory_for_guests_mib is 4000")
-	expect(t, judgeKVM(nil), "ok KVM")
-	expect(t, judgeKVM(fs.ErrNotExist), "critical KVM cannot be used")
+func TestEvaluateMemoryAndKVM(t *testing.T) {
+	expect(t, evaluateMemory(1024, 4096), "ok 1024 of 4096 MiB")
+	expect(t, evaluateMemory(4000, 4096), "critical memory_for_guests_mib is 4000")
+	expect(t, evaluateKVM(nil), "ok KVM")
+	expect(t, evaluateKVM(fs.ErrNotExist), "critical KVM cannot be used")
 }
 
-func TestCPUsAreJudged(t *testing.T) {
+func TestEvaluateCPUs(t *testing.T) {
 	all := []int{0, 1, 2, 3}
 	for _, c := range []struct {
 		name   string
@@ -197,16 +238,17 @@ func TestCPUsAreJudged(t *testing.T) {
 		want   []string
 	}{
 		{"shared", nil, cpus{online: all, services: all}, []string{"ok share all 4"}},
-		{"their own", []int{2, 3}, cpus{online: all, services: []int{0, 1}}, []string{"ok the guests' alone"}},
+		{"their own", []int{2, 3}, cpus{online: all, services: []int{0, 1}}, []string{"ok reserved for guests"}},
 		{"not there", []int{3, 4}, cpus{online: all, services: all}, []string{"critical CPUs [4]"}},
-		{"with services", []int{2, 3}, cpus{online: all, services: all}, []string{"warning services of this host run on the guests' CPUs [2 3]"}},
+		{"with services", []int{2, 3}, cpus{online: all, services: all},
+			[]string{"warning services of this host run on the guests' CPUs [2 3]"}},
 		{"none left", all, cpus{online: all, services: all}, []string{"warning names all CPUs"}},
 	} {
-		t.Run(c.name, func(t *testing.T) { expect(t, judgeCPUs(c.guests, c.cpus), c.want...) })
+		t.Run(c.name, func(t *testing.T) { expect(t, evaluateCPUs(c.guests, c.cpus), c.want...) })
 	}
 }
 
-func TestVersionsOfQEMUAreJudged(t *testing.T) {
+func TestEvaluateQEMUVersions(t *testing.T) {
 	with := func(version string, tested ...compat.Record) vm.Capabilities {
 		return vm.Capabilities{QEMUVersion: version, Tested: tested}
 	}
@@ -214,17 +256,21 @@ func TestVersionsOfQEMUAreJudged(t *testing.T) {
 	there := compat.Record{Pair: compat.Pair{From: "10.0.2", To: "10.0.3", Machine: "pc-q35-10.0", Accel: "kvm"}}
 	back := there
 	back.From, back.To = there.To, there.From
-	judge := func(here vm.Capabilities, b peer) []Finding {
-		return judgeVersions(here, guests, map[string]peer{"b": b})
+	evaluate := func(here vm.Capabilities, b peer) []Finding {
+		return evaluateVersions(here, guests, map[string]peer{"b": b})
 	}
-	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.0.2")}), "ok QEMU 10.0.2 here, and on b")
-	expect(t, judge(with("10.0.2"), peer{capabilities: with("10.1.0")}), "warning QEMU is 10.0.2 here, and 10.1.0 on host b", "ok QEMU 10.0.2 here")
-	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3")}), "warning QEMU is 10.0.2 here, and 10.0.3 on host b", "ok QEMU 10.0.2 here")
-	expect(t, judge(with("10.0.2", there), peer{capabilities: with("10.0.3", back)}), "ok QEMU is 10.0.2 here, and 10.0.3 on host b: moves between them were tested", "ok QEMU 10.0.2 here")
-	expect(t, judge(with("10.0.2"), peer{unable: errors.New("no QEMU")}), "not-checked the QEMU of host b", "ok QEMU 10.0.2 here")
+	expect(t, evaluate(with("10.0.2"), peer{capabilities: with("10.0.2")}), "ok QEMU 10.0.2 here, and on b")
+	expect(t, evaluate(with("10.0.2"), peer{capabilities: with("10.1.0")}),
+		"warning QEMU is 10.0.2 here, and 10.1.0 on host b", "ok QEMU 10.0.2 here")
+	expect(t, evaluate(with("10.0.2", there), peer{capabilities: with("10.0.3")}),
+		"warning QEMU is 10.0.2 here, and 10.0.3 on host b", "ok QEMU 10.0.2 here")
+	expect(t, evaluate(with("10.0.2", there), peer{capabilities: with("10.0.3", back)}),
+		"ok QEMU is 10.0.2 here, and 10.0.3 on host b: moves between these versions were tested", "ok QEMU 10.0.2 here")
+	expect(t, evaluate(with("10.0.2"), peer{unable: errors.New("no QEMU")}), "not-checked the QEMU of host b",
+		"ok QEMU 10.0.2 here")
 }
 
-func TestDisksAreJudged(t *testing.T) {
+func TestEvaluateDisks(t *testing.T) {
 	local := config.Disk{Path: "/d", Kind: config.DiskLocal, Format: config.FormatRaw, SizeMiB: 10}
 	shared := config.Disk{Path: "/d", Kind: config.DiskShared, Format: config.FormatRaw}
 	for _, c := range []struct {
@@ -234,8 +280,10 @@ func TestDisksAreJudged(t *testing.T) {
 	}{
 		{"a local one", image{disk: local, sizeMiB: 10}, nil},
 		{"a move makes it", image{disk: local, err: fs.ErrNotExist}, nil},
-		{"the first start needs it", image{disk: local, err: fs.ErrNotExist, first: true}, []string{"warning does not exist"}},
-		{"no room for a move", image{disk: local, err: fs.ErrNotExist, room: errors.New("3 MiB are free")}, []string{"warning 3 MiB are free"}},
+		{"the first start needs it", image{disk: local, err: fs.ErrNotExist, first: true},
+			[]string{"warning does not exist"}},
+		{"no room for a move", image{disk: local, err: fs.ErrNotExist, room: errors.New("3 MiB are free")},
+			[]string{"warning 3 MiB are free"}},
 		{"another size", image{disk: local, sizeMiB: 9}, []string{"warning has 9 MiB"}},
 		{"in use", image{disk: local, sizeMiB: 10, locked: true}, []string{"critical locked by another program"}},
 		{"in use by the guest", image{disk: local, sizeMiB: 10, locked: true, here: true}, nil},
@@ -244,33 +292,35 @@ func TestDisksAreJudged(t *testing.T) {
 		{"no locks", image{disk: shared, lock: unix.ENOLCK}, []string{"critical no locks"}},
 		{"no direct I/O", image{disk: shared, direct: unix.EINVAL}, []string{"critical no direct I/O"}},
 	} {
-		t.Run(c.name, func(t *testing.T) { expect(t, judgeImage(c.i), c.want...) })
+		t.Run(c.name, func(t *testing.T) { expect(t, evaluateImage(c.i), c.want...) })
 	}
 }
 
-func TestAGuestWhoseQEMUIsRootIsNamed(t *testing.T) {
-	expect(t, judgeUser(config.Guest{Name: "scada", Ports: []config.Port{{}}}))
-	expect(t, judgeUser(config.Guest{Name: "scada", Ports: []config.Port{{}, {StandbyFor: "card"}}}), "warning guest scada: its QEMU runs as root")
+func TestQEMUAsRootIsAWarning(t *testing.T) {
+	expect(t, evaluateUser(config.Guest{Name: "scada", Ports: []config.Port{{}}}))
+	expect(t, evaluateUser(config.Guest{Name: "scada", Ports: []config.Port{{}, {StandbyFor: "card"}}}),
+		"warning guest scada: its QEMU runs as root")
 }
 
-func TestADiskInCephThatCannotBeOpenedCostsAGuest(t *testing.T) {
+func TestCephErrorIsCritical(t *testing.T) {
 	image := rbd.Image{Pool: "vms", Name: "scada"}
-	expect(t, judgeCeph("scada", image, nil))
-	expect(t, judgeCeph("scada", image, errors.New("no driver")), "critical disk rbd:vms/scada of guest scada: no driver")
+	expect(t, evaluateCeph("scada", image, nil))
+	expect(t, evaluateCeph("scada", image, errors.New("no driver")),
+		"critical disk rbd:vms/scada of guest scada: no driver")
 }
 
-func TestBridgeIsJudgedByItsOwnRules(t *testing.T) {
+func TestEvaluateBridge(t *testing.T) {
 	good := bridge.State{Name: "br-bus", Exists: true, IsBridge: true, Up: true, GroupForwardMask: 0x4000,
 		Ports: []bridge.Port{{Name: "eth2", Up: true, Carrier: true, State: driver.BridgePortStateForwarding}}}
-	expect(t, judgeBridge(good), "ok br-bus passes the guests' frames to eth2")
-	expect(t, judgeBridge(bridge.State{Name: "br-bus"}), "critical does not exist")
+	expect(t, evaluateBridge(good), "ok br-bus passes the guests' frames to eth2")
+	expect(t, evaluateBridge(bridge.State{Name: "br-bus"}), "critical does not exist")
 	bad := good
 	bad.STP, bad.ForwardDelay, bad.GroupForwardMask, bad.Firewall.NotChecked = true, 15*time.Second, 0, "permission denied"
-	expect(t, judgeBridge(bad), "critical runs STP", "warning PTP", "not-checked the firewall")
+	expect(t, evaluateBridge(bad), "critical speaks STP", "warning PTP", "not-checked the firewall")
 }
 
-func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
-	found := judgeStatus(config.Witness, api.Status{Leader: "a", Alarms: []api.Alarm{
+func TestAlarmDoesNotRepeatFinding(t *testing.T) {
+	found := evaluateStatus(config.Witness, api.Status{Leader: "a", Alarms: []api.Alarm{
 		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-bus"}, "repeated"),
 		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-other"}, "another bridge"),
 		api.NewAlarm(api.AlarmLogSetAside, api.Subject{}, "another topic"),
@@ -278,26 +328,43 @@ func TestWhatACheckFoundIsNotRepeatedForTheDaemon(t *testing.T) {
 	for i := range found {
 		found[i].Check = daemonCheck
 	}
-	found = append(found, judgeBridge(bridge.State{Name: "br-bus"})...)
+	found = append(found, evaluateBridge(bridge.State{Name: "br-bus"})...)
 	if got := dropRepeated(found); len(found) != 4 || !slices.Equal(got, found[1:]) {
 		t.Errorf("dropRepeated(%+v) = %+v; want all but the first", found, got)
 	}
 }
 
-func TestTheDaemonsOwnWordIsJudged(t *testing.T) {
-	expect(t, judgeStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "ok b leads")
-	expect(t, judgeStatus(config.Witness, api.Status{Leader: "b"}), "ok b leads")
-	expect(t, judgeStatus(config.Server, api.Status{Alarms: []api.Alarm{{ID: api.AlarmWatchdogWithheld, Text: "not petted: no lease"}}}), "critical no leader", "critical not petted: no lease", "critical no lease")
+func TestEvaluateDaemonStatus(t *testing.T) {
+	expect(t, evaluateStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "ok the leader is b")
+	expect(t, evaluateStatus(config.Witness, api.Status{Leader: "b"}), "ok the leader is b")
+	expect(t,
+		evaluateStatus(config.Server,
+			api.Status{Alarms: []api.Alarm{{ID: api.AlarmWatchdogWithheld, Text: "not petted: no lease"}}}),
+		"critical no leader", "critical not petted: no lease", "critical no lease")
 }
 
-func TestWhatDelaysGuestsIsJudged(t *testing.T) {
-	good := timing{governors: map[string][]int{"performance": {2, 3}}, slowest: wake{2, "C1"}, clock: "tsc", throttled: -1}
-	expect(t, judgeTiming(good), "ok nothing is known")
-	expect(t, judgeTiming(timing{governors: map[string][]int{"performance": {2}, "powersave": {3}}, slowest: wake{133, "C6"}, siblings: []int{6}, clock: "hpet", throttled: 950000, virtual: true}),
-		"warning CPUs [3] is powersave", "warning C6, and need 133 µs", "warning CPUs [6] share cores", "warning clocksource is hpet", "warning 950000 µs", "warning virtual machine")
+func TestEvaluateTiming(t *testing.T) {
+	good := timing{
+		governors: map[string][]int{"performance": {2, 3}},
+		slowest:   wake{2, "C1"},
+		clock:     "tsc",
+		throttled: -1,
+	}
+	expect(t, evaluateTiming(good), "ok no known setting")
+	expect(t,
+		evaluateTiming(timing{
+			governors: map[string][]int{"performance": {2}, "powersave": {3}},
+			slowest:   wake{133, "C6"},
+			siblings:  []int{6},
+			clock:     "hpet",
+			throttled: 950000,
+			virtual:   true,
+		}),
+		"warning CPUs [3] is powersave", "warning C6, and need 133 µs", "warning CPUs [6] share cores",
+		"warning clocksource is hpet", "warning 950000 µs", "warning virtual machine")
 }
 
-func TestTheTimingOfCPUsIsRead(t *testing.T) {
+func TestReadTiming(t *testing.T) {
 	root := t.TempDir()
 	for path, text := range map[string]string{
 		"sys/devices/system/cpu/cpu2/cpufreq/scaling_governor":            "schedutil\n",
@@ -319,13 +386,19 @@ func TestTheTimingOfCPUsIsRead(t *testing.T) {
 		}
 	}
 	got, err := readTiming(root, []int{2})
-	want := timing{governors: map[string][]int{"schedutil": {2}}, slowest: wake{170, "C6"}, siblings: []int{6}, clock: "tsc", throttled: -1}
+	want := timing{
+		governors: map[string][]int{"schedutil": {2}},
+		slowest:   wake{170, "C6"},
+		siblings:  []int{6},
+		clock:     "tsc",
+		throttled: -1,
+	}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("readTiming() = %+v, %v; want %+v", got, err, want)
 	}
 }
 
-func TestThePortThatWakesTheHostIsJudged(t *testing.T) {
+func TestEvaluateWakeOnLAN(t *testing.T) {
 	const mac = "52:54:00:00:0f:01"
 	for _, c := range []struct {
 		port fence.WakePort
@@ -333,11 +406,15 @@ func TestThePortThatWakesTheHostIsJudged(t *testing.T) {
 		want string
 	}{
 		{fence.WakePort{}, os.ErrNotExist, "warning no port of this host has the address " + mac},
-		{fence.WakePort{Name: "eth0"}, errors.New("not permitted"), "not-checked whether a magic packet wakes this host"},
+		{
+			fence.WakePort{Name: "eth0"},
+			errors.New("not permitted"),
+			"not-checked whether a magic packet wakes this host",
+		},
 		{fence.WakePort{Name: "eth0"}, nil, "not-checked whether a magic packet wakes this host"},
 		{fence.WakePort{Name: "eth0", Known: true}, nil, "warning port eth0 does not listen for magic packets"},
 		{fence.WakePort{Name: "eth0", Known: true, Armed: true}, nil, "ok port eth0 wakes this host"},
 	} {
-		expect(t, []Finding{judgeWake(mac, c.port, c.err)}, c.want)
+		expect(t, []Finding{evaluateWake(mac, c.port, c.err)}, c.want)
 	}
 }

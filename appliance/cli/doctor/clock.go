@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clockApart is the largest tolerated difference between two hosts' clocks. The request that reads the other clock
+// maxClockSkew is the largest tolerated difference between two hosts' clocks. The request that reads the other clock
 // takes some milliseconds, and longer on a busy host.
-const clockApart = time.Second
+const maxClockSkew = time.Second
 
 // clocks holds the state of this host's clock and the offsets of the other hosts' clocks.
 type clocks struct {
@@ -26,30 +26,44 @@ func (m *machine) checkClock(context.Context) []Finding {
 	if err != nil {
 		return []Finding{notChecked("the clock", err, "run it as root")}
 	}
-	c := clocks{synchronised: state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0, ahead: map[string]time.Duration{}}
+	c := clocks{
+		synchronised: state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0,
+		ahead:        map[string]time.Duration{},
+	}
 	peers := m.peers()
 	for name, p := range peers {
 		if p.err == nil {
 			c.ahead[name] = p.ahead
 		}
 	}
-	return append(judgeClocks(c), silentPeers("the dates", peers)...)
+	return append(evaluateClocks(c), unreachablePeers("the dates", peers)...)
 }
 
-func judgeClocks(c clocks) (found []Finding) {
-	const why = "leases do not depend on the clock, but the hosts' logs cannot be compared, and users' certificates are checked against a wrong date"
+func evaluateClocks(c clocks) (found []Finding) {
+	const why = "leases do not depend on the clock, but the hosts' logs cannot be compared, " +
+		"and users' certificates are checked against a wrong date"
 	if !c.synchronised {
-		found = append(found, Finding{Severity: Warning, Summary: "the clock is not synchronised", Impact: why, Remedy: "`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  "the clock is not synchronised",
+			Impact:   why,
+			Remedy:   "`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`",
+		})
 	}
 	var apart []string
 	for name, ahead := range c.ahead {
-		if ahead.Abs() > clockApart {
+		if ahead.Abs() > maxClockSkew {
 			apart = append(apart, fmt.Sprintf("%s by %v", name, ahead.Round(time.Second)))
 		}
 	}
 	if len(apart) > 0 {
 		slices.Sort(apart)
-		found = append(found, Finding{Severity: Warning, Summary: "other hosts' clocks are ahead of this one: " + strings.Join(apart, ", "), Impact: why, Remedy: "find the host whose date is wrong: `date` on each"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  "other hosts' clocks are ahead of this one: " + strings.Join(apart, ", "),
+			Impact:   why,
+			Remedy:   "find the host whose date is wrong: `date` on each",
+		})
 	}
 	return ifNone(found, fine("the clock is synchronised, and agrees with %d other hosts", len(c.ahead)))
 }

@@ -16,8 +16,8 @@ import (
 
 // port describes the serial port of the operator's console.
 type port struct {
-	name   string // path of the device
-	err    error // why the port cannot be used
+	name   string             // path of the device
+	err    error              // why the port cannot be used
 	usedBy []devusers.Process // processes other than the daemon
 	// kernel is true if the port is a kernel console. systemd then starts a getty on it at each boot, unless the
 	// getty's unit is masked.
@@ -39,7 +39,7 @@ func (m *machine) checkConsole(context.Context) []Finding {
 	p.kernel = slices.Contains(strings.Fields(string(active)), name)
 	link, _ := os.Readlink("/etc/systemd/system/serial-getty@" + name + ".service") // no link means not masked
 	p.masked = link == "/dev/null"
-	return judgeConsole(p)
+	return evaluateConsole(p)
 }
 
 // isDaemon reports whether the process is `bumpless run`.
@@ -59,17 +59,34 @@ func isTerminal(path string) error {
 	return err
 }
 
-func judgeConsole(p port) (found []Finding) {
+func evaluateConsole(p port) (found []Finding) {
 	getty := "serial-getty@" + filepath.Base(p.name) + ".service"
 	mask := "`systemctl mask --now " + getty + "`"
-	const why = "the operator's console receives only some of the keys, and its output is mixed with the other program's"
+	const why = "the operator's console receives only some of the keys, " +
+		"and its output is mixed with the other program's"
 	switch {
 	case p.err != nil:
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("serial port %s cannot be used: %v", p.name, p.err), Impact: "the host cannot be reached at all if the network fails", Remedy: "correct hosts[].console.device in the configuration, or enable the port in the firmware"}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("serial port %s cannot be used: %v", p.name, p.err),
+			Impact:   "the host cannot be reached at all if the network fails",
+			Remedy:   "correct hosts[].console.device in the configuration, or enable the port in the firmware",
+		}}
 	case len(p.usedBy) > 0:
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("serial port %s is used by %v", p.name, p.usedBy[0]), Impact: why, Remedy: mask + ", or end that program"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("serial port %s is used by %v", p.name, p.usedBy[0]),
+			Impact:   why,
+			Remedy:   mask + ", or end that program",
+		})
 	case p.kernel && !p.masked:
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("systemd starts a login prompt on %s at each boot, since the kernel uses that port", p.name), Impact: why, Remedy: mask})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary: fmt.Sprintf("systemd starts a login prompt on %s at each boot, since the kernel uses that port",
+				p.name),
+			Impact: why,
+			Remedy: mask,
+		})
 	}
 	return ifNone(found, fine("serial port %s is free for the operator's console", p.name))
 }

@@ -35,7 +35,7 @@ func (m *machine) checkCPUs(context.Context) []Finding {
 			c.services = append(c.services, i)
 		}
 	}
-	return judgeCPUs(m.self.GuestCPUs, c)
+	return evaluateCPUs(m.self.GuestCPUs, c)
 }
 
 func listOf(file string) ([]int, error) {
@@ -68,23 +68,37 @@ func parseCPUs(text string) (list []int, err error) {
 	return list, nil
 }
 
-// judgeCPUs checks the CPUs that are reserved for guests. Isolated CPUs (isolcpus) work too, because each vCPU is
+// evaluateCPUs checks the CPUs that are reserved for guests. Isolated CPUs (isolcpus) work too, because each vCPU is
 // pinned to one CPU.
-func judgeCPUs(guests []int, c cpus) (found []Finding) {
+func evaluateCPUs(guests []int, c cpus) (found []Finding) {
 	if len(guests) == 0 {
 		return []Finding{fine("guests share all %d CPUs with the host (no guest_cpus)", len(c.online))}
 	}
 	missing, free := without(guests, c.online), without(c.online, guests)
 	if len(missing) > 0 {
-		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("guest_cpus names CPUs %v, which this host does not have", missing), Impact: "no guest starts here",
-			Remedy: fmt.Sprintf("choose guest_cpus from %v", c.online)}}
+		return []Finding{{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("guest_cpus names CPUs %v, which this host does not have", missing),
+			Impact:   "no guest starts here",
+			Remedy:   fmt.Sprintf("choose guest_cpus from %v", c.online),
+		}}
 	}
 	if len(free) == 0 {
-		found = append(found, Finding{Severity: Warning, Summary: "guest_cpus names all CPUs of this host", Impact: "a move takes CPU time from the guests", Remedy: "leave one or two CPUs to the host"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  "guest_cpus names all CPUs of this host",
+			Impact:   "a move takes CPU time from the guests",
+			Remedy:   "leave one or two CPUs to the host",
+		})
 	}
 	if shared := without(guests, without(guests, c.services)); len(shared) > 0 && len(free) > 0 {
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("services of this host run on the guests' CPUs %v", shared), Impact: "they take time from protection functions",
-			Remedy: fmt.Sprintf("set `CPUAffinity=%s` in /etc/systemd/system.conf, then reboot", strings.Trim(fmt.Sprint(free), "[]"))})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("services of this host run on the guests' CPUs %v", shared),
+			Impact:   "they take time from protection functions",
+			Remedy: fmt.Sprintf("set `CPUAffinity=%s` in /etc/systemd/system.conf, then reboot",
+				strings.Trim(fmt.Sprint(free), "[]")),
+		})
 	}
 	return ifNone(found, fine("CPUs %v are reserved for guests", guests))
 }

@@ -9,36 +9,62 @@ import (
 	"bumpless/appliance/config"
 )
 
-// answerWait is the timeout of the status request to this host's daemon.
-const answerWait = 3 * time.Second
+// statusTimeout is the timeout of the status request to this host's daemon.
+const statusTimeout = 3 * time.Second
 
 func (m *machine) checkDaemon(ctx context.Context) []Finding {
-	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	s, err := api.GetStatus.Call(ctx, rpc.NewLocalClient(m.socket), api.Nothing{})
 	if err != nil {
-		found := []Finding{{Severity: Warning, Summary: "this host's daemon does not answer", Impact: "without it this host neither runs guests nor votes", Remedy: "`systemctl enable --now bumpless`; its log: `journalctl -u bumpless`"}}
+		found := []Finding{{
+			Severity: Warning,
+			Summary:  "this host's daemon does not answer",
+			Impact:   "without it this host neither runs guests nor votes",
+			Remedy:   "`systemctl enable --now bumpless`; its log: `journalctl -u bumpless`",
+		}}
 		if m.self.Role == config.Server { // only the daemon compares the CPU flags
-			found = append(found, notChecked("whether the servers' CPUs have the same flags", err, "start this host's daemon"))
+			found = append(found,
+				notChecked("whether the servers' CPUs have the same flags", err, "start this host's daemon"))
 		}
 		return found
 	}
-	return judgeStatus(m.self.Role, s)
+	return evaluateStatus(m.self.Role, s)
 }
 
-func judgeStatus(role string, s api.Status) (found []Finding) {
+func evaluateStatus(role string, s api.Status) (found []Finding) {
 	if s.Leader == "" {
-		found = append(found, Finding{Severity: Critical, Summary: "the hosts have no leader", Impact: "no guest is started or moved, and leases expire", Remedy: "start the other hosts: more than half of all hosts must reach each other; on a new site, run `bumpless init` once on one host"})
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  "the hosts have no leader",
+			Impact:   "no guest is started or moved, and leases expire",
+			Remedy: "start the other hosts: more than half of all hosts must reach each other; " +
+				"on a new site, run `bumpless init` once on one host",
+		})
 	}
 	if a, active := s.Alarm(api.AlarmWatchdogWithheld); active {
-		found = append(found, Finding{Severity: Critical, Summary: a.Text, Impact: "this host will be reset", Remedy: "`bumpless status` and `journalctl -u bumpless`"})
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  a.Text,
+			Impact:   "this host will be reset",
+			Remedy:   "`bumpless status` and `journalctl -u bumpless`",
+		})
 	}
 	if role == config.Server && s.LeaseLeftS <= 0 {
-		found = append(found, Finding{Severity: Critical, Summary: "this host has no lease", Impact: "the host starts no guest, and kills its running guests unless they have `when_isolated: run`", Remedy: "check the findings about LANs, and `bumpless status` on the leader"})
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  "this host has no lease",
+			Impact:   "the host starts no guest, and kills its running guests unless they have `when_isolated: run`",
+			Remedy:   "check the findings about LANs, and `bumpless status` on the leader",
+		})
 	}
 	for _, a := range s.Alarms {
 		if a.ID != api.AlarmWatchdogWithheld {
-			found = append(found, Finding{Severity: Warning, topic: alarmTopic(a), Summary: "alarm " + string(a.ID) + " " + a.Subject.String() + ": " + a.Text})
+			found = append(found, Finding{
+				Severity: Warning,
+				topic:    alarmTopic(a),
+				Summary:  "alarm " + string(a.ID) + " " + a.Subject.String() + ": " + a.Text,
+			})
 		}
 	}
 	return ifNone(found, fine("the daemon is running; the leader is %s", s.Leader))

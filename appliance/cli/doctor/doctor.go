@@ -45,11 +45,11 @@ type check struct {
 	run   func(ctx context.Context) []Finding
 }
 
-// quick is the time limit of checks that read only this machine. remote is the limit of checks that wait for other
-// hosts.
+// localTimeout is the time limit of checks that read only this machine. remoteTimeout is the limit of checks that wait
+// for other hosts.
 const (
-	quick  = 5 * time.Second
-	remote = 15 * time.Second
+	localTimeout  = 5 * time.Second
+	remoteTimeout = 15 * time.Second
 )
 
 // Run runs all checks for the host's role concurrently. It returns an error unless it runs as root, because other users
@@ -63,7 +63,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{}, fmt.Errorf("check host %s: the configuration has no such host", o.Host)
 	}
 	m := &machine{site: o.Site, self: self, socket: o.Socket}
-	asking, cancel := context.WithTimeout(ctx, remote)
+	asking, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
 	m.peers = sync.OnceValue(func() map[string]peer { return m.askPeers(asking) })
 	checks := m.checks()
@@ -71,7 +71,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	var wait sync.WaitGroup
 	for i, c := range checks {
 		wait.Add(1)
-		go func() { defer wait.Done(); found[i] = c.within(ctx) }()
+		go func() { defer wait.Done(); found[i] = c.runWithLimit(ctx) }()
 	}
 	wait.Wait()
 	r := Report{Site: o.Site.Site, Host: o.Host}
@@ -121,23 +121,25 @@ const daemonCheck = "daemon"
 
 func (m *machine) checks() []check {
 	list := []check{
-		{"addresses", quick, m.checkAddresses},
-		{"lans", remote, m.checkLANs},
-		{"clock", remote, m.checkClock},
-		{"certificates", quick, m.checkCertificates},
-		{"storage", quick, m.checkStorage},
-		{"console", quick, m.checkConsole},
-		{daemonCheck, quick, m.checkDaemon},
+		{"addresses", localTimeout, m.checkAddresses},
+		{"lans", remoteTimeout, m.checkLANs},
+		{"clock", remoteTimeout, m.checkClock},
+		{"certificates", localTimeout, m.checkCertificates},
+		{"storage", localTimeout, m.checkStorage},
+		{"console", localTimeout, m.checkConsole},
+		{daemonCheck, localTimeout, m.checkDaemon},
 	}
 	if m.self.Role != config.Server {
 		return list
 	}
-	list = append(list, check{"bus", quick, m.checkBus}, check{"watchdog", quick, m.checkWatchdog}, check{"guests", quick, m.checkGuests})
+	list = append(list, check{"bus", localTimeout, m.checkBus}, check{"watchdog", localTimeout, m.checkWatchdog},
+		check{"guests", localTimeout, m.checkGuests})
 	if m.self.Hypervisor == config.XenHypervisor { // dom0 sees only its own CPUs and memory
-		return append(list, check{"xen", quick, m.checkXen}, check{"cpus", quick, m.checkXenCPUs})
+		return append(list, check{"xen", localTimeout, m.checkXen}, check{"cpus", localTimeout, m.checkXenCPUs})
 	}
-	return append(list, check{"memory", quick, m.checkMemory}, check{"cpus", remote, m.checkCPUs}, check{"limits", quick, m.checkLimits},
-		check{"realtime", quick, m.checkRealtime}, check{"qemu", remote, m.checkQEMU})
+	return append(list, check{"memory", localTimeout, m.checkMemory}, check{"cpus", remoteTimeout, m.checkCPUs},
+		check{"limits", localTimeout, m.checkLimits},
+		check{"realtime", localTimeout, m.checkRealtime}, check{"qemu", remoteTimeout, m.checkQEMU})
 }
 
 // Names returns the names of all checks, as they appear in Finding.Check.
@@ -152,10 +154,10 @@ func Names() (names []string) {
 	return names
 }
 
-var errTime = errors.New("the check timed out")
+var errTimeout = errors.New("the check timed out")
 
-// within runs the check with its time limit, and labels the findings with the check's name.
-func (c check) within(ctx context.Context) []Finding {
+// runWithLimit runs the check with its time limit, and labels the findings with the check's name.
+func (c check) runWithLimit(ctx context.Context) []Finding {
 	limited, cancel := context.WithTimeout(ctx, c.limit)
 	defer cancel()
 	done := make(chan []Finding, 1)
@@ -168,7 +170,8 @@ func (c check) within(ctx context.Context) []Finding {
 	case found = <-done:
 	case <-ctx.Done():
 	case <-timer.C:
-		found = []Finding{notChecked("no answer within "+c.limit.String(), errTime, "check `dmesg` for a disk or a network file system that hangs")}
+		found = []Finding{notChecked("no answer within "+c.limit.String(), errTimeout,
+			"check `dmesg` for a disk or a network file system that hangs")}
 	}
 	for i := range found {
 		found[i].Check = c.name

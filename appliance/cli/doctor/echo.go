@@ -17,10 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An echo test sends one round every echoPause, and then waits echoWait for the last replies.
+// An echo test sends one round every echoInterval, and then waits echoTimeout for the last replies.
 const (
-	echoPause = 50 * time.Millisecond
-	echoWait  = time.Second
+	echoInterval = 50 * time.Millisecond
+	echoTimeout  = time.Second
 )
 
 // protocol holds the parameters of ICMP (RFC 792) or ICMPv6 (RFC 4443).
@@ -35,8 +35,10 @@ type protocol struct {
 }
 
 var (
-	icmp4 = protocol{"ip4:icmp", 1, ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply, 28, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_PROBE}
-	icmp6 = protocol{"ip6:ipv6-icmp", 58, ipv6.ICMPTypeEchoRequest, ipv6.ICMPTypeEchoReply, 48, unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_PROBE}
+	icmp4 = protocol{"ip4:icmp", 1, ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply, 28, unix.IPPROTO_IP,
+		unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_PROBE}
+	icmp6 = protocol{"ip6:ipv6-icmp", 58, ipv6.ICMPTypeEchoRequest, ipv6.ICMPTypeEchoReply, 48, unix.IPPROTO_IPV6,
+		unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_PROBE}
 )
 
 // echo sends ICMP echo requests with fragmentation forbidden, one of each size in each round. It returns the number of
@@ -83,7 +85,10 @@ func (p protocol) open(ctx context.Context, from string) (net.PacketConn, error)
 func (p protocol) send(conn net.PacketConn, to netip.Addr, id int, sizes []int, rounds int) error {
 	for round := range rounds {
 		for i, size := range sizes {
-			m := icmp.Message{Type: p.request, Body: &icmp.Echo{ID: id, Seq: round*len(sizes) + i, Data: make([]byte, max(0, size-p.headers))}}
+			m := icmp.Message{
+				Type: p.request,
+				Body: &icmp.Echo{ID: id, Seq: round*len(sizes) + i, Data: make([]byte, max(0, size-p.headers))},
+			}
 			b, err := m.Marshal(nil) // the kernel computes the checksum of ICMPv6
 			if err != nil {
 				return err
@@ -93,7 +98,7 @@ func (p protocol) send(conn net.PacketConn, to netip.Addr, id int, sizes []int, 
 				return fmt.Errorf("send to %s: %w", to, err)
 			}
 		}
-		time.Sleep(echoPause)
+		time.Sleep(echoInterval)
 	}
 	return nil
 }
@@ -101,7 +106,7 @@ func (p protocol) send(conn net.PacketConn, to netip.Addr, id int, sizes []int, 
 // receive returns the number of replies for each size. It ignores duplicate replies.
 func (p protocol) receive(conn net.PacketConn, from netip.Addr, id, sizes, rounds int) ([]int, error) {
 	answered, seen := make([]int, sizes), map[int]bool{}
-	if err := conn.SetReadDeadline(time.Now().Add(time.Duration(rounds)*echoPause + echoWait)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(time.Duration(rounds)*echoInterval + echoTimeout)); err != nil {
 		return nil, err
 	}
 	packet := make([]byte, 1<<16)

@@ -27,7 +27,7 @@ var ranks = map[Severity]int{Critical: 3, Warning: 2, NotChecked: 1, OK: 0}
 type Finding struct {
 	Check    string   `json:"check"`
 	Severity Severity `json:"severity"`
-	Summary  string   `json:"summary"` // what the check found
+	Summary  string   `json:"summary"`          // what the check found
 	Impact   string   `json:"impact,omitempty"` // why it matters
 	Remedy   string   `json:"remedy,omitempty"` // how to fix it, with a command if there is one
 

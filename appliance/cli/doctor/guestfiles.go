@@ -23,12 +23,12 @@ type image struct {
 	disk    config.Disk
 	err     error // error from opening the image
 	direct  error // error from opening it with O_DIRECT
-	locked  bool // another process has locked the image
+	locked  bool  // another process has locked the image
 	lock    error // error from querying the lock
 	sizeMiB int64
-	here    bool // the guest has an instance on this host
+	here    bool  // the guest has an instance on this host
 	room    error // set if a move could not create the image here for lack of space
-	first   bool // the guest's first start may be on this host
+	first   bool  // the guest's first start may be on this host
 }
 
 func (m *machine) checkGuests(ctx context.Context) []Finding {
@@ -45,41 +45,67 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 	for _, g := range m.site.Guests {
 		if g.Kernel == "" && g.Firmware != config.FirmwareBIOS {
 			if _, _, err := firmware.Find(firmware.Kind(g.Firmware)); err != nil {
-				found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("guest %s: %v", g.Name, err), Impact: "it does not start on this host", Remedy: "`apt install ovmf`"})
+				found = append(found, Finding{
+					Severity: Critical,
+					Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
+					Impact:   "it does not start on this host",
+					Remedy:   "`apt install ovmf`",
+				})
 			}
 		}
 		for _, path := range filesOf(g) {
 			if err := readable(path); err != nil {
-				found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("guest %s: %v", g.Name, err), Impact: "it does not start on this host", Remedy: "copy the file from another server: `scp -p HOST:" + path + " " + path + "`"})
+				found = append(found, Finding{
+					Severity: Critical,
+					Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
+					Impact:   "it does not start on this host",
+					Remedy:   "copy the file from another server: `scp -p HOST:" + path + " " + path + "`",
+				})
 			}
 		}
-		found = append(found, judgeUser(g)...)
+		found = append(found, evaluateUser(g)...)
 		for _, d := range g.Disks {
 			if d.Kind == config.DiskCD {
 				continue // filesOf includes CD images
 			}
 			if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
-				found = append(found, judgeCeph(g.Name, image, image.Look(ctx, vm.ImageTool(m.site.QEMU.Binary)))...)
+				found = append(found, evaluateCeph(g.Name, image, image.Look(ctx, vm.ImageTool(m.site.QEMU.Binary)))...)
 				continue
 			}
-			i := image{guest: g.Name, disk: d, here: here[g.Name], first: g.PreferredHost == "" || g.PreferredHost == m.self.Name}
-			i.look()
-			found = append(found, judgeImage(i)...)
+			i := image{
+				guest: g.Name,
+				disk:  d,
+				here:  here[g.Name],
+				first: g.PreferredHost == "" || g.PreferredHost == m.self.Name,
+			}
+			i.inspect()
+			found = append(found, evaluateImage(i)...)
 		}
 	}
 	if hook := m.site.Move.BeforeStop; hook != "" && unix.Access(hook, unix.X_OK) != nil {
-		found = append(found, Finding{Severity: Warning, Summary: "move.before_stop names " + hook + ", which cannot be run", Impact: "every move from this host is refused", Remedy: "copy it from another server, with mode 755"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  "move.before_stop names " + hook + ", which cannot be run",
+			Impact:   "every move from this host is refused",
+			Remedy:   "copy it from another server, with mode 755",
+		})
 	}
 	return ifNone(found, fine("the files of all guests are present (%d)", len(m.site.Guests)))
 }
 
-// judgeUser warns about a guest whose QEMU cannot run as an unprivileged user (see vm/qemu/user.go).
-func judgeUser(g config.Guest) []Finding {
+// evaluateUser warns about a guest whose QEMU cannot run as an unprivileged user (see vm/qemu/user.go).
+func evaluateUser(g config.Guest) []Finding {
 	if !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor != "" }) {
 		return nil
 	}
-	return []Finding{{Severity: Warning, Summary: fmt.Sprintf("guest %s: its QEMU runs as root", g.Name), Impact: "QEMU needs root to reopen the guest's network card after a move, so an attacker who escapes from this guest is root on the host",
-		Remedy: "run only trusted software in the guest, or remove standby_for; without it, the guest cannot move while it runs"}}
+	return []Finding{{
+		Severity: Warning,
+		Summary:  fmt.Sprintf("guest %s: its QEMU runs as root", g.Name),
+		Impact: "QEMU needs root to reopen the guest's network card after a move, " +
+			"so an attacker who escapes from this guest is root on the host",
+		Remedy: "run only trusted software in the guest, or remove standby_for; " +
+			"without it, the guest cannot move while it runs",
+	}}
 }
 
 // filesOf returns the read-only files of a guest: its kernel, initrd and CD images.
@@ -108,7 +134,7 @@ func readable(path string) error {
 	return err
 }
 
-func (i *image) look() {
+func (i *image) inspect() {
 	if i.disk.Kind == config.DiskLocal {
 		i.room = vm.Fits(vm.Disk{Path: i.disk.Path, SizeMiB: i.disk.SizeMiB})
 	}
@@ -127,16 +153,20 @@ func (i *image) look() {
 	}
 }
 
-// judgeCeph returns a finding if err, the result of opening a Ceph image, is not nil.
-func judgeCeph(guest string, image rbd.Image, err error) []Finding {
+// evaluateCeph returns a finding if err, the result of opening a Ceph image, is not nil.
+func evaluateCeph(guest string, image rbd.Image, err error) []Finding {
 	if err == nil {
 		return nil
 	}
-	return []Finding{{Severity: Critical, Summary: fmt.Sprintf("disk %s%s of guest %s: %v", rbd.Prefix, image, guest, err), Impact: "the guest does not start on this host, and cannot be moved to it",
-		Remedy: "fix that error; the documentation on disks in Ceph lists what a server needs"}}
+	return []Finding{{
+		Severity: Critical,
+		Summary:  fmt.Sprintf("disk %s%s of guest %s: %v", rbd.Prefix, image, guest, err),
+		Impact:   "the guest does not start on this host, and cannot be moved to it",
+		Remedy:   "fix that error; the documentation on disks in Ceph lists what a server needs",
+	}}
 }
 
-func judgeImage(i image) []Finding {
+func evaluateImage(i image) []Finding {
 	name := fmt.Sprintf("disk %s of guest %s", i.disk.Path, i.guest)
 	local := i.disk.Kind == config.DiskLocal
 	costs := Finding{Severity: Critical, Impact: "the guest does not start on this host"}
@@ -145,19 +175,39 @@ func judgeImage(i image) []Finding {
 		if !i.first {
 			return nil // a move creates the image
 		}
-		return []Finding{{Severity: Warning, Summary: name + " does not exist", Impact: "a move creates the disk, but a first start does not", Remedy: "create it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format + fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB)}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  name + " does not exist",
+			Impact:   "a move creates the disk, but a first start does not",
+			Remedy: "create it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format +
+				fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB),
+		}}
 	case local && !i.here && i.room != nil:
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s: %v", name, i.room), Impact: "the guest cannot be moved to this host", Remedy: "free some disk space"}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("%s: %v", name, i.room),
+			Impact:   "the guest cannot be moved to this host",
+			Remedy:   "free some disk space",
+		}}
 	case i.err != nil:
-		costs.Summary, costs.Remedy = fmt.Sprintf("%s: %v", name, i.err), "mount the storage that holds the disk, or correct the path in the configuration"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: %v", name,
+			i.err), "mount the storage that holds the disk, or correct the path in the configuration"
 	case i.lock != nil:
-		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no locks: %v", name, i.lock), "move the disk to a file system with locks: they keep a second instance of the guest from writing to it"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no locks: %v", name,
+			i.lock), "move the disk to a file system with locks: they keep a second instance of the guest from "+
+			"writing to it"
 	case i.direct != nil:
-		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no direct I/O: %v", name, i.direct), "move the disk to a file system that supports O_DIRECT"
+		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no direct I/O: %v", name,
+			i.direct), "move the disk to a file system that supports O_DIRECT"
 	case local && i.locked && !i.here:
 		costs.Summary, costs.Remedy = name+" is locked by another program", "end that program: `lsof "+i.disk.Path+"`"
 	case i.disk.SizeMiB > 0 && i.disk.Format == config.FormatRaw && i.sizeMiB < int64(i.disk.SizeMiB):
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB, but is configured with %d", name, i.sizeMiB, i.disk.SizeMiB), Impact: "the other hosts create the disk with a different size, so moves fail", Remedy: "correct size_mib in the configuration"}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("%s has %d MiB, but is configured with %d", name, i.sizeMiB, i.disk.SizeMiB),
+			Impact:   "the other hosts create the disk with a different size, so moves fail",
+			Remedy:   "correct size_mib in the configuration",
+		}}
 	default:
 		return nil
 	}

@@ -57,7 +57,8 @@ func (e evidence) host(site config.Site) (string, error) {
 	for _, h := range site.Hosts {
 		all = append(all, h.Name)
 	}
-	return "", fmt.Errorf("cannot identify this machine by its certificate, address or name: pass --host NAME, one of %s", strings.Join(all, ", "))
+	return "", fmt.Errorf("cannot identify this machine by its certificate, address or name: "+
+		"pass --host NAME, one of %s", strings.Join(all, ", "))
 }
 
 func (e evidence) has(address string) bool {

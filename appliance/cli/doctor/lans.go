@@ -28,9 +28,9 @@ type path struct {
 }
 
 const (
-	maxPacket  = 1<<16 - 1 // maximum size of an IP packet, in bytes
-	echoRounds = 8
-	portWait   = 3 * time.Second
+	maxPacket   = 1<<16 - 1 // maximum size of an IP packet, in bytes
+	echoRounds  = 8
+	portTimeout = 3 * time.Second
 )
 
 func (m *machine) checkLANs(ctx context.Context) []Finding {
@@ -57,7 +57,7 @@ func (m *machine) checkLANs(ctx context.Context) []Finding {
 		}
 	}
 	wait.Wait()
-	return judgeLANs(paths)
+	return evaluateLANs(paths)
 }
 
 // echoSizes returns the packet sizes to test, ending with the interface's MTU. The smaller sizes are typical MTUs of
@@ -81,7 +81,7 @@ func (p *path) sendEchoes(ctx context.Context) {
 
 // tryPorts connects to the other daemon's API and Raft ports over this LAN only.
 func (m *machine) tryPorts(ctx context.Context, h config.Host, p *path) {
-	ctx, cancel := context.WithTimeout(ctx, portWait)
+	ctx, cancel := context.WithTimeout(ctx, portTimeout)
 	defer cancel()
 	tls, err := m.tls()
 	if err != nil {
@@ -111,10 +111,10 @@ func (p *path) mtu() int { return p.sizes[len(p.sizes)-1] }
 // dead reports whether neither the echo requests nor the API request got a response.
 func (p *path) dead() bool { return p.largest() == 0 && p.api != nil }
 
-// whole reports whether packets as large as the MTU got a reply.
-func (p *path) whole() bool { return p.largest() == p.mtu() }
+// passesMTU reports whether packets as large as the MTU got a reply.
+func (p *path) passesMTU() bool { return p.largest() == p.mtu() }
 
-func judgeLANs(paths []*path) (found []Finding) {
+func evaluateLANs(paths []*path) (found []Finding) {
 	byHost := map[string][]*path{}
 	var hosts []string
 	for _, p := range paths {
@@ -128,61 +128,85 @@ func judgeLANs(paths []*path) (found []Finding) {
 		list := byHost[host]
 		if !slices.ContainsFunc(list, func(p *path) bool { return !p.dead() }) {
 			unreached++
-			found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("host %s does not answer over any LAN", host),
-				Impact: "the site may not survive the failure of another host", Remedy: "check that it is switched on, then its addresses and cables"})
+			found = append(found, Finding{
+				Severity: Warning,
+				Summary:  fmt.Sprintf("host %s does not answer over any LAN", host),
+				Impact:   "the site may not survive the failure of another host",
+				Remedy:   "check that it is switched on, then its addresses and cables",
+			})
 			continue
 		}
 		for _, p := range list {
-			found = append(found, p.judge(list)...)
+			found = append(found, p.evaluate(list)...)
 		}
 	}
 	if unreached > 0 && unreached == len(hosts) {
 		for i := range found {
-			found[i].Severity, found[i].Impact = Critical, "a host that reaches no other host gets no lease, and runs no guest"
+			found[i].Severity, found[i].Impact = Critical, "a host that reaches no other host gets no lease, "+
+				"and runs no guest"
 		}
 	}
 	return found
 }
 
-// judge returns the findings for p. all lists every path to the same host, of which at least one works.
-func (p *path) judge(all []*path) []Finding {
+// evaluate returns the findings for p. all lists every path to the same host, of which at least one works.
+func (p *path) evaluate(all []*path) []Finding {
 	at := fmt.Sprintf("host %s over %s (%s)", p.host, p.lan, p.to)
 	answers := slices.ContainsFunc(all, func(p *path) bool { return p.api == nil })
 	switch {
 	case p.dead():
-		return []Finding{{Severity: Warning, Summary: "no answer from " + at, Impact: "the loss of the other LAN separates the hosts", Remedy: "check the cable, the switch and the address at both ends"}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  "no answer from " + at,
+			Impact:   "the loss of the other LAN separates the hosts",
+			Remedy:   "check the cable, the switch and the address at both ends",
+		}}
 	case p.unsent != nil:
 		return []Finding{notChecked("the size of frames to "+at, p.unsent, "run it as root")}
 	case p.largest() == 0:
-		return []Finding{notChecked("the size of frames to "+at, errors.New("no ICMP echo request is answered"), "let ICMP pass between the hosts")}
-	case !p.whole():
+		return []Finding{notChecked("the size of frames to "+at, errors.New("no ICMP echo request is answered"),
+			"let ICMP pass between the hosts")}
+	case !p.passesMTU():
 		return []Finding{p.tooSmall(all, at)}
 	case answers && p.api != nil:
 		return []Finding{p.blocked("control API", p.api, at)}
 	case answers && p.raft != nil:
-		return []Finding{p.blocked("replicated log", p.raft, at)}
+		return []Finding{p.blocked("Raft log", p.raft, at)}
 	case p.answered[0] < echoRounds:
-		return []Finding{{Severity: Warning, Summary: fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
-			Impact: "moves are slow or refused, and leases are renewed late", Remedy: "check the cable and the error counters: `ip -s link`"}}
+		return []Finding{{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
+			Impact:   "moves are slow or refused, and leases are renewed late",
+			Remedy:   "check the cable and the error counters: `ip -s link`",
+		}}
 	}
 	list := []Finding{fine("%s: packets of %d bytes pass both ways", at, p.mtu())}
 	if !answers && p == all[0] {
-		list = append(list, notChecked("the daemon of host "+p.host, p.api, "start it: `systemctl start bumpless` there"))
+		list = append(list,
+			notChecked("the daemon of host "+p.host, p.api, "start it: `systemctl start bumpless` there"))
 	}
 	return list
 }
 
 func (p *path) tooSmall(all []*path, at string) Finding {
-	f := Finding{Severity: Critical, Summary: fmt.Sprintf("packets of %d bytes to %s are lost; those of %d bytes pass", p.mtu(), at, p.largest()),
-		Impact: "small messages pass but large messages do not, so Raft replication and moves hang",
-		Remedy: fmt.Sprintf("set the same MTU on both hosts and all switches between them; until then `ip link set INTERFACE mtu %d` on both hosts", p.largest())}
-	if slices.ContainsFunc(all, func(p *path) bool { return p.api == nil && p.whole() }) {
+	f := Finding{
+		Severity: Critical,
+		Summary:  fmt.Sprintf("packets of %d bytes to %s are lost; those of %d bytes pass", p.mtu(), at, p.largest()),
+		Impact:   "small messages pass but large messages do not, so Raft replication and moves hang",
+		Remedy: fmt.Sprintf("set the same MTU on both hosts and all switches between them; "+
+			"until then `ip link set INTERFACE mtu %d` on both hosts", p.largest()),
+	}
+	if slices.ContainsFunc(all, func(p *path) bool { return p.api == nil && p.passesMTU() }) {
 		f.Severity = Warning
 	}
 	return f
 }
 
 func (p *path) blocked(what string, err error, at string) Finding {
-	return Finding{Severity: Warning, Summary: fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
-		Impact: "the hosts cannot use this LAN, although it answers pings", Remedy: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`"}
+	return Finding{
+		Severity: Warning,
+		Summary:  fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
+		Impact:   "the hosts cannot use this LAN, although it answers pings",
+		Remedy:   "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`",
+	}
 }

@@ -15,8 +15,8 @@ import (
 
 // peer is another host, as its daemon describes it.
 type peer struct {
-	err          error // set if the host does not answer
-	unasked      bool // this host has no certificate, so it sent no request
+	err          error         // set if the host does not answer
+	unasked      bool          // this host has no certificate, so it sent no request
 	ahead        time.Duration // how far the peer's clock is ahead of this host's
 	capabilities vm.Capabilities
 	unable       error // why capabilities is empty; a witness has no QEMU
@@ -63,8 +63,8 @@ func askPeer(ctx context.Context, c *rpc.Client) (p peer) {
 	return p
 }
 
-// silentPeers returns one NotChecked finding for the hosts that did not answer, or nil if all answered.
-func silentPeers(what string, peers map[string]peer) (found []Finding) {
+// unreachablePeers returns one NotChecked finding for the hosts that did not answer, or nil if all answered.
+func unreachablePeers(what string, peers map[string]peer) (found []Finding) {
 	var names []string
 	for name, p := range peers {
 		if p.err != nil {

@@ -22,30 +22,48 @@ const kvmGetAPIVersion, kvmAPIVersion = 0xae00, 12
 func (m *machine) checkQEMU(ctx context.Context) []Finding {
 	var found []Finding
 	if m.site.QEMU.Accel == "kvm" {
-		found = judgeKVM(kvm())
+		found = evaluateKVM(kvm())
 	} else {
-		found = []Finding{{Severity: Warning, Summary: "qemu.accel is " + m.site.QEMU.Accel, Impact: "guests are emulated, many times slower than on KVM: for trials only", Remedy: "set it to kvm"}}
+		found = []Finding{{
+			Severity: Warning,
+			Summary:  "qemu.accel is " + m.site.QEMU.Accel,
+			Impact:   "guests are emulated, many times slower than on KVM: for trials only",
+			Remedy:   "set it to kvm",
+		}}
 	}
 	here, err := (&qemu.Runner{Binary: m.site.QEMU.Binary}).Program(ctx)
 	if err != nil {
-		return append(found, Finding{Severity: Critical, Summary: err.Error(), Impact: "no guest starts here", Remedy: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), or correct qemu.binary in the configuration"})
+		return append(found, Finding{
+			Severity: Critical,
+			Summary:  err.Error(),
+			Impact:   "no guest starts here",
+			Remedy: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), " +
+				"or correct qemu.binary in the configuration",
+		})
 	}
 	for _, g := range m.site.Guests {
 		if g.Hypervisor == config.QEMUHypervisor && !slices.Contains(here.Machines, g.Machine) {
-			found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion, g.Machine, g.Name),
-				Impact: "the guest does not start here", Remedy: "install the same QEMU as on the other servers, or choose a machine type that all servers have: `" + m.site.QEMU.Binary + " -M help`"})
+			found = append(found, Finding{
+				Severity: Critical,
+				Summary: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion,
+					g.Machine, g.Name),
+				Impact: "the guest does not start here",
+				Remedy: "install the same QEMU as on the other servers, " +
+					"or choose a machine type that all servers have: `" + m.site.QEMU.Binary + " -M help`",
+			})
 		}
 	}
 	here.Tested, err = compat.Known(compat.FileIn(m.site.StateDir))
 	if err != nil {
-		found = append(found, notChecked("moves between QEMU's point releases", err, "repeat the tests: `bumpless qemu test PROGRAM`"))
+		found = append(found,
+			notChecked("moves between QEMU's point releases", err, "repeat the tests: `bumpless qemu test PROGRAM`"))
 	}
 	var guests []compat.Pair
 	for _, machine := range m.site.QEMUMachines() {
 		guests = append(guests, compat.Pair{Machine: machine, Accel: m.site.QEMU.Accel})
 	}
 	peers := m.serverPeers()
-	return append(append(found, judgeVersions(here, guests, peers)...), silentPeers("the QEMU", peers)...)
+	return append(append(found, evaluateVersions(here, guests, peers)...), unreachablePeers("the QEMU", peers)...)
 }
 
 // serverPeers returns the other hosts that can run guests.
@@ -73,25 +91,30 @@ func kvm() error {
 	return err
 }
 
-func judgeKVM(err error) []Finding {
+func evaluateKVM(err error) []Finding {
 	if err != nil {
-		return []Finding{{Severity: Critical, Summary: "KVM cannot be used: " + err.Error(), Impact: "no guest starts here", Remedy: "switch on VT-x or AMD-V in the firmware, then `modprobe kvm_intel` or `modprobe kvm_amd`"}}
+		return []Finding{{
+			Severity: Critical,
+			Summary:  "KVM cannot be used: " + err.Error(),
+			Impact:   "no guest starts here",
+			Remedy:   "switch on VT-x or AMD-V in the firmware, then `modprobe kvm_intel` or `modprobe kvm_amd`",
+		}}
 	}
 	return []Finding{fine("KVM can be used")}
 }
 
-// judgeVersions compares this host's QEMU version with the peers'. guests lists the machine types and accelerators in
-// use.
-func judgeVersions(here vm.Capabilities, guests []compat.Pair, peers map[string]peer) (found []Finding) {
+// evaluateVersions compares this host's QEMU version with the peers'. guests lists the machine types and accelerators
+// in use.
+func evaluateVersions(here vm.Capabilities, guests []compat.Pair, peers map[string]peer) (found []Finding) {
 	var same []string
 	for name, p := range peers {
 		switch {
-		case p.err != nil: // silentPeers reports this host
+		case p.err != nil: // unreachablePeers reports this host
 		case p.unable != nil:
 			found = append(found, notChecked("the QEMU of host "+name, p.unable, "run `bumpless doctor` there"))
 		case p.capabilities.XenVersion != "": // a Xen host has no QEMU to compare
 		case p.capabilities.QEMUVersion != here.QEMUVersion:
-			found = append(found, judgeDifference(here, guests, name, p.capabilities))
+			found = append(found, evaluateDifference(here, guests, name, p.capabilities))
 		default:
 			same = append(same, name)
 		}
@@ -103,13 +126,18 @@ func judgeVersions(here vm.Capabilities, guests []compat.Pair, peers map[string]
 	return append(found, fine("QEMU %s here, and on %s", here.QEMUVersion, strings.Join(same, ", ")))
 }
 
-// judgeDifference evaluates a peer with a different QEMU version. Guests may move between two point releases only if
+// evaluateDifference evaluates a peer with a different QEMU version. Guests may move between two point releases only if
 // both directions were tested.
-func judgeDifference(here vm.Capabilities, guests []compat.Pair, host string, there vm.Capabilities) Finding {
+func evaluateDifference(here vm.Capabilities, guests []compat.Pair, host string, there vm.Capabilities) Finding {
 	differ := fmt.Sprintf("QEMU is %s here, and %s on host %s", here.QEMUVersion, there.QEMUVersion, host)
 	const install = "install the same version on all servers, then `apt-mark hold qemu-system-x86`"
 	if !compat.Comparable(here.QEMUVersion, there.QEMUVersion) {
-		return Finding{Severity: Warning, Summary: differ, Impact: "running guests cannot move between these hosts", Remedy: install}
+		return Finding{
+			Severity: Warning,
+			Summary:  differ,
+			Impact:   "running guests cannot move between these hosts",
+			Remedy:   install,
+		}
 	}
 	tested := slices.Concat(here.Tested, there.Tested)
 	for _, p := range guests {
@@ -118,10 +146,21 @@ func judgeDifference(here vm.Capabilities, guests []compat.Pair, host string, th
 		for _, p := range []compat.Pair{p, back} {
 			switch test, tried := compat.Newest(tested, p); {
 			case !tried:
-				return Finding{Severity: Warning, Summary: differ, Impact: fmt.Sprintf("moves of a running %s from %s to %s were not tested, and are refused", p.Machine, p.From, p.To),
-					Remedy: "`" + compat.Command(p.Machine) + "`, with the other host's QEMU; or " + install}
+				return Finding{
+					Severity: Warning,
+					Summary:  differ,
+					Impact: fmt.Sprintf("moves of a running %s from %s to %s were not tested, and are refused",
+						p.Machine, p.From, p.To),
+					Remedy: "`" + compat.Command(p.Machine) + "`, with the other host's QEMU; or " + install,
+				}
 			case test.Failed != "":
-				return Finding{Severity: Warning, Summary: differ, Impact: fmt.Sprintf("a move of a running %s from %s to %s has failed when it was tested: %s", p.Machine, p.From, p.To, test.Failed), Remedy: install}
+				return Finding{
+					Severity: Warning,
+					Summary:  differ,
+					Impact: fmt.Sprintf("a move of a running %s from %s to %s has failed when it was tested: %s",
+						p.Machine, p.From, p.To, test.Failed),
+					Remedy: install,
+				}
 			}
 		}
 	}

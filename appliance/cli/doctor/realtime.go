@@ -18,10 +18,10 @@ import (
 // timing holds the host settings that can delay a vCPU even when it has a dedicated CPU.
 type timing struct {
 	governors map[string][]int // CPUs by their frequency governor
-	slowest   wake // the slowest idle state that the guests' CPUs may enter
-	siblings  []int // host CPUs that share a core with a guest's CPU
+	slowest   wake             // the slowest idle state that the guests' CPUs may enter
+	siblings  []int            // host CPUs that share a core with a guest's CPU
 	clock     string           // clocksource
-	throttled int // µs of each second that realtime threads may run; -1 means no limit
+	throttled int              // µs of each second that realtime threads may run; -1 means no limit
 	virtual   bool             // this host is a virtual machine itself
 }
 
@@ -36,13 +36,14 @@ const cpuDir = "/sys/devices/system/cpu"
 func (m *machine) checkRealtime(context.Context) []Finding {
 	guests := m.self.GuestCPUs
 	if len(guests) == 0 {
-		return []Finding{fine("no CPUs are reserved for guests here (no guest_cpus), so their timing is not guaranteed")}
+		return []Finding{fine("no CPUs are reserved for guests here (no guest_cpus), " +
+			"so their timing is not guaranteed")}
 	}
 	t, err := readTiming("/", guests)
 	if err != nil {
 		return []Finding{notChecked("the timing of the guests' CPUs", err, "")}
 	}
-	return judgeTiming(t)
+	return evaluateTiming(t)
 }
 
 // readTiming reads the timing settings of cpus from the files below root. It ignores files that do not exist.
@@ -83,33 +84,40 @@ func readTiming(root string, cpus []int) (timing, error) {
 	return t, errors.Join(failed...)
 }
 
-func judgeTiming(t timing) (found []Finding) {
+func evaluateTiming(t timing) (found []Finding) {
 	warn := func(what, why, do string) {
 		found = append(found, Finding{Severity: Warning, Summary: what, Impact: why, Remedy: do})
 	}
 	for _, governor := range slices.Sorted(maps.Keys(t.governors)) {
 		if governor != "performance" {
-			warn(fmt.Sprintf("the frequency governor of CPUs %v is %s", t.governors[governor], governor), "a guest that wakes up runs slowly at first",
-				"`cpupower frequency-set -g performance`, and the same at each boot, as by tuned's profile realtime-virtual-host")
+			warn(fmt.Sprintf("the frequency governor of CPUs %v is %s", t.governors[governor], governor),
+				"a guest that wakes up runs slowly at first",
+				"`cpupower frequency-set -g performance`, and the same at each boot, "+
+					"as by tuned's profile realtime-virtual-host")
 		}
 	}
 	if t.slowest.us > latency.VendorsUs {
-		warn(fmt.Sprintf("the guests' CPUs may enter idle state %s, and need %d µs to wake up", t.slowest.state, t.slowest.us), "each interrupt and timer of a guest can be late by that time",
+		warn(fmt.Sprintf("the guests' CPUs may enter idle state %s, and need %d µs to wake up", t.slowest.state,
+			t.slowest.us), "each interrupt and timer of a guest can be late by that time",
 			fmt.Sprintf("`cpupower idle-set -D %d`, and the same at each boot", latency.VendorsUs))
 	}
 	if len(t.siblings) > 0 {
-		warn(fmt.Sprintf("CPUs %v share cores with the guests' CPUs (SMT)", t.siblings), "programs on those CPUs slow the guests down",
+		warn(fmt.Sprintf("CPUs %v share cores with the guests' CPUs (SMT)", t.siblings),
+			"programs on those CPUs slow the guests down",
 			"add them to guest_cpus, or disable SMT: `echo off > /sys/devices/system/cpu/smt/control`")
 	}
 	if slices.Contains([]string{"hpet", "acpi_pm", "jiffies"}, t.clock) {
-		warn("the host's clocksource is "+t.clock, "each read of the clock takes a microsecond or more", "find out why the kernel rejected the TSC (`dmesg | grep -i tsc`), and check for a firmware update")
+		warn("the host's clocksource is "+t.clock, "each read of the clock takes a microsecond or more",
+			"find out why the kernel rejected the TSC (`dmesg | grep -i tsc`), and check for a firmware update")
 	}
 	if t.throttled >= 0 {
-		warn(fmt.Sprintf("realtime threads may run for only %d µs of each second", t.throttled), "a realtime guest that is always busy is stopped for the rest of each second",
+		warn(fmt.Sprintf("realtime threads may run for only %d µs of each second", t.throttled),
+			"a realtime guest that is always busy is stopped for the rest of each second",
 			"`sysctl kernel.sched_rt_runtime_us=-1`, and the same in /etc/sysctl.d")
 	}
 	if t.virtual {
-		warn("this host is a virtual machine", "the underlying hypervisor can delay guests at any time", "run protection guests on a physical server")
+		warn("this host is a virtual machine", "the underlying hypervisor can delay guests at any time",
+			"run protection guests on a physical server")
 	}
 	return ifNone(found, fine("no known setting delays the guests' CPUs; `bumpless latency HOST` measures the latency"))
 }

@@ -21,35 +21,40 @@ type volume struct {
 	readOnly bool
 	freeMiB  int64
 	syncs    []time.Duration // durations of small writes with fsync, sorted
-	failed   error // error from a test write
+	failed   error           // error from a test write
 }
 
-// kinds maps the magic numbers of file systems that may lose their data at a reboot to their names.
-var kinds = map[int64]string{unix.TMPFS_MAGIC: "tmpfs", unix.RAMFS_MAGIC: "ramfs", unix.OVERLAYFS_SUPER_MAGIC: "overlay", unix.SQUASHFS_MAGIC: "squashfs"}
+// volatileFileSystems maps the magic numbers of file systems that may lose their data at a reboot to their names.
+var volatileFileSystems = map[int64]string{
+	unix.TMPFS_MAGIC:           "tmpfs",
+	unix.RAMFS_MAGIC:           "ramfs",
+	unix.OVERLAYFS_SUPER_MAGIC: "overlay",
+	unix.SQUASHFS_MAGIC:        "squashfs",
+}
 
 const (
 	syncTries = 10
 	// slowSync is a tenth of the default election_ms. Raft syncs each log entry to the disk.
 	slowSync = 50 * time.Millisecond
-	// leastMiB is the minimum free space for the Raft log and its snapshots, which can have a few MiB each.
-	leastMiB = 256
+	// minFreeMiB is the minimum free space for the Raft log and its snapshots, which can have a few MiB each.
+	minFreeMiB = 256
 )
 
 func (m *machine) checkStorage(context.Context) []Finding {
-	state, err := look(m.site.StateDir)
+	state, err := statVolume(m.site.StateDir)
 	if err != nil {
 		return []Finding{notChecked("state_dir "+m.site.StateDir, err, "run it as root")}
 	}
-	state.try()
-	run, err := look(m.site.RunDir)
+	state.measureSyncs()
+	run, err := statVolume(m.site.RunDir)
 	if err != nil {
-		return append(judgeState(state), notChecked("run_dir "+m.site.RunDir, err, "run it as root"))
+		return append(evaluateState(state), notChecked("run_dir "+m.site.RunDir, err, "run it as root"))
 	}
-	return append(judgeState(state), judgeRun(run)...)
+	return append(evaluateState(state), evaluateRun(run)...)
 }
 
-// look describes the file system of dir, or of its nearest existing parent.
-func look(dir string) (v volume, err error) {
+// statVolume describes the file system of dir, or of its nearest existing parent.
+func statVolume(dir string) (v volume, err error) {
 	v.dir, v.exists = dir, true
 	var fsys unix.Statfs_t
 	for at := dir; ; at = filepath.Dir(at) {
@@ -62,8 +67,8 @@ func look(dir string) (v volume, err error) {
 	return v, err
 }
 
-// try measures the duration of small synced writes to an unnamed temporary file.
-func (v *volume) try() {
+// measureSyncs measures the duration of small synced writes to an unnamed temporary file.
+func (v *volume) measureSyncs() {
 	if !v.exists || v.readOnly {
 		return
 	}
@@ -88,24 +93,47 @@ func (v *volume) try() {
 	slices.Sort(v.syncs)
 }
 
-func judgeState(v volume) (found []Finding) {
+func evaluateState(v volume) (found []Finding) {
 	name := "state_dir " + v.dir
-	if kind := kinds[v.kind]; kind != "" {
-		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s is on a file system that may lose its data at a reboot (%s)", name, kind),
-			Impact: "a host that has lost its Raft log does not know where guests run", Remedy: "mount a disk there, or change state_dir in the configuration"})
+	if kind := volatileFileSystems[v.kind]; kind != "" {
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("%s is on a file system that may lose its data at a reboot (%s)", name, kind),
+			Impact:   "a host that has lost its Raft log does not know where guests run",
+			Remedy:   "mount a disk there, or change state_dir in the configuration",
+		})
 	}
 	const lost = "a host that cannot write its Raft log cannot be the leader, and accepts no new guest"
 	switch {
 	case v.readOnly:
-		found = append(found, Finding{Severity: Critical, Summary: name + " is read-only", Impact: lost, Remedy: "check `dmesg` for disk errors, then remount it with `mount -o remount,rw`"})
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  name + " is read-only",
+			Impact:   lost,
+			Remedy:   "check `dmesg` for disk errors, then remount it with `mount -o remount,rw`",
+		})
 	case v.failed != nil:
-		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("%s cannot be written: %v", name, v.failed), Impact: lost, Remedy: "check `dmesg` for disk errors, and `df` for free space"})
-	case v.freeMiB < leastMiB:
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("%s has %d MiB free", name, v.freeMiB), Impact: lost, Remedy: fmt.Sprintf("free at least %d MiB", leastMiB)})
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("%s cannot be written: %v", name, v.failed),
+			Impact:   lost,
+			Remedy:   "check `dmesg` for disk errors, and `df` for free space",
+		})
+	case v.freeMiB < minFreeMiB:
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("%s has %d MiB free", name, v.freeMiB),
+			Impact:   lost,
+			Remedy:   fmt.Sprintf("free at least %d MiB", minFreeMiB),
+		})
 	}
 	if n := len(v.syncs); n > 0 && v.syncs[n/2] > slowSync {
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("a small synced write to %s takes %v", name, v.syncs[n/2].Round(time.Millisecond)),
-			Impact: "every cluster decision waits for such a write on a quorum of hosts", Remedy: "use a disk with power-loss protection, or one that nothing else loads: `iostat -x 1`"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("a small synced write to %s takes %v", name, v.syncs[n/2].Round(time.Millisecond)),
+			Impact:   "every cluster decision waits for such a write on a quorum of hosts",
+			Remedy:   "use a disk with power-loss protection, or one that nothing else loads: `iostat -x 1`",
+		})
 	}
 	switch {
 	case len(found) > 0:
@@ -113,13 +141,19 @@ func judgeState(v volume) (found []Finding) {
 	case !v.exists:
 		return []Finding{fine("%s will be created at the first start; %d MiB are free", name, v.freeMiB)}
 	}
-	return []Finding{fine("%s has %d MiB free; a small write takes %v", name, v.freeMiB, v.syncs[len(v.syncs)/2].Round(10*time.Microsecond))}
+	return []Finding{fine("%s has %d MiB free; a small write takes %v", name, v.freeMiB,
+		v.syncs[len(v.syncs)/2].Round(10*time.Microsecond))}
 }
 
-func judgeRun(v volume) []Finding {
+func evaluateRun(v volume) []Finding {
 	if v.kind != unix.TMPFS_MAGIC {
-		return []Finding{{Severity: Critical, Summary: fmt.Sprintf("run_dir %s is not on a tmpfs", v.dir),
-			Impact: "the state files of guests and moves survive a reboot, and are mistaken for current state", Remedy: "set run_dir to a folder on a tmpfs: `findmnt -t tmpfs` lists them; with systemd, /run is a tmpfs"}}
+		return []Finding{{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("run_dir %s is not on a tmpfs", v.dir),
+			Impact:   "the state files of guests and moves survive a reboot, and are mistaken for current state",
+			Remedy: "set run_dir to a folder on a tmpfs: `findmnt -t tmpfs` lists them; " +
+				"with systemd, /run is a tmpfs",
+		}}
 	}
 	return []Finding{fine("run_dir %s is on a tmpfs", v.dir)}
 }

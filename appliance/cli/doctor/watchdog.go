@@ -25,38 +25,70 @@ func (m *machine) checkWatchdog(context.Context) []Finding {
 	}
 	d, err := device.Describe(w.Path)
 	if err != nil {
-		return []Finding{noWatchdog(err, "load its driver, for example `modprobe iTCO_wdt` (`wdctl` lists devices), and name it in /etc/modules-load.d")}
+		return []Finding{noWatchdog(err,
+			"load its driver, for example `modprobe iTCO_wdt` (`wdctl` lists devices), "+
+				"and name it in /etc/modules-load.d")}
 	}
-	return judgeWatchdog(d, timeout, devusers.Users(w.Path, d.Numbered))
+	return evaluateWatchdog(d, timeout, devusers.Users(w.Path, d.Numbered))
 }
 
 func noWatchdog(err error, do string) Finding {
-	return Finding{Severity: Critical, Summary: err.Error(), Impact: "nothing would reset this host if it hangs, so it may not run guests", Remedy: do}
+	return Finding{
+		Severity: Critical,
+		Summary:  err.Error(),
+		Impact:   "nothing would reset this host if it hangs, so it may not run guests",
+		Remedy:   do,
+	}
 }
 
-func judgeWatchdog(d device.Description, timeout time.Duration, users []devusers.Process) (found []Finding) {
+func evaluateWatchdog(d device.Description, timeout time.Duration, users []devusers.Process) (found []Finding) {
 	for _, p := range users {
 		if !slices.Contains(p.Words, "watchdog-holder") {
-			found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("watchdog %s is used by %v", d.Device, p), Impact: "the daemon cannot open it, and does not start",
-				Remedy: "set RuntimeWatchdogSec=off in /etc/systemd/system.conf, or remove the package that pets it; then reboot"})
+			found = append(found, Finding{
+				Severity: Critical,
+				Summary:  fmt.Sprintf("watchdog %s is used by %v", d.Device, p),
+				Impact:   "the daemon cannot open it, and does not start",
+				Remedy: "set RuntimeWatchdogSec=off in /etc/systemd/system.conf, " +
+					"or remove the package that pets it; then reboot",
+			})
 		}
 	}
 	if !d.Known {
-		return append(found, notChecked("timeouts and nowayout of watchdog "+d.Device, errors.New("the kernel does not expose its attributes"), "run `wdctl "+d.Device+"` only while no guest runs here, because that arms the watchdog"))
+		return append(found,
+			notChecked("timeouts and nowayout of watchdog "+d.Device,
+				errors.New("the kernel does not expose its attributes"),
+				"run `wdctl "+d.Device+"` only while no guest runs here, because that arms the watchdog"))
 	}
 	if d.Disarms != nil {
-		found = append(found, noWatchdog(d.Disarms, "`echo 'options DRIVER nowayout=1' >/etc/modprobe.d/watchdog.conf`, then reboot"))
+		found = append(found,
+			noWatchdog(d.Disarms, "`echo 'options DRIVER nowayout=1' >/etc/modprobe.d/watchdog.conf`, then reboot"))
 	}
 	switch {
 	case d.Min > timeout:
-		found = append(found, Finding{Severity: Critical, Summary: fmt.Sprintf("watchdog %s (%s) has a minimum timeout of %v, but timing.watchdog_timeout_ms is %v", d.Device, d.Identity, d.Min, timeout),
-			Impact: "the failover delay does not cover this watchdog, so the host runs no guest", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Min.Milliseconds())})
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary: fmt.Sprintf("watchdog %s (%s) has a minimum timeout of %v, but timing.watchdog_timeout_ms is %v",
+				d.Device, d.Identity, d.Min, timeout),
+			Impact: "the failover delay does not cover this watchdog, so the host runs no guest",
+			Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Min.Milliseconds()),
+		})
 	case d.Max > 0 && d.Max < timeout:
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s (%s) has a maximum timeout of %v, but timing.watchdog_timeout_ms is %v", d.Device, d.Identity, d.Max, timeout),
-			Impact: "the watchdog resets the host earlier than configured", Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Max.Milliseconds())})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary: fmt.Sprintf("watchdog %s (%s) has a maximum timeout of %v, but timing.watchdog_timeout_ms is %v",
+				d.Device, d.Identity, d.Max, timeout),
+			Impact: "the watchdog resets the host earlier than configured",
+			Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Max.Milliseconds()),
+		})
 	}
 	if strings.Contains(d.Identity, "Software Watchdog") {
-		found = append(found, Finding{Severity: Warning, Summary: fmt.Sprintf("watchdog %s is the kernel's software watchdog (softdog)", d.Device), Impact: "it does not reset a host whose kernel hangs, and guests may then run twice", Remedy: "use a hardware watchdog"})
+		found = append(found, Finding{
+			Severity: Warning,
+			Summary:  fmt.Sprintf("watchdog %s is the kernel's software watchdog (softdog)", d.Device),
+			Impact:   "it does not reset a host whose kernel hangs, and guests may then run twice",
+			Remedy:   "use a hardware watchdog",
+		})
 	}
-	return ifNone(found, fine("watchdog %s: %s, timeout %v; supports %v to %v", d.Device, d.Identity, d.Timeout, d.Min, d.Max))
+	return ifNone(found,
+		fine("watchdog %s: %s, timeout %v; supports %v to %v", d.Device, d.Identity, d.Timeout, d.Min, d.Max))
 }

@@ -10,10 +10,10 @@ import (
 	"bumpless/appliance/vm/xen"
 )
 
-func TestAXenHostIsJudged(t *testing.T) {
+func TestEvaluateXen(t *testing.T) {
 	for _, c := range []struct {
 		info xen.Info
-		want string // in what is found wrong; "" for nothing
+		want string // part of the reported problem; "" for no problem
 	}{
 		{xen.Info{Version: "4.17.7", PVH: true, Disks: true, TotalMiB: 8192, Dom0MiB: 1024}, ""},
 		{xen.Info{Version: "4.17.7", PVH: true, TotalMiB: 8192, Dom0MiB: 1024}, "xen-blkback"},
@@ -22,18 +22,18 @@ func TestAXenHostIsJudged(t *testing.T) {
 		{xen.Info{Version: "4.17.7", PVH: true, TotalMiB: 8192, Dom0MiB: 8000}, "dom0 has 8000"},
 	} {
 		var wrong []string
-		for _, f := range judgeXen(c.info, 4096) {
+		for _, f := range evaluateXen(c.info, 4096) {
 			if f.Severity != OK {
 				wrong = append(wrong, f.Summary)
 			}
 		}
 		if (c.want == "") != (len(wrong) == 0) || !strings.Contains(strings.Join(wrong, "; "), c.want) {
-			t.Errorf("judgeXen(%+v) = %q; want %q", c.info, wrong, c.want)
+			t.Errorf("evaluateXen(%+v) = %q; want %q", c.info, wrong, c.want)
 		}
 	}
 }
 
-func TestAServiceThatBringsGuestsBackIsFound(t *testing.T) {
+func TestXendomainsIsDetected(t *testing.T) {
 	etc := t.TempDir()
 	if found := checkXendomains(etc); len(found) != 0 {
 		t.Errorf("checkXendomains() without the service = %+v; want nothing", found)
@@ -43,6 +43,6 @@ func TestAServiceThatBringsGuestsBackIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if found := checkXendomains(etc); len(found) != 1 || found[0].Severity != Critical {
-		t.Errorf("checkXendomains() = %+v; want it to cost a guest", found)
+		t.Errorf("checkXendomains() = %+v; want one critical finding", found)
 	}
 }

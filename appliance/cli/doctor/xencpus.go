@@ -19,7 +19,7 @@ func (m *machine) checkXenCPUs(ctx context.Context) []Finding {
 	if err != nil {
 		return []Finding{notChecked("the CPUs", err, "see `xl cpupool-list --cpus`")}
 	}
-	return []Finding{judgeXenCPUs(m.self.GuestCPUs, there)}
+	return []Finding{evaluateXenCPUs(m.self.GuestCPUs, there)}
 }
 
 // parsePool returns the CPUs of Xen's first pool, which the guests use. text has a heading and then lines of the form
@@ -34,13 +34,17 @@ func parsePool(text string) ([]int, error) {
 	return nil, fmt.Errorf("xl cpupool-list names no pool with CPUs: %.200q", text)
 }
 
-func judgeXenCPUs(guests, there []int) Finding {
+func evaluateXenCPUs(guests, there []int) Finding {
 	if len(guests) == 0 {
 		return fine("guests share all %d CPUs with dom0 (no guest_cpus)", len(there))
 	}
 	if missing := without(guests, there); len(missing) > 0 {
-		return Finding{Severity: Critical, Summary: fmt.Sprintf("guest_cpus names CPUs %v, which Xen does not have for guests", missing),
-			Impact: "a guest that is assigned only those CPUs does not start here", Remedy: fmt.Sprintf("choose guest_cpus from %v", there)}
+		return Finding{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("guest_cpus names CPUs %v, which Xen does not have for guests", missing),
+			Impact:   "a guest that is assigned only those CPUs does not start here",
+			Remedy:   fmt.Sprintf("choose guest_cpus from %v", there),
+		}
 	}
 	return fine("Xen has the CPUs %v for guests", guests)
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTheCPUsThatXenGivesToGuestsAreRead(t *testing.T) {
+func TestParsePool(t *testing.T) {
 	for text, want := range map[string][]int{
 		"Name               CPU list\nPool-0             0,1,3\n":                     {0, 1, 3},
 		"Name               CPU list\nPool-0             0,1\nother              2\n": {0, 1},
@@ -20,7 +20,7 @@ func TestTheCPUsThatXenGivesToGuestsAreRead(t *testing.T) {
 	}
 }
 
-func TestGuestCPUsThatXenDoesNotHaveAreFound(t *testing.T) {
+func TestEvaluateXenCPUs(t *testing.T) {
 	for _, c := range []struct {
 		guests []int
 		want   Severity
@@ -30,7 +30,7 @@ func TestGuestCPUsThatXenDoesNotHaveAreFound(t *testing.T) {
 		{[]int{1}, OK, "CPUs [1]"},
 		{[]int{1, 90}, Critical, "guest_cpus names CPUs [90]"},
 	} {
-		if f := judgeXenCPUs(c.guests, []int{0, 1}); f.Severity != c.want || !strings.Contains(f.Summary, c.what) {
+		if f := evaluateXenCPUs(c.guests, []int{0, 1}); f.Severity != c.want || !strings.Contains(f.Summary, c.what) {
 			t.Errorf("guest_cpus %v: %+v; want %s, %q", c.guests, f, c.want, c.what)
 		}
 	}

@@ -30,11 +30,19 @@ type Follower struct {
 
 // NewFollower returns a Follower that prints to s. budgets maps guest names to their downtime budgets in milliseconds.
 func NewFollower(s *Screen, json bool, command string, budgets map[string]int) *Follower {
-	return &Follower{screen: s, json: json, command: command, budgets: budgets, began: s.Now(), phase: map[string]string{}, result: Result{Moves: []Moved{}}}
+	return &Follower{
+		screen:  s,
+		json:    json,
+		command: command,
+		budgets: budgets,
+		began:   s.Now(),
+		phase:   map[string]string{},
+		result:  Result{Moves: []Moved{}},
+	}
 }
 
-// Tell prints one progress line and adds it to the result.
-func (f *Follower) Tell(p api.Progress) error {
+// Update prints one progress line and adds it to the result.
+func (f *Follower) Update(p api.Progress) error {
 	if p.Move != "" && p.Outcome != "" {
 		f.result.Moves = append(f.result.Moves, newMoved(p, f.budgets[p.Guest]))
 	}
@@ -54,18 +62,18 @@ func (f *Follower) show(p api.Progress) {
 	case p.Move == "":
 		f.screen.Printf("%s%s\n", at, cmp.Or(p.Reason, p.Phase))
 	case p.Outcome != "":
-		f.screen.Printf("%s%s\n", at, sentence(f.result.Moves[len(f.result.Moves)-1]))
+		f.screen.Printf("%s%s\n", at, moveSummary(f.result.Moves[len(f.result.Moves)-1]))
 	case p.Pass != nil:
 		f.screen.Live(p.Move+p.Phase, at+passLine(p, f.budgets[p.Guest]))
 	case f.phase[p.Move] != p.Phase:
-		f.screen.Printf("%s%s: %s\n", at, p.Guest, f.words(p))
+		f.screen.Printf("%s%s: %s\n", at, p.Guest, f.phaseText(p))
 		f.phase[p.Move] = p.Phase
 	}
 }
 
-// words describes the phase of p. Both the cluster state and the gateway have a phase "ready"; the cluster's comes
+// phaseText describes the phase of p. Both the cluster state and the gateway have a phase "ready"; the cluster's comes
 // before the gateways connect.
-func (f *Follower) words(p api.Progress) string {
+func (f *Follower) phaseText(p api.Progress) string {
 	if before := f.phase[p.Move]; p.Phase == "ready" && (before == "" || before == "preparing") {
 		return "destination is prepared"
 	}

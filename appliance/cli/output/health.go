@@ -29,7 +29,8 @@ func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
 	if all {
 		rows := [][]string{}
 		for _, f := range h.Healthy {
-			rows = append(rows, []string{"  ok", f.Source, f.Component, strings.ReplaceAll(f.Rule, "_", " "), f.DisplayValue})
+			rows = append(rows,
+				[]string{"  ok", f.Source, f.Component, strings.ReplaceAll(f.Rule, "_", " "), f.DisplayValue})
 		}
 		Table(w, rows)
 	}

@@ -14,7 +14,8 @@ func PrintImages(s *Screen, list []api.Image) {
 	}
 	rows := [][]string{{"IMAGE", "FORMAT", "SIZE", "SHA-256", "ON"}}
 	for _, i := range list {
-		rows = append(rows, []string{i.Name, i.Format, Size(i.Bytes), i.SHA256[:min(12, len(i.SHA256))], strings.Join(i.Hosts, ", ")})
+		rows = append(rows,
+			[]string{i.Name, i.Format, Size(i.Bytes), i.SHA256[:min(12, len(i.SHA256))], strings.Join(i.Hosts, ", ")})
 	}
 	Table(s, rows)
 }

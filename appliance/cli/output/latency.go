@@ -16,13 +16,17 @@ func PrintLatency(s *Screen, list []latency.CPU) {
 			continue
 		}
 		us := func(n int) string { return strconv.Itoa(n) + " µs" }
-		rows = append(rows, []string{strconv.Itoa(c.CPU), strconv.Itoa(c.Samples), us(c.MedianUs), us(c.P999Us), us(c.MaxUs)})
+		rows = append(rows,
+			[]string{strconv.Itoa(c.CPU), strconv.Itoa(c.Samples), us(c.MedianUs), us(c.P999Us), us(c.MaxUs)})
 		late = late || c.MaxUs > latency.VendorsUs
 	}
 	if len(rows) > 1 {
 		Table(s, rows)
 	}
 	if late {
-		s.Printf("These latencies delay protection in a guest; vendors allow %d µs. Run `bumpless doctor` to find host settings that delay guests.\nThen check the firmware settings for sources of system management interrupts (SMI).\n", latency.VendorsUs)
+		s.Printf("These latencies delay protection in a guest; vendors allow %d µs. Run `bumpless doctor` to find "+
+			"host settings that delay guests.\n"+
+			"Then check the firmware settings for sources of system management interrupts (SMI).\n",
+			latency.VendorsUs)
 	}
 }

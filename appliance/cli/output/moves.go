@@ -39,48 +39,59 @@ type Figures struct {
 
 // phases maps the phases of a move to descriptions for operators.
 var phases = map[string]string{
-"preparing": "destination is preparing",
-"in-doubt": "COMMIT was sent but not acknowledged; the cluster decides where the guest runs",
-"connect": "connecting the migration processes",
-"mirror": "mirroring the local disks, the guest runs",
-"stream": "sending memory, the guest runs",
-"about-to-stop": "checking that the guest may be stopped",
-"stop": "guest stopped",
-"drain": "sending the remaining memory",
-"load": "destination loads the guest",
-"ready": "destination is ready, digests compared",
-"commit": "committed: the source has handed the guest over",
-"running": "guest runs at the destination",
-"rollback": "rolling back",
-"resumed": "rolled back: the guest continues at the source",
+	"preparing":     "destination is preparing",
+	"in-doubt":      "COMMIT was sent but not acknowledged; the cluster decides where the guest runs",
+	"connect":       "connecting the migration processes",
+	"mirror":        "mirroring the local disks, the guest runs",
+	"stream":        "sending memory, the guest runs",
+	"about-to-stop": "checking that the guest may be stopped",
+	"stop":          "guest stopped",
+	"drain":         "sending the remaining memory",
+	"load":          "destination loads the guest",
+	"ready":         "destination is ready, digests compared",
+	"commit":        "committed: the source has handed the guest over",
+	"running":       "guest runs at the destination",
+	"rollback":      "rolling back",
+	"resumed":       "rolled back: the guest continues at the source",
 }
 
 // newMoved builds a Moved from the last progress line of a move. budget is the guest's downtime budget in ms.
 func newMoved(p api.Progress, budget int) Moved {
-	m := Moved{Move: p.Move, Guest: p.Guest, From: p.From, To: p.To, Outcome: p.Outcome, Reason: p.Reason, BudgetMs: budget, FirstFrame: p.FirstFrame}
-	var told struct {
+	m := Moved{
+		Move:       p.Move,
+		Guest:      p.Guest,
+		From:       p.From,
+		To:         p.To,
+		Outcome:    p.Outcome,
+		Reason:     p.Reason,
+		BudgetMs:   budget,
+		FirstFrame: p.FirstFrame,
+	}
+	var result struct {
 		Figures
 		BudgetMs int `json:"budget_ms"`
 		Parts    struct {
 			ReadyMs float64 `json:"ready_ms"`
 		} `json:"parts"`
 	}
-	if p.Result != nil && json.Unmarshal(p.Result, &told) == nil {
-		m.Figures, m.compared = &told.Figures, told.DigestEqual || told.Parts.ReadyMs > 0
-		if told.BudgetMs > 0 {
-			m.BudgetMs = told.BudgetMs // the budget that the gateway enforced
+	if p.Result != nil && json.Unmarshal(p.Result, &result) == nil {
+		m.Figures, m.compared = &result.Figures, result.DigestEqual || result.Parts.ReadyMs > 0
+		if result.BudgetMs > 0 {
+			m.BudgetMs = result.BudgetMs // the budget that the gateway enforced
 		}
 	}
 	return m
 }
 
 func passLine(p api.Progress, budget int) string {
-	return fmt.Sprintf("%s: pass %d  %d pages  held %s  queued %s  link %s at %s/s  estimate %.0f ms%s", p.Guest, p.Pass.Number, p.Pass.Pages,
-		Size(p.Pass.HeldBytes), Size(p.Pass.QueuedBytes), Size(p.Pass.LinkBytes), Size(int64(p.Pass.LinkBytesPerS)), p.Pass.EstimateMs, of(budget))
+	return fmt.Sprintf("%s: pass %d  %d pages  held %s  queued %s  link %s at %s/s  estimate %.0f ms%s", p.Guest,
+		p.Pass.Number, p.Pass.Pages,
+		Size(p.Pass.HeldBytes), Size(p.Pass.QueuedBytes), Size(p.Pass.LinkBytes), Size(int64(p.Pass.LinkBytesPerS)),
+		p.Pass.EstimateMs, budgetSuffix(budget))
 }
 
-// of returns the suffix " of N ms" for a downtime budget, or "" if the budget is unknown.
-func of(budgetMs int) string {
+// budgetSuffix returns the suffix " of N ms" for a downtime budget, or "" if the budget is unknown.
+func budgetSuffix(budgetMs int) string {
 	if budgetMs == 0 {
 		return ""
 	}
@@ -90,8 +101,8 @@ func of(budgetMs int) string {
 // Size formats a byte count in MB (10^6 bytes).
 func Size(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) }
 
-// sentence describes a finished move for operators.
-func sentence(m Moved) string {
+// moveSummary describes a finished move for operators.
+func moveSummary(m Moved) string {
 	text := fmt.Sprintf("guest %s %s from %s to %s", m.Guest, m.Outcome, m.From, m.To)
 	if m.Outcome != "moved" {
 		text = fmt.Sprintf("guest %s: move from %s to %s %s", m.Guest, m.From, m.To, m.Outcome)
@@ -109,7 +120,7 @@ func sentence(m Moved) string {
 func (m Moved) figures() []string {
 	stopped := "never stopped"
 	if m.Figures.StopMs > 0 {
-		stopped = fmt.Sprintf("stopped %.1f ms%s", m.Figures.StopMs, of(m.BudgetMs))
+		stopped = fmt.Sprintf("stopped %.1f ms%s", m.Figures.StopMs, budgetSuffix(m.BudgetMs))
 	}
 	list := []string{stopped}
 	if m.Figures.EstimateMs > 0 {
@@ -120,12 +131,12 @@ func (m Moved) figures() []string {
 		list = append(list, "digests "+m.digests())
 	}
 	if m.FirstFrame != nil {
-		list = append(list, m.heard())
+		list = append(list, m.firstFrameText())
 	}
 	return list
 }
 
-func (m Moved) heard() string {
+func (m Moved) firstFrameText() string {
 	switch {
 	case m.FirstFrame.Received:
 		return fmt.Sprintf("first frame on the station bus %d ms after COMMIT", m.FirstFrame.AfterMs)

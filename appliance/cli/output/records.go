@@ -67,14 +67,17 @@ func PrintRecord(s *Screen, r audit.Record) {
 		line("limit", text)
 	}
 	for _, m := range r.Measured {
-line("received", fmt.Sprintf("guest %s by %s: %d frames, longest gap %.1f ms, usual %.1f ms; lost: %d GOOSE, %d samples", m.Guest, m.Host, m.Frames, m.GapMs, m.IntervalMs, m.LostGOOSE, m.LostSV))
+		line("received",
+			fmt.Sprintf("guest %s by %s: %d frames, longest gap %.1f ms, usual %.1f ms; lost: %d GOOSE, %d samples",
+				m.Guest, m.Host, m.Frames, m.GapMs, m.IntervalMs, m.LostGOOSE, m.LostSV))
 	}
 	for _, h := range r.Hosts {
 		tested := ""
 		if h.UnderTest {
 			tested = ", under test"
 		}
-		line("host", fmt.Sprintf("%s%s: release %s, site file %.12s", h.Name, tested, orNone(h.Release), orNone(h.SiteFile)))
+		line("host",
+			fmt.Sprintf("%s%s: release %s, site file %.12s", h.Name, tested, orNone(h.Release), orNone(h.SiteFile)))
 	}
 	for _, p := range r.Steps {
 		line("step", time.UnixMilli(p.AtMs).Format("15:04:05.000")+"  "+p.Text)

@@ -10,7 +10,8 @@ import (
 
 // PrintRelay prints the status of a relay and its outgoing migrations.
 func PrintRelay(w io.Writer, s relay.Status) {
-	fmt.Fprintf(w, "peer %s: %d of %d connections, round trip %.1f ms\n", s.Peer, s.Connections, s.WantConnections, s.RoundTripMs)
+	fmt.Fprintf(w, "peer %s: %d of %d connections, round trip %.1f ms\n", s.Peer, s.Connections, s.WantConnections,
+		s.RoundTripMs)
 	if s.ConnectError != "" && s.Connections < s.WantConnections {
 		fmt.Fprintln(w, "connections are missing:", s.ConnectError)
 	}
@@ -24,7 +25,8 @@ func PrintRelay(w io.Writer, s relay.Status) {
 		fmt.Fprintln(w, "this relay has not carried a migration yet")
 		return
 	}
-	rows := [][]string{{"BEGAN", "TO", "WHAT", "STATE", "TIME", "TAKEN", "ON THE LINK", "SAVED", "RATE", "WAITING", "STOP"}}
+	rows := [][]string{{"BEGAN", "TO", "WHAT", "STATE", "TIME", "TAKEN", "ON THE LINK", "SAVED", "RATE", "WAITING",
+		"STOP"}}
 	for _, m := range s.Migrations {
 		stop := "-"
 		if m.StopMs > 0 {
@@ -32,8 +34,11 @@ func PrintRelay(w io.Writer, s relay.Status) {
 		} else if m.State == relay.Running && m.PauseMs > 0 {
 			stop = fmt.Sprintf("%.0f ms if now", m.PauseMs)
 		}
-		rows = append(rows, []string{m.Began.Format(time.TimeOnly), m.To, m.Kind, string(m.State), fmt.Sprintf("%.1f s", m.Seconds), megabytes(m.TakenBytes), megabytes(m.LinkBytes),
-			fmt.Sprintf("%.0f %%", 100*m.Saved()), megabytes(m.RateBytesPerS) + "/s", megabytes(m.WaitingBytes), stop})
+		rows = append(rows,
+			[]string{m.Began.Format(time.TimeOnly), m.To, m.Kind, string(m.State), fmt.Sprintf("%.1f s", m.Seconds),
+				megabytes(m.TakenBytes), megabytes(m.LinkBytes),
+				fmt.Sprintf("%.0f %%",
+					100*m.Saved()), megabytes(m.RateBytesPerS) + "/s", megabytes(m.WaitingBytes), stop})
 	}
 	Table(w, rows)
 	for _, m := range s.Migrations {

@@ -16,8 +16,8 @@ const JSONVersion = 1
 // Minimum intervals between updates of a live progress line. A terminal can show ten a second. Plain output gets one a
 // second: that is a readable rate, and a line of 100 bytes takes 0.1 s at 9600 baud.
 const (
-	rewriteEvery = 100 * time.Millisecond
-	plainEvery   = time.Second
+	rewriteInterval = 100 * time.Millisecond
+	plainInterval   = time.Second
 )
 
 // Screen receives the output of a command. It is not safe for concurrent use.
@@ -39,7 +39,7 @@ func (s *Screen) Printf(format string, args ...any) { s.Print(fmt.Sprintf(format
 
 // Print is Printf without a format.
 func (s *Screen) Print(text string) {
-	s.Settle()
+	s.EndLive()
 	s.write(printable(text))
 }
 
@@ -50,11 +50,11 @@ func (s *Screen) Write(p []byte) (int, error) {
 }
 
 // Live prints a progress line that the next line with the same key overwrites. If Out is not a terminal, it prints
-// ordinary lines, at most one each plainEvery.
+// ordinary lines, at most one each plainInterval.
 func (s *Screen) Live(key, text string) {
-	every := plainEvery
+	every := plainInterval
 	if s.Rewrite {
-		every = rewriteEvery
+		every = rewriteInterval
 	}
 	if key == s.lastKey && s.Now().Sub(s.lastLive) < every {
 		return
@@ -72,8 +72,8 @@ func (s *Screen) Live(key, text string) {
 	s.shown = true
 }
 
-// Settle ends the current live line, so that later output does not overwrite it.
-func (s *Screen) Settle() {
+// EndLive ends the current live line, so that later output does not overwrite it.
+func (s *Screen) EndLive() {
 	if s.shown {
 		s.write("\n")
 		s.shown = false

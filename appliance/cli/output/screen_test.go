@@ -6,15 +6,20 @@ import (
 	"time"
 )
 
-// A screen with a clock that steps advances between lines.
+// steppedScreen returns a Screen whose clock advances by step each time it is read.
 func steppedScreen(rewrite bool, step time.Duration) (*Screen, *bytes.Buffer) {
 	var out bytes.Buffer
 	clock := time.Unix(0, 0)
-	return &Screen{Out: &out, Rewrite: rewrite, Columns: 10, Now: func() time.Time { clock = clock.Add(step); return clock }}, &out
+	return &Screen{
+		Out:     &out,
+		Rewrite: rewrite,
+		Columns: 10,
+		Now:     func() time.Time { clock = clock.Add(step); return clock },
+	}, &out
 }
 
-func TestATerminalSeesOneLineRewritten(t *testing.T) {
-	s, out := steppedScreen(true, rewriteEvery)
+func TestLiveLineOnTerminal(t *testing.T) {
+	s, out := steppedScreen(true, rewriteInterval)
 	s.Live("a", "pass 1")
 	s.Live("a", "pass 2, longer than the terminal")
 	s.Print("done\n")
@@ -23,8 +28,8 @@ func TestATerminalSeesOneLineRewritten(t *testing.T) {
 	}
 }
 
-func TestAPipeSeesFewWholeLines(t *testing.T) {
-	s, out := steppedScreen(false, plainEvery/4)
+func TestLiveLineOnPipe(t *testing.T) {
+	s, out := steppedScreen(false, plainInterval/4)
 	for range 9 {
 		s.Live("a", "pass")
 	}

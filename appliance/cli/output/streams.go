@@ -13,21 +13,25 @@ func PrintStreams(w io.Writer, list []api.GuestStreams) {
 	rows := [][]string{{"GUEST", "STREAM", "STATE", "SILENT", "DUE AFTER", "LAST INTERVAL", "MISSED", "LATE", "WHY"}}
 	for _, g := range list {
 		if len(g.Streams) == 0 {
-			rows = append(rows, []string{g.Guest, "-", "-", "-", "-", "-", "-", "-", "no streams are configured for this guest"})
+			rows = append(rows,
+				[]string{g.Guest, "-", "-", "-", "-", "-", "-", "-", "no streams are configured for this guest"})
 		}
 		for _, s := range g.Streams {
 			publisher := g.Guest
 			if s.OfPartner {
 				publisher = "(partner of " + g.Guest + ")"
 			}
-			rows = append(rows, []string{publisher, cmp.Or(s.Ref, "-"), s.State, msText(s.LastFrameMs), msText(s.DeadlineMs), msText(s.IntervalMs),
-				fmt.Sprint(s.Missed), fmt.Sprint(s.Late), cmp.Or(s.Reason, "-")})
+			rows = append(rows,
+				[]string{publisher, cmp.Or(s.Ref, "-"), s.State, msText(s.LastFrameMs), msText(s.DeadlineMs),
+					msText(s.IntervalMs),
+					fmt.Sprint(s.Missed), fmt.Sprint(s.Late), cmp.Or(s.Reason, "-")})
 		}
 	}
 	Table(w, rows)
 	for _, g := range list {
 		if g.VCPUWaitPercent != nil {
-			fmt.Fprintf(w, "guest %s runs here: its virtual CPUs waited for a CPU in %.1f %% of the time\n", g.Guest, *g.VCPUWaitPercent)
+			fmt.Fprintf(w, "guest %s runs here: its virtual CPUs waited for a CPU in %.1f %% of the time\n", g.Guest,
+				*g.VCPUWaitPercent)
 		}
 	}
 }

@@ -23,8 +23,9 @@ func Table(w io.Writer, rows [][]string) {
 
 // PrintStatus prints the state of the site as the answering host knows it.
 func PrintStatus(w io.Writer, s api.Status) {
-	fmt.Fprintf(w, "site %s, host %s; leader %s, log entry %d\n", s.Site, s.Host, cmp.Or(s.Leader, "none known"), s.Index)
-	if warning := Age(s); warning != "" {
+	fmt.Fprintf(w, "site %s, host %s; leader %s, log entry %d\n", s.Site, s.Host, cmp.Or(s.Leader, "none known"),
+		s.Index)
+	if warning := StaleWarning(s); warning != "" {
 		fmt.Fprintln(w, warning)
 	}
 	if runsGuests(s) {
@@ -42,22 +43,24 @@ func PrintStatus(w io.Writer, s api.Status) {
 	for _, text := range s.Notes {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
-fmt.Fprintf(w, "failover delay: %.1f s\n", s.FailoverDelayS)
+	fmt.Fprintf(w, "failover delay: %.1f s\n", s.FailoverDelayS)
 	if s.Index == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-rows := [][]string{{"HOST", "ROLE", "SERVICE", "VOTES", "HEALTH", "MEMORY MiB", "FREE MiB", "LAST SEEN"}}
+	rows := [][]string{{"HOST", "ROLE", "SERVICE", "VOTES", "HEALTH", "MEMORY MiB", "FREE MiB", "LAST SEEN"}}
 	for _, h := range s.Hosts {
 		memory, free := "-", "-"
 		if h.MemoryMiB > 0 {
 			memory, free = fmt.Sprint(h.MemoryMiB), fmt.Sprint(h.FreeMemoryMiB)
 		}
-		rows = append(rows, []string{h.Name, h.Role, h.Service, map[bool]string{true: "yes", false: "no"}[h.Votes], cmp.Or(h.Health, "-"), memory, free, silence(h)})
+		rows = append(rows,
+			[]string{h.Name, h.Role, h.Service, map[bool]string{true: "yes", false: "no"}[h.Votes],
+				cmp.Or(h.Health, "-"), memory, free, lastSeen(h)})
 	}
 	Table(w, rows)
-	if slices.ContainsFunc(s.Hosts, silenceUnknown) {
-		fmt.Fprintln(w, "only the leader knows LAST SEEN: "+whomToAsk(s))
+	if slices.ContainsFunc(s.Hosts, lastSeenUnknown) {
+		fmt.Fprintln(w, "only the leader knows LAST SEEN: "+leaderAdvice(s))
 	}
 	fmt.Fprintln(w)
 	PrintGuests(w, s)
@@ -68,10 +71,10 @@ func runsGuests(s api.Status) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == s.Host && h.Role == "server" })
 }
 
-// silence formats the time since the host's last lease. A witness has no lease.
-func silence(h api.HostStatus) string {
+// lastSeen formats the time since the host's last lease. A witness has no lease.
+func lastSeen(h api.HostStatus) string {
 	switch {
-	case silenceUnknown(h):
+	case lastSeenUnknown(h):
 		return "unknown"
 	case h.LastContactS == nil || *h.LastContactS < 0:
 		return "-"
@@ -79,23 +82,23 @@ func silence(h api.HostStatus) string {
 	return fmt.Sprintf("%.1f s", *h.LastContactS)
 }
 
-// silenceUnknown reports whether the status lacks the time of a server's last lease, so that the server may be dead.
+// lastSeenUnknown reports whether the status lacks the time of a server's last lease, so that the server may be dead.
 // Daemons of earlier releases report -1 in that case.
-func silenceUnknown(h api.HostStatus) bool {
+func lastSeenUnknown(h api.HostStatus) bool {
 	return h.Role == "server" && (h.LastContactS == nil || *h.LastContactS < 0)
 }
 
-// whomToAsk returns advice on how to get the status from the leader.
-func whomToAsk(s api.Status) string {
+// leaderAdvice returns advice on how to get the status from the leader.
+func leaderAdvice(s api.Status) string {
 	if s.Leader == "" || s.Leader == s.Host {
 		return "run `status` on the other hosts to find the leader, then run it there"
 	}
 	return fmt.Sprintf("%s does not answer %s, so run `status` on %s", s.Leader, s.Host, s.Leader)
 }
 
-// isSilent reports whether the host has missed more than one lease renewal and may be dead. A host renews three times
-// in each lease, and the failover delay is longer than a lease.
-func isSilent(s api.Status, host string) bool {
+// isUnreachable reports whether the host has missed more than one lease renewal and may be dead. A host renews three
+// times in each lease, and the failover delay is longer than a lease.
+func isUnreachable(s api.Status, host string) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 		return h.Name == host && h.LastContactS != nil && *h.LastContactS > s.FailoverDelayS/3
 	})
@@ -108,12 +111,12 @@ func PrintGuests(w io.Writer, s api.Status) {
 		fmt.Fprintln(w, "no guests")
 		return
 	}
-rows := [][]string{{"GUEST", "STATE", "HOST", "BUDGET", "MEMORY MiB", "GROUP", "MOVE"}}
+	rows := [][]string{{"GUEST", "STATE", "HOST", "BUDGET", "MEMORY MiB", "GROUP", "MOVE"}}
 	var waits, fails []string
 	for _, g := range s.Guests {
 		owner := cmp.Or(g.Owner, "-")
-		if isSilent(s, g.Owner) {
-owner += " (unreachable)"
+		if isUnreachable(s, g.Owner) {
+			owner += " (unreachable)"
 			waits = append(waits, g.Name)
 		}
 		if g.StartError != "" {
@@ -123,14 +126,17 @@ owner += " (unreachable)"
 		if g.Move != "" {
 			move = fmt.Sprintf("to %s: %s", g.MoveTo, g.MovePhase)
 		}
-rows = append(rows, []string{g.Name, g.State(), owner, fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB), cmp.Or(g.Group, "-"), move})
+		rows = append(rows,
+			[]string{g.Name, g.State(), owner, fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB),
+				cmp.Or(g.Group, "-"), move})
 	}
 	Table(w, rows)
 	for _, text := range fails {
 		fmt.Fprintln(w, text)
 	}
 	if len(waits) > 0 {
-		fmt.Fprintf(w, "%s may be down: `bumpless explain %s` shows what is needed to start it elsewhere\n", strings.Join(waits, ", "), waits[0])
+		fmt.Fprintf(w, "%s may be down: `bumpless explain %s` shows what is needed to start it elsewhere\n",
+			strings.Join(waits, ", "), waits[0])
 	}
 }
 
@@ -141,7 +147,12 @@ func PrintEvent(w io.Writer, e api.Event) {
 		at = time.UnixMilli(e.AtMs).UTC().Format("2006-01-02T15:04:05.000Z")
 	}
 	about := ""
-	for _, f := range []struct{ name, value string }{{"guest", e.Guest}, {"host", e.Host}, {"move", e.Move}, {"cause", string(e.Cause)}} {
+	for _, f := range []struct{ name, value string }{
+		{"guest", e.Guest},
+		{"host", e.Host},
+		{"move", e.Move},
+		{"cause", string(e.Cause)},
+	} {
 		if f.value != "" {
 			about += "  " + f.name + "=" + f.value
 		}

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// shown is what `status` prints of s.
+// shown returns the output of `status` for s.
 func shown(s api.Status) string {
 	var b strings.Builder
 	PrintStatus(&b, s)
@@ -18,7 +18,13 @@ func shown(s api.Status) string {
 func TestStatusShowsEachAlarm(t *testing.T) {
 	since := time.Date(2026, 3, 1, 14, 5, 0, 0, time.Local).UnixMilli()
 	got := shown(api.Status{Site: "north", Host: "host-a", Alarms: []api.Alarm{
-		{ID: "bridge.silences", Subject: api.Subject{Host: "host-a", Component: "br0"}, Priority: "urgent", SinceMs: since, Text: "it is down"},
+		{
+			ID:       "bridge.silences",
+			Subject:  api.Subject{Host: "host-a", Component: "br0"},
+			Priority: "urgent",
+			SinceMs:  since,
+			Text:     "it is down",
+		},
 		{ID: "guest.paused", Subject: api.Subject{Guest: "main1"}, Priority: "high", SinceMs: since, Text: "by anna"},
 	}})
 	want := `
@@ -30,21 +36,60 @@ ALARM high guest.paused main1, since 2026-03-01 14:05:00: by anna
 	}
 }
 
-func TestAGuestOfASilentHostIsNotShownAsRunning(t *testing.T) {
-	s := api.Status{Site: "north", Host: "host-b", Leader: "host-b", Index: 41, FailoverDelayS: 10.01,
-		Hosts:  []api.HostStatus{{Name: "host-a", Role: "server", LastContactS: new(42.0)}, {Name: "host-b", Role: "server", LastContactS: new(0.9)}},
-		Guests: []api.Guest{{Name: "main1", Owner: "host-a", WantRunning: true}, {Name: "main2", Owner: "host-b", WantRunning: true}}}
-	got := shown(s)
-	if !strings.Contains(got, "host-a (silent)") || strings.Contains(got, "host-b (silent)") || !strings.Contains(got, "\nmain1 may be down: `bumpless explain main1`") {
-		t.Errorf("status = %s\nwant main1 alone on a silent host", got)
+func TestGuestStateIsTheSameOnEveryHost(t *testing.T) {
+	onA := []string{"host-a"}
+	for want, g := range map[string]api.Guest{
+		"running":  {WantRunning: true, Owner: "host-a", MayRun: onA},
+		"moving":   {WantRunning: true, Owner: "host-a", MayRun: onA, Move: "main1-2"},
+		"paused":   {WantRunning: true, Owner: "host-a", MayRun: onA, Paused: true},
+		"waiting":  {WantRunning: true},
+		"stopping": {Owner: "host-a", MayRun: onA},
+		"stopped":  {},
+	} {
+		// Only the answering host knows LocalState and StartError.
+		for _, view := range []struct{ host, localState, startError string }{
+			{"host-a", "running", ""},
+			{"host-a", "", "no such disk"},
+			{"host-b", "", ""},
+		} {
+			g.Name, g.LocalState, g.StartError = "main1", view.localState, view.startError
+			var out strings.Builder
+			PrintGuests(&out, api.Status{Host: view.host, Guests: []api.Guest{g}})
+			lines := strings.Split(out.String(), "\n")
+			if strings.Fields(lines[0])[1] != "STATE" || strings.Fields(lines[1])[1] != want {
+				t.Errorf("guests with %+v =\n%swant STATE %s", view, &out, want)
+			}
+		}
 	}
 }
 
-func TestAHostOfWhichNothingIsKnownIsNotShownAsHealthy(t *testing.T) {
+func TestGuestOnUnreachableHostIsMarked(t *testing.T) {
+	s := api.Status{Site: "north", Host: "host-b", Leader: "host-b", Index: 41, FailoverDelayS: 10.01,
+		Hosts: []api.HostStatus{
+			{Name: "host-a", Role: "server", LastContactS: new(42.0)},
+			{Name: "host-b", Role: "server", LastContactS: new(0.9)},
+		},
+		Guests: []api.Guest{
+			{Name: "main1", Owner: "host-a", WantRunning: true},
+			{Name: "main2", Owner: "host-b", WantRunning: true},
+		}}
+	got := shown(s)
+	if !strings.Contains(got, "host-a (unreachable)") || strings.Contains(got, "host-b (unreachable)") ||
+		!strings.Contains(got, "\nmain1 may be down: `bumpless explain main1`") {
+		t.Errorf("status = %s\nwant only main1 marked as on an unreachable host", got)
+	}
+}
+
+func TestUnknownLastSeenIsShown(t *testing.T) {
 	servers := func(leader string, silent ...*float64) api.Status {
 		s := api.Status{Site: "north", Host: "host-b", Leader: leader, Index: 41, LeaseLeftS: 2.5}
 		for i, name := range []string{"host-a", "host-b"} {
-			s.Hosts = append(s.Hosts, api.HostStatus{Name: name, Role: "server", Service: "in-service", LastContactS: silent[i]})
+			s.Hosts = append(s.Hosts, api.HostStatus{
+				Name:         name,
+				Role:         "server",
+				Service:      "in-service",
+				LastContactS: silent[i],
+			})
 		}
 		s.Hosts = append(s.Hosts, api.HostStatus{Name: "witness", Role: "witness", Service: "in-service"})
 		return s
@@ -55,11 +100,15 @@ func TestAHostOfWhichNothingIsKnownIsNotShownAsHealthy(t *testing.T) {
 		want   []string
 		not    string
 	}{
-		{"the leader said so", servers("witness", new(42.0), new(0.1)), []string{"42.0 s", "0.1 s"}, "  unknown\n"},
+		{"the leader answers", servers("witness", new(42.0), new(0.1)), []string{"42.0 s", "0.1 s"}, "  unknown\n"},
 		{"the leader does not answer", servers("witness", nil, nil),
-			[]string{"host-a   server   in-service  no     -       -           -         unknown", "SILENT is known to the leader only: witness does not answer host-b, ask on witness itself"}, "0.0 s"},
-		{"no leader is known", servers("", nil, nil), []string{"unknown", "ask each host which one leads"}, "0.0 s"},
-		{"a daemon of an earlier release", servers("witness", new(-1.0), new(-1.0)), []string{"unknown", "ask on witness itself"}, "-1"},
+			[]string{"host-a   server   in-service  no     -       -           -         unknown",
+				"only the leader knows LAST SEEN: witness does not answer host-b, so run `status` on witness"},
+			"0.0 s"},
+		{"no leader is known", servers("", nil, nil),
+			[]string{"unknown", "run `status` on the other hosts to find the leader"}, "0.0 s"},
+		{"a daemon of an earlier release", servers("witness", new(-1.0), new(-1.0)),
+			[]string{"unknown", "run `status` on witness"}, "-1"},
 	} {
 		got := shown(c.status)
 		for _, want := range c.want {

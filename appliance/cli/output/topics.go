@@ -72,9 +72,11 @@ const exitHelp = `Exit status:
 
 // rules maps the name of each migration policy to its description.
 var rules = map[string]string{
-	"precopy":        "send dirty pages in passes, and stop the guest when the rest fits the budget",
-	"delayed":        "hold back pages that are dirtied in every pass, until they stop changing or the guest is stopped",
-	"bumpless":       "the default: send rewritten pages only when the link is idle, the most stable first; skip unchanged data and compress the rest",
+	"precopy": "send dirty pages in passes, and stop the guest when the rest fits the budget",
+	"delayed": "hold back pages that are dirtied in every pass, " +
+		"until they stop changing or the guest is stopped",
+	"bumpless": "the default: send rewritten pages only when the link is idle, the most stable first; " +
+		"skip unchanged data and compress the rest",
 	"layered":        "sort pages into levels by how often they are dirtied, and treat each level differently",
 	"ar":             "send a page when its predicted next write is far enough away",
 	"memory-pattern": "detect from the passes that a guest will never converge, and stop it early",
@@ -82,39 +84,42 @@ var rules = map[string]string{
 
 // codes maps each error code that --json prints to its meaning.
 var codes = map[string]string{
-	"usage":                  "the command line is invalid (exit status 2)",
-	"failed":                 "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
-	"invalid-certificate":    "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
-	"permission-denied":      "the caller is not authenticated, or the caller's role may not send this request",
-	"no-leader":              "the cluster has no leader at the moment; check that most hosts are running, and retry",
-	"no-quorum":              "too few hosts would stay in service to form a quorum",
-	"busy":                   "another drill is running, the host to reboot still has guests, or the disk is in use",
-	"wrong-host":             "this host cannot handle the request; send it to another host, such as the guest's",
-	"missing-prerequisite":   "the host lacks an image, network or firmware that the guest needs, or a disk does not support snapshots",
-	"malformed":              "the request is invalid: a name, text or number is not allowed",
-	"update-required":        "a host's release is too old for this request; update that host first",
-	"bus-unreachable":        "the guest could not exchange frames with the station bus from that host",
-	"not-found":              "no host, guest, move or record has that name",
-	"stale":                  "the guest or the move has changed since the request was made; check the state and retry",
-	"already-exists":         "the name or file already exists, or the guest already runs on that host",
-	"moving":                 "the guest is being moved; retry when the move has finished",
-	"not-in-service":         "the host accepts no guests, because it is out of service or a witness",
-	"host-device":            "the guest uses a device of its host, so it cannot move while it runs",
-	"unhealthy":              "the host is degraded or failing, so it accepts only guests that a user moves there",
-	"anti-affinity":          "a partner from the guest's redundancy group is on that host",
-	"wrong-hypervisor":       "the host's hypervisor differs from the one that the guest needs",
-	"partner-moving":         "a partner of the guest is being moved; retry when that move has finished",
-	"partner-down":           "a partner of the guest is not running, or is not proved able to trip; see `bumpless streams`",
+	"usage":               "the command line is invalid (exit status 2)",
+	"failed":              "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
+	"invalid-certificate": "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
+	"permission-denied":   "the caller is not authenticated, or the caller's role may not send this request",
+	"no-leader":           "the cluster has no leader at the moment; check that most hosts are running, and retry",
+	"no-quorum":           "too few hosts would stay in service to form a quorum",
+	"busy":                "another drill is running, the host to reboot still has guests, or the disk is in use",
+	"wrong-host":          "this host cannot handle the request; send it to another host, such as the guest's",
+	"missing-prerequisite": "the host lacks an image, network or firmware that the guest needs, " +
+		"or a disk does not support snapshots",
+	"malformed":        "the request is invalid: a name, text or number is not allowed",
+	"update-required":  "a host's release is too old for this request; update that host first",
+	"bus-unreachable":  "the guest could not exchange frames with the station bus from that host",
+	"not-found":        "no host, guest, move or record has that name",
+	"stale":            "the guest or the move has changed since the request was made; check the state and retry",
+	"already-exists":   "the name or file already exists, or the guest already runs on that host",
+	"moving":           "the guest is being moved; retry when the move has finished",
+	"not-in-service":   "the host accepts no guests, because it is out of service or a witness",
+	"host-device":      "the guest uses a device of its host, so it cannot move while it runs",
+	"unhealthy":        "the host is degraded or failing, so it accepts only guests that a user moves there",
+	"anti-affinity":    "a partner from the guest's redundancy group is on that host",
+	"wrong-hypervisor": "the host's hypervisor differs from the one that the guest needs",
+	"partner-moving":   "a partner of the guest is being moved; retry when that move has finished",
+	"partner-down": "a partner of the guest is not running, or is not proved able to trip; " +
+		"see `bumpless streams`",
 	"may-still-run":          "the guest may still run on another host, which has not been proved stopped",
 	"not-running":            "the guest is not running, or its location is in doubt",
 	"not-appliance":          "the host was installed by hand, so it must also be updated by hand",
 	"insufficient-resources": "the host has too little free memory for the guest",
-	"membership":             "the cluster cannot be bootstrapped on this host, or this change of its members is not possible",
-	"not-allowed":            "the caller's role or host may not propose this Raft command",
-	"disk-elsewhere":         "the current data of the guest's local disks is on another host",
-	"not-approved":           "the drill needs the approval of a second user (drill_approval_s)",
-	"not-redundant":          "the site is not fully redundant, so a drill could interrupt protection",
-	"limit-exceeded":         "the site already has the maximum number of hosts or guests",
+	"membership": "the cluster cannot be bootstrapped on this host, " +
+		"or this change of its members is not possible",
+	"not-allowed":    "the caller's role or host may not propose this Raft command",
+	"disk-elsewhere": "the current data of the guest's local disks is on another host",
+	"not-approved":   "the drill needs the approval of a second user (drill_approval_s)",
+	"not-redundant":  "the site is not fully redundant, so a drill could interrupt protection",
+	"limit-exceeded": "the site already has the maximum number of hosts or guests",
 }
 
 func refusals() string {
@@ -123,13 +128,15 @@ func refusals() string {
 		rows = append(rows, []string{"  " + code, codes[code]})
 	}
 	var b strings.Builder
-	b.WriteString("Error codes (the field `code` of the kind error with --json). All except usage and failed are\nrefusals with exit status 3: nothing was changed, and the message gives the remedy.\n\n")
+	b.WriteString("Error codes (the field `code` of the kind error with --json). All except usage and failed are\n" +
+		"refusals with exit status 3: nothing was changed, and the message gives the remedy.\n\n")
 	Table(&b, rows)
 	return b.String()
 }
 
 func policies() string {
-	text := "The policy (move.policy in the configuration) decides which memory pages are sent while the\nguest runs, and when the guest is stopped. No policy stops a guest for longer than its budget.\n\n"
+	text := "The policy (move.policy in the configuration) decides which memory pages are sent while the\n" +
+		"guest runs, and when the guest is stopped. No policy stops a guest for longer than its budget.\n\n"
 	var rows [][]string
 	for _, name := range policy.Names() {
 		rows = append(rows, []string{"  " + name, cmp.Or(rules[name], "see the manual")})
@@ -147,7 +154,7 @@ func healthRules() string {
 		rows = append(rows, []string{"  " + r.Name, degraded, failing})
 	}
 	var b strings.Builder
-b.WriteString(`A host counts as degraded or failing from these values on. "-" means never, "yes" means as soon
+	b.WriteString(`A host counts as degraded or failing from these values on. "-" means never, "yes" means as soon
 as the condition occurs, and "for 30 s" means once it has lasted that long. A device's own thresholds
 override these defaults, and thresholds in the configuration override both:
 

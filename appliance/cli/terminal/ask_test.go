@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestOnlyATerminalIsAsked(t *testing.T) {
+func TestAskerNeedsTerminal(t *testing.T) {
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer null.Close()
 	if Asker(null, func(string) {}) != nil {
-		t.Error("/dev/null can be asked; want terminals only")
+		t.Error("Asker(/dev/null) is not nil; want prompts on terminals only")
 	}
 }
 

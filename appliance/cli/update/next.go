@@ -23,7 +23,7 @@ type Host struct {
 	Service  string       `json:"service"` // in-service, draining, maintenance
 	Versions api.Versions `json:"versions"`
 	Problem  string       `json:"problem,omitempty"` // why the host does not answer; "" if it does
-	ByHand   bool         `json:"-"` // the host is not an appliance, and must be updated by hand
+	ByHand   bool         `json:"-"`                 // the host is not an appliance, and must be updated by hand
 }
 
 // Site is the state from which Next decides.
@@ -33,8 +33,8 @@ type Site struct {
 	Hosts      []Host
 	Guests     []api.Guest
 	Redundancy api.Redundancy
-	// Stays explains why a draining host still has guests.
-	Stays string
+	// DrainBlockers explains why a draining host still has guests.
+	DrainBlockers string
 }
 
 // Action is what a step does.
@@ -82,16 +82,20 @@ func Next(s Site) Step {
 			return Step{Stop, h.Name, h.Problem}
 		}
 		if slices.Contains(h.Versions.Refused, s.Target) && h.Versions.Trial != s.Target {
-			return Step{Stop, h.Name, fmt.Sprintf("%s has rolled version %s back and runs %s: its `log` command shows why; `resume %s` returns it to service", h.Name, s.Target, h.Versions.Running, h.Name)}
+			return Step{Stop, h.Name,
+				fmt.Sprintf("%s has rolled version %s back and runs %s: its `log` command shows why; "+
+					"`resume %s` returns it to service", h.Name, s.Target, h.Versions.Running, h.Name)}
 		}
 	}
-	hosts := inOrder(s)
+	hosts := updateSequence(s)
 	for _, h := range hosts {
 		if h.takenOut(s.Target) {
-			return Step{Stop, h.Name, fmt.Sprintf("%s was taken out of service, and not by this update: run `resume %s`, then run the update again", h.Name, h.Name)}
+			return Step{Stop, h.Name,
+				fmt.Sprintf("%s was taken out of service, and not by this update: "+
+					"run `resume %s`, then run the update again", h.Name, h.Name)}
 		}
-		if h.begun(s.Target) {
-			return s.goOn(h)
+		if h.inProgress(s.Target) {
+			return s.stepFor(h)
 		}
 	}
 	i := slices.IndexFunc(hosts, func(h Host) bool { return h.Versions.Good != s.Target })
@@ -101,11 +105,11 @@ func Next(s Site) Step {
 	if i < 0 {
 		return Step{Action: Done}
 	}
-	return s.goOn(hosts[i])
+	return s.stepFor(hosts[i])
 }
 
-// inOrder returns the hosts in update sequence: first the witness, which has no guests, and the leader last.
-func inOrder(s Site) []Host {
+// updateSequence returns the hosts in update sequence: first the witness, which has no guests, and the leader last.
+func updateSequence(s Site) []Host {
 	rank := func(h Host) int {
 		switch {
 		case h.Name == s.Leader:
@@ -125,23 +129,24 @@ func (h Host) takenOut(target string) bool {
 	return h.Problem == "" && !h.Witness && h.Service != inService && h.Versions.UpdatingTo != target
 }
 
-// begun reports whether the host is in the middle of its update, or does not answer.
-func (h Host) begun(target string) bool {
-	return h.Problem != "" || !h.Witness && h.Service != inService || h.back(target) || h.Versions.Trial == target || h.Versions.Installing
+// inProgress reports whether the host is in the middle of its update, or does not answer.
+func (h Host) inProgress(target string) bool {
+	return h.Problem != "" || !h.Witness && h.Service != inService || h.resumed(target) ||
+		h.Versions.Trial == target || h.Versions.Installing
 }
 
-// back reports whether the updated host is in service again but its UpdatingTo mark is not cleared yet.
-func (h Host) back(target string) bool {
+// resumed reports whether the updated host is in service again but its UpdatingTo mark is not cleared yet.
+func (h Host) resumed(target string) bool {
 	return h.Versions.Good == target && h.Service == inService && h.Versions.UpdatingTo != ""
 }
 
-// goOn returns the next step for the host that is being updated.
-func (s Site) goOn(h Host) Step {
+// stepFor returns the next step for the host that is being updated.
+func (s Site) stepFor(h Host) Step {
 	v := h.Versions
 	switch {
 	case h.Problem != "":
 		return Step{Wait, h.Name, h.Problem}
-	case v.Good == s.Target && !h.Witness && h.Service != inService, h.back(s.Target):
+	case v.Good == s.Target && !h.Witness && h.Service != inService, h.resumed(s.Target):
 		return Step{Action: Resume, Host: h.Name}
 	case v.Installing:
 		return Step{Wait, h.Name, "the version is being written"}
@@ -150,8 +155,8 @@ func (s Site) goOn(h Host) Step {
 	case !h.Witness && h.Service == inService:
 		return Step{Action: Drain, Host: h.Name}
 	case !h.Witness && h.Service != maintenance:
-		if s.Stays != "" {
-			return Step{Wait, h.Name, "its guests are being moved away; " + s.Stays}
+		if s.DrainBlockers != "" {
+			return Step{Wait, h.Name, "its guests are being moved away; " + s.DrainBlockers}
 		}
 		return Step{Wait, h.Name, "its guests are being moved away"}
 	}

@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// site plays three hosts and a guest, a step at a time.
+// site simulates three hosts and one guest, one update step at a time.
 type site struct {
 	Site
 	log    []string
@@ -19,7 +19,10 @@ type site struct {
 func newSite() *site {
 	old := api.Versions{Running: "1", Good: "1"}
 	return &site{Site: Site{Target: "2", Leader: "a", Redundancy: api.Redundancy{Redundant: true}, Hosts: []Host{
-		{Name: "a", Service: inService, Versions: old}, {Name: "b", Service: inService, Versions: old}, {Name: "w", Witness: true, Versions: old}},
+		{Name: "a", Service: inService, Versions: old},
+		{Name: "b", Service: inService, Versions: old},
+		{Name: "w", Witness: true, Versions: old},
+	},
 		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}}}}}
 }
 
@@ -27,7 +30,7 @@ func (s *site) host(name string) *Host {
 	return &s.Hosts[slices.IndexFunc(s.Hosts, func(h Host) bool { return h.Name == name })]
 }
 
-// carryOut a step as the hosts would.
+// carryOut applies a step to the simulated hosts.
 func (s *site) carryOut(t *testing.T, step Step) {
 	t.Helper()
 	if step.Action == Wait {
@@ -59,7 +62,12 @@ func (s *site) wait(step Step) {
 		s.Guests[0].MayRun = []string{s.Guests[0].Owner}
 		h.Service = maintenance
 	case h.Versions.Running == s.Target && s.broken:
-		h.Versions = api.Versions{Running: "1", Good: "1", Refused: []string{s.Target}, UpdatingTo: h.Versions.UpdatingTo}
+		h.Versions = api.Versions{
+			Running:    "1",
+			Good:       "1",
+			Refused:    []string{s.Target},
+			UpdatingTo: h.Versions.UpdatingTo,
+		}
 	case h.Versions.Running == s.Target:
 		h.Versions = api.Versions{Running: s.Target, Good: s.Target, Previous: "1", UpdatingTo: h.Versions.UpdatingTo}
 	}
@@ -80,10 +88,10 @@ func (s *site) run(t *testing.T) Step {
 			}
 		}
 		if out > 1 {
-			t.Fatalf("%d hosts are out at once after %v", out, s.log)
+			t.Fatalf("%d hosts are out of service at the same time after %v", out, s.log)
 		}
 	}
-	t.Fatalf("no end after %v", s.log)
+	t.Fatalf("the update did not finish after %v", s.log)
 	return Step{}
 }
 
@@ -95,7 +103,7 @@ func TestASiteIsUpdatedHostByHost(t *testing.T) {
 	}
 }
 
-func TestAnUpdateGoesOnWhereItStopped(t *testing.T) {
+func TestUpdateResumesAtAnyStep(t *testing.T) {
 	whole := newSite()
 	whole.run(t)
 	for n := range whole.log {
@@ -103,21 +111,23 @@ func TestAnUpdateGoesOnWhereItStopped(t *testing.T) {
 		for len(s.log) < n {
 			s.carryOut(t, Next(s.Site))
 		}
-		if step := s.run(t); step.Action != Done || !slices.Equal(s.log, whole.log) { // Next keeps nothing between two calls
+		// Next keeps no state between calls
+		if step := s.run(t); step.Action != Done || !slices.Equal(s.log, whole.log) {
 			t.Errorf("after step %d: %v, %q; want %q", n, step, s.log, whole.log)
 		}
 	}
 }
 
-func TestAnUpdateStopsAtTheFirstHostThatFallsBack(t *testing.T) {
+func TestUpdateStopsAtRollback(t *testing.T) {
 	s := newSite()
 	s.broken = true
-	if step := s.run(t); step.Action != Stop || step.Host != "w" || !strings.Contains(step.Reason, "has given version 2 up") || len(s.log) != 2 {
+	if step := s.run(t); step.Action != Stop || step.Host != "w" ||
+		!strings.Contains(step.Reason, "has rolled version 2 back") || len(s.log) != 2 {
 		t.Errorf("%+v after %q; want it stopped at the witness", step, s.log)
 	}
 }
 
-func TestAHostThatSomebodyTookOutStaysOut(t *testing.T) {
+func TestUserDrainedHostStopsUpdate(t *testing.T) {
 	for _, version := range []string{"1", "2"} {
 		s := newSite()
 		b := s.host("b")
@@ -128,11 +138,13 @@ func TestAHostThatSomebodyTookOutStaysOut(t *testing.T) {
 	}
 }
 
-func TestNoHostIsTakenAwayFromASiteThatIsNotWell(t *testing.T) {
+func TestUpdateWaitsForRedundancy(t *testing.T) {
 	for want, hurt := range map[string]func(*site){
 		"unknown": func(s *site) { s.Redundancy = api.Redundancy{} },
 		"LAN B is down": func(s *site) {
-			s.Redundancy = api.Redundancy{Reasons: []api.RedundancyReason{{Code: api.RedundancyLANDown, Text: "LAN B is down"}}}
+			s.Redundancy = api.Redundancy{
+				Reasons: []api.RedundancyReason{{Code: api.RedundancyLANDown, Text: "LAN B is down"}},
+			}
 		},
 		"is off": func(s *site) { s.host("b").Problem = "it is off" },
 	} {

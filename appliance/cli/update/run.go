@@ -19,31 +19,31 @@ type Run struct {
 	Site    config.Site
 	Bundle  io.ReaderAt
 	Version string
-	// Again also installs the version on hosts that have rolled it back before.
-	Again bool
-	// Tell is called when a step starts.
-	Tell func(Step)
-	// Patience is the timeout of a single step.
-	Patience time.Duration
+	// Retry also installs the version on hosts that have rolled it back before.
+	Retry bool
+	// OnStep is called when a step starts.
+	OnStep func(Step)
+	// StepTimeout is the timeout of a single step.
+	StepTimeout time.Duration
 
-	// forgiven holds the hosts whose earlier rollback is ignored until their new trial starts.
-	forgiven map[string]bool
+	// retrying holds the hosts whose earlier rollback is ignored until their new trial starts.
+	retrying map[string]bool
 }
 
 const (
-	askWait = 15 * time.Second
-	poll    = 2 * time.Second
-	// tellAgain is the minimum interval between two reports about the same waiting step.
-	tellAgain = 30 * time.Second
+	requestTimeout = 15 * time.Second
+	poll           = 2 * time.Second
+	// reportInterval is the minimum interval between two reports about the same waiting step.
+	reportInterval = 30 * time.Second
 )
 
-// Look queries every host and returns the current state of the site.
-func (r *Run) Look(ctx context.Context) Site {
+// Survey queries every host and returns the current state of the site.
+func (r *Run) Survey(ctx context.Context) Site {
 	s := Site{Target: r.Version}
 	var newest api.Status
 	for _, host := range r.Site.Hosts {
 		h := Host{Name: host.Name, Witness: host.Role == config.Witness}
-		ctx, cancel := context.WithTimeout(ctx, askWait)
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		status, err := api.GetStatus.Call(ctx, r.Clients[host.Name], api.Nothing{})
 		if err == nil {
 			h.Versions, err = api.GetVersions.Call(ctx, r.Clients[host.Name], api.Nothing{})
@@ -54,7 +54,7 @@ func (r *Run) Look(ctx context.Context) Site {
 		}
 		var refusal *api.Refusal
 		h.ByHand = errors.As(err, &refusal) && refusal.Code == api.NoAppliance
-		r.forgive(&h)
+		r.hideOldRollbacks(&h)
 		if status.Index >= newest.Index && status.Leader != "" {
 			newest = status
 		}
@@ -68,19 +68,19 @@ func (r *Run) Look(ctx context.Context) Site {
 			}
 		}
 	}
-	s.Stays = r.stays(ctx, s)
+	s.DrainBlockers = r.drainBlockers(ctx, s)
 	return s
 }
 
-// stays returns the leader's explanations for the guests that are on a draining host and are not being moved.
-func (r *Run) stays(ctx context.Context, s Site) string {
+// drainBlockers returns the leader's explanations for the guests that are on a draining host and are not being moved.
+func (r *Run) drainBlockers(ctx context.Context, s Site) string {
 	var why []string
 	for _, g := range s.Guests {
 		i := slices.IndexFunc(s.Hosts, func(h Host) bool { return h.Name == g.Owner })
 		if i < 0 || s.Hosts[i].Service != draining || g.Move != "" || s.Leader == "" {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, askWait)
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		all, err := api.Explain.Call(ctx, r.Clients[s.Leader], api.ExplainRequest{Guest: g.Name})
 		cancel()
 		if err != nil {
@@ -93,18 +93,18 @@ func (r *Run) stays(ctx context.Context, s Site) string {
 	return strings.Join(why, "; ")
 }
 
-// forgive hides the rollbacks that h did before this update started, if Again is set.
-func (r *Run) forgive(h *Host) {
-	if r.forgiven == nil {
-		r.forgiven = map[string]bool{}
+// hideOldRollbacks hides the rollbacks that h did before this update started, if Retry is set.
+func (r *Run) hideOldRollbacks(h *Host) {
+	if r.retrying == nil {
+		r.retrying = map[string]bool{}
 		for _, host := range r.Site.Hosts {
-			r.forgiven[host.Name] = r.Again
+			r.retrying[host.Name] = r.Retry
 		}
 	}
 	if h.Versions.Trial == r.Version {
-		r.forgiven[h.Name] = false
+		r.retrying[h.Name] = false
 	}
-	if r.forgiven[h.Name] {
+	if r.retrying[h.Name] {
 		h.Versions.Refused = nil
 	}
 }
@@ -112,18 +112,18 @@ func (r *Run) forgive(h *Host) {
 // All updates every host, one at a time. If it fails or is interrupted, calling it again continues the update.
 func (r *Run) All(ctx context.Context) error {
 	var last Step
-	since, told := time.Now(), time.Now()
+	since, reportedAt := time.Now(), time.Now()
 	for {
-		step := Next(r.Look(ctx))
+		step := Next(r.Survey(ctx))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if step.Action != last.Action || step.Host != last.Host {
-			since, told = time.Now(), time.Now()
-			r.Tell(step)
-		} else if step.Reason != last.Reason && time.Since(told) > tellAgain {
-			told = time.Now()
-			r.Tell(step)
+			since, reportedAt = time.Now(), time.Now()
+			r.OnStep(step)
+		} else if step.Reason != last.Reason && time.Since(reportedAt) > reportInterval {
+			reportedAt = time.Now()
+			r.OnStep(step)
 		}
 		last = step
 		switch step.Action {
@@ -132,8 +132,9 @@ func (r *Run) All(ctx context.Context) error {
 		case Stop:
 			return errors.New(step.Reason)
 		case Wait:
-			if time.Since(since) > r.Patience {
-				return fmt.Errorf("%s %s for %v: check the cause, then run the update again to continue", step.Host, step.Reason, r.Patience)
+			if time.Since(since) > r.StepTimeout {
+				return fmt.Errorf("%s %s for %v: check the cause, then run the update again to continue", step.Host,
+					step.Reason, r.StepTimeout)
 			}
 		}
 		if err := r.do(ctx, step); err != nil {
@@ -149,18 +150,18 @@ func (r *Run) All(ctx context.Context) error {
 
 func (r *Run) do(ctx context.Context, s Step) error {
 	c := r.Clients[s.Host]
-	order := api.HostRequest{Host: s.Host, Reason: "update to " + r.Version}
-	ctx, cancel := context.WithTimeout(ctx, r.Patience)
+	request := api.HostRequest{Host: s.Host, Reason: "update to " + r.Version}
+	ctx, cancel := context.WithTimeout(ctx, r.StepTimeout)
 	defer cancel()
 	switch s.Action {
 	case Drain:
 		if _, err := api.MarkUpdating.Call(ctx, c, api.TurnRequest{Version: r.Version}); err != nil {
 			return err
 		}
-		_, err := api.Drain.Call(ctx, c, order)
+		_, err := api.Drain.Call(ctx, c, request)
 		return err
 	case Resume:
-		if _, err := api.Resume.Call(ctx, c, order); err != nil {
+		if _, err := api.Resume.Call(ctx, c, request); err != nil {
 			return err
 		}
 		_, err := api.MarkUpdating.Call(ctx, c, api.TurnRequest{})
@@ -168,7 +169,7 @@ func (r *Run) do(ctx context.Context, s Step) error {
 	case Restart:
 		_, err := api.Reboot.Call(ctx, c, api.Nothing{})
 		if err == nil {
-			err = r.awaitSilence(ctx, s.Host)
+			err = r.awaitReboot(ctx, s.Host)
 		}
 		return err
 	case Install:
@@ -177,15 +178,15 @@ func (r *Run) do(ctx context.Context, s Step) error {
 	return nil
 }
 
-// awaitSilence waits until a rebooting host stops answering or reports a new boot ID. Otherwise the next step would
+// awaitReboot waits until a rebooting host stops answering or reports a new boot ID. Otherwise the next step would
 // reboot it again.
-func (r *Run) awaitSilence(ctx context.Context, host string) error {
+func (r *Run) awaitReboot(ctx context.Context, host string) error {
 	before, err := api.GetVersions.Call(ctx, r.Clients[host], api.Nothing{})
 	if err != nil {
 		return nil // the host is already down
 	}
 	for {
-		ask, cancel := context.WithTimeout(ctx, askWait)
+		ask, cancel := context.WithTimeout(ctx, requestTimeout)
 		now, err := api.GetVersions.Call(ask, r.Clients[host], api.Nothing{})
 		cancel()
 		if err != nil || now.Boot != before.Boot {
@@ -215,7 +216,7 @@ func (r *Run) install(ctx context.Context, c api.Conn) error {
 		}
 		at += int64(n)
 	}
-	if _, err := api.InstallBundle.Call(ctx, c, api.InstallRequest{Retry: r.Again}); err != nil {
+	if _, err := api.InstallBundle.Call(ctx, c, api.InstallRequest{Retry: r.Retry}); err != nil {
 		return err
 	}
 	for {

@@ -16,8 +16,8 @@ import (
 	"bumpless/appliance/config"
 )
 
-// world is three appliances with a guest. Call number fails, from 1, breaks off: before it
-// is carried out, or behind that where late is set.
+// world simulates three appliances and one guest. The call with the number fails (counted from 1) returns an error:
+// before it takes effect, or afterwards if late is set.
 type world struct {
 	t     *testing.T
 	hosts map[string]*appliance
@@ -25,19 +25,19 @@ type world struct {
 	fails int
 	late  bool
 	owner string
-	stays time.Time // no host can take the guest until then
+	stays time.Time // the guest cannot be moved before this time
 	log   []string
-	told  []Step
+	steps []Step
 }
 
 type appliance struct {
 	api.Versions
 	service string
 	bundle  []byte
-	gone    time.Time // it does not answer until then
+	gone    time.Time // the host does not answer before this time
 }
 
-// at one host.
+// at implements the API of one host in the world.
 type at struct {
 	*world
 	name string
@@ -57,14 +57,14 @@ func (c at) conn() api.Conn {
 	return mux.As(api.Caller{Name: "eva", Role: api.Engineer})
 }
 
-func call[T any](c at, order string, carryOut func(*appliance) T) (answer T, err error) {
+func call[T any](c at, action string, carryOut func(*appliance) T) (answer T, err error) {
 	c.calls++
 	broken, h := c.calls == c.fails, c.hosts[c.name]
 	if broken && !c.late || time.Now().Before(h.gone) {
 		return answer, errors.New("the connection is broken")
 	}
-	if order != "" {
-		c.log = append(c.log, order+" "+c.name)
+	if action != "" {
+		c.log = append(c.log, action+" "+c.name)
 	}
 	if answer = carryOut(h); broken {
 		err = errors.New("the answer is lost")
@@ -75,7 +75,11 @@ func call[T any](c at, order string, carryOut func(*appliance) T) (answer T, err
 func (c at) Status(context.Context) (api.Status, error) {
 	return call(c, "", func(*appliance) api.Status {
 		c.moveOn()
-		s := api.Status{Leader: "a", Index: 1, Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: c.owner, MayRun: []string{c.owner}}}}
+		s := api.Status{
+			Leader: "a",
+			Index:  1,
+			Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: c.owner, MayRun: []string{c.owner}}},
+		}
 		for name, h := range c.hosts {
 			if h.service == "draining" && c.owner != name {
 				h.service = maintenance
@@ -134,7 +138,7 @@ func (c at) Drain(context.Context, api.Caller, api.HostRequest) (api.Accepted, e
 	})
 }
 
-// moveOn the guest from a host that is drained.
+// moveOn moves the guest away if its host is draining and the guest can be moved.
 func (w *world) moveOn() {
 	if w.hosts[w.owner].service == draining && !time.Now().Before(w.stays) {
 		w.owner = map[string]string{"a": "b", "b": "a"}[w.owner]
@@ -162,9 +166,15 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// update as one command does.
+// update runs one `bumpless update` command against the world.
 func (w *world) update() error {
-	r := &Run{Clients: map[string]api.Conn{}, Bundle: bytes.NewReader([]byte("a bundle")), Version: "2", Tell: func(s Step) { w.told = append(w.told, s) }, Patience: 10 * time.Minute}
+	r := &Run{
+		Clients:     map[string]api.Conn{},
+		Bundle:      bytes.NewReader([]byte("a bundle")),
+		Version:     "2",
+		OnStep:      func(s Step) { w.steps = append(w.steps, s) },
+		StepTimeout: 10 * time.Minute,
+	}
 	for _, name := range []string{"a", "b", "w"} {
 		role := config.Server
 		if name == "w" {
@@ -176,9 +186,8 @@ func (w *world) update() error {
 	return r.All(w.t.Context())
 }
 
-// Whatever call breaks off, the same command brings the site to its end, and each host
-// restarts once.
-func TestAnUpdateThatBreaksOffAnywhereIsEndedByTheSameCommand(t *testing.T) {
+// Whichever call fails, repeating the command completes the update, and each host reboots exactly once.
+func TestUpdateSurvivesAnyFailedCall(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		for fails, broken := 1, true; broken; fails++ {
 			synctest.Test(t, func(t *testing.T) {
@@ -190,14 +199,14 @@ func TestAnUpdateThatBreaksOffAnywhereIsEndedByTheSameCommand(t *testing.T) {
 					}
 				}
 				broken = w.calls >= fails
-				w.check(fmt.Sprintf("call %d breaks off (late: %v)", fails, late))
+				w.check(fmt.Sprintf("call %d fails (late: %v)", fails, late))
 			})
 		}
 	}
 }
 
-// A host that cannot be emptied is waited for, and the person hears what is in the way.
-func TestAnUpdateSaysWhyAGuestStays(t *testing.T) {
+// The update waits for a host that cannot be drained, and reports the reason to the user.
+func TestUpdateReportsBlockedDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.owner, w.stays = "b", time.Now().Add(3*time.Minute)
@@ -205,16 +214,18 @@ func TestAnUpdateSaysWhyAGuestStays(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.check("a guest stays for 3 minutes")
-		want := Step{Wait, "b", "its guests are moved away; no host can take guest g"}
-		if n := len(w.told); !slices.Contains(w.told, want) || n > 20 {
-			t.Errorf("told %d steps: %v; want %v among them", n, w.told, want)
+		want := Step{Wait, "b", "its guests are being moved away; no host can take guest g"}
+		if n := len(w.steps); !slices.Contains(w.steps, want) || n > 20 {
+			t.Errorf("reported %d steps: %v; want %v among them", n, w.steps, want)
 		}
 	})
 }
 
 func (w *world) check(what string) {
 	w.t.Helper()
-	restarts := slices.DeleteFunc(slices.Clone(w.log), func(order string) bool { return !strings.HasPrefix(order, "restart") })
+	restarts := slices.DeleteFunc(slices.Clone(w.log), func(action string) bool {
+		return !strings.HasPrefix(action, "restart")
+	})
 	if fmt.Sprint(restarts) != "[restart w restart b restart a]" {
 		w.t.Errorf("%s: %v; want each host restarted once", what, w.log)
 	}

@@ -14,13 +14,16 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-// enterLine runs a line of the grammar as the command line does, and returns what
-// it printed and its exit status.
+// enterLine runs a command against f and returns its standard output, standard error and exit status.
 func enterLine(f *apitest.Daemon, words ...string) (out, errs string, status int) {
 	var o, e bytes.Buffer
 	clock := time.Unix(0, 0)
 	now := func() time.Time { clock = clock.Add(100 * time.Millisecond); return clock }
-	v := &Verbs{Screen: &output.Screen{Out: &o, Now: now}, Prefix: "bumpless ", Open: func() (api.Conn, error) { return f.Conn(), nil }}
+	v := &Verbs{
+		Screen: &output.Screen{Out: &o, Now: now},
+		Prefix: "bumpless ",
+		Open:   func() (api.Conn, error) { return f.Conn(), nil },
+	}
 	status = v.Execute(context.Background(), v.Root("test"), words, &output.Screen{Out: &e, Now: now})
 	return o.String(), e.String(), status
 }
@@ -30,7 +33,8 @@ func TestALineBecomesARequest(t *testing.T) {
 		{"status", `status {}`},
 		{"guests", `status {}`},
 		{"move main1 host-b --no-wait", `move {"guest":"main1","to":"host-b"}`},
-		{"move --no-wait main1 --reason fans host-b --force", `move {"guest":"main1","to":"host-b","reason":"fans","force":true}`},
+		{"move --no-wait main1 --reason fans host-b --force",
+			`move {"guest":"main1","to":"host-b","reason":"fans","force":true}`},
 		{"move main1 host-b --dry-run", `move {"guest":"main1","to":"host-b","dry_run":true}`},
 		{"drain host-a --no-wait", `drain {"host":"host-a"}`},
 		{"drain host-a --dry-run --reason=fans", `drain {"host":"host-a","reason":"fans","dry_run":true}`},
@@ -40,7 +44,8 @@ func TestALineBecomesARequest(t *testing.T) {
 		{"init --dry-run", `cluster/init {"dry_run":true}`},
 		{"init --absent host-b,witness --recover", `cluster/recover {"absent":["host-b","witness"]}`},
 		{"host add host-c", `host/add {"host":"host-c"}`},
-		{"host remove witness --reason repair --dry-run", `host/remove {"host":"witness","reason":"repair","dry_run":true}`},
+		{"host remove witness --reason repair --dry-run",
+			`host/remove {"host":"witness","reason":"repair","dry_run":true}`},
 		{"host replace host-b", `host/replace {"host":"host-b"}`},
 		{"explain", `explain {}`},
 		{"advise", `advise {}`},
@@ -67,20 +72,22 @@ func TestADryRunIsNotFollowed(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotUnderstoodSaysWhatWouldBe(t *testing.T) {
+func TestUsageErrorsShowCorrectUsage(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"drian host-a", `no command "drian"; did you mean drain or drill?`},
 		{"frobnicate", "there are advise, config, confirm-off, console, drain, drill, events"},
-		{"move", "GUEST is missing; say `bumpless move GUEST HOST`, GUEST is one of: main1, main2"},
+		{"move", "GUEST is missing; run `bumpless move GUEST HOST`, GUEST is one of: main1, main2"},
 		{"move main1", "HOST is one of: host-a, host-b\n"},
 		{"drain", "HOST is one of: host-a, host-b, witness"},
 		{"resume", "HOST is missing"},
-		{"host remove", "say `bumpless host remove HOST`, HOST is one of: host-a"},
+		{"host remove", "run `bumpless host remove HOST`, HOST is one of: host-a"},
 		{"host forget", `no command "forget"; there are add, remove, replace`},
-		{"move main1 host-b host-c", `got ["host-c"] too`},
+		{"move main1 host-b host-c", `unexpected arguments ["host-c"]`},
 		{"status now", `status takes no argument, got ["now"]`},
 		{"move --fast main1 host-b", "unknown flag: --fast; see `bumpless help move`"},
-		{"events --after yesterday", `invalid argument "yesterday" for "--after" flag: want a whole number of 0 or more; see ` + "`bumpless help events`\n"},
+		{"events --after yesterday",
+			`invalid argument "yesterday" for "--after" flag: want a whole number of 0 or more; see ` +
+				"`bumpless help events`\n"},
 		{"status --json=perhaps", `for "--json" flag: want true or false; see`},
 		{"--foo", "unknown flag: --foo; see `bumpless help`\n"},
 		{"help nonsense", `no command "nonsense"`},
@@ -91,16 +98,17 @@ func TestWhatIsNotUnderstoodSaysWhatWouldBe(t *testing.T) {
 			t.Errorf("%q = %d, %q, %q; want 2 and %q", c.line, status, out, errs, c.want)
 		}
 		if last := f.Last(); last != "" && last != "status {}" {
-			t.Errorf("%q asked %q; want nothing ordered", c.line, last)
+			t.Errorf("%q asked %q; want no request that changes the site", c.line, last)
 		}
 	}
 }
 
-// What was meant as a flag is never taken as another flag's value, at any verb.
+// A word that looks like a flag is never accepted as another flag's value.
 func TestAFlagIsNeverAValue(t *testing.T) {
 	const isFlag = "is a flag, not a value"
 	for _, c := range []struct{ line, want string }{
-		{"drain host-a --reason --dry-run --no-wait", `invalid argument "--dry-run" for "--reason" flag: --dry-run ` + isFlag + "; see `bumpless help drain`"},
+		{"drain host-a --reason --dry-run --no-wait",
+			`invalid argument "--dry-run" for "--reason" flag: --dry-run ` + isFlag + "; see `bumpless help drain`"},
 		{"drain host-a --reason=--dry-run", isFlag},
 		{"drain host-a --reason -n", isFlag},
 		{"drain host-a --reason –-dry-run", isFlag},
@@ -108,42 +116,49 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 		{"move main1 host-b --reason --dry-run", isFlag},
 		{"resume host-a --reason --dry-run", isFlag},
 		{"events --after --follow", "want a whole number of 0 or more"},
-		{"drain host-a --dry-run --dry-run=false", `"--dry-run" flag: it was true before`},
-		{"drain host-a --reason fans --reason disk", `"--reason" flag: it was fans before`},
-		{"drain host-a --dry-run false", `got ["false"] too`},
+		{"drain host-a --dry-run --dry-run=false", `"--dry-run" flag: the flag is already set to true`},
+		{"drain host-a --reason fans --reason disk", `"--reason" flag: the flag is already set to fans`},
+		{"drain host-a --dry-run false", `unexpected arguments ["false"]`},
 		{"drain host-a --dry-run=maybe", "want true or false"},
-		{"drain -- host-a --dry-run", `got ["--dry-run"] too`},
-		{"drain host-a –-dry-run", `too`},
+		{"drain -- host-a --dry-run", `unexpected arguments ["--dry-run"]`},
+		{"drain host-a –-dry-run", `unexpected arguments`},
 	} {
 		f := &apitest.Daemon{}
-		if _, errs, status := enterLine(f, strings.Fields(c.line)...); status != Misused || !strings.Contains(errs, c.want) || f.Last() != "" {
+		if _, errs, status := enterLine(f,
+			strings.Fields(c.line)...); status != Misused || !strings.Contains(errs, c.want) || f.Last() != "" {
 			t.Errorf("%q = %d, %q, asked %q; want 2, %q and nothing asked", c.line, status, errs, f.Last(), c.want)
 		}
 	}
 	for _, reason := range []string{"--dry-run was fine", "-5 degrees", "-", ""} {
 		f := &apitest.Daemon{}
 		if _, errs, status := enterLine(f, "resume", "host-a", "--reason", reason, "--json", "--json"); status != Done {
-			t.Errorf("reason %q = %d, %q; want it taken", reason, status, errs)
+			t.Errorf("reason %q = %d, %q; want it accepted", reason, status, errs)
 		}
 	}
 }
 
-func TestAMoveOfAGuestThatTheStationBusDoesNotHearSaysSo(t *testing.T) {
-	for want, heard := range map[string]api.FirstFrame{
-		"NOT HEARD on the station bus within 5000 ms: see `status` on host-b": {AfterMs: 5000},
-		"silent on the station bus, as before the move":                       {AfterMs: 5000, IdleBefore: true},
+func TestMoveReportsMissingFrame(t *testing.T) {
+	for want, frame := range map[string]api.FirstFrame{
+		"NO FRAME on the station bus within 5000 ms: see `status` on host-b": {AfterMs: 5000},
+		"silent on the station bus, as before the move":                      {AfterMs: 5000, IdleBefore: true},
 	} {
 		f := &apitest.Daemon{Plays: apitest.EndedMove("moved", "", apitest.MovedResult)}
-		f.Plays[0].FirstFrame = &heard
+		f.Plays[0].FirstFrame = &frame
 		if out, errs, _ := enterLine(f, "move", "main1", "host-b"); !strings.Contains(out, want) {
 			t.Errorf("move main1 host-b = %s%s; want %q", out, errs, want)
 		}
 	}
 }
 
-func TestTheExitStatusTellsRefusalFromFailure(t *testing.T) {
+func TestExitStatus(t *testing.T) {
 	failed := apitest.Drained()
-	failed[len(failed)-1] = api.Progress{From: "host-a", Phase: "draining", Outcome: "refused", Reason: "guest main2 stays", Final: true}
+	failed[len(failed)-1] = api.Progress{
+		From:    "host-a",
+		Phase:   "draining",
+		Outcome: "refused",
+		Reason:  "guest main2 stays",
+		Final:   true,
+	}
 	rolledBack := apitest.RefusedMove()
 	rolledBack[0].Outcome = "rolled-back"
 	for _, c := range []struct {
@@ -151,13 +166,14 @@ func TestTheExitStatusTellsRefusalFromFailure(t *testing.T) {
 		f          *apitest.Daemon
 		want       int
 	}{
-		{"refused order", "drain host-a", &apitest.Daemon{Refuse: &api.Refusal{Code: "permission-denied", Text: "needs OPERATOR"}}, Refused},
+		{"refused request", "drain host-a",
+			&apitest.Daemon{Refuse: &api.Refusal{Code: "permission-denied", Text: "needs OPERATOR"}}, Refused},
 		{"daemon gone", "drain host-a", &apitest.Daemon{Refuse: errors.New("connection refused")}, Failed},
 		{"drained", "drain host-a", &apitest.Daemon{Plays: apitest.Drained()}, Done},
 		{"drain that cannot go on", "drain host-a", &apitest.Daemon{Plays: failed}, Refused},
 		{"drain that would not end", "drain host-a --dry-run", &apitest.Daemon{Stays: 1}, Refused},
 		{"drain that would end", "drain host-a --dry-run", &apitest.Daemon{}, Done},
-		{"drain that is only ordered", "drain host-a --no-wait", &apitest.Daemon{Stays: 1}, Done},
+		{"drain without waiting", "drain host-a --no-wait", &apitest.Daemon{Stays: 1}, Done},
 		{"move refused by its gateway", "move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}, Refused},
 		{"move rolled back", "move main1 host-b", &apitest.Daemon{Plays: rolledBack}, Failed},
 		{"progress cut off", "move main1 host-b", &apitest.Daemon{}, Failed},
@@ -171,7 +187,7 @@ func TestTheExitStatusTellsRefusalFromFailure(t *testing.T) {
 	}
 }
 
-func TestAnswersForPeopleLookAsWrittenDown(t *testing.T) {
+func TestTextOutputMatchesGolden(t *testing.T) {
 	for _, c := range []struct {
 		name, line string
 		f          *apitest.Daemon
@@ -181,11 +197,20 @@ func TestAnswersForPeopleLookAsWrittenDown(t *testing.T) {
 		{"events.txt", "events", &apitest.Daemon{}},
 		{"drain.txt", "drain host-a", &apitest.Daemon{Plays: apitest.Drained()}},
 		{"refused.txt", "move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
-		{"refused-figures.txt", "move main1 host-b", &apitest.Daemon{Plays: apitest.EndedMove("refused", "needs 1.4x the link", `{"budget_ms":300,"total_s":2.25,"link_bytes":12300000}`)}},
-		{"rolled-back.txt", "move main1 host-b", &apitest.Daemon{Plays: apitest.EndedMove("rolled-back", "the deadline passed while memory was being sent",
-			`{"budget_ms":300,"estimate_ms":80,"stop_ms":271,"total_s":2.25,"link_bytes":12300000,"parts":{"tail_ms":20}}`)}},
-		{"digests-differ.txt", "move main1 host-b", &apitest.Daemon{Plays: apitest.EndedMove("rolled-back", "the digests differ: the destination's memory is not the source's",
-			`{"budget_ms":300,"estimate_ms":80,"stop_ms":90,"total_s":2.25,"link_bytes":12300000,"parts":{"ready_ms":80}}`)}},
+		{"refused-figures.txt", "move main1 host-b",
+			&apitest.Daemon{
+				Plays: apitest.EndedMove("refused", "needs 1.4x the link",
+					`{"budget_ms":300,"total_s":2.25,"link_bytes":12300000}`),
+			}},
+		{"rolled-back.txt", "move main1 host-b",
+			&apitest.Daemon{Plays: apitest.EndedMove("rolled-back", "the deadline passed while memory was being sent",
+				`{"budget_ms":300,"estimate_ms":80,"stop_ms":271,"total_s":2.25,"link_bytes":12300000,"parts":{"tail_ms":20}}`)}},
+		{"digests-differ.txt", "move main1 host-b",
+			&apitest.Daemon{
+				Plays: apitest.EndedMove("rolled-back",
+					"the digests differ: the destination's memory is not the source's",
+					`{"budget_ms":300,"estimate_ms":80,"stop_ms":90,"total_s":2.25,"link_bytes":12300000,"parts":{"ready_ms":80}}`),
+			}},
 		{"help.txt", "help", &apitest.Daemon{}},
 		{"help-move.txt", "help move", &apitest.Daemon{}},
 		{"help-refusals.txt", "help refusals", &apitest.Daemon{}},
@@ -201,22 +226,34 @@ func TestJSONIsStable(t *testing.T) {
 		line string
 		f    *apitest.Daemon
 	}{
-		{"status", &apitest.Daemon{}}, {"guests", &apitest.Daemon{}}, {"explain", &apitest.Daemon{}}, {"advise", &apitest.Daemon{}}, {"events", &apitest.Daemon{}},
-		{"move main1 host-b --no-wait", &apitest.Daemon{}}, {"drain host-a --dry-run", &apitest.Daemon{}}, {"resume host-a", &apitest.Daemon{}},
-		{"drain host-a", &apitest.Daemon{Plays: apitest.Drained()}}, {"move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
-		{"move main1 host-b", &apitest.Daemon{Refuse: &api.Refusal{Code: "insufficient-resources", Text: "host-b has 12 MiB"}}},
-		{"help exit", &apitest.Daemon{}}, {"move main1 host-b --fast", &apitest.Daemon{}}, {"drian", &apitest.Daemon{}}, {"status", &apitest.Daemon{Refuse: errors.New("no answer")}},
+		{"status", &apitest.Daemon{}},
+		{"guests", &apitest.Daemon{}},
+		{"explain", &apitest.Daemon{}},
+		{"advise", &apitest.Daemon{}},
+		{"events", &apitest.Daemon{}},
+		{"move main1 host-b --no-wait", &apitest.Daemon{}},
+		{"drain host-a --dry-run", &apitest.Daemon{}},
+		{"resume host-a", &apitest.Daemon{}},
+		{"drain host-a", &apitest.Daemon{Plays: apitest.Drained()}},
+		{"move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
+		{"move main1 host-b",
+			&apitest.Daemon{Refuse: &api.Refusal{Code: "insufficient-resources", Text: "host-b has 12 MiB"}}},
+		{"help exit", &apitest.Daemon{}},
+		{"move main1 host-b --fast", &apitest.Daemon{}},
+		{"drian", &apitest.Daemon{}},
+		{"status", &apitest.Daemon{Refuse: errors.New("no answer")}},
 	} {
 		out, errs, _ := enterLine(c.f, strings.Fields(c.line+" --json")...)
 		if errs != "" {
-			t.Errorf("%q --json says on standard error: %q", c.line, errs)
+			t.Errorf("%q --json wrote to standard error: %q", c.line, errs)
 		}
 		for line := range strings.Lines(out) {
 			var head struct {
 				Version int    `json:"version"`
 				Command string `json:"command"`
 			}
-			if err := json.Unmarshal([]byte(line), &head); err != nil || head.Version != output.JSONVersion || head.Command == "" {
+			if err := json.Unmarshal([]byte(line),
+				&head); err != nil || head.Version != output.JSONVersion || head.Command == "" {
 				t.Errorf("%q --json: line %q = %+v, %v; want one versioned object", c.line, line, head, err)
 			}
 		}
@@ -237,7 +274,10 @@ func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 
 func TestNamesAreCompletedFromTheDaemon(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
-		{"move ", "main1\nmain2\n"}, {"move main1 ", "host-a\nhost-b\n"}, {"drain ", "host-a\nhost-b\nwitness\n"}, {"explain m", "main1\nmain2\n"},
+		{"move ", "main1\nmain2\n"},
+		{"move main1 ", "host-a\nhost-b\n"},
+		{"drain ", "host-a\nhost-b\nwitness\n"},
+		{"explain m", "main1\nmain2\n"},
 	} {
 		words := append([]string{"__complete"}, strings.Split(c.line, " ")...)
 		out, _, _ := enterLine(&apitest.Daemon{}, words...)

@@ -35,8 +35,8 @@ type Ended struct{ Status int } // the exit status
 
 func (e *Ended) Error() string { return fmt.Sprintf("exit status %d", e.Status) }
 
-// verdict returns the exit status for err, and the error object that --json prints.
-func verdict(err error) (int, api.Refusal) {
+// classifyError returns the exit status for err, and the error object that --json prints.
+func classifyError(err error) (int, api.Refusal) {
 	var m *misuse
 	var r *api.Refusal
 	switch {

@@ -13,8 +13,8 @@ import (
 	"bumpless/appliance/config"
 )
 
-// grammar is the set of commands that a session offers.
-type grammar interface {
+// commandSet is the set of commands that a session offers.
+type commandSet interface {
 	// run executes one command and returns its exit status.
 	run(ctx context.Context, out io.Writer, words []string) int
 	// completions returns the last word of line and its possible completions.
@@ -68,7 +68,7 @@ type Command struct {
 	Run  func(out io.Writer, args []string) error
 }
 
-func (c Command) verb() string { return strings.Fields(c.Use)[0] }
+func (c Command) name() string { return strings.Fields(c.Use)[0] }
 
 // Appliance is the command set of an appliance. It has the machine's commands, and also the site's commands once a
 // daemon runs.
@@ -80,22 +80,28 @@ type Appliance struct {
 
 // ServeAppliance is like Serve, for an appliance. open returns the commands for a logged-in user. If login is nil, open
 // gets the zero User.
-func ServeAppliance(ctx context.Context, device string, baud int, login *Login, open func(config.User) Appliance, log *slog.Logger) {
+func ServeAppliance(
+	ctx context.Context, device string, baud int, login *Login, open func(config.User) Appliance, log *slog.Logger,
+) {
 	serveAgain(ctx, device, log, func(ctx context.Context) error {
 		port, err := openSerial(device, baud)
 		if err != nil {
 			return fmt.Errorf("open %s: %w", device, err)
 		}
 		defer port.Close()
-		return serveEntrance(ctx, port, entrance{login: login, warning: func() string { return "" }, offers: func(who config.User) offer {
-			a := open(who)
-			return offer{a.Greeting, a.Prompt, a}
-		}})
+		return servePort(ctx, port, portSettings{
+			login:   login,
+			warning: func() string { return "" },
+			offers: func(who config.User) offer {
+				a := open(who)
+				return offer{a.Greeting, a.Prompt, a}
+			},
+		})
 	})
 }
 
-func (a Appliance) find(verb string) (Command, bool) {
-	i := slices.IndexFunc(a.Commands, func(c Command) bool { return c.verb() == verb })
+func (a Appliance) find(name string) (Command, bool) {
+	i := slices.IndexFunc(a.Commands, func(c Command) bool { return c.name() == name })
 	if i < 0 {
 		return Command{}, false
 	}
@@ -105,7 +111,7 @@ func (a Appliance) find(verb string) (Command, bool) {
 func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
 	c, ok := a.find(words[0])
 	// A machine command without arguments does not hide a site command that has some: `start` and `start GUEST`.
-	if ok && c.Use == c.verb() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
+	if ok && c.Use == c.name() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
 		ok = false
 	}
 	switch {
@@ -150,8 +156,8 @@ func (a Appliance) completions(ctx context.Context, line string) (last string, l
 		return last, list
 	}
 	for _, c := range append(a.Commands, Command{Use: "help"}) {
-		if strings.HasPrefix(c.verb(), line) && !slices.Contains(list, c.verb()) {
-			list = append(list, c.verb())
+		if strings.HasPrefix(c.name(), line) && !slices.Contains(list, c.name()) {
+			list = append(list, c.name())
 		}
 	}
 	return line, list

@@ -1,0 +1,198 @@
+package commands
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/cli/output"
+)
+
+func (v *Verbs) statusCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "status",
+		Short: "show the state of the site: redundancy, alarms, hosts and guests",
+		Args:  NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				s, err := v.Status(ctx, b)
+				if err != nil {
+					return err
+				}
+				return v.Answer("status", "status", s, func() { output.PrintStatus(v.Screen, s) })
+			})
+		},
+	}
+}
+
+func (v *Verbs) guestsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "guests",
+		Short: "list the guests with their state, host and downtime budget",
+		Args:  NoArgs,
+		Long: "STATE comes from the cluster state, so it is the same on every host: running, moving, paused,\n" +
+			"waiting (for a host to start on), stopping or stopped. `streams` shows whether a running guest\n" +
+			"publishes on time.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				s, err := v.Status(ctx, b)
+				if err != nil {
+					return err
+				}
+				return v.answerAsOf("guests", s, "guests", s.Guests, func() { output.PrintGuests(v.Screen, s) })
+			})
+		},
+	}
+}
+
+func (v *Verbs) explainCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "explain [GUEST]",
+		Short: "explain why a guest is on its host, and what would move it",
+		Args:  AtMost("GUEST"),
+		Long: "Without GUEST it explains all guests, and shows how the failover delay is calculated. " +
+			"It lists\neach host that cannot take the guest, with the reason, " +
+			"and what the guest is waiting for.\nIt changes nothing.",
+		ValidArgsFunction: v.Complete(GuestNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			r := api.ExplainRequest{}
+			if len(args) == 1 {
+				r.Guest = args[0]
+			}
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				s, err := v.Status(ctx, b)
+				if err != nil {
+					return err
+				}
+				list := []api.Explanation{}
+				if s.Index > 0 { // without cluster state, the host knows no guests
+					list, err = api.Explain.Call(ctx, b, r)
+				}
+				if err != nil {
+					return err
+				}
+				return v.answerAsOf("explain", s, "explanations", list, func() {
+					if len(list) == 0 {
+						v.Screen.Printf("no guests\n")
+					}
+					for _, e := range list {
+						v.Screen.Printf("%s: %s\n", e.Guest, e.Text)
+					}
+					if r.Guest == "" && s.FailoverDelay != "" {
+						v.Screen.Printf("%s\n", s.FailoverDelay)
+					}
+				})
+			})
+		},
+	}
+}
+
+func (v *Verbs) adviseCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "advise",
+		Short: "recommend which guests to move now, and why",
+		Args:  NoArgs,
+		Long: "It shows each server's health and load, the candidate hosts for each guest, and the guests that\n" +
+			"no other host can take. It changes nothing. The `automation` section of the configuration\n" +
+			"decides which of these moves are made automatically.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				a, err := api.Advise.Call(ctx, b, api.Nothing{})
+				if err != nil {
+					return err
+				}
+				return v.Answer("advise", "advice", a, func() {
+					for _, line := range a.Text {
+						v.Screen.Printf("%s\n", line)
+					}
+				})
+			})
+		},
+	}
+}
+
+func (v *Verbs) streamsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "streams [GUEST]",
+		Short: "show whether the guests' GOOSE and Sampled Values reach this host on time",
+		Args:  AtMost("GUEST"),
+		Long: "A guest is moved only while its partners are able to trip: each of their streams must " +
+			"be on time,\n" +
+			"of good quality, and neither simulated nor in test mode. `guests[].streams` in the configuration\n" +
+			"lists the streams to monitor.",
+		ValidArgsFunction: v.Complete(GuestNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			r := api.StreamsRequest{}
+			if len(args) == 1 {
+				r.Guest = args[0]
+			}
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				list, err := api.ListStreams.Call(ctx, b, r)
+				if err != nil {
+					return err
+				}
+				return v.Answer("streams", "streams", list, func() { output.PrintStreams(v.Screen, list) })
+			})
+		},
+	}
+}
+
+func (v *Verbs) eventsCommand() *cobra.Command {
+	var after uint64
+	var follow bool
+	c := &cobra.Command{
+		Use:   "events",
+		Short: "list the requests and decisions recorded in the cluster",
+		Args:  NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if follow {
+				return v.followEvents(c.Context(), after)
+			}
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				list, err := api.ListEvents.Call(ctx, b, api.EventsRequest{After: after})
+				if err != nil {
+					return err
+				}
+				return v.Answer("events", "events", list, func() {
+					for _, e := range list {
+						output.PrintEvent(v.Screen, e)
+					}
+				})
+			})
+		},
+	}
+	c.Flags().Uint64Var(&after, "after", 0,
+		"show only events after this Raft log `index`; the cluster keeps the newest 512")
+	c.Flags().BoolVar(&follow, "follow", false, "print new events until interrupted")
+	return c
+}
+
+// followEvents polls for new events and prints them until ctx ends.
+func (v *Verbs) followEvents(ctx context.Context, after uint64) error {
+	b, err := v.Open()
+	if err != nil {
+		return err
+	}
+	for {
+		list, err := api.ListEvents.Call(ctx, b, api.EventsRequest{After: after})
+		if ctx.Err() != nil {
+			return nil // an interrupt is the normal way to stop
+		}
+		if err != nil {
+			return err
+		}
+		for _, e := range list {
+			after = max(after, e.Index)
+			if err := v.Answer("events", "event", e, func() { output.PrintEvent(v.Screen, e) }); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

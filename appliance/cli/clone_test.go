@@ -43,7 +43,7 @@ func TestClonePreconditions(t *testing.T) {
 		{"stopped guest", scada(disk, off, "host-a"), "guest clone scada scada-test --dry-run", "host-a can run it",
 			commands.Done},
 		{"note about the disk", scada(disk, off, ""), "guest clone scada scada-test --dry-run",
-			"its copy is " + folder + "/scada-test.img", commands.Done},
+			"copied to " + folder + "/scada-test.img", commands.Done},
 		{"running guest", scada(disk, on, "host-a"), "guest clone scada scada-test", "run `bumpless stop scada` first",
 			commands.Refused},
 		{"disks on another host", scada(disk, off, "host-b"), "guest clone scada scada-test",

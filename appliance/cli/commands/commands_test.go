@@ -286,3 +286,12 @@ func TestNamesAreCompletedFromTheDaemon(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyExplainShowsTheDelaySum(t *testing.T) {
+	for command, want := range map[string]bool{"status": false, "explain": true} {
+		out, _, _ := enterLine(&apitest.Daemon{}, command)
+		if got := strings.Contains(out, apitest.Site.FailoverDelay); got != want {
+			t.Errorf("%s shows the terms of the failover delay: %v; want %v\n%s", command, got, want, out)
+		}
+	}
+}

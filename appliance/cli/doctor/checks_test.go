@@ -316,7 +316,7 @@ func TestEvaluateBridge(t *testing.T) {
 	expect(t, evaluateBridge(bridge.State{Name: "br-bus"}), "critical does not exist")
 	bad := good
 	bad.STP, bad.ForwardDelay, bad.GroupForwardMask, bad.Firewall.NotChecked = true, 15*time.Second, 0, "permission denied"
-	expect(t, evaluateBridge(bad), "critical speaks STP", "warning PTP", "not-checked the firewall")
+	expect(t, evaluateBridge(bad), "critical runs STP", "warning PTP", "not-checked the firewall")
 }
 
 func TestAlarmDoesNotRepeatFinding(t *testing.T) {

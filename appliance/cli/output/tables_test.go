@@ -82,7 +82,7 @@ func TestGuestOnUnreachableHostIsMarked(t *testing.T) {
 
 func TestUnknownLastSeenIsShown(t *testing.T) {
 	servers := func(leader string, silent ...*float64) api.Status {
-		s := api.Status{Site: "north", Host: "host-b", Leader: leader, Index: 41, LeaseLeftS: 2.5}
+		s := api.Status{Site: "north", Host: "host-b", Leader: leader, Index: 41, LeaseLeftS: 2.5, FailoverDelayS: 12.5}
 		for i, name := range []string{"host-a", "host-b"} {
 			s.Hosts = append(s.Hosts, api.HostStatus{
 				Name:         name,

@@ -288,7 +288,7 @@ func (m *Machine) Paste(prompt, command, text string, wait time.Duration) (strin
 	if err := m.Type(command); err != nil {
 		return "", err
 	}
-	if _, err := m.Expect("drops it.", wait); err != nil {
+	if _, err := m.Expect("Ctrl-C cancels.", wait); err != nil {
 		return "", err
 	}
 	for line := range strings.Lines(text) {

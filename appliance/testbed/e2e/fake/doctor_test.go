@@ -29,7 +29,7 @@ func (c *fakeCluster) findings(host string, mounts ...string) (list []string) {
 		c.t.Fatalf("doctor on %s: %v: %s", host, err, out)
 	}
 	for _, f := range answer.Report.Findings {
-		usual := f.Summary == "the clock is not synchronised" || f.Summary == "qemu.accel is tcg" || strings.HasPrefix(f.Summary, "the key of the site's authority") ||
+		usual := f.Summary == "the clock is not synchronised" || f.Summary == "qemu.accel is tcg" || strings.HasPrefix(f.Summary, "the private key of the site's CA") ||
 			strings.HasPrefix(f.Summary, "the kernel has no control groups")
 		if f.Severity != doctor.OK && !usual {
 			list = append(list, string(f.Severity)+" "+f.Summary)
@@ -77,7 +77,7 @@ func TestE2EDoctorReportsExactlyTheRealProblems(t *testing.T) {
 	want := []string{
 		"critical guest prot1: open " + initrd,
 		"critical packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; those of 1400 bytes pass",
-		"critical state_dir " + DiskDir + "/state is on a file system that may forget at a reboot (tmpfs)",
+		"critical state_dir " + DiskDir + "/state is on a file system that may lose its data at a reboot (tmpfs)",
 		"critical bridge br-bus runs STP with a forward delay of 15s",
 		"warning bridge br-bus blocks PTP's peer delay messages",
 		"warning no interface has the address 10.77.2.1 (LAN B)",

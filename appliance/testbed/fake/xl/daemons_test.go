@@ -125,7 +125,7 @@ func TestE2EXenDaemonsMoveAndRestoreAGuest(t *testing.T) {
 			t.Errorf("%s: the guest was started at %s; want %s, as before", what, b, boot)
 		}
 	}
-	if out, err := s.move(hostB); err != nil || strings.Contains(out, "the log decides") {
+	if out, err := s.move(hostB); err != nil || strings.Contains(out, " decides") {
 		t.Fatalf("%s: %v; want it moved, and never in doubt", out, err)
 	}
 	same("moved", hostB)

@@ -59,12 +59,12 @@ func TestAHandlerGetsTheCallerAndADeadline(t *testing.T) {
 		}
 		return Accepted{Text: by.Name + " drains " + r.Host}, nil
 	})
-	if a, err := Drain.Call(t.Context(), mux.As(olga),
-		HostRequest{Host: "host-b"}); err != nil || a.Text != "olga@host-a drains host-b" {
+	a, err := Drain.Call(t.Context(), mux.As(olga), HostRequest{Host: "host-b"})
+	if err != nil || a.Text != "olga@host-a drains host-b" {
 		t.Errorf("Drain.Call() = %+v, %v; want the handler's response", a, err)
 	}
-	if _, err := Resume.Call(t.Context(), mux.As(olga),
-		HostRequest{}); err == nil || !strings.Contains(err.Error(), "no handler") {
+	_, err = Resume.Call(t.Context(), mux.As(olga), HostRequest{})
+	if err == nil || !strings.Contains(err.Error(), "no handler") {
 		t.Errorf("Resume.Call() = %v; want an error about the missing handler", err)
 	}
 	if missing := mux.Unhandled(); slices.Contains(missing, Drain.Name) || !slices.Contains(missing, Resume.Name) {

@@ -56,8 +56,8 @@ func TestAssessRedundancy(t *testing.T) {
 		for _, reason := range r.Reasons {
 			reasons = append(reasons, fmt.Sprint(reason.Code, " ", reason.Subject))
 		}
-		if got := strings.Join(reasons,
-			", "); got != tt.want || r.Redundant != (got == "") || r.Redundant != (r.Missing() == "") {
+		got := strings.Join(reasons, ", ")
+		if got != tt.want || r.Redundant != (got == "") || r.Redundant != (r.Missing() == "") {
 			t.Errorf("%s: AssessRedundancy() = %+v; want the reasons %q", tt.name, r, tt.want)
 		}
 	}

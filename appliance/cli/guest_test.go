@@ -106,8 +106,8 @@ func TestSnapshotUsageErrors(t *testing.T) {
 		"guest restore":        "GUEST is one of: main1, main2",
 		"guest snapshot a b c": "takes only [GUEST NAME]",
 	} {
-		if out, status := guestLine(t, &apitest.Daemon{}, "",
-			strings.Fields(line)...); status != commands.Misused || !strings.Contains(out, want) {
+		out, status := guestLine(t, &apitest.Daemon{}, "", strings.Fields(line)...)
+		if status != commands.Misused || !strings.Contains(out, want) {
 			t.Errorf("%s = %d: %s; want %q", line, status, out, want)
 		}
 	}

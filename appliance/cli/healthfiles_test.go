@@ -12,8 +12,8 @@ import (
 func TestHealthRejectsEmptyRoot(t *testing.T) {
 	var out strings.Builder
 	p := Program{Out: &out, Err: &out}
-	if status := p.Main(t.Context(),
-		[]string{"health", "--root", t.TempDir()}); status != commands.Misused ||
+	status := p.Main(t.Context(), []string{"health", "--root", t.TempDir()})
+	if status != commands.Misused ||
 		!strings.Contains(out.String(), "none of sys, proc and dev") {
 		t.Errorf("health --root of an empty folder = status %d, %s; want it to name the missing folders", status, &out)
 	}

@@ -368,8 +368,8 @@ func TestUntrustedPeersAreRejected(t *testing.T) {
 			t.Errorf("%s: the status request succeeded; want it refused", what)
 		}
 	}
-	if err := NewClient("host-b", []string{"127.0.0.1"}, s.port,
-		s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
+	err = NewClient("host-b", []string{"127.0.0.1"}, s.port, s.tls(s.pki, "operator")).try(api.GetStatus.Route)
+	if err == nil {
 		t.Error("a client for host-b accepted the certificate of host-a")
 	}
 	// A user's certificate must not work as a host certificate, because its key is stored on a laptop.
@@ -380,8 +380,9 @@ func TestUntrustedPeersAreRejected(t *testing.T) {
 	server := NewServer("host-a", s.fake.mux(discard), discard)
 	go server.Serve(l, s.tls(s.pki, "engineer"))
 	defer server.Close()
-	if err := NewClient("engineer", []string{"127.0.0.1"}, l.Addr().(*net.TCPAddr).Port,
-		s.tls(s.pki, "operator")).try(api.GetStatus.Route); err == nil {
+	err = NewClient("engineer", []string{"127.0.0.1"}, l.Addr().(*net.TCPAddr).Port,
+		s.tls(s.pki, "operator")).try(api.GetStatus.Route)
+	if err == nil {
 		t.Error("a client accepted an engineer's certificate as a host certificate")
 	}
 }

@@ -39,12 +39,13 @@ func TestStreamEchoAndAuthorisation(t *testing.T) {
 		}
 	}
 	var refused *api.Refusal
-	if _, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{},
-		1); !errors.As(err, &refused) || refused.Code != "stale" {
+	_, err = OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{}, 1)
+	if !errors.As(err, &refused) || refused.Code != "stale" {
 		t.Errorf("OpenOverLAN() without a guest = %v; want the host's refusal", err)
 	}
-	if _, err := OpenOverLAN(context.Background(), s.client("engineer"), api.PeerOpenReplica,
-		api.DiskRequest{Guest: "scada"}, 1); !errors.As(err, &refused) || refused.Code != "permission-denied" {
+	_, err = OpenOverLAN(context.Background(), s.client("engineer"), api.PeerOpenReplica,
+		api.DiskRequest{Guest: "scada"}, 1)
+	if !errors.As(err, &refused) || refused.Code != "permission-denied" {
 		t.Errorf("OpenOverLAN() by a user = %v; want it refused", err)
 	}
 	if screen, err := api.OpenScreen.Open(context.Background(), s.client("engineer"),
@@ -53,8 +54,9 @@ func TestStreamEchoAndAuthorisation(t *testing.T) {
 	} else {
 		screen.Close()
 	}
-	if _, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica,
-		api.DiskRequest{Guest: "scada"}, 0); err == nil {
+	_, err = OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{Guest: "scada"},
+		0)
+	if err == nil {
 		t.Error("OpenOverLAN() with no LAN address succeeded; want an error")
 	}
 }

@@ -124,8 +124,8 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 		{"drain host-a –-dry-run", `unexpected arguments`},
 	} {
 		f := &apitest.Daemon{}
-		if _, errs, status := enterLine(f,
-			strings.Fields(c.line)...); status != Misused || !strings.Contains(errs, c.want) || f.Last() != "" {
+		_, errs, status := enterLine(f, strings.Fields(c.line)...)
+		if status != Misused || !strings.Contains(errs, c.want) || f.Last() != "" {
 			t.Errorf("%q = %d, %q, asked %q; want 2, %q and nothing asked", c.line, status, errs, f.Last(), c.want)
 		}
 	}
@@ -252,8 +252,8 @@ func TestJSONIsStable(t *testing.T) {
 				Version int    `json:"version"`
 				Command string `json:"command"`
 			}
-			if err := json.Unmarshal([]byte(line),
-				&head); err != nil || head.Version != output.JSONVersion || head.Command == "" {
+			err := json.Unmarshal([]byte(line), &head)
+			if err != nil || head.Version != output.JSONVersion || head.Command == "" {
 				t.Errorf("%q --json: line %q = %+v, %v; want one versioned object", c.line, line, head, err)
 			}
 		}

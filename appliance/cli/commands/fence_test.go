@@ -48,24 +48,24 @@ func TestConfirmOffPromptsUser(t *testing.T) {
 		t.Errorf("the prompt does not state the risk: %s", out)
 	}
 	f = &apitest.Daemon{}
-	if out, status := confirmOffWith(f, "yes",
-		"host-b"); status != Misused || len(f.All()) != 1 || !strings.Contains(out, "nothing was done") {
+	out, status = confirmOffWith(f, "yes", "host-b")
+	if status != Misused || len(f.All()) != 1 || !strings.Contains(out, "nothing was done") {
 		t.Errorf("confirm-off with a wrong answer = %d, asked %q; want only the dry run\n%s", status, f.All(), out)
 	}
 }
 
 func TestConfirmOffInScriptNeedsYes(t *testing.T) {
 	f := &apitest.Daemon{}
-	if _, errs, status := enterLine(f, "confirm-off",
-		"host-b"); status != Misused || len(f.All()) != 0 || !strings.Contains(errs, "--yes") {
+	_, errs, status := enterLine(f, "confirm-off", "host-b")
+	if status != Misused || len(f.All()) != 0 || !strings.Contains(errs, "--yes") {
 		t.Errorf("confirm-off = %d, %s, asked %q; want it refused with --yes named", status, errs, f.All())
 	}
-	if out, _, status := enterLine(f, "confirm-off", "host-b",
-		"--yes"); status != Done || len(f.All()) != 1 || !strings.Contains(out, "counts as switched off") {
+	out, _, status := enterLine(f, "confirm-off", "host-b", "--yes")
+	if status != Done || len(f.All()) != 1 || !strings.Contains(out, "counts as switched off") {
 		t.Errorf("confirm-off --yes = %d, %s, asked %q; want one request and no dry run", status, out, f.All())
 	}
-	if _, _, status := enterLine(f, "confirm-off", "host-b",
-		"--dry-run"); status != Done || !strings.Contains(f.Last(), `"dry_run":true`) {
+	_, _, status = enterLine(f, "confirm-off", "host-b", "--dry-run")
+	if status != Done || !strings.Contains(f.Last(), `"dry_run":true`) {
 		t.Errorf("confirm-off --dry-run = %d, asked %q; want a dry run", status, f.Last())
 	}
 }

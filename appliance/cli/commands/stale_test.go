@@ -37,8 +37,8 @@ func TestStaleStateIsFlagged(t *testing.T) {
 			if got := strings.Contains(out, "main1"); got != c.known {
 				t.Errorf("%s: %s = %q; want guests in it: %v", c.what, line, out, c.known)
 			}
-			if out, _, _ := enterLine(f,
-				strings.Fields(line+" --json")...); !strings.Contains(out, c.json) && line != "status" {
+			out, _, _ = enterLine(f, strings.Fields(line+" --json")...)
+			if !strings.Contains(out, c.json) && line != "status" {
 				t.Errorf("%s: %s --json = %q; want %s", c.what, line, out, c.json)
 			}
 		}

@@ -101,8 +101,8 @@ func TestEchoesOfEachSizeAreCounted(t *testing.T) {
 		t.Skip("only root may send ICMP")
 	}
 	for _, address := range []string{"127.0.0.1", "::1"} {
-		if got, err := echo(t.Context(), address, address, []int{64, 1500, maxPacket},
-			2); err != nil || !slices.Equal(got, []int{2, 2, 2}) {
+		got, err := echo(t.Context(), address, address, []int{64, 1500, maxPacket}, 2)
+		if err != nil || !slices.Equal(got, []int{2, 2, 2}) {
 			t.Errorf("echo(%s) = %v, %v; want 2 answers of each size", address, got, err)
 		}
 	}

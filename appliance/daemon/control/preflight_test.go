@@ -96,7 +96,7 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 			b := h["host-b"]
 			b.QEMUVersion = "10.1.0"
 			h["host-b"] = b
-		}, "runs under QEMU 10.0.2, here is 10.1.0"},
+		}, "runs under QEMU 10.0.2, this host has 10.1.0"},
 		"no answer": {300, func(h map[string]instances.Capabilities) { delete(h, "host-b") },
 			"cannot get the capabilities of destination host host-b: no route"},
 		"no answer here": {300, func(h map[string]instances.Capabilities) { delete(h, "host-a") },

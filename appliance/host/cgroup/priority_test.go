@@ -180,7 +180,7 @@ func files(t *testing.T, dir string) (disk string) {
 // diskRule returns the udev rule for the disk scheduler that the documentation recommends.
 func diskRule(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile(repo.Path("OPERATING.md"))
+	page, err := os.ReadFile(repo.Path("appliance/docs/howto/install.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,6 +189,6 @@ func diskRule(t *testing.T) string {
 			return strings.TrimSpace(line) + "\n"
 		}
 	}
-	t.Fatal("OPERATING.md has no rule for the disks' scheduler")
+	t.Fatal("the installation guide has no udev rule for the disk scheduler")
 	return ""
 }

@@ -36,7 +36,7 @@ func TestE2EMoveBetweenQEMUReleasesNeedsATest(t *testing.T) {
 	})
 	for _, dry := range []bool{true, false} {
 		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostB, DryRun: dry})
-		if want := "never tested: `bumpless qemu test --machine " + otherMachine + " PROGRAM`"; err == nil || !strings.Contains(err.Error(), want) {
+		if want := "never tested: run `bumpless qemu test --machine " + otherMachine + " PROGRAM`"; err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatalf("a move between two point releases (dry run: %t) = %v; want %q", dry, err, want)
 		}
 	}

@@ -121,7 +121,7 @@ func TestMissingSamplesAreCounted(t *testing.T) {
 		}
 	}
 	if r := f.Judge(time.Second); r.State != deadline.Late || r.Missed != 10 {
-		t.Errorf("Judge() = %s, %d missing; want late, 10", r.State, r.Missed)
+		t.Errorf("Evaluate() = %s, %d missing; want late, 10", r.State, r.Missed)
 	}
 }
 

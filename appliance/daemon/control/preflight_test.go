@@ -160,7 +160,7 @@ func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 		}}
 	list := newTestPreflight(hosts).refused(state)
 	if why := list[plan.Route{Guest: "prot1", From: "host-a", To: "host-b"}]; len(list) != 1 ||
-		!strings.Contains(why, "here is 10.1.0") {
+		!strings.Contains(why, "this host has 10.1.0") {
 		t.Errorf("refused() = %v; want host-b's QEMU alone", list)
 	}
 }

@@ -370,7 +370,7 @@ func TestPKIMakesCertificatesThatWork(t *testing.T) {
 				"use another folder\n",
 			commands.Failed},
 		{"pki init $D/next " + strings.Repeat("s", 65), "want a name of 1 to 64 bytes", commands.Failed},
-		{"pki host $D/none host-d", "no such file or directory: `bumpless pki init $D/none SITE` first\n",
+		{"pki host $D/none host-d", "no such file or directory: run `bumpless pki init $D/none SITE` first\n",
 			commands.Failed},
 		{"pki host $D/new Host_D", `"Host_D": want 1 to 32 of a-z, 0-9 and -, with no - at the start or end`,
 			commands.Failed},

@@ -7,9 +7,9 @@ import (
 	"bumpless/image/disk"
 )
 
-// ownPartitions with one of the names, on the disk that the running system is on. Other disks can
-// have the same names: an installation stick, and what a guest writes to a disk of its own. Where
-// the system runs on no disk they are those of all disks.
+// ownPartitions returns the partitions with the given names on the boot disk. Other disks, such as an installation
+// stick or a guest's disk, can use the same names. If the system did not boot from a disk, it returns the matches on
+// all disks.
 func ownPartitions(sysfs string, names ...string) []disk.Partition {
 	all := disk.Find(sysfs, names...)
 	roots := disk.Find(sysfs, disk.RootA, disk.RootB)
@@ -20,7 +20,7 @@ func ownPartitions(sysfs string, names ...string) []disk.Partition {
 	return slices.DeleteFunc(all, func(p disk.Partition) bool { return p.Disk != roots[i].Disk })
 }
 
-// mapped tells whether the device mapper uses the partition, as it does for the running system.
+// mapped reports whether the device mapper uses the partition. That is true for the running root file system.
 func mapped(sysfs string, p disk.Partition) bool {
 	used, _ := filepath.Glob(filepath.Join(sysfs, "dm-*", "slaves", p.Name)) // fails for a malformed pattern only
 	return len(used) > 0

@@ -8,8 +8,8 @@ import (
 	"bumpless/image/disk"
 )
 
-// sysfsWith disks, each with an appliance's partitions, in the kernel's form. The system runs on
-// the second partition of the disk running, "" for none.
+// sysfsWith builds a fake sysfs in which each disk has the appliance's partitions. The system runs on the second
+// partition of the disk named running, or on no disk if running is empty.
 func sysfsWith(t *testing.T, running string, disks ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -30,24 +30,25 @@ func sysfsWith(t *testing.T, running string, disks ...string) string {
 		}
 	}
 	if running != "" {
-		must(os.Symlink(filepath.Join(dir, "devices", running, running+"2"), filepath.Join(class, "dm-0", "slaves", running+"2")))
+		must(os.Symlink(filepath.Join(dir, "devices", running, running+"2"),
+			filepath.Join(class, "dm-0", "slaves", running+"2")))
 	}
 	return class
 }
 
-// An installation stick has the same names, and a guest can give them to the partitions of its
-// own disk: its files must not become this host's configuration.
+// An installation stick uses the same partition names, and so can a guest on its own disk. Files on those partitions
+// must not become this host's configuration.
 func TestAnotherDiskWithTheSameNamesIsLeftAlone(t *testing.T) {
 	sysfs := sysfsWith(t, "sdb", "sda", "sdb", "sdc")
 	for _, name := range []string{disk.ESP, disk.Data} {
 		if list := ownPartitions(sysfs, name); len(list) != 1 || list[0].Disk != "sdb" {
-			t.Errorf("ownPartitions(%s) = %v; want that of sdb alone", name, list)
+			t.Errorf("ownPartitions(%s) = %v; want only the partition on sdb", name, list)
 		}
 	}
 	if p, err := freeSlot(sysfs); err != nil || p.Name != "sdb3" {
 		t.Errorf("freeSlot() = %v, %v; want sdb3", p, err)
 	}
 	if list := ownPartitions(sysfsWith(t, "", "sda"), disk.Data); len(list) != 1 {
-		t.Errorf("ownPartitions() = %v where the system runs on no disk; want what there is", list)
+		t.Errorf("ownPartitions() = %v without a boot disk; want the partition on any disk", list)
 	}
 }

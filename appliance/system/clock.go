@@ -14,14 +14,14 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Files of ptp4l. `bumpless health` asks at its socket.
+// Paths of ptp4l's configuration and socket. `bumpless health` queries the socket.
 const (
 	ptpConfig = "/run/ptp4l.conf"
 	ptpSocket = "/run/ptp4l"
 )
 
-// followClock keeps this host's clock by the station bus's grandmaster until ctx ends:
-// linuxptp with the profile of IEC/IEEE 61850-9-3.
+// followClock synchronizes the system clock to the PTP grandmaster on the station bus until ctx ends. It runs linuxptp
+// with the profile of IEC/IEEE 61850-9-3.
 func (m *machine) followClock(ctx context.Context, ptp config.PTP, bus bus) {
 	if !ptp.Client || bus.MAC == "" {
 		return
@@ -32,27 +32,28 @@ func (m *machine) followClock(ctx context.Context, ptp config.PTP, bus bus) {
 	}
 	hardware := true
 	for _, p := range ports {
-		hardware = hardware && stampsFrames(p)
+		hardware = hardware && hasHardwareClock(p)
 	}
 	if err := os.WriteFile(ptpConfig, []byte(ptpOptions(ptp.Domain, ports, hardware)), 0o600); err != nil {
-		m.log.Error("PTP", "error", err)
+		m.log.Error("cannot write the PTP configuration; the clock is not synchronized", "error", err)
 		return
 	}
-	m.log.Info("PTP: this clock follows the station bus", "ports", ports, "hardware_time_stamps", hardware)
+	m.log.Info("synchronizing the clock by PTP on the station bus", "ports", ports, "hardware_time_stamps", hardware)
 	go m.keepRunning(ctx, "ptp4l", "-f", ptpConfig, "-m")
-	if hardware { // else ptp4l sets the system's clock itself
+	if hardware { // with software time stamps, ptp4l sets the system clock itself
 		go m.keepRunning(ctx, "phc2sys", "-a", "-r", "-z", ptpSocket, "-n", fmt.Sprint(ptp.Domain), "-m")
 	}
 }
 
-// ptpOptions of ptp4l(8). The clock is stepped when it is a second off, after a start
-// without a battery for example; the log is told of changes only.
+// ptpOptions returns the configuration file for ptp4l(8). The clock is stepped if it is more than 1 s off, for example
+// after a boot without a clock battery. ptp4l logs only state changes.
 func ptpOptions(domain int, ports []string, hardware bool) string {
 	stamps := "software"
 	if hardware {
 		stamps = "hardware"
 	}
-	text := fmt.Sprintf("[global]\nclientOnly 1\ndomainNumber %d\nnetwork_transport L2\ndelay_mechanism P2P\nlogAnnounceInterval 0\nstep_threshold 1.0\n"+
+	text := fmt.Sprintf("[global]\nclientOnly 1\ndomainNumber %d\nnetwork_transport L2\ndelay_mechanism "+
+		"P2P\nlogAnnounceInterval 0\nstep_threshold 1.0\n"+
 		"time_stamping %s\nlogging_level 5\nuds_address %s\n", domain, stamps, ptpSocket)
 	if hardware && len(ports) > 1 {
 		text += "boundary_clock_jbod 1\n" // each port has a clock of its own
@@ -63,8 +64,8 @@ func ptpOptions(domain int, ports []string, hardware bool) string {
 	return text
 }
 
-// stampsFrames tells whether a port has a clock of its own (PHC).
-func stampsFrames(port string) bool {
+// hasHardwareClock reports whether the port has a PTP hardware clock (PHC) and time-stamps frames with it.
+func hasHardwareClock(port string) bool {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return false
@@ -74,10 +75,9 @@ func stampsFrames(port string) bool {
 	return err == nil && info.Phc_index >= 0 && info.So_timestamping&unix.SOF_TIMESTAMPING_TX_HARDWARE != 0
 }
 
-// keepRunning a program of the root file system until ctx ends. What it says goes to the
-// log.
+// keepRunning runs a program and restarts it whenever it exits, until ctx ends. Its output goes to the system log.
 func (m *machine) keepRunning(ctx context.Context, name string, args ...string) {
-	// The program ends with the thread that started it (withParent).
+	// The kernel kills the program when the thread that started it exits; see withParent.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	for ctx.Err() == nil {
@@ -88,9 +88,9 @@ func (m *machine) keepRunning(ctx context.Context, name string, args ...string) 
 		if ctx.Err() != nil {
 			return
 		}
-		m.log.Warn(name+" has ended and is started again: "+strings.Join(args, " "), "error", err)
+		m.log.Warn(name+" exited and will be restarted with the arguments "+strings.Join(args, " "), "error", err)
 		select {
-		case <-time.After(hopeless):
+		case <-time.After(crashBackoff):
 		case <-ctx.Done():
 		}
 	}

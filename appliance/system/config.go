@@ -13,14 +13,13 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// configFile is what the console writes: the host's name and its network ports.
+// configFile is the machine file. The setup console stores the host's name and network ports in it.
 const configFile = configDir + "/machine.json"
 
-// configVersion of the file's format.
+// configVersion is the format version of the machine file.
 const configVersion = 1
 
-// machineConfig is what differs between the hosts of a site. The site file, which
-// is the same on all of them, has the rest.
+// machineConfig holds the settings that are local to this machine. All other settings are in the site's configuration.
 type machineConfig struct {
 	Version int    `json:"version"`
 	Name    string `json:"name"`
@@ -29,22 +28,20 @@ type machineConfig struct {
 	Bus     bus    `json:"bus"`
 }
 
-// port is a network port, found by the address that its maker gave it, so that it
-// keeps its use when another card is added.
+// port is a network port. It is identified by its MAC address, so it keeps its role when another card is added.
 type port struct {
 	MAC     string `json:"mac"`
-	Address string `json:"address,omitempty"` // with the length of the network's prefix: 10.1.0.1/24
+	Address string `json:"address,omitempty"` // in CIDR notation, such as 10.1.0.1/24
 }
 
-// bus is the bridge to the station bus, with its port, or with two that are redundant by
-// PRP (IEC 62439-3).
+// bus describes the bridge to the station bus. It has one port, or two redundant ports for PRP (IEC 62439-3).
 type bus struct {
 	port
 	Bridge string `json:"bridge"`
-	MACB   string `json:"mac_b,omitempty"` // of the second port; none: no PRP
+	MACB   string `json:"mac_b,omitempty"` // the second PRP port; empty without PRP
 }
 
-// maxConfig bounds the file, in bytes.
+// maxConfig is the maximum size of the machine file in bytes.
 const maxConfig = 64 << 10
 
 func readConfig(path string) (c machineConfig, err error) {
@@ -67,7 +64,7 @@ func parseConfig(b []byte) (c machineConfig, err error) {
 	return c, c.check()
 }
 
-// check names the first field that is wrong.
+// check returns an error that names the first invalid field.
 func (c machineConfig) check() error {
 	if c.Version != configVersion {
 		return fmt.Errorf("machine file: version %d, this release reads %d", c.Version, configVersion)
@@ -110,7 +107,7 @@ func (p port) check() error {
 	return nil
 }
 
-// writeConfig replaces the file in one step.
+// writeConfig replaces the machine file atomically.
 func writeConfig(path string, c machineConfig) error {
 	b, err := json.MarshalIndent(c, "", "  ")
 	if err != nil {

@@ -8,20 +8,21 @@ import (
 	"testing"
 )
 
-func whole() machineConfig {
-	return machineConfig{Version: 1, Name: "host-a", LanA: port{"52:54:00:77:01:01", "10.77.1.1/24"}, LanB: port{"52:54:00:77:01:02", "10.77.2.1/24"},
+func validConfig() machineConfig {
+	return machineConfig{Version: 1, Name: "host-a",
+		LanA: port{"52:54:00:77:01:01", "10.77.1.1/24"}, LanB: port{"52:54:00:77:01:02", "10.77.2.1/24"},
 		Bus: bus{port: port{MAC: "52:54:00:77:01:03"}, Bridge: "br-bus"}}
 }
 
 func TestTheMachineFileIsReadAsItWasWritten(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "machine.json")
-	for range 2 { // it replaces the one before
-		if err := writeConfig(path, whole()); err != nil {
+	for range 2 { // the second write replaces the first
+		if err := writeConfig(path, validConfig()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, err := readConfig(path); err != nil || !reflect.DeepEqual(got, whole()) {
-		t.Errorf("readConfig() = %+v, %v; want %+v", got, err, whole())
+	if got, err := readConfig(path); err != nil || !reflect.DeepEqual(got, validConfig()) {
+		t.Errorf("readConfig() = %+v, %v; want %+v", got, err, validConfig())
 	}
 	if left, err := os.ReadDir(filepath.Dir(path)); err != nil || len(left) != 1 {
 		t.Errorf("the folder holds %v, %v; want the file alone", left, err)

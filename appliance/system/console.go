@@ -19,15 +19,14 @@ import (
 	"bumpless/image/slot"
 )
 
-// consoleBaud is the rate of the setup console. The site file may name another one
-// for the operator's console.
+// consoleBaud is the baud rate of the console during setup. Afterwards, the configuration can set another rate.
 const consoleBaud = 115200
 
-// serveConsoles serves each serial port that the kernel speaks to, for the life of
-// the host. The daemon serves none: the console is there when the daemon is not.
+// serveConsoles starts a console on each serial port that the kernel uses as a console. The consoles run in this
+// process, not in the daemon, so they stay available when the daemon is down.
 func (m *machine) serveConsoles(ctx context.Context) {
 	for _, device := range serialPorts("/sys/class/tty/console/active") {
-		m.ports = append(m.ports, &consolePort{device: device, left: make(chan struct{}, 1)})
+		m.ports = append(m.ports, &consolePort{device: device, end: make(chan struct{}, 1)})
 	}
 	for _, p := range m.ports {
 		go func() {
@@ -42,19 +41,19 @@ func (m *machine) serveConsoles(ctx context.Context) {
 // consolePort is a serial port with its console.
 type consolePort struct {
 	device string
-	left   chan struct{} // the console that is served just now is to end
-	shell  atomic.Bool   // root's shell comes next
+	end    chan struct{} // signals the current console session to end
+	shell  atomic.Bool   // start a root shell after the current session
 }
 
-// leave the console: what it offers has changed.
-func (p *consolePort) leave() {
+// endSession ends the current console session, so that the next one offers the updated commands.
+func (p *consolePort) endSession() {
 	select {
-	case p.left <- struct{}{}:
-	default: // told already
+	case p.end <- struct{}{}:
+	default: // already signalled
 	}
 }
 
-// serialPorts of the kernel's consoles; the first one of a PC where it has none.
+// serialPorts returns the serial devices listed in the sysfs file active, or /dev/ttyS0 if there are none.
 func serialPorts(active string) (list []string) {
 	b, _ := os.ReadFile(active)
 	for _, name := range strings.Fields(string(b)) {
@@ -68,28 +67,30 @@ func serialPorts(active string) (list []string) {
 	return list
 }
 
-// serveConsole returns when what the console offers has changed.
+// serveConsole runs one console session. It returns when the set of available commands has changed.
 func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() {
 		select {
-		case <-p.left:
+		case <-p.end:
 			stop()
 		case <-ctx.Done():
 		}
 	}()
-	site, host, err := belongs()
+	site, host, err := loadSite()
 	if err != nil {
 		console.ServeAppliance(ctx, p.device, consoleBaud, nil, func(config.User) console.Appliance {
-			return m.warned(console.Appliance{Prompt: "setup", Greeting: "Bumpless: this host belongs to no site yet. `help` lists what to do, in order." + m.offer(),
+			return m.withDataWarning(console.Appliance{Prompt: "setup", Greeting: "Bumpless: this host belongs to " +
+				"no site " +
+				"yet. Type `help` to list the setup steps." + m.pairingHint(),
 				Commands: m.setupCommands(p, api.Caller{Name: "setup", Role: api.Engineer})})
 		}, m.log)
 		return
 	}
 	// The console starts again, with a new login, when its users or its settings change.
 	first := true
-	followSite(ctx, belongs, []siteSetting{{
+	followSite(ctx, loadSite, []siteSetting{{
 		value: func(s config.Site, h config.Host) any { return []any{s.Users, h.Console} },
 		apply: func(context.Context, config.Site, config.Host) {
 			if !first {
@@ -98,90 +99,147 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 			first = false
 		},
 	}})
-	open := func(who config.User) console.Appliance { return m.warned(m.siteConsole(site, host, who, p)) }
-	console.ServeAppliance(ctx, p.device, host.Console.Baud, console.NewLogin(config.NewLive(site), host.Name, m.log), open, m.log)
+	open := func(who config.User) console.Appliance { return m.withDataWarning(m.siteConsole(site, host, who, p)) }
+	console.ServeAppliance(ctx, p.device, host.Console.Baud, console.NewLogin(config.NewLive(site), host.Name, m.log),
+		open, m.log)
 }
 
-// siteConsole of a host that belongs to a site, for a person or for whoever sits there.
+// siteConsole returns the console of a host that belongs to a site. who is the logged-in user, or empty if the console
+// needs no login.
 func (m *machine) siteConsole(site config.Site, host config.Host, who config.User, p *consolePort) console.Appliance {
 	caller := console.Identity{Host: host.Name, Role: host.Console.Role}.Caller(who)
 	a := console.Appliance{Prompt: host.Name,
-		Greeting: fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", site.Site, host.Name, caller.Role),
-		Backend:  rpc.NewLocalClientAs(config.SocketPath(site), caller)}
+		Greeting: fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.",
+			site.Site, host.Name, caller.Role),
+		Backend: rpc.NewLocalClientAs(config.SocketPath(site), caller)}
 	if !slices.Contains(installers, caller.Role) {
 		a.Commands = m.plainCommands()
 		return a
 	}
-	a.Commands = append(m.setupCommands(p, caller), console.Command{Use: "replace HOST CODE", Short: "set up a new machine in the place of a lost host; its console shows the code",
-		Run: m.replaceHost(a.Backend, caller)},
-		console.Command{Use: "apply-config", Short: "paste a site file to replace the cluster's configuration", Text: true, Run: applyConfig(a.Backend)})
+	a.Commands = append(m.setupCommands(p, caller), console.Command{Use: "replace HOST CODE",
+		Short: "replace a lost host with a new machine, whose console shows CODE",
+		Run:   m.replaceHost(a.Backend, caller)},
+		console.Command{
+			Use:   "apply-config",
+			Short: "paste a site file to replace the cluster's configuration",
+			Text:  true,
+			Run:   applyConfig(a.Backend),
+		})
 	return a
 }
 
-// warned says what is wrong with the data partition.
-func (m *machine) warned(a console.Appliance) console.Appliance {
+// withDataWarning adds a warning to the console's greeting if the data partition is unusable.
+func (m *machine) withDataWarning(a console.Appliance) console.Appliance {
 	if m.problem == nil {
 		return a
 	}
-	a.Greeting += fmt.Sprintf("\nThe data partition cannot be used, and memory takes its place until the next start: %v", m.problem)
+	a.Greeting += fmt.Sprintf("\nThe data partition cannot be used, "+
+		"so changes are kept in memory and are lost at the next boot: %v", m.problem)
 	if p, err := dataPartition(nil); err == nil && p.Encrypted() {
-		a.Greeting += "\n`unlock KEY` opens it with the recovery key that was shown when this host was set up."
+		a.Greeting += "\nRun `unlock KEY` with the recovery key that was shown when this host was set up."
 	}
-	a.Greeting += "\n`factory-reset yes` makes a new one."
+	a.Greeting += "\nTo erase the partition and create a new one, run `factory-reset yes`."
 	return a
 }
 
-// installers are the roles that may change what this machine is.
+// installers are the roles that may use the setup commands.
 var installers = []string{"ENGINEER", "INSTALLER"}
 
-// plainCommands are for everybody at the console.
+// plainCommands returns the read-only console commands that every role may use.
 func (m *machine) plainCommands() []console.Command {
 	return []console.Command{
-		{Use: "versions", Short: "what is installed, and how the last run ended", Run: func(out io.Writer, _ []string) error {
-			_, err := fmt.Fprintln(out, versions())
-			return err
-		}},
-		{Use: "data", Short: "whether the data partition is encrypted, and what opens it", Run: func(out io.Writer, _ []string) error {
-			p, err := dataPartition(nil)
-			if err == nil {
-				_, err = fmt.Fprintln(out, p.Protection())
-			}
-			return err
-		}},
-		{Use: "log [LINES]", Short: "the newest lines of this machine's log", Run: m.printLog},
+		{Use: "versions", Short: "show the installed versions and the cause of the last restart",
+			Run: func(out io.Writer, _ []string) error {
+				_, err := fmt.Fprintln(out, versions())
+				return err
+			}},
+		{Use: "data", Short: "show whether the data partition is encrypted and how it is unlocked",
+			Run: func(out io.Writer, _ []string) error {
+				p, err := dataPartition(nil)
+				if err == nil {
+					_, err = fmt.Fprintln(out, p.Protection())
+				}
+				return err
+			}},
+		{Use: "log [LINES]", Short: "show the last lines of the system log", Run: m.printLog},
 	}
 }
 
-// setupCommands for whoever may change what this machine is; who it is stands in the log.
+// setupCommands returns the console commands that configure and maintain this machine. who is the caller to log.
 func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Command {
 	return append([]console.Command{
-		{Use: "ports", Short: "the network ports, with link and address", Run: listPorts},
-		{Use: "name NAME", Short: "this host's name in the site file", Run: setName},
-		{Use: "lan-a PORT ADDRESS/LENGTH", Short: "the port on LAN A, such as eth0 10.1.0.1/24", Run: setLAN(func(c *machineConfig) *port { return &c.LanA })},
-		{Use: "lan-b PORT ADDRESS/LENGTH", Short: "the port on LAN B", Run: setLAN(func(c *machineConfig) *port { return &c.LanB })},
-		{Use: "bus PORT [PORT] BRIDGE", Short: "the port on the station bus, two for PRP, and bus_bridge of the site file", Run: setBus},
-		{Use: "site [force]", Short: "paste the site file as this host's initial configuration", Text: true, Run: setSite(who.Role == api.Engineer)},
+		{Use: "ports", Short: "list the network ports with their MAC address and link state", Run: listPorts},
+		{Use: "name NAME", Short: "set this host's name, as it appears in the site file", Run: setName},
+		{
+			Use:   "lan-a PORT ADDRESS/LENGTH",
+			Short: "set the port and address for LAN A, such as eth0 10.1.0.1/24",
+			Run:   setLAN(func(c *machineConfig) *port { return &c.LanA }),
+		},
+		{
+			Use:   "lan-b PORT ADDRESS/LENGTH",
+			Short: "set the port and address for LAN B",
+			Run:   setLAN(func(c *machineConfig) *port { return &c.LanB }),
+		},
+		{
+			Use:   "bus PORT [PORT] BRIDGE",
+			Short: "set the station bus port (two for PRP) and the site file's bus_bridge",
+			Run:   setBus,
+		},
+		{
+			Use:   "site [force]",
+			Short: "paste the site file as this host's initial configuration",
+			Text:  true,
+			Run:   setSite(who.Role == api.Engineer),
+		},
 		{Use: "ca", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
-		{Use: "csr", Short: "a request for this host's certificate, for `bumpless pki sign`", Run: makeRequest},
-		{Use: "certificate", Short: "paste the certificate that was made of it", Text: true, Run: m.setCertificate},
-		{Use: "start", Short: "check everything and start", Run: m.finish},
-		{Use: "factory-reset yes", Short: "forget the site, the keys, the log and all data of this host, and restart", Run: m.factoryReset},
-		{Use: "recovery-key", Short: "show the key that opens the data partition when the TPM does not", Run: showRecoveryKey},
-		{Use: "unlock KEY", Short: "open the data partition with that key, after the main board was replaced", Run: m.unlock},
-		{Use: "firmware-update", Short: "say this before one: it may change what the TPM goes by when it opens the data", Run: expectChange},
-		{Use: "secure-boot", Short: "let the firmware start nothing but signed releases from now on", Run: enrollKeys},
-		{Use: "reboot", Short: "restart this host", Run: m.whenIdle(func() error { return m.restart(slot.Requested) })},
-		{Use: "poweroff", Short: "switch this host off", Run: m.whenIdle(powerOff)},
-		{Use: "rescue", Short: "root's shell at this port, once the machine's power button is pressed", Run: m.rescue(p, who.Name)},
-		{Use: "install FILE [retry]", Short: "install a version from the guests' disk, and restart into it", Run: m.installFile},
+		{Use: "csr", Short: "print this host's certificate request for `bumpless pki sign`", Run: makeRequest},
+		{Use: "certificate", Short: "paste this host's signed certificate", Text: true, Run: m.setCertificate},
+		{Use: "start", Short: "check the setup and start the daemon", Run: m.finish},
+		{
+			Use:   "factory-reset yes",
+			Short: "erase this host's configuration, keys, logs and data, and reboot",
+			Run:   m.factoryReset,
+		},
+		{
+			Use:   "recovery-key",
+			Short: "show the key that unlocks the data partition if the TPM cannot",
+			Run:   showRecoveryKey,
+		},
+		{
+			Use:   "unlock KEY",
+			Short: "unlock the data partition with the recovery key, after a main board swap",
+			Run:   m.unlock,
+		},
+		{
+			Use:   "firmware-update",
+			Short: "run before a firmware update, so that the TPM still unlocks the data partition",
+			Run:   expectChange,
+		},
+		{
+			Use:   "secure-boot",
+			Short: "enable Secure Boot, so that the firmware boots only signed releases",
+			Run:   enrollKeys,
+		},
+		{Use: "reboot", Short: "reboot this host", Run: m.whenIdle(func() error { return m.restart(slot.Requested) })},
+		{Use: "poweroff", Short: "power off this host", Run: m.whenIdle(powerOff)},
+		{
+			Use:   "rescue",
+			Short: "open a root shell on this port after you press the power button",
+			Run:   m.rescue(p, who.Name),
+		},
+		{
+			Use:   "install FILE [retry]",
+			Short: "install an update bundle from the guests' disk and reboot into it",
+			Run:   m.installFile,
+		},
 	}, append(m.faultCommands(), m.plainCommands()...)...)
 }
 
-// pressWait is how long `rescue` waits for the power button.
-const pressWait = 30 * time.Second
+// pressTimeout is how long `rescue` waits for the power button.
+const pressTimeout = 30 * time.Second
 
-// rescue opens a shell at this port once somebody has proved to be at the machine. The daemon
-// and the guests run on.
+// rescue returns a console command that opens a root shell on port p. The user must first prove physical presence by
+// pressing the power button. The daemon and the guests keep running.
 func (m *machine) rescue(p *consolePort, who string) func(io.Writer, []string) error {
 	return func(out io.Writer, _ []string) error {
 		button, err := rescue.Listen(rescue.Buttons("/sys", "/dev"))
@@ -189,31 +247,34 @@ func (m *machine) rescue(p *consolePort, who string) func(io.Writer, []string) e
 			return err
 		}
 		defer button.Close()
-		if !m.rescuing.TryLock() { // one press opens one port
-			return errors.New("somebody at another port of this machine waits for the power button: do not press it before you know who")
+		if !m.rescuing.TryLock() { // one button press must authorize only one port
+			return errors.New("a user on another serial port is waiting for the power button; " +
+				"do not press it until you know who that is")
 		}
 		defer m.rescuing.Unlock()
-		fmt.Fprintf(out, "Press this machine's power button within %.0f s, and let it go at once: held down, it cuts the power.\n", pressWait.Seconds())
-		m.log.Warn("rescue shell: asked for", "by", who, "port", p.device)
-		ctx, cancel := context.WithTimeout(context.Background(), pressWait)
+		fmt.Fprintf(out, "Briefly press this machine's power button within %.0f s. Do not hold it down: "+
+			"that cuts the power.\n", pressTimeout.Seconds())
+		m.log.Warn("rescue shell: requested", "by", who, "port", p.device)
+		ctx, cancel := context.WithTimeout(context.Background(), pressTimeout)
 		defer cancel()
 		if err := button.Await(ctx); err != nil {
 			m.log.Warn("rescue shell: refused", "by", who, "port", p.device, "error", err)
 			return err
 		}
 		m.log.Warn("rescue shell: the power button was pressed", "by", who, "port", p.device)
-		fmt.Fprintf(out, "You are root. `exit` leaves, and so do %.0f minutes without a word. / is read-only, /data is this host's.\n", rescue.Idle.Minutes())
+		fmt.Fprintf(out, "You are root. Type `exit` to leave; the shell also closes after %.0f idle minutes. "+
+			"/ is read-only, and this host's data is in /data.\n", rescue.Idle.Minutes())
 		p.shell.Store(true)
-		time.AfterFunc(answerWait, p.leave)
+		time.AfterFunc(responseDelay, p.endSession)
 		return nil
 	}
 }
 
-// serveShell where one was asked for, until it ends.
+// serveShell runs a root shell on the port if `rescue` has authorized one, and returns when the shell exits.
 func (m *machine) serveShell(p *consolePort) {
 	if !p.shell.Swap(false) {
 		return
 	}
 	err := rescue.Shell(p.device)
-	m.log.Warn("rescue shell: it has ended", "port", p.device, "status", err)
+	m.log.Warn("rescue shell: exited", "port", p.device, "status", err)
 }

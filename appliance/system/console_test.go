@@ -14,9 +14,9 @@ import (
 	"bumpless/appliance/config"
 )
 
-// The daemon decides about --force and about drills that stop guests, and writes the events and
-// the signed records: it must know who has logged in at an appliance's console.
-func TestTheDaemonKnowsWhoSitsAtAnAppliancesConsole(t *testing.T) {
+// The daemon authorizes --force and disruptive drills, and writes the events and the signed records. So it must know
+// which user is logged in at the appliance's console.
+func TestConsolePassesUserToDaemon(t *testing.T) {
 	dir, err := os.MkdirTemp("", "bl-")
 	if err != nil {
 		t.Fatal(err)
@@ -38,10 +38,11 @@ func TestTheDaemonKnowsWhoSitsAtAnAppliancesConsole(t *testing.T) {
 
 	m := &machine{log: log}
 	port := m.siteConsole(site, config.Host{Name: "host-a"}, config.User{Name: "olga", Role: api.Operator}, nil)
-	if status := commands.Run(t.Context(), port.Backend, io.Discard, []string{"drain", "host-a", "--force", "--no-wait"}); status != commands.Done {
+	if status := commands.Run(t.Context(), port.Backend, io.Discard,
+		[]string{"drain", "host-a", "--force", "--no-wait"}); status != commands.Done {
 		t.Fatalf("drain = status %d; want it done", status)
 	}
 	if got, want := <-callers, (api.Caller{Name: "olga@host-a", Role: api.Operator}); got != want {
-		t.Errorf("the daemon takes the order for one of %+v; want %+v", got, want)
+		t.Errorf("the daemon sees the caller %+v; want %+v", got, want)
 	}
 }

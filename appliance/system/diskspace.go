@@ -8,46 +8,47 @@ import (
 	"time"
 )
 
-// leastFree bytes of the data partition: the site's log needs room, or the host leaves
-// its site.
-const leastFree = 64 << 20
+// minFreeBytes is the space to keep free on the data partition. If the Raft log runs out of space, the host drops out
+// of its site.
+const minFreeBytes = 64 << 20
 
-// roomEvery is how often the data partition is looked at.
-const roomEvery = time.Minute
+// spaceCheckInterval is how often the free space of the data partition is checked.
+const spaceCheckInterval = time.Minute
 
-// keepRoom on the data partition, for the life of the host.
-func (m *machine) keepRoom() {
-	told := ""
-	for ; ; time.Sleep(roomEvery) {
-		removed, err := makeRoom(dataDir, freeBytes)
+// watchFreeSpace periodically frees space on the data partition. It never returns.
+func (m *machine) watchFreeSpace() {
+	reported := ""
+	for ; ; time.Sleep(spaceCheckInterval) {
+		removed, err := freeSpace(dataDir, freeBytes)
 		if len(removed) > 0 {
-			m.log.Warn("the data partition was nearly full, and old logs were removed", "files", removed)
+			m.log.Warn("removed old log files because the data partition was nearly full", "files", removed)
 		}
 		problem := ""
 		if err != nil {
 			problem = err.Error()
 		}
-		if problem != told && problem != "" {
-			m.log.Error("data partition", "error", problem)
+		if problem != reported && problem != "" {
+			m.log.Error("cannot free enough space on the data partition", "error", problem)
 		}
-		told = problem
+		reported = problem
 	}
 }
 
-// makeRoom removes the oldest logs until there is room. Its error says what else takes
-// most.
-func makeRoom(dir string, free func(string) (int64, error)) (removed []string, err error) {
+// freeSpace removes the oldest log files until minFreeBytes are free. If that is not enough, its error names the
+// largest file.
+func freeSpace(dir string, free func(string) (int64, error)) (removed []string, err error) {
 	var files []string
 	for i := logFiles - 1; i > 0; i-- {
 		files = append(files, fmt.Sprintf("%s/log/bumpless.log.%d", dir, i))
 	}
 	for {
 		n, err := free(dir)
-		if err != nil || n >= leastFree {
+		if err != nil || n >= minFreeBytes {
 			return removed, err
 		}
 		if len(files) == 0 {
-			return removed, fmt.Errorf("%d MB are free, %d are needed; the largest file is %s", n>>20, leastFree>>20, largest(dir))
+			return removed, fmt.Errorf("%d MB are free, %d are needed; the largest file is %s",
+				n>>20, minFreeBytes>>20, largest(dir))
 		}
 		if os.Remove(files[0]) == nil {
 			removed = append(removed, files[0])
@@ -56,7 +57,7 @@ func makeRoom(dir string, free func(string) (int64, error)) (removed []string, e
 	}
 }
 
-// largest file below dir, with its size.
+// largest returns the path and size of the largest file under dir, formatted for a message.
 func largest(dir string) string {
 	type file struct {
 		path string
@@ -65,7 +66,7 @@ func largest(dir string) string {
 	var list []file
 	_ = filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
-			return nil // what cannot be read is left out
+			return nil // skip unreadable entries and special files
 		}
 		if info, err := d.Info(); err == nil {
 			list = append(list, file{path, info.Size()})

@@ -26,19 +26,19 @@ func TestAFullDataPartitionLosesItsOldestLogs(t *testing.T) {
 		}
 		return n
 	}
-	// Each file that goes gives a share of the room that is needed.
+	// The fake free space grows by one byte for each removed file.
 	free := func(want int64) func(string) (int64, error) {
-		return func(string) (int64, error) { return leastFree - left() + want, nil }
+		return func(string) (int64, error) { return minFreeBytes - left() + want, nil }
 	}
 	for _, c := range []struct {
 		want    int64
 		removed int
 	}{{4, 0}, {2, 2}} {
-		if got, err := makeRoom(dir, free(c.want)); err != nil || len(got) != c.removed {
+		if got, err := freeSpace(dir, free(c.want)); err != nil || len(got) != c.removed {
 			t.Errorf("makeRoom() = %v, %v; want %d files removed", got, err, c.removed)
 		}
 	}
-	if _, err := makeRoom(dir, free(0)); err == nil || !strings.Contains(err.Error(), "the largest file is") {
+	if _, err := freeSpace(dir, free(0)); err == nil || !strings.Contains(err.Error(), "the largest file is") {
 		t.Errorf("makeRoom() = %v; want the largest file named", err)
 	}
 	if left() != 2 {

@@ -1,9 +1,9 @@
-// Package system runs an appliance whose only system is Bumpless: no init, no
-// service manager, and a shell only for somebody who is there (package rescue).
+// Package system runs Bumpless as the only system software of an appliance. There is no other init system or service
+// manager. A shell is available only to a user who is physically at the machine (see package rescue).
 //
-//	kernel -> image/initrd -> bumpless boot      process 1: starts the next one again when it ends, and reaps
+//	kernel -> image/initrd -> bumpless boot       PID 1: restarts the machine process and reaps orphans
 //	                            bumpless machine  file systems, drivers, networks, logs, console, power
 //	                              bumpless run    the daemon, as on any other host
 //
-// Guests outlive the daemon and the machine's process; process 1 takes them over.
+// Guests outlive the daemon and the machine process. PID 1 then becomes their parent.
 package system

@@ -9,23 +9,24 @@ import (
 	"strings"
 )
 
-// services of the kernel that no hardware asks for.
-var services = []string{"bridge", "tun", "vhost_net", "veth", "8021q", "hsr", "nf_tables", "vfat", "nls_cp437", "nls_ascii", "ipmi_devintf", "vfio_pci", "vfio_iommu_type1", "evdev"}
+// extraModules are the kernel modules that the appliance needs although no device's modalias requests them.
+var extraModules = []string{"bridge", "tun", "vhost_net", "veth", "8021q", "hsr", "nf_tables", "vfat", "nls_cp437",
+	"nls_ascii", "ipmi_devintf", "vfio_pci", "vfio_iommu_type1", "evdev"}
 
-// loadDrivers loads the drivers of the hardware that is there.
+// loadDrivers loads the kernel modules for the detected hardware, and extraModules.
 func loadDrivers(log *slog.Logger) {
-	names := append(hardware("/sys/devices"), services...)
-	// -a goes on behind what it does not find; most hardware needs no driver of ours.
+	names := append(modaliases("/sys/devices"), extraModules...)
+	// With -a, modprobe continues after an unknown name. Most devices need no module from this image.
 	if err := command("", "modprobe", append([]string{"-a", "-b", "-q"}, names...)...); err != nil {
-		log.Debug("drivers", "error", err)
+		log.Debug("modprobe did not load all requested modules", "error", err)
 	}
 }
 
-// hardware lists how devices ask for their drivers (modalias).
-func hardware(dir string) (list []string) {
+// modaliases returns the sorted modalias strings of all devices under dir. modprobe maps them to drivers.
+func modaliases(dir string) (list []string) {
 	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.Name() != "modalias" {
-			return nil // a device may go away
+			return nil // ignore errors, because a device may disappear during the walk
 		}
 		if b, err := os.ReadFile(path); err == nil {
 			if name := strings.TrimSpace(string(b)); name != "" {

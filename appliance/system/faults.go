@@ -17,33 +17,35 @@ import (
 	"bumpless/appliance/cli/console"
 )
 
-// unwell releases have a daemon that ends at once, and a short time to be healthy.
+// unwell is the version suffix of a deliberately broken test release. Its daemon exits immediately, and its health
+// check has a short timeout.
 const unwell = ".unwell"
 
 func init() {
 	if strings.HasSuffix(runningVersion(), unwell) {
-		daemonVerb, healthWait = "no-such-verb", 20*time.Second
+		daemonCommand, healthTimeout = "no-such-command", 20*time.Second
 	}
 }
 
-// faultCommands break the daemon of a release that was built with the tag "faults", so
-// that a test sees from outside what follows.
+// faultCommands returns console commands that inject faults into the daemon, so that tests can observe the recovery.
+// They exist only in builds with the tag "faults".
 func (m *machine) faultCommands() []console.Command {
-	return []console.Command{{Use: "fault kill|hang|starve", Short: "break the daemon, for tests", Run: func(out io.Writer, args []string) error {
-		faults := map[string]func() error{"kill": killForever, "hang": hang, "starve": starve}
-		if len(args) != 1 || faults[args[0]] == nil {
-			return errors.New("say `fault kill`, `fault hang` or `fault starve`")
-		}
-		m.log.Warn("a fault is ordered", "fault", args[0])
-		return faults[args[0]]()
-	}}}
+	return []console.Command{{Use: "fault kill|hang|starve", Short: "break the daemon, for tests",
+		Run: func(out io.Writer, args []string) error {
+			faults := map[string]func() error{"kill": killForever, "hang": hang, "starve": starve}
+			if len(args) != 1 || faults[args[0]] == nil {
+				return errors.New("usage: `fault kill`, `fault hang` or `fault starve`")
+			}
+			m.log.Warn("injecting a fault into the daemon", "fault", args[0])
+			return faults[args[0]]()
+		}}}
 }
 
-// killForever kills the daemon each time that it comes back.
+// killForever kills the daemon every time it restarts.
 func killForever() error {
 	go func() {
 		for ; ; time.Sleep(20 * time.Millisecond) {
-			_ = signalDaemon(unix.SIGKILL) // it is not back yet
+			_ = signalDaemon(unix.SIGKILL) // fails while the daemon has not restarted yet
 		}
 	}()
 	return nil
@@ -51,8 +53,7 @@ func killForever() error {
 
 func hang() error { return signalDaemon(unix.SIGSTOP) }
 
-// starve leaves the daemon 1 ms of a CPU in each second (Documentation/admin-guide/
-// cgroup-v2.rst, cpu.max).
+// starve limits the daemon to 1 ms of CPU time per second (see cpu.max in Documentation/admin-guide/cgroup-v2.rst).
 func starve() error {
 	const root, group = "/sys/fs/cgroup", "/sys/fs/cgroup/starved"
 	pid, err := daemonProcess()
@@ -62,7 +63,8 @@ func starve() error {
 	if err := os.MkdirAll(group, 0o755); err != nil {
 		return err
 	}
-	for _, w := range [][2]string{{root + "/cgroup.subtree_control", "+cpu"}, {group + "/cpu.max", "1000 1000000"}, {group + "/cgroup.procs", strconv.Itoa(pid)}} {
+	for _, w := range [][2]string{{root + "/cgroup.subtree_control", "+cpu"}, {group + "/cpu.max", "1000 1000000"},
+		{group + "/cgroup.procs", strconv.Itoa(pid)}} {
 		if err := os.WriteFile(w[0], []byte(w[1]), 0o644); err != nil {
 			return err
 		}
@@ -84,9 +86,9 @@ func daemonProcess() (int, error) {
 		return 0, err
 	}
 	for _, file := range files {
-		if line, _ := os.ReadFile(file); strings.HasPrefix(string(line), program+"\x00"+daemonVerb+"\x00") {
+		if line, _ := os.ReadFile(file); strings.HasPrefix(string(line), program+"\x00"+daemonCommand+"\x00") {
 			return strconv.Atoi(filepath.Base(filepath.Dir(file)))
 		}
 	}
-	return 0, fmt.Errorf("no daemon runs")
+	return 0, fmt.Errorf("the daemon is not running")
 }

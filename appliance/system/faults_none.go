@@ -6,5 +6,5 @@ import (
 	"bumpless/appliance/cli/console"
 )
 
-// faultCommands exist in releases that are built for tests only (faults.go).
+// faultCommands returns nil. Only test builds have commands that inject faults; see faults.go.
 func (*machine) faultCommands() []console.Command { return nil }

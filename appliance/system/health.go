@@ -14,32 +14,33 @@ import (
 	"bumpless/image/slot"
 )
 
-// healthWait is how long a new version has to come up and to rejoin its site. Then the
-// host restarts into the version before, by itself. Only releases that are built for
-// tests have another one (faults.go).
-var healthWait = 5 * time.Minute
+// healthTimeout is how long a newly installed version has to start and rejoin its site. After that, the host reboots
+// into the previous version. Only test builds change it; see faults.go.
+var healthTimeout = 5 * time.Minute
 
 const healthPoll = 2 * time.Second
 
-// bless tells the firmware that this version is good, once it is.
-func (m *machine) bless(ctx context.Context) {
+// markGood waits until the running version is healthy and then marks it as good in the EFI variables. If a version on
+// trial does not become healthy in time, markGood reboots into the previous version.
+func (m *machine) markGood(ctx context.Context) {
 	running := runningVersion()
 	state, err := efivars.Load(efivars.Dir)
 	if err != nil || running == "" {
-		m.log.Warn("versions: this host takes no updates", "error", err)
+		m.log.Warn("cannot read the version state; updates are not possible on this host", "error", err)
 		return
 	}
 	trial := state.Trial == running
 	if trial {
-		m.log.Info("versions: this one is on trial", "version", running, "good", state.Good)
+		m.log.Info("the running version is on trial", "version", running, "good", state.Good)
 	}
-	for end := time.Now().Add(healthWait); ; {
-		problem := m.unhealthy(ctx, trial)
+	for end := time.Now().Add(healthTimeout); ; {
+		problem := m.healthProblem(ctx, trial)
 		if problem == "" {
 			break
 		}
 		if trial && time.Now().After(end) {
-			m.log.Error("versions: the health check failed, and the version before starts", "version", running, "problem", problem)
+			m.log.Error("the new version failed its health check; rebooting into the previous version", "version",
+				running, "problem", problem)
 			m.restart(slot.Unhealthy)
 			return
 		}
@@ -52,20 +53,20 @@ func (m *machine) bless(ctx context.Context) {
 	if state, err = efivars.Load(efivars.Dir); err == nil {
 		err = efivars.Save(efivars.Dir, state.Healthy(running))
 	}
-	m.log.Info("versions: this one is good", "version", running, "last_run_ended_by", state.Ended, "error", err)
+	m.log.Info("the running version passed its health check", "version", running, "last_run_ended_by",
+		state.Ended, "error", err)
 }
 
-// unhealthy says what is wrong with this version on this host, "" when nothing is. A
-// version on trial has to take part in its site; of a good one that is no fault: the
-// others may be away.
-func (m *machine) unhealthy(ctx context.Context, trial bool) string {
-	if trial && m.problem != nil { // the version before may be able to open it
+// healthProblem returns why the running version is healthProblem, or "" if it is healthy. A version on trial must also
+// rejoin its site. A good version need not, because the other hosts may be down.
+func (m *machine) healthProblem(ctx context.Context, trial bool) string {
+	if trial && m.problem != nil { // the previous version may be able to open the data partition
 		return "data partition: " + m.problem.Error()
 	}
 	if _, err := readConfig(configFile); err != nil {
-		return "" // not set up: the console is all there is
+		return "" // the host is not set up, so there is no daemon to check
 	}
-	site, host, err := belongs()
+	site, host, err := loadSite()
 	if err != nil {
 		return err.Error()
 	}
@@ -77,16 +78,16 @@ func (m *machine) unhealthy(ctx context.Context, trial bool) string {
 		return err.Error()
 	case !trial:
 	case s.Leader == "":
-		return "the host reaches no leader"
+		return "the host cannot reach a leader"
 	case host.Role == config.Server && s.LeaseLeftS <= 0:
 		return "the host has no lease"
 	}
 	return ""
 }
 
-// runningVersion stands on the signed command line.
+// runningVersion returns the version from the signed kernel command line, or "" if there is none.
 func runningVersion() string {
-	b, _ := os.ReadFile("/proc/cmdline") // always there
+	b, _ := os.ReadFile("/proc/cmdline") // always exists
 	for _, word := range strings.Fields(string(b)) {
 		if version, ok := strings.CutPrefix(word, disk.VersionOption); ok {
 			return version

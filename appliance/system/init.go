@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Verbs of the program that no person types.
+// Internal subcommands. The appliance runs them itself; users do not.
 const (
 	InitVerb    = "boot"
 	MachineVerb = "machine"
@@ -17,31 +17,33 @@ const (
 // program is this program's path in the root file system.
 const program = "/usr/bin/bumpless"
 
-// againAfter is the pause before a process that has ended is started again.
-const againAfter = 500 * time.Millisecond
+// restartDelay is the pause before a process that has exited is restarted.
+const restartDelay = 500 * time.Millisecond
 
-// Init is process 1. It starts the machine's process, starts it again whenever it
-// ends, and takes the exit status of every process that has lost its parent. It
-// never returns: the kernel would panic.
+// Init runs as PID 1. It starts the machine process, restarts it whenever it exits, and reaps orphaned processes. Init
+// never returns, because the kernel would panic.
 func Init() {
-	// Ctrl-Alt-Del would end every guest at once.
+	// Disable Ctrl-Alt-Del, which would reboot the host and kill all guests.
 	if err := unix.Reboot(unix.LINUX_REBOOT_CMD_CAD_OFF); err != nil {
-		fmt.Println("bumpless: Ctrl-Alt-Del restarts this host:", err)
+		fmt.Println("bumpless: cannot disable Ctrl-Alt-Del, so it will reboot this host:", err)
 	}
 	for {
-		child, err := os.StartProcess(program, []string{"bumpless", MachineVerb}, &os.ProcAttr{Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Env: os.Environ()})
+		child, err := os.StartProcess(program, []string{"bumpless", MachineVerb}, &os.ProcAttr{
+			Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
+			Env:   os.Environ(),
+		})
 		if err != nil {
-			fmt.Println("bumpless: start the machine's process:", err)
-			time.Sleep(againAfter)
+			fmt.Println("bumpless: cannot start the machine process:", err)
+			time.Sleep(restartDelay)
 			continue
 		}
 		reapUntil(child.Pid)
-		fmt.Println("bumpless: the machine's process has ended and is started again")
-		time.Sleep(againAfter)
+		fmt.Println("bumpless: the machine process exited and will be restarted")
+		time.Sleep(restartDelay)
 	}
 }
 
-// reapUntil waits for children, until the one with that number has ended.
+// reapUntil reaps child processes until the process pid has exited.
 func reapUntil(pid int) {
 	for {
 		var status unix.WaitStatus

@@ -18,20 +18,20 @@ import (
 	"bumpless/image/secureboot"
 )
 
-// Folders of the boot partition, which is mounted only while it is written.
+// Paths in the boot partition. The partition is mounted only while an update writes to it.
 const (
 	espDir     = "/esp"
 	kernelsDir = espDir + "/EFI/Linux"
 )
 
-// installing is held by the one install at a time: the console and the network can both ask.
+// installing prevents concurrent installations from the console and the API.
 var installing sync.Mutex
 
-// install writes a bundle's version beside the running one, and asks the firmware to
-// start it once. The running version stays as it is, whenever the power is cut.
+// install writes the bundle to the inactive slot and marks it for a single trial boot. It never modifies the running
+// version, so a power cut is safe at any time. again allows a version that has failed a trial before.
 func install(file io.ReaderAt, again bool) (version string, err error) {
 	if !installing.TryLock() {
-		return "", errors.New("another version is being installed: wait for its end")
+		return "", errors.New("another version is being installed; wait until that has finished")
 	}
 	defer installing.Unlock()
 	keys, err := trustedKeys()
@@ -52,7 +52,8 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 		return version, err
 	}
 	if state.Good != running {
-		return version, fmt.Errorf("version %s is on trial itself: wait until it is good", running)
+		return version, fmt.Errorf("the running version %s is still on trial; "+
+			"wait until it has passed its health check", running)
 	}
 	after, err := state.Install(version, again)
 	if err != nil {
@@ -61,10 +62,10 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 	if err := b.Verify(); err != nil {
 		return version, err
 	}
-	if err := startable(b); err != nil {
+	if err := checkBootable(b); err != nil {
 		return version, err
 	}
-	// The other slot's version is gone from here on: nothing may start it.
+	// The inactive slot is about to be overwritten, so remove its version from the boot state first.
 	state.Trial, state.Previous, after.Previous = "", "", ""
 	if err := efivars.Save(efivars.Dir, state); err != nil {
 		return version, err
@@ -75,15 +76,15 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 	return version, efivars.Save(efivars.Dir, after)
 }
 
-// startable refuses a version that the firmware would not start: the host would stand
-// still until somebody switches it off and on.
-func startable(b *bundle.Bundle) error {
+// checkBootable returns an error if Secure Boot would reject the bundle's kernel. The host would then hang until it is
+// power-cycled.
+func checkBootable(b *bundle.Bundle) error {
 	if !efivars.SecureBoot(efivars.Dir) {
 		return nil
 	}
 	list, err := efivars.Certificates(efivars.Dir)
 	if err != nil {
-		return fmt.Errorf("read the certificates of Secure Boot: %w", err)
+		return fmt.Errorf("read the Secure Boot certificates: %w", err)
 	}
 	r, _ := b.File(bundle.Kernel)
 	kernel, err := io.ReadAll(r)
@@ -93,14 +94,15 @@ func startable(b *bundle.Bundle) error {
 	return secureboot.Accepts(list, kernel)
 }
 
-// writeVersion writes the kernel last: without it the root file system is nothing
-// that could be started.
+// writeVersion writes the bundle's root file system and then its kernel. The kernel comes last, so that an incomplete
+// version can never boot.
 func writeVersion(b *bundle.Bundle, running string) (err error) {
 	esp := ownPartitions("/sys/class/block", disk.ESP)
 	if len(esp) == 0 {
 		return errors.New("the system's disk has no boot partition")
 	}
-	if err := unix.Mount(esp[0].Device(), espDir, "vfat", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "umask=077"); err != nil {
+	if err := unix.Mount(esp[0].Device(), espDir, "vfat",
+		unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "umask=077"); err != nil {
 		return fmt.Errorf("mount the boot partition: %w", err)
 	}
 	defer func() { err = errors.Join(err, unix.Unmount(espDir, 0)) }()
@@ -111,14 +113,14 @@ func writeVersion(b *bundle.Bundle, running string) (err error) {
 		return err
 	}
 	kernel, size := b.File(bundle.Kernel)
-	if err := roomFor(size); err != nil {
+	if err := checkBootSpace(size); err != nil {
 		return err
 	}
 	return writeKernel(filepath.Join(kernelsDir, disk.KernelFile(b.Manifest.Version)), kernel)
 }
 
-// removeKernels leaves only the running version's kernel, and what a power cut left
-// half written goes too.
+// removeKernels removes all kernel files except that of the running version. This includes partial files from a power
+// cut.
 func removeKernels(running string) error {
 	entries, err := os.ReadDir(kernelsDir)
 	if err != nil {
@@ -135,7 +137,7 @@ func removeKernels(running string) error {
 	return nil
 }
 
-// writeRoot writes the slot that the running system is not on.
+// writeRoot writes the bundle's root file system to the inactive slot.
 func writeRoot(b *bundle.Bundle) error {
 	free, err := freeSlot("/sys/class/block")
 	if err != nil {
@@ -143,7 +145,7 @@ func writeRoot(b *bundle.Bundle) error {
 	}
 	root, size := b.File(bundle.Root)
 	if size > disk.RootSize {
-		return fmt.Errorf("the root file system has %d bytes, a slot %d", size, disk.RootSize)
+		return fmt.Errorf("the root file system has %d bytes, but a slot holds only %d", size, disk.RootSize)
 	}
 	f, err := os.OpenFile(free.Device(), os.O_RDWR|unix.O_EXCL, 0)
 	if err != nil {
@@ -153,21 +155,21 @@ func writeRoot(b *bundle.Bundle) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// freeSlot is the root partition beside the one that the running system is on.
+// freeSlot returns the root partition that the running system does not use.
 func freeSlot(sysfs string) (disk.Partition, error) {
 	all := ownPartitions(sysfs, disk.RootA, disk.RootB)
 	free := slices.DeleteFunc(slices.Clone(all), func(p disk.Partition) bool { return mapped(sysfs, p) })
 	switch {
 	case len(free) == len(all):
-		return disk.Partition{}, errors.New("the running system is on no slot")
+		return disk.Partition{}, errors.New("the running system was not booted from a root partition")
 	case len(free) == 0:
-		return disk.Partition{}, errors.New("no slot is free")
+		return disk.Partition{}, errors.New("no root partition is free for the new version")
 	}
 	return free[0], nil
 }
 
-// roomFor checks the boot partition before anything is written there.
-func roomFor(size int64) error {
+// checkBootSpace returns an error if the boot partition has less than size bytes free.
+func checkBootSpace(size int64) error {
 	free, err := freeBytes(espDir)
 	if err == nil && free < size {
 		err = fmt.Errorf("the boot partition has %d bytes free, the kernel needs %d", free, size)
@@ -191,14 +193,15 @@ func writeKernel(path string, kernel io.Reader) error {
 	return nil
 }
 
-// versions says what this host has, for people.
+// versions returns a one-line summary of the installed versions for the console.
 func versions() string {
 	s, err := efivars.Load(efivars.Dir)
 	if err != nil {
 		return err.Error()
 	}
 	text := fmt.Sprintf("running %s, good %s", runningVersion(), s.Good)
-	for _, part := range [][2]string{{"before it", s.Previous}, {"on trial", s.Trial}, {"given up", strings.Join(s.Refused, ", ")}, {"the last run ended by", string(s.Ended)}} {
+	for _, part := range [][2]string{{"previous", s.Previous}, {"on trial", s.Trial},
+		{"rejected", strings.Join(s.Refused, ", ")}, {"the last run ended by", string(s.Ended)}} {
 		if part[1] != "" {
 			text += ", " + part[0] + " " + part[1]
 		}

@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// copyKernelLog writes what the kernel says into the machine's log. The console shows
-// only what precedes the kernel's end.
+// copyKernelLog copies kernel warnings and errors to the system log. The serial console shows only fatal kernel
+// messages.
 func copyKernelLog(log *slog.Logger) {
 	f, err := os.Open("/dev/kmsg")
 	if err != nil {
-		log.Warn("the kernel's log cannot be read", "error", err)
+		log.Warn("cannot read the kernel log", "error", err)
 		return
 	}
 	defer f.Close()
 	record := make([]byte, 8<<10)
 	for {
-		n, err := f.Read(record) // one record each
+		n, err := f.Read(record) // each read returns one record
 		if err != nil {
-			continue // EPIPE: some were overwritten before they were read
+			continue // EPIPE means that records were overwritten before they were read
 		}
 		if level, text := kernelRecord(string(record[:n])); level >= slog.LevelInfo {
 			log.Log(context.Background(), level, text, "part", "kernel")
@@ -29,8 +29,8 @@ func copyKernelLog(log *slog.Logger) {
 	}
 }
 
-// kernelRecord reads "PRIORITY,SEQUENCE,TIME,FLAGS;TEXT" (Documentation/ABI/testing/
-// dev-kmsg). Information is left out: each start brings a thousand lines of it.
+// kernelRecord parses "PRIORITY,SEQUENCE,TIME,FLAGS;TEXT" (Documentation/ABI/testing/dev-kmsg). It maps informational
+// records to the debug level, because each boot produces about a thousand of them.
 func kernelRecord(record string) (slog.Level, string) {
 	head, text, _ := strings.Cut(record, ";")
 	text, _, _ = strings.Cut(text, "\n")

@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// The log takes at most logFiles times logSize bytes of the data partition.
+// The system log uses at most logFiles files of logSize bytes each.
 const (
 	logFiles = 8
 	logSize  = 4 << 20
 )
 
-// logFile is a bounded log: NAME, NAME.1 and so on, the newest first.
+// logFile is a rotating log file. NAME is the newest file, followed by NAME.1 and so on.
 type logFile struct {
 	mu   sync.Mutex
 	path string
 	file *os.File
 	size int64
-	// dirty: lines were written that a reset could still take.
+	// dirty is true if lines have been written but not yet synced to disk.
 	dirty bool
-	to    *syslog // nil where the site has no server for it
+	to    *syslog // nil if no syslog server is configured
 }
 
-// forward the log from now on; nil: no longer.
+// forward sends all further lines to the syslog server too. A nil argument stops the forwarding.
 func (l *logFile) forward(to *syslog) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -35,25 +35,24 @@ func (l *logFile) forward(to *syslog) {
 
 func openLog(dir string) *logFile { return &logFile{path: dir + "/bumpless.log"} }
 
-// keepEvery: what was logged before that outlives a reset. The last lines say why a
-// watchdog fired.
-const keepEvery = time.Second
+// syncInterval is how often the system log is synced to disk. It is short, because the last lines before a watchdog
+// reset show its cause.
+const syncInterval = time.Second
 
-// keep forces the log to the disk, for the life of the host.
-func (l *logFile) keep() {
-	for ; ; time.Sleep(keepEvery) {
+// syncLoop syncs new lines to disk every syncInterval. It never returns.
+func (l *logFile) syncLoop() {
+	for ; ; time.Sleep(syncInterval) {
 		l.mu.Lock()
 		file, dirty := l.file, l.dirty
 		l.dirty = false
 		l.mu.Unlock()
 		if dirty {
-			_ = file.Sync() // closed meanwhile, or a disk that fails: what it says comes by another way
+			_ = file.Sync() // the file may have been rotated; disk errors are reported elsewhere
 		}
 	}
 }
 
-// Write never fails its caller: without room or a disk the log goes to the kernel's
-// console.
+// Write appends p to the system log and never fails. If the disk is full or missing, it prints p on the kernel console.
 func (l *logFile) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,7 +69,7 @@ func (l *logFile) Write(p []byte) (int, error) {
 
 func (l *logFile) write(p []byte) error {
 	if l.file != nil && l.size+int64(len(p)) > logSize {
-		_ = l.file.Close() // its lines are written
+		_ = l.file.Close() // all writes have already returned
 		l.file = nil
 		l.rotate()
 	}
@@ -99,11 +98,11 @@ func (l *logFile) rotate() {
 		return fmt.Sprintf("%s.%d", l.path, i)
 	}
 	for i := logFiles - 1; i > 0; i-- {
-		_ = os.Rename(name(i-1), name(i)) // the first times there are fewer
+		_ = os.Rename(name(i-1), name(i)) // the older files may not exist yet
 	}
 }
 
-// maxTail bounds what is read of the log's end, in bytes.
+// maxTail is the maximum number of bytes that tail reads from the end of the file.
 const maxTail = 256 << 10
 
 // tail returns the newest lines.

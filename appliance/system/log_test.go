@@ -41,7 +41,7 @@ func TestTheNewestLinesAreRead(t *testing.T) {
 	}
 }
 
-func TestALogThatCannotBeWrittenHoldsNobodyUp(t *testing.T) {
+func TestUnwritableLogDoesNotFail(t *testing.T) {
 	l := openLog(t.TempDir() + "/none")
 	if n, err := l.Write([]byte("a line for the console\n")); n != 23 || err != nil {
 		t.Errorf("Write() = %d, %v; want it taken", n, err)

@@ -23,35 +23,35 @@ const (
 	configDir = "/etc/bumpless"
 )
 
-// Machine prepares the host, and runs the daemon once the host belongs to a site.
-// A step that fails is reported, and the others go on: the console must come up.
+// Machine prepares the host, and runs the daemon once the host belongs to a site. If a step fails, Machine logs the
+// error and continues, because the console must start in any case.
 func Machine(ctx context.Context, version string) error {
 	mountAll()
 	var notes []error
 	problem := mountData(func(note error) { notes = append(notes, note) })
 	logs := openLog(dataDir + "/log")
-	go logs.keep()
+	go logs.syncLoop()
 	log := slog.New(slog.NewTextHandler(logs, nil))
-	log.Info("the appliance starts", "version", version)
+	log.Info("the appliance is starting", "version", version)
 	go copyKernelLog(log)
 	if problem != nil {
 		notes = append(notes, problem)
 	}
 	for _, note := range notes {
-		log.Error("data partition", "error", note)
+		log.Error("problem with the data partition", "error", note)
 	}
-	noteProtection(log)
+	reportEncryption(log)
 	loadDrivers(log)
 	m := &machine{log: log, logs: logs, problem: problem, changed: make(chan struct{}, 1)}
-	go m.keepRoom()
-	m.plugIn()
+	go m.watchFreeSpace()
+	m.mountGuestDisk()
 	go m.watchdog.run()
 	m.watchdog.take()
-	m.awaitPlace(ctx)
+	m.startPairing(ctx)
 	m.serveConsoles(ctx)
-	go m.bless(ctx)
-	go func() { log.Error("this machine's socket", "error", m.serve()) }()
-	// The daemon ends with the thread that started it (withParent).
+	go m.markGood(ctx)
+	go func() { log.Error("the machine process stopped serving its API socket", "error", m.serve()) }()
+	// The kernel kills the daemon when the thread that started it exits; see withParent.
 	runtime.LockOSThread()
 	for ctx.Err() == nil {
 		m.runDaemon(ctx)
@@ -59,29 +59,29 @@ func Machine(ctx context.Context, version string) error {
 	return ctx.Err()
 }
 
-// daemonVerb of the program. Only releases that are built for tests have another one
-// (faults.go).
-var daemonVerb = "run"
+// daemonCommand is the subcommand that starts the daemon. Only test builds change it; see faults.go.
+var daemonCommand = "run"
 
-// hopeless: a daemon that ends sooner, with a wrong site file for example, is not
-// started again at once.
-const hopeless = 5 * time.Second
+// crashBackoff is the delay before restarting a daemon that ran for less than this time, for example because its
+// configuration is invalid.
+const crashBackoff = 5 * time.Second
 
 // machine is the running appliance.
 type machine struct {
 	log     *slog.Logger
 	logs    *logFile
-	changed chan struct{} // the configuration was changed
-	problem error         // of the data partition: what is set up now is lost at the next start
+	changed chan struct{} // signals that the setup has changed
+	problem error         // why the data partition is unusable; if set, all changes are lost at the next boot
 
 	watchdog bridgedWatchdog
 	ports    []*consolePort
 	rescuing sync.Mutex // held while a port waits for the power button
 
-	// Of a new machine: the code that its console shows, and what ends its waiting for a partner.
-	code    replace.Code
-	settled context.CancelFunc
-	// replacing is the new machine that this one sets up, if it does.
+	// On a machine that is not set up, code is the pairing code on its console, and stopPairing stops waiting for a
+	// partner.
+	code        replace.Code
+	stopPairing context.CancelFunc
+	// replacing is the new machine that this host is setting up, or nil.
 	replacing atomic.Pointer[replacement]
 }
 
@@ -93,7 +93,7 @@ func (m *machine) runDaemon(ctx context.Context) {
 		_, _, err = config.LoadLocal(config.DefaultHostFile)
 	}
 	if err != nil {
-		m.log.Info("this host belongs to no site yet: set it up at the console", "missing", err)
+		m.log.Info("this host belongs to no site yet; set it up at the console", "missing", err)
 		select {
 		case <-m.changed:
 		case <-ctx.Done():
@@ -102,9 +102,9 @@ func (m *machine) runDaemon(ctx context.Context) {
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	followSite(ctx, belongs, m.siteSettings(c))
-	m.plugIn()              // since the start
-	_, host, _ := belongs() // if that fails, the daemon asks its peers for the configuration
+	followSite(ctx, loadSite, m.siteSettings(c))
+	m.mountGuestDisk()       // the disk may have been attached since boot
+	_, host, _ := loadSite() // if that fails, the daemon asks its peers for the configuration
 	go func() {
 		select {
 		case <-m.changed:
@@ -112,32 +112,32 @@ func (m *machine) runDaemon(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}()
-	daemon := exec.CommandContext(ctx, program, daemonVerb, "--no-console", "--host", c.Name)
+	daemon := exec.CommandContext(ctx, program, daemonCommand, "--no-console", "--host", c.Name)
 	daemon.Stdout, daemon.Stderr = m.logs, m.logs
 	daemon.Cancel = func() error { return daemon.Process.Signal(os.Interrupt) }
 	daemon.WaitDelay = 2 * time.Second
 	daemon.SysProcAttr = withParent()
-	if petted(host.Watchdog) {
-		m.watchdog.leave()
+	if daemonPets(host.Watchdog) {
+		m.watchdog.release()
 	}
 	began := time.Now()
 	err = daemon.Run()
-	m.log.Warn("the daemon has ended and is started again", "error", err)
+	m.log.Warn("the daemon exited and will be restarted", "error", err)
 	m.watchdog.take()
-	if time.Since(began) < hopeless {
-		time.Sleep(hopeless)
+	if time.Since(began) < crashBackoff {
+		time.Sleep(crashBackoff)
 	}
-	time.Sleep(againAfter)
+	time.Sleep(restartDelay)
 }
 
-// plugIn the guests' disk, if it is there.
-func (m *machine) plugIn() {
+// mountGuestDisk mounts the guests' disk if it is attached, and logs any error.
+func (m *machine) mountGuestDisk() {
 	if err := mountGuests(); err != nil {
-		m.log.Error("guests", "error", err)
+		m.log.Error("cannot mount the guests' disk", "error", err)
 	}
 }
 
-// forwardLog to the site's syslog server, if it has one, until ctx ends.
+// forwardLog forwards the system log to the site's syslog server, if one is configured, until ctx ends.
 func (m *machine) forwardLog(ctx context.Context, site config.Site, host config.Host) {
 	if site.Syslog == "" {
 		m.logs.forward(nil)
@@ -145,15 +145,14 @@ func (m *machine) forwardLog(ctx context.Context, site config.Site, host config.
 	}
 	s, err := newSyslog(site.Syslog, host.Name, site.PKIDir)
 	if err != nil {
-		m.log.Error("the log stays here", "error", err)
+		m.log.Error("cannot forward the system log to the syslog server", "error", err)
 		return
 	}
 	m.logs.forward(s)
 	go s.run(ctx, m.log)
 }
 
-// command runs a tool of the root file system, and returns what it said in its
-// error.
+// command runs a program with the given standard input. If the program fails, the error includes its output.
 func command(input string, name string, args ...string) error {
 	cmd := exec.Command(name, args...)
 	cmd.Stdin = strings.NewReader(input)

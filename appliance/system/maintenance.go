@@ -15,23 +15,24 @@ import (
 	"bumpless/image/slot"
 )
 
-// whenIdle does something that ends every guest of this host, where there is none.
+// whenIdle returns a console command that calls do only if no guest is running. Use it for actions that would kill
+// guests.
 func (m *machine) whenIdle(do func() error) func(io.Writer, []string) error {
 	return func(io.Writer, []string) error {
-		if err := idle("/proc"); err != nil {
+		if err := checkIdle("/proc"); err != nil {
 			return err
 		}
 		return do()
 	}
 }
 
-// factoryReset leaves the versions alone; the data partition is made anew at the next
-// start.
+// factoryReset reboots the host and recreates the data partition during that boot. It keeps the installed versions.
 func (m *machine) factoryReset(_ io.Writer, args []string) error {
 	if len(args) != 1 || args[0] != "yes" {
-		return errors.New("this forgets the site, the keys and all data of this host: say `factory-reset yes`")
+		return errors.New("this erases the configuration, the keys and all data of this host; to confirm, " +
+			"run `factory-reset yes`")
 	}
-	if err := idle("/proc"); err != nil {
+	if err := checkIdle("/proc"); err != nil {
 		return err
 	}
 	if m.problem != nil {
@@ -43,8 +44,7 @@ func (m *machine) factoryReset(_ io.Writer, args []string) error {
 	return m.restart(slot.Requested)
 }
 
-// wipeBroken clears a data partition that cannot be mounted, so that the
-// next start takes it for a new one.
+// wipeBroken erases a data partition that cannot be mounted and reboots. The next boot formats the partition.
 func (m *machine) wipeBroken() error {
 	p, err := dataPartition(nil)
 	if err != nil {
@@ -56,13 +56,13 @@ func (m *machine) wipeBroken() error {
 	return m.restart(slot.Requested)
 }
 
-// unlock the data partition of a host whose TPM does not open it.
+// unlock opens the data partition with the recovery key, for a host whose TPM cannot unlock it.
 func (m *machine) unlock(out io.Writer, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say `unlock KEY`, with the recovery key that was shown when this host was set up")
+		return errors.New("usage: `unlock KEY`, where KEY is the recovery key that was shown when this host was set up")
 	}
 	if m.problem == nil {
-		return errors.New("the data partition is open")
+		return errors.New("the data partition is already unlocked")
 	}
 	p, err := dataPartition(func(note error) { fmt.Fprintln(out, note) })
 	if err == nil {
@@ -71,9 +71,9 @@ func (m *machine) unlock(out io.Writer, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "the data partition is open; this host goes on as before")
-	// Process 1 starts this one again, which finds the data.
-	time.AfterFunc(answerWait, func() { os.Exit(0) })
+	fmt.Fprintln(out, "the data partition is unlocked; this host resumes normal operation")
+	// Exit, so that PID 1 restarts the machine process with the data partition mounted.
+	time.AfterFunc(responseDelay, func() { os.Exit(0) })
 	return nil
 }
 
@@ -85,12 +85,13 @@ func allowChange() error {
 	return err
 }
 
-// expectChange is for updates of the firmware, of which some change the keys of Secure Boot.
+// expectChange lets the TPM unlock the data partition after a firmware update, which may change the Secure Boot keys.
 func expectChange(out io.Writer, _ []string) error {
 	if err := allowChange(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(out, "the next start opens the data partition whatever the firmware says of Secure Boot: update it now")
+	_, err := fmt.Fprintln(out, "the next boot will unlock the data partition regardless of the Secure Boot state; "+
+		"update the firmware now")
 	return err
 }
 
@@ -106,14 +107,15 @@ func showRecoveryKey(out io.Writer, _ []string) error {
 	if key == "" {
 		return errors.New("the data partition is " + p.Protection())
 	}
-	_, err = fmt.Fprintf(out, "recovery key: %s\nKeep it in a safe. `unlock` wants it when the main board or its TPM was replaced.\n", key)
+	_, err = fmt.Fprintf(out, "recovery key: %s\nKeep it in a safe. "+
+		"You need it for `unlock` if the main board or its TPM is replaced.\n", key)
 	return err
 }
 
-// recoveryShown is there once a person has seen the recovery key.
+// recoveryShown is a marker file that exists once the console has shown the recovery key.
 const recoveryShown = dataDir + "/recovery.shown"
 
-// showRecoveryKeyOnce is the installation's last step.
+// showRecoveryKeyOnce prints the recovery key unless it has been shown before. It is the last step of the setup.
 func showRecoveryKeyOnce(out io.Writer) error {
 	if _, err := os.Stat(recoveryShown); err == nil {
 		return nil
@@ -128,14 +130,14 @@ func showRecoveryKeyOnce(out io.Writer) error {
 	return errors.Join(showRecoveryKey(out, nil), atomicfile.Write(recoveryShown, nil, 0o600))
 }
 
-// secureBootKeys lie in the release that they signed.
+// secureBootKeys is the folder with the Secure Boot certificates for the keys that signed this release.
 const secureBootKeys = "/usr/share/bumpless/secure-boot"
 
 func enrollKeys(out io.Writer, _ []string) error {
 	if efivars.SecureBoot(efivars.Dir) {
-		return errors.New("the firmware has Secure Boot on already")
+		return errors.New("the firmware already has Secure Boot enabled")
 	}
-	if err := allowChange(); err != nil { // the TPM would not know the next start again
+	if err := allowChange(); err != nil { // otherwise the TPM would not unlock the data partition after the keys change
 		return err
 	}
 	if err := efivars.Enroll(efivars.Dir, secureBootKeys); err != nil {
@@ -145,12 +147,12 @@ func enrollKeys(out io.Writer, _ []string) error {
 	return err
 }
 
-// installFile installs a bundle that lies on the guests' disk.
+// installFile installs a bundle from the guests' disk and reboots into it.
 func (m *machine) installFile(out io.Writer, args []string) error {
 	if len(args) == 0 || len(args) > 2 || len(args) == 2 && args[1] != "retry" {
-		return errors.New("say `install FILE`, or `install FILE retry` for a version that was given up")
+		return errors.New("usage: `install FILE`, or `install FILE retry` for a version that failed its trial before")
 	}
-	if err := idle("/proc"); err != nil {
+	if err := checkIdle("/proc"); err != nil {
 		return err
 	}
 	f, err := os.Open(filepath.Join(guestsDir, filepath.Clean("/"+args[0])))
@@ -158,26 +160,26 @@ func (m *machine) installFile(out io.Writer, args []string) error {
 		return err
 	}
 	defer f.Close()
-	fmt.Fprintln(out, "verify and write; the running version is not touched")
+	fmt.Fprintln(out, "verifying and writing the new version; the running version is not modified")
 	version, err := install(f, len(args) == 2)
 	if err != nil {
 		return err
 	}
-	if err := idle("/proc"); err != nil { // one has come meanwhile
+	if err := checkIdle("/proc"); err != nil { // a guest may have started during the installation
 		return fmt.Errorf("version %s is installed, and starts with the next restart: %w", version, err)
 	}
 	fmt.Fprintf(out, "version %s is installed, and starts now\n", version)
 	return m.restartIdle()
 }
 
-// logLines that `log` prints where no number is said.
+// logLines is the default number of lines that the `log` command prints.
 const logLines = 20
 
 func (m *machine) printLog(out io.Writer, args []string) error {
 	n := logLines
 	if len(args) > 0 {
 		if _, err := fmt.Sscan(args[0], &n); err != nil || n < 1 {
-			return fmt.Errorf("%q is no number of lines", args[0])
+			return fmt.Errorf("%q is not a valid number of lines", args[0])
 		}
 	}
 	text, err := m.logs.tail(n)

@@ -15,7 +15,7 @@ import (
 	"bumpless/image/disk"
 )
 
-// mounts of file systems that are made anew at each start.
+// mounts lists the virtual file systems that are mounted at each boot.
 var mounts = []struct {
 	dir, kind, options string
 	flags              uintptr
@@ -28,10 +28,10 @@ var mounts = []struct {
 	{"/sys/firmware/efi/efivars", "efivarfs", "", unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC},
 }
 
-// mountAll mounts what is not there yet: this process may be started again.
+// mountAll mounts the virtual file systems. It skips those already mounted, because this process may have restarted.
 func mountAll() {
 	for _, m := range mounts {
-		_ = os.MkdirAll(m.dir, 0o755) // in /dev only
+		_ = os.MkdirAll(m.dir, 0o755) // only needed, and only possible, under /dev
 		if mounted(m.dir) {
 			continue
 		}
@@ -41,20 +41,20 @@ func mountAll() {
 	}
 }
 
-// mounted tells whether a folder is the top of a file system.
+// mounted reports whether dir is a mount point.
 func mounted(dir string) bool {
 	var here, above unix.Stat_t
 	return unix.Stat(dir, &here) == nil && unix.Stat(dir+"/..", &above) == nil && here.Dev != above.Dev
 }
 
-// mountData mounts the data partition. Without one the appliance runs on memory, so that
-// somebody can mend it. say is told what is wrong although it is mounted.
-func mountData(say func(error)) error {
+// mountData mounts the data partition. If that fails, it mounts a tmpfs instead and returns the error, so that an
+// operator can repair the host at the console. It calls warn for problems that do not prevent the mount.
+func mountData(warn func(error)) error {
 	if mounted(dataDir) {
-		return memoryInstead()
+		return savedMountError()
 	}
-	_ = command("", "modprobe", "-q", "dm_crypt") // without it nothing is encrypted, and mount says why
-	p, err := dataPartition(say)
+	_ = command("", "modprobe", "-q", "dm_crypt") // if the module is missing, Mount reports the problem
+	p, err := dataPartition(warn)
 	if err == nil {
 		err = p.Mount()
 	}
@@ -68,31 +68,32 @@ func mountData(say func(error)) error {
 	return err
 }
 
-// problemFile is there while memory takes the place of the data partition, and says why.
+// problemFile exists while a tmpfs replaces the data partition. It contains the mount error.
 const problemFile = dataDir + "/problem"
 
-// memoryInstead is the error of the start, for this process's successors.
-func memoryInstead() error {
+// savedMountError returns the mount error that an earlier machine process saved in problemFile, or nil.
+func savedMountError() error {
 	b, err := os.ReadFile(problemFile)
 	if err != nil {
-		return nil // mostly
+		return nil // the normal case
 	}
 	return errors.New(string(b))
 }
 
-func dataPartition(say func(error)) (data.Partition, error) {
+func dataPartition(warn func(error)) (data.Partition, error) {
 	found := ownPartitions("/sys/class/block", disk.Data)
 	if len(found) == 0 {
 		return data.Partition{}, errors.New("the system's disk has no data partition")
 	}
-	return data.Partition{Device: found[0].Device(), Dir: dataDir, Say: say}, nil
+	return data.Partition{Device: found[0].Device(), Dir: dataDir, Warn: warn}, nil
 }
 
-// noteProtection of the data partition in the log, and for `status` where it has none.
-func noteProtection(log *slog.Logger) {
+// reportEncryption logs how the data partition is protected. If it is not encrypted, it also saves a warning for
+// `status`.
+func reportEncryption(log *slog.Logger) {
 	p, err := dataPartition(nil)
 	if err != nil {
-		return // mountData has said so
+		return // mountData has already reported this error
 	}
 	log.Info("data partition", "protection", p.Protection())
 	note := ""
@@ -100,20 +101,20 @@ func noteProtection(log *slog.Logger) {
 		note = "this host's data partition is " + p.Protection() + "\n"
 	}
 	if err := atomicfile.Write(api.MachineNotes, []byte(note), 0o644); err != nil {
-		log.Warn("`status` does not tell how the data partition is protected", "error", err)
+		log.Warn("cannot save the data partition's encryption state for `status`", "error", err)
 	}
 }
 
-// guestsDir is where a disk with the label guestsLabel is mounted: the guests'
-// kernels and images, which no console could take.
+// guestsDir is the mount point of the disk labelled guestsLabel. That disk holds the guests' kernels and images, which
+// are too large to send over the console.
 const guestsDir, guestsLabel = "/guests", "bumpless-guests"
 
-// mountGuests mounts the first disk or partition with that label, if there is one.
+// mountGuests mounts the first disk or partition labelled guestsLabel, if there is one.
 func mountGuests() error {
 	if mounted(guestsDir) {
 		return nil
 	}
-	entries, _ := os.ReadDir("/sys/class/block") // none: no disk either
+	entries, _ := os.ReadDir("/sys/class/block") // on an error, there are no disks to check
 	for _, e := range entries {
 		device := "/dev/" + e.Name()
 		if data.Label(device) != guestsLabel {
@@ -132,6 +133,6 @@ func mountGuests() error {
 	return nil
 }
 
-// withParent ends a process when this one dies, so that the next one does not find
-// a second daemon.
+// withParent returns attributes that make the kernel kill a child process when this process dies. Otherwise a restarted
+// machine process would start a second daemon.
 func withParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

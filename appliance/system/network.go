@@ -12,21 +12,20 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Names of the ports after their use. The kernel's own change with the hardware.
+// Interface names by role. The kernel's default names change when the hardware changes.
 const (
 	lanAName = "lan-a"
 	lanBName = "lan-b"
 	busName  = "bus"
-	// Of a station bus that is redundant by PRP: its two ports, the kernel's PRP device,
-	// and the other end of busName.
+	// A station bus with PRP also has two physical ports, the kernel's PRP device, and the veth peer of busName.
 	busAName  = "bus-a"
 	busBName  = "bus-b"
 	prpName   = "bus-prp"
 	prpInside = "bus-inside"
 )
 
-// setUpNetworks gives the ports their names and addresses, and makes the bridges of the
-// station bus and of the networks that are VLANs on it.
+// setUpNetworks renames the ports and assigns their addresses. It also creates the bridges for the station bus and its
+// VLANs.
 func setUpNetworks(c machineConfig, vlans []vlan) error {
 	exists := func(name string) bool {
 		_, err := net.InterfaceByName(name)
@@ -34,17 +33,17 @@ func setUpNetworks(c machineConfig, vlans []vlan) error {
 	}
 	n := networks{ports: physicalPorts(), exists: exists}
 	n.set(c, vlans)
-	// Each line on its own: what is there already is no reason to leave out the rest.
+	// With -force, ip continues after a failed line, for example if a device already exists.
 	return errors.Join(n.problems, command(strings.Join(n.lines, "\n")+"\n", "ip", "-force", "-batch", "-"))
 }
 
-// vlan of the station bus, whose bridge is a network of the guests.
+// vlan is a VLAN on the station bus, with the bridge that connects guests to it.
 type vlan struct {
 	id     int
 	bridge string
 }
 
-// vlansOf a host's networks.
+// vlansOf returns the VLANs of the host's guest networks.
 func vlansOf(site config.Site, host config.Host) (list []vlan) {
 	for _, network := range slices.Sorted(maps.Keys(host.Networks)) {
 		if id := site.VLANs[network]; id != 0 {
@@ -54,19 +53,20 @@ func vlansOf(site config.Site, host config.Host) (list []vlan) {
 	return list
 }
 
-// physicalPorts of this machine; a bridge has the address of its port.
+// physicalPorts returns the interfaces that have a hardware device. It omits bridges, which share the MAC address of a
+// port.
 func physicalPorts() []net.Interface {
-	all, _ := net.Interfaces() // none: each port is reported as missing
+	all, _ := net.Interfaces() // on an error, the caller reports each port as missing
 	return slices.DeleteFunc(all, func(p net.Interface) bool {
 		_, err := os.Stat("/sys/class/net/" + p.Name + "/device")
 		return err != nil
 	})
 }
 
-// networks collects lines for `ip -batch`, and what is wrong with the ports.
+// networks collects the commands for `ip -batch` and the errors about missing ports.
 type networks struct {
 	ports    []net.Interface
-	exists   func(name string) bool // a device that was made at an earlier start of the daemon
+	exists   func(name string) bool // reports whether a device was created at an earlier start of the daemon
 	lines    []string
 	problems error
 }
@@ -82,7 +82,7 @@ func (n *networks) set(c machineConfig, vlans []vlan) {
 	switch {
 	case c.Bus.MAC == "":
 	case c.Bus.MACB == "":
-		n.named(busName, c.Bus.MAC)
+		n.rename(busName, c.Bus.MAC)
 	default:
 		n.prp(c.Bus)
 	}
@@ -102,11 +102,12 @@ func (n *networks) set(c machineConfig, vlans []vlan) {
 	}
 }
 
-// named gives a port its name, and tells whether it is there.
-func (n *networks) named(name, mac string) bool {
+// rename gives the port with that MAC address its name, and reports whether the port exists.
+func (n *networks) rename(name, mac string) bool {
 	now, ok := portWith(mac, n.ports)
 	if !ok {
-		n.problems = errors.Join(n.problems, fmt.Errorf("no port has the address %s of %s: was the card replaced? Set it again at the console", mac, name))
+		n.problems = errors.Join(n.problems, fmt.Errorf("no port has the address %s of %s; "+
+			"if the network card was replaced, set the port again at the console", mac, name))
 		return false
 	}
 	if now != name {
@@ -117,7 +118,7 @@ func (n *networks) named(name, mac string) bool {
 }
 
 func (n *networks) lan(name string, p port) {
-	if p.MAC == "" || !n.named(name, p.MAC) {
+	if p.MAC == "" || !n.rename(name, p.MAC) {
 		return
 	}
 	if p.Address != "" {
@@ -126,14 +127,13 @@ func (n *networks) lan(name string, p port) {
 	n.add("link set dev %s up", name)
 }
 
-// prpMTU leaves room for PRP's trailer of 6 bytes behind a full frame (IEC 62439-3).
+// prpMTU leaves room for the 6-byte PRP trailer after a full-size frame (IEC 62439-3).
 const prpMTU = 1506
 
-// prp joins two ports to one that is redundant. The kernel's PRP device sends with
-// addresses of its own, so that guests cannot be bridged to it; they are behind its
-// interlink, as behind a RedBox.
+// prp combines two ports into one redundant PRP device. The kernel's PRP device sends with its own MAC address, so
+// guests cannot be bridged to it directly. They connect to its interlink port instead, as they would to a RedBox.
 func (n *networks) prp(b bus) {
-	a, second := n.named(busAName, b.MAC), n.named(busBName, b.MACB)
+	a, second := n.rename(busAName, b.MAC), n.rename(busBName, b.MACB)
 	if !a || !second {
 		return
 	}
@@ -148,8 +148,8 @@ func (n *networks) prp(b bus) {
 	}
 }
 
-// bridge makes one, without STP: that would keep each new guest from the bus for 30 s.
-// The mask lets PTP's peer delay messages through (IEC 61850-9-3).
+// bridge creates a bridge if it does not exist. STP is off, because it would block each new guest's port for 30 s. The
+// forwarding mask lets PTP peer delay messages through (IEC 61850-9-3).
 func (n *networks) bridge(name string) {
 	if !n.exists(name) {
 		n.add("link add %s type bridge stp_state 0 forward_delay 0 group_fwd_mask 0x4000", name)

@@ -20,7 +20,7 @@ func ports(t *testing.T, list ...string) (found []net.Interface) {
 	return found
 }
 
-// lines of a host on which devices with these names were made before.
+// lines returns the `ip -batch` input for a host on which the devices in made already exist.
 func lines(c machineConfig, vlans []vlan, ports []net.Interface, made ...string) (string, error) {
 	n := networks{ports: ports, exists: func(name string) bool { return slices.Contains(made, name) }}
 	n.set(c, vlans)
@@ -28,8 +28,9 @@ func lines(c machineConfig, vlans []vlan, ports []net.Interface, made ...string)
 }
 
 func TestPortsAreNamedAfterTheirUse(t *testing.T) {
-	// The kernel has found them in another order than at the last start.
-	got, err := lines(whole(), nil, ports(t, "eth0 52:54:00:77:01:03", "eth1 52:54:00:77:01:01", "eth2 52:54:00:77:01:02"))
+	// The kernel has numbered the ports differently than at the last boot.
+	got, err := lines(validConfig(), nil,
+		ports(t, "eth0 52:54:00:77:01:03", "eth1 52:54:00:77:01:01", "eth2 52:54:00:77:01:02"))
 	want := `link set dev lo up
 link set dev eth1 down
 link set dev eth1 name lan-a
@@ -50,15 +51,18 @@ link set dev br-bus up`
 	}
 }
 
-func TestWhatIsThereIsNotMadeAgain(t *testing.T) {
-	got, err := lines(whole(), []vlan{{20, "br-proc"}}, ports(t, "lan-a 52:54:00:77:01:01", "lan-b 52:54:00:77:01:02", "bus 52:54:00:77:01:03"), "br-bus", "bus.20", "br-proc")
-	if err != nil || strings.Contains(got, " name ") || strings.Contains(got, " down") || strings.Contains(got, "link add") {
+func TestExistingDevicesAreKept(t *testing.T) {
+	got, err := lines(validConfig(), []vlan{{20, "br-proc"}},
+		ports(t, "lan-a 52:54:00:77:01:01", "lan-b 52:54:00:77:01:02",
+			"bus 52:54:00:77:01:03"), "br-bus", "bus.20", "br-proc")
+	if err != nil || strings.Contains(got, " name ") || strings.Contains(got, " down") ||
+		strings.Contains(got, "link add") {
 		t.Errorf("lines() of a host that is up = %v\n%s", err, got)
 	}
 }
 
 func TestAReplacedCardIsNamedAndTheOtherLANComesUp(t *testing.T) {
-	got, err := lines(whole(), nil, ports(t, "eth0 52:54:00:00:00:09", "eth1 52:54:00:77:01:02"))
+	got, err := lines(validConfig(), nil, ports(t, "eth0 52:54:00:00:00:09", "eth1 52:54:00:77:01:02"))
 	if err == nil || !strings.Contains(err.Error(), "52:54:00:77:01:01 of lan-a") {
 		t.Errorf("lines() = %v; want LAN A's port named", err)
 	}
@@ -67,10 +71,11 @@ func TestAReplacedCardIsNamedAndTheOtherLANComesUp(t *testing.T) {
 	}
 }
 
-func TestARedundantBusHasItsGuestsBehindTheInterlinkAndAVLANItsOwnBridge(t *testing.T) {
-	c := whole()
+func TestPRPBusWithVLAN(t *testing.T) {
+	c := validConfig()
 	c.Bus.MACB = "52:54:00:77:01:04"
-	got, err := lines(c, []vlan{{20, "br-proc"}}, ports(t, "lan-a 52:54:00:77:01:01", "lan-b 52:54:00:77:01:02", "eth2 52:54:00:77:01:03", "eth3 52:54:00:77:01:04"))
+	got, err := lines(c, []vlan{{20, "br-proc"}}, ports(t, "lan-a 52:54:00:77:01:01", "lan-b 52:54:00:77:01:02",
+		"eth2 52:54:00:77:01:03", "eth3 52:54:00:77:01:04"))
 	want := `link set dev eth2 down
 link set dev eth2 name bus-a
 link set dev eth3 down

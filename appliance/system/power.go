@@ -12,46 +12,48 @@ import (
 	"bumpless/image/slot"
 )
 
-// idle says which guests keep this host from being switched off or restarted. It asks
-// the kernel: the daemon may be gone.
-func idle(proc string) error {
+// checkIdle returns an error if guests are running, in which case the host must not reboot or power off. It scans the
+// proc file system, because the daemon may be down.
+func checkIdle(proc string) error {
 	files, _ := filepath.Glob(proc + "/[0-9]*/comm") // fails for a malformed pattern only
 	running := 0
 	for _, file := range files {
 		name, _ := os.ReadFile(file)
-		if strings.HasPrefix(string(name), "qemu-system") && !asked(filepath.Dir(file)) {
+		if strings.HasPrefix(string(name), "qemu-system") && !isProbe(filepath.Dir(file)) {
 			running++
 		}
 	}
 	if running > 0 {
-		return fmt.Errorf("%d guests run here: `drain` this host first", running)
+		return fmt.Errorf("%d guests are running on this host; `drain` it first", running)
 	}
 	return nil
 }
 
-// asked tells whether a QEMU runs no guest: the daemon asks it for its version and its CPU models.
-func asked(process string) bool {
+// isProbe reports whether a QEMU process runs no guest. The daemon starts such processes to query QEMU's version and
+// CPU models.
+func isProbe(process string) bool {
 	line, _ := os.ReadFile(process + "/cmdline")
 	return len(line) > 0 && !strings.Contains(string(line), "\x00guest=")
 }
 
-// restartIdle restarts the host where no guest runs just now: one may have come since the order.
+// restartIdle reboots the host unless a guest is running. It checks again, because a guest may have started since the
+// request.
 func (m *machine) restartIdle() error {
-	if err := idle("/proc"); err != nil {
+	if err := checkIdle("/proc"); err != nil {
 		return err
 	}
 	return m.restart(slot.Requested)
 }
 
-// restart the host in order. Why is kept in the firmware's variables.
-func (m *machine) restart(why slot.End) error {
+// restart syncs the disks and reboots the host. It saves the reason in the EFI variables for the next boot.
+func (m *machine) restart(reason slot.End) error {
 	state, err := efivars.Load(efivars.Dir)
 	if err == nil {
-		state.Ending = why
+		state.Ending = reason
 		err = efivars.Save(efivars.Dir, state)
 	}
 	if err != nil {
-		m.log.Warn("restart: the next start will not know why", "error", err)
+		m.log.Warn("cannot save the reason for the reboot", "error", err)
 	}
 	unix.Sync()
 	return unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)

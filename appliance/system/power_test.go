@@ -22,11 +22,11 @@ func TestOnlyGuestsKeepAHostFromBeingSwitchedOff(t *testing.T) {
 	}
 	process("7", "bumpless\n", "bumpless\x00run\x00")
 	process("8", "qemu-system-x86\n", "qemu-system-x86_64\x00-M\x00none\x00")
-	if err := idle(proc); err != nil {
-		t.Errorf("idle() beside a QEMU that is asked for its CPU models: %v", err)
+	if err := checkIdle(proc); err != nil {
+		t.Errorf("checkIdle() with a QEMU that runs no guest = %v; want nil", err)
 	}
 	process("9", "qemu-system-x86\n", "qemu-system-x86_64\x00-name\x00guest=main1,debug-threads=on\x00")
-	if err := idle(proc); err == nil {
-		t.Error("idle() beside a guest has no error")
+	if err := checkIdle(proc); err == nil {
+		t.Error("checkIdle() with a running guest = nil; want an error")
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// Facts of a release lie in its root file system, and are proved with it. A release
-// that trusts other keys, or has a higher security level, brings them by an update.
+// The trusted update keys and the security level are files in the root file system, so dm-verity protects them. Only an
+// update can change them.
 const (
 	keysFile     = "/usr/share/bumpless/update-keys"
 	securityFile = "/usr/share/bumpless/security-level"
 )
 
-// trustedKeys of bundles: a public key a line, in base64.
+// trustedKeys returns the public keys that may sign update bundles. The file has one base64 key per line.
 func trustedKeys() (keys []ed25519.PublicKey, err error) {
 	b, err := os.ReadFile(keysFile)
 	if err != nil {
@@ -25,16 +25,16 @@ func trustedKeys() (keys []ed25519.PublicKey, err error) {
 	for _, word := range strings.Fields(string(b)) {
 		key, err := base64.StdEncoding.DecodeString(word)
 		if err != nil || len(key) != ed25519.PublicKeySize {
-			return nil, fmt.Errorf("%s: %.80q is no key", keysFile, word)
+			return nil, fmt.Errorf("%s: %.80q is not an Ed25519 public key", keysFile, word)
 		}
 		keys = append(keys, key)
 	}
 	return keys, nil
 }
 
-// securityLevel of this release.
+// securityLevel returns the security level of the running release. Bundles with a lower level are refused.
 func securityLevel() int {
 	b, _ := os.ReadFile(securityFile)
-	level, _ := strconv.Atoi(strings.TrimSpace(string(b))) // a release without one has 0
+	level, _ := strconv.Atoi(strings.TrimSpace(string(b))) // a missing file means level 0
 	return level
 }

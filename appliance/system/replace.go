@@ -20,39 +20,38 @@ import (
 	"bumpless/appliance/system/replace"
 )
 
-// replaceWait bounds the search in three networks, and all that follows.
-const replaceWait = 2 * time.Minute
+// replaceTimeout limits a host replacement, including the search for the new machine on three networks.
+const replaceTimeout = 2 * time.Minute
 
-// replacement is a new machine that this host has given a lost host's place, and that waits for its
-// certificate.
+// replacement is a new machine that has received a lost host's configuration and is waiting for its certificate.
 type replacement struct {
 	host    string
 	partner *replace.Partner
 }
 
-// replaceHost gives a lost host's place to the new machine that has the code. Nothing is sent, and
-// nothing changes in the site, before that machine is found and the site agrees.
+// replaceHost returns a console command that replaces a lost host with the new machine that shows the given code. It
+// sends and changes nothing until it has found the machine and a dry run of the replacement has succeeded.
 func (m *machine) replaceHost(backend api.Conn, by api.Caller) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		if len(args) < 2 {
-			return errors.New("say `replace HOST CODE`; the new machine's console shows the code")
+			return errors.New("usage: `replace HOST CODE`; the new machine's console shows the code")
 		}
-		site, _, err := belongs()
+		site, _, err := loadSite()
 		if err != nil {
 			return err
 		}
 		host, ok := site.Host(args[0])
 		if !ok {
-			return fmt.Errorf("the site file has no host %.60q", args[0])
+			return fmt.Errorf("the configuration has no host %.60q", args[0])
 		}
 		code, err := replace.ParseCode(strings.Join(args[1:], ""))
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), replaceWait)
+		ctx, cancel := context.WithTimeout(context.Background(), replaceTimeout)
 		defer cancel()
-		order := api.MemberRequest{Host: host.Name, Reason: "by a new machine in the LAN", DryRun: true}
-		if _, err := api.ReplaceHost.Call(ctx, backend, order); err != nil {
+		req := api.MemberRequest{Host: host.Name, Reason: "by a new machine in the LAN", DryRun: true}
+		if _, err := api.ReplaceHost.Call(ctx, backend, req); err != nil {
 			return err
 		}
 		partner, err := replace.NewPartner(code)
@@ -63,36 +62,41 @@ func (m *machine) replaceHost(backend api.Conn, by api.Caller) func(io.Writer, [
 		if err != nil {
 			return err
 		}
-		order.DryRun = false
-		if _, err := api.ReplaceHost.Call(ctx, backend, order); err != nil {
+		req.DryRun = false
+		if _, err := api.ReplaceHost.Call(ctx, backend, req); err != nil {
 			return err
 		}
 		request, err := partner.Give(ctx, place)
-		m.log.Warn("a new machine gets the place of a lost host", "host", host.Name, "by", by.Name, "error", err)
+		m.log.Warn("replacing a lost host with a new machine", "host", host.Name, "by", by.Name, "error", err)
 		if err != nil {
 			return err
 		}
 		m.replacing.Store(&replacement{host.Name, partner})
-		fmt.Fprintf(out, "The new machine has the place of %[1]s, and needs a certificate. Save this as %[1]s.request:\n%[2]s"+
-			"Where the site's authority is, remove the old %[1]s.crt and say `bumpless pki sign FOLDER %[1]s.request`.\n"+
-			"Then say `certificate`, here or there, and paste %[1]s.crt: the new machine starts.\n", host.Name, request)
+		fmt.Fprintf(out, "The new machine is now %[1]s and needs a certificate. Save this as %[1]s.request:\n%[2]s"+
+			"On the computer with the site's CA, remove the old %[1]s.crt and run `bumpless pki sign FOLDER "+
+			"%[1]s.request`.\n"+
+			"Then run `certificate` on either console and paste %[1]s.crt to start the new machine.\n",
+			host.Name, request)
 		if here := runningVersion(); version != here {
-			fmt.Fprintf(out, "It runs version %s, this host %s: `bumpless update` brings it to the same one.\n", version, here)
+			fmt.Fprintf(out, "The new machine runs version %s, but this host runs %s. "+
+				"Run `bumpless update` to align them.\n", version, here)
 		}
 		return nil
 	}
 }
 
-// placeFor a host's new machine: this host's own files, and the ports by which the machine is
-// reached in each network.
-func placeFor(ctx context.Context, partner *replace.Partner, host config.Host) (p replace.Place, version string, err error) {
+// placeFor returns the setup data for the machine that replaces host, and the version that the machine runs. It
+// combines this host's configuration and CA with the ports on which the machine answers in each network.
+func placeFor(
+	ctx context.Context, partner *replace.Partner, host config.Host,
+) (p replace.Place, version string, err error) {
 	here, err := readConfig(configFile)
 	if err != nil {
 		return p, "", err
 	}
 	var found foundPorts
 	if here.Bus.Bridge != "" && here.Bus.MACB == "" && host.BusBridge != "" {
-		found.bus, _ = partner.Find(ctx, here.Bus.Bridge) // a person can name the port
+		found.bus, _ = partner.Find(ctx, here.Bus.Bridge) // if this fails, the operator sets the port at the console
 	}
 	if host.LanB != "" {
 		if found.lanB, err = partner.Find(ctx, lanBName); err != nil {
@@ -110,25 +114,25 @@ func placeFor(ctx context.Context, partner *replace.Partner, host config.Host) (
 	if err != nil {
 		return p, "", err
 	}
-	site, _, err := belongs()
+	site, _, err := loadSite()
 	if err != nil {
 		return p, "", err
 	}
-	authority, err := os.ReadFile(configDir + "/pki/ca.crt")
-	p.Site, p.CA = string(site.YAML()), string(authority)
+	caPEM, err := os.ReadFile(configDir + "/pki/ca.crt")
+	p.Site, p.CA = string(site.YAML()), string(caPEM)
 	return p, found.lanA[0].Version, err
 }
 
-// foundPorts of a new machine, by the network in which they answered.
-type foundPorts struct{ lanA, lanB, bus []replace.Own }
+// foundPorts lists the ports of a new machine by the network on which they answered.
+type foundPorts struct{ lanA, lanB, bus []replace.PortInfo }
 
-// successorConfig is the machine file of a lost host's new machine. The networks' sizes are those
-// of the partner, here.
+// successorConfig returns the machine file for the machine that replaces host. It takes the prefix lengths from here,
+// the local machine file.
 func successorConfig(here machineConfig, host config.Host, found foundPorts) (machineConfig, error) {
 	c := machineConfig{Version: configVersion, Name: host.Name}
 	for _, l := range []struct {
 		name, address string
-		found         []replace.Own
+		found         []replace.PortInfo
 		here          port
 		to            *port
 	}{{"LAN A", host.LanA, found.lanA, here.LanA, &c.LanA}, {"LAN B", host.LanB, found.lanB, here.LanB, &c.LanB}} {
@@ -136,11 +140,13 @@ func successorConfig(here machineConfig, host config.Host, found foundPorts) (ma
 			continue
 		}
 		if len(l.found) != 1 {
-			return c, fmt.Errorf("%s reaches %d ports of the new machine, and one is its port there: are two networks connected with each other?", l.name, len(l.found))
+			return c, fmt.Errorf("%s reaches %d ports of the new machine instead of one; "+
+				"check that the networks are not connected to each other", l.name, len(l.found))
 		}
 		network, err := netip.ParsePrefix(l.here.Address)
 		if err != nil {
-			return c, fmt.Errorf("%s: this host has no address there whose network the new machine could share: %w", l.name, err)
+			return c, fmt.Errorf("%s: this host has no address on that LAN from which to take the prefix length: %w",
+				l.name, err)
 		}
 		*l.to = port{MAC: l.found[0].MAC, Address: fmt.Sprintf("%s/%d", l.address, network.Bits())}
 	}
@@ -156,26 +162,27 @@ func successorConfig(here machineConfig, host config.Host, found foundPorts) (ma
 	return c, c.check()
 }
 
-// setCertificate of this host, or of the new machine that it sets up.
+// setCertificate stores a pasted certificate. If the certificate is for the new machine that this host is setting up,
+// it sends it there instead.
 func (m *machine) setCertificate(out io.Writer, args []string) error {
 	text := args[len(args)-1]
 	r := m.replacing.Load()
 	if r == nil || subject(text) != r.host {
 		return setPEM("")(out, args)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), replaceWait)
+	ctx, cancel := context.WithTimeout(context.Background(), replaceTimeout)
 	defer cancel()
-	said, err := r.partner.Certify(ctx, text)
+	message, err := r.partner.Certify(ctx, text)
 	if err != nil {
 		return err
 	}
 	m.replacing.Store(nil)
-	m.log.Info("the new machine has its certificate", "host", r.host)
-	_, err = fmt.Fprint(out, said)
+	m.log.Info("sent the certificate to the new machine", "host", r.host)
+	_, err = fmt.Fprint(out, message)
 	return err
 }
 
-// subject of a certificate, "" where the text is none.
+// subject returns the common name of a PEM certificate, or "" if text is not a certificate.
 func subject(text string) string {
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
@@ -188,34 +195,37 @@ func subject(text string) string {
 	return cert.Subject.CommonName
 }
 
-// awaitPlace lets the partner of a lost host set this machine up, until it belongs to a site.
-func (m *machine) awaitPlace(ctx context.Context) {
-	ctx, m.settled = context.WithCancel(ctx)
-	if _, _, err := belongs(); err == nil || m.problem != nil {
+// startPairing lets the partner of a lost host set up this machine over the LAN. It does nothing if the machine already
+// belongs to a site.
+func (m *machine) startPairing(ctx context.Context) {
+	ctx, m.stopPairing = context.WithCancel(ctx)
+	if _, _, err := loadSite(); err == nil || m.problem != nil {
 		return
 	}
 	m.code = replace.NewCode()
 	go func() {
 		for _, p := range physicalPorts() {
 			if err := command("", "ip", "link", "set", "dev", p.Name, "up"); err != nil {
-				m.log.Warn("a partner does not find this port", "port", p.Name, "error", err)
+				m.log.Warn("cannot bring up a port; other hosts will not find this machine on it", "port",
+					p.Name, "error", err)
 			}
 		}
 		if err := replace.Serve(ctx, m.code, runningVersion(), newcomer{m}); err != nil && ctx.Err() == nil {
-			m.log.Error("no partner can set this machine up", "error", err)
+			m.log.Error("cannot listen for setup over the LAN; set this machine up at the console", "error", err)
 		}
 	}()
 }
 
-// offer is what a new machine's console says of this.
-func (m *machine) offer() string {
+// pairingHint returns the line of the console greeting that shows the pairing code, or "" if there is no code.
+func (m *machine) pairingHint() string {
 	if m.code == "" {
 		return ""
 	}
-	return fmt.Sprintf("\nIn the place of a lost host: say `replace HOST %s` at its partner's console.", m.code)
+	return fmt.Sprintf("\nTo replace a lost host with this machine, "+
+		"run `replace HOST %s` at the console of its partner.", m.code)
 }
 
-// newcomer is this machine for a partner (replace.Machine).
+// newcomer implements replace.Machine, through which a partner sets up this machine.
 type newcomer struct{ m *machine }
 
 func (n newcomer) Take(p replace.Place) (string, error) {
@@ -228,12 +238,12 @@ func (n newcomer) Take(p replace.Place) (string, error) {
 		return "", err
 	}
 	if _, ok := site.Host(c.Name); !ok {
-		return "", fmt.Errorf("the site file has no host %s", c.Name)
+		return "", fmt.Errorf("the configuration has no host %s", c.Name)
 	}
 	if err := pki.CheckCertificate(configDir+"/pki", "ca", []byte(p.CA)); err != nil {
 		return "", err
 	}
-	n.m.log.Warn("a partner gives this machine its place", "site", site.Site, "host", c.Name)
+	n.m.log.Warn("received a lost host's configuration from its partner", "site", site.Site, "host", c.Name)
 	if err := errors.Join(atomicfile.Write(configDir+"/pki/ca.crt", []byte(p.CA), 0o644), writeConfig(configFile, c),
 		config.Setup(config.DefaultHostFile, site, true)); err != nil {
 		return "", err
@@ -242,17 +252,18 @@ func (n newcomer) Take(p replace.Place) (string, error) {
 }
 
 func (n newcomer) Certify(certificate string) (string, error) {
-	var said strings.Builder
-	if err := setPEM("")(&said, []string{certificate}); err != nil {
+	var message strings.Builder
+	if err := setPEM("")(&message, []string{certificate}); err != nil {
 		return "", err
 	}
 	if c := draft(); c.Bus.Bridge != "" && c.Bus.MAC == "" {
-		return fmt.Sprintf("%[1]s has its certificate. Which of its ports are on the station bus is not known here: say `bus PORT %[2]s` at its console, or `bus PORT PORT %[2]s` for PRP, then `start`.\n",
+		return fmt.Sprintf("%[1]s has its certificate, but its station bus ports could not be detected. "+
+			"At its console, run `bus PORT %[2]s` (or `bus PORT PORT %[2]s` for PRP), then `start`.\n",
 			c.Name, c.Bus.Bridge), nil
 	}
-	if err := complete(&said); err != nil {
+	if err := checkSetup(&message); err != nil {
 		return "", err
 	}
-	time.AfterFunc(answerWait, n.m.begin) // it takes the networks down
-	return said.String(), nil
+	time.AfterFunc(responseDelay, n.m.applySetup) // send the response first, because starting takes the ports down
+	return message.String(), nil
 }

@@ -19,17 +19,17 @@ import (
 	"bumpless/image/efivars"
 )
 
-// bundleFile collects a bundle that comes over the network.
+// bundleFile stores an update bundle while it is uploaded.
 const bundleFile = dataDir + "/update.bundle"
 
-// turnFile has the version whose update has taken this host out of service.
-const turnFile = dataDir + "/update.turn"
+// updatingFile contains the target version while a rolling update has this host out of service.
+const updatingFile = dataDir + "/update.turn"
 
-// maxBundle is what two full slots could hold, in bytes.
+// maxBundle is the maximum size of a bundle in bytes: one root partition plus the boot partition.
 const maxBundle = disk.RootSize + disk.ESPSize
 
-// serverTimeout lets the answer leave before the host restarts.
-const answerWait = time.Second
+// responseDelay gives a response time to reach the client before the host reboots or restarts a service.
+const responseDelay = time.Second
 
 // service handles the requests about this machine, which the daemon forwards to it.
 type service struct {
@@ -42,7 +42,7 @@ type service struct {
 }
 
 func (m *machine) serve() error {
-	_ = os.Remove(bundleFile) // of a transfer that a restart has ended; mostly there is none
+	_ = os.Remove(bundleFile) // remove any partial upload from before a restart
 	if err := os.Remove(api.MachineSocket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -61,7 +61,7 @@ func (m *machine) serve() error {
 
 func (s *service) register(mux *api.Mux) {
 	api.Handle(mux, api.GetVersions, api.IgnoreRequest(s.Versions))
-	api.Handle(mux, api.MarkUpdating, api.IgnoreCaller(s.Turn))
+	api.Handle(mux, api.MarkUpdating, api.IgnoreCaller(s.MarkUpdating))
 	api.Handle(mux, api.UploadBundle, api.IgnoreCaller(s.WriteBundle))
 	api.Handle(mux, api.InstallBundle, api.IgnoreCaller(s.Install))
 	api.Handle(mux, api.Reboot, api.IgnoreRequest(s.Restart))
@@ -72,18 +72,19 @@ func (s *service) Versions(context.Context) (api.Versions, error) {
 	if err != nil {
 		return api.Versions{}, err
 	}
-	turn, _ := os.ReadFile(turnFile) // mostly there is none
+	turn, _ := os.ReadFile(updatingFile) // the file exists only during an update
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return api.Versions{UpdatingTo: string(turn), Running: runningVersion(), Good: state.Good, Previous: state.Previous, Trial: state.Trial, Refused: state.Refused,
+	return api.Versions{UpdatingTo: string(turn), Running: runningVersion(), Good: state.Good, Previous: state.Previous,
+		Trial: state.Trial, Refused: state.Refused,
 		Ended: string(state.Ended), Installing: s.installing, Problem: s.problem, Boot: s.boot}, nil
 }
 
-func (s *service) Turn(_ context.Context, r api.TurnRequest) (none api.Nothing, err error) {
+func (s *service) MarkUpdating(_ context.Context, r api.TurnRequest) (none api.Nothing, err error) {
 	if r.Version != "" {
-		return none, atomicfile.Write(turnFile, []byte(r.Version), 0o600)
+		return none, atomicfile.Write(updatingFile, []byte(r.Version), 0o600)
 	}
-	if err := os.Remove(turnFile); !errors.Is(err, os.ErrNotExist) {
+	if err := os.Remove(updatingFile); !errors.Is(err, os.ErrNotExist) {
 		return none, err
 	}
 	return none, nil
@@ -109,7 +110,7 @@ func (s *service) WriteBundle(_ context.Context, r api.BundlePart) (none api.Not
 		return none, err
 	}
 	if r.Offset < 0 || r.Offset > size || r.Offset+int64(len(r.Data)) > maxBundle {
-		return none, fmt.Errorf("a part at byte %d does not follow the %d bytes that are here", r.Offset, size)
+		return none, fmt.Errorf("bundle part at offset %d does not fit the %d bytes received so far", r.Offset, size)
 	}
 	_, err = f.WriteAt(r.Data, r.Offset)
 	return none, err
@@ -128,7 +129,7 @@ func (s *service) Install(_ context.Context, r api.InstallRequest) (none api.Not
 	s.installing, s.problem = true, ""
 	go func() {
 		version, err := install(f, r.Retry)
-		s.machine.log.Info("versions: install", "version", version, "error", err)
+		s.machine.log.Info("the installation of an update has ended", "version", version, "error", err)
 		err = errors.Join(err, f.Close(), os.Remove(bundleFile))
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -141,18 +142,18 @@ func (s *service) Install(_ context.Context, r api.InstallRequest) (none api.Not
 }
 
 func (s *service) Restart(context.Context) (none api.Nothing, err error) {
-	if err := idle("/proc"); err != nil {
+	if err := checkIdle("/proc"); err != nil {
 		return none, &api.Refusal{Code: "busy", Text: err.Error()}
 	}
-	time.AfterFunc(answerWait, func() {
+	time.AfterFunc(responseDelay, func() {
 		if err := s.machine.restartIdle(); err != nil {
-			s.machine.log.Error("restart", "error", err)
+			s.machine.log.Error("cannot reboot", "error", err)
 		}
 	})
 	return none, nil
 }
 
-// freeBytes of a file system.
+// freeBytes returns the available space of the file system that contains dir.
 func freeBytes(dir string) (int64, error) {
 	var s unix.Statfs_t
 	err := unix.Statfs(dir, &s)

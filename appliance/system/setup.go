@@ -15,9 +15,9 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// draft reads what was set up so far.
+// draft returns the machine file as set up so far, even if it is incomplete.
 func draft() machineConfig {
-	c, _ := readConfig(configFile) // incomplete until the last command
+	c, _ := readConfig(configFile) // validation fails until the setup is complete
 	c.Version = configVersion
 	return c
 }
@@ -35,7 +35,7 @@ func listPorts(out io.Writer, _ []string) error {
 
 func setName(out io.Writer, args []string) error {
 	if len(args) != 1 {
-		return errors.New("say `name NAME`")
+		return errors.New("usage: `name NAME`")
 	}
 	if err := config.HostName(args[0]); err != nil {
 		return err
@@ -48,14 +48,14 @@ func setName(out io.Writer, args []string) error {
 func setLAN(of func(*machineConfig) *port) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		if len(args) != 2 {
-			return errors.New("say the port and its address, such as `lan-a eth0 10.1.0.1/24`")
+			return errors.New("give the port and its address, such as `lan-a eth0 10.1.0.1/24`")
 		}
 		mac, err := macOf(args[0])
 		if err != nil {
 			return err
 		}
 		if _, err := netip.ParsePrefix(args[1]); err != nil {
-			return fmt.Errorf("%q is no address with the length of its network's prefix, such as 10.1.0.1/24", args[1])
+			return fmt.Errorf("%q is not an address with a prefix length, such as 10.1.0.1/24", args[1])
 		}
 		c := draft()
 		*of(&c) = port{MAC: mac, Address: args[1]}
@@ -65,7 +65,8 @@ func setLAN(of func(*machineConfig) *port) func(io.Writer, []string) error {
 
 func setBus(out io.Writer, args []string) error {
 	if len(args) < 2 || len(args) > 3 {
-		return errors.New("say the port and the bridge's name, such as `bus eth2 br-bus`; `bus eth2 eth3 br-bus` is redundant by PRP")
+		return errors.New("give the port and the bridge name, such as `bus eth2 br-bus`, " +
+			"or `bus eth2 eth3 br-bus` for PRP")
 	}
 	var macs [2]string
 	for i, name := range args[:len(args)-1] {
@@ -96,7 +97,7 @@ func macOf(name string) (string, error) {
 	return ports[i].HardwareAddr.String(), nil
 }
 
-// setPEM stores a certificate; that of this host where no name is given.
+// setPEM returns a console command that stores a pasted certificate as NAME.crt. An empty name means this host.
 func setPEM(name string) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		name := name
@@ -119,7 +120,7 @@ func makeRequest(out io.Writer, _ []string) error {
 	return err
 }
 
-// requestFor a host's certificate.
+// requestFor returns a certificate request in PEM for the host's name and addresses.
 func requestFor(c machineConfig) (string, error) {
 	var addresses []net.IP
 	for _, p := range []port{c.LanA, c.LanB, c.Bus.port} {
@@ -128,23 +129,24 @@ func requestFor(c machineConfig) (string, error) {
 		}
 	}
 	if c.Name == "" || len(addresses) == 0 {
-		return "", errors.New("set the name and LAN A first: they stand in the certificate")
+		return "", errors.New("set the name and LAN A first, because the certificate contains them")
 	}
 	return pki.Request(configDir+"/pki", c.Name, addresses...)
 }
 
-// finish checks what was set up, and lets the daemon start.
+// finish checks the setup and starts the daemon.
 func (m *machine) finish(out io.Writer, _ []string) error {
-	if err := complete(out); err != nil {
+	if err := checkSetup(out); err != nil {
 		return err
 	}
-	m.begin()
+	m.applySetup()
 	return nil
 }
 
-// complete tells whether all is there that a host needs, and shows the recovery key once.
-func complete(out io.Writer) error {
-	site, c, err := belongs()
+// checkSetup returns an error if the configuration or a certificate is missing. Otherwise it shows the recovery key
+// once and announces the start.
+func checkSetup(out io.Writer) error {
+	site, c, err := loadSite()
 	if err != nil {
 		return err
 	}
@@ -160,14 +162,14 @@ func complete(out io.Writer) error {
 	return nil
 }
 
-// begin with what was set up: the daemon starts, and the consoles offer its commands.
-func (m *machine) begin() {
-	m.settled()
+// applySetup starts the daemon with the new setup and restarts the consoles, which then offer the daemon's commands.
+func (m *machine) applySetup() {
+	m.stopPairing()
 	select {
 	case m.changed <- struct{}{}:
-	default: // told already
+	default: // already signalled
 	}
 	for _, p := range m.ports {
-		p.leave()
+		p.endSession()
 	}
 }

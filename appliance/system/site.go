@@ -21,9 +21,9 @@ import (
 // followInterval is how often the appliance reads the configuration that its daemon has saved.
 const followInterval = 2 * time.Second
 
-// belongs returns the last applied configuration and this machine's host in it. It fails if the machine
+// loadSite returns the last applied configuration and this machine's host in it. It fails if the machine
 // has not been set up.
-func belongs() (site config.Site, host config.Host, err error) {
+func loadSite() (site config.Site, host config.Host, err error) {
 	c, err := readConfig(configFile)
 	if err != nil {
 		return site, host, err
@@ -68,10 +68,17 @@ func setSite(mayForce bool) func(io.Writer, []string) error {
 // applyConfig returns a console command that submits a pasted site file, as `bumpless config apply` does.
 func applyConfig(conn api.Conn) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
-		v := &commands.Verbs{Screen: &output.Screen{Out: out, Now: time.Now}, Open: func() (api.Conn, error) { return conn, nil }}
+		v := &commands.Verbs{
+			Screen: &output.Screen{Out: out, Now: time.Now},
+			Open:   func() (api.Conn, error) { return conn, nil },
+		}
 		return v.ChangeConfig(context.Background(), commands.ConfigFlags{}, nil,
 			func(ctx context.Context, conn api.Conn, o api.ConfigOptions) (api.ConfigResult, error) {
-				return api.ApplyConfig.Call(ctx, conn, api.ApplyConfigRequest{Text: args[len(args)-1], File: "(pasted)", ConfigOptions: o})
+				return api.ApplyConfig.Call(ctx, conn, api.ApplyConfigRequest{
+					Text:          args[len(args)-1],
+					File:          "(pasted)",
+					ConfigOptions: o,
+				})
 			})
 	}
 }
@@ -89,14 +96,14 @@ func (m *machine) siteSettings(c machineConfig) []siteSetting {
 		value: func(s config.Site, h config.Host) any { return vlansOf(s, h) },
 		apply: func(_ context.Context, s config.Site, h config.Host) {
 			if err := setUpNetworks(c, vlansOf(s, h)); err != nil {
-				m.log.Error("networks", "error", err)
+				m.log.Error("cannot set up the networks", "error", err)
 			}
 		},
 	}, {
 		value: func(_ config.Site, h config.Host) any { return h.Devices },
 		apply: func(_ context.Context, _ config.Site, h config.Host) {
 			if err := passthrough.Prepare(slices.Sorted(maps.Values(h.Devices))); err != nil {
-				m.log.Error("devices for guests", "error", err)
+				m.log.Error("cannot prepare the passthrough devices for guests", "error", err)
 			}
 		},
 	}, {

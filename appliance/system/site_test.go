@@ -52,7 +52,8 @@ func TestASettingIsAppliedAgainOnlyWhenItChanges(t *testing.T) {
 }
 
 func TestOnlyAnEngineerReplacesTheConfigurationOfAMember(t *testing.T) {
-	if err := setSite(false)(io.Discard, []string{"force", "version: 1"}); err == nil || !strings.Contains(err.Error(), "ENGINEER") {
+	if err := setSite(false)(io.Discard, []string{"force", "version: 1"}); err == nil ||
+		!strings.Contains(err.Error(), "ENGINEER") {
 		t.Errorf("site force = %v; want a refusal that names the role", err)
 	}
 }

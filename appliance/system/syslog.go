@@ -14,16 +14,17 @@ import (
 	"time"
 )
 
-// syslogLines wait for a server that is away. What does not fit is counted and told.
+// syslogLines is the number of lines that are queued while the server is unreachable. Further lines are dropped, and
+// their number is reported later.
 const syslogLines = 4096
 
-// Waits of the connection to a syslog server.
+// The reconnect interval and the send timeout for the syslog server.
 const (
-	syslogAgain = 5 * time.Second
-	syslogSend  = 10 * time.Second
+	syslogRetryInterval = 5 * time.Second
+	syslogTimeout       = 10 * time.Second
 )
 
-// syslog sends the log's lines to a server: RFC 5424 messages over TLS (RFC 5425).
+// syslog forwards log lines to a server as RFC 5424 messages over TLS (RFC 5425).
 type syslog struct {
 	server, host string
 	config       *tls.Config
@@ -31,26 +32,26 @@ type syslog struct {
 	lost         atomic.Int64
 }
 
-// newSyslog proves this host by its certificate, and the server by the site's
-// authority.
+// newSyslog returns a client that authenticates with this host's certificate and verifies the server against the site's
+// CA.
 func newSyslog(server, host, pki string) (*syslog, error) {
 	own, err := tls.LoadX509KeyPair(pki+"/"+host+".crt", pki+"/"+host+".key")
 	if err != nil {
 		return nil, fmt.Errorf("syslog: %w", err)
 	}
-	authority, err := os.ReadFile(pki + "/ca.crt")
+	caPEM, err := os.ReadFile(pki + "/ca.crt")
 	if err != nil {
 		return nil, fmt.Errorf("syslog: %w", err)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(authority) {
+	if !roots.AppendCertsFromPEM(caPEM) {
 		return nil, fmt.Errorf("syslog: %s/ca.crt holds no certificate", pki)
 	}
 	return &syslog{server: server, host: host, queue: make(chan string, syslogLines),
 		config: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, RootCAs: roots}}, nil
 }
 
-// add a line. It never waits.
+// add queues a line. It never blocks, and drops the line if the queue is full.
 func (s *syslog) add(line string) {
 	select {
 	case s.queue <- message(line, s.host, time.Now()):
@@ -59,24 +60,24 @@ func (s *syslog) add(line string) {
 	}
 }
 
-// run sends until ctx ends. Trouble is logged once until it is over.
+// run sends the queued lines until ctx ends, and reconnects after errors. It logs one warning per outage.
 func (s *syslog) run(ctx context.Context, log *slog.Logger) {
-	told := false
+	reported := false
 	for ctx.Err() == nil {
-		err := s.send(ctx, func() { told = false })
-		if ctx.Err() == nil && !told {
-			told = true
-			log.Warn("syslog: the server does not take the log; lines wait", "server", s.server, "error", err)
+		err := s.send(ctx, func() { reported = false })
+		if ctx.Err() == nil && !reported {
+			reported = true
+			log.Warn("cannot send to the syslog server; log lines are queued", "server", s.server, "error", err)
 		}
 		select {
-		case <-time.After(syslogAgain):
+		case <-time.After(syslogRetryInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
 func (s *syslog) send(ctx context.Context, connected func()) error {
-	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: syslogSend}, Config: s.config}
+	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: syslogTimeout}, Config: s.config}
 	conn, err := d.DialContext(ctx, "tcp", s.server)
 	if err != nil {
 		return err
@@ -91,11 +92,12 @@ func (s *syslog) send(ctx context.Context, connected func()) error {
 			return ctx.Err()
 		}
 		if n := s.lost.Swap(0); n > 0 {
-			text = frame(message(fmt.Sprintf("level=WARN msg=\"%d lines of the log were not sent\"", n), s.host, time.Now())) + frame(text)
+			text = frame(message(fmt.Sprintf("level=WARN msg=\"%d lines of the log were not sent\"", n), s.host,
+				time.Now())) + frame(text)
 		} else {
 			text = frame(text)
 		}
-		if err := conn.SetDeadline(time.Now().Add(syslogSend)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(syslogTimeout)); err != nil {
 			return err
 		}
 		if _, err := conn.Write([]byte(text)); err != nil {
@@ -105,7 +107,7 @@ func (s *syslog) send(ctx context.Context, connected func()) error {
 	}
 }
 
-// frame counts the octets of a message (RFC 5425, 4.3).
+// frame prefixes a message with its length in octets (RFC 5425, 4.3).
 func frame(message string) string { return fmt.Sprintf("%d %s", len(message), message) }
 
 // severities maps log levels to the severities of RFC 5424, 6.2.1.
@@ -123,9 +125,11 @@ func lineLevel(line string) slog.Level {
 	return slog.LevelInfo
 }
 
-// message of RFC 5424, 6: facility 3 (daemons), the severity of the line's level.
+// message formats a line as an RFC 5424 message (section 6) with facility 3 (daemons) and the severity of its log
+// level.
 func message(line, host string, now time.Time) string {
 	const facility = 3
 	severity := severities[lineLevel(line)]
-	return fmt.Sprintf("<%d>1 %s %s bumpless - - - %s", facility*8+severity, now.UTC().Format("2006-01-02T15:04:05.000000Z07:00"), host, strings.TrimSpace(line))
+	return fmt.Sprintf("<%d>1 %s %s bumpless - - - %s",
+		facility*8+severity, now.UTC().Format("2006-01-02T15:04:05.000000Z07:00"), host, strings.TrimSpace(line))
 }

@@ -30,7 +30,10 @@ func TestTheLogReachesASyslogServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert})
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
+		Certificates: []tls.Certificate{pair},
+		ClientAuth:   tls.RequireAnyClientCert,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,12 +66,13 @@ func TestTheLogReachesASyslogServer(t *testing.T) {
 	if _, err := io.ReadFull(r, b); err != nil {
 		t.Fatal(err)
 	}
-	if got := string(b); !strings.HasPrefix(got, "<28>1 2") || !strings.HasSuffix(got, `Z host-a bumpless - - - level=WARN msg="a disk fails"`) {
+	if got := string(b); !strings.HasPrefix(got, "<28>1 2") ||
+		!strings.HasSuffix(got, `Z host-a bumpless - - - level=WARN msg="a disk fails"`) {
 		t.Errorf("the server got %q", got)
 	}
 }
 
-func TestAServerThatIsAwayHoldsNobodyUp(t *testing.T) {
+func TestFullSyslogQueueDoesNotBlock(t *testing.T) {
 	s := &syslog{host: "a", queue: make(chan string, 2)}
 	for range 5 {
 		s.add("line")

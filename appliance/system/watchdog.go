@@ -8,39 +8,38 @@ import (
 	"bumpless/appliance/config"
 )
 
-// watchdogPath of the first watchdog, which the start has armed (image/initrd).
+// watchdogPath is the first watchdog device. image/initrd arms it during boot.
 const watchdogPath = "/dev/watchdog"
 
-// petEvery is far below the start's timeout of two minutes.
-const petEvery = 10 * time.Second
+// petInterval is how often the machine process pets the watchdog. It is far below the boot timeout of two minutes.
+const petInterval = 10 * time.Second
 
-// petted tells whether the daemon pets the device that the start has armed. That of a witness
-// has none as a rule, and a server can use another one.
-func petted(w config.Watchdog) bool {
+// daemonPets reports whether the daemon pets the watchdog that was armed during boot. A witness usually has no watchdog
+// configured, and a server may use a different device.
+func daemonPets(w config.Watchdog) bool {
 	return w.Kind == config.WatchdogDevice && (w.Path == watchdogPath || w.Path == watchdogPath+"0")
 }
 
-// bridgedWatchdog pets the watchdog as long as no daemon does: a host that is being
-// set up, or whose daemon cannot start or has another watchdog, keeps running. The daemon
-// takes the device over; whoever lets go leaves it armed.
+// bridgedWatchdog pets the watchdog whenever no daemon does. This keeps a host running while it is being set up, or if
+// its daemon cannot start or uses another watchdog. The device stays armed when it passes to or from the daemon.
 type bridgedWatchdog struct {
 	mu   sync.Mutex
-	file *os.File // nil while the daemon's holder has it, or there is none
+	file *os.File // nil if the daemon's holder process has the device open, or there is no device
 }
 
-// run pets for the life of the host, but not while a guest runs: only the daemon knows
-// whether that one may still run here.
+// run pets the watchdog forever, except while a guest is running. Only the daemon knows whether a guest may still run
+// on this host.
 func (w *bridgedWatchdog) run() {
-	for ; ; time.Sleep(petEvery) {
+	for ; ; time.Sleep(petInterval) {
 		w.mu.Lock()
-		if w.file != nil && idle("/proc") == nil {
-			_, _ = w.file.Write([]byte{0}) // a device that takes no pet resets the host
+		if w.file != nil && checkIdle("/proc") == nil {
+			_, _ = w.file.Write([]byte{0}) // if the write fails, the watchdog resets the host
 		}
 		w.mu.Unlock()
 	}
 }
 
-// take the device, unless somebody has it.
+// take opens the watchdog device, unless another process has it open.
 func (w *bridgedWatchdog) take() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -51,12 +50,12 @@ func (w *bridgedWatchdog) take() {
 	}
 }
 
-// leave the device to the daemon, armed.
-func (w *bridgedWatchdog) leave() {
+// release closes the watchdog device without disarming it, so that the daemon can open it.
+func (w *bridgedWatchdog) release() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.file != nil {
-		_ = w.file.Close() // without the magic letter
+		_ = w.file.Close() // no magic close character, so the watchdog stays armed
 		w.file = nil
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-func TestTheWatchdogThatNoDaemonPetsIsPettedByTheAppliance(t *testing.T) {
+func TestDaemonPets(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		w    config.Watchdog
@@ -16,9 +16,12 @@ func TestTheWatchdogThatNoDaemonPetsIsPettedByTheAppliance(t *testing.T) {
 		{"the same device by its number", config.Watchdog{Kind: config.WatchdogDevice, Path: "/dev/watchdog0"}, true},
 		{"a server with a second device", config.Watchdog{Kind: config.WatchdogDevice, Path: "/dev/watchdog1"}, false},
 		{"a witness", config.Watchdog{}, false},
-		{"a witness that says so", config.Watchdog{Kind: config.WatchdogNone, Path: "/dev/watchdog"}, false},
+		{"a witness with the watchdog disabled", config.Watchdog{
+			Kind: config.WatchdogNone,
+			Path: "/dev/watchdog",
+		}, false},
 	} {
-		if got := petted(c.w); got != c.want {
+		if got := daemonPets(c.w); got != c.want {
 			t.Errorf("%s: petted(%+v) = %v; want %v", c.name, c.w, got, c.want)
 		}
 	}

@@ -17,71 +17,73 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// beginning is what Begin and Recover leave for the first command of the log, and what
-// others are told meanwhile.
-type beginning struct {
-	now     bool
-	unheard []string // hosts that did not say that nothing runs there
-	known   bool     // unheard is set
-	renews  bool     // the site's id is replaced
+// bootstrapState describes a running Begin or Recover call. It provides the data for the first Raft command, and other
+// hosts can query it to avoid a concurrent bootstrap.
+type bootstrapState struct {
+	now         bool
+	unconfirmed []string // hosts that have not confirmed that they run no guests
+	known       bool     // unconfirmed is valid
+	renews      bool     // the site gets a new ID
 }
 
-// BeginOptions of a first start.
+// BeginOptions are the options of Begin and Recover.
 type BeginOptions struct {
-	// Absent hosts are those that a person vouches for: new, switched off, or without
-	// guests and without the site's log.
+	// Absent lists the hosts that need not answer. The operator guarantees that each of them is new, is powered off, or
+	// has neither guests nor the site's Raft log.
 	Absent []string
-	// DryRun only says whether it could be done.
+	// DryRun runs the checks and changes nothing.
 	DryRun bool
 }
 
-// Refusal is a first start, or a change of the members, that must not be, with what helps.
+// Refusal is the error for an unsafe bootstrap or membership change. Text gives the reason and the remedy.
 type Refusal struct{ Text string }
 
 func (e *Refusal) Error() string { return "refused: " + e.Text }
 
 func refusal(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...)} }
 
-// Begin makes the site's log, with this host as its only voter; the others join by
-// themselves. It is done once in a site's life, on one host. It refuses when another host has
-// a log or runs guests, or does not answer and is not named as absent. unheard are the absent
-// hosts: until the waiting period is over, no guest is started beside them.
-func (l *Log) Begin(ctx context.Context, o BeginOptions) (unheard []string, err error) {
+// Begin bootstraps the site's Raft log with this host as the only voter. The other hosts then join automatically.
+// Call it once in a site's life, on one host.
+//
+// Begin returns a *Refusal if another host has a Raft log, runs guests, or is unreachable and not listed in o.Absent.
+// It returns the absent hosts in unconfirmed. They might run guests, so no guest starts before the failover delay has
+// passed.
+func (l *Log) Begin(ctx context.Context, o BeginOptions) (unconfirmed []string, err error) {
 	r := l.running()
 	if len(r.servers()) > 0 {
-		return nil, refusal("this host has the log of a site already: there is nothing to begin")
+		return nil, refusal("this host already belongs to a site, so it needs no bootstrap")
 	}
 	if r.self.Volatile() {
-		return nil, refusal("%s: repair it first", l.Health().Disk)
+		return nil, refusal("%s; repair the disk first", l.Health().Disk)
 	}
-	l.setBeginning(beginning{now: true})
-	defer l.setBeginning(beginning{})
-	replies := l.stream.askAll(ctx, question{Guests: true}, l.stream.timeouts.lookAround(), l.hear)
+	l.setBootstrap(bootstrapState{now: true})
+	defer l.setBootstrap(bootstrapState{})
+	replies := l.stream.queryAll(ctx, query{Guests: true}, l.stream.timeouts.survey(), l.noteLeader)
 	for _, a := range replies {
-		if err := l.mayBeginBeside(a, o.Absent); err != nil {
+		if err := l.checkPeerForBootstrap(a, o.Absent); err != nil {
 			return nil, err
 		}
 		if a.err != nil {
-			unheard = append(unheard, a.host)
+			unconfirmed = append(unconfirmed, a.host)
 		}
 	}
 	if o.DryRun {
-		return unheard, nil
+		return unconfirmed, nil
 	}
-	l.setBeginning(beginning{now: true, known: true, unheard: unheard})
+	l.setBootstrap(bootstrapState{now: true, known: true, unconfirmed: unconfirmed})
 	if err := r.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{r.self.Server()}}).Error(); err != nil {
-		return nil, fmt.Errorf("begin the site's log: %w", err)
+		return nil, fmt.Errorf("bootstrap the Raft log: %w", err)
 	}
-	if err := l.untilLeading(ctx); err != nil {
+	if err := l.waitForLeadership(ctx); err != nil {
 		return nil, err
 	}
-	l.untilVoting(ctx, len(replies)-len(unheard))
-	return unheard, nil
+	l.waitForVoters(ctx, len(replies)-len(unconfirmed))
+	return unconfirmed, nil
 }
 
-// untilVoting waits for so many other hosts. Until then the site has one voter, and does not
-// outlive it. That they are late is no failure: they go on by themselves.
-func (l *Log) untilVoting(ctx context.Context, others int) {
+// waitForVoters waits until the given number of other hosts are voters. Until then, the site cannot survive the loss of
+// this host. A timeout is not an error, because late hosts join automatically.
+func (l *Log) waitForVoters(ctx context.Context, others int) {
 	ctx, cancel := context.WithTimeout(ctx, l.stream.timeouts.join())
 	defer cancel()
 	for voters(l.running().servers()) < 1+others {
@@ -93,125 +95,133 @@ func (l *Log) untilVoting(ctx context.Context, others int) {
 	}
 }
 
-func (l *Log) mayBeginBeside(a reply, absent []string) error {
+func (l *Log) checkPeerForBootstrap(a reply, absent []string) error {
 	switch {
 	case a.err != nil && !slices.Contains(absent, a.host):
-		return refusal("host %s does not answer (%s), and may have the site's log or run guests: start its daemon first; if it is new or switched off, say --absent %s", a.host, a.reason(), a.host)
+		return refusal("host %s does not answer (%s) and might have the site's Raft log or run guests. "+
+			"Start its daemon first. If it is new or powered off, pass --absent %s", a.host, a.reason(), a.host)
 	case a.err != nil:
 		return nil
 	case a.HasLog:
-		return refusal("host %s has a log already: this host joins it by itself; `bumpless status` says what it waits for", a.host)
-	case a.Bootstrapping && a.host < l.cfg.ID: // of two at the same time the first by name goes on
-		return refusal("host %s begins the site's log just now: once is enough", a.host)
+		return refusal("host %s has a Raft log already, and this host will join it automatically. "+
+			"Run `bumpless status` to see the progress", a.host)
+	case a.Bootstrapping && a.host < l.cfg.ID: // if two hosts bootstrap at once, the lower name wins
+		return refusal("host %s is already bootstrapping the site; run `bumpless init` on one host only", a.host)
 	case len(a.Guests) > 0:
-		return refusal("host %s runs guests: %s. A new log would not know of them: stop them first, or find the log that they belong to", a.host, strings.Join(a.Guests, ", "))
+		return refusal("host %s runs guests (%s) that a new Raft log would not know about. Stop them first, "+
+			"or restore the Raft log that they belong to", a.host, strings.Join(a.Guests, ", "))
 	}
 	return nil
 }
 
-func (l *Log) untilLeading(ctx context.Context) error {
+func (l *Log) waitForLeadership(ctx context.Context) error {
 	for l.Term() == 0 {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the log was begun, and this host does not lead it yet: %w", ctx.Err())
+			return fmt.Errorf("the Raft log was bootstrapped, but this host is not the leader yet: %w", ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	return nil
 }
 
-func (l *Log) setBeginning(b beginning) {
+func (l *Log) setBootstrap(b bootstrapState) {
 	l.mu.Lock()
 	l.begin = b
 	l.mu.Unlock()
 }
 
-func (l *Log) beginningNow() bool {
+func (l *Log) bootstrapping() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.begin.now
 }
 
-// renews: the next leadership here replaces the site's id.
-func (l *Log) renews() bool {
+// needsNewSiteID reports whether this host must replace the site ID when it next becomes the leader.
+func (l *Log) needsNewSiteID() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.begin.renews
 }
 
-func (l *Log) renewed() {
+func (l *Log) clearNeedsNewSiteID() {
 	l.mu.Lock()
 	l.begin.renews = false
 	l.mu.Unlock()
 }
 
-// newSite is the first command of a log. After a restart between Begin and this command,
-// nobody knows any more who answered: all others count as unheard.
+// newSite returns the first command of a new Raft log. If the daemon restarted after Begin, it no longer knows which
+// hosts answered, so all other hosts count as unconfirmed.
 func (l *Log) newSite() replicated.BeginSite {
 	var id [8]byte
-	rand.Read(id[:]) // never fails, by its contract
+	rand.Read(id[:]) // documented never to fail
 	l.mu.Lock()
 	b := l.begin
 	l.mu.Unlock()
 	if !b.known {
 		for _, p := range l.peers() {
 			if p.ID != l.cfg.ID {
-				b.unheard = append(b.unheard, p.ID)
+				b.unconfirmed = append(b.unconfirmed, p.ID)
 			}
 		}
 	}
-	c := replicated.BeginSite{ID: hex.EncodeToString(id[:]), Unconfirmed: b.unheard, Replaces: l.State().Site.ID}
-	if len(b.unheard) == 0 {
-		c.Level = replicated.MaxLevel // a host that cannot do it says so: it has to be updated
+	c := replicated.BeginSite{ID: hex.EncodeToString(id[:]), Unconfirmed: b.unconfirmed, Replaces: l.State().Site.ID}
+	if len(b.unconfirmed) == 0 {
+		c.Level = replicated.MaxLevel // a host with an older release reports that it needs an update
 	}
 	return c
 }
 
-// Recover makes this host the only voter of the log that it has, when a quorum of its voters
-// is lost for good. What only they had is lost. It refuses when others with the site's log
-// could still elect a leader, or have a newer one, or do not answer and are not named as absent.
-// The site gets a new id: hosts that come back with the former log set it aside.
-func (l *Log) Recover(ctx context.Context, o BeginOptions) (unheard []string, err error) {
+// Recover makes this host the only voter of its Raft log, after a quorum of voters was lost permanently. Entries that
+// only the lost voters had are lost. The site gets a new ID, and hosts that return with the old log quarantine it.
+//
+// Recover returns a *Refusal if the remaining voters could still elect a leader, if another host has a newer log, or
+// if a host is unreachable and not listed in o.Absent.
+func (l *Log) Recover(ctx context.Context, o BeginOptions) (unconfirmed []string, err error) {
 	r := l.running()
 	if len(r.servers()) == 0 || r.self.Volatile() {
-		return nil, refusal("this host has no log on its disk that could be used again")
+		return nil, refusal("this host has no usable Raft log on its disk")
 	}
 	if leader := l.Leader(); leader != "" {
-		return nil, refusal("host %s leads the log: nothing is lost", leader)
+		return nil, refusal("host %s is the leader, so the site needs no recovery", leader)
 	}
 	present := []store.Member{r.self}
-	for _, a := range l.stream.askAll(ctx, question{Guests: true}, l.stream.timeouts.lookAround(), l.hear) {
+	for _, a := range l.stream.queryAll(ctx, query{Guests: true}, l.stream.timeouts.survey(), l.noteLeader) {
 		switch {
 		case a.err != nil && !slices.Contains(o.Absent, a.host):
-			return nil, refusal("host %s does not answer (%s), and may lead the log elsewhere: if it is switched off and its disk stays away, say --absent %s", a.host, a.reason(), a.host)
+			return nil, refusal("host %s does not answer (%s) and might still be the leader. "+
+				"If it is powered off and its disk will not return, pass --absent %s", a.host, a.reason(), a.host)
 		case a.err != nil:
-			unheard = append(unheard, a.host)
+			unconfirmed = append(unconfirmed, a.host)
 		case a.Leader != "":
-			return nil, refusal("host %s knows a leader, %s: nothing is lost; look at the LANs of this host", a.host, a.Leader)
+			return nil, refusal("host %s reports that %s is the leader, so the site needs no recovery. "+
+				"Check the LANs of this host", a.host, a.Leader)
 		case a.LastTerm > r.lastTerm() || a.LastTerm == r.lastTerm() && a.LastIndex > r.raft.LastIndex():
-			return nil, refusal("host %s has a newer log: recover there", a.host)
+			return nil, refusal("host %s has a newer Raft log; run the recovery on that host", a.host)
 		default:
 			present = append(present, store.Member(a.Member))
 		}
 	}
 	if n := votersAmong(r.servers(), present); n > voters(r.servers())/2 {
-		return nil, refusal("%d of %d voters answer: they elect a leader by themselves; wait", n, voters(r.servers()))
+		return nil, refusal("%d of %d voters are reachable, which is a quorum; wait for them to elect a leader",
+			n, voters(r.servers()))
 	}
 	if o.DryRun {
-		return unheard, nil
+		return unconfirmed, nil
 	}
-	l.setBeginning(beginning{now: true, renews: true}) // entries may be lost: all others count as unheard
-	defer l.setBeginning(beginning{})
+	// entries may be lost, so all other hosts count as unconfirmed
+	l.setBootstrap(bootstrapState{now: true, renews: true})
+	defer l.setBootstrap(bootstrapState{})
 	failed := make(chan error, 1)
 	select {
-	case l.between <- func() { failed <- l.onlyVoter(r.self) }:
+	case l.whileClosed <- func() { failed <- l.makeOnlyVoter(r.self) }:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	if err := <-failed; err != nil {
-		return nil, fmt.Errorf("recover the log: %w", err)
+		return nil, fmt.Errorf("recover the Raft log: %w", err)
 	}
-	return unheard, l.untilLeading(ctx)
+	return unconfirmed, l.waitForLeadership(ctx)
 }
 
 func votersAmong(servers []raft.Server, present []store.Member) (n int) {
@@ -223,8 +233,8 @@ func votersAmong(servers []raft.Server, present []store.Member) (n int) {
 	return n
 }
 
-// onlyVoter rewrites the log on disk while no replica is open.
-func (l *Log) onlyVoter(self store.Member) error {
+// makeOnlyVoter rewrites the Raft log on disk so that self is the only voter. No replica may be open during the call.
+func (l *Log) makeOnlyVoter(self store.Member) error {
 	s, _, err := store.Open(l.cfg.Dir, l.cfg.ID, l.cfg.Hardware)
 	if err != nil {
 		return err
@@ -234,8 +244,10 @@ func (l *Log) onlyVoter(self store.Member) error {
 	if err == nil {
 		rc := raftConfig(self, l.stream.timeouts.election())
 		rc.Logger = logger
-		_, transport := raft.NewInmemTransport(raft.ServerAddress(self)) // asked for by old formats only
-		err = raft.RecoverCluster(rc, newFSM(newHub()), s, s, snapshots, transport, raft.Configuration{Servers: []raft.Server{self.Server()}})
+		// only old Raft protocol versions use the transport
+		_, transport := raft.NewInmemTransport(raft.ServerAddress(self))
+		err = raft.RecoverCluster(rc, newFSM(newHub()), s, s, snapshots, transport,
+			raft.Configuration{Servers: []raft.Server{self.Server()}})
 	}
 	return errors.Join(err, s.Close())
 }

@@ -14,44 +14,41 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Confirmation: the leader sends a fresh random number to every peer; a peer
-// answers with the number and its current term. A quorum that is still in the
-// leader's own term AFTER the call proves that no other leader had been
-// elected before the call: a vote raises the voter's term first.
+// The leadership confirmation protocol. The leader sends a fresh nonce to every voter, and each voter returns the
+// nonce and its current term. A voter raises its term before it votes. So if a quorum is still in the leader's term
+// after the call to Confirm, no other leader was elected before the call.
 //
-//	question  16 bytes  nonce
-//	answer    24 bytes  nonce, term (big endian)
+//	request   16 bytes  nonce
+//	response  24 bytes  nonce, term (big endian)
 const (
 	nonceSize    = 16
 	answerSize   = nonceSize + 8
-	confirmIdle  = 30 * time.Second // a silent connection is closed after that
+	confirmIdle  = 30 * time.Second // an idle connection is closed after this time
 	confirmWrite = 3 * time.Second
 )
 
-// Confirm proves that this host leads at some moment after the call, and that
-// the state up to the returned replicated.State.Index holds everything that had been
-// committed by then. It fails with ErrNotLeader when a quorum does not agree
-// before ctx ends.
+// Confirm proves that this host is the leader at some moment after the call. The cluster state at the returned
+// replicated.State.Index contains everything that was committed by that moment. Confirm returns ErrNotLeader if a
+// quorum does not agree before ctx ends.
 func (l *Log) Confirm(ctx context.Context) (index uint64, err error) {
 	r := l.running()
 	term, barrier := r.leads()
 	if term == 0 {
-		return 0, l.notLeading()
+		return 0, l.notLeaderError()
 	}
-	if err := r.quorum(ctx, term); err != nil {
+	if err := r.confirmQuorum(ctx, term); err != nil {
 		return 0, err
 	}
 	if now, _ := r.leads(); now != term || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
-		return 0, l.notLeading()
+		return 0, l.notLeaderError()
 	}
-	return r.appliedUpTo(ctx, r.raft.CommitIndex(), barrier)
+	return r.waitApplied(ctx, r.raft.CommitIndex(), barrier)
 }
 
-// quorum asks the voters of raft's newest configuration. While that is being changed it
-// may not be committed: two configurations that follow each other differ by one voter,
-// so that a majority of either meets every majority of the other. A leader elected by
-// one of them is seen here.
-func (r *replica) quorum(ctx context.Context, term uint64) error {
+// confirmQuorum checks that a majority of the voters in the newest Raft configuration is still in the given term. That
+// configuration may be uncommitted, which is safe: consecutive configurations differ by one voter, so their majorities
+// overlap, and a leader elected under either is detected.
+func (r *replica) confirmQuorum(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	voters, agree := 0, 0
@@ -65,7 +62,7 @@ func (r *replica) quorum(ctx context.Context, term uint64) error {
 			agree++
 			continue
 		}
-		go func() { terms <- r.log.stream.askTerm(ctx, store.Member(s.ID)) }()
+		go func() { terms <- r.log.stream.queryTerm(ctx, store.Member(s.ID)) }()
 	}
 	need := voters/2 + 1
 	for range voters - agree {
@@ -78,7 +75,8 @@ func (r *replica) quorum(ctx context.Context, term uint64) error {
 				agree++
 			}
 		case <-ctx.Done():
-			return fmt.Errorf("confirm leadership: %w: %d of %d needed hosts answered: %w", ErrNotLeader, agree, need, ctx.Err())
+			return fmt.Errorf("confirm leadership: %w: %d of %d needed hosts answered: %w",
+				ErrNotLeader, agree, need, ctx.Err())
 		}
 	}
 	if agree < need {
@@ -87,14 +85,14 @@ func (r *replica) quorum(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// askTerm returns the member's term, 0 when it does not answer.
-func (s *stream) askTerm(ctx context.Context, m store.Member) uint64 {
+// queryTerm returns the member's current Raft term, or 0 if the member does not answer.
+func (s *stream) queryTerm(ctx context.Context, m store.Member) uint64 {
 	p, err := s.peer(m.Name())
 	if err != nil {
 		return 0
 	}
-	// A connection for each question: at one question a second the handshake
-	// does not matter, and no answer to an older one can be in its buffers.
+	// Use a new connection for each query, so that no stale response can be waiting in its buffers. At one query per
+	// second the cost of the handshake does not matter.
 	conn, _, err := s.dial(ctx, p, kindConfirm, string(m))
 	if err != nil {
 		return 0
@@ -102,16 +100,16 @@ func (s *stream) askTerm(ctx context.Context, m store.Member) uint64 {
 	defer closeNow(conn)
 	stop := context.AfterFunc(ctx, func() { closeNow(conn) })
 	defer stop()
-	term, err := ask(conn)
+	term, err := exchangeNonce(conn)
 	if err != nil {
 		return 0
 	}
 	return term
 }
 
-func ask(conn net.Conn) (uint64, error) {
+func exchangeNonce(conn net.Conn) (uint64, error) {
 	var nonce [nonceSize]byte
-	rand.Read(nonce[:]) // never fails, by its contract
+	rand.Read(nonce[:]) // documented never to fail
 	if err := conn.SetDeadline(time.Now().Add(confirmWrite)); err != nil {
 		return 0, err
 	}
@@ -123,14 +121,13 @@ func ask(conn net.Conn) (uint64, error) {
 		return 0, err
 	}
 	if [nonceSize]byte(answer[:nonceSize]) != nonce {
-		return 0, fmt.Errorf("confirm leadership: the answer belongs to another question")
+		return 0, fmt.Errorf("confirm leadership: the response has the wrong nonce")
 	}
 	return binary.BigEndian.Uint64(answer[nonceSize:]), nil
 }
 
-// answerConfirms answers one peer's questions until it goes away, or the replica that it
-// called may not speak any more.
-func answerConfirms(conn net.Conn, called *layer) {
+// serveConfirms answers a peer's term queries until the peer disconnects or the local replica fails.
+func serveConfirms(conn net.Conn, called *layer) {
 	for {
 		var answer [answerSize]byte
 		if conn.SetDeadline(time.Now().Add(confirmIdle)) != nil {
@@ -150,10 +147,10 @@ func answerConfirms(conn net.Conn, called *layer) {
 	}
 }
 
-// appliedUpTo waits until the state machine has applied the raft index commit.
-// Above the barrier every entry is a command or a configuration, so that its own count is
-// exact; raft's AppliedIndex only says what has been queued for it.
-func (r *replica) appliedUpTo(ctx context.Context, commit, barrier uint64) (uint64, error) {
+// waitApplied waits until the state machine has applied the Raft index commit. Every entry above the barrier is a
+// command or a configuration, so the state machine's own index is exact. Raft's AppliedIndex is unsuitable, because it
+// also counts entries that are only queued.
+func (r *replica) waitApplied(ctx context.Context, commit, barrier uint64) (uint64, error) {
 	for {
 		applied, changed := r.fsm.progress()
 		if commit <= barrier || applied >= commit {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// overwrite pages of 4 KiB of a file, from the first one on.
+// overwrite replaces the given number of 4 KiB pages of a file, starting at page first, with the bytes from with.
 func overwrite(t *testing.T, path string, first, pages int, with func([]byte)) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -22,14 +22,14 @@ func overwrite(t *testing.T, path string, first, pages int, with func([]byte)) {
 func zeros([]byte)     {}
 func garbage(b []byte) { rand.Read(b) }
 
-func TestADamagedLogIsSetAsideAndTheHostTakesPartAgain(t *testing.T) {
+func TestHostRejoinsAfterLogDamage(t *testing.T) {
 	s := newStartedSite(t)
 	for range 10 {
 		s.propose(register("x"))
 	}
 	for _, c := range []struct {
 		what   string
-		aside  bool // the log must be set aside
+		aside  bool // the log must be quarantined
 		damage func(dir, db string)
 	}{
 		{"raft.db of no length", true, func(_, db string) { must(t, os.Truncate(db, 0)) }},
@@ -52,7 +52,9 @@ func TestADamagedLogIsSetAsideAndTheHostTakesPartAgain(t *testing.T) {
 		{"a snapshot half written", false, func(dir, _ string) {
 			must(t, os.MkdirAll(filepath.Join(dir, "snapshots/2-3-1700000000000.tmp"), 0o700))
 		}},
-		{"a new raft.db half written", false, func(_, db string) { must(t, os.WriteFile(db+".new", []byte("bolt"), 0o600)) }},
+		{"a new raft.db half written", false, func(_, db string) {
+			must(t, os.WriteFile(db+".new", []byte("bolt"), 0o600))
+		}},
 	} {
 		t.Log(c.what)
 		before := s.logs["host-b"].running().self
@@ -63,16 +65,19 @@ func TestADamagedLogIsSetAsideAndTheHostTakesPartAgain(t *testing.T) {
 		s.allVote()
 		l := s.logs["host-b"]
 		s.eventually("host-b knows host x", func() bool { _, known := l.State().Hosts["x"]; return known })
-		if said, anew := l.Health().SetAside != "", l.running().self != before; said != c.aside || anew != c.aside {
-			t.Errorf("%s: set aside %v, a new member %v; want both %v (%s)", c.what, said, anew, c.aside, l.Health().SetAside)
+		if aside, renewed := l.Health().SetAside != "", l.running().self != before; aside != c.aside ||
+			renewed != c.aside {
+			t.Errorf("%s: quarantined %v, new member ID %v; want both %v (%s)",
+				c.what, aside, renewed, c.aside, l.Health().SetAside)
 		}
 	}
-	if kept, err := filepath.Glob(filepath.Join(s.dirOf("host-b"), "set-aside-*", "raft.db")); err != nil || len(kept) < 6 {
+	if kept, err := filepath.Glob(filepath.Join(s.dirOf("host-b"), "set-aside-*", "raft.db")); err != nil ||
+		len(kept) < 6 {
 		t.Errorf("%d damaged files are kept, %v; want at least 6", len(kept), err)
 	}
 }
 
-func TestASnapshotCutShortIsSetAsideAlone(t *testing.T) {
+func TestTruncatedSnapshotKeepsMemberID(t *testing.T) {
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	l := s.logs["host-b"]
@@ -88,6 +93,6 @@ func TestASnapshotCutShortIsSetAsideAlone(t *testing.T) {
 	s.open("host-b")
 	s.allVote()
 	if got := s.logs["host-b"].running().self; got != self {
-		t.Errorf("host-b is %s; want %s: its log is whole", got, self)
+		t.Errorf("host-b has member ID %s; want %s, because its log is intact", got, self)
 	}
 }

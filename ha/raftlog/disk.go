@@ -9,76 +9,82 @@ import (
 	"bumpless/ha/raftlog/store"
 )
 
-func (l *Log) diskTrouble(err error) {
-	text := fmt.Sprintf("the disk under %s does not serve: %v; this host follows the site's log in memory and does not vote; its guests run on", l.cfg.Dir, err)
-	l.say(func(h *Health) { h.Disk = text })
-	l.cfg.Logger.Error("the log cannot be kept on disk", "dir", l.cfg.Dir, "error", err)
+// inMemoryNote explains to the operator what a failed disk means for this host.
+const inMemoryNote = "; this host keeps the Raft log in memory and does not vote; its guests keep running"
+
+func (l *Log) reportDiskFailure(err error) {
+	text := l.diskText(err) + inMemoryNote
+	l.setHealth(func(h *Health) { h.Disk = text })
+	l.cfg.Logger.Error("cannot store the Raft log on disk", "dir", l.cfg.Dir, "error", err)
 }
 
-// judgeDisk reports what a probe found. A full disk is no reason to do more: the log has
-// its room. Any other trouble is one for a leader to leave to others.
-func (l *Log) judgeDisk(r *replica, err error) {
+// handleProbe updates Health with the result of a disk probe. A full disk is only reported, because the Raft log has
+// reserved space. After any other error, a leader transfers its leadership.
+func (l *Log) handleProbe(r *replica, err error) {
 	var slow *store.SlowError
 	switch {
 	case r.self.Volatile() && (err == nil || errors.Is(err, syscall.ENOSPC) || errors.As(err, &slow)):
 		l.backToDisk(r)
 	case r.self.Volatile():
-		l.say(func(h *Health) {
-			h.Disk = l.diskText(err) + "; this host follows the site's log in memory and does not vote; its guests run on"
+		l.setHealth(func(h *Health) {
+			h.Disk = l.diskText(err) + inMemoryNote
 		})
 	case err == nil:
-		l.say(func(h *Health) { h.Disk = "" })
+		l.setHealth(func(h *Health) { h.Disk = "" })
 	case errors.Is(err, syscall.ENOSPC):
-		l.say(func(h *Health) { h.Disk = l.diskText(err) + ": make room; the log has some left of its own" })
+		l.setHealth(func(h *Health) {
+			h.Disk = l.diskText(err) + "; free some space before the Raft log uses up its reserve"
+		})
 	case errors.As(err, &slow):
 		l.diskSlow(r, slow.Took)
 	default:
-		l.say(func(h *Health) { h.Disk = l.diskText(err) })
-		l.giveAway(r)
+		l.setHealth(func(h *Health) { h.Disk = l.diskText(err) })
+		l.transferLeadership(r)
 	}
 }
 
 func (l *Log) diskText(err error) string {
-	return fmt.Sprintf("the disk under %s does not serve: %v", l.cfg.Dir, err)
+	return fmt.Sprintf("the disk under %s is not writable: %v", l.cfg.Dir, err)
 }
 
-// backToDisk opens the log on disk beside the one in memory, which ends when that worked.
+// backToDisk opens a replica on disk. If that succeeds, it closes old, the in-memory replica.
 func (l *Log) backToDisk(old *replica) {
 	r, err := l.openOnDisk(l.damaged)
 	if err != nil {
-		l.say(func(h *Health) { h.Disk = l.diskText(err) })
+		l.setHealth(func(h *Health) { h.Disk = l.diskText(err) })
 		return
 	}
 	l.damaged = false
 	l.use(r)
-	l.say(func(h *Health) { h.Disk = "" })
-	l.cfg.Logger.Info("the log is kept on disk again", "member", string(r.self))
+	l.setHealth(func(h *Health) { h.Disk = "" })
+	l.cfg.Logger.Info("the Raft log is stored on disk again", "member", string(r.self))
 	if err := old.close(); err != nil {
-		l.cfg.Logger.Warn("close the log in memory", "error", err)
+		l.cfg.Logger.Warn("cannot close the in-memory Raft log", "error", err)
 	}
 }
 
-// diskSlow reports it, and gives the leadership away: a leader's disk delays every order.
+// diskSlow reports a slow disk and transfers the leadership, because the leader's disk delays every command.
 func (l *Log) diskSlow(r *replica, took time.Duration) {
-	text := fmt.Sprintf("the disk under %s is slow: %v, which delays orders while this host leads", l.cfg.Dir, &store.SlowError{Took: took})
-	l.say(func(h *Health) { h.Disk = text })
-	l.cfg.Logger.Warn("the disk under the log is slow", "took", took)
-	l.giveAway(r)
+	text := fmt.Sprintf("the disk under %s is slow (%v), which delays requests while this host is the leader",
+		l.cfg.Dir, &store.SlowError{Took: took})
+	l.setHealth(func(h *Health) { h.Disk = text })
+	l.cfg.Logger.Warn("the disk that stores the Raft log is slow", "took", took)
+	l.transferLeadership(r)
 }
 
-// slowPause lets another host lead for a while before leadership is given away again.
-const slowPause = time.Minute
+// minTransferInterval is the minimum time between two leadership transfers that disk problems cause.
+const minTransferInterval = time.Minute
 
-func (l *Log) giveAway(r *replica) {
+func (l *Log) transferLeadership(r *replica) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if term, _ := r.leads(); term == 0 || time.Since(l.gaveAway) < slowPause {
+	if term, _ := r.leads(); term == 0 || time.Since(l.lastTransfer) < minTransferInterval {
 		return
 	}
-	l.gaveAway = time.Now()
-	go func() { // raft may wait for the disk
+	l.lastTransfer = time.Now()
+	go func() { // the transfer may block on the disk
 		if err := r.raft.LeadershipTransfer().Error(); err != nil {
-			l.cfg.Logger.Info("no other host takes the leadership", "error", err)
+			l.cfg.Logger.Info("cannot transfer the Raft leadership to another host", "error", err)
 		}
 	}()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowDisk takes its time for each write of entries.
+// slowDisk delays each write of log entries.
 type slowDisk struct {
 	store.Disk
 	takes time.Duration
@@ -23,18 +23,20 @@ func (d slowDisk) StoreLogs(entries []*raft.Log) error {
 	return d.Disk.StoreLogs(entries)
 }
 
-func TestALeaderWhoseDiskFailsGoesOnWithoutAVote(t *testing.T) {
+func TestDiskFailureMakesLeaderNonVoter(t *testing.T) {
 	s := newStartedSite(t)
 	was, _ := s.propose(register("x"))
 	l, dir := s.logs[was], s.dirOf(was)
 	voter := l.running().self
-	must(t, os.Rename(dir, dir+".away")) // the disk is gone, and a file stands in its place
+	must(t, os.Rename(dir, dir+".away")) // simulate a lost disk by replacing the folder with a file
 	must(t, os.WriteFile(dir, nil, 0o600))
 	l.running().store.Fail(errors.New("input/output error"))
-	s.eventually("the site has another leader, which the host knows", func() bool { return l.Leader() != "" && l.Leader() != was })
+	s.eventually("the site has another leader, which the host knows", func() bool {
+		return l.Leader() != "" && l.Leader() != was
+	})
 	_, r := s.propose(register("y"))
 	s.eventually("the host follows the log", func() bool { return l.State().Index >= r.Index })
-	if got := l.Health().Disk; !strings.Contains(got, "its guests run on") {
+	if got := l.Health().Disk; !strings.Contains(got, "its guests keep running") {
 		t.Errorf("Health().Disk = %q; want what happens to the guests", got)
 	}
 	if l.running().votes() {
@@ -42,15 +44,15 @@ func TestALeaderWhoseDiskFailsGoesOnWithoutAVote(t *testing.T) {
 	}
 	must(t, os.Remove(dir))
 	must(t, os.Rename(dir+".away", dir))
-	s.eventually("the host votes again", func() bool { return l.running().votes() && l.running().takesPart() })
+	s.eventually("the host votes again", func() bool { return l.running().votes() && l.running().isActiveMember() })
 	if got := l.running().self; got != voter {
-		t.Errorf("the host is %s; want %s: its log was whole", got, voter)
+		t.Errorf("the host has member ID %s; want %s, because its log was intact", got, voter)
 	}
-	s.eventually("nothing is said of the disk any more", func() bool { return l.Health().Disk == "" })
-	s.eventually("the member in memory is forgotten", func() bool { return len(l.Members(was)) == 1 })
+	s.eventually("the disk warning is cleared", func() bool { return l.Health().Disk == "" })
+	s.eventually("the in-memory member is removed", func() bool { return len(l.Members(was)) == 1 })
 }
 
-func TestALeaderWithASlowDiskGivesTheLeadershipAway(t *testing.T) {
+func TestSlowDiskTransfersLeadership(t *testing.T) {
 	s := newStartedSite(t)
 	was, _ := s.propose(register("x"))
 	l := s.logs[was]

@@ -1,40 +1,37 @@
-// Package raftlog replicates replicated.State with hashicorp/raft and raft-boltdb.
-// It is a thin bridge: what a command means is decided in replicated.Apply, and
-// nothing is decided here but who takes part.
+// Package raftlog replicates the cluster state (replicated.State) with hashicorp/raft and raft-boltdb. It is a thin
+// bridge: replicated.Apply defines what each command does, and this package only manages the membership.
 //
-// What it guarantees to the agents that act upon it:
+// It gives its callers three guarantees:
 //
-//   - Propose returns once the command has been applied on this host, or says
-//     whether it may still be applied (ErrUnknownFate) or never will be.
-//   - A subscriber sees states in order, newest wins, and never a leadership
-//     that overtakes the state it rests on: leadership is announced only after
-//     a barrier.
-//   - Confirm proves that this host leads at a moment AFTER the call. raft's
-//     own VerifyLeader does not: it also counts an answer to an older request
-//     that waited in a socket's buffer while the process was frozen, which
-//     would let a deposed leader that thaws grant a lease.
+//   - Propose returns once the command has been applied on this host. Otherwise its error shows whether the command
+//     may still be applied (ErrUnknownFate) or never will be (ErrNotLeader).
+//   - A subscriber receives states in sequence, although it may skip some. It learns that this host is the leader only
+//     after it has received all states of earlier leaders, because leadership is announced after a Raft barrier.
+//   - Confirm proves that this host is the leader at a moment after the call. Raft's VerifyLeader does not: it also
+//     counts a response to an older request that waited in a socket buffer while the process was frozen. A deposed
+//     leader could then grant a lease when it resumes.
 //
-// # Who takes part
+// # Membership
 //
-// Begin makes a site's log, once, on one host. Every other host asks until the
-// leader takes it in: first without a vote, and with one when it has the log.
+// Begin bootstraps a site's Raft log, once, on one host. Every other host sends join requests until the leader admits
+// it, first as a non-voter and then, once it has caught up, as a voter.
 //
-//	no log --Begin--> votes
-//	no log --asks, the leader adds it--> gets the log --has caught up--> votes
-//	votes --disk fails--> follows in memory, without a vote --disk serves--> votes
-//	votes --log lost or damaged--> no log, under another name (see member)
-//	votes --removed by order--> told so, until it is added again
+//	no log --Begin--> voter
+//	no log --join request--> non-voter --caught up--> voter
+//	voter --disk fails--> in-memory non-voter --disk recovers--> voter
+//	voter --log lost or damaged--> no log, new member ID (see store.Member)
+//	voter --removed by an operator--> join requests are refused until the host is added again
 //
-// A log is known by a name of its own, NAME/INCARNATION, and not by its host's
-// addresses. A host that lost its log is another member: it cannot vote a second
-// time in a term, nor count for entries that it lost.
+// A member is identified by NAME/INCARNATION, not by the addresses of its host. A host that lost its log becomes a new
+// member, so it cannot vote twice in a term or be counted for entries that it lost.
 //
-// # The disk
+// # Storage
 //
-// The log is read into memory when it is opened, and written to disk before memory.
-// The first write that fails ends the raft instance before raft learns of it: raft
-// panics where it cannot write its term.
+// The log is read into memory when it is opened. Writes go to disk first and then to memory. The first failed write
+// disconnects the Raft instance before Raft sees the error, because Raft panics if it cannot write its term.
 //
-// Hosts talk over mutual TLS 1.3 with the certificates of the site; a peer's
-// certificate must carry the name of a known host, and the right one.
+// # Transport
+//
+// Hosts communicate over mutual TLS 1.3 with the site's certificates. A peer's certificate must name a known host.
+// When this host dials a peer, the certificate must name that peer.
 package raftlog

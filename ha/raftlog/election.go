@@ -8,9 +8,9 @@ import (
 
 // SetElection changes Config.Election. It must be at least 10 ms.
 //
-// Raft takes its heartbeat and election timeouts at once, but not its leader lease and the deadline of its
-// transport, and it takes no election timeout below that lease. So a follower restarts its replica a little later.
-// A leader does so when it has lost the leadership.
+// Raft reloads its heartbeat and election timeouts immediately, but not its leader lease or its transport deadline.
+// It also rejects an election timeout below that lease. So a follower restarts its replica a little later, and a
+// leader restarts its replica after it has lost the leadership.
 func (l *Log) SetElection(election time.Duration) {
 	if l.stream.timeouts.electionNs.Swap(int64(election)) == int64(election) {
 		return
@@ -23,7 +23,7 @@ func (l *Log) SetElection(election time.Duration) {
 	rc.ElectionTimeout = max(election, raftConfig(r.self, r.election).LeaderLeaseTimeout)
 	rc.HeartbeatTimeout = rc.ElectionTimeout
 	if err := r.raft.ReloadConfig(rc); err != nil {
-		l.cfg.Logger.Error("change the election timeout", "timeout", election, "error", err)
+		l.cfg.Logger.Error("cannot change the Raft election timeout", "timeout", election, "error", err)
 	}
 }
 
@@ -33,5 +33,6 @@ func (l *Log) needsRestart(r *replica) bool {
 	election := l.stream.timeouts.election()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return r.election != election && !r.self.Volatile() && r.raft.State() == raft.Follower && time.Since(l.electionSet) > 4*election
+	return r.election != election && !r.self.Volatile() && r.raft.State() == raft.Follower &&
+		time.Since(l.electionSet) > 4*election
 }

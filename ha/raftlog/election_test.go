@@ -12,7 +12,7 @@ func TestTheElectionTimeoutChangesWhileTheLogRuns(t *testing.T) {
 	s := newStartedSite(t)
 	const election = 600 * time.Millisecond
 	for id, l := range s.logs {
-		// The replica was started with 500 ms, and takes nothing below its leader lease.
+		// The replica started with 500 ms, so Raft rejects a timeout below its leader lease of 250 ms.
 		for _, tt := range [][2]time.Duration{{100 * time.Millisecond, 250 * time.Millisecond}, {election, election}} {
 			l.SetElection(tt[0])
 			if got := l.running().raft.ReloadableConfig().HeartbeatTimeout; got != tt[1] {
@@ -21,7 +21,9 @@ func TestTheElectionTimeoutChangesWhileTheLogRuns(t *testing.T) {
 		}
 	}
 	for id, l := range s.logs {
-		s.eventually(id+" leads or has restarted its replica", func() bool { return l.Term() != 0 || l.running().election == election })
+		s.eventually(id+" leads or has restarted its replica", func() bool {
+			return l.Term() != 0 || l.running().election == election
+		})
 	}
 	_, r := s.propose(register("x"))
 	must(t, r.Err())
@@ -46,5 +48,7 @@ func TestALaggingFollowerReceivesTheLargestConfigurations(t *testing.T) {
 		s.propose(replicated.Command{SetConfig: &c}) // a repetition after an election is refused as stale
 	}
 	s.open("witness")
-	s.eventually("the witness has the last revision", func() bool { return s.logs["witness"].State().Config.Revision == revisions })
+	s.eventually("the witness has the last revision", func() bool {
+		return s.logs["witness"].State().Config.Revision == revisions
+	})
 }

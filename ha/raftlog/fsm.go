@@ -10,15 +10,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fsm hands committed entries to replicated.Apply.
+// fsm implements raft.FSM. It passes committed entries to replicated.Apply.
 type fsm struct {
 	hub *hub
 
 	mu      sync.Mutex
 	state   replicated.State
 	applied uint64        // raft index of the newest command or configuration
-	changed chan struct{} // closed and replaced when applied rises
-	stopped error         // the site's feature level is above this release's
+	changed chan struct{} // closed and replaced whenever applied increases
+	stopped error         // non-nil if this release does not support the site's feature level
 }
 
 func newFSM(h *hub) *fsm {
@@ -31,30 +31,34 @@ func (f *fsm) current() replicated.State {
 	return f.state
 }
 
-// progress returns the raft index applied and a channel closed at the next one.
+// progress returns the last applied Raft index and a channel that is closed when the index advances.
 func (f *fsm) progress() (uint64, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.applied, f.changed
 }
 
-// understands says why this release applies nothing any more, nil when it does.
-func (f *fsm) understands() error {
+// levelError returns an error if the state machine has stopped because this release is too old for the site.
+func (f *fsm) levelError() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.stopped
 }
 
-// Apply carries out one committed entry. An entry that cannot be decoded is
-// applied as an empty command, which Apply refuses: every host does the same.
-// Once the site's feature level is above this release's, nothing is applied: the
-// state would differ from the other hosts'.
+// Apply applies one committed entry. An entry that cannot be decoded is applied as an empty command, which every host
+// rejects in the same way. If the site's feature level is too high for this release, Apply applies nothing, because the
+// state would diverge from the other hosts.
 func (f *fsm) Apply(entry *raft.Log) any {
 	c, err := replicated.DecodeCommand(entry.Data)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopped != nil {
-		return replicated.Result{Version: replicated.CommandVersion, Code: replicated.UpdateRequired, Text: f.stopped.Error(), Index: f.state.Index}
+		return replicated.Result{
+			Version: replicated.CommandVersion,
+			Code:    replicated.UpdateRequired,
+			Text:    f.stopped.Error(),
+			Index:   f.state.Index,
+		}
 	}
 	next, result := replicated.ApplyEntry(f.state, c, entry.Term)
 	if err != nil {
@@ -68,11 +72,11 @@ func (f *fsm) set(s replicated.State, index uint64) {
 	f.state, f.applied, f.stopped = s, index, s.Understood()
 	close(f.changed)
 	f.changed = make(chan struct{})
-	f.hub.state(s) // under the lock: subscribers must see states in log order
+	f.hub.state(s) // publish under the lock, so that subscribers see states in sequence
 }
 
-// StoreConfiguration implements raft.ConfigurationStore: a change of the members is an
-// entry as well, which appliedUpTo waits for.
+// StoreConfiguration implements raft.ConfigurationStore. It records the index of a membership change, because
+// waitApplied waits for those entries too.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -81,16 +85,16 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.changed = make(chan struct{})
 }
 
-// Snapshot returns the present state, which is a value and needs no copy.
-// There is none of a state that stands still.
+// Snapshot returns the current state, which is immutable and need not be copied. It fails if the state machine has
+// stopped at an unsupported feature level.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if err := f.understands(); err != nil {
+	if err := f.levelError(); err != nil {
 		return nil, err
 	}
 	return snapshot{f.current()}, nil
 }
 
-// Restore replaces the state by a snapshot's.
+// Restore replaces the state with the snapshot that it reads from r.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	b, err := io.ReadAll(io.LimitReader(r, replicated.MaxStateBytes+1))
@@ -117,7 +121,7 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 		_, err = sink.Write(b)
 	}
 	if err != nil {
-		sink.Cancel() // the error of interest is err
+		sink.Cancel() // ignore its error; err is the cause
 		return fmt.Errorf("write snapshot: %w", err)
 	}
 	return sink.Close()

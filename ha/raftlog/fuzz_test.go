@@ -26,7 +26,7 @@ func FuzzDecodeGreeting(f *testing.F) {
 }
 
 func FuzzDecodeQuestion(f *testing.F) {
-	for _, q := range []question{{}, {Join: "host-a/00", Applied: 7, Site: "5e"}} {
+	for _, q := range []query{{}, {Join: "host-a/00", Applied: 7, Site: "5e"}} {
 		b, err := json.Marshal(q)
 		if err != nil {
 			f.Fatal(err)
@@ -34,10 +34,10 @@ func FuzzDecodeQuestion(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		q, err := decodeAsk[question](bytes.NewReader(b))
-		if err == nil && len(q.Join)+len(q.Site) > maxAsk {
-			t.Errorf("a question of %d bytes was taken; want at most %d", len(b), maxAsk)
+		q, err := decodeLimited[query](bytes.NewReader(b))
+		if err == nil && len(q.Join)+len(q.Site) > maxQuerySize {
+			t.Errorf("a query of %d bytes was accepted; want at most %d", len(b), maxQuerySize)
 		}
-		_, _ = decodeAsk[answer](bytes.NewReader(b)) // must only not panic
+		_, _ = decodeLimited[answer](bytes.NewReader(b)) // only check that it does not panic
 	})
 }

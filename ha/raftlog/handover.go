@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// HandOver gives the leadership to that host; "" leaves the choice to raft. On an error
-// this host leads on, or another one is being elected.
+// HandOver transfers the leadership to the named host. If to is empty, Raft chooses the host. After an error, either
+// this host is still the leader or an election is in progress.
 func (l *Log) HandOver(to string) error {
 	if to == "" {
 		return l.StepDown()
@@ -19,13 +19,13 @@ func (l *Log) HandOver(to string) error {
 		if store.Member(s.ID).Name() != to || s.Suffrage != raft.Voter {
 			continue
 		}
-		if !r.hosts.answers(s.ID) { // raft would take no proposal until it does
-			return fmt.Errorf("hand over leadership to %s: it does not answer", to)
+		if !r.hosts.reachable(s.ID) { // Raft would reject all proposals while it waits for the host
+			return fmt.Errorf("hand over leadership to %s: the host does not answer", to)
 		}
 		if err := r.raft.LeadershipTransferToServer(s.ID, s.Address).Error(); err != nil {
 			return fmt.Errorf("hand over leadership to %s: %w", to, err)
 		}
 		return nil
 	}
-	return fmt.Errorf("hand over leadership to %s: it has no vote in the log", to)
+	return fmt.Errorf("hand over leadership to %s: the host is not a Raft voter", to)
 }

@@ -7,8 +7,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Raft refuses all proposals until an attempt to hand over has ended.
-func TestTheLogGoesOnAfterAttemptsToHandOverToAHostThatIsOff(t *testing.T) {
+// Raft rejects all proposals while a leadership transfer is pending, so a transfer to a dead host must fail early.
+func TestHandOverToDeadHostDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	s := newStartedSite(t)
 	leader, off := s.stopFollower()
@@ -27,11 +27,11 @@ func TestTheLogGoesOnAfterAttemptsToHandOverToAHostThatIsOff(t *testing.T) {
 	select {
 	case <-done:
 	case <-time.After(5 * time.Second):
-		t.Error("the log takes no proposal 5 s after the last attempt")
+		t.Error("Propose() still blocks 5 s after the last transfer attempt")
 	}
 }
 
-// A leader that takes its own vote leaves the others without leases until they miss its heartbeats.
+// If a leader removed itself, the other hosts could not renew their leases until the election timeout.
 func TestALeaderThatIsRemovedHandsOverFirst(t *testing.T) {
 	t.Parallel()
 	s := newStartedSite(t)
@@ -42,10 +42,13 @@ func TestALeaderThatIsRemovedHandsOverFirst(t *testing.T) {
 	if leader == follower {
 		follower = "host-a"
 	}
-	_, r := s.propose(replicated.Command{By: replicated.Requester{Name: "eve", Role: "ENGINEER"}, RemoveHost: &replicated.RemoveHost{Host: leader}})
+	_, r := s.propose(replicated.Command{
+		By:         replicated.Requester{Name: "eve", Role: "ENGINEER"},
+		RemoveHost: &replicated.RemoveHost{Host: leader},
+	})
 	must(t, r.Err())
 	s.eventually("the removed host has no vote", func() bool { return !s.logs[follower].Votes()[leader] })
 	if s.logs[follower].Leader() == leader {
-		t.Errorf("%s has lost its vote while it led", leader)
+		t.Errorf("%s was removed while it was still the leader", leader)
 	}
 }

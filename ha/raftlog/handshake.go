@@ -7,17 +7,16 @@ import (
 	"io"
 )
 
-// greeting is the first thing that each side of a connection sends. The caller says what
-// the connection is for and whom it means; the other side agrees or says why not.
+// greeting is the first message in each direction of a connection. The client states the purpose of the connection and
+// the intended recipient. The server accepts, or refuses with a reason.
 //
 //	1 byte    kind
 //	2 bytes   length of the text, big endian
-//	          text: the member or host that is called, or the reason of a refusal
+//	          text: the member ID or host name of the recipient, or the reason for a refusal
 //	          zeros up to greetingSize
 //
-// Each fills more than a jumbo frame. A LAN that passes small frames only would carry a
-// TCP connection and its heartbeats, and then no entry of the log: there the greeting
-// gets no answer, and the other LAN is used.
+// A greeting is larger than a jumbo frame on purpose. A LAN that drops large frames would carry the TCP handshake and
+// the heartbeats, but no log entries. On such a LAN the greeting gets no response, so the other LAN is used.
 type greeting struct {
 	kind byte
 	text string
@@ -29,9 +28,9 @@ const (
 )
 
 const (
-	kindRaft    = 'R' // raft's own RPCs, to a member
-	kindConfirm = 'C' // see confirm.go, to a member
-	kindAsk     = 'A' // see query.go, to a host by its name
+	kindRaft    = 'R' // Raft RPCs, addressed to a member ID
+	kindConfirm = 'C' // term queries (confirm.go), addressed to a member ID
+	kindQuery   = 'A' // status queries (query.go), addressed to a host name
 	agreed      = 'Y'
 	refused     = 'N'
 )
@@ -47,11 +46,11 @@ func (g greeting) encode() []byte {
 
 func decodeGreeting(b []byte) (greeting, error) {
 	if len(b) != greetingSize {
-		return greeting{}, fmt.Errorf("a greeting of %d bytes, want %d", len(b), greetingSize)
+		return greeting{}, fmt.Errorf("greeting has %d bytes, want %d", len(b), greetingSize)
 	}
 	n := int(binary.BigEndian.Uint16(b[1:]))
 	if n > maxGreeting {
-		return greeting{}, fmt.Errorf("a greeting with a text of %d bytes, at most %d", n, maxGreeting)
+		return greeting{}, fmt.Errorf("greeting text has %d bytes, want at most %d", n, maxGreeting)
 	}
 	return greeting{b[0], string(b[3 : 3+n])}, nil
 }
@@ -64,7 +63,7 @@ func readGreeting(r io.Reader) (greeting, error) {
 	return decodeGreeting(b)
 }
 
-// greet is the caller's side.
+// greet performs the client side of the greeting exchange.
 func greet(conn io.ReadWriter, kind byte, whom string) error {
 	if err := write(conn, greeting{kind, whom}.encode()); err != nil {
 		return err
@@ -79,10 +78,10 @@ func greet(conn io.ReadWriter, kind byte, whom string) error {
 	return nil
 }
 
-// refusedError is the other side's word that it is not the one who is called.
-type refusedError struct{ why string }
+// refusedError means that the server refused the greeting, usually because it is not the intended recipient.
+type refusedError struct{ reason string }
 
-func (e *refusedError) Error() string { return e.why }
+func (e *refusedError) Error() string { return e.reason }
 
 func isRefused(err error) bool {
 	var r *refusedError

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logger passes raft's lines on to slog.
+// logger implements hclog.Logger and forwards Raft's log messages to slog.
 type logger struct {
 	to   *slog.Logger
 	name string
@@ -41,7 +41,7 @@ func (l logger) Log(lv hclog.Level, msg string, args ...any) {
 	l.to.Log(context.Background(), level(lv), l.name+": "+msg, formatted(args)...)
 }
 
-// formatted replaces hclog's lazy formats, a verb with its values, by their text.
+// formatted returns args with each hclog.Format value (a format string and its arguments) rendered as a string.
 func formatted(args []any) []any {
 	out := slices.Clone(args)
 	for i, a := range out {
@@ -65,7 +65,7 @@ func (l logger) IsWarn() bool                  { return l.on(hclog.Warn) }
 func (l logger) IsError() bool                 { return l.on(hclog.Error) }
 func (l logger) ImpliedArgs() []any            { return l.args }
 func (l logger) Name() string                  { return l.name }
-func (l logger) SetLevel(hclog.Level)          {} // slog's handler decides
+func (l logger) SetLevel(hclog.Level)          {} // the slog handler controls the level
 func (l logger) GetLevel() hclog.Level         { return hclog.Debug }
 
 func (l logger) With(args ...any) hclog.Logger {

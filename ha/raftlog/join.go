@@ -9,33 +9,33 @@ import (
 )
 
 const (
-	// hurryFor is how long a host asks more often after it had a part: a lease does not last
-	// for longer.
-	hurryFor = 10 * time.Second
-	// greetEvery is how often one asks that does: its log may have been replaced, by
-	// Recover on a host that it had not been connected with.
-	greetEvery = 10 * time.Second
+	// fastRejoinPeriod is how long a host sends join requests at a higher rate after it dropped out of the cluster. Its
+	// lease has expired by then, so there is no more reason to hurry.
+	fastRejoinPeriod = 10 * time.Second
+	// memberCheckInterval is how often an active member queries the other hosts. This detects that Recover has replaced
+	// the Raft log on a host that was unreachable.
+	memberCheckInterval = 10 * time.Second
 )
 
-// takePart asks the other hosts to let this one take part, until it does. A host that has
-// just opened its log asks in any case: the leader then forgets what it was before.
-func (l *Log) takePart() {
+// joinLoop sends join requests to the other hosts whenever this host is not an active member. A newly opened replica
+// always sends one, so that the leader removes the host's old member IDs.
+func (l *Log) joinLoop() {
 	var introduced *replica
 	var at time.Time
-	hadPart := time.Now()
+	lastActive := time.Now()
 	for {
 		r := l.running()
-		l.tidy(r)
-		if introduced != r || !r.takesPart() || time.Since(at) > greetEvery {
-			if l.introduce(r) {
+		l.pruneMembers(r)
+		if introduced != r || !r.isActiveMember() || time.Since(at) > memberCheckInterval {
+			if l.requestJoin(r) {
 				introduced, at = r, time.Now()
 			}
 		}
-		pause := l.stream.timeouts.joinEvery()
-		if r.takesPart() {
-			hadPart = time.Now()
-		} else if time.Since(hadPart) < hurryFor {
-			pause = l.stream.timeouts.hurryEvery()
+		pause := l.stream.timeouts.joinInterval()
+		if r.isActiveMember() {
+			lastActive = time.Now()
+		} else if time.Since(lastActive) < fastRejoinPeriod {
+			pause = l.stream.timeouts.fastJoinInterval()
 		}
 		select {
 		case <-l.ctx.Done():
@@ -46,19 +46,19 @@ func (l *Log) takePart() {
 	}
 }
 
-// takesPart: a leader is known, and this replica has the part that it can have.
-func (r *replica) takesPart() bool {
+// isActiveMember reports whether a leader is known and r is a voter or, if r is in memory only, a non-voter.
+func (r *replica) isActiveMember() bool {
 	has := suffrage(r.servers(), r.self)
-	return r.leader() != "" && (has == voter || has == follows && r.self.Volatile())
+	return r.leader() != "" && (has == voter || has == nonVoter && r.self.Volatile())
 }
 
-// introduce asks every host; true: the leader has answered, or is this one.
-func (l *Log) introduce(r *replica) (known bool) {
-	q := question{Join: string(r.self), Applied: r.raft.AppliedIndex(), Site: r.site()}
+// requestJoin sends a join request to every host. It reports whether the leader has answered or is this host.
+func (l *Log) requestJoin(r *replica) (known bool) {
+	q := query{Join: string(r.self), Applied: r.raft.AppliedIndex(), Site: r.site()}
 	if term, _ := r.leads(); term != 0 {
 		q.Join, known = "", true
 	}
-	replies := l.stream.askAll(l.ctx, q, l.stream.timeouts.answer(), l.hear)
+	replies := l.stream.queryAll(l.ctx, q, l.stream.timeouts.answer(), l.noteLeader)
 	for _, a := range replies {
 		if a.Renewed {
 			l.rejoin(r, a.host)
@@ -67,16 +67,16 @@ func (l *Log) introduce(r *replica) (known bool) {
 		known = known || a.Joined != "" || a.Refused != ""
 	}
 	text := ""
-	if !r.takesPart() {
-		text = l.waitingFor(r, replies)
+	if !r.isActiveMember() {
+		text = l.joinStatus(r, replies)
 	}
 	other := otherSites(r.site(), replies)
-	l.say(func(h *Health) { h.Waiting, h.OtherSite = text, other })
+	l.setHealth(func(h *Health) { h.Waiting, h.OtherSite = text, other })
 	return known
 }
 
-// otherSites warns of hosts that have the log of another site, as when a person began one on
-// each side of a broken LAN.
+// otherSites returns a warning that names the hosts whose Raft log belongs to another site, or "" if there are none.
+// This happens if an operator bootstraps a site on each side of a network partition.
 func otherSites(site string, replies []reply) string {
 	var hosts []string
 	for _, a := range replies {
@@ -87,71 +87,79 @@ func otherSites(site string, replies []reply) string {
 	if len(hosts) == 0 {
 		return ""
 	}
-	return "the log of another site is on " + strings.Join(hosts, " and ") + ": guests may run twice. Keep one log: on each host of the other, stop the guests, move state_dir/raft away and restart the daemon"
+	return "the Raft log of another site is on " + strings.Join(hosts, " and ") + ", so guests may run twice. " +
+		"Choose the site to keep. On each host of the other site, stop the guests, " +
+		"move state_dir/raft away and restart the daemon"
 }
 
-// hear another host's word about who leads.
-func (l *Log) hear(a answer) {
+// noteLeader records the leader that another host has reported.
+func (l *Log) noteLeader(a answer) {
 	if a.Leader == "" || a.Leader == l.cfg.ID {
 		return
 	}
 	l.mu.Lock()
-	l.told, l.toldAt = a.Leader, time.Now()
+	l.reportedLeader, l.reportedAt = a.Leader, time.Now()
 	l.mu.Unlock()
 }
 
-// rejoin sets a log aside that a person has replaced on another host by Recover.
+// rejoin quarantines the local Raft log and starts a new one, after Recover has replaced the log on the given host.
 func (l *Log) rejoin(r *replica, host string) {
 	if r.self.Volatile() {
 		return
 	}
 	renew := func() {
 		if l.running().self != r.self {
-			return // an earlier request has set that log aside
+			return // an earlier call has already quarantined this log
 		}
-		if err := l.setLogAside("host " + host + " leads the site with a log that a person has put in its place"); err != nil {
-			l.cfg.Logger.Error("take part in the renewed log", "error", err)
+		if err := l.quarantine("an operator recovered the site on host " +
+			host + ", which replaced this Raft log"); err != nil {
+			l.cfg.Logger.Error("cannot rejoin the site after its recovery", "error", err)
 		}
 	}
 	select {
-	case l.between <- renew:
+	case l.whileClosed <- renew:
 	case <-l.ctx.Done():
 	}
 }
 
-// waitingFor says in words why this host does not take part, and what a person can do.
-func (l *Log) waitingFor(r *replica, replies []reply) string {
-	var silent, logs []string
+// joinStatus returns a message for the operator that explains why this host is not an active member and what to do.
+func (l *Log) joinStatus(r *replica, replies []reply) string {
+	var unreachable, logs []string
 	for _, a := range replies {
 		switch {
 		case a.Refused != "":
 			return a.Refused
 		case a.Leader == l.cfg.ID && suffrage(r.servers(), r.self) == absent:
-			return fmt.Sprintf("another machine leads the site as host %s: two must not have the same identity; was a disk or its image copied?", l.cfg.ID)
+			return fmt.Sprintf("another machine is the leader under this host's name, %s. "+
+				"Each machine needs its own identity; check whether a disk or disk image was cloned", l.cfg.ID)
 		case a.Joined != "":
-			return "host " + a.host + " lets this host take part: " + a.Joined
+			return "this host is joining the site through host " + a.host + ": " + a.Joined
 		case a.err != nil:
-			silent = append(silent, a.host)
+			unreachable = append(unreachable, a.host)
 		case a.HasLog:
 			logs = append(logs, a.host)
 		}
 	}
 	var text string
 	switch {
-	case r.self.Volatile(): // Health.Disk says why
+	case r.self.Volatile(): // Health.Disk already gives the reason
 		return ""
 	case len(r.servers()) > 0:
-		text = fmt.Sprintf("no host leads the site's log: %d of its %d voters are needed", voters(r.servers())/2+1, voters(r.servers()))
-		if len(logs) < len(replies)-len(silent) {
-			text += "; hosts that lost their log do not count: if no others come back, `bumpless init --recover` on the host with the newest log (see OPERATING.md, When a host forgot its log)"
+		text = fmt.Sprintf("the site has no leader: an election needs %d of its %d voters",
+			voters(r.servers())/2+1, voters(r.servers()))
+		if len(logs) < len(replies)-len(unreachable) {
+			text += "; hosts that lost their Raft log cannot vote. If no other voter will return, " +
+				"run `bumpless init --recover` on the host with the newest Raft log"
 		}
 	case len(logs) > 0:
-		text = "this host has no log and waits for a leader; the site's log is on " + strings.Join(logs, " and ")
+		text = "this host has no Raft log and is waiting for a leader; the site's Raft log is on " +
+			strings.Join(logs, " and ")
 	default:
-		text = "this host has no log, and no host that answers has one: if the site is new, `bumpless init` on one host"
+		text = "neither this host nor any reachable host has a Raft log; if the site is new, " +
+			"run `bumpless init` on one host"
 	}
-	if len(silent) > 0 {
-		text += "; no answer from " + strings.Join(silent, " and ")
+	if len(unreachable) > 0 {
+		text += "; no answer from " + strings.Join(unreachable, " and ")
 	}
 	return text
 }

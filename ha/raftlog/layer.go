@@ -13,13 +13,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// layer is raft's StreamLayer for one replica. After Close nothing of that replica
-// reaches another host any more, whatever its raft instance still does.
+// layer implements raft.StreamLayer for one replica. After Close, the replica cannot send anything to other hosts, even
+// if its Raft instance is still running.
 type layer struct {
 	stream   *stream
 	self     store.Member
 	accepted chan net.Conn
-	term     func() uint64 // of the replica, 0 when it may not speak; set before attach
+	term     func() uint64 // returns the replica's term, or 0 once it has failed; set before attach
 	shut     chan struct{}
 
 	mu     sync.Mutex
@@ -28,23 +28,29 @@ type layer struct {
 }
 
 func newLayer(s *stream, self store.Member) *layer {
-	return &layer{stream: s, self: self, accepted: make(chan net.Conn), shut: make(chan struct{}), conns: map[*peerConn]bool{}}
+	return &layer{
+		stream:   s,
+		self:     self,
+		accepted: make(chan net.Conn),
+		shut:     make(chan struct{}),
+		conns:    map[*peerConn]bool{},
+	}
 }
 
-// hand a connection of another host to raft.
-func (l *layer) hand(conn net.Conn) {
-	c := l.keep(conn, "", 0)
+// deliver passes an incoming connection to Raft through Accept.
+func (l *layer) deliver(conn net.Conn) {
+	c := l.track(conn, "", 0)
 	if c == nil {
 		return
 	}
 	select {
 	case l.accepted <- c:
-	case <-l.shut: // which has closed it
+	case <-l.shut: // Close has already closed c
 	}
 }
 
-// keep the connection until it is closed; nil: the layer is.
-func (l *layer) keep(conn net.Conn, peer string, lan int) *peerConn {
+// track registers conn so that Close can close it. If the layer is already closed, it closes conn and returns nil.
+func (l *layer) track(conn net.Conn, peer string, lan int) *peerConn {
 	c := &peerConn{Conn: conn, layer: l, peer: peer, lan: lan}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +62,7 @@ func (l *layer) keep(conn net.Conn, peer string, lan int) *peerConn {
 	return c
 }
 
-// Accept returns raft connections only.
+// Accept returns the next incoming connection for Raft RPCs.
 func (l *layer) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
@@ -66,7 +72,7 @@ func (l *layer) Accept() (net.Conn, error) {
 	}
 }
 
-// Addr is the member: others look its addresses up.
+// Addr returns the member ID. Peers resolve it to network addresses when they dial.
 func (l *layer) Addr() net.Addr { return memberAddr(l.self) }
 
 type memberAddr store.Member
@@ -74,7 +80,7 @@ type memberAddr store.Member
 func (memberAddr) Network() string  { return "bumpless" }
 func (a memberAddr) String() string { return string(a) }
 
-// Dial connects to the member, over whichever LAN answers.
+// Dial connects to the member over the first LAN that responds.
 func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	p, err := l.stream.peer(store.Member(address).Name())
 	if err != nil {
@@ -86,13 +92,13 @@ func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 	if err != nil {
 		return nil, err
 	}
-	if c := l.keep(conn, p.ID, lan); c != nil {
+	if c := l.track(conn, p.ID, lan); c != nil {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
 
-// Close ends every connection at once.
+// Close closes all connections immediately and rejects new ones.
 func (l *layer) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,8 +114,8 @@ func (l *layer) Close() error {
 	return nil
 }
 
-// hangUp ends every connection; raft makes new ones.
-func (l *layer) hangUp() {
+// closeConns closes all connections. Raft then opens new ones.
+func (l *layer) closeConns() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.conns {
@@ -117,8 +123,8 @@ func (l *layer) hangUp() {
 	}
 }
 
-// lanDied ends all connections to the peer over that LAN: raft keeps several, and would
-// wait for each of them in turn. The next ones try the peer's other LAN first.
+// lanDied closes all connections to the peer over the given LAN and makes new connections try the other LAN first. Raft
+// pools several connections and would otherwise wait for each of them to time out.
 func (l *layer) lanDied(peer string, lan int) {
 	l.stream.prefer(peer, lan+1)
 	l.mu.Lock()
@@ -134,21 +140,21 @@ func (l *layer) lanDied(peer string, lan int) {
 type peerConn struct {
 	net.Conn
 	layer *layer
-	peer  string // that was dialled, "" of an accepted one
+	peer  string // name of the dialled host; "" for an incoming connection
 	lan   int
 }
 
 func (c *peerConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	return n, c.judged(err)
+	return n, c.checkTimeout(err)
 }
 
 func (c *peerConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	return n, c.judged(err)
+	return n, c.checkTimeout(err)
 }
 
-func (c *peerConn) judged(err error) error {
+func (c *peerConn) checkTimeout(err error) error {
 	if c.peer != "" && errors.Is(err, os.ErrDeadlineExceeded) {
 		c.layer.lanDied(c.peer, c.lan)
 	}

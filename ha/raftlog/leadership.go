@@ -9,7 +9,7 @@ import (
 )
 
 func (r *replica) leads() (term, barrier uint64) {
-	if r.silent.Load() {
+	if r.disconnected.Load() {
 		return 0, 0
 	}
 	r.mu.Lock()
@@ -17,7 +17,8 @@ func (r *replica) leads() (term, barrier uint64) {
 	return r.ready, r.barrier
 }
 
-// watchLeadership announces leadership after a barrier, and its loss at once.
+// watchLeadership notifies subscribers of leadership changes. It announces a gain after a Raft barrier and a loss
+// immediately.
 func (r *replica) watchLeadership() {
 	changes := r.raft.LeaderCh()
 	retry := time.NewTimer(0)
@@ -33,8 +34,8 @@ func (r *replica) watchLeadership() {
 		case <-changes:
 		case <-retry.C:
 		}
-		// LeaderCh keeps only the newest value, so that a loss followed by a
-		// gain may show as one true: the term tells them apart.
+		// LeaderCh keeps only the newest value, so a loss followed by a gain can arrive as a single true. Compare the
+		// terms to detect that case.
 		leading := r.raft.State() == raft.Leader
 		if term, _ := r.leads(); term != 0 && (!leading || r.raft.CurrentTerm() != term) {
 			r.announceLoss()
@@ -55,18 +56,18 @@ func (r *replica) announceLoss() {
 	}
 }
 
-// becomeReady applies all that former leaders left, then announces. Propose is
-// closed meanwhile, so that the last raft index afterwards is the barrier's.
+// becomeReady applies all entries of earlier leaders and then announces the leadership. Propose rejects commands until
+// then, so the last Raft index at that point is the index of the barrier.
 func (r *replica) becomeReady() bool {
 	term := r.raft.CurrentTerm()
 	if err := r.raft.Barrier(4 * r.log.stream.timeouts.election()).Error(); err != nil {
 		return r.raft.State() != raft.Leader // nothing to retry when no longer leading
 	}
-	if err := r.fsm.understands(); err != nil {
-		r.log.cfg.Logger.Warn("another host must lead", "reason", err)
+	if err := r.fsm.levelError(); err != nil {
+		r.log.cfg.Logger.Warn("this release is too old to lead the site; transferring the leadership", "reason", err)
 		return r.raft.LeadershipTransfer().Error() == nil
 	}
-	if (r.fsm.current().Site.ID == "" || r.log.renews()) && !r.beginSite() {
+	if (r.fsm.current().Site.ID == "" || r.log.needsNewSiteID()) && !r.beginSite() {
 		return false
 	}
 	if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
@@ -79,18 +80,21 @@ func (r *replica) becomeReady() bool {
 	return true
 }
 
-// beginSite makes the site's id the first command of its log.
+// beginSite commits the command that assigns the site ID, and reports whether that succeeded.
 func (r *replica) beginSite() bool {
 	site := r.log.newSite()
-	b, err := replicated.Command{By: replicated.Requester{Name: r.self.Name(), Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}, BeginSite: &site}.Encode()
+	b, err := replicated.Command{
+		By:        replicated.Requester{Name: r.self.Name(), Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()},
+		BeginSite: &site,
+	}.Encode()
 	if err != nil {
-		r.log.cfg.Logger.Error("give the site an id", "error", err)
+		r.log.cfg.Logger.Error("cannot encode the command that assigns the site ID", "error", err)
 		return false
 	}
 	future := r.raft.Apply(b, r.log.stream.timeouts.apply())
 	if future.Error() != nil || !future.Response().(replicated.Result).OK() {
 		return false
 	}
-	r.log.renewed()
+	r.log.clearNeedsNewSiteID()
 	return true
 }

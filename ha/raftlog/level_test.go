@@ -23,6 +23,6 @@ func TestAboveItsFeatureLevelAHostAppliesNothing(t *testing.T) {
 		t.Errorf("Apply() = %+v at index %d; want it refused, and the state as it was", r, f.current().Index)
 	}
 	if _, err := f.Snapshot(); err == nil {
-		t.Error("Snapshot() of a state that stands still succeeded; want an error")
+		t.Error("Snapshot() of a stopped state machine succeeded; want an error")
 	}
 }

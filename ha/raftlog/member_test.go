@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// lose what a host had on its disk.
+// lose deletes the host's Raft log from its disk.
 func (s *site) lose(id string) {
 	s.t.Helper()
 	must(s.t, os.RemoveAll(s.dirOf(id)))
 }
 
-func TestAHostWithoutALogBeginsNone(t *testing.T) {
+func TestNoAutomaticBootstrap(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a", "host-b", "witness")
-	time.Sleep(3 * time.Second) // six elections
+	time.Sleep(3 * time.Second) // six election timeouts
 	for id, l := range s.logs {
 		if l.Leader() != "" || l.State().Index != 0 {
 			t.Errorf("%s knows the leader %q at index %d; want none", id, l.Leader(), l.State().Index)
@@ -29,7 +29,7 @@ func TestAHostWithoutALogBeginsNone(t *testing.T) {
 	}
 }
 
-func TestAHostThatForgotItsLogIsANewMember(t *testing.T) {
+func TestLostLogMakesNewMember(t *testing.T) {
 	s := newStartedSite(t)
 	_, r := s.propose(register("x"))
 	before := s.logs["host-b"].running().self
@@ -42,10 +42,12 @@ func TestAHostThatForgotItsLogIsANewMember(t *testing.T) {
 		t.Errorf("host-b is %s again; want another member", now)
 	}
 	s.eventually("the new member has the log", func() bool { return l.State().Index >= r.Index })
-	s.eventually("the old member is forgotten", func() bool { return suffrage(l.running().servers(), before) == absent })
+	s.eventually("the old member is forgotten", func() bool {
+		return suffrage(l.running().servers(), before) == absent
+	})
 }
 
-func TestTwoHostsThatForgotTheirLogsFormNoSecondSite(t *testing.T) {
+func TestTwoLostLogsFormNoSecondSite(t *testing.T) {
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	for _, id := range []string{"host-b", "witness"} {
@@ -62,8 +64,9 @@ func TestTwoHostsThatForgotTheirLogsFormNoSecondSite(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var refused *Refusal
-	if _, err := s.logs["host-b"].Begin(ctx, BeginOptions{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a log") {
-		t.Errorf("Begin() beside a host with a log = %v; want it refused", err)
+	if _, err := s.logs["host-b"].Begin(ctx, BeginOptions{}); !errors.As(err, &refused) ||
+		!strings.Contains(refused.Text, "host-a has a Raft log") {
+		t.Errorf("Begin() next to a host with a log = %v; want it refused", err)
 	}
 	if _, err := s.logs["host-a"].Recover(ctx, BeginOptions{}); err != nil {
 		t.Fatalf("Recover() on the host that has the log: %v", err)
@@ -73,11 +76,11 @@ func TestTwoHostsThatForgotTheirLogsFormNoSecondSite(t *testing.T) {
 		s.eventually(id+" has what was known", func() bool { _, known := l.State().Hosts["x"]; return known })
 	}
 	if site := s.logs["host-a"].State().Site; len(site.Replaced) != 1 || len(site.Unconfirmed) != 2 {
-		t.Errorf("after Recover() the site is %+v; want one replaced id, and both others unheard", site)
+		t.Errorf("after Recover() the site is %+v; want one replaced id, and both others unconfirmed", site)
 	}
 }
 
-func TestAHostWithAReplacedLogTakesPartWithANewOne(t *testing.T) {
+func TestHostRejoinsAfterRecover(t *testing.T) {
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	for _, id := range []string{"host-b", "witness"} {
@@ -87,23 +90,23 @@ func TestAHostWithAReplacedLogTakesPartWithANewOne(t *testing.T) {
 	defer cancel()
 	s.eventually("the leader has noticed", func() bool { return s.logs["host-a"].Leader() == "" })
 	if _, err := s.logs["host-a"].Recover(ctx, BeginOptions{}); err == nil {
-		t.Fatal("Recover() without word from the others succeeded; want them named")
+		t.Fatal("Recover() succeeded with unreachable hosts; want an error unless they are listed as absent")
 	}
 	_, err := s.logs["host-a"].Recover(ctx, BeginOptions{Absent: []string{"host-b", "witness"}})
 	must(t, err)
 	s.open("host-b")
 	s.allVote()
 	if got := s.logs["host-b"].Health().SetAside; got == "" {
-		t.Error("host-b does not say that its log was set aside")
+		t.Error("host-b does not report that its log was quarantined")
 	}
 	// While it catches up, a new member has the state from before the recovery, with the former site ID.
-	q := question{Join: string(s.logs["host-b"].running().self), Site: s.logs["host-a"].State().Site.Replaced[0]}
-	if s.logs["host-a"].asked("host-b", q).Renewed {
-		t.Error("asked() makes a member that has joined since the recovery set its log aside")
+	q := query{Join: string(s.logs["host-b"].running().self), Site: s.logs["host-a"].State().Site.Replaced[0]}
+	if s.logs["host-a"].handleQuery("host-b", q).Renewed {
+		t.Error("handleQuery() returned Renewed to a member that joined after the recovery")
 	}
 }
 
-func TestOnlyOneOfTwoHostsBeginsTheSite(t *testing.T) {
+func TestConcurrentBootstrapHasOneWinner(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a", "host-b", "witness")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -119,31 +122,32 @@ func TestOnlyOneOfTwoHostsBeginsTheSite(t *testing.T) {
 	s.allVote()
 }
 
-func TestNoLogIsBegunBesideRunningGuestsOrSilentHosts(t *testing.T) {
+func TestUnsafeBootstrapIsRefused(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	_, err := s.logs["host-a"].Begin(ctx, BeginOptions{})
 	if err == nil || !strings.Contains(err.Error(), "--absent witness") {
-		t.Errorf("Begin() beside a silent witness = %v; want `--absent witness` named", err)
+		t.Errorf("Begin() with an unreachable witness = %v; want `--absent witness` named", err)
 	}
 	s.logs["host-b"].cfg.Guests = func() ([]string, error) { return []string{"main1"}, nil }
 	_, err = s.logs["host-a"].Begin(ctx, BeginOptions{Absent: []string{"witness"}})
 	if err == nil || !strings.Contains(err.Error(), "main1") {
-		t.Errorf("Begin() beside a host that runs main1 = %v; want main1 named", err)
+		t.Errorf("Begin() next to a host that runs main1 = %v; want main1 named", err)
 	}
 	s.logs["host-b"].cfg.Guests = func() ([]string, error) { return nil, nil }
-	unheard, err := s.logs["host-a"].Begin(ctx, BeginOptions{Absent: []string{"witness"}, DryRun: true})
-	if err != nil || len(unheard) != 1 || s.logs["host-a"].Leader() != "" {
-		t.Errorf("Begin(dry run) = %v, %v with leader %q; want the witness unheard, and nothing done", unheard, err, s.logs["host-a"].Leader())
+	unconfirmed, err := s.logs["host-a"].Begin(ctx, BeginOptions{Absent: []string{"witness"}, DryRun: true})
+	if err != nil || len(unconfirmed) != 1 || s.logs["host-a"].Leader() != "" {
+		t.Errorf("Begin(dry run) = %v, %v with leader %q; want the witness unconfirmed, and nothing done",
+			unconfirmed, err, s.logs["host-a"].Leader())
 	}
 }
 
 func TestTheAddressesOfALANMayChangeHostByHost(t *testing.T) {
 	s := newStartedSite(t)
 	s.propose(register("x"))
-	for i, p := range s.peers { // the site file has new ones for LAN A
+	for i, p := range s.peers { // change the addresses on LAN A
 		s.peers[i].Addresses = []string{freeAddress(t), p.Addresses[1]}
 	}
 	for _, p := range s.peers {
@@ -166,8 +170,8 @@ func TestLANsMayBeSwappedHostByHost(t *testing.T) {
 	}
 }
 
-// A person who vouches for an absent host that runs makes a second site. Nobody can mend that
-// alone, but it must be said.
+// An operator who declares a running host absent creates a second site. The hosts cannot repair that automatically, but
+// they must report it.
 func TestTwoLogsOfOneSiteAreReported(t *testing.T) {
 	s := newSite(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -180,6 +184,8 @@ func TestTwoLogsOfOneSiteAreReported(t *testing.T) {
 	}
 	s.open("host-a", "host-b")
 	for id, l := range s.logs {
-		s.eventually(id+" warns of the other log", func() bool { return strings.Contains(l.Health().OtherSite, "another site") })
+		s.eventually(id+" warns of the other log", func() bool {
+			return strings.Contains(l.Health().OtherSite, "another site")
+		})
 	}
 }

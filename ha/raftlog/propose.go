@@ -11,15 +11,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrNotLeader: the command was not entered into the log, because this host
-// does not lead. See NotLeaderError for who does.
-var ErrNotLeader = errors.New("this host does not lead")
+// ErrNotLeader means that the command was not appended to the Raft log, because this host is not the leader.
+// NotLeaderError names the leader.
+var ErrNotLeader = errors.New("this host is not the leader")
 
-// ErrUnknownFate: the command may or may not be applied later on.
-var ErrUnknownFate = errors.New("the command may or may not be carried out")
+// ErrUnknownFate means that the outcome of a proposal is unknown. The command may still be applied later.
+var ErrUnknownFate = errors.New("the outcome is unknown, and the command may still be applied")
 
-// NotLeaderError is ErrNotLeader with the leader's name, "" if unknown, and the
-// number of the site's hosts.
+// NotLeaderError is an ErrNotLeader that carries the leader's name ("" if unknown) and the number of hosts in the site.
 type NotLeaderError struct {
 	Leader string
 	Hosts  int
@@ -27,12 +26,12 @@ type NotLeaderError struct {
 
 func (e *NotLeaderError) Error() string {
 	if e.Leader == "" {
-		return "this host does not lead, and " + NoLeader(e.Hosts)
+		return "this host is not the leader, and " + NoLeader(e.Hosts)
 	}
-	return "this host does not lead, " + e.Leader + " does: send it there"
+	return "this host is not the leader; send the request to " + e.Leader
 }
 
-// NoLeader says what to look at when a site of so many hosts has no leader.
+// NoLeader returns a hint for the operator when a site with the given number of hosts has no leader.
 func NoLeader(hosts int) string {
 	return fmt.Sprintf("no leader is known: are %d of the site's %d hosts up and connected?", hosts/2+1, hosts)
 }
@@ -40,13 +39,13 @@ func NoLeader(hosts int) string {
 // Is makes errors.Is(err, ErrNotLeader) true.
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
-// Propose enters a command and waits until it has been applied here. The
-// Result may be a refusal (see Result.Err). The error is ErrNotLeader when the
-// command never entered the log, ErrUnknownFate when nobody can tell.
+// Propose submits a command and waits until this host has applied it. The state machine may reject the command; see
+// Result.Err. The error is ErrNotLeader if the command was never appended to the Raft log, and ErrUnknownFate if the
+// outcome is unknown.
 func (l *Log) Propose(ctx context.Context, c replicated.Command) (replicated.Result, error) {
 	r := l.running()
 	if term, _ := r.leads(); term == 0 {
-		return replicated.Result{}, l.notLeading()
+		return replicated.Result{}, l.notLeaderError()
 	}
 	b, err := c.Encode()
 	if err != nil {
@@ -67,17 +66,18 @@ func (l *Log) Propose(ctx context.Context, c replicated.Command) (replicated.Res
 	switch {
 	case err == nil:
 		return future.Response().(replicated.Result), nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return replicated.Result{}, l.notLeading()
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return replicated.Result{}, l.notLeaderError()
 	}
 	return replicated.Result{}, fmt.Errorf("propose: %w: %w", ErrUnknownFate, err)
 }
 
-// notLeading says who leads instead.
-func (l *Log) notLeading() error { return &NotLeaderError{l.otherLeader(), len(l.peers())} }
+// notLeaderError returns a NotLeaderError that names the current leader.
+func (l *Log) notLeaderError() error { return &NotLeaderError{l.otherLeader(), len(l.peers())} }
 
-// otherLeader is the leader's name unless that is this host, which is not
-// ready yet: forwarding to itself would loop.
+// otherLeader returns the leader's name, or "" if this host is the leader but is not ready yet. Otherwise the host
+// would forward requests to itself in a loop.
 func (l *Log) otherLeader() string {
 	if id := l.Leader(); id != l.cfg.ID {
 		return id
@@ -85,7 +85,7 @@ func (l *Log) otherLeader() string {
 	return ""
 }
 
-// StepDown hands the leadership to another host, before this one goes away.
+// StepDown transfers the leadership to another host. Call it before this host shuts down.
 func (l *Log) StepDown() error {
 	if err := l.running().raft.LeadershipTransfer().Error(); err != nil {
 		return fmt.Errorf("hand over leadership: %w", err)

@@ -13,52 +13,52 @@ import (
 	"time"
 )
 
-// Hosts ask each other about their logs, whether or not they have one: one question and
-// one answer on a connection, each a line of JSON of at most maxAsk bytes. Fields that a
-// release does not know are ignored.
-const maxAsk = 64 << 10
+// maxQuerySize is the maximum size in bytes of a query or an answer. Hosts use queries to learn the state of each
+// other's Raft logs, even before they have one. A connection carries one query and one answer, each a line of JSON.
+// Unknown fields are ignored.
+const maxQuerySize = 64 << 10
 
-// question of a host.
-type question struct {
-	// Join: the asking member wants to take part; "" only asks.
+// query asks another host for the state of its Raft log, and optionally asks to join the cluster.
+type query struct {
+	// Join is the member ID with which the sender wants to join. If it is empty, the query changes nothing.
 	Join string `json:"join,omitempty"`
-	// Applied is the last raft index that it has applied.
+	// Applied is the last Raft index that the sender has applied.
 	Applied uint64 `json:"applied,omitempty"`
-	// Site is the id of the site that its log is of, "" when it has none.
+	// Site is the site ID in the sender's Raft log, or "" if there is none.
 	Site string `json:"site,omitempty"`
-	// Guests asks for them as well.
+	// Guests requests the list of guests that run on the receiver.
 	Guests bool `json:"guests,omitempty"`
 }
 
-// answer of a host about itself.
+// answer is the response to a query. It describes the responding host.
 type answer struct {
 	Member string `json:"member"`
-	// HasLog: it is or was part of a site's log; Site is that site's id.
+	// HasLog is true if the host is or was a member of a site. Site is the ID of that site.
 	HasLog bool   `json:"has_log,omitempty"`
 	Site   string `json:"site,omitempty"`
-	// LastTerm and LastIndex of its log tell which of two is newer.
+	// LastTerm and LastIndex identify the last entry. They determine which of two Raft logs is newer.
 	LastTerm  uint64 `json:"last_term,omitempty"`
 	LastIndex uint64 `json:"last_index,omitempty"`
 	Leader    string `json:"leader,omitempty"`
-	// Bootstrapping: a person has just ordered this host to begin the site's log.
+	// Bootstrapping is true while the host is running Begin or Recover.
 	Bootstrapping bool `json:"bootstrapping,omitempty"`
-	// Guests of which a process lives there.
+	// Guests lists the guests that have a process on the host.
 	Guests []string `json:"guests,omitempty"`
-	// Renewed: the asker's log was replaced by Recover, see there.
+	// Renewed is true if Recover has replaced the Raft log that the sender of the query still uses.
 	Renewed bool `json:"renewed,omitempty"`
-	// Joined says what the leader did about Join, Refused why it did nothing.
+	// Joined describes the progress of a join request. Refused is the reason why the leader rejected it.
 	Joined  string `json:"joined,omitempty"`
 	Refused string `json:"refused,omitempty"`
 }
 
-// reply is an answer and who gave it, or why there is none.
+// reply holds one host's answer to a query, or the error if it did not answer.
 type reply struct {
 	host string
 	answer
 	err error
 }
 
-// reason why there is no answer, in one line and without what the caller knows already.
+// reason returns a one-line description of r.err, without the host's name or address.
 func (r reply) reason() string {
 	var errno syscall.Errno
 	switch {
@@ -70,9 +70,9 @@ func (r reply) reason() string {
 	return strings.ReplaceAll(r.err.Error(), "\n", "; ")
 }
 
-// askAll asks every other host at the same time, for at most wait. Each answer is handed to
-// heard as it comes, on several goroutines.
-func (s *stream) askAll(ctx context.Context, q question, wait time.Duration, heard func(answer)) []reply {
+// queryAll sends q to all other hosts concurrently and waits at most wait for them. It calls onAnswer for each answer
+// as it arrives, from several goroutines.
+func (s *stream) queryAll(ctx context.Context, q query, wait time.Duration, onAnswer func(answer)) []reply {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var replies []reply
@@ -84,9 +84,9 @@ func (s *stream) askAll(ctx context.Context, q question, wait time.Duration, hea
 	var all sync.WaitGroup
 	for i := range replies {
 		all.Go(func() {
-			a, err := s.ask(ctx, replies[i].host, q)
+			a, err := s.queryHost(ctx, replies[i].host, q)
 			if replies[i].answer, replies[i].err = a, err; err == nil {
-				heard(a)
+				onAnswer(a)
 			}
 		})
 	}
@@ -94,46 +94,46 @@ func (s *stream) askAll(ctx context.Context, q question, wait time.Duration, hea
 	return replies
 }
 
-func (s *stream) ask(ctx context.Context, host string, q question) (answer, error) {
+func (s *stream) queryHost(ctx context.Context, host string, q query) (answer, error) {
 	p, err := s.peer(host)
 	if err != nil {
 		return answer{}, err
 	}
-	reach, cancel := context.WithTimeout(ctx, s.timeouts.reach())
+	reach, cancel := context.WithTimeout(ctx, s.timeouts.connect())
 	defer cancel()
-	conn, _, err := s.dial(reach, p, kindAsk, host)
+	conn, _, err := s.dial(reach, p, kindQuery, host)
 	if err != nil {
 		return answer{}, err
 	}
 	defer closeNow(conn)
 	defer context.AfterFunc(ctx, func() { closeNow(conn) })()
 	if err := json.NewEncoder(conn).Encode(q); err != nil {
-		return answer{}, fmt.Errorf("ask host %s about its log: %w", host, err)
+		return answer{}, fmt.Errorf("query the Raft status of host %s: %w", host, err)
 	}
-	a, err := decodeAsk[answer](conn)
+	a, err := decodeLimited[answer](conn)
 	if err != nil {
-		return answer{}, fmt.Errorf("ask host %s about its log: %w", host, err)
+		return answer{}, fmt.Errorf("query the Raft status of host %s: %w", host, err)
 	}
 	return a, nil
 }
 
-func (s *stream) answerAsk(conn net.Conn, peer string) {
+func (s *stream) serveQuery(conn net.Conn, peer string) {
 	if conn.SetDeadline(time.Now().Add(s.timeouts.answer())) != nil {
 		return
 	}
-	q, err := decodeAsk[question](conn)
+	q, err := decodeLimited[query](conn)
 	if err != nil {
-		s.logger.Debug("a question about the log is not understood", "peer", peer, "error", err)
+		s.logger.Debug("cannot decode a Raft status query", "peer", peer, "error", err)
 		return
 	}
-	a := s.asked(peer, q)
+	a := s.handleQuery(peer, q)
 	if err := json.NewEncoder(conn).Encode(a); err != nil {
-		s.logger.Debug("the answer about the log was not taken", "peer", peer, "error", err)
+		s.logger.Debug("cannot send the answer to a Raft status query", "peer", peer, "error", err)
 	}
 }
 
-// decodeAsk reads one value of at most maxAsk bytes.
-func decodeAsk[T any](r io.Reader) (v T, err error) {
-	err = json.NewDecoder(io.LimitReader(r, maxAsk)).Decode(&v)
+// decodeLimited reads one JSON value of at most maxQuerySize bytes.
+func decodeLimited[T any](r io.Reader) (v T, err error) {
+	err = json.NewDecoder(io.LimitReader(r, maxQuerySize)).Decode(&v)
 	return v, err
 }

@@ -18,49 +18,47 @@ import (
 type Peer struct {
 	// ID is the host's name, and the DNS name in its certificate.
 	ID string
-	// Addresses ("ip:port") of its log, one for each LAN. They are dialled nearly
-	// together, so that a dead LAN costs no election. They may change: nothing in the
-	// log depends on them.
+	// Addresses are the host's Raft addresses ("ip:port"), one for each LAN. They are dialled almost simultaneously, so
+	// a dead LAN does not cause an election. They may change, because Raft identifies members by ID.
 	Addresses []string
 }
 
-// Config of the log on one host.
+// Config configures the Raft log on one host.
 type Config struct {
 	ID string
-	// Dir holds raft.db and the snapshots; created if missing. It must be on
-	// a disk that survives a power cut: votes are kept there.
+	// Dir holds raft.db and the snapshots, and is created if it is missing. It must survive a power cut, because it
+	// stores this host's votes.
 	Dir string
 	// Listeners accept the other hosts' connections. Close closes them.
 	Listeners []net.Listener
-	// Peers are the hosts of the site file. Hosts that were added later are found in
-	// the log itself.
+	// Peers are the hosts in the local configuration. Hosts that were added later are read from the cluster state.
 	Peers []Peer
-	// TLS holds this host's certificate and, as RootCAs and ClientCAs, the
-	// site's. The remaining fields are set here.
+	// TLS must hold this host's certificate, and the site's CA in both RootCAs and ClientCAs. Open sets the other
+	// fields on a clone.
 	TLS *tls.Config
-	// Logger receives raft's own lines; nil drops them.
+	// Logger receives the log messages of this package and of Raft. If it is nil, they are discarded.
 	Logger *slog.Logger
-	// Election is how long a silent leader is borne before the others elect a
-	// new one. Shorter: quicker failover; too short: elections on a busy
-	// machine. Zero is DefaultElection. SetElection changes it.
+	// Election is how long followers wait for a message from the leader before they start an election. A shorter
+	// timeout speeds up failover, but causes needless elections on a busy machine. Zero means DefaultElection.
+	// SetElection changes it at run time.
 	Election time.Duration
-	// Guests names the guests of which a process lives on this host: nobody may begin a
-	// new log beside them. nil: none can.
+	// Guests returns the guests that have a process on this host. Other hosts refuse to bootstrap a site while there
+	// are any. Nil means that this host cannot run guests.
 	Guests func() ([]string, error)
-	// Hardware lists addresses of this machine's network ports, which no other machine has.
-	// A log that was written on another machine is taken over without its votes.
+	// Hardware lists the MAC addresses of this machine, which identify it. A Raft log that was written on another
+	// machine keeps its entries but gets a new member ID.
 	Hardware []string
 }
 
-// DefaultElection rides out scheduling gaps of a machine that boots guests.
+// DefaultElection is the default election timeout. It tolerates the scheduling delays of a host that is booting guests.
 const DefaultElection = time.Second
 
-// The log is kept short: a State is a few kilobytes, so that a snapshot is
-// cheaper than the commands that it replaces.
+// Snapshot settings. They keep the Raft log short: the cluster state is only a few kilobytes, so a snapshot is cheaper
+// than the commands that it replaces.
 const (
-	snapshotEvery    = 30 * time.Second // looked for this often
-	snapshotCommands = 512              // and taken after so many entries
-	trailingCommands = 1024             // kept for followers that lag a little
+	snapshotInterval = 30 * time.Second // how often Raft checks whether a snapshot is due
+	snapshotCommands = 512              // number of new entries that make a snapshot due
+	trailingCommands = 1024             // number of entries kept after a snapshot, for lagging followers
 	snapshotsKept    = 2
 )
 
@@ -68,41 +66,40 @@ const (
 // timeout, and an entry may hold a whole configuration: eight of 256 KiB take 170 ms at 100 Mbit/s.
 const entriesPerRequest = 8
 
-// Log is this host's part in the site's log, for as long as the daemon lives. Its disk may
-// fail and come back meanwhile.
+// Log is this host's member of the site's Raft cluster. It lives as long as the daemon, and keeps working if its disk
+// fails and later recovers.
 type Log struct {
 	cfg    Config
 	stream *stream
 	hub    *hub
 
-	ctx  context.Context // ends with Close
+	ctx  context.Context // cancelled by Close
 	end  context.CancelFunc
 	done sync.WaitGroup
-	// damaged: the file could not be written, and not for want of a disk. keep has it.
+	// damaged is true if a write failed because raft.db is corrupt. Only the superviseDisk goroutine accesses it.
 	damaged bool
-	// between runs a function while no replica is open, see Recover.
-	between chan func()
-	// changed says that another replica is in use.
+	// whileClosed receives functions that must run while no replica is open; see Recover.
+	whileClosed chan func()
+	// changed signals that the replica has been replaced.
 	changed chan struct{}
-	// admitting: one change of the members at a time.
+	// admitting serializes membership changes.
 	admitting sync.Mutex
 
-	mu      sync.Mutex
-	replica *replica
-	health  Health
-	told    string // the leader's name, by another host, at toldAt
-	toldAt  time.Time
-	begin   beginning
-	// gaveAway is when a slow disk made this host give the leadership away.
-	gaveAway time.Time
+	mu             sync.Mutex
+	replica        *replica
+	health         Health
+	reportedLeader string // the leader according to another host, received at reportedAt
+	reportedAt     time.Time
+	begin          bootstrapState
+	// lastTransfer is when a disk problem last made this host transfer the leadership.
+	lastTransfer time.Time
 	// electionSet is when SetElection last changed the election timeout.
 	electionSet time.Time
 }
 
-// Open starts this host's part in the log. A host without a log waits until a leader takes
-// it in, or a person begins the site's log (Begin). A damaged log is set aside. While the disk
-// does not serve, the host follows the log in memory and does not vote. An error means
-// that cfg cannot work.
+// Open starts this host's Raft member. A host without a log waits until a leader admits it or Begin is called. A
+// damaged log is quarantined. While the disk is not writable, the host keeps the log in memory and does not vote. Open
+// returns an error only if cfg is unusable.
 func Open(cfg Config) (*Log, error) {
 	if err := cfg.check(); err != nil {
 		return nil, fmt.Errorf("open replicated log of host %q: %w", cfg.ID, err)
@@ -117,8 +114,15 @@ func Open(cfg Config) (*Log, error) {
 		cfg.Guests = func() ([]string, error) { return nil, nil }
 	}
 	ctx, end := context.WithCancel(context.Background())
-	l := &Log{cfg: cfg, ctx: ctx, end: end, between: make(chan func()), changed: make(chan struct{}, 1), hub: newHub()}
-	l.stream = newStream(cfg, l.peers, l.asked)
+	l := &Log{
+		cfg:         cfg,
+		ctx:         ctx,
+		end:         end,
+		whileClosed: make(chan func()),
+		changed:     make(chan struct{}, 1),
+		hub:         newHub(),
+	}
+	l.stream = newStream(cfg, l.peers, l.handleQuery)
 	r, err := l.openAny()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open replicated log in %s: %w", cfg.Dir, err), l.stream.Close())
@@ -127,8 +131,8 @@ func Open(cfg Config) (*Log, error) {
 	for _, ln := range cfg.Listeners {
 		go l.stream.serve(ln)
 	}
-	l.done.Go(l.keep)
-	l.done.Go(l.takePart)
+	l.done.Go(l.superviseDisk)
+	l.done.Go(l.joinLoop)
 	return l, nil
 }
 
@@ -145,16 +149,17 @@ func (c Config) check() error {
 	}
 	switch {
 	case !seen[c.ID]:
-		return errors.New("this host is not among the peers: correct the site file")
+		return errors.New("this host is not listed among the site's hosts; correct the configuration")
 	case len(c.Listeners) == 0:
-		return errors.New("no listener for the other hosts")
+		return errors.New("no listener is configured for Raft connections")
 	case c.TLS == nil || len(c.TLS.Certificates) == 0 || c.TLS.RootCAs == nil || c.TLS.ClientCAs == nil:
-		return errors.New("TLS needs this host's certificate and the site's authority for both directions")
+		return errors.New("the TLS configuration needs this host's certificate, " +
+			"and the site's CA in RootCAs and ClientCAs")
 	}
 	return nil
 }
 
-// peers are the hosts of the site file, and those that only the log knows.
+// peers returns the hosts of Config.Peers merged with the hosts in the cluster state.
 func (l *Log) peers() []Peer {
 	list := slices.Clone(l.cfg.Peers)
 	for name, h := range l.State().Hosts {
@@ -166,7 +171,7 @@ func (l *Log) peers() []Peer {
 			list = append(list, Peer{ID: name, Addresses: h.LogAddresses})
 			continue
 		}
-		for _, a := range h.LogAddresses { // newer than this host's site file, perhaps
+		for _, a := range h.LogAddresses { // these may be newer than Config.Peers
 			if !slices.Contains(list[i].Addresses, a) {
 				list[i].Addresses = append(slices.Clone(list[i].Addresses), a)
 			}
@@ -175,7 +180,7 @@ func (l *Log) peers() []Peer {
 	return list
 }
 
-// use the replica from now on: it gets the other hosts' connections.
+// use makes r the current replica and routes incoming connections to it.
 func (l *Log) use(r *replica) {
 	l.mu.Lock()
 	l.replica = r
@@ -193,25 +198,25 @@ func (l *Log) running() *replica {
 	return l.replica
 }
 
-// State returns the newest applied state. It is a value that nobody changes.
+// State returns the newest applied cluster state. Callers must not modify it.
 func (l *Log) State() replicated.State { return l.hub.newest() }
 
-// Leader returns the name of the leader as this host believes it, "" if unknown. A host that
-// the leader does not reach, or has not taken in yet, knows it from the others.
+// Leader returns the name of the presumed leader, or "" if none is known. If the leader cannot reach this host or has
+// not admitted it yet, the name comes from the answers of other hosts.
 func (l *Log) Leader() string {
 	if leader := l.running().leader(); leader != "" {
 		return leader
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.toldAt) > l.stream.timeouts.told() {
+	if time.Since(l.reportedAt) > l.stream.timeouts.reportedLeader() {
 		return ""
 	}
-	return l.told
+	return l.reportedLeader
 }
 
-// Term in which this host leads and has applied everything of earlier leaders; 0
-// when it does not.
+// Term returns the current Raft term if this host is the leader and has applied all entries of earlier leaders.
+// Otherwise it returns 0.
 func (l *Log) Term() uint64 {
 	term, _ := l.running().leads()
 	return term

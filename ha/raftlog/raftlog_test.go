@@ -24,7 +24,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// site is three replicas on loopback, with a certificate authority of their own.
+// site is a test cluster of three hosts on the loopback interface, with its own CA.
 type site struct {
 	t     *testing.T
 	ca    *x509.Certificate
@@ -41,8 +41,10 @@ func newSite(t *testing.T) *site {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "site"}, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "site"}, IsCA: true,
+		BasicConstraintsValid: true,
+		NotBefore:             time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		KeyUsage: x509.KeyUsageCertSign}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	must(t, err)
 	ca, err := x509.ParseCertificate(der)
@@ -60,7 +62,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// listeners of a host, at its addresses.
+// listeners opens a listener on each address of the host.
 func (s *site) listeners(id string) (list []net.Listener) {
 	for _, p := range s.peers {
 		for _, address := range p.Addresses {
@@ -96,18 +98,29 @@ func freeAddress(t *testing.T) string {
 func (s *site) tls(name string) *tls.Config {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(s.t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name},
+	template := &x509.Certificate{SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name},
+		DNSNames:  []string{name},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}}
 	der, err := x509.CreateCertificate(rand.Reader, template, s.ca, &key.PublicKey, s.key)
 	must(s.t, err)
-	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, RootCAs: s.pool, ClientCAs: s.pool}
+	return &tls.Config{
+		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}},
+		RootCAs:      s.pool,
+		ClientCAs:    s.pool,
+	}
 }
 
 func (s *site) config(id string) Config {
 	for _, p := range s.peers {
 		if p.ID == id {
-			return Config{ID: id, Dir: s.dirOf(id), Peers: slices.Clone(s.peers), TLS: s.tls(id), Election: 500 * time.Millisecond}
+			return Config{
+				ID:       id,
+				Dir:      s.dirOf(id),
+				Peers:    slices.Clone(s.peers),
+				TLS:      s.tls(id),
+				Election: 500 * time.Millisecond,
+			}
 		}
 	}
 	s.t.Fatalf("no host %s", id)
@@ -116,14 +129,15 @@ func (s *site) config(id string) Config {
 
 func (s *site) dirOf(id string) string { return filepath.Join(s.dir, id) }
 
-// open the logs, and do nothing else.
+// open starts the given hosts without bootstrapping the cluster.
 func (s *site) open(ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
 		cfg := s.config(id)
 		cfg.Listeners = s.listeners(id)
 		if testing.Verbose() {
-			cfg.Logger = slog.New(slog.NewTextHandler(s.t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo})).With("host", id)
+			cfg.Logger = slog.New(slog.NewTextHandler(s.t.Output(),
+				&slog.HandlerOptions{Level: slog.LevelInfo})).With("host", id)
 		}
 		l, err := Open(cfg)
 		must(s.t, err)
@@ -131,7 +145,7 @@ func (s *site) open(ids ...string) {
 	}
 }
 
-// begin the site's log on host-a, and wait until all that are open vote.
+// begin bootstraps the cluster on host-a and waits until all open hosts are voters.
 func (s *site) begin() {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -156,11 +170,11 @@ func (s *site) begin() {
 func (s *site) allVote() {
 	s.t.Helper()
 	for id, l := range s.logs {
-		s.eventually(id+" votes", func() bool { return l.running().takesPart() && l.running().votes() })
+		s.eventually(id+" votes", func() bool { return l.running().isActiveMember() && l.running().votes() })
 	}
 }
 
-// newStartedSite has three hosts that vote.
+// newStartedSite returns a bootstrapped cluster with three voters.
 func newStartedSite(t *testing.T) *site {
 	t.Helper()
 	s := newSite(t)
@@ -175,7 +189,7 @@ func (s *site) stop(id string) {
 	delete(s.logs, id)
 }
 
-// propose tries every host until one leads.
+// propose submits c to each host in turn until the leader accepts it. It returns the leader's name and the result.
 func (s *site) propose(c replicated.Command) (string, replicated.Result) {
 	s.t.Helper()
 	var last error
@@ -212,7 +226,10 @@ func must(t *testing.T, err error) {
 }
 
 func register(name string) replicated.Command {
-	return replicated.Command{By: replicated.Requester{Name: "test", Role: replicated.RoleHost}, AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: name, Role: replicated.Server}}}
+	return replicated.Command{
+		By:      replicated.Requester{Name: "test", Role: replicated.RoleHost},
+		AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: name, Role: replicated.Server}},
+	}
 }
 
 func TestACommandReachesEveryHost(t *testing.T) {
@@ -248,7 +265,8 @@ func TestAFollowerNamesTheLeader(t *testing.T) {
 }
 
 func TestWithoutALeaderTheQuorumOfTheSiteIsNamed(t *testing.T) {
-	for hosts, want := range map[int]string{1: "are 1 of the site's 1 hosts up", 3: "are 2 of the site's 3 hosts up", 5: "are 3 of the site's 5 hosts up"} {
+	for hosts, want := range map[int]string{1: "are 1 of the site's 1 hosts up", 3: "are 2 of the site's 3 hosts up",
+		5: "are 3 of the site's 5 hosts up"} {
 		if got := (&NotLeaderError{Hosts: hosts}).Error(); !strings.Contains(got, want) {
 			t.Errorf("NotLeaderError of %d hosts = %q; want %q", hosts, got, want)
 		}
@@ -261,7 +279,7 @@ func TestWithoutALeaderTheQuorumOfTheSiteIsNamed(t *testing.T) {
 	}
 }
 
-func TestTheLogGoesOnWithoutTheLeaderAndAcrossRestarts(t *testing.T) {
+func TestClusterSurvivesLeaderRestart(t *testing.T) {
 	s := newStartedSite(t)
 	leader, _ := s.propose(register("x"))
 	s.stop(leader)
@@ -305,7 +323,7 @@ func TestConfirmFailsOnceAPeerHasVotedForAnother(t *testing.T) {
 	}
 }
 
-func TestASubscriberSeesStatesBeforeTheLeadershipThatRestsOnThem(t *testing.T) {
+func TestStatesArriveBeforeLeadership(t *testing.T) {
 	s := newStartedSite(t)
 	first, r := s.propose(register("x"))
 	watch := map[string]<-chan Update{}
@@ -336,17 +354,17 @@ func TestASubscriberSeesStatesBeforeTheLeadershipThatRestsOnThem(t *testing.T) {
 	case err := <-found:
 		must(t, err)
 	case <-time.After(patience):
-		t.Fatalf("nobody led within %v", patience)
+		t.Fatalf("no host became the leader within %v", patience)
 	}
 }
 
-func TestAStrangerIsNotAnswered(t *testing.T) {
+func TestUntrustedClientIsRejected(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a")
 	address := s.peers[0].Addresses[0]
 	other := newSite(t)
 	for name, config := range map[string]*tls.Config{
-		"another authority":     other.tls("host-b"),
+		"another CA":            other.tls("host-b"),
 		"no host of the site":   s.tls("laptop"),
 		"no certificate at all": {RootCAs: s.pool},
 	} {
@@ -356,7 +374,7 @@ func TestAStrangerIsNotAnswered(t *testing.T) {
 			continue // refused in the handshake
 		}
 		must(t, conn.SetDeadline(time.Now().Add(patience)))
-		_, werr := conn.Write(greeting{kindAsk, "host-a"}.encode())
+		_, werr := conn.Write(greeting{kindQuery, "host-a"}.encode())
 		if n, err := conn.Read(make([]byte, 1)); err == nil {
 			t.Errorf("%s: answered with %d bytes (write: %v); want a closed connection", name, n, werr)
 		}
@@ -364,25 +382,25 @@ func TestAStrangerIsNotAnswered(t *testing.T) {
 	}
 }
 
-func TestAHostWithTheWrongNameIsNotCalled(t *testing.T) {
+func TestDialVerifiesHostName(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	lying := Peer{ID: "witness", Addresses: s.peers[1].Addresses} // host-b's door
-	if conn, _, err := s.logs["host-a"].stream.dial(ctx, lying, kindAsk, "witness"); err == nil {
+	lying := Peer{ID: "witness", Addresses: s.peers[1].Addresses} // these are the addresses of host-b
+	if conn, _, err := s.logs["host-a"].stream.dial(ctx, lying, kindQuery, "witness"); err == nil {
 		conn.Close()
 		t.Error("dial(witness) at host-b's address succeeded; want a certificate error")
 	}
 }
 
-func TestADeadLANCostsNoConnection(t *testing.T) {
+func TestDialSkipsDeadLAN(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	halfDead := Peer{ID: "host-b", Addresses: []string{"127.0.0.1:1", s.peers[1].Addresses[1]}}
-	conn, lan, err := s.logs["host-a"].stream.dial(ctx, halfDead, kindAsk, "host-b")
+	conn, lan, err := s.logs["host-a"].stream.dial(ctx, halfDead, kindQuery, "host-b")
 	must(t, err)
 	conn.Close()
 	if lan != 1 {

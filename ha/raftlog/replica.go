@@ -14,44 +14,42 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replica is one run of raft on one store. When its disk fails it ends, and Log opens
-// another one.
+// replica is one Raft instance running on one store. If its disk fails, it stops and Log opens a new replica.
 type replica struct {
 	log  *Log
 	self store.Member
-	// opened is the id of the site whose log was found, "" for none.
-	opened string
+	// storedSite is the site ID that was found on disk when the replica was storedSite, or "".
+	storedSite string
 	// election is the election timeout that raft was started with.
 	election time.Duration
 	store    *store.Store
 	layer    *layer
 	raft     *raft.Raft
 	fsm      *fsm
-	hosts    *transport // to them
+	hosts    *transport // the transport to the other hosts
 
 	stop chan struct{}
 	done sync.WaitGroup
-	// failed is closed when a write has failed; cause is set before.
-	failed chan struct{}
-	cause  error
-	silent atomic.Bool // failed: it may not speak for this host any more
+	// failed is closed when a disk write has failed. cause is set before that.
+	failed       chan struct{}
+	cause        error
+	disconnected atomic.Bool // a write has failed, so the replica must not act for this host
 
 	mu sync.Mutex
-	// ready is the term in which this replica leads AND has applied everything
-	// of earlier leaders; 0 when it does not.
+	// ready is the term in which this replica is the leader and has applied all entries of earlier leaders, or 0.
 	ready uint64
-	// barrier is the raft index up to which ready has been applied.
+	// barrier is the Raft index up to which entries had been applied when ready was set.
 	barrier uint64
 }
 
-// openReplica on the disk in dir. store.ErrDamaged means that the log must be set aside; any
-// other error that the disk does not serve just now.
+// openReplica starts a replica on the store in dir. If it returns store.ErrDamaged, the caller must quarantine the log.
+// Any other error means that the disk is currently unusable.
 func (l *Log) openReplica(dir string) (*replica, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	if store.Orphaned(dir) {
-		return nil, fmt.Errorf("%w: there are snapshots and no raft.db", store.ErrDamaged)
+		return nil, fmt.Errorf("%w: snapshots exist, but raft.db is missing", store.ErrDamaged)
 	}
 	s, self, err := store.Open(dir, l.cfg.ID, l.cfg.Hardware)
 	if err != nil {
@@ -72,21 +70,32 @@ func (l *Log) openReplica(dir string) (*replica, error) {
 	return r, nil
 }
 
-// openInMemory starts a replica that follows the log and never votes.
+// openInMemory starts a non-voting replica that keeps the Raft log in memory only.
 func (l *Log) openInMemory() (*replica, error) {
 	self := store.NewMember(l.cfg.ID, false)
 	return l.startReplica(self, "", store.InMemory(self), raft.NewInmemSnapshotStore())
 }
 
-func (l *Log) startReplica(self store.Member, site string, s *store.Store, snapshots raft.SnapshotStore) (*replica, error) {
-	r := &replica{log: l, self: self, opened: site, store: s, fsm: newFSM(l.hub), stop: make(chan struct{}), failed: make(chan struct{})}
+func (l *Log) startReplica(
+	self store.Member, site string, s *store.Store, snapshots raft.SnapshotStore,
+) (*replica, error) {
+	r := &replica{
+		log:        l,
+		self:       self,
+		storedSite: site,
+		store:      s,
+		fsm:        newFSM(l.hub),
+		stop:       make(chan struct{}),
+		failed:     make(chan struct{}),
+	}
 	r.election = l.stream.timeouts.election()
 	r.layer = newLayer(l.stream, self)
 	s.OnFailure = r.fail
 	s.OnSlow = func(took time.Duration) { l.diskSlow(r, took) }
 	logger := newLogger(l.cfg.Logger)
 	transport := newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: r.layer, MaxPool: 3, Timeout: r.election, Logger: logger, MsgpackUseNewTimeFormat: true}), r.election, r.stop)
+		Stream: r.layer, MaxPool: 3, Timeout: r.election, Logger: logger, MsgpackUseNewTimeFormat: true}), r.election,
+		r.stop)
 	rc := raftConfig(self, r.election)
 	rc.Logger = logger
 	var err error
@@ -106,78 +115,77 @@ func raftConfig(self store.Member, election time.Duration) *raft.Config {
 	rc.HeartbeatTimeout, rc.ElectionTimeout = election, election
 	rc.LeaderLeaseTimeout = election / 2
 	rc.CommitTimeout = min(rc.CommitTimeout, election/10)
-	rc.SnapshotInterval, rc.SnapshotThreshold, rc.TrailingLogs = snapshotEvery, snapshotCommands, trailingCommands
+	rc.SnapshotInterval, rc.SnapshotThreshold, rc.TrailingLogs = snapshotInterval, snapshotCommands, trailingCommands
 	rc.MaxAppendEntries = entriesPerRequest
 	rc.ShutdownOnRemove = false
 	return rc
 }
 
-// fail is called by the store on one of raft's own goroutines, before the failed write
-// returns: from here on nothing of this replica reaches another host.
+// fail disconnects the replica from all other hosts. The store calls it on a Raft goroutine before the failed write
+// returns.
 func (r *replica) fail(cause error) {
-	r.silent.Store(true)
+	r.disconnected.Store(true)
 	_ = r.layer.Close() // never fails
 	r.cause = cause
 	close(r.failed)
 }
 
-// term for other hosts: 0 when this replica may not speak.
+// term returns the Raft term to report to other hosts, or 0 if the replica has failed.
 func (r *replica) term() uint64 {
-	if r.silent.Load() {
+	if r.disconnected.Load() {
 		return 0
 	}
 	return r.raft.CurrentTerm()
 }
 
-// site whose log this is. Entries are applied only when a leader says how far, so that the
-// state may not know it yet.
-func (r *replica) site() string { return cmp.Or(r.fsm.current().Site.ID, r.opened) }
+// site returns the site ID. It falls back to the ID found on disk, because after a restart no entries are applied until
+// a leader sends the commit index.
+func (r *replica) site() string { return cmp.Or(r.fsm.current().Site.ID, r.storedSite) }
 
-// leader as raft knows it, "" for none.
+// leader returns the host name of the leader that Raft knows, or "".
 func (r *replica) leader() string {
 	_, id := r.raft.LeaderWithID()
 	return store.Member(id).Name()
 }
 
-// servers of the newest configuration, whether or not it is committed.
+// servers returns the members of the newest Raft configuration, which may be uncommitted.
 func (r *replica) servers() []raft.Server { return servers(r.raft) }
 
 func servers(r *raft.Raft) []raft.Server {
 	future := r.GetConfiguration()
-	if future.Error() != nil { // never: it is read from memory
+	if future.Error() != nil { // cannot happen, because the configuration is read from memory
 		return nil
 	}
 	return future.Configuration().Servers
 }
 
-// votes tells whether this replica is a voter.
+// votes reports whether this replica is a voter.
 func (r *replica) votes() bool { return suffrage(r.servers(), r.self) == voter }
 
-type taking int
+type membership int
 
 const (
-	absent taking = iota
-	follows
+	absent membership = iota
+	nonVoter
 	voter
 )
 
-func suffrage(servers []raft.Server, m store.Member) taking {
+func suffrage(servers []raft.Server, m store.Member) membership {
 	for _, s := range servers {
 		if store.Member(s.ID) == m {
 			if s.Suffrage == raft.Voter {
 				return voter
 			}
-			return follows
+			return nonVoter
 		}
 	}
 	return absent
 }
 
-// closeWait bounds how long a replica's end is waited for: a dead disk may hold a write
-// for ever.
-const closeWait = 5 * time.Second
+// closeTimeout limits how long close waits for Raft to shut down. A write to a dead disk may block forever.
+const closeTimeout = 5 * time.Second
 
-// close ends the replica. Its file stays locked as long as a write of it hangs.
+// close shuts the replica down. If a write is blocked, raft.db stays locked until the write returns.
 func (r *replica) close() error {
 	r.log.stream.detach(r.layer)
 	close(r.stop)
@@ -190,7 +198,7 @@ func (r *replica) close() error {
 	select {
 	case err := <-ended:
 		return err
-	case <-time.After(closeWait):
-		return errors.New("the disk holds the log's last write")
+	case <-time.After(closeTimeout):
+		return errors.New("timed out waiting for the last write of the Raft log to reach the disk")
 	}
 }

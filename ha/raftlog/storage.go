@@ -8,38 +8,39 @@ import (
 	"bumpless/ha/raftlog/store"
 )
 
-// Health of this host's part in the log, in words for people; each is "" when all is well.
+// Health describes the problems of this host's Raft member. Each field is a message for the operator, or "" if there is
+// no such problem.
 type Health struct {
-	// Waiting says what keeps this host out of the site's log, and what helps.
+	// Waiting explains why this host is not an active member of the cluster, and what to do.
 	Waiting string
-	// Disk says what is wrong with the disk under the log.
+	// Disk describes a problem of the disk that stores the Raft log.
 	Disk string
-	// SetAside says where a damaged log was put when this daemon found it.
+	// SetAside names the folder in which this daemon has quarantined an unusable Raft log.
 	SetAside string
-	// OtherSite names hosts that have another site's log.
+	// OtherSite names the hosts whose Raft log belongs to another site.
 	OtherSite string
-	// Release says that this release is too old for the site's log.
+	// Release is set if this release is too old for the site's feature level.
 	Release string
 }
 
-// Health returns what is wrong with this host's part in the log.
+// Health returns the current problems of this host's Raft member.
 func (l *Log) Health() Health {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.health
-	if err := l.replica.fsm.understands(); err != nil {
+	if err := l.replica.fsm.levelError(); err != nil {
 		h.Release = err.Error()
 	}
 	return h
 }
 
-func (l *Log) say(change func(*Health)) {
+func (l *Log) setHealth(change func(*Health)) {
 	l.mu.Lock()
 	change(&l.health)
 	l.mu.Unlock()
 }
 
-// openAny opens the log on disk, or follows it in memory while the disk does not serve.
+// openAny opens a replica on disk. If the disk fails or hangs, it opens one in memory instead.
 func (l *Log) openAny() (*replica, error) {
 	type result struct {
 		r   *replica
@@ -55,10 +56,10 @@ func (l *Log) openAny() (*replica, error) {
 		if o.err == nil {
 			return o.r, nil
 		}
-		l.diskTrouble(o.err)
+		l.reportDiskFailure(o.err)
 	case <-time.After(store.HungWrite):
-		l.diskTrouble(fmt.Errorf("it has not answered for %v", store.HungWrite))
-		go func() { // it is opened again when a probe comes to its end
+		l.reportDiskFailure(fmt.Errorf("no response for %v", store.HungWrite))
+		go func() { // discard a late result; the next successful probe reopens the log
 			if o := <-opened; o.err == nil {
 				_ = o.r.close()
 			}
@@ -67,39 +68,41 @@ func (l *Log) openAny() (*replica, error) {
 	return l.openInMemory()
 }
 
-// openOnDisk opens the log there; a new one where there is none, or where it is damaged.
+// openOnDisk opens a replica on disk. It creates a new Raft log if there is none, or after it has quarantined a damaged
+// one.
 func (l *Log) openOnDisk(damaged bool) (r *replica, err error) {
-	err = fmt.Errorf("%w: it could not be written", store.ErrDamaged)
+	err = fmt.Errorf("%w: a write to raft.db failed", store.ErrDamaged)
 	if !damaged {
 		r, err = l.openReplica(l.cfg.Dir)
 	}
 	if errors.Is(err, store.ErrDamaged) {
-		if err = l.setLogAside(err.Error()); err == nil {
+		if err = l.quarantine(err.Error()); err == nil {
 			r, err = l.openReplica(l.cfg.Dir)
 		}
 	}
 	return r, err
 }
 
-func (l *Log) setLogAside(why string) error {
-	folder, err := store.SetAside(l.cfg.Dir, why, store.WholeLog...)
+func (l *Log) quarantine(reason string) error {
+	folder, err := store.SetAside(l.cfg.Dir, reason, store.LogFiles...)
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("this host's log was not usable and is kept in %s (%s); the host takes part with a new one", folder, why)
-	l.say(func(h *Health) { h.SetAside = text })
-	l.cfg.Logger.Warn("the log was set aside", "folder", folder, "reason", why)
+	text := fmt.Sprintf("this host's Raft log was unusable and has been moved to %s (%s); "+
+		"the host rejoins the site with a new log", folder, reason)
+	l.setHealth(func(h *Health) { h.SetAside = text })
+	l.cfg.Logger.Warn("quarantined an unusable Raft log", "folder", folder, "reason", reason)
 	return nil
 }
 
-// probeEvery is how often the disk is tried, see probe.
-const probeEvery = 5 * time.Second
+// probeInterval is how often store.Probe tests the disk.
+const probeInterval = 5 * time.Second
 
-// keep replaces a replica whose disk has failed, and goes back to the disk when it serves.
-func (l *Log) keep() {
+// superviseDisk switches to an in-memory replica when the disk fails, and back to the disk when it works again.
+func (l *Log) superviseDisk() {
 	probed := make(chan error, 1)
 	probing := false
-	tick := time.NewTicker(probeEvery)
+	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
 		r := l.running()
@@ -107,39 +110,39 @@ func (l *Log) keep() {
 		case <-l.ctx.Done():
 			return
 		case <-r.failed:
-			l.replace(r, r.cause)
-		case f := <-l.between:
+			l.fallBackToMemory(r, r.cause)
+		case f := <-l.whileClosed:
 			l.restart(r, f)
 		case <-tick.C:
 			if l.needsRestart(r) {
 				l.restart(r, func() {})
 			}
-			if !probing { // a dead disk may hold the last one for ever
+			if !probing { // the previous probe may be blocked on a dead disk
 				probing = true
 				go func() { probed <- store.Probe(l.cfg.Dir) }()
 			}
 		case err := <-probed:
 			probing = false
-			l.judgeDisk(r, err)
+			l.handleProbe(r, err)
 		}
 	}
 }
 
-// replace the replica by one in memory at once: this host needs a lease, and so the leader's
-// name. The disk is tried again by the next probe.
-func (l *Log) replace(r *replica, cause error) {
-	l.diskTrouble(cause)
+// fallBackToMemory immediately replaces the failed replica r with an in-memory one, because this host must know the
+// leader to renew its lease. The next probe tests the disk again.
+func (l *Log) fallBackToMemory(r *replica, cause error) {
+	l.reportDiskFailure(cause)
 	next, err := l.openInMemory()
-	if err != nil { // raft did not take its configuration, which it has taken before
-		l.cfg.Logger.Error("follow the log in memory", "error", err)
+	if err != nil { // unexpected, because Raft has accepted the same settings before
+		l.cfg.Logger.Error("cannot start an in-memory Raft replica", "error", err)
 		l.reopen()
 		return
 	}
 	l.use(next)
 	l.damaged = errors.Is(cause, store.ErrDamaged)
-	go func() { // a dead disk may hold it for long
+	go func() { // closing may block on a dead disk
 		if err := r.close(); err != nil {
-			l.cfg.Logger.Warn("close the log", "error", err)
+			l.cfg.Logger.Warn("cannot close the Raft log", "error", err)
 		}
 	}()
 }
@@ -147,13 +150,13 @@ func (l *Log) replace(r *replica, cause error) {
 // restart closes r, calls between, and opens the next replica.
 func (l *Log) restart(r *replica, between func()) {
 	if err := r.close(); err != nil {
-		l.cfg.Logger.Warn("close the log", "error", err)
+		l.cfg.Logger.Warn("cannot close the Raft log", "error", err)
 	}
 	between()
 	l.reopen()
 }
 
-// reopen never leaves this host without a replica: one in memory needs nothing.
+// reopen opens a new replica, in memory if necessary. It retries until it succeeds or the Log is closed.
 func (l *Log) reopen() {
 	for {
 		r, err := l.openAny()
@@ -161,11 +164,11 @@ func (l *Log) reopen() {
 			l.use(r)
 			return
 		}
-		l.cfg.Logger.Error("open the log again", "error", err)
+		l.cfg.Logger.Error("cannot reopen the Raft log", "error", err)
 		select {
 		case <-l.ctx.Done():
 			return
-		case <-time.After(probeEvery):
+		case <-time.After(probeInterval):
 		}
 	}
 }

@@ -14,11 +14,11 @@ import (
 	"time"
 )
 
-// maxHandshakes bounds what strangers can hold open before they have shown a certificate.
+// maxHandshakes limits the number of incoming connections that are not yet authenticated.
 const maxHandshakes = 32
 
-// stream connects the site's hosts over mutual TLS 1.3. It outlives the replicas of this
-// host's log: a connection for raft goes to the layer of the one that runs.
+// stream connects the site's hosts over mutual TLS 1.3. It outlives individual replicas and routes each incoming Raft
+// connection to the current one.
 type stream struct {
 	name      string
 	timeouts  timeouts
@@ -29,31 +29,33 @@ type stream struct {
 	stop      chan struct{}
 	closing   sync.Once
 	slots     chan struct{}
-	// asked answers questions of other hosts, see query.go.
-	asked func(peer string, q question) answer
+	// handleQuery answers the queries of other hosts; see query.go.
+	handleQuery func(peer string, q query) answer
 
 	mu    sync.Mutex
 	layer *layer // nil while no replica runs
 	open  map[net.Conn]bool
-	lan   map[string]int // by peer: the LAN that worked last
+	lan   map[string]int // index of the LAN that last worked, by peer name
 }
 
-func newStream(cfg Config, peers func() []Peer, asked func(string, question) answer) *stream {
+func newStream(cfg Config, peers func() []Peer, asked func(string, query) answer) *stream {
 	t := cfg.TLS.Clone()
 	t.MinVersion = tls.VersionTLS13
 	t.ClientAuth = tls.RequireAndVerifyClientCert
-	return &stream{name: cfg.ID, timeouts: newTimeouts(cfg.Election), peers: peers, config: t, logger: cfg.Logger, listeners: cfg.Listeners, asked: asked,
-		stop: make(chan struct{}), slots: make(chan struct{}, maxHandshakes), open: map[net.Conn]bool{}, lan: map[string]int{}}
+	return &stream{name: cfg.ID, timeouts: newTimeouts(cfg.Election), peers: peers, config: t, logger: cfg.Logger,
+		listeners: cfg.Listeners, handleQuery: asked,
+		stop: make(chan struct{}), slots: make(chan struct{}, maxHandshakes), open: map[net.Conn]bool{},
+		lan: map[string]int{}}
 }
 
-// attach gives raft's connections to a replica's layer; nil: to none.
+// attach routes incoming Raft connections to l. If l is nil, they are refused.
 func (s *stream) attach(l *layer) {
 	s.mu.Lock()
 	s.layer = l
 	s.mu.Unlock()
 }
 
-// detach the layer, unless another one has taken its place.
+// detach stops routing connections to l. It does nothing if another layer has been attached since.
 func (s *stream) detach(l *layer) {
 	s.mu.Lock()
 	if s.layer == l {
@@ -75,21 +77,21 @@ func (s *stream) serve(ln net.Listener) {
 			select {
 			case <-s.stop:
 				return
-			case <-time.After(50 * time.Millisecond): // out of descriptors, for instance
+			case <-time.After(50 * time.Millisecond): // for example, out of file descriptors
 				continue
 			}
 		}
 		select {
 		case s.slots <- struct{}{}:
-			go s.welcome(conn)
+			go s.handleConn(conn)
 		default:
-			conn.Close() // too many strangers at the door
+			conn.Close() // too many unauthenticated connections
 		}
 	}
 }
 
-// hungUp: the other side has closed the connection.
-func hungUp(err error) bool {
+// closedByPeer reports whether err means that the other side has closed the connection.
+func closedByPeer(err error) bool {
 	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, closed) {
 			return true
@@ -98,32 +100,33 @@ func hungUp(err error) bool {
 	return false
 }
 
-// welcome checks who calls and passes the connection to whom it is for.
-func (s *stream) welcome(raw net.Conn) {
+// handleConn authenticates an incoming connection and dispatches it by the kind of its greeting.
+func (s *stream) handleConn(raw net.Conn) {
 	conn := tls.Server(raw, s.config)
 	kind, peer, to, err := s.identify(conn)
 	<-s.slots
 	if err != nil {
 		level := slog.LevelWarn
-		if hungUp(err) || isRefused(err) {
-			level = slog.LevelDebug // a peer whose connection over the other LAN was quicker, or who is told
+		if closedByPeer(err) || isRefused(err) {
+			level = slog.LevelDebug // harmless: the peer used the other LAN, or has received the reason for the refusal
 		}
-		s.logger.Log(context.Background(), level, "raft connection refused", "from", raw.RemoteAddr().String(), "error", err.Error())
+		s.logger.Log(context.Background(), level, "raft connection refused", "from", raw.RemoteAddr().String(), "error",
+			err.Error())
 		conn.Close()
 		return
 	}
 	switch kind {
 	case kindRaft:
-		to.hand(conn)
+		to.deliver(conn)
 	case kindConfirm:
-		s.during(conn, func() { answerConfirms(conn, to) })
-	case kindAsk:
-		s.during(conn, func() { s.answerAsk(conn, peer) })
+		s.withConn(conn, func() { serveConfirms(conn, to) })
+	case kindQuery:
+		s.withConn(conn, func() { s.serveQuery(conn, peer) })
 	}
 }
 
-// during f the connection is ended by Close.
-func (s *stream) during(conn net.Conn, f func()) {
+// withConn runs f and then closes conn. If the stream is closed while f runs, conn is closed at once.
+func (s *stream) withConn(conn net.Conn, f func()) {
 	s.mu.Lock()
 	s.open[conn] = true
 	s.mu.Unlock()
@@ -134,7 +137,8 @@ func (s *stream) during(conn net.Conn, f func()) {
 	conn.Close()
 }
 
-// identify returns what the caller wants, who it is, and the replica that it means.
+// identify performs the server side of the handshake. It returns the connection's kind, the peer's name and the layer
+// of the current replica.
 func (s *stream) identify(conn *tls.Conn) (kind byte, peer string, to *layer, err error) {
 	if err := conn.SetDeadline(time.Now().Add(s.timeouts.handshake())); err != nil {
 		return 0, "", nil, err
@@ -146,51 +150,53 @@ func (s *stream) identify(conn *tls.Conn) (kind byte, peer string, to *layer, er
 	peers := s.peers()
 	i := slices.IndexFunc(peers, func(p Peer) bool { return leaf.VerifyHostname(p.ID) == nil })
 	if i < 0 {
-		return 0, "", nil, fmt.Errorf("certificate %q (%v) names no host of this site", leaf.Subject.CommonName, leaf.DNSNames)
+		return 0, "", nil, fmt.Errorf("certificate %q (%v) names no host of this site",
+			leaf.Subject.CommonName, leaf.DNSNames)
 	}
 	g, err := readGreeting(conn)
 	if err != nil {
 		return 0, "", nil, err
 	}
 	to = s.attached()
-	if why := s.mistaken(g, to); why != "" {
-		return 0, "", nil, errors.Join(&refusedError{why}, write(conn, greeting{refused, why}.encode()))
+	if reason := s.refusalReason(g, to); reason != "" {
+		return 0, "", nil, errors.Join(&refusedError{reason}, write(conn, greeting{refused, reason}.encode()))
 	}
-	return g.kind, peers[i].ID, to, errors.Join(write(conn, greeting{kind: agreed}.encode()), conn.SetDeadline(time.Time{}))
+	return g.kind, peers[i].ID, to, errors.Join(write(conn, greeting{kind: agreed}.encode()),
+		conn.SetDeadline(time.Time{}))
 }
 
-// mistaken says why the greeting is not for this host, "" when it is.
-func (s *stream) mistaken(g greeting, to *layer) string {
+// refusalReason returns why this host cannot accept the greeting, or "" if it can.
+func (s *stream) refusalReason(g greeting, to *layer) string {
 	switch g.kind {
-	case kindAsk:
+	case kindQuery:
 		if g.text != s.name {
 			return fmt.Sprintf("this is host %s, not %s", s.name, g.text)
 		}
 	case kindRaft, kindConfirm:
 		if to == nil {
-			return "the log of host " + s.name + " is not open"
+			return "the Raft log of host " + s.name + " is not open"
 		}
 		if g.text != string(to.self) {
-			return fmt.Sprintf("host %s has another log now: it is the member %s, not %s", s.name, to.self, g.text)
+			return fmt.Sprintf("host %s has a new Raft log; its member ID is %s, not %s", s.name, to.self, g.text)
 		}
 	default:
-		return fmt.Sprintf("connections of the kind %q are not known", g.kind)
+		return fmt.Sprintf("unknown connection kind %q", g.kind)
 	}
 	return ""
 }
 
-// peer by its name.
+// peer returns the host with the given name.
 func (s *stream) peer(name string) (Peer, error) {
 	for _, p := range s.peers() {
 		if p.ID == name {
 			return p, nil
 		}
 	}
-	return Peer{}, fmt.Errorf("no address is known of host %s: neither the site file nor the log names it", name)
+	return Peer{}, fmt.Errorf("host %s has no address in the configuration or the cluster state", name)
 }
 
-// dial races the peer's addresses, staggered, and keeps the first that completes an
-// exchange of greetings with the peer's own certificate. lan is the address's position.
+// dial connects to all of the peer's addresses with staggered starts. It returns the first connection that presents the
+// peer's certificate and completes the greeting. lan is the index of its address in p.Addresses.
 func (s *stream) dial(ctx context.Context, p Peer, kind byte, whom string) (conn net.Conn, lan int, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -199,7 +205,7 @@ func (s *stream) dial(ctx context.Context, p Peer, kind byte, whom string) (conn
 		lan  int
 		err  error
 	}
-	results := make(chan result, len(p.Addresses)) // room for all: nobody may block
+	results := make(chan result, len(p.Addresses)) // buffered so that no dialling goroutine blocks
 	for i, lan := range s.lansOf(p) {
 		go func() {
 			conn, err := s.dialOne(ctx, p.ID, p.Addresses[lan], kind, whom, time.Duration(i)*s.timeouts.nextLAN())
@@ -211,7 +217,7 @@ func (s *stream) dial(ctx context.Context, p Peer, kind byte, whom string) (conn
 		r := <-results
 		if r.err == nil {
 			s.prefer(p.ID, r.lan)
-			go func() { // close the losers that connected after all
+			go func() { // close slower connections that also succeed
 				for range len(p.Addresses) - n - 1 {
 					if late := <-results; late.err == nil {
 						late.conn.Close()
@@ -221,14 +227,14 @@ func (s *stream) dial(ctx context.Context, p Peer, kind byte, whom string) (conn
 			return r.conn, r.lan, nil
 		}
 		if isRefused(r.err) {
-			return nil, 0, r.err // by the host itself: another LAN leads to the same one
+			return nil, 0, r.err // the host itself refused, so the other LAN would give the same result
 		}
 		errs = append(errs, r.err)
 	}
 	return nil, 0, fmt.Errorf("connect to host %s: %w", p.ID, errors.Join(errs...))
 }
 
-// lansOf lists the positions of the peer's addresses, the one that worked last first.
+// lansOf returns the indexes of the peer's addresses, starting with the address that last worked.
 func (s *stream) lansOf(p Peer) []int {
 	s.mu.Lock()
 	first := s.lan[p.ID]
@@ -246,14 +252,16 @@ func (s *stream) prefer(peer string, lan int) {
 	s.mu.Unlock()
 }
 
-func (s *stream) dialOne(ctx context.Context, peer, address string, kind byte, whom string, wait time.Duration) (net.Conn, error) {
+func (s *stream) dialOne(
+	ctx context.Context, peer, address string, kind byte, whom string, wait time.Duration,
+) (net.Conn, error) {
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-time.After(wait):
 	}
 	config := s.config.Clone()
-	config.ServerName = peer // the right host, not just any of the site
+	config.ServerName = peer // require this peer's certificate, not just any certificate of the site
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
@@ -270,8 +278,8 @@ func (s *stream) dialOne(ctx context.Context, peer, address string, kind byte, w
 	return conn, nil
 }
 
-// closeNow ends a connection without waiting for anybody. Closing TLS in order sends an
-// alert first, which blocks on a link that takes nothing.
+// closeNow closes conn without blocking. A graceful TLS close would first send an alert, which blocks on a stalled
+// link.
 func closeNow(conn net.Conn) {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
@@ -279,16 +287,16 @@ func closeNow(conn net.Conn) {
 	conn.Close()
 }
 
-// Reconnect ends all connections with other hosts. Raft dials again at once, and each new
-// connection is held to what the TLS configuration refuses by then.
+// Reconnect closes all connections to other hosts. Raft redials immediately, so every peer is verified against the
+// current TLS configuration, including its revocations.
 func (l *Log) Reconnect() {
 	if to := l.stream.attached(); to != nil {
-		to.hangUp()
+		to.closeConns()
 	}
-	l.stream.hangUp()
+	l.stream.closeConns()
 }
 
-func (s *stream) hangUp() {
+func (s *stream) closeConns() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.open {
@@ -296,7 +304,7 @@ func (s *stream) hangUp() {
 	}
 }
 
-// Close stops listening and ends connections that are not raft's.
+// Close closes the listeners and all query connections. Raft connections are closed by their layer.
 func (s *stream) Close() error {
 	var errs []error
 	s.closing.Do(func() {
@@ -304,7 +312,7 @@ func (s *stream) Close() error {
 		for _, ln := range s.listeners {
 			errs = append(errs, ln.Close())
 		}
-		s.hangUp()
+		s.closeConns()
 	})
 	return errors.Join(errs...)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// narrow forwards connections to the address, and lets only so many bytes of each pass in
-// either direction, as a LAN does that drops large frames. It returns its own address.
+// narrow starts a proxy to the given address and returns the proxy's address. The proxy forwards at most limit bytes
+// per connection and direction, which simulates a LAN that drops large frames.
 func narrow(t *testing.T, to string, limit int64) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -39,7 +39,7 @@ func TestALANThatDropsLargeFramesIsNotUsed(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	peer := Peer{ID: "host-b", Addresses: []string{narrow(t, s.peers[1].Addresses[0], 6000), s.peers[1].Addresses[1]}}
-	conn, lan, err := s.logs["host-a"].stream.dial(ctx, peer, kindAsk, "host-b")
+	conn, lan, err := s.logs["host-a"].stream.dial(ctx, peer, kindQuery, "host-b")
 	must(t, err)
 	conn.Close()
 	if lan != 1 {
@@ -47,9 +47,8 @@ func TestALANThatDropsLargeFramesIsNotUsed(t *testing.T) {
 	}
 }
 
-// TestAConnectionOverADeadLANTakesItsSistersAlong: raft keeps several to each peer, and waits
-// for its time limit on each.
-func TestAConnectionOverADeadLANTakesItsSistersAlong(t *testing.T) {
+// Raft pools several connections to each peer, and would wait for each of them to time out.
+func TestTimeoutClosesAllConnsOnLAN(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	a, b := s.logs["host-a"].running().layer, s.logs["host-b"].running().self
@@ -62,10 +61,10 @@ func TestAConnectionOverADeadLANTakesItsSistersAlong(t *testing.T) {
 	}
 	must(t, conns[0].SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 	if _, err := conns[0].Read(make([]byte, 1)); err == nil {
-		t.Fatal("host-b says something that it was not asked")
+		t.Fatal("Read() returned data although no request was sent; want a timeout")
 	}
 	if err := conns[1].SetReadDeadline(time.Now()); err == nil {
-		t.Error("the other connection over that LAN is open still")
+		t.Error("the second connection over the dead LAN is still open")
 	}
 	if got := s.logs["host-a"].stream.lansOf(s.peers[1]); got[0] != 1 {
 		t.Errorf("LAN %d is tried first now; want the other one, 1", got[0])

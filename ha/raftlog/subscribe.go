@@ -6,23 +6,22 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Update is one thing that a subscriber is told, in order. Exactly one field
-// is set.
+// Update is one notification to a subscriber. Exactly one field is set.
 type Update struct {
 	State *replicated.State
-	// Leader tells a change of this host's leadership.
+	// Leader is set when this host gains or loses the leadership.
 	Leader *Leadership
 }
 
-// Leadership of this host. Leads comes after a barrier: all states made by
-// former leaders have been delivered before.
+// Leadership describes whether this host is the leader. A subscriber receives all states of earlier leaders before it
+// receives a Leadership with Leads set.
 type Leadership struct {
 	Leads bool
-	Term  uint64 // of the log, 0 when Leads is false
+	Term  uint64 // the Raft term, or 0 if Leads is false
 }
 
-// hub fans updates out. States that a slow subscriber has not taken yet are
-// replaced by newer ones; a loss of leadership is never swallowed by a gain.
+// hub distributes updates to subscribers. If a subscriber is slow, newer states replace the undelivered ones. A loss of
+// leadership is always delivered, even if a gain follows it.
 type hub struct {
 	mu     sync.Mutex
 	closed bool
@@ -31,8 +30,8 @@ type hub struct {
 	subs   map[*mailbox]bool
 }
 
-// mailbox is bounded by its merging rules: at most a loss, a gain and a state
-// between each.
+// mailbox queues the updates for one subscriber. Merging bounds the queue to one loss of leadership, one gain, and one
+// state before and after each.
 type mailbox struct {
 	pending []Update
 	wake    chan struct{}
@@ -42,8 +41,8 @@ type mailbox struct {
 
 func newHub() *hub { return &hub{subs: map[*mailbox]bool{}, last: replicated.NewState()} }
 
-// Subscribe delivers the present state, the present leadership, and from then
-// on every change. The channel is closed by cancel and by Log.Close.
+// Subscribe returns a channel that delivers the current state, the current leadership, and then every change. Both
+// cancel and Log.Close close the channel.
 func (l *Log) Subscribe() (updates <-chan Update, cancel func()) { return l.hub.subscribe() }
 
 func (h *hub) subscribe() (<-chan Update, func()) {
@@ -110,7 +109,7 @@ func (h *hub) state(s replicated.State) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !s.Supersedes(h.last) {
-		return // a replica that was opened again catches up
+		return // a reopened replica is replaying older entries
 	}
 	h.last = s
 	for m := range h.subs {
@@ -136,8 +135,8 @@ func (h *hub) leader(leads Leadership) {
 	}
 }
 
-// forgetLeadership drops gains and losses not yet taken: a loss follows, which
-// says it all.
+// forgetLeadership drops the undelivered leadership changes. The caller is about to queue a loss, which supersedes
+// them.
 func (m *mailbox) forgetLeadership() {
 	var kept []Update
 	for _, u := range m.pending {

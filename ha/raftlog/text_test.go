@@ -16,13 +16,14 @@ import (
 
 func TestRaftsLazyFormatsAreLoggedAsText(t *testing.T) {
 	var b bytes.Buffer
-	newLogger(slog.New(slog.NewTextHandler(&b, nil))).Info("initial configuration", "index", 0, "servers", hclog.Fmt("%+v", []int{1, 2}))
+	newLogger(slog.New(slog.NewTextHandler(&b, nil))).Info("initial configuration", "index", 0, "servers",
+		hclog.Fmt("%+v", []int{1, 2}))
 	if want := `servers="[1 2]"`; !strings.Contains(b.String(), want) {
 		t.Errorf("logged %q, want %s", b.String(), want)
 	}
 }
 
-func TestARefusalSaysInOneLineWhyAHostDoesNotAnswer(t *testing.T) {
+func TestReplyReasonIsOneLine(t *testing.T) {
 	dial := func(e error) error { return &net.OpError{Op: "dial", Net: "tcp", Err: e} }
 	for want, err := range map[string]error{
 		"connection refused": errors.Join(dial(syscall.ECONNREFUSED), dial(syscall.EHOSTUNREACH)),

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// timeouts are how long others are waited for. Each wait is right for servers that answer in
-// milliseconds, and longer where the site's hosts are slow: Config.Election says how long a
-// living leader may be silent. A wait that is too short costs a slow host twice, since the
-// handshake is made again: three hosts with a hundredth of a CPU each never began a site.
+// timeouts derives the network timeouts from the election timeout. Each has a minimum that suits servers that answer
+// within milliseconds, and grows with Config.Election for slow hosts. A timeout that is too short adds load, because
+// the TLS handshake is repeated: with fixed timeouts, three hosts with 1% of a CPU each never managed to bootstrap a
+// site.
 type timeouts struct{ electionNs *atomic.Int64 }
 
 func newTimeouts(election time.Duration) timeouts {
@@ -24,33 +24,33 @@ func (t timeouts) atLeast(usual time.Duration, elections float64) time.Duration 
 	return max(usual, time.Duration(elections*float64(t.election())))
 }
 
-// nextLAN is how long the next LAN's address waits for the one before: a live LAN answers
-// in a millisecond, or in a hundred on a host whose CPUs are taken; a dead one never.
+// nextLAN returns the delay before dial tries the next LAN. A working LAN responds in 1 ms, or in 100 ms on a host with
+// busy CPUs.
 func (t timeouts) nextLAN() time.Duration { return t.atLeast(200*time.Millisecond, 0.25) }
 
-// reach is how long a host may take to be connected: one that is switched off must not
-// delay the others' answers for longer.
-func (t timeouts) reach() time.Duration { return t.atLeast(1500*time.Millisecond, 1.5) }
+// connect returns the timeout for connecting to a host. It bounds how long a powered-off host delays a query to all
+// hosts.
+func (t timeouts) connect() time.Duration { return t.atLeast(1500*time.Millisecond, 1.5) }
 
-// handshake until a caller has said who it is and what it wants.
+// handshake returns the time in which a client must complete the TLS handshake and send its greeting.
 func (t timeouts) handshake() time.Duration { return t.atLeast(3*time.Second, 3) }
 
-// answer to a question about the log, which may need a change of the members.
+// answer returns the timeout for a query, which may include a membership change.
 func (t timeouts) answer() time.Duration { return t.atLeast(5*time.Second, 3) }
 
-// lookAround for the other hosts' answers, before a site's log is begun.
-func (t timeouts) lookAround() time.Duration { return t.atLeast(3*time.Second, 3) }
+// survey returns how long Begin and Recover wait for the answers of the other hosts.
+func (t timeouts) survey() time.Duration { return t.atLeast(3*time.Second, 3) }
 
-// join is how long a first start waits for the others, which takes two of their questions.
+// join returns how long Begin waits for the other hosts to become voters. Each of them needs two join requests.
 func (t timeouts) join() time.Duration { return t.atLeast(10*time.Second, 3) }
 
-// told is how long another host's word counts about who leads: until the next one.
-func (t timeouts) told() time.Duration { return t.atLeast(3*time.Second, 3) }
+// reportedLeader returns how long a leader name from another host stays valid. It lasts until the next query.
+func (t timeouts) reportedLeader() time.Duration { return t.atLeast(3*time.Second, 3) }
 
-// joinEvery is how often a host asks to take part while it does not, hurryEvery when it had a
-// part a moment ago.
-func (t timeouts) joinEvery() time.Duration  { return t.atLeast(time.Second, 1) }
-func (t timeouts) hurryEvery() time.Duration { return t.atLeast(200*time.Millisecond, 0.25) }
+// joinInterval returns the time between the join requests of a host that is not an active member. fastJoinInterval
+// applies instead during fastRejoinPeriod.
+func (t timeouts) joinInterval() time.Duration     { return t.atLeast(time.Second, 1) }
+func (t timeouts) fastJoinInterval() time.Duration { return t.atLeast(200*time.Millisecond, 0.25) }
 
-// apply is how long a command may wait to be entered into the log.
+// apply returns how long a proposal may wait for Raft to accept it.
 func (t timeouts) apply() time.Duration { return t.atLeast(2*time.Second, 1) }

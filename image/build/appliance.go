@@ -14,61 +14,65 @@ import (
 	"bumpless/image/disk"
 )
 
-// ApplianceOptions say what an appliance's image is made of.
+// ApplianceOptions are the inputs of an appliance image.
 type ApplianceOptions struct {
-	// CacheDir keeps what was fetched, OutDir gets the image.
+	// CacheDir caches the downloaded packages. OutDir receives the image.
 	CacheDir, OutDir string
-	// Init is the static program that the kernel starts, Program the one that
-	// runs the appliance once the root file system is there.
+	// Init is the path of the static program for the initramfs. Program is the path of the bumpless program for the
+	// root file system.
 	Init, Program string
-	// Version of the release: letters, digits, `.`, `-` and `+`.
+	// Version is the release's version. It may contain letters, digits, `.`, `-` and `+`.
 	Version string
-	// Signer signs what the firmware starts, UpdateKey the bundle.
+	// Signer signs the boot loader and the kernel image for Secure Boot. UpdateKey signs the update bundle.
 	Signer    *Signer
 	UpdateKey ed25519.PrivateKey
-	// Trusted keys are those whose bundles the release takes, see TrustedKeys.
+	// Trusted are the keys whose update bundles the release accepts; see TrustedKeys.
 	Trusted []ed25519.PublicKey
-	// Enrollment are the keys for Secure Boot, see Signer.Enrollment.
+	// Enrollment holds the signed Secure Boot variables; see Signer.Enrollment.
 	Enrollment map[string][]byte
-	// Security level of the release, see bundle.Manifest.
+	// Security is the release's security level; see bundle.Manifest.
 	Security int
-	// Progress is told each step that takes time.
+	// Progress is called with a description of each slow step.
 	Progress func(string)
 }
 
-// Appliance is what Image made.
+// Appliance lists the files that Image has built, and the Debian packages in them.
 type Appliance struct {
-	Image    string // a whole disk
+	Image    string // the complete disk image
 	Kernel   string // the signed unified kernel image
-	Bundle   string // both, to update a host with
-	SBOM     string // what is in it (CycloneDX)
+	Bundle   string // the update bundle, with kernel and root file system
+	SBOM     string // the software bill of materials (CycloneDX)
 	Packages []Package
 }
 
 var validVersion = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+-]{0,63}$`)
 
-// rootPackages are what the root file system is taken from. apt adds what they
-// depend on.
-var rootPackages = []string{"qemu-system-x86", "qemu-utils", "ovmf", "iproute2", "linuxptp", "e2fsprogs", "dosfstools", "kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox"}
+// rootPackages are the Debian packages that supply the root file system. apt adds their dependencies.
+var rootPackages = []string{"qemu-system-x86", "qemu-utils", "ovmf", "iproute2", "linuxptp", "e2fsprogs", "dosfstools",
+	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox"}
 
-// kernelPackage of the appliance, and those of its dependencies that are unpacked.
+// applianceKernel is the appliance's kernel meta package. kernelParts matches those of its dependencies that are
+// unpacked.
 const applianceKernel = "linux-image-rt-amd64"
 
 var kernelParts = regexp.MustCompile(`^linux-(binary|modules|base)-[0-9]`)
 
-// rootFiles are what the root file system takes from the packages; libraries
-// come along. The firmware files are those of QEMU's x86 machines.
+// rootFiles are the files to copy from the packages into the root file system. Their shared libraries are added
+// automatically. The firmware files are for QEMU's x86 machines.
 var rootFiles = []string{
 	"usr/bin/qemu-system-x86_64", "usr/bin/qemu-img", "usr/bin/kmod", "usr/bin/ip", "usr/bin/busybox",
-	"usr/sbin/ptp4l", "usr/sbin/phc2sys", "usr/sbin/pmc", "usr/sbin/mke2fs", "usr/sbin/e2fsck", "usr/sbin/resize2fs", "usr/sbin/fsck.fat", "usr/sbin/cryptsetup",
+	"usr/sbin/ptp4l", "usr/sbin/phc2sys", "usr/sbin/pmc", "usr/sbin/mke2fs", "usr/sbin/e2fsck", "usr/sbin/resize2fs",
+	"usr/sbin/fsck.fat", "usr/sbin/cryptsetup",
 	"usr/share/seabios/bios-256k.bin", "usr/share/seabios/vgabios-stdvga.bin",
-	"usr/share/qemu/kvmvapic.bin", "usr/share/qemu/linuxboot*.bin", "usr/share/qemu/multiboot*.bin", "usr/share/qemu/pvh.bin",
-	"usr/share/OVMF/OVMF_CODE_4M.fd", "usr/share/OVMF/OVMF_VARS_4M.fd", "usr/share/OVMF/OVMF_CODE_4M.secboot.fd", "usr/share/OVMF/OVMF_VARS_4M.ms.fd",
-	"usr/lib/x86_64-linux-gnu/libgcc_s.so.1", // glibc loads it by name when a thread ends
+	"usr/share/qemu/kvmvapic.bin", "usr/share/qemu/linuxboot*.bin", "usr/share/qemu/multiboot*.bin",
+	"usr/share/qemu/pvh.bin",
+	"usr/share/OVMF/OVMF_CODE_4M.fd", "usr/share/OVMF/OVMF_VARS_4M.fd", "usr/share/OVMF/OVMF_CODE_4M.secboot.fd",
+	"usr/share/OVMF/OVMF_VARS_4M.ms.fd",
+	"usr/lib/x86_64-linux-gnu/libgcc_s.so.1", // glibc loads it with dlopen when a thread exits
 }
 
-// Image makes an appliance's disk image. It needs neither root nor mounts, and
-// gives the same bytes for the same packages, programs, version and keys.
+// Image builds an appliance's disk image. It needs neither root privileges nor mounts. The same packages, programs,
+// version and keys produce the same bytes.
 func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	fail := func(err error) (Appliance, error) { return Appliance{}, fmt.Errorf("build image: %w", err) }
 	if !validVersion.MatchString(o.Version) {
@@ -111,8 +115,10 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	}
 	o.Progress("make the disk image")
 	a = Appliance{Image: filepath.Join(o.OutDir, "bumpless.img"), Kernel: filepath.Join(o.OutDir, "bumpless.efi"),
-		Bundle: filepath.Join(o.OutDir, "bumpless-"+o.Version+".bundle"), SBOM: filepath.Join(o.OutDir, "bumpless.cdx.json"), Packages: parts.packages}
-	if err := errors.Join(os.WriteFile(a.Kernel, uki, 0o644), writeBundle(o, a.Bundle, uki, rootFile), writeSBOM(a.SBOM, o.Version, o.Program, parts.packages)); err != nil {
+		Bundle: filepath.Join(o.OutDir, "bumpless-"+o.Version+".bundle"),
+		SBOM:   filepath.Join(o.OutDir, "bumpless.cdx.json"), Packages: parts.packages}
+	if err := errors.Join(os.WriteFile(a.Kernel, uki, 0o644), writeBundle(o, a.Bundle, uki, rootFile),
+		writeSBOM(a.SBOM, o.Version, o.Program, parts.packages)); err != nil {
 		return fail(err)
 	}
 	esp := filepath.Join(work, "esp.img")
@@ -124,7 +130,8 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	if err := makeESP(ctx, work, esp, files); err != nil {
 		return fail(err)
 	}
-	if err := assemble(filepath.Join(work, "disk.img"), map[string]string{disk.ESP: esp, disk.RootA: rootFile}); err != nil {
+	if err := assemble(filepath.Join(work, "disk.img"),
+		map[string]string{disk.ESP: esp, disk.RootA: rootFile}); err != nil {
 		return fail(err)
 	}
 	return a, os.Rename(filepath.Join(work, "disk.img"), a.Image)
@@ -143,20 +150,21 @@ func writeBundle(o ApplianceOptions, path string, kernel []byte, rootFile string
 	return errors.Join(bundle.Write(f, m, kernel, root, o.UpdateKey), f.Close())
 }
 
-// loaderConf starts the newest entry without a menu, where the firmware's
-// variables say nothing else, and lets nobody edit the command line.
+// loaderConf configures systemd-boot to boot the newest entry without a menu, unless an EFI variable selects another
+// entry. It also disables editing of the kernel command line.
 const loaderConf = "timeout 0\neditor no\nauto-entries no\nauto-firmware no\n"
 
-// parts are Debian's packages, unpacked.
+// parts holds the unpacked Debian packages for an image.
 type parts struct {
 	root           string
-	packages       []Package // of which a file is in the image, once the root is made
+	packages       []Package // makeRoot reduces this to the packages that contribute a file
 	kernel         kernel
 	kernelPackages []Package
 }
 
 func fetchParts(ctx context.Context, o ApplianceOptions) (p parts, err error) {
-	d, err := openDebian(ctx, filepath.Join(o.CacheDir, "debian"), []string{release, kernelRelease, securityRelease}, o.Progress)
+	d, err := openDebian(ctx, filepath.Join(o.CacheDir, "debian"), []string{release, kernelRelease, securityRelease},
+		o.Progress)
 	if err != nil {
 		return p, err
 	}
@@ -185,25 +193,28 @@ func makeRoot(ctx context.Context, o ApplianceOptions, p *parts, work, path stri
 	if err := errors.Join(skeleton(dir, o), addModules(ctx, dir, p.kernel)); err != nil {
 		return disk.Root{}, err
 	}
-	if err := run(ctx, work, "mksquashfs", dir, path, "-comp", "zstd", "-Xcompression-level", "9", "-b", "128K", "-all-root", "-noappend",
+	if err := run(ctx, work, "mksquashfs", dir, path, "-comp", "zstd", "-Xcompression-level", "9", "-b", "128K",
+		"-all-root", "-noappend",
 		"-no-xattrs", "-no-progress", "-quiet", "-mkfs-time", "0", "-all-time", "0"); err != nil {
 		return disk.Root{}, err
 	}
 	return appendHashTree(ctx, path)
 }
 
-// skeleton makes the folders and files that no package brings.
+// skeleton creates the folders, links and files of the root file system that come from no package.
 func skeleton(dir string, o ApplianceOptions) error {
 	program, err := readBounded(o.Program, maxProgram)
 	if err != nil {
 		return err
 	}
-	for _, d := range []string{"dev", "proc", "sys", "run", "tmp", "data", "esp", "guests", "etc", "usr/bin", "usr/sbin", "usr/share/bumpless/secure-boot"} {
+	for _, d := range []string{"dev", "proc", "sys", "run", "tmp", "data", "esp", "guests", "etc", "usr/bin",
+		"usr/sbin", "usr/share/bumpless/secure-boot"} {
 		if err := os.MkdirAll(filepath.Join(dir, d), 0o755); err != nil {
 			return err
 		}
 	}
-	for _, l := range [][2]string{{"bin", "usr/bin"}, {"sbin", "usr/sbin"}, {"lib", "usr/lib"}, {"lib64", "usr/lib64"}, {"var", "data/var"},
+	for _, l := range [][2]string{{"bin", "usr/bin"}, {"sbin", "usr/sbin"}, {"lib", "usr/lib"}, {"lib64", "usr/lib64"},
+		{"var", "data/var"},
 		{"etc/bumpless", "/data/etc"}, {"usr/sbin/modprobe", "../bin/kmod"}, {"etc/resolv.conf", "/run/resolv.conf"}} {
 		if err := os.Symlink(l[1], filepath.Join(dir, l[0])); err != nil {
 			return err
@@ -214,7 +225,7 @@ func skeleton(dir string, o ApplianceOptions) error {
 		"etc/group":                         "root:x:0:\n",
 		"etc/hosts":                         "127.0.0.1 localhost\n::1 localhost\n",
 		"etc/os-release":                    osRelease(o.Version),
-		"usr/share/bumpless/update-keys":    keyLines(o.Trusted),
+		"usr/share/bumpless/update-keys":    encodeKeys(o.Trusted),
 		"usr/share/bumpless/security-level": fmt.Sprintln(o.Security),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
@@ -229,17 +240,18 @@ func skeleton(dir string, o ApplianceOptions) error {
 	return os.WriteFile(filepath.Join(dir, "usr/bin/bumpless"), program, 0o755)
 }
 
-// maxProgram bounds the program in the root file system, in bytes.
+// maxProgram is the maximum size of the bumpless program in bytes.
 const maxProgram = 256 << 20
 
-// osRelease is what systemd-boot sorts versions by (os-release(5)).
+// osRelease returns the os-release(5) file for a version. systemd-boot sorts its entries by this file.
 func osRelease(version string) string {
-	return fmt.Sprintf("NAME=Bumpless\nID=bumpless\nIMAGE_ID=bumpless\nPRETTY_NAME=\"Bumpless %s\"\nVERSION_ID=%s\nIMAGE_VERSION=%s\n", version, version, version)
+	return fmt.Sprintf("NAME=Bumpless\nID=bumpless\nIMAGE_ID=bumpless\nPRETTY_NAME=\"Bumpless "+
+		"%s\"\nVERSION_ID=%s\nIMAGE_VERSION=%s\n", version, version, version)
 }
 
-// addModules puts drivers and modprobe's indices into the root file system.
+// addModules copies the kernel modules into the root file system and generates the indexes for modprobe.
 func addModules(ctx context.Context, dir string, k kernel) error {
-	modules, err := moduleClosure(k.modulesDir, append(append([]string(nil), startDrivers...), rootDrivers...))
+	modules, err := moduleClosure(k.modulesDir, append(append([]string(nil), bootDrivers...), rootDrivers...))
 	if err != nil {
 		return err
 	}
@@ -265,19 +277,18 @@ func addModules(ctx context.Context, dir string, k kernel) error {
 	return run(ctx, dir, "/usr/sbin/depmod", "-b", dir, version)
 }
 
-// kernelOptions: an RT kernel keeps the firmware's variables closed unless it is
-// told otherwise, and image/slot lives there. A panic waits for the watchdog, so
-// that the next start knows what ended this one; where there is none the kernel
-// restarts by itself.
+// kernelOptions is the fixed part of the kernel command line. A real-time kernel needs efi=runtime to access the EFI
+// variables, which hold the state of image/slot. With panic=130, the watchdog fires first after a panic, so the next
+// boot knows the cause. Without a watchdog, the kernel reboots by itself.
 const kernelOptions = "console=tty0 console=ttyS0,115200 quiet loglevel=2 efi=runtime panic=130"
 
-// makeKernel makes the signed image that the firmware starts.
+// makeKernel builds and signs the unified kernel image.
 func makeKernel(o ApplianceOptions, p parts, root disk.Root) ([]byte, error) {
 	init, err := readBounded(o.Init, maxModule)
 	if err != nil {
 		return nil, err
 	}
-	initrd, err := Initramfs(p.kernel.modulesDir, startDrivers, File{Path: "init", Mode: 0o755, Data: init})
+	initrd, err := Initramfs(p.kernel.modulesDir, bootDrivers, File{Path: "init", Mode: 0o755, Data: init})
 	if err != nil {
 		return nil, err
 	}
@@ -289,9 +300,11 @@ func makeKernel(o ApplianceOptions, p parts, root disk.Root) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmdline := strings.Join([]string{kernelOptions, disk.RootOption + root.String(), disk.VersionOption + o.Version}, " ")
+	cmdline := strings.Join([]string{kernelOptions, disk.RootOption + root.String(), disk.VersionOption + o.Version},
+		" ")
 	uki, err := appendSections(stub, []section{
-		{".osrel", []byte(osRelease(o.Version))}, {".cmdline", []byte(cmdline)}, {".uname", []byte(filepath.Base(p.kernel.modulesDir))},
+		{".osrel", []byte(osRelease(o.Version))}, {".cmdline", []byte(cmdline)},
+		{".uname", []byte(filepath.Base(p.kernel.modulesDir))},
 		{".initrd", initrd}, {".linux", linux}})
 	if err != nil {
 		return nil, err

@@ -24,8 +24,8 @@ const (
 	modeFile = 0o100000
 )
 
-// Bounds of an entry. The kernel's PATH_MAX counts the final 0; a size has 32
-// bits in the header, and nothing that large belongs into memory at boot.
+// Size limits of an entry in bytes. The kernel's PATH_MAX includes the terminating NUL. The header has 32 bits for the
+// size, but even 1 GiB is too large to load into memory at boot.
 const (
 	maxName  = 4095
 	maxEntry = 1 << 30
@@ -34,10 +34,9 @@ const (
 // trailer is the name that ends an archive.
 const trailer = "TRAILER!!!"
 
-// writeCPIO writes the files as a "newc" archive, as the kernel's
-// Documentation/driver-api/early-userspace/buffer-format.rst describes it.
-// Parent folders are added, since the kernel does not make them; inode numbers
-// and times are fixed, so that equal files give equal bytes.
+// writeCPIO writes the files as a "newc" archive (Documentation/driver-api/early-userspace/buffer-format.rst). It adds
+// the parent folders, because the kernel does not create them. Inode numbers and times are fixed, so the output is
+// reproducible.
 func writeCPIO(w io.Writer, files []File) error {
 	if err := checkFiles(files); err != nil {
 		return err
@@ -56,20 +55,22 @@ func writeCPIO(w io.Writer, files []File) error {
 	return writeEntry(w, 0, trailer, 0, nil)
 }
 
-// checkFiles refuses what the kernel would unpack as something else.
+// checkFiles returns an error for any file that the kernel would not unpack as specified.
 func checkFiles(files []File) error {
 	seen := map[string]bool{}
 	for _, f := range files {
 		switch {
-		case f.Path == "." || f.Path == trailer || !fs.ValidPath(f.Path) || strings.ContainsRune(f.Path, 0) || len(f.Path) > maxName:
+		case f.Path == "." ||
+			f.Path == trailer || !fs.ValidPath(f.Path) || strings.ContainsRune(f.Path, 0) || len(f.Path) > maxName:
 			return fmt.Errorf("write initramfs: %.60q cannot be an entry's path", f.Path)
 		case seen[f.Path]:
-			return fmt.Errorf("write initramfs: %s is there twice", f.Path)
+			return fmt.Errorf("write initramfs: %s is listed twice", f.Path)
 		case len(f.Data) > maxEntry:
 			return fmt.Errorf("write initramfs: %s has %d bytes, at most %d are allowed", f.Path, len(f.Data), maxEntry)
 		case f.Mode&modeType == modeDir && len(f.Data) > 0:
 			return fmt.Errorf("write initramfs: the folder %s has contents", f.Path)
-		case f.Mode&modeType != 0 && f.Mode&modeType != modeDir && f.Mode&modeType != modeFile, f.Mode&^(modeType|0o7777) != 0:
+		case f.Mode&modeType != 0 && f.Mode&modeType != modeDir &&
+			f.Mode&modeType != modeFile, f.Mode&^(modeType|0o7777) != 0:
 			return fmt.Errorf("write initramfs: %s has mode %o", f.Path, f.Mode)
 		}
 		seen[f.Path] = true
@@ -77,7 +78,7 @@ func checkFiles(files []File) error {
 	return nil
 }
 
-// parents returns the folders that files lie in and that are not among them.
+// parents returns the parent folders of the files, except those that are already listed in files.
 func parents(files []File) []File {
 	seen := map[string]bool{}
 	for _, f := range files {
@@ -112,5 +113,5 @@ func writeEntry(w io.Writer, inode int, name string, mode uint32, data []byte) e
 	return err
 }
 
-// padding fills up to a multiple of four bytes.
+// padding returns the zero bytes that extend a length of n to a multiple of four.
 func padding(n int) string { return strings.Repeat("\x00", (4-n%4)%4) }

@@ -10,15 +10,15 @@ import (
 	"testing"
 )
 
-// entry is one entry as a reader finds it.
+// entry is one decoded entry of a cpio archive.
 type entry struct {
 	path               string
 	mode, inode, links uint64
 	data               string
 }
 
-// unpack reads a "newc" archive by the kernel's description of it, and wants
-// that nothing but zeros fills the gaps.
+// unpack decodes a "newc" archive according to the kernel's documentation. It fails the test if any padding is not
+// zero.
 func unpack(t *testing.T, archive []byte) (entries []entry) {
 	t.Helper()
 	at := 0
@@ -53,7 +53,13 @@ func unpack(t *testing.T, archive []byte) (entries []entry) {
 			t.Fatalf("the name %q does not end with 0", name)
 		}
 		align()
-		e := entry{path: string(name[:len(name)-1]), inode: field[0], mode: field[1], links: field[4], data: string(take(int(field[6])))}
+		e := entry{
+			path:  string(name[:len(name)-1]),
+			inode: field[0],
+			mode:  field[1],
+			links: field[4],
+			data:  string(take(int(field[6]))),
+		}
 		align()
 		for _, i := range []int{2, 3, 5, 7, 8, 9, 10, 12} { // owner, group, time, devices, checksum
 			if field[i] != 0 {
@@ -116,7 +122,8 @@ func TestEveryLengthIsPadded(t *testing.T) {
 
 func TestParentsComeBeforeChildren(t *testing.T) {
 	seen := map[string]bool{".": true}
-	for _, e := range unpack(t, pack(t, []File{{Path: "z/y/x/w"}, {Path: "a/b"}, {Path: "z/y-/a"}, {Path: "z/y", Mode: modeDir | 0o700}})) {
+	for _, e := range unpack(t,
+		pack(t, []File{{Path: "z/y/x/w"}, {Path: "a/b"}, {Path: "z/y-/a"}, {Path: "z/y", Mode: modeDir | 0o700}})) {
 		if i := strings.LastIndexByte(e.path, '/'); i > 0 && !seen[e.path[:i]] {
 			t.Errorf("%s comes before its folder", e.path)
 		}
@@ -130,11 +137,12 @@ func TestParentsComeBeforeChildren(t *testing.T) {
 	}
 }
 
-func TestEqualFilesGiveEqualBytesInAnyOrder(t *testing.T) {
-	files := []File{{Path: "b/c", Data: []byte("1")}, {Path: "a", Data: []byte("2")}, {Path: "b/a/d", Data: []byte("3")}}
+func TestArchiveIsReproducible(t *testing.T) {
+	files := []File{{Path: "b/c", Data: []byte("1")}, {Path: "a", Data: []byte("2")},
+		{Path: "b/a/d", Data: []byte("3")}}
 	turned := []File{files[2], files[0], files[1]}
 	if !bytes.Equal(pack(t, files), pack(t, turned)) {
-		t.Error("the order of the files changes the archive")
+		t.Error("the archive depends on the sequence of the input files")
 	}
 }
 
@@ -152,7 +160,7 @@ func TestWhatCannotBeUnpackedIsNotPacked(t *testing.T) {
 		{[]File{{Path: "a\x00b"}}, "cannot be an entry's path"},
 		{[]File{{Path: "TRAILER!!!"}}, "cannot be an entry's path"},
 		{[]File{{Path: strings.Repeat("x", maxName+1)}}, "cannot be an entry's path"},
-		{[]File{{Path: "a"}, {Path: "a"}}, "a is there twice"},
+		{[]File{{Path: "a"}, {Path: "a"}}, "a is listed twice"},
 		{[]File{{Path: "a", Mode: modeDir, Data: []byte("x")}}, "the folder a has contents"},
 		{[]File{{Path: "a", Mode: 0o120777}}, "a has mode 120777"},
 		{[]File{{Path: "a", Mode: 1 << 20}}, "a has mode 4000000"},
@@ -163,7 +171,7 @@ func TestWhatCannotBeUnpackedIsNotPacked(t *testing.T) {
 	}
 }
 
-// failing takes so many bytes, then fails.
+// failing is a writer that accepts the given number of bytes and then fails.
 type failing int
 
 func (f *failing) Write(b []byte) (int, error) {

@@ -14,9 +14,8 @@ import (
 	"time"
 )
 
-// release of Debian whose packages an image is made of, whatever release the
-// building machine has. The kernel is from backports: earlier ones lose frames
-// of a PRP device when one LAN is lossy.
+// The Debian releases that supply an image's packages, independent of the build machine's release. The kernel comes
+// from backports, because older kernels lose frames on a PRP device when one LAN is lossy.
 const (
 	release         = "trixie"
 	kernelRelease   = "trixie-backports"
@@ -24,8 +23,8 @@ const (
 	archiveKeyring  = "/usr/share/keyrings/debian-archive-keyring.gpg"
 )
 
-// debian fetches packages of a release as if nothing was installed. It has its
-// own package lists below dir and changes nothing on the machine.
+// debian downloads packages as if none were installed. It keeps its own package lists under dir and does not modify the
+// build machine.
 type debian struct{ dir string }
 
 // Package is a Debian package that went into an image.
@@ -34,8 +33,8 @@ type Package struct {
 	Files                       []string // relative to the root
 }
 
-// openDebian reads the package lists of the releases, once for each cache. A name that ends in
-// -security is one of the archive of security updates.
+// openDebian downloads the package lists of the releases, unless dir already has them. A release whose name ends in
+// -security comes from the security archive.
 func openDebian(ctx context.Context, dir string, releases []string, progress func(string)) (debian, error) {
 	d := debian{dir}
 	ready := filepath.Join(dir, "lists", "read")
@@ -59,7 +58,7 @@ func openDebian(ctx context.Context, dir string, releases []string, progress fun
 		os.WriteFile(filepath.Join(dir, "status"), nil, 0o644),
 		os.WriteFile(filepath.Join(dir, "sources.list"), []byte(sources.String()), 0o644))
 	if err == nil {
-		err = d.apt(ctx, patience, "update")
+		err = d.apt(ctx, retryDelays, "update")
 	}
 	if err == nil {
 		err = os.WriteFile(ready, nil, 0o644)
@@ -70,9 +69,10 @@ func openDebian(ctx context.Context, dir string, releases []string, progress fun
 	return d, nil
 }
 
-// mirrors of the main and the security archive that this machine's apt uses.
+// mirrors returns the URLs of the main and security archives in this machine's apt configuration.
 func mirrors(ctx context.Context) (main, security string, err error) {
-	out, err := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(SITE) $(RELEASE) $(ORIGIN) $(REPO_URI)").Output()
+	out, err := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(SITE) $(RELEASE) $(ORIGIN) "+
+		"$(REPO_URI)").Output()
 	if err != nil {
 		return "", "", fmt.Errorf("find a Debian mirror: apt-get indextargets: %w", err)
 	}
@@ -87,21 +87,26 @@ func mirrors(ctx context.Context) (main, security string, err error) {
 		}
 	}
 	if main == "" || security == "" {
-		return "", "", fmt.Errorf("find a Debian mirror: apt knows %q and %q for security updates; run `apt-get update`", main, security)
+		return "", "", fmt.Errorf("find a Debian mirror: apt has %q as main and %q as security archive, "+
+			"but both are needed; run `apt-get update`", main, security)
 	}
 	return main, security, nil
 }
 
-// patience with a mirror that does not answer, or has only a part: the waits before further attempts.
-var patience = []time.Duration{5 * time.Second, 15 * time.Second, 40 * time.Second}
+// retryDelays are the pauses between attempts to use a mirror that is down or incomplete.
+var retryDelays = []time.Duration{5 * time.Second, 15 * time.Second, 40 * time.Second}
 
-// apt runs apt-get with d's lists and an empty list of installed packages, again after each wait
-// until it succeeds. A list that cannot be fetched is an error: apt-get itself only warns of it.
+// apt runs apt-get with d's package lists and no installed packages. If that fails, it retries after each delay in
+// waits. It makes a failed list download an error; by default apt-get only warns.
 func (d debian) apt(ctx context.Context, waits []time.Duration, args ...string) error {
-	options := []string{"-qq", "-o", "Dir::Etc::sourcelist=" + filepath.Join(d.dir, "sources.list"), "-o", "Dir::Etc::sourceparts=/dev/null",
-		"-o", "Dir::State::lists=" + filepath.Join(d.dir, "lists"), "-o", "Dir::State::status=" + filepath.Join(d.dir, "status"),
-		"-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=", "-o", "Debug::NoLocking=1", "-o", "APT::Sandbox::User=",
-		"-o", "Acquire::Languages=none", "-o", "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false", "-o", "APT::Update::Error-Mode=any"}
+	options := []string{"-qq", "-o", "Dir::Etc::sourcelist=" + filepath.Join(d.dir, "sources.list"), "-o",
+		"Dir::Etc::sourceparts=/dev/null",
+		"-o", "Dir::State::lists=" + filepath.Join(d.dir, "lists"), "-o",
+		"Dir::State::status=" + filepath.Join(d.dir, "status"),
+		"-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=", "-o", "Debug::NoLocking=1", "-o",
+		"APT::Sandbox::User=",
+		"-o", "Acquire::Languages=none", "-o", "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false", "-o",
+		"APT::Update::Error-Mode=any"}
 	for attempt := 0; ; attempt++ {
 		err := run(ctx, d.dir, "apt-get", append(options, args...)...)
 		if err == nil || attempt == len(waits) {
@@ -115,26 +120,27 @@ func (d debian) apt(ctx context.Context, waits []time.Duration, args ...string) 
 	}
 }
 
-// unpack fetches the packages and what they depend on, and unpacks those whose
-// names match into root, once. They are the newest of all releases but backports; with from,
-// that release comes first, whatever the others have.
-func (d debian) unpack(ctx context.Context, root, from string, wanted *regexp.Regexp, progress func(string), packages ...string) ([]Package, error) {
+// unpack downloads the packages and their dependencies, and extracts those that match wanted into root. It reuses a
+// cached result. It takes the newest versions outside of backports, or prefers the release from if that is set.
+func (d debian) unpack(
+	ctx context.Context, root, from string, wanted *regexp.Regexp, progress func(string), packages ...string,
+) ([]Package, error) {
 	list := root + ".packages"
-	// What a release before this one has fetched may be less.
+	// A cache from an older Bumpless release may lack some of the packages.
 	names := root + ".names"
-	if all, err := readPackages(list); err == nil && holdsAll(names, packages) {
+	if all, err := readPackages(list); err == nil && containsLines(names, packages) {
 		return all, nil
 	}
 	archives := root + ".archives"
 	if err := errors.Join(os.RemoveAll(root), os.MkdirAll(filepath.Join(archives, "partial"), 0o755)); err != nil {
 		return nil, fmt.Errorf("fetch packages: %w", err)
 	}
-	progress("fetch " + strings.Join(packages, ", ") + " and what they depend on")
+	progress("fetch " + strings.Join(packages, ", ") + " and their dependencies")
 	args := []string{"-y", "--download-only", "--no-install-recommends", "-o", "Dir::Cache::archives=" + archives}
 	if from != "" {
 		args = append(args, "-t", from)
 	}
-	if err := d.apt(ctx, patience, append(append(args, "install"), packages...)...); err != nil {
+	if err := d.apt(ctx, retryDelays, append(append(args, "install"), packages...)...); err != nil {
 		return nil, fmt.Errorf("fetch packages: %w", err)
 	}
 	debs, err := filepath.Glob(filepath.Join(archives, "*.deb"))
@@ -153,7 +159,8 @@ func (d debian) unpack(ctx context.Context, root, from string, wanted *regexp.Re
 	}
 	text, err := json.Marshal(all)
 	if err == nil {
-		err = errors.Join(os.WriteFile(list, text, 0o644), os.WriteFile(names, []byte(strings.Join(packages, "\n")), 0o644), os.RemoveAll(archives))
+		err = errors.Join(os.WriteFile(list, text, 0o644),
+			os.WriteFile(names, []byte(strings.Join(packages, "\n")), 0o644), os.RemoveAll(archives))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("unpack packages: %w", err)
@@ -165,12 +172,12 @@ func unpackOne(ctx context.Context, dir, deb, root string) (Package, error) {
 	// NAME_VERSION_ARCHITECTURE.deb
 	words := strings.Split(strings.ReplaceAll(strings.TrimSuffix(filepath.Base(deb), ".deb"), "%3a", ":"), "_")
 	if len(words) != 3 {
-		return Package{}, fmt.Errorf("%s has no package's name", deb)
+		return Package{}, fmt.Errorf("%s is not named like a Debian package", deb)
 	}
 	p := Package{Name: words[0], Version: words[1], Architecture: words[2]}
 	cmd := exec.CommandContext(ctx, "dpkg-deb", "--vextract", deb, root)
 	cmd.Dir = dir
-	names, err := cmd.Output() // ./PATH a line
+	names, err := cmd.Output() // one ./PATH per line
 	if err != nil {
 		return p, fmt.Errorf("dpkg-deb --vextract %s: %w", deb, err)
 	}
@@ -182,8 +189,8 @@ func unpackOne(ctx context.Context, dir, deb, root string) (Package, error) {
 	return p, nil
 }
 
-// holdsAll tells whether a file has all of these lines.
-func holdsAll(path string, lines []string) bool {
+// containsLines reports whether the file contains all of the given lines.
+func containsLines(path string, lines []string) bool {
 	text, err := os.ReadFile(path)
 	there := strings.Split(string(text), "\n")
 	return err == nil && !slices.ContainsFunc(lines, func(line string) bool { return !slices.Contains(there, line) })

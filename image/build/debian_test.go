@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// apt-get ends well where no list could be fetched, and no package would be found in them later.
-func TestAMirrorThatDoesNotAnswerIsAskedAgainAndThenAnError(t *testing.T) {
+// By default, apt-get succeeds even if it cannot download any list. Later package lookups would then fail.
+func TestAptRetriesUnreachableMirror(t *testing.T) {
 	dir := t.TempDir()
 	mirror, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -20,12 +20,13 @@ func TestAMirrorThatDoesNotAnswerIsAskedAgainAndThenAnError(t *testing.T) {
 	}
 	address := mirror.Addr().String()
 	mirror.Close()
-	err = errors.Join(os.MkdirAll(filepath.Join(dir, "lists", "partial"), 0o755), os.WriteFile(filepath.Join(dir, "status"), nil, 0o644),
+	err = errors.Join(os.MkdirAll(filepath.Join(dir, "lists", "partial"), 0o755),
+		os.WriteFile(filepath.Join(dir, "status"), nil, 0o644),
 		os.WriteFile(filepath.Join(dir, "sources.list"), []byte("deb [trusted=yes] http://"+address+"/ ./\n"), 0o644))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("APT_CONFIG", filepath.Join(dir, "apt.conf")) // apt's own attempts take 10 s
+	t.Setenv("APT_CONFIG", filepath.Join(dir, "apt.conf")) // disable apt's own retries, which take 10 s
 	if err := os.WriteFile(os.Getenv("APT_CONFIG"), []byte("Acquire::Retries \"0\";\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +35,7 @@ func TestAMirrorThatDoesNotAnswerIsAskedAgainAndThenAnError(t *testing.T) {
 		t.Errorf("apt-get update without a mirror = %v; want an error that names it", err)
 	}
 	back := http.Server{Addr: address, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasSuffix(r.URL.Path, "/Packages") { // an empty list is all that it has
+		if !strings.HasSuffix(r.URL.Path, "/Packages") { // the mirror serves only an empty package list
 			http.NotFound(w, r)
 		}
 	})}
@@ -47,16 +48,16 @@ func TestAMirrorThatDoesNotAnswerIsAskedAgainAndThenAnError(t *testing.T) {
 
 func TestACacheIsUsedWhereItHasAllPackages(t *testing.T) {
 	names := filepath.Join(t.TempDir(), "names")
-	if holdsAll(names, []string{"kmod"}) {
+	if containsLines(names, []string{"kmod"}) {
 		t.Error("a cache without a list of packages is used")
 	}
 	if err := os.WriteFile(names, []byte("kmod\novmf"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if !holdsAll(names, []string{"ovmf"}) {
+	if !containsLines(names, []string{"ovmf"}) {
 		t.Error("a cache that has more packages is not used")
 	}
-	if holdsAll(names, []string{"kmod", "cryptsetup-bin"}) {
+	if containsLines(names, []string{"kmod", "cryptsetup-bin"}) {
 		t.Error("a cache that lacks a package is used")
 	}
 }

@@ -18,13 +18,13 @@ import (
 	"bumpless/image/disk"
 )
 
-// hashSalt is fixed, so that equal files give equal images. A salt keeps others
-// from preparing collisions; here the whole content is ours.
+// hashSalt is the dm-verity salt. It is fixed to make images reproducible. That is safe: a random salt prevents
+// precomputed collisions, but no attacker controls any of this content.
 const hashSalt = "62756d706c657373"
 
 var rootHash = regexp.MustCompile(`Root hash:\s*([0-9a-f]{64})`)
 
-// appendHashTree puts the dm-verity hash tree of a file system behind it.
+// appendHashTree appends the dm-verity hash tree to a file system image and returns its root.
 func appendHashTree(ctx context.Context, file string) (disk.Root, error) {
 	fail := func(err error) (disk.Root, error) { return disk.Root{}, fmt.Errorf("make the hash tree: %w", err) }
 	info, err := os.Stat(file)
@@ -35,7 +35,8 @@ func appendHashTree(ctx context.Context, file string) (disk.Root, error) {
 	if err := os.Truncate(file, size); err != nil {
 		return fail(err)
 	}
-	cmd := exec.CommandContext(ctx, "/usr/sbin/veritysetup", "format", "--no-superblock", "--hash=sha256", "--salt="+hashSalt,
+	cmd := exec.CommandContext(ctx, "/usr/sbin/veritysetup", "format", "--no-superblock", "--hash=sha256",
+		"--salt="+hashSalt,
 		fmt.Sprintf("--data-blocks=%d", size/disk.Block), fmt.Sprintf("--hash-offset=%d", size), file, file)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -43,7 +44,7 @@ func appendHashTree(ctx context.Context, file string) (disk.Root, error) {
 	}
 	m := rootHash.FindSubmatch(out)
 	if m == nil {
-		return fail(fmt.Errorf("veritysetup named no root hash: %.200s", out))
+		return fail(fmt.Errorf("veritysetup printed no root hash: %.200s", out))
 	}
 	root := disk.Root{Blocks: size / disk.Block}
 	if root.Hash, err = hex.DecodeString(string(m[1])); err != nil || len(root.Hash) != sha256.Size {
@@ -59,21 +60,22 @@ func appendHashTree(ctx context.Context, file string) (disk.Root, error) {
 	defer f.Close()
 	for what, check := range map[string]func(io.ReaderAt) (bool, error){"find": root.In, "verify": root.Verify} {
 		if ok, err := check(f); err != nil || !ok {
-			return fail(fmt.Errorf("the start would not %s this root: %w", what, err))
+			return fail(fmt.Errorf("the initramfs would fail to %s this root file system: %w", what, err))
 		}
 	}
 	if info, err = f.Stat(); err != nil || info.Size() > disk.RootSize {
-		return fail(fmt.Errorf("the root has more than the %d bytes of a slot", disk.RootSize))
+		return fail(fmt.Errorf("the root file system is larger than the %d bytes of a slot", disk.RootSize))
 	}
 	return root, nil
 }
 
-// makeESP makes the FAT32 file system that the firmware reads.
+// makeESP builds the FAT32 image of the EFI system partition from the given files.
 func makeESP(ctx context.Context, work, image string, files map[string][]byte) error {
 	if err := createSized(image, disk.ESPSize); err != nil {
 		return err
 	}
-	if err := run(ctx, work, "/usr/sbin/mkfs.fat", "-F", "32", "-s", "1", "--invariant", "-i", "42554d50", "-n", "BUMPLESS", image); err != nil {
+	if err := run(ctx, work, "/usr/sbin/mkfs.fat", "-F", "32", "-s", "1", "--invariant", "-i", "42554d50", "-n",
+		"BUMPLESS", image); err != nil {
 		return err
 	}
 	var names []string
@@ -108,9 +110,10 @@ func makeFolders(ctx context.Context, work, image, dir string, made map[string]b
 	return mtool(ctx, work, "mmd", "-i", image, "::"+dir)
 }
 
-// mtool runs one of mtools with a fixed time for what it writes.
+// mtool runs an mtools command with a fixed time stamp, so that its output is reproducible.
 func mtool(ctx context.Context, dir, name string, args ...string) error {
-	return run(ctx, dir, "env", append([]string{"SOURCE_DATE_EPOCH=315532800", "TZ=UTC", "MTOOLS_SKIP_CHECK=1", name}, args...)...)
+	return run(ctx, dir, "env",
+		append([]string{"SOURCE_DATE_EPOCH=315532800", "TZ=UTC", "MTOOLS_SKIP_CHECK=1", name}, args...)...)
 }
 
 func createSized(path string, size int64) error {
@@ -121,8 +124,7 @@ func createSized(path string, size int64) error {
 	return errors.Join(f.Truncate(size), f.Close())
 }
 
-// assemble writes the partition table and the partitions' contents. What is zero
-// stays a hole.
+// assemble writes the partition table and the partition contents into a sparse disk image.
 func assemble(image string, contents map[string]string) (err error) {
 	f, err := os.Create(image)
 	if err != nil {

@@ -1,6 +1,5 @@
-// Package build makes bootable images from Debian's packages: the kernel and
-// its modules out of a .deb, and an initramfs around one static program.
+// Package build creates bootable images from Debian packages: the appliance's disk image and update bundle, and the
+// kernel and initramfs for test guests.
 //
-// Everything made here is reproducible: the same package and the same program
-// give the same bytes, and what is already in the cache is not made again.
+// All output is reproducible: the same packages and programs produce the same bytes. Downloads are cached.
 package build

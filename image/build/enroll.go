@@ -12,16 +12,15 @@ import (
 	"github.com/foxboron/go-uefi/efivar"
 )
 
-// enrolled are the firmware's variables that hold the keys of Secure Boot. All three
-// get the signer's certificate: who signs releases also says who else may.
+// enrolled are the EFI variables that hold the Secure Boot keys. All three get the signer's certificate, so the release
+// key also controls which other keys may be added.
 var enrolled = []efivar.Efivar{efivar.Db, efivar.KEK, efivar.PK}
 
-// signatureOwner is ours, for people who look into the firmware's lists.
+// signatureOwner is the GUID that marks Bumpless's entries in the firmware's signature lists.
 const signatureOwner = "62756d70-6c65-7373-8000-766172730002"
 
-// Enrollment returns what has to be written to each variable so that the firmware
-// starts only what the signer signed. It is made once and kept in dir: such a
-// signature has a time in it, and images are to be reproducible.
+// Enrollment returns, by variable name, the signed data that makes the firmware boot only programs signed by s. The
+// data is generated once and cached in dir, because it contains a time stamp and images must be reproducible.
 func (s *Signer) Enrollment(dir string) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for _, v := range enrolled {
@@ -40,7 +39,7 @@ func (s *Signer) Enrollment(dir string) (map[string][]byte, error) {
 	return files, nil
 }
 
-// certificates is the list that each variable gets.
+// certificates returns a signature list that contains only the signer's certificate.
 func (s *Signer) certificates() (*signature.SignatureDatabase, error) {
 	list := signature.NewSignatureDatabase()
 	return list, list.Append(signature.CERT_X509_GUID, *util.StringToGUID(signatureOwner), s.cert.Raw)

@@ -11,21 +11,20 @@ import (
 	"strings"
 )
 
-// guestModules are the drivers of a paravirtual guest, in the order in which
-// they are loaded, and of a card that test guests have of their host (vmxnet3).
+// guestModules are the drivers of a test guest, in load sequence: the virtio drivers, and vmxnet3 for a network card
+// that is passed through from the host.
 var guestModules = []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio_rng", "virtio_console", "vmxnet3"}
 
-// ModulesList is where an initramfs says which modules its init is to load, a
-// path a line, in order.
+// ModulesList is the file in an initramfs that lists the modules for init to load, one path per line, in sequence.
 const ModulesList = "lib/modules.list"
 
-// Options of Guest.
+// Options are the inputs of Guest.
 type Options struct {
-	// CacheDir keeps what was fetched and built. It is made when missing.
+	// CacheDir holds the downloads and the results. It is created if it is missing.
 	CacheDir string
 	// Init is the path of the static program that becomes /init.
 	Init string
-	// Progress is told each step that takes time; nil: nobody is.
+	// Progress, if not nil, is called with a description of each slow step.
 	Progress func(string)
 }
 
@@ -35,15 +34,15 @@ type Artifacts struct {
 	Initrd string // gzipped cpio
 }
 
-// Guest fetches the kernel and packs the initramfs of a guest whose init is
-// opts.Init. The artifacts lie in CacheDir as guest-vmlinuz and guest-initrd.
+// Guest downloads a kernel and builds an initramfs whose init is opts.Init. It stores them in CacheDir as guest-vmlinuz
+// and guest-initrd.
 func Guest(ctx context.Context, opts Options) (Artifacts, error) {
 	if opts.Progress == nil {
 		opts.Progress = func(string) {}
 	}
-	program, err := readBounded(opts.Init, maxModule) // first: it costs nothing to refuse
+	program, err := readBounded(opts.Init, maxModule) // fail early, before any download
 	if err != nil {
-		return Artifacts{}, fmt.Errorf("build guest: its init: %w", err)
+		return Artifacts{}, fmt.Errorf("build guest: read init: %w", err)
 	}
 	if opts.CacheDir, err = filepath.Abs(opts.CacheDir); err != nil {
 		return Artifacts{}, fmt.Errorf("build guest: %w", err)
@@ -75,8 +74,8 @@ func Guest(ctx context.Context, opts Options) (Artifacts, error) {
 	return a, nil
 }
 
-// Initramfs packs files, of which one is init, with the drivers that it loads, see ModulesList.
-// They are those of the kernel whose modules lie in modulesDir. It is compressed by gzip.
+// Initramfs returns a gzip-compressed initramfs with the given files, which must include init. It adds the named
+// drivers and their dependencies from modulesDir, and lists them in ModulesList.
 func Initramfs(modulesDir string, drivers []string, files ...File) ([]byte, error) {
 	modules, err := moduleClosure(modulesDir, drivers)
 	if err != nil {
@@ -90,9 +89,10 @@ func Initramfs(modulesDir string, drivers []string, files ...File) ([]byte, erro
 	}
 	files = append(files,
 		File{Path: ModulesList, Mode: 0o644, Data: []byte(list.String())},
-		File{Path: "dev", Mode: modeDir | 0o755}, File{Path: "proc", Mode: modeDir | 0o755}, File{Path: "sys", Mode: modeDir | 0o755})
+		File{Path: "dev", Mode: modeDir | 0o755}, File{Path: "proc", Mode: modeDir | 0o755},
+		File{Path: "sys", Mode: modeDir | 0o755})
 	var out bytes.Buffer
-	// The fastest level: the guest decompresses it at every start.
+	// Use the fastest compression level. The guest decompresses the archive at every boot.
 	z, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
 	if err != nil {
 		return nil, err
@@ -106,13 +106,14 @@ func Initramfs(modulesDir string, drivers []string, files ...File) ([]byte, erro
 	return out.Bytes(), nil
 }
 
-// replaceFile writes path in one step; equal contents are left alone, so that
-// a running guest's files do not change under it.
+// replaceFile writes path atomically. It does nothing if the content is unchanged, so that the files of a running guest
+// stay untouched.
 func replaceFile(path string, data []byte) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	tmp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // two builds must not share it
+	// a unique name, because builds may run concurrently
+	tmp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 
 const version = "6.1.0-1-cloud-amd64"
 
-// cache has a kernel in one of the two layouts, as if it had been fetched.
+// cache returns a cache folder that already contains a kernel, with its modules and image at the given paths.
 func cache(t *testing.T, modules, image string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -34,7 +34,11 @@ func TestAGuestIsBuiltFromEitherLayout(t *testing.T) {
 		dir := cache(t, layout[0], layout[1])
 		init := filepath.Join(t.TempDir(), "init")
 		put(t, init, []byte("program"))
-		a, err := Guest(context.Background(), Options{CacheDir: dir, Init: init, Progress: func(step string) { t.Errorf("%s: %s, though all is there", what, step) }})
+		a, err := Guest(context.Background(), Options{
+			CacheDir: dir,
+			Init:     init,
+			Progress: func(step string) { t.Errorf("%s: %s, though all is there", what, step) },
+		})
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
 			continue
@@ -104,7 +108,7 @@ func TestTheSameInputGivesTheSameBytes(t *testing.T) {
 	}
 }
 
-func TestABuildLeavesEqualArtifactsAloneAndNothingElseBehind(t *testing.T) {
+func TestRebuildKeepsUnchangedFiles(t *testing.T) {
 	layout := layouts["vmlinuz in /boot"]
 	dir := cache(t, layout[0], layout[1])
 	init := filepath.Join(t.TempDir(), "init")
@@ -134,14 +138,20 @@ func TestABuildLeavesEqualArtifactsAloneAndNothingElseBehind(t *testing.T) {
 	}
 }
 
-func TestAnInitThatCannotBeUsedIsRefusedBeforeAnythingIsFetched(t *testing.T) {
+func TestBadInitFailsBeforeDownload(t *testing.T) {
 	dir := t.TempDir()
 	large := filepath.Join(dir, "large")
 	sparse(t, large, maxModule+1)
-	for init, want := range map[string]string{large: "has 67108865 bytes, more than 67108864", filepath.Join(dir, "none"): "no such file"} {
+	for init, want := range map[string]string{large: "has 67108865 bytes, more than 67108864",
+		filepath.Join(dir, "none"): "no such file"} {
 		cacheDir := filepath.Join(dir, "cache")
-		_, err := Guest(context.Background(), Options{CacheDir: cacheDir, Init: init, Progress: func(step string) { t.Errorf("it began to %s", step) }})
-		if err == nil || !strings.Contains(err.Error(), "build guest: its init: ") || !strings.Contains(err.Error(), want) {
+		_, err := Guest(context.Background(), Options{
+			CacheDir: cacheDir,
+			Init:     init,
+			Progress: func(step string) { t.Errorf("it began to %s", step) },
+		})
+		if err == nil || !strings.Contains(err.Error(), "build guest: read init: ") ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("Guest(%s) = %v; want %q", filepath.Base(init), err, want)
 		}
 		if _, err := os.Stat(cacheDir); err == nil {
@@ -156,7 +166,8 @@ func TestAnOversizedKernelIsRefused(t *testing.T) {
 	sparse(t, filepath.Join(dir, "kernel", layout[1]), maxModule+1)
 	init := filepath.Join(t.TempDir(), "init")
 	put(t, init, []byte("program"))
-	if _, err := Guest(context.Background(), Options{CacheDir: dir, Init: init}); err == nil || !strings.Contains(err.Error(), "more than 67108864") {
+	if _, err := Guest(context.Background(), Options{CacheDir: dir, Init: init}); err == nil ||
+		!strings.Contains(err.Error(), "more than 67108864") {
 		t.Errorf("Guest() = %v; want a refusal", err)
 	}
 }
@@ -171,7 +182,8 @@ func TestFindKernelWantsExactlyOne(t *testing.T) {
 	noImage := t.TempDir()
 	put(t, filepath.Join(noImage, "lib/modules/6.1/x"), nil)
 	put(t, filepath.Join(noImage, "boot/vmlinuz-6.2"), nil)
-	for dir, want := range map[string]string{none: "holds 0 kernels, want 1", two: "holds 2 kernels, want 1", noImage: "holds no vmlinuz"} {
+	for dir, want := range map[string]string{none: "holds 0 kernels, want 1", two: "holds 2 kernels, want 1",
+		noImage: "holds no vmlinuz"} {
 		if k, err := findKernel(dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("findKernel() = %+v, %v; want %q", k, err, want)
 		}

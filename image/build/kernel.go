@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// kernelPackage is the meta package whose dependency is the newest kernel for
-// virtual machines: the smallest of Debian's that has virtio.
+// kernelPackage is the meta package that depends on Debian's newest cloud kernel, the smallest kernel with virtio.
 const kernelPackage = "linux-image-cloud-amd64"
 
 // kernel is an unpacked Debian kernel.
@@ -19,8 +18,8 @@ type kernel struct {
 	modulesDir string
 }
 
-// fetchKernel unpacks the newest kernel into dir, once: it is found there the
-// next time, and nothing is asked of the network.
+// fetchKernel downloads the newest kernel and unpacks it into dir. If dir already has a kernel, it does not use the
+// network.
 func fetchKernel(ctx context.Context, dir string, progress func(string)) (kernel, error) {
 	if k, err := findKernel(dir); err == nil {
 		return k, nil
@@ -35,16 +34,17 @@ func fetchKernel(ctx context.Context, dir string, progress func(string)) (kernel
 		return kernel{}, fmt.Errorf("fetch kernel: %w", err)
 	}
 	defer os.RemoveAll(tmp)
-	// Downloads by root drop to the user _apt, who must be able to write here.
+	// When run as root, apt downloads as the user _apt, which needs access to this folder.
 	if err := os.Chmod(tmp, 0o755); err != nil {
 		return kernel{}, fmt.Errorf("fetch kernel: %w", err)
 	}
 	if err := run(ctx, tmp, "apt-get", "-o", "APT::Sandbox::User=root", "download", name); err != nil {
-		return kernel{}, fmt.Errorf("fetch kernel %s (is the package list there? try `apt-get update`): %w", name, err)
+		return kernel{}, fmt.Errorf("fetch kernel %s (if the package list is outdated, run `apt-get update`): %w",
+			name, err)
 	}
 	debs, err := filepath.Glob(filepath.Join(tmp, "*.deb"))
 	if err != nil || len(debs) != 1 {
-		return kernel{}, fmt.Errorf("fetch kernel %s: %d packages came, want 1", name, len(debs))
+		return kernel{}, fmt.Errorf("fetch kernel %s: downloaded %d packages, want 1", name, len(debs))
 	}
 	progress("unpack " + filepath.Base(debs[0]))
 	unpacked := filepath.Join(tmp, "unpacked")
@@ -68,10 +68,10 @@ func newestKernel(ctx context.Context) (string, error) {
 			return "linux-image-" + strings.TrimSpace(name), nil
 		}
 	}
-	return "", fmt.Errorf("apt-cache knows no kernel behind %s: run `apt-get update`", kernelPackage)
+	return "", fmt.Errorf("apt-cache lists no kernel as a dependency of %s; run `apt-get update`", kernelPackage)
 }
 
-// findKernel finds an unpacked kernel; from 7.x on vmlinuz is with the modules.
+// findKernel returns the kernel that is unpacked in dir. Since Linux 7, vmlinuz is in the modules folder.
 func findKernel(dir string) (kernel, error) {
 	versions, err := filepath.Glob(filepath.Join(dir, "lib/modules/*"))
 	if err == nil && len(versions) == 0 {

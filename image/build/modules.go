@@ -13,18 +13,14 @@ import (
 	"strings"
 )
 
-// maxModule bounds a decompressed kernel module; the largest of Debian's is
-// under 20 MiB.
+// maxModule is the maximum size of a decompressed kernel module in bytes. Debian's largest is under 20 MiB.
 const maxModule = 64 << 20
 
-// maxModinfo bounds a module's .modinfo section; those of Debian's have a few
-// kilobytes.
+// maxModinfo is the maximum size of a module's .modinfo section in bytes. In Debian's modules it is a few kilobytes.
 const maxModinfo = 1 << 20
 
-// moduleClosure returns the named modules and all that they depend on, each
-// after its dependencies, with their decompressed contents. The dependencies
-// are read from each module's own .modinfo section, so that no depmod is
-// needed. What is built into the kernel needs no module.
+// moduleClosure returns the decompressed contents of the named modules and their dependencies, with dependencies first.
+// It reads the dependencies from each module's .modinfo section, so it does not need depmod. It skips built-in modules.
 func moduleClosure(modulesDir string, names []string) ([]File, error) {
 	index, err := indexModules(modulesDir)
 	if err != nil {
@@ -45,7 +41,7 @@ func moduleClosure(modulesDir string, names []string) ([]File, error) {
 
 type closure struct {
 	index map[string]string
-	done  map[string]bool // or need not be done
+	done  map[string]bool // modules that are already added or are built in
 	files []File
 }
 
@@ -57,7 +53,7 @@ func (c *closure) add(name string) error {
 	c.done[name] = true
 	path, ok := c.index[name]
 	if !ok {
-		return fmt.Errorf("kernel module %s is neither there nor built in", name)
+		return fmt.Errorf("kernel module %s is neither installed nor built in", name)
 	}
 	data, err := readModule(path)
 	if err != nil {
@@ -76,7 +72,7 @@ func (c *closure) add(name string) error {
 	return nil
 }
 
-// moduleName makes one spelling of a module's name or file name.
+// moduleName returns the canonical module name for a module name or file name.
 func moduleName(file string) string {
 	base, _ := strings.CutSuffix(strings.TrimSuffix(filepath.Base(file), ".xz"), ".ko")
 	return strings.ReplaceAll(base, "-", "_")
@@ -135,7 +131,7 @@ func readModule(path string) ([]byte, error) {
 	data, readErr := io.ReadAll(io.LimitReader(out, maxModule+1))
 	tooLarge := len(data) > maxModule
 	if tooLarge {
-		out.Close() // ends xz, whose status then says nothing
+		out.Close() // this terminates xz, so its exit status is meaningless
 	}
 	err = cmd.Wait()
 	switch {
@@ -172,7 +168,7 @@ func moduleDepends(data []byte) ([]string, error) {
 		return nil, fmt.Errorf("no .modinfo section")
 	}
 	if section.Size > maxModinfo {
-		return nil, fmt.Errorf("its .modinfo section has %d bytes, more than %d", section.Size, maxModinfo)
+		return nil, fmt.Errorf("the .modinfo section has %d bytes, more than %d", section.Size, maxModinfo)
 	}
 	info, err := section.Data()
 	if err != nil {

@@ -12,19 +12,34 @@ import (
 	"testing"
 )
 
-// module is the smallest ELF file with a section of that name.
+// module returns a minimal ELF file with one section of the given name, contents and declared size.
 func module(section, contents string, size uint64) []byte {
 	names := "\x00" + section + "\x00.shstrtab\x00"
 	data := contents + names
-	header := elf.Header64{Type: uint16(elf.ET_REL), Machine: uint16(elf.EM_X86_64), Version: 1, Ehsize: 64, Shentsize: 64, Shnum: 3, Shstrndx: 2, Shoff: uint64(64 + len(data))}
+	header := elf.Header64{
+		Type:      uint16(elf.ET_REL),
+		Machine:   uint16(elf.EM_X86_64),
+		Version:   1,
+		Ehsize:    64,
+		Shentsize: 64,
+		Shnum:     3,
+		Shstrndx:  2,
+		Shoff:     uint64(64 + len(data)),
+	}
 	copy(header.Ident[:], elf.ELFMAG)
-	header.Ident[elf.EI_CLASS], header.Ident[elf.EI_DATA], header.Ident[elf.EI_VERSION] = byte(elf.ELFCLASS64), byte(elf.ELFDATA2LSB), 1
+	header.Ident[elf.EI_CLASS], header.Ident[elf.EI_DATA], header.Ident[elf.EI_VERSION] = byte(elf.ELFCLASS64),
+		byte(elf.ELFDATA2LSB), 1
 	var b bytes.Buffer
 	for _, part := range []any{header, []byte(data), elf.Section64{},
 		elf.Section64{Name: 1, Type: uint32(elf.SHT_PROGBITS), Off: 64, Size: size},
-		elf.Section64{Name: uint32(2 + len(section)), Type: uint32(elf.SHT_STRTAB), Off: uint64(64 + len(contents)), Size: uint64(len(names))}} {
+		elf.Section64{
+			Name: uint32(2 + len(section)),
+			Type: uint32(elf.SHT_STRTAB),
+			Off:  uint64(64 + len(contents)),
+			Size: uint64(len(names)),
+		}} {
 		if err := binary.Write(&b, binary.LittleEndian, part); err != nil {
-			panic(err) // into memory, of fixed-size values
+			panic(err) // writing fixed-size values to memory cannot fail
 		}
 	}
 	return b.Bytes()
@@ -35,7 +50,7 @@ func depends(names string) []byte {
 	return module(".modinfo", info, uint64(len(info)))
 }
 
-// put writes the file, with its folders.
+// put writes a file and creates its parent folders.
 func put(t *testing.T, path string, data []byte) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -53,12 +68,14 @@ func xz(t *testing.T, path string) {
 	}
 }
 
-// tree writes modules below a folder: net needs virtio-ring and pci, pci needs
-// virtio_ring; rng stands alone, compressed; builtin is in the kernel.
+// tree writes fake modules under dir. virtio_net depends on virtio-ring and virtio_pci, and virtio_pci on virtio_ring.
+// virtio-rng is compressed and has no dependencies. The modules in modules.builtin have no file.
 func tree(t *testing.T, dir string) string {
 	t.Helper()
-	for file, needs := range map[string]string{"net/virtio_net.ko": "virtio-ring,virtio_pci", "virtio/virtio_pci.ko": "virtio_ring",
-		"virtio/virtio_ring.ko": "", "block/virtio_blk.ko": "virtio_ring", "char/virtio-rng.ko": "", "char/virtio_console.ko": "virtio_ring", "net/vmxnet3.ko": "", "other.ko": "virtio_net"} {
+	for file, needs := range map[string]string{"net/virtio_net.ko": "virtio-ring,virtio_pci",
+		"virtio/virtio_pci.ko":  "virtio_ring",
+		"virtio/virtio_ring.ko": "", "block/virtio_blk.ko": "virtio_ring", "char/virtio-rng.ko": "",
+		"char/virtio_console.ko": "virtio_ring", "net/vmxnet3.ko": "", "other.ko": "virtio_net"} {
 		put(t, filepath.Join(dir, "kernel", file), depends(needs))
 	}
 	xz(t, filepath.Join(dir, "kernel/char/virtio-rng.ko"))
@@ -76,7 +93,7 @@ func paths(files []File) string {
 	return strings.Join(all, " ")
 }
 
-func TestModulesComeAfterWhatTheyDependOnAndOnce(t *testing.T) {
+func TestModulesFollowDependencies(t *testing.T) {
 	dir := tree(t, t.TempDir())
 	for _, c := range []struct{ names, want string }{
 		{"virtio_ring", "virtio_ring.ko"},
@@ -99,7 +116,7 @@ func TestACompressedModuleIsPackedDecompressed(t *testing.T) {
 	}
 }
 
-func TestACircleOfModulesEnds(t *testing.T) {
+func TestCyclicDependenciesTerminate(t *testing.T) {
 	dir := t.TempDir()
 	put(t, filepath.Join(dir, "a.ko"), depends("b"))
 	put(t, filepath.Join(dir, "b.ko"), depends("a,b"))
@@ -113,17 +130,27 @@ func TestAModuleThatCannotBeUsedIsNamed(t *testing.T) {
 		make func(path string)
 		want string
 	}{
-		"none":           {func(string) {}, "kernel module bad is neither there nor built in"},
-		"a dependency":   {func(path string) { put(t, path, depends("gone")) }, "kernel module gone is neither there nor built in"},
-		"not ELF":        {func(path string) { put(t, path, []byte("text")) }, "read kernel module bad: "},
-		"empty":          {func(path string) { put(t, path, nil) }, "read kernel module bad: "},
-		"no .modinfo":    {func(path string) { put(t, path, module(".other", "x", 1)) }, "read kernel module bad: no .modinfo section"},
-		"huge .modinfo":  {func(path string) { put(t, path, module(".modinfo", "x", 1<<40)) }, "its .modinfo section has 1099511627776 bytes"},
-		"cut .modinfo":   {func(path string) { put(t, path, module(".modinfo", "x", 5000)) }, "read kernel module bad: "},
-		"huge":           {func(path string) { sparse(t, path, maxModule+1) }, "has 67108865 bytes, more than 67108864"},
-		"huge once open": {func(path string) { sparse(t, path, maxModule+1); xz(t, path) }, "has more than 67108864 bytes when it is decompressed"},
-		"not xz":         {func(path string) { put(t, path+".xz", []byte("text")) }, "xz -dc"},
-		"two of a name":  {func(path string) { put(t, path, depends("")); put(t, path+".xz", depends("")) }, "are both called bad"},
+		"none": {func(string) {}, "kernel module bad is neither installed nor built in"},
+		"a dependency": {func(path string) { put(t, path, depends("gone")) }, "kernel module gone is neither " +
+			"installed nor built in"},
+		"not ELF": {func(path string) { put(t, path, []byte("text")) }, "read kernel module bad: "},
+		"empty":   {func(path string) { put(t, path, nil) }, "read kernel module bad: "},
+		"no .modinfo": {func(path string) {
+			put(t, path, module(".other", "x", 1))
+		}, "read kernel module bad: no .modinfo section"},
+		"huge .modinfo": {func(path string) {
+			put(t, path, module(".modinfo", "x", 1<<40))
+		}, "the .modinfo section has 1099511627776 bytes"},
+		"cut .modinfo": {func(path string) {
+			put(t, path, module(".modinfo", "x", 5000))
+		}, "read kernel module bad: "},
+		"huge": {func(path string) { sparse(t, path, maxModule+1) },
+			"has 67108865 bytes, more than 67108864"},
+		"huge once open": {func(path string) { sparse(t, path, maxModule+1); xz(t, path) },
+			"has more than 67108864 bytes when it is decompressed"},
+		"not xz": {func(path string) { put(t, path+".xz", []byte("text")) }, "xz -dc"},
+		"two of a name": {func(path string) { put(t, path, depends("")); put(t, path+".xz", depends("")) },
+			"are both called bad"},
 	} {
 		dir := t.TempDir()
 		c.make(filepath.Join(dir, "bad.ko"))
@@ -131,12 +158,13 @@ func TestAModuleThatCannotBeUsedIsNamed(t *testing.T) {
 			t.Errorf("%s: moduleClosure() = %v; want %q", what, err, c.want)
 		}
 	}
-	if _, err := moduleClosure(filepath.Join(t.TempDir(), "none"), nil); err == nil || !strings.Contains(err.Error(), "look for kernel modules") {
+	if _, err := moduleClosure(filepath.Join(t.TempDir(), "none"), nil); err == nil ||
+		!strings.Contains(err.Error(), "look for kernel modules") {
 		t.Errorf("moduleClosure() without a folder = %v", err)
 	}
 }
 
-// sparse makes a file that has a size but takes no room.
+// sparse creates a sparse file of the given size.
 func sparse(t *testing.T, path string, size int64) {
 	t.Helper()
 	put(t, path, nil)
@@ -145,7 +173,7 @@ func sparse(t *testing.T, path string, size int64) {
 	}
 }
 
-func TestDependsOfAModuleThatSaysNothing(t *testing.T) {
+func TestModuleWithoutDependencies(t *testing.T) {
 	for _, info := range []string{"", "license=GPL\x00", "depends=\x00"} {
 		if got, err := moduleDepends(module(".modinfo", info, uint64(len(info)))); len(got) != 0 || err != nil {
 			t.Errorf("moduleDepends(%q) = %q, %v; want none", info, got, err)

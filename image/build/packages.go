@@ -7,11 +7,12 @@ import (
 	"strings"
 )
 
-// Unpack fetches packages of a Debian release, such as bookworm, with its security updates and
-// all that they depend on. It unpacks them below dir, once, and returns that root: nothing is
-// installed, and no package's script runs. Of bookworm-backports it takes what that has, and the
-// rest of bookworm.
-func Unpack(ctx context.Context, dir, release string, progress func(string), packages ...string) (root string, err error) {
+// Unpack downloads packages of a Debian release, such as bookworm, with their dependencies and security updates. It
+// extracts them under dir and returns the resulting root folder, which later calls reuse. It installs nothing and runs
+// no package scripts. For a release such as bookworm-backports, missing packages come from bookworm.
+func Unpack(
+	ctx context.Context, dir, release string, progress func(string), packages ...string,
+) (root string, err error) {
 	dir, err = filepath.Abs(dir)
 	if err != nil {
 		return "", err
@@ -29,7 +30,7 @@ func Unpack(ctx context.Context, dir, release string, progress func(string), pac
 	return root, err
 }
 
-// Kernel is the one that was unpacked below root: its image, and the folder of its modules.
+// Kernel returns the paths of the kernel image and the modules folder that Unpack has extracted under root.
 func Kernel(root string) (image, modulesDir string, err error) {
 	k, err := findKernel(root)
 	return k.image, k.modulesDir, err

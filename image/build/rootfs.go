@@ -14,18 +14,16 @@ import (
 // libraryDirs are where Debian's programs find their libraries.
 var libraryDirs = []string{"usr/lib/x86_64-linux-gnu", "usr/lib"}
 
-// interpreter that the kernel starts dynamic programs with.
+// interpreter is the path of the dynamic linker.
 const interpreter = "usr/lib64/ld-linux-x86-64.so.2"
 
-// rootfs is a root file system that takes from unpacked packages what it is
-// told to, and the libraries that those files need.
+// rootfs builds a root file system by copying selected files, and their shared libraries, from unpacked packages.
 type rootfs struct {
 	from, to string
 	taken    map[string]bool
 }
 
-// take copies every file that a pattern matches, in folders too. Each pattern
-// must match something.
+// take copies every file that matches a pattern, and matching folders recursively. Each pattern must match something.
 func (r *rootfs) take(patterns ...string) error {
 	for _, pattern := range patterns {
 		found, err := filepath.Glob(filepath.Join(r.from, pattern))
@@ -51,7 +49,7 @@ func (r *rootfs) take(patterns ...string) error {
 	return nil
 }
 
-// add copies one file or link, with what a link names and what a program needs.
+// add copies one file or symbolic link, together with the link's target or the program's shared libraries.
 func (r *rootfs) add(rel string) error {
 	if r.taken[rel] {
 		return nil
@@ -76,7 +74,7 @@ func (r *rootfs) add(rel string) error {
 		if !filepath.IsAbs(target) {
 			target = filepath.Join("/", filepath.Dir(rel), target)
 		}
-		return r.add(strings.TrimPrefix(merged(filepath.Clean(target)), "/"))
+		return r.add(strings.TrimPrefix(usrMerged(filepath.Clean(target)), "/"))
 	}
 	data, err := os.ReadFile(from)
 	if err != nil {
@@ -88,8 +86,8 @@ func (r *rootfs) add(rel string) error {
 	return r.libraries(from)
 }
 
-// merged names a path as Debian's packages do, below /usr.
-func merged(path string) string {
+// usrMerged maps a path in /bin, /sbin, /lib or /lib64 to its location under /usr, where Debian's packages put it.
+func usrMerged(path string) string {
 	for _, dir := range []string{"/bin/", "/sbin/", "/lib/", "/lib64/"} {
 		if strings.HasPrefix(path, dir) {
 			return "/usr" + path
@@ -98,11 +96,11 @@ func merged(path string) string {
 	return path
 }
 
-// libraries adds what a dynamic program or library is linked to.
+// libraries adds the shared libraries that an ELF file needs.
 func (r *rootfs) libraries(path string) error {
 	f, err := elf.Open(path)
 	if err != nil {
-		return nil // no program
+		return nil // not an ELF file
 	}
 	defer f.Close()
 	if f.Machine != elf.EM_X86_64 || f.Type != elf.ET_DYN && f.Type != elf.ET_EXEC {
@@ -132,7 +130,7 @@ func (r *rootfs) library(name string) error {
 		if name == filepath.Base(interpreter) {
 			return nil
 		}
-		return fmt.Errorf("it needs %s, which no package brings", name)
+		return fmt.Errorf("no package provides the required library %s", name)
 	}
 	return r.add(filepath.Join(libraryDirs[i], name))
 }

@@ -8,27 +8,29 @@ import (
 	"testing"
 )
 
-func TestAProgramComesWithWhatItNeeds(t *testing.T) {
+func TestTakeCopiesLibraries(t *testing.T) {
 	to := t.TempDir()
 	r := rootfs{from: "/", to: to, taken: map[string]bool{}}
-	if err := r.take("usr/bin/xz"); err != nil { // it is linked to more than libc
+	if err := r.take("usr/bin/xz"); err != nil { // xz needs more libraries than just libc
 		t.Fatal(err)
 	}
-	// Its own interpreter finds every library below the new root, and no other.
-	out, err := exec.Command(filepath.Join(to, interpreter), "--library-path", filepath.Join(to, libraryDirs[0]), "--list", filepath.Join(to, "usr/bin/xz")).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), filepath.Join(to, libraryDirs[0], "libc.so.6")) || strings.Contains(string(out), "not found") {
+	// The copied dynamic linker must find every library under the new root.
+	out, err := exec.Command(filepath.Join(to, interpreter), "--library-path",
+		filepath.Join(to, libraryDirs[0]), "--list", filepath.Join(to, "usr/bin/xz")).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), filepath.Join(to, libraryDirs[0], "libc.so.6")) ||
+		strings.Contains(string(out), "not found") {
 		t.Errorf("its libraries are %s, %v", out, err)
 	}
 }
 
-func TestWhatNoPackageBringsIsNamed(t *testing.T) {
+func TestTakeReportsMissingFile(t *testing.T) {
 	r := rootfs{from: t.TempDir(), to: t.TempDir(), taken: map[string]bool{}}
 	if err := r.take("usr/bin/none"); err == nil || !strings.Contains(err.Error(), "usr/bin/none") {
 		t.Errorf("take() = %v; want the pattern named", err)
 	}
 }
 
-func TestALinkComesWithWhatItNames(t *testing.T) {
+func TestTakeCopiesLinkTargets(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
 	put(t, filepath.Join(from, "usr/lib/real"), []byte("text"))
 	for _, l := range [][2]string{{"usr/share/relative", "../lib/real"}, {"usr/share/absolute", "/lib/real"}} {
@@ -49,7 +51,7 @@ func TestALinkComesWithWhatItNames(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatIsTakenIsListed(t *testing.T) {
+func TestUsedOmitsUnusedPackages(t *testing.T) {
 	all := []Package{{Name: "in", Files: []string{"a", "b"}}, {Name: "out", Files: []string{"c"}}}
 	if got := used(all, map[string]bool{"b": true}); len(got) != 1 || got[0].Name != "in" {
 		t.Errorf("used() = %v; want one package", got)
@@ -62,14 +64,16 @@ func TestTheSBOMNamesPackagesAndModules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := writeSBOM(path, "1.0", self, []Package{{Name: "libc6", Version: "1:2.41", Architecture: "amd64"}}); err != nil {
+	if err := writeSBOM(path, "1.0",
+		self, []Package{{Name: "libc6", Version: "1:2.41", Architecture: "amd64"}}); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"bomFormat": "CycloneDX"`, "pkg:deb/debian/libc6@1%3A2.41?arch=amd64", "pkg:golang/std@"} {
+	for _, want := range []string{`"bomFormat": "CycloneDX"`, "pkg:deb/debian/libc6@1%3A2.41?arch=amd64",
+		"pkg:golang/std@"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the SBOM has no %s", want)
 		}

@@ -10,22 +10,29 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// writeSBOM lists what is in an image: Debian's packages of which a file was taken,
-// and the Go modules of the program. It has no date and no random number, so that it
-// is reproducible too.
+// writeSBOM writes an image's software bill of materials: the given Debian packages and the program's Go modules. It
+// omits the time stamp and the serial number to stay reproducible.
 func writeSBOM(path, version, program string, packages []Package) error {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
-		return fmt.Errorf("list what is in %s: %w", program, err)
+		return fmt.Errorf("read the build information of %s: %w", program, err)
 	}
 	var list []cyclonedx.Component
 	add := func(kind cyclonedx.ComponentType, name, version, purl string) {
-		list = append(list, cyclonedx.Component{BOMRef: purl, Type: kind, Name: name, Version: version, PackageURL: purl})
+		list = append(list, cyclonedx.Component{
+			BOMRef:     purl,
+			Type:       kind,
+			Name:       name,
+			Version:    version,
+			PackageURL: purl,
+		})
 	}
 	for _, p := range packages {
-		add(cyclonedx.ComponentTypeLibrary, p.Name, p.Version, fmt.Sprintf("pkg:deb/debian/%s@%s?arch=%s&distro=%s", p.Name, strings.ReplaceAll(p.Version, ":", "%3A"), p.Architecture, release))
+		add(cyclonedx.ComponentTypeLibrary, p.Name, p.Version, fmt.Sprintf("pkg:deb/debian/%s@%s?arch=%s&distro=%s",
+			p.Name, strings.ReplaceAll(p.Version, ":", "%3A"), p.Architecture, release))
 	}
-	add(cyclonedx.ComponentTypePlatform, "go", info.GoVersion, "pkg:golang/std@"+strings.TrimPrefix(info.GoVersion, "go"))
+	add(cyclonedx.ComponentTypePlatform, "go",
+		info.GoVersion, "pkg:golang/std@"+strings.TrimPrefix(info.GoVersion, "go"))
 	for _, m := range info.Deps {
 		if m.Replace != nil {
 			m = m.Replace
@@ -34,7 +41,11 @@ func writeSBOM(path, version, program string, packages []Package) error {
 	}
 	slices.SortFunc(list, func(a, b cyclonedx.Component) int { return strings.Compare(a.BOMRef, b.BOMRef) })
 	bom := cyclonedx.NewBOM()
-	bom.Metadata = &cyclonedx.Metadata{Component: &cyclonedx.Component{Type: cyclonedx.ComponentTypeFirmware, Name: "bumpless", Version: version}}
+	bom.Metadata = &cyclonedx.Metadata{Component: &cyclonedx.Component{
+		Type:    cyclonedx.ComponentTypeFirmware,
+		Name:    "bumpless",
+		Version: version,
+	}}
 	bom.Components = &list
 	f, err := os.Create(path)
 	if err != nil {
@@ -47,7 +58,7 @@ func writeSBOM(path, version, program string, packages []Package) error {
 	return f.Close()
 }
 
-// used are the packages of which a file is in the image.
+// used returns the packages that contribute at least one file to the image.
 func used(packages []Package, taken map[string]bool) (list []Package) {
 	for _, p := range packages {
 		if slices.ContainsFunc(p.Files, func(f string) bool { return taken[f] }) {

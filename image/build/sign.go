@@ -27,11 +27,12 @@ type Signer struct {
 	cert *x509.Certificate
 }
 
-// secureBootYears: no firmware looks at the dates; tools do.
+// secureBootYears is the validity of a development certificate. Firmware ignores the dates, but signing tools check
+// them.
 const secureBootYears = 40
 
-// OpenSigner reads sign.key and sign.crt in dir. Where there is no key yet it
-// makes one, for development: a release's keys come from a safe.
+// OpenSigner reads sign.key and sign.crt in dir. If there is no key, it generates a development key. Keys for real
+// releases must be supplied.
 func OpenSigner(dir string) (*Signer, error) {
 	keyFile, certFile := filepath.Join(dir, "sign.key"), filepath.Join(dir, "sign.crt")
 	if _, err := os.Stat(keyFile); errors.Is(err, os.ErrNotExist) {
@@ -62,7 +63,7 @@ func OpenSigner(dir string) (*Signer, error) {
 	}
 	private, ok := key.(*rsa.PrivateKey)
 	if !ok || !private.PublicKey.Equal(cert.PublicKey) {
-		return nil, fmt.Errorf("open the signing key: %s is no RSA key, or not the one of %s", keyFile, certFile)
+		return nil, fmt.Errorf("open the signing key: %s is not an RSA key, or does not match %s", keyFile, certFile)
 	}
 	return &Signer{private, cert}, nil
 }
@@ -73,8 +74,10 @@ func makeSigner(dir, keyFile, certFile string) error {
 		return err
 	}
 	now := time.Now()
-	template := &x509.Certificate{SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: "Bumpless development"},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(secureBootYears, 0, 0), KeyUsage: x509.KeyUsageDigitalSignature}
+	template := &x509.Certificate{SerialNumber: big.NewInt(now.UnixNano()),
+		Subject:   pkix.Name{CommonName: "Bumpless development"},
+		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(secureBootYears, 0, 0),
+		KeyUsage: x509.KeyUsageDigitalSignature}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		return err
@@ -88,8 +91,7 @@ func makeSigner(dir, keyFile, certFile string) error {
 		os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
 }
 
-// Sign returns the program with its signature. There is no time in it, so that
-// equal programs give equal bytes.
+// Sign returns the program with an Authenticode signature. The signature has no time stamp, so it is reproducible.
 func (s *Signer) Sign(program []byte) ([]byte, error) {
 	p, err := authenticode.Parse(bytes.NewReader(program))
 	if err != nil {
@@ -101,8 +103,8 @@ func (s *Signer) Sign(program []byte) ([]byte, error) {
 	return p.Bytes(), nil
 }
 
-// UpdateKey reads update.key in dir, which signs bundles, or makes one for
-// development.
+// UpdateKey returns the key that signs update bundles, from update.key in dir. If there is none, it generates a
+// development key.
 func UpdateKey(dir string) (ed25519.PrivateKey, error) {
 	path := filepath.Join(dir, "update.key")
 	b, err := os.ReadFile(path)

@@ -10,7 +10,7 @@ import (
 	"bumpless/image/bundle"
 )
 
-func TestKeysAreRolledOverByAReleaseThatTrustsBoth(t *testing.T) {
+func TestKeyRotation(t *testing.T) {
 	before, after := t.TempDir(), t.TempDir()
 	signed := func(dir string) []byte {
 		t.Helper()
@@ -19,7 +19,8 @@ func TestKeysAreRolledOverByAReleaseThatTrustsBoth(t *testing.T) {
 			t.Fatal(err)
 		}
 		var b bytes.Buffer
-		if err := bundle.Write(&b, bundle.Manifest{Version: "2", Hardware: bundle.Hardware}, []byte("kernel"), []byte("root"), key); err != nil {
+		if err := bundle.Write(&b, bundle.Manifest{Version: "2", Hardware: bundle.Hardware}, []byte("kernel"),
+			[]byte("root"), key); err != nil {
 			t.Fatal(err)
 		}
 		return b.Bytes()
@@ -39,7 +40,7 @@ func TestKeysAreRolledOverByAReleaseThatTrustsBoth(t *testing.T) {
 	}
 	byOld, byNew := signed(before), signed(after)
 	if !takes(before, byOld) || takes(before, byNew) {
-		t.Error("a release does not take its own key's bundles alone")
+		t.Error("a release must accept only the bundles signed with its own key")
 	}
 	if !takes(after, byNew) { // writes update.pub
 		t.Error("the new release refuses its own key")
@@ -52,7 +53,7 @@ func TestKeysAreRolledOverByAReleaseThatTrustsBoth(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !takes(before, byOld) || !takes(before, byNew) {
-		t.Error("the release between does not take both keys' bundles")
+		t.Error("the transitional release does not accept the bundles of both keys")
 	}
 	if takes(after, byOld) {
 		t.Error("the old key is still trusted once the new one signs")

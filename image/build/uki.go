@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// section of a PE file.
+// section is a named section of a PE file.
 type section struct {
 	name string // 8 bytes at most
 	data []byte
 }
 
-// Offsets in a PE32+ file (Microsoft's PE format, "COFF File Header" and
-// "Optional Header"), from the PE signature on.
+// Offsets in a PE32+ file, relative to the PE signature (Microsoft's PE format, "COFF File Header" and "Optional
+// Header").
 const (
 	peSections      = 6
 	peOptionalSize  = 20
@@ -26,18 +26,19 @@ const (
 	peData = 0x40000040
 )
 
-// maxPE bounds a unified kernel image.
+// maxPE is the maximum size of a unified kernel image in bytes.
 const maxPE = 256 << 20
 
-// appendSections adds data sections to a PE32+ program, as the unified kernel
-// image specification (uapi-group.org) wants them behind systemd's stub.
+// appendSections appends data sections to systemd's PE32+ stub, as the unified kernel image specification
+// (uapi-group.org) requires.
 func appendSections(stub []byte, sections []section) ([]byte, error) {
 	if len(stub) < 0x40 || string(stub[:2]) != "MZ" {
 		return nil, fmt.Errorf("make a unified kernel image: the stub is no PE file")
 	}
 	le := binary.LittleEndian
 	pe := int(le.Uint32(stub[0x3c:]))
-	if pe < 0 || pe+peOptional+112 > len(stub) || string(stub[pe:pe+4]) != "PE\x00\x00" || le.Uint16(stub[pe+peOptional:]) != 0x20b {
+	if pe < 0 || pe+peOptional+112 > len(stub) || string(stub[pe:pe+4]) != "PE\x00\x00" ||
+		le.Uint16(stub[pe+peOptional:]) != 0x20b {
 		return nil, fmt.Errorf("make a unified kernel image: the stub is no PE32+ file")
 	}
 	out := append([]byte(nil), stub...)
@@ -51,7 +52,8 @@ func appendSections(stub []byte, sections []section) ([]byte, error) {
 	at := int(le.Uint32(out[pe+peImageSize:]))
 	for _, s := range sections {
 		if len(s.name) > 8 || len(s.data) == 0 || len(out)+len(s.data) > maxPE {
-			return nil, fmt.Errorf("make a unified kernel image: section %s of %d bytes cannot be in it", s.name, len(s.data))
+			return nil, fmt.Errorf("make a unified kernel image: section %s with %d bytes has an invalid name or size",
+				s.name, len(s.data))
 		}
 		out = pad(out, fileAlign)
 		h := out[table+count*peSectionHeader:][:peSectionHeader]

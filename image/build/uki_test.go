@@ -11,8 +11,7 @@ import (
 	"bumpless/image/secureboot"
 )
 
-// stub is the smallest PE32+ program with one section, and room in its headers for a
-// few more.
+// stub returns a minimal PE32+ program with one section and header space for a few more.
 func stub() []byte {
 	const peAt, optional, headers = 0x40, 240, 1024
 	b := make([]byte, headers+512)
@@ -39,7 +38,8 @@ func stub() []byte {
 }
 
 func TestSectionsAreReadAsTheyWereAdded(t *testing.T) {
-	want := []section{{".cmdline", []byte("quiet")}, {".initrd", bytes.Repeat([]byte("i"), 5000)}, {".linux", bytes.Repeat([]byte("l"), 512)}}
+	want := []section{{".cmdline", []byte("quiet")}, {".initrd", bytes.Repeat([]byte("i"), 5000)},
+		{".linux", bytes.Repeat([]byte("l"), 512)}}
 	program, err := appendSections(stub(), want)
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +59,8 @@ func TestSectionsAreReadAsTheyWereAdded(t *testing.T) {
 		}
 		data, err := s.Data()
 		if err != nil || s.Name != want[i-1].name || !bytes.Equal(data[:s.VirtualSize], want[i-1].data) {
-			t.Errorf("section %d is %s of %d bytes, %v; want %s of %d", i, s.Name, s.VirtualSize, err, want[i-1].name, len(want[i-1].data))
+			t.Errorf("section %d is %s of %d bytes, %v; want %s of %d",
+				i, s.Name, s.VirtualSize, err, want[i-1].name, len(want[i-1].data))
 		}
 	}
 	if h := f.OptionalHeader.(*pe.OptionalHeader64); len(f.Sections) != 4 || h.SizeOfImage < end {
@@ -77,7 +78,8 @@ func TestAStubThatCannotTakeSectionsIsRefused(t *testing.T) {
 		want     string
 	}{
 		{nil, one, "no PE file"}, {truncated, one, "no PE32+ file"}, {notPE, one, "no PE32+ file"},
-		{stub(), make([]section, 100), "no room"}, {stub(), []section{{".toolongname", []byte("x")}}, "cannot be in it"}, {stub(), []section{{".empty", nil}}, "cannot be in it"},
+		{stub(), make([]section, 100), "no room"}, {stub(), []section{{".toolongname", []byte("x")}},
+			"has an invalid name or size"}, {stub(), []section{{".empty", nil}}, "has an invalid name or size"},
 	} {
 		if _, err := appendSections(c.stub, c.sections); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("appendSections() = %v; want %q", err, c.want)
@@ -100,7 +102,7 @@ func TestASignedProgramIsTheSameEachTime(t *testing.T) {
 	}
 }
 
-func TestTheFirmwareTakesOnlyWhatItsCertificateSigned(t *testing.T) {
+func TestAcceptsOnlyTrustedSigner(t *testing.T) {
 	s, err := OpenSigner(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -131,6 +133,6 @@ func TestTheFirmwareTakesOnlyWhatItsCertificateSigned(t *testing.T) {
 		}
 	}
 	if err := secureboot.Accepts([]byte("no list"), stub()); err == nil || errors.Is(err, secureboot.ErrRefused) {
-		t.Errorf("Accepts() without a list = %v; want it not judged", err)
+		t.Errorf("Accepts() with an invalid list = %v; want an error other than ErrRefused", err)
 	}
 }

@@ -1,15 +1,15 @@
-// Package bundle is the file by which an appliance is updated: a kernel image and a
-// root file system, named by a manifest that the maker has signed.
+// Package bundle reads and writes the update files of an appliance. A bundle contains a kernel image, a root file
+// system and a signed manifest that describes both.
 //
 //	8 bytes   "BUMPLESS"
 //	4 bytes   format, 1                      (all numbers big-endian)
 //	4 bytes   length of the manifest
 //	N bytes   manifest, JSON
 //	64 bytes  Ed25519 signature of everything before
-//	          the files, in the manifest's order, without gaps
+//	          the files, in the same sequence as in the manifest, without gaps
 //
-// Nothing of a bundle is used before the signature of the manifest holds, and nothing
-// is written before every file has the size and the hash that the manifest says.
+// A host uses nothing from a bundle until the signature is verified. It writes nothing until every file matches the
+// size and hash in the manifest.
 package bundle
 
 import (
@@ -34,28 +34,28 @@ const (
 	maxFile   = 1 << 30
 )
 
-// Hardware that this release's bundles are for.
+// Hardware identifies the platform that this release's bundles are for.
 const Hardware = "x86-64-uefi"
 
-// Names of the files.
+// Names of the files in a bundle.
 const (
 	Kernel = "kernel"
 	Root   = "root"
 )
 
-// Manifest of a bundle.
+// Manifest describes the version and the files of a bundle.
 type Manifest struct {
 	Version  string `json:"version"`
 	Hardware string `json:"hardware"`
-	// Security counts up with each release that closes a hole. A host takes no bundle
-	// with a smaller number than its own.
+	// Security is the security level. It increases with each release that fixes a vulnerability. A host refuses a
+	// bundle with a lower level than its own.
 	Security int `json:"security"`
-	// MinVersion version from which this one can be installed; "" for any.
+	// MinVersion is the oldest running version that can install this bundle, or "" for any version.
 	MinVersion string `json:"min_version,omitempty"`
 	Files      []File `json:"files"`
 }
 
-// File of a bundle.
+// File describes one file of a bundle. Size is in bytes, and SHA256 is in hexadecimal.
 type File struct {
 	Name   string `json:"name"`
 	Size   int64  `json:"size"`
@@ -66,7 +66,7 @@ type File struct {
 
 var validVersion = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+-]{0,63}$`)
 
-// check names the first field that is wrong.
+// check returns an error that names the first invalid field.
 func (m Manifest) check() error {
 	switch {
 	case !validVersion.MatchString(m.Version):
@@ -77,14 +77,15 @@ func (m Manifest) check() error {
 		return fmt.Errorf("files: want %s and %s", Kernel, Root)
 	}
 	for _, f := range m.Files {
-		if sum, err := hex.DecodeString(f.SHA256); err != nil || len(sum) != sha256.Size || f.Size < 1 || f.Size > maxFile {
+		if sum, err := hex.DecodeString(f.SHA256); err != nil || len(sum) != sha256.Size || f.Size < 1 ||
+			f.Size > maxFile {
 			return fmt.Errorf("files: %s: want 1 to %d bytes and their SHA-256", f.Name, maxFile)
 		}
 	}
 	return nil
 }
 
-// Write makes a bundle. The manifest's Files are filled in from kernel and root.
+// Write writes a bundle signed with key. It computes the manifest's Files from kernel and root.
 func Write(w io.Writer, m Manifest, kernel, root []byte, key ed25519.PrivateKey) error {
 	m.Files = nil
 	for _, f := range []struct {
@@ -112,19 +113,19 @@ func Write(w io.Writer, m Manifest, kernel, root []byte, key ed25519.PrivateKey)
 	return nil
 }
 
-// Bundle is a file whose manifest's signature holds.
+// Bundle is an open bundle whose manifest has a valid signature.
 type Bundle struct {
 	Manifest Manifest
 	file     io.ReaderAt
 }
 
-// Open reads the manifest. keys are those that this host trusts.
+// Open reads the manifest and verifies that one of the trusted keys has signed it.
 func Open(file io.ReaderAt, keys []ed25519.PublicKey) (*Bundle, error) {
 	signed, signature, err := readSigned(file)
 	if err != nil {
 		return nil, fmt.Errorf("open the bundle: %w", err)
 	}
-	if !signedByOne(keys, signed, signature) {
+	if !signedByAny(keys, signed, signature) {
 		return nil, errors.New("open the bundle: it is not signed by a key that this host trusts")
 	}
 	b := &Bundle{file: file}
@@ -139,7 +140,7 @@ func Open(file io.ReaderAt, keys []ed25519.PublicKey) (*Bundle, error) {
 	return b, nil
 }
 
-// Peek reads the manifest without a proof of who made it, to show it to people.
+// Peek reads the manifest without verifying the signature. Use the result only for display.
 func Peek(file io.ReaderAt) (Manifest, error) {
 	signed, _, err := readSigned(file)
 	if err != nil {
@@ -159,14 +160,14 @@ func readSigned(file io.ReaderAt) (signed, signature []byte, err error) {
 		return nil, nil, err
 	}
 	if string(head[:8]) != magic {
-		return nil, nil, errors.New("this file is none")
+		return nil, nil, errors.New("the file is not a Bumpless update bundle")
 	}
 	if f := binary.BigEndian.Uint32(head[8:]); f != format {
-		return nil, nil, fmt.Errorf("it has format %d, this release reads %d", f, format)
+		return nil, nil, fmt.Errorf("the bundle has format %d, but this release reads only format %d", f, format)
 	}
 	length := int64(binary.BigEndian.Uint32(head[12:]))
 	if length > maxHeader {
-		return nil, nil, fmt.Errorf("its manifest has %d bytes, at most %d are allowed", length, maxHeader)
+		return nil, nil, fmt.Errorf("the manifest has %d bytes, at most %d are allowed", length, maxHeader)
 	}
 	b := make([]byte, headSize+length+ed25519.SignatureSize)
 	_, err = file.ReadAt(b, 0)
@@ -183,7 +184,7 @@ func parse(signed []byte) (m Manifest, err error) {
 	return m, nil
 }
 
-func signedByOne(keys []ed25519.PublicKey, text, signature []byte) bool {
+func signedByAny(keys []ed25519.PublicKey, text, signature []byte) bool {
 	for _, key := range keys {
 		if len(key) == ed25519.PublicKeySize && ed25519.Verify(key, text, signature) {
 			return true
@@ -203,21 +204,21 @@ func (b *Bundle) Verify() error {
 }
 
 func (b *Bundle) reader(f File) io.Reader {
-	return &proved{in: io.NewSectionReader(b.file, f.at, f.Size), sum: sha256.New(), file: f}
+	return &verifyingReader{in: io.NewSectionReader(b.file, f.at, f.Size), sum: sha256.New(), file: f}
 }
 
-// proved reads a file. It ends with an error, and not with io.EOF, unless the file is the one of
-// the manifest.
-type proved struct {
+// verifyingReader reads one file of a bundle. If the file does not match the manifest, it returns an error instead of
+// io.EOF.
+type verifyingReader struct {
 	in   io.Reader
 	sum  hash.Hash
 	read int64
 	file File
 }
 
-func (p *proved) Read(b []byte) (int, error) {
+func (p *verifyingReader) Read(b []byte) (int, error) {
 	n, err := p.in.Read(b)
-	p.sum.Write(b[:n]) // never fails, by its contract
+	p.sum.Write(b[:n]) // documented never to fail
 	p.read += int64(n)
 	if err == io.EOF && (p.read != p.file.Size || hex.EncodeToString(p.sum.Sum(nil)) != p.file.SHA256) {
 		return n, fmt.Errorf("%s is damaged or incomplete: fetch the bundle again", p.file.Name)
@@ -225,8 +226,8 @@ func (p *proved) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// File returns a file's contents and its size. The contents are proved again while they are read:
-// what was copied counts only if the reader ends with io.EOF.
+// File returns a reader for the named file, and its size in bytes. The reader verifies the hash again, so the data is
+// valid only if reading ends with io.EOF.
 func (b *Bundle) File(name string) (io.Reader, int64) {
 	for _, f := range b.Manifest.Files {
 		if f.Name == name {
@@ -236,21 +237,23 @@ func (b *Bundle) File(name string) (io.Reader, int64) {
 	return bytes.NewReader(nil), 0
 }
 
-// Host is what a bundle is installed on.
+// Host describes the running release of a host that is to install a bundle.
 type Host struct {
 	Version  string
 	Security int
 }
 
-// Fits says why a host must not take the bundle, nil when it may.
+// Fits returns an error if the host must not install the bundle, because of its hardware, security level or version.
 func (m Manifest) Fits(h Host) error {
 	switch {
 	case m.Hardware != Hardware:
 		return fmt.Errorf("the bundle is for %.40q, this host is %s", m.Hardware, Hardware)
 	case m.Security < h.Security:
-		return fmt.Errorf("version %s has security level %d, this host has %d: it would open holes that are closed", m.Version, m.Security, h.Security)
+		return fmt.Errorf("version %s has security level %d, but this host has level %d; "+
+			"installing it would bring back fixed vulnerabilities", m.Version, m.Security, h.Security)
 	case m.MinVersion != "" && older(h.Version, m.MinVersion):
-		return fmt.Errorf("version %s can be installed from %s on, this host has %s: install that one first", m.Version, m.MinVersion, h.Version)
+		return fmt.Errorf("version %s requires at least version %s, but this host runs %s; "+
+			"install the required version first", m.Version, m.MinVersion, h.Version)
 	}
 	return nil
 }

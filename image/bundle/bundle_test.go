@@ -71,7 +71,7 @@ func TestNoByteOfABundleCanBeChanged(t *testing.T) {
 	}
 }
 
-// The file may change, or its disk fail, between the check and the copy.
+// The file may change, or its disk may fail, between Verify and the installation.
 func TestAFileThatChangedAfterTheCheckIsNotCopied(t *testing.T) {
 	for what, change := range map[string]func([]byte) []byte{
 		"changed":   func(b []byte) []byte { b[len(b)-1] ^= 1; return b },
@@ -99,19 +99,21 @@ type changing struct{ b []byte }
 func (c *changing) ReadAt(p []byte, at int64) (int, error) { return bytes.NewReader(c.b).ReadAt(p, at) }
 
 func TestABundleOfAnotherKeyIsRefused(t *testing.T) {
-	if _, err := Open(bytes.NewReader(made(t, newKey(1))), public(newKey(2))); err == nil || !strings.Contains(err.Error(), "not signed by a key") {
+	if _, err := Open(bytes.NewReader(made(t, newKey(1))), public(newKey(2))); err == nil ||
+		!strings.Contains(err.Error(), "not signed by a key") {
 		t.Errorf("Open() = %v; want it refused", err)
 	}
 }
 
-func TestAHostTakesWhatFits(t *testing.T) {
+func TestFits(t *testing.T) {
 	m := Manifest{Version: "1.2.0", Hardware: Hardware, Security: 3, MinVersion: "1.0.0"}
 	for _, c := range []struct {
 		host Host
 		want string
 	}{
 		{Host{"1.1.0", 3}, ""}, {Host{"1.3.0", 2}, ""}, {Host{"1.0.0", 0}, ""},
-		{Host{"1.3.0", 4}, "security level 3"}, {Host{"0.9.9", 3}, "install that one first"}, {Host{"1.0.0-rc1", 3}, "install that one first"},
+		{Host{"1.3.0", 4}, "security level 3"}, {Host{"0.9.9", 3}, "install the required version first"},
+		{Host{"1.0.0-rc1", 3}, "install the required version first"},
 	} {
 		err := m.Fits(c.host)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -131,7 +133,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(append([]byte(magic), 0, 0, 0, 1, 255, 255, 255, 255))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		if b, err := Open(bytes.NewReader(file), public(key)); err == nil {
-			_ = b.Verify() // may say anything, but must end
+			_ = b.Verify() // any result is fine, as long as it returns
 		}
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// older compares versions by the numbers between their dots. What follows a dash is a
-// release before the one without it: 1.2.0-rc1 is older than 1.2.0.
+// older reports whether version a is older than b. It compares the dot-separated numbers. A suffix after a dash marks a
+// pre-release, so 1.2.0-rc1 is older than 1.2.0.
 func older(a, b string) bool {
 	aNumbers, aBefore, aIs := strings.Cut(a, "-")
 	bNumbers, bBefore, bIs := strings.Cut(b, "-")
@@ -23,7 +23,7 @@ func older(a, b string) bool {
 	return aBefore < bBefore
 }
 
-// number i of a version; what is missing or no number counts as 0.
+// number returns component i of a version, or 0 if it is missing or not numeric.
 func number(parts []string, i int) int {
 	if i >= len(parts) {
 		return 0

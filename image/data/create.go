@@ -12,7 +12,8 @@ import (
 	"bumpless/image/tpm"
 )
 
-// create the partition anew. What was there is gone. A TPM that fails keeps no host from starting.
+// create erases and formats the partition. If encryption with the TPM fails, it creates an unencrypted partition, so
+// that the host can still boot.
 func (p Partition) create(chip *tpm.TPM) error {
 	if err := Wipe(p.Device); err != nil {
 		return err
@@ -22,7 +23,7 @@ func (p Partition) create(chip *tpm.TPM) error {
 		if err == nil {
 			return nil
 		}
-		p.Say(fmt.Errorf("the data partition is not encrypted: %w", err))
+		p.Warn(fmt.Errorf("the data partition is not encrypted: %w", err))
 		if err := Wipe(p.Device); err != nil {
 			return err
 		}

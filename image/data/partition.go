@@ -1,9 +1,9 @@
-// Package data opens an appliance's data partition at its start, whatever state it is in:
+// Package data mounts an appliance's data partition at boot. What it does depends on the partition's state:
 //
-//	never used             made anew: encrypted where a TPM answers
-//	encrypted              the TPM gives the key; otherwise Unlock takes the recovery key
-//	damaged                repaired
-//	a reset was ordered    made anew
+//	never used         format it, with encryption if a TPM is available
+//	encrypted          unlock it with the key in the TPM; if that fails, Unlock accepts the recovery key
+//	damaged            repair it
+//	reset requested    erase and format it
 package data
 
 import (
@@ -21,29 +21,30 @@ import (
 	"bumpless/image/tpm"
 )
 
-// Partition with the data.
+// Partition is an appliance's data partition.
 type Partition struct {
 	Device string // such as /dev/sda4
 	Dir    string // where it is mounted
-	// Say is told what people should know although the partition is mounted.
-	Say func(error)
+	// Warn is called for problems that do not prevent the mount, but that the operator should know about.
+	Warn func(error)
 }
 
-// Files at the top of the file system.
+// Files in the top folder of the data partition.
 const (
-	// ResetMark asks the next start for a new data partition.
+	// ResetMark is the file that makes the next boot erase and recreate the data partition.
 	ResetMark = "factory-reset"
-	// recoveryFile has the key that a person wrote down. Whoever can read it can read everything.
+	// recoveryFile contains the recovery key. It reveals nothing more, because a reader already has access to all data.
 	recoveryFile = "recovery.key"
 )
 
-// An encrypted partition is opened under that name.
+// The device mapper name and path of the unlocked partition.
 const (
 	mapping       = "data"
 	mappingDevice = "/dev/mapper/" + mapping
 )
 
-// Mount the partition. From then on the TPM gives its key to nobody.
+// Mount mounts the partition, after formatting or repairing it if necessary. It then locks the TPM, which releases no
+// key until the next boot.
 func (p Partition) Mount() error {
 	state, err := luks.StateOf(p.Device)
 	if err != nil {
@@ -53,7 +54,7 @@ func (p Partition) Mount() error {
 	if err == nil {
 		defer func() {
 			if err := errors.Join(chip.Lock(), chip.Close()); err != nil {
-				p.Say(err)
+				p.Warn(err)
 			}
 		}()
 	}
@@ -73,7 +74,7 @@ func (p Partition) Mount() error {
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(p.Dir, ResetMark)); err != nil {
-		return nil // nobody asked for it
+		return nil // no factory reset was requested
 	}
 	if err := p.unmount(state); err != nil {
 		return fmt.Errorf("factory reset: %w", err)
@@ -81,11 +82,11 @@ func (p Partition) Mount() error {
 	return p.create(chip)
 }
 
-// tpmWait is for a TPM that answers late, where the partition needs it.
-const tpmWait = 10 * time.Second
+// tpmTimeout is how long to wait for a slow TPM if the partition is encrypted.
+const tpmTimeout = 10 * time.Second
 
 func openTPM(needed bool) (chip *tpm.TPM, err error) {
-	for end := time.Now().Add(tpmWait); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(tpmTimeout); ; time.Sleep(100 * time.Millisecond) {
 		if chip, err = tpm.Open(tpm.Device); err == nil || !needed || time.Now().After(end) {
 			return chip, err
 		}
@@ -98,7 +99,7 @@ func (p Partition) mountEncrypted(chip *tpm.TPM) error {
 		return fmt.Errorf("open %s: %w", p.Device, tpm.ErrNone)
 	}
 	once, err := false, error(nil)
-	if _, there := os.Stat(mappingDevice); there != nil { // otherwise this process was started again
+	if _, there := os.Stat(mappingDevice); there != nil { // the device already exists if this process was restarted
 		once, err = luks.Open(p.Device, mapping, chip)
 	}
 	if err != nil {
@@ -114,14 +115,14 @@ func (p Partition) mountEncrypted(chip *tpm.TPM) error {
 	if err == nil {
 		err = luks.Seal(p.Device, recovery, chip, false)
 	}
-	if err != nil { // the next start tries it again
-		p.Say(err)
+	if err != nil { // the next boot retries
+		p.Warn(err)
 	}
 	return nil
 }
 
 func (p Partition) mountRepaired(device string) error {
-	// Status 1: errors were corrected. What else is wrong the mount says.
+	// Exit status 1 means that e2fsck has corrected errors. The mount reports any remaining problem.
 	if err := run("e2fsck", "-p", device); err != nil && !correctable(err) {
 		if err := run("e2fsck", "-y", device); err != nil && !correctable(err) {
 			return err
@@ -131,7 +132,8 @@ func (p Partition) mountRepaired(device string) error {
 }
 
 func (p Partition) mount(device string) error {
-	if err := unix.Mount(device, p.Dir, "ext4", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC|unix.MS_NOATIME, "errors=remount-ro"); err != nil {
+	if err := unix.Mount(device, p.Dir, "ext4",
+		unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC|unix.MS_NOATIME, "errors=remount-ro"); err != nil {
 		return fmt.Errorf("mount %s: %w", device, err)
 	}
 	return nil
@@ -145,11 +147,10 @@ func (p Partition) unmount(state luks.State) error {
 	return err
 }
 
-// Unlock an encrypted partition with its recovery key, as a person has typed it, and mount it over
-// the memory that has taken its place. This machine's TPM opens it from the next start on, unless
-// Say is told otherwise.
+// Unlock opens an encrypted partition with the recovery key that a user has typed, and mounts it over the temporary
+// tmpfs. It also seals a new key in this machine's TPM for later boots, and calls Warn if that fails.
 func (p Partition) Unlock(typed string) error {
-	key := luks.TypedRecoveryKey(typed)
+	key := luks.NormalizeRecoveryKey(typed)
 	if err := luks.OpenWith(p.Device, mapping, key); err != nil {
 		return err
 	}
@@ -161,12 +162,12 @@ func (p Partition) Unlock(typed string) error {
 		err = errors.Join(luks.Seal(p.Device, key, chip, false), chip.Close())
 	}
 	if err != nil {
-		p.Say(fmt.Errorf("the next start asks for the recovery key again: %w", err))
+		p.Warn(fmt.Errorf("the next boot will need the recovery key again: %w", err))
 	}
 	return nil
 }
 
-// RecoveryKey of the partition, "" where it is not encrypted.
+// RecoveryKey returns the recovery key of the mounted partition, or "" if the partition is not encrypted.
 func (p Partition) RecoveryKey() (string, error) {
 	b, err := os.ReadFile(filepath.Join(p.Dir, recoveryFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -175,13 +176,13 @@ func (p Partition) RecoveryKey() (string, error) {
 	return string(b), err
 }
 
-// Encrypted tells whether the partition is.
+// Encrypted reports whether the partition is encrypted.
 func (p Partition) Encrypted() bool {
 	state, err := luks.StateOf(p.Device)
 	return err == nil && state != luks.Plain
 }
 
-// Protection of the data, for people.
+// Protection returns a text for the operator that describes whether the partition is encrypted and what unlocks it.
 func (p Partition) Protection() string {
 	state, err := luks.StateOf(p.Device)
 	if err != nil {
@@ -190,7 +191,7 @@ func (p Partition) Protection() string {
 	chip, err := tpm.Open(tpm.Device)
 	if err == nil {
 		if state != luks.Plain {
-			err = luks.Knows(p.Device, chip)
+			err = luks.CheckTPMKey(p.Device, chip)
 		}
 		err = errors.Join(err, chip.Close())
 	}
@@ -198,15 +199,15 @@ func (p Partition) Protection() string {
 	case state != luks.Plain && err == nil:
 		return "encrypted; this machine's TPM opens it"
 	case state != luks.Plain:
-		return "encrypted, and opens by its recovery key only: " + err.Error()
+		return "encrypted; only the recovery key opens it: " + err.Error()
 	case err == nil:
-		return "not encrypted, though this machine has a TPM: `factory-reset` makes an encrypted one"
+		return "not encrypted, although this machine has a TPM; `factory-reset` erases and encrypts it"
 	}
 	return "not encrypted: " + err.Error()
 }
 
-// AllowChange lets the next start open the partition although it finds Secure Boot or its keys
-// changed. There is nothing to do where it is not encrypted.
+// AllowChange lets the next boot unlock the partition even if the Secure Boot state or keys have changed. It does
+// nothing if the partition is not encrypted.
 func (p Partition) AllowChange() error {
 	recovery, err := p.RecoveryKey()
 	if err != nil || recovery == "" {
@@ -219,7 +220,7 @@ func (p Partition) AllowChange() error {
 	return errors.Join(luks.Seal(p.Device, recovery, chip, true), chip.Close())
 }
 
-// run a tool of the root file system; its error has what it said.
+// run executes a program. If the program fails, the error includes its output.
 func run(name string, args ...string) error {
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", name, err, strings.TrimSpace(string(out)))
@@ -227,7 +228,7 @@ func run(name string, args ...string) error {
 	return nil
 }
 
-// correctable tells whether e2fsck ended because it had corrected errors.
+// correctable reports whether err is the exit status with which e2fsck signals that it has corrected errors.
 func correctable(err error) bool {
 	var e interface{ ExitCode() int }
 	return errors.As(err, &e) && e.ExitCode() == 1

@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// Of ext4's superblock (Linux's ext4 documentation, "The Super Block" and "Layout").
+// Offsets and sizes of the ext4 superblock in bytes (Linux's ext4 documentation, "The Super Block" and "Layout").
 const (
 	superblockAt   = 1024
 	superblockSize = 1024
@@ -16,10 +16,10 @@ const (
 	labelAt        = 0x78
 )
 
-// backupsAt are the first copies of the superblock, with blocks of 1024 and 4096 bytes.
+// backupsAt are the byte offsets of the first backup superblock, for block sizes of 1024 and 4096 bytes.
 var backupsAt = []int64{8193 * 1024, 32768 * 4096}
 
-// Label reads the volume's name; "" where there is no ext4.
+// Label returns the volume label of the ext4 file system on the device, or "" if there is none.
 func Label(device string) string {
 	f, err := os.Open(device)
 	if err != nil {
@@ -33,19 +33,19 @@ func Label(device string) string {
 	return string(bytes.TrimRight(b[labelAt:][:16], "\x00"))
 }
 
-// superblock at that byte, if there is one.
+// superblock reads the ext4 superblock at the byte offset at, and reports whether one is there.
 func superblock(f io.ReaderAt, at int64) ([]byte, bool) {
 	b := make([]byte, superblockSize)
 	_, err := f.ReadAt(b, at)
 	return b, err == nil && b[magicAt] == 0x53 && b[magicAt+1] == 0xef
 }
 
-// emptyBytes at the start of a partition are zero when it was never used. They are more than the
-// headers of an encrypted one, whose keys lie behind them: 32 KB.
+// emptyBytes is how many leading bytes must be zero in an unused partition. It exceeds the 32 KB of LUKS headers, so it
+// reaches into the key slots.
 const emptyBytes = 1 << 20
 
-// isEmpty tells whether a partition was never used. A start that is zero is not enough:
-// it may be what damaged a file system, whose copies of the superblock are still there.
+// isEmpty reports whether a partition was never used. Leading zeros alone could be damage to a file system, so it also
+// checks that there is no backup superblock.
 func isEmpty(device string) (bool, error) {
 	f, err := os.Open(device)
 	if err != nil {
@@ -64,8 +64,7 @@ func isEmpty(device string) (bool, error) {
 	return len(bytes.Trim(b, "\x00")) == 0, nil
 }
 
-// Wipe a partition's file system and the keys of an encrypted one, so that the next start makes it
-// anew.
+// Wipe destroys the file system and any LUKS keys on the partition, so that the next boot formats it.
 func Wipe(device string) error {
 	f, err := os.OpenFile(device, os.O_WRONLY, 0)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestADamagedFileSystemIsNotTakenForANewPartition(t *testing.T) {
+func TestDamagedPartitionIsNotEmpty(t *testing.T) {
 	device := filepath.Join(t.TempDir(), "partition")
 	if err := os.WriteFile(device, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -26,7 +26,8 @@ func TestADamagedFileSystemIsNotTakenForANewPartition(t *testing.T) {
 	if !empty() {
 		t.Error("a new partition is not empty")
 	}
-	if out, err := exec.Command("/usr/sbin/mke2fs", "-q", "-F", "-t", "ext4", "-L", "data", device).CombinedOutput(); err != nil {
+	if out, err := exec.Command("/usr/sbin/mke2fs", "-q", "-F", "-t", "ext4", "-L", "data",
+		device).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if empty() || Label(device) != "data" {

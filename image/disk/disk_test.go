@@ -49,7 +49,8 @@ func TestTheDataPartitionTakesTheDisk(t *testing.T) {
 	}
 	data := table.Partitions[len(want)-1]
 	if end := int64(data.End+1) * sector; end > size || end < size-1<<20 || data.Start != want[len(want)-1].Start {
-		t.Errorf("the data partition lies at %d to byte %d; want all of the disk's %d bytes", data.Start, end, int64(size))
+		t.Errorf("the data partition lies at %d to byte %d; want all of the disk's %d bytes",
+			data.Start, end, int64(size))
 	}
 	if changed, err := Grow(f, size); err != nil || changed {
 		t.Errorf("Grow() again = %v, %v; want nothing changed", changed, err)
@@ -88,11 +89,13 @@ func TestPartitionsAreFoundByName(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(sysfs, "class"), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Symlink(filepath.Join(sysfs, "devices", name), filepath.Join(sysfs, "class", filepath.Base(name))); err != nil {
+		if err := os.Symlink(filepath.Join(sysfs, "devices", name),
+			filepath.Join(sysfs, "class", filepath.Base(name))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, want := Find(filepath.Join(sysfs, "class"), RootA, RootB), []Partition{{"vda2", "vda"}}; !reflect.DeepEqual(got, want) {
+	if got, want := Find(filepath.Join(sysfs, "class"), RootA,
+		RootB), []Partition{{"vda2", "vda"}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("Find() = %v; want %v", got, want)
 	}
 }

@@ -7,20 +7,19 @@ import (
 	"strings"
 )
 
-// Partition of a disk, by the kernel's names: sda2 of sda.
+// Partition identifies a partition by the kernel's device names, such as sda2 on the disk sda.
 type Partition struct{ Name, Disk string }
 
-// Device is the partition's file.
+// Device returns the path of the partition's device file.
 func (p Partition) Device() string { return "/dev/" + p.Name }
 
-// Find returns the partitions with one of the names, on all disks that the kernel
-// knows. sysfs is /sys/class/block.
+// Find returns the partitions on all disks that have one of the given GPT names. sysfs is normally /sys/class/block.
 func Find(sysfs string, names ...string) (list []Partition) {
 	found, _ := filepath.Glob(filepath.Join(sysfs, "*", "uevent")) // fails for a malformed pattern only
 	for _, file := range found {
 		text, err := os.ReadFile(file)
 		if err != nil {
-			continue // unplugged meanwhile
+			continue // the device was just unplugged
 		}
 		for line := range strings.Lines(string(text)) {
 			name, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "PARTNAME=")

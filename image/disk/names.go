@@ -6,6 +6,6 @@ const (
 	VersionOption = "bumpless.version="
 )
 
-// KernelFile is the name of a version's kernel image in EFI/Linux of the ESP, and
-// its name for the boot loader.
+// KernelFile returns the file name of a version's kernel image in EFI/Linux on the ESP. It is also the boot loader's
+// entry name.
 func KernelFile(version string) string { return "bumpless-" + version + ".efi" }

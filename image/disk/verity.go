@@ -13,21 +13,20 @@ import (
 // Block is the size of dm-verity's blocks, of data and of hashes, in bytes.
 const Block = 4096
 
-// Root names a root file system by what it contains: the top hash of its
-// dm-verity tree, which covers every byte. It stands on the signed command line
-// of the kernel.
+// Root identifies a root file system by the root hash of its dm-verity tree, which covers every byte. It is passed on
+// the signed kernel command line.
 type Root struct {
 	Hash, Salt []byte
-	Blocks     int64 // of data; the hash tree begins behind them
+	Blocks     int64 // number of data blocks; the hash tree follows them
 }
 
-// maxSalt is dm-verity's own bound.
+// maxSalt is the maximum salt length in bytes that dm-verity accepts.
 const maxSalt = 256
 
-// String has the form that ParseRoot reads, HASH:SALT:BLOCKS.
+// String returns r as HASH:SALT:BLOCKS, the format that ParseRoot reads.
 func (r Root) String() string { return fmt.Sprintf("%x:%x:%d", r.Hash, r.Salt, r.Blocks) }
 
-// ParseRoot reads a root's name.
+// ParseRoot parses a Root in the format HASH:SALT:BLOCKS.
 func ParseRoot(text string) (r Root, err error) {
 	parts := strings.Split(text, ":")
 	if len(parts) != 3 {
@@ -45,8 +44,8 @@ func ParseRoot(text string) (r Root, err error) {
 	return r, nil
 }
 
-// In tells whether a partition holds this root: the block at the top of its hash
-// tree has the root's hash. Every other block is proved when it is read.
+// In reports whether the partition holds this root file system. It checks only the top block of the hash tree.
+// dm-verity verifies the other blocks when they are read.
 func (r Root) In(partition io.ReaderAt) (bool, error) {
 	top := make([]byte, Block)
 	if _, err := partition.ReadAt(top, r.Blocks*Block); err != nil {
@@ -56,8 +55,8 @@ func (r Root) In(partition io.ReaderAt) (bool, error) {
 	return bytes.Equal(sum[:], r.Hash), nil
 }
 
-// Verify reads the whole root and computes its hash tree anew. dm-verity would find a
-// damaged block only when it is read, and then restart the host.
+// Verify reads the entire root file system and reports whether it matches the root hash. dm-verity alone would detect a
+// damaged block only on access, and would then reboot the host.
 func (r Root) Verify(partition io.ReaderAt) (bool, error) {
 	level, err := r.hashes(io.NewSectionReader(partition, 0, r.Blocks*Block))
 	for err == nil && len(level) > sha256.Size {
@@ -69,8 +68,7 @@ func (r Root) Verify(partition io.ReaderAt) (bool, error) {
 	return bytes.Equal(level, r.Hash), nil
 }
 
-// hashes of a level's blocks, one behind the other. The last block is filled up with
-// zeros.
+// hashes returns the concatenated hashes of the blocks in one level of the tree. It pads the last block with zeros.
 func (r Root) hashes(level io.Reader) (list []byte, err error) {
 	block := make([]byte, Block)
 	for {
@@ -89,13 +87,14 @@ func (r Root) hashes(level io.Reader) (list []byte, err error) {
 	}
 }
 
-// Target is the dm-verity table's parameters for a root on that device
-// (Documentation/admin-guide/device-mapper/verity.rst). A corrupt block is a
-// panic: the watchdog resets the host, and the next start is by image/slot's rules.
+// Target returns the dm-verity table parameters for this root on the given device
+// (Documentation/admin-guide/device-mapper/verity.rst). A corrupt block restarts the host, and image/slot then decides
+// which version boots.
 func (r Root) Target(device string) string {
 	salt := "-"
 	if len(r.Salt) > 0 {
 		salt = hex.EncodeToString(r.Salt)
 	}
-	return fmt.Sprintf("1 %s %s %d %d %d %d sha256 %x %s 1 restart_on_corruption", device, device, Block, Block, r.Blocks, r.Blocks, r.Hash, salt)
+	return fmt.Sprintf("1 %s %s %d %d %d %d sha256 %x %s 1 restart_on_corruption",
+		device, device, Block, Block, r.Blocks, r.Blocks, r.Hash, salt)
 }

@@ -38,20 +38,22 @@ func TestADamagedRootIsFound(t *testing.T) {
 		}
 	}
 	r.Hash = level
-	if whole, err := r.Verify(bytes.NewReader(partition)); err != nil || !whole {
-		t.Errorf("Verify() = %v, %v; want it whole", whole, err)
+	if intact, err := r.Verify(bytes.NewReader(partition)); err != nil || !intact {
+		t.Errorf("Verify() = %v, %v; want true", intact, err)
 	}
 	partition[len(partition)-1] ^= 1
-	if whole, err := r.Verify(bytes.NewReader(partition)); err != nil || whole {
-		t.Errorf("Verify() of a damaged root = %v, %v; want it found", whole, err)
+	if intact, err := r.Verify(bytes.NewReader(partition)); err != nil || intact {
+		t.Errorf("Verify() of a damaged root = %v, %v; want false", intact, err)
 	}
 }
 
-func TestWhatNamesNoRootIsRefused(t *testing.T) {
+func TestParseRootRejectsBadInput(t *testing.T) {
 	hash := strings.Repeat("ab", 32)
 	for text, want := range map[string]string{
-		"": "want HASH:SALT:BLOCKS", hash + ":": "want HASH:SALT:BLOCKS", "ab::1": "the hash is not 32 bytes", hash + ":x:1": "the salt",
-		hash + ":" + strings.Repeat("ab", 257) + ":1": "the salt", hash + "::0": "the number of blocks", hash + "::65537": "the number of blocks",
+		"": "want HASH:SALT:BLOCKS", hash + ":": "want HASH:SALT:BLOCKS", "ab::1": "the hash is not 32 bytes",
+		hash + ":x:1": "the salt",
+		hash + ":" + strings.Repeat("ab", 257) + ":1": "the salt", hash + "::0": "the number of blocks",
+		hash + "::65537": "the number of blocks",
 	} {
 		if r, err := ParseRoot(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("ParseRoot(%.80q) = %v, %v; want %q", text, r, err, want)

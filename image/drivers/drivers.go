@@ -1,5 +1,5 @@
-// Package drivers loads the drivers that an initramfs of image/build brings. It is for the inits of test
-// guests and emulated servers, and small for that reason.
+// Package drivers loads the kernel modules in an initramfs from image/build. It is kept small, because the init
+// programs of test guests and emulated servers link it.
 package drivers
 
 import (
@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// list names them, a path a line (build.ModulesList).
+// list is the file that names the modules, one path per line (build.ModulesList).
 const list = "/lib/modules.list"
 
-// Load them in order. The error has a line for each that could not be loaded, as one without its device;
-// the others are.
+// Load loads the listed modules in sequence and continues after failures. The error has one line for each module that
+// failed, for example because its device is missing.
 func Load() (problems error) {
 	paths, err := os.ReadFile(list)
 	if err != nil {

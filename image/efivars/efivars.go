@@ -1,6 +1,5 @@
-// Package efivars keeps the state of an appliance's versions in the firmware's
-// variables, and tells the boot loader what to start. The firmware writes a
-// variable whole or not at all, and it is there when no disk is.
+// Package efivars stores the state of an appliance's installed versions in EFI variables, and selects the entry that
+// the boot loader starts. The firmware writes each variable atomically, and the variables do not depend on any disk.
 package efivars
 
 import (
@@ -21,7 +20,7 @@ import (
 // Dir is where the kernel shows the variables (efivarfs).
 const Dir = "/sys/firmware/efi/efivars"
 
-// Variables, with the vendor's GUID: ours, and systemd-boot's (Boot Loader
+// Variable names with their vendor GUIDs. The first belongs to Bumpless, the others to systemd-boot (Boot Loader
 // Interface, systemd.io).
 const (
 	stateVariable   = "BumplessVersions-62756d70-6c65-7373-8000-766172730001"
@@ -29,13 +28,13 @@ const (
 	onceVariable    = "LoaderEntryOneShot-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
 )
 
-// attributes: kept without power, and readable at boot and at run time.
+// attributes marks a variable as non-volatile and accessible at boot time and at run time.
 const attributes = 7
 
-// maxState bounds the state, in bytes.
+// maxState is the maximum size of a variable in bytes.
 const maxState = 8 << 10
 
-// Load reads the state. A firmware that has none yet gives the state of a new host.
+// Load reads the version state. If the variable does not exist yet, it returns the zero state of a new host.
 func Load(dir string) (s slot.State, err error) {
 	b, err := read(dir, stateVariable)
 	if errors.Is(err, os.ErrNotExist) || err == nil && len(b) == 0 {
@@ -50,8 +49,8 @@ func Load(dir string) (s slot.State, err error) {
 	return s, nil
 }
 
-// Save writes the state, then what the boot loader starts: once the version that is
-// asked for, otherwise the good one.
+// Save writes the version state and then the boot loader's variables. The good version becomes the default entry, and a
+// requested version becomes the one-shot entry.
 func Save(dir string, s slot.State) error {
 	b, err := json.Marshal(s)
 	if err == nil {
@@ -73,7 +72,7 @@ func Save(dir string, s slot.State) error {
 	return nil
 }
 
-// text in UTF-16 with a final 0, as the boot loader reads it.
+// text encodes s as NUL-terminated UTF-16, the format that the boot loader expects.
 func text(s string) []byte {
 	var b []byte
 	for _, c := range append(utf16.Encode([]rune(s)), 0) {
@@ -90,12 +89,11 @@ func read(dir, name string) ([]byte, error) {
 	if len(b) < 4 || len(b) > maxState {
 		return nil, fmt.Errorf("variable %s has %d bytes, want 4 to %d", name, len(b), maxState)
 	}
-	return b[4:], nil // behind the attributes
+	return b[4:], nil // skip the attributes
 }
 
-// write replaces a variable with one system call, which the firmware carries out
-// whole. What is equal is left alone: the chip wears. Without data the variable is
-// removed.
+// write replaces a variable atomically, with a single system call. It skips an unchanged value to limit flash wear.
+// Empty data removes the variable.
 func write(dir, name string, data []byte) error {
 	path := filepath.Join(dir, name)
 	old, err := read(dir, name)
@@ -118,8 +116,8 @@ func write(dir, name string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// makeWritable takes off the flag by which the kernel keeps `rm -r` from the
-// variables (Documentation/filesystems/efivarfs.rst).
+// makeWritable clears the immutable flag, with which the kernel protects variables from accidental deletion
+// (Documentation/filesystems/efivarfs.rst).
 func makeWritable(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"bumpless/image/slot"
 )
 
-// once is what the boot loader reads, "" for none.
+// loader returns the entry name in a boot loader variable, or "" if the variable does not exist.
 func loader(t *testing.T, dir, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, name))
@@ -26,7 +26,7 @@ func loader(t *testing.T, dir, name string) string {
 	return string(s)
 }
 
-func TestTheBootLoaderStartsWhatTheStateSays(t *testing.T) {
+func TestSaveSetsBootEntries(t *testing.T) {
 	dir := t.TempDir()
 	trial, err := slot.State{Good: "1.0"}.Install("1.1", false)
 	if err != nil {
@@ -52,7 +52,7 @@ func TestTheBootLoaderStartsWhatTheStateSays(t *testing.T) {
 	}
 }
 
-func TestANewHostHasNoState(t *testing.T) {
+func TestLoadWithoutVariable(t *testing.T) {
 	if s, err := Load(t.TempDir()); err != nil || !reflect.DeepEqual(s, slot.State{}) {
 		t.Errorf("Load() = %+v, %v; want none", s, err)
 	}
@@ -86,7 +86,8 @@ func TestKeysAreEnrolledInSetupModeOnly(t *testing.T) {
 	if err := Enroll(dir, from); err != nil {
 		t.Fatal(err)
 	}
-	if b, err := os.ReadFile(filepath.Join(dir, "db-d719b2cb-3d3a-4596-a3bc-dad00e67656f")); err != nil || string(b) != "\x27\x00\x00\x00db" {
+	if b, err := os.ReadFile(filepath.Join(dir, "db-d719b2cb-3d3a-4596-a3bc-dad00e67656f")); err != nil ||
+		string(b) != "\x27\x00\x00\x00db" {
 		t.Errorf("db = %q, %v; want its attributes and the key", b, err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// Variables of Secure Boot, in the order in which they are written: with the platform
-// key (PK) the firmware leaves its setup mode. (UEFI 2.10, 32.3)
+// keyVariables are the Secure Boot variables in the sequence of writing. The platform key (PK) comes last, because it
+// ends the firmware's setup mode (UEFI 2.10, 32.3).
 var keyVariables = []struct{ name, guid string }{
 	{"db", "d719b2cb-3d3a-4596-a3bc-dad00e67656f"},
 	{"KEK", globalVariables},
@@ -18,15 +18,15 @@ var keyVariables = []struct{ name, guid string }{
 
 const globalVariables = "8be4df61-93ca-11d2-aa0d-00e098032b8c"
 
-// keyAttributes: as attributes, and written by a signature with a time.
+// keyAttributes is attributes plus the flag for time-based authenticated writes.
 const keyAttributes = 0x27
 
-// SecureBoot tells whether the firmware starts signed programs only.
+// SecureBoot reports whether Secure Boot is enabled.
 func SecureBoot(dir string) bool { return flag(dir, "SecureBoot") }
 
-// Certificates of the programs that the firmware starts with Secure Boot (db).
+// Certificates returns the contents of the variable db, which lists the certificates that Secure Boot trusts.
 func Certificates(dir string) ([]byte, error) {
-	const most = 64 << 10 // of a PC with the certificates of its maker and of Microsoft: 5 KB
+	const most = 64 << 10 // a PC with its vendor's and Microsoft's certificates has 5 KB
 	b, err := os.ReadFile(filepath.Join(dir, keyVariables[0].name+"-"+keyVariables[0].guid))
 	if err != nil {
 		return nil, err
@@ -37,11 +37,11 @@ func Certificates(dir string) ([]byte, error) {
 	return b[4:], nil
 }
 
-// Enroll writes the keys in from (db, KEK, PK) into a firmware that has none, and is
-// in its setup mode. From the next start on it starts only what they signed.
+// Enroll writes the Secure Boot keys (db, KEK, PK) from the folder from to the firmware, which must be in setup mode.
+// From the next boot on, the firmware starts only programs signed with those keys.
 func Enroll(dir, from string) error {
 	if !flag(dir, "SetupMode") {
-		return errors.New("the firmware has keys already: clear them in its own setup first")
+		return errors.New("the firmware already has Secure Boot keys; clear them in the firmware setup first")
 	}
 	for _, v := range keyVariables {
 		key, err := os.ReadFile(filepath.Join(from, v.name))

@@ -1,6 +1,5 @@
-// Command initrd is the first program of an appliance, from the signed kernel
-// image. It finds the root file system that belongs to this kernel, mounts it
-// under dm-verity, and starts the appliance's program there.
+// Command initrd is the init program in an appliance's signed kernel image. It finds the root file system that belongs
+// to this kernel, mounts it with dm-verity, and executes bumpless from it.
 package main
 
 import (
@@ -14,25 +13,24 @@ import (
 	"bumpless/image/disk"
 )
 
-// program of the appliance, and the verb that makes it the system's first process.
-const program, verb = "/usr/bin/bumpless", "boot"
+// program is the bumpless executable, and subcommand makes it run as PID 1.
+const program, subcommand = "/usr/bin/bumpless", "boot"
 
-// newRoot is where the root file system is mounted before it takes over.
+// newRoot is the mount point of the root file system until switchRoot moves it to /.
 const newRoot = "/sysroot"
 
 func main() {
 	err := start()
-	fmt.Println("bumpless: the start has failed:", err)
-	// The watchdog resets the host. Without one the kernel panics when this
-	// process ends, and restarts.
-	time.Sleep(failureWait)
+	fmt.Println("bumpless: boot failed:", err)
+	// The watchdog will reset the host. Without a watchdog, the kernel panics when this process exits and then reboots.
+	time.Sleep(failureDelay)
 	os.Exit(1)
 }
 
-// failureWait lets a person read the message.
-const failureWait = 10 * time.Second
+// failureDelay gives the operator time to read the error message.
+const failureDelay = 10 * time.Second
 
-// start returns only when it has failed.
+// start boots the appliance. It returns only on failure.
 func start() error {
 	if err := mountKernelFiles(); err != nil {
 		return err
@@ -51,16 +49,16 @@ func start() error {
 	suspect := chooseVersion(version)
 	partition, err := findRoot(root)
 	if err != nil {
-		leaveVersion(version, err)
+		abandonVersion(version, err)
 		return err
 	}
 	if suspect {
 		if err := verify(partition, root); err != nil {
-			leaveVersion(version, err) // without another version this one goes as far as it can
+			abandonVersion(version, err) // if there is no other version, try this one anyway
 		}
 	}
 	if err := growData(partition); err != nil {
-		fmt.Println("bumpless: the data partition keeps its size:", err)
+		fmt.Println("bumpless: cannot grow the data partition:", err)
 	}
 	device, err := openVerity("root", root, partition.Device())
 	if err != nil {
@@ -75,7 +73,7 @@ func start() error {
 	return switchRoot()
 }
 
-// option of the kernel's command line, "" when it is not there.
+// option returns the value that follows the prefix name on the kernel command line, or "" if it is absent.
 func option(cmdline, name string) string {
 	for _, word := range strings.Fields(cmdline) {
 		if value, ok := strings.CutPrefix(word, name); ok {
@@ -97,10 +95,9 @@ func mountKernelFiles() error {
 	return nil
 }
 
-// switchRoot makes newRoot the root and starts the appliance's program in place
-// of this one.
+// switchRoot makes newRoot the root file system and replaces this process with bumpless.
 func switchRoot() error {
-	for _, dir := range []string{"/proc", "/sys", "/dev"} { // with what is mounted below
+	for _, dir := range []string{"/proc", "/sys", "/dev"} { // MS_MOVE also moves their submounts
 		if err := unix.Mount(dir, newRoot+dir, "", unix.MS_MOVE, ""); err != nil {
 			return fmt.Errorf("move %s to the new root: %w", dir, err)
 		}
@@ -115,5 +112,6 @@ func switchRoot() error {
 	if err := unix.Chroot("."); err != nil {
 		return err
 	}
-	return unix.Exec(program, []string{"bumpless", verb}, []string{"PATH=/usr/bin:/usr/sbin", "HOME=/", "TERM=vt102"})
+	return unix.Exec(program, []string{"bumpless", subcommand},
+		[]string{"PATH=/usr/bin:/usr/sbin", "HOME=/", "TERM=vt102"})
 }

@@ -32,11 +32,11 @@ func TestAResetByTheWatchdogIsSeen(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "watchdog0", "bootstatus"), []byte(status), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if got := bitten(dir); got != want {
-			t.Errorf("bitten() with the boot status %q = %v; want %v", status, got, want)
+		if got := watchdogFired(dir); got != want {
+			t.Errorf("watchdogFired() with the boot status %q = %v; want %v", status, got, want)
 		}
 	}
-	if bitten(t.TempDir()) {
+	if watchdogFired(t.TempDir()) {
 		t.Error("a machine without a watchdog was reset by it")
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"bumpless/image/disk"
 )
 
-// Disks answer late: some need seconds to spin up, on USB too.
+// How long to wait for a disk and how often to poll. Some disks, including USB disks, take seconds to appear.
 const (
-	diskWait = 30 * time.Second
-	diskPoll = 50 * time.Millisecond
+	diskTimeout = 30 * time.Second
+	diskPoll    = 50 * time.Millisecond
 )
 
 // findRoot waits for the partition that holds this kernel's root file system.
 func findRoot(root disk.Root) (disk.Partition, error) {
 	var problem error
-	for end := time.Now().Add(diskWait); time.Now().Before(end); time.Sleep(diskPoll) {
+	for end := time.Now().Add(diskTimeout); time.Now().Before(end); time.Sleep(diskPoll) {
 		problem = nil
 		for _, p := range disk.Find("/sys/class/block", disk.RootA, disk.RootB) {
 			found, err := holds(p, root)
@@ -46,8 +46,8 @@ func holds(p disk.Partition, root disk.Root) (bool, error) {
 	return found, nil
 }
 
-// growData lets the data partition take the whole disk, at the first start. No
-// partition is in use yet, so that the kernel reads the new table.
+// growData extends the data partition to the end of the disk on the first boot. It runs before any partition is in use,
+// so the kernel can reread the partition table.
 func growData(p disk.Partition) error {
 	f, err := os.OpenFile("/dev/"+p.Disk, os.O_RDWR|unix.O_EXCL, 0)
 	if err != nil {
@@ -70,7 +70,7 @@ func growData(p disk.Partition) error {
 
 func awaitDevice(path string) error {
 	var err error
-	for end := time.Now().Add(diskWait); time.Now().Before(end); time.Sleep(diskPoll) {
+	for end := time.Now().Add(diskTimeout); time.Now().Before(end); time.Sleep(diskPoll) {
 		if _, err = os.Stat(path); err == nil {
 			return nil
 		}

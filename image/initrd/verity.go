@@ -22,8 +22,8 @@ const (
 	dmReadOnly   = 1
 )
 
-// openVerity makes a read-only device of a root file system, whose every block is
-// proved by the root's hash when it is read.
+// openVerity creates a read-only dm-verity device for the root file system and returns its path. The kernel verifies
+// every block that is read from it.
 func openVerity(name string, root disk.Root, device string) (string, error) {
 	control, err := os.OpenFile("/dev/mapper/control", os.O_RDWR, 0)
 	if err != nil {
@@ -38,14 +38,14 @@ func openVerity(name string, root disk.Root, device string) (string, error) {
 		return "", fmt.Errorf("load the hash tree of %s: %w", device, err)
 	}
 	if _, err := dm(control, dmSuspend, name, nil); err != nil {
-		return "", fmt.Errorf("start the proof of %s: %w", device, err)
+		return "", fmt.Errorf("activate dm-verity on %s: %w", device, err)
 	}
 	const deviceField = 40
 	path := fmt.Sprintf("/dev/dm-%d", unix.Minor(binary.NativeEndian.Uint64(created[deviceField:])))
 	return path, awaitDevice(path)
 }
 
-// verityTable is one struct dm_target_spec with its parameters.
+// verityTable returns one struct dm_target_spec followed by its parameters.
 func verityTable(root disk.Root, device string) []byte {
 	parameters := root.Target(device)
 	b := make([]byte, dmTargetSize, dmTargetSize+len(parameters)+8)
@@ -56,7 +56,7 @@ func verityTable(root disk.Root, device string) []byte {
 	return append(b, make([]byte, -len(b)&7)...)
 }
 
-// dm sends a request with one table or none, and returns the answer's header.
+// dm sends a device mapper ioctl with an optional table, and returns the header of the response.
 func dm(control *os.File, request uintptr, name string, table []byte) ([]byte, error) {
 	b := make([]byte, dmHeaderSize, dmHeaderSize+len(table))
 	ne := binary.NativeEndian

@@ -13,24 +13,24 @@ import (
 	"bumpless/image/efivars"
 )
 
-// chooseVersion lets image/slot decide whether this version goes on. It returns only
-// if it does, or if the firmware's variables cannot be used: a host without them
-// starts all the same, and takes no updates. suspect: the last start of this version
-// did not come to its end.
+// chooseVersion asks image/slot which version should run, and reboots if that is not the running version. If the EFI
+// variables are unusable, the host boots anyway but cannot be updated. suspect is true if the previous boot of this
+// version did not complete.
 func chooseVersion(running string) (suspect bool) {
 	if err := os.MkdirAll(efivars.Dir, 0o755); err != nil && !os.IsExist(err) {
-		fmt.Println("bumpless: versions:", err)
+		fmt.Println("bumpless: cannot create the mount point for the EFI variables:", err)
 		return false
 	}
-	if err := unix.Mount("efivarfs", efivars.Dir, "efivarfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
-		fmt.Println("bumpless: the firmware's variables cannot be used, so that this host takes no updates:", err)
+	if err := unix.Mount("efivarfs", efivars.Dir, "efivarfs",
+		unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
+		fmt.Println("bumpless: cannot mount the EFI variables, so this host cannot be updated:", err)
 		return false
 	}
 	before, err := efivars.Load(efivars.Dir)
 	if err != nil {
-		fmt.Println("bumpless: the versions' state begins anew:", err)
+		fmt.Println("bumpless: resetting the unreadable version state:", err)
 	}
-	after, next := before.Start(running, bitten("/sys/class/watchdog"))
+	after, next := before.Start(running, watchdogFired("/sys/class/watchdog"))
 	if err := efivars.Save(efivars.Dir, after); err != nil {
 		fmt.Println("bumpless:", err)
 		return false
@@ -44,7 +44,7 @@ func chooseVersion(running string) (suspect bool) {
 
 func restartInto(version string) {
 	fmt.Printf("bumpless: restart into version %s\n", version)
-	time.Sleep(messageWait)
+	time.Sleep(flushDelay)
 	if err := unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART); err != nil {
 		fmt.Println("bumpless: restart:", err)
 	}
@@ -56,17 +56,17 @@ func verify(p disk.Partition, root disk.Root) error {
 		return err
 	}
 	defer f.Close()
-	whole, err := root.Verify(f)
-	if err == nil && !whole {
+	intact, err := root.Verify(f)
+	if err == nil && !intact {
 		err = fmt.Errorf("%s is damaged", p.Device())
 	}
 	return err
 }
 
-// leaveVersion restarts into another version, where there is one, because this one's
-// files are missing or damaged.
-func leaveVersion(running string, why error) {
-	fmt.Println("bumpless: this version cannot run:", why)
+// abandonVersion rejects the running version because its files are missing or damaged, and reboots into another
+// version. It returns if there is no other version.
+func abandonVersion(running string, reason error) {
+	fmt.Println("bumpless: this version cannot run:", reason)
 	state, err := efivars.Load(efivars.Dir)
 	if err != nil {
 		return
@@ -78,12 +78,12 @@ func leaveVersion(running string, why error) {
 	restartInto(next)
 }
 
-// messageWait lets the serial port send the last line.
-const messageWait = 200 * time.Millisecond
+// flushDelay gives the serial port time to send the last line before a reboot.
+const flushDelay = 200 * time.Millisecond
 
-// bitten tells whether a watchdog reset the host: bit 5 of its boot status
+// watchdogFired reports whether a watchdog caused the last reset, according to bit 5 of its boot status
 // (WDIOF_CARDRESET).
-func bitten(sysfs string) bool {
+func watchdogFired(sysfs string) bool {
 	const cardReset = 0x20
 	found, _ := filepath.Glob(filepath.Join(sysfs, "*", "bootstatus")) // fails for a malformed pattern only
 	for _, file := range found {

@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// startTimeoutS is how long the start may take until the appliance's program has
-// the watchdog. A start that hangs ends in a reset.
+// startTimeoutS is the watchdog timeout in seconds until bumpless takes over the watchdog. A boot that hangs for longer
+// resets the host.
 const startTimeoutS = 120
 
-// armWatchdog starts the countdown, where the machine has a watchdog. Closing the
-// device without the magic letter leaves it armed.
+// armWatchdog starts the watchdog, if the machine has one. It closes the device without the magic close character, so
+// the watchdog stays armed.
 func armWatchdog() {
 	f, err := os.OpenFile("/dev/watchdog", os.O_WRONLY, 0)
 	if err != nil {
@@ -20,6 +20,6 @@ func armWatchdog() {
 	}
 	defer f.Close()
 	if err := unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, startTimeoutS); err != nil {
-		fmt.Println("bumpless: watchdog:", err)
+		fmt.Println("bumpless: cannot set the watchdog timeout:", err)
 	}
 }

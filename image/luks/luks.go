@@ -1,6 +1,6 @@
-// Package luks encrypts a partition by LUKS2, which every Linux can open. Its keys are a recovery
-// key for people, and random ones that this machine's TPM has sealed: they lie in the partition's
-// header, and open it at each start.
+// Package luks encrypts a partition with LUKS2, which any Linux system can open. The partition has two kinds of keys: a
+// recovery key for the operator, and a random key that is sealed by this machine's TPM. The sealed key is stored in the
+// LUKS header and unlocks the partition at each boot.
 package luks
 
 import (
@@ -14,23 +14,23 @@ import (
 	"bumpless/image/tpm"
 )
 
-// ErrWrongKey is for a key that opens nothing.
+// ErrWrongKey means that the key matches no key slot of the partition.
 var ErrWrongKey = errors.New("this key does not open the partition")
 
-var errNoKey = errors.New("no TPM has a key of it")
+var errNoKey = errors.New("the partition has no TPM-sealed key")
 
-// State of a partition.
+// State is the encryption state of a partition.
 type State int
 
-// States.
+// The encryption states of a partition.
 const (
 	Plain      State = iota // not encrypted
 	Unfinished              // Create was called, Finish was not
 	Encrypted
 )
 
-// Of the two headers (LUKS2 On-Disk Format Specification, 2.1 and 2.2). The second one is for the
-// case that the first is damaged.
+// Offsets and sizes in bytes within a LUKS2 header (LUKS2 On-Disk Format Specification, 2.1 and 2.2). A partition has a
+// second header as a backup.
 const (
 	magicSize = 8 // with the version
 	labelAt   = 24
@@ -39,10 +39,10 @@ const (
 
 var magics = map[int64]string{0: "LUKS\xba\xbe\x00\x02", 16 << 10: "SKUL\xba\xbe\x00\x02"}
 
-// finished is the label of a partition that may hold something.
+// finished is the LUKS label that Finish sets. It marks a partition that may contain data.
 const finished = "bumpless-data"
 
-// StateOf a partition.
+// StateOf returns the encryption state of a partition. One intact header is sufficient.
 func StateOf(device string) (State, error) {
 	f, err := os.Open(device)
 	if err != nil {
@@ -66,26 +66,28 @@ func StateOf(device string) (State, error) {
 	return state, nil
 }
 
-// Finish says that the partition holds something from now on.
+// Finish marks a newly created partition as complete, so that StateOf returns Encrypted.
 func Finish(device string) error {
 	_, err := cryptsetup(nil, nil, "config", "--label", finished, device)
 	return err
 }
 
-// fastKeys: all keys are random, and need no slow function that keeps people from guessing.
+// fastKeys selects the cheapest key derivation. All keys are long and random, so they need no protection from guessing.
 var fastKeys = []string{"--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000"}
 
-// Create encrypts a partition, whose content is lost, with a recovery key and a key in the TPM.
+// Create formats a partition as LUKS2 with the recovery key and a key sealed in the TPM. It destroys the existing
+// content.
 func Create(device, recovery string, t *tpm.TPM) error {
-	args := append([]string{"luksFormat", "--type", "luks2", "--cipher", "aes-xts-plain64", "--key-size", "512", "--key-file", "{0}"}, fastKeys...)
+	args := append([]string{"luksFormat", "--type", "luks2", "--cipher", "aes-xts-plain64", "--key-size", "512",
+		"--key-file", "{0}"}, fastKeys...)
 	if _, err := cryptsetup(nil, []string{recovery}, append(args, device)...); err != nil {
 		return fmt.Errorf("encrypt %s: %w", device, err)
 	}
 	return Seal(device, recovery, t, false)
 }
 
-// Open makes /dev/mapper/NAME of an encrypted partition, with a key that the TPM gives. once: that
-// key was sealed for one start, and Seal is to be called.
+// Open unlocks the partition as /dev/mapper/NAME with a key from the TPM. If once is true, that key was sealed for a
+// single boot, and the caller must replace it by calling Seal.
 func Open(device, name string, t *tpm.TPM) (once bool, err error) {
 	fail := func(err error) (bool, error) { return false, fmt.Errorf("open %s: %w", device, err) }
 	m, err := read(device)
@@ -105,8 +107,8 @@ func Open(device, name string, t *tpm.TPM) (once bool, err error) {
 	return fail(err)
 }
 
-// Knows tells, without opening the partition, whether the TPM has a key of it. The error says why not.
-func Knows(device string, t *tpm.TPM) error {
+// CheckTPMKey returns nil if the TPM has sealed one of the partition's keys. It does not unlock the partition.
+func CheckTPMKey(device string, t *tpm.TPM) error {
 	m, err := read(device)
 	if err != nil {
 		return err
@@ -120,8 +122,7 @@ func Knows(device string, t *tpm.TPM) error {
 	return err
 }
 
-// OpenWith a key, such as the recovery key. Without a name nothing is made: it tells whether the
-// key is right.
+// OpenWith unlocks the partition with the given key, such as the recovery key. If name is empty, it only tests the key.
 func OpenWith(device, name, key string) error {
 	args := []string{"open", "--key-file", "{0}", device}
 	if name == "" {
@@ -133,15 +134,15 @@ func OpenWith(device, name, key string) error {
 	return err
 }
 
-// Close what Open has made.
+// Close removes the device that Open or OpenWith has created.
 func Close(name string) error {
 	_, err := cryptsetup(nil, nil, "close", name)
 	return err
 }
 
-// Seal a new key for the partition in the TPM, in place of those that were sealed before. Whenever
-// the power is cut, one of them opens it. anyState is for one start, which changes the state of
-// Secure Boot.
+// Seal adds a new TPM-sealed key to the partition and then removes the older sealed keys, so a power cut always leaves
+// a working key. If anyState is true, the key does not depend on the Secure Boot state. Use that for a single boot that
+// changes the state.
 func Seal(device, recovery string, t *tpm.TPM, anyState bool) error {
 	fail := func(err error) error { return fmt.Errorf("seal a key of %s: %w", device, err) }
 	before, err := read(device)

@@ -11,7 +11,7 @@ import (
 	"bumpless/image/tpm/tpmtest"
 )
 
-// partition of a machine with that TPM, just encrypted.
+// partition returns a newly encrypted partition whose key is sealed in c, and its recovery key.
 func partition(t *testing.T, c *tpmtest.Chip) (device, recovery string) {
 	t.Helper()
 	device = filepath.Join(t.TempDir(), "partition")
@@ -31,7 +31,7 @@ func partition(t *testing.T, c *tpmtest.Chip) (device, recovery string) {
 	return device, recovery
 }
 
-// opens tells whether the machine opens the partition by itself.
+// opens tries to unlock the partition with the key in the TPM, as a boot would.
 func opens(c *tpmtest.Chip, device string) (once bool, err error) {
 	chip := c.Open()
 	defer chip.Close()
@@ -44,7 +44,8 @@ func TestAMachineOpensItsPartition(t *testing.T) {
 	if once, err := opens(c, device); err != nil || once {
 		t.Errorf("Open() = %v, %v; want it opened, and every time", once, err)
 	}
-	if err := OpenWith(device, "", TypedRecoveryKey(strings.ToLower(strings.ReplaceAll(recovery, "-", " ")))); err != nil {
+	if err := OpenWith(device, "",
+		NormalizeRecoveryKey(strings.ToLower(strings.ReplaceAll(recovery, "-", " ")))); err != nil {
 		t.Errorf("the recovery key: %v", err)
 	}
 	if err := OpenWith(device, "", NewRecoveryKey()); !errors.Is(err, ErrWrongKey) {
@@ -78,24 +79,24 @@ func TestAPartitionIsEncryptedOnceItIsFinished(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 4096), 0); err != nil {
 		t.Fatal(err)
 	}
-	want(device, Encrypted) // by its second header
+	want(device, Encrypted) // recognized by the backup header
 }
 
-func TestAReplacedTPMGetsAKeyByTheRecoveryKey(t *testing.T) {
+func TestRecoveryKeyEnrollsNewTPM(t *testing.T) {
 	old, c := tpmtest.New(t), tpmtest.New(t)
 	device, recovery := partition(t, old)
 	if _, err := opens(c, device); !errors.Is(err, tpm.ErrOther) {
 		t.Errorf("Open() = %v; want %v", err, tpm.ErrOther)
 	}
 	chip := c.Open()
-	if err := Knows(device, chip); !errors.Is(err, tpm.ErrOther) {
-		t.Errorf("Knows() = %v; want %v", err, tpm.ErrOther)
+	if err := CheckTPMKey(device, chip); !errors.Is(err, tpm.ErrOther) {
+		t.Errorf("CheckTPMKey() = %v; want %v", err, tpm.ErrOther)
 	}
 	if err := Seal(device, recovery, chip, false); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(chip.Lock(), Knows(device, chip)); err != nil {
-		t.Errorf("Knows() of a locked TPM: %v", err)
+	if err := errors.Join(chip.Lock(), CheckTPMKey(device, chip)); err != nil {
+		t.Errorf("CheckTPMKey() of a locked TPM: %v", err)
 	}
 	chip.Close()
 	c.Restart()
@@ -107,7 +108,7 @@ func TestAReplacedTPMGetsAKeyByTheRecoveryKey(t *testing.T) {
 	}
 }
 
-func TestAKeyForOneStartOpensWhateverSecureBootIs(t *testing.T) {
+func TestOneBootKeyIgnoresSecureBoot(t *testing.T) {
 	c := tpmtest.New(t)
 	device, recovery := partition(t, c)
 	chip := c.Open()
@@ -121,6 +122,7 @@ func TestAKeyForOneStartOpensWhateverSecureBootIs(t *testing.T) {
 	}
 	m, err := read(device)
 	if err != nil || len(m.Keyslots) != 2 || len(m.Tokens) != 1 {
-		t.Errorf("the header has %d keys and %d tokens, %v; want the recovery key and one in the TPM", len(m.Keyslots), len(m.Tokens), err)
+		t.Errorf("the header has %d keys and %d tokens, %v; want the recovery key and one in the TPM",
+			len(m.Keyslots), len(m.Tokens), err)
 	}
 }

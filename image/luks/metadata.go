@@ -10,13 +10,13 @@ import (
 	"bumpless/image/tpm"
 )
 
-// metadata of a partition, as its header has it (LUKS2 On-Disk Format Specification, 3).
+// metadata is the JSON metadata in a LUKS2 header (LUKS2 On-Disk Format Specification, 3).
 type metadata struct {
 	Keyslots map[string]json.RawMessage `json:"keyslots"`
 	Tokens   map[string]json.RawMessage `json:"tokens"`
 }
 
-// token is how a sealed key lies in the header. Other programs leave it alone.
+// token is the LUKS2 token that stores a sealed key in the header. Other programs ignore its type.
 type token struct {
 	Type     string   `json:"type"`
 	Keyslots []string `json:"keyslots"`
@@ -25,7 +25,7 @@ type token struct {
 
 const tokenType = "bumpless-tpm"
 
-// recoverySlot has the recovery key; all others have keys in a TPM.
+// recoverySlot is the key slot of the recovery key. All other slots hold TPM-sealed keys.
 const recoverySlot = "0"
 
 func read(device string) (m metadata, err error) {
@@ -39,7 +39,7 @@ func read(device string) (m metadata, err error) {
 	return m, nil
 }
 
-// sealed keys, in the order of their tokens. What is none of ours is left out.
+// sealed returns the sealed keys, sorted by token ID. It skips the tokens of other programs.
 func (m metadata) sealed() (list []tpm.Sealed) {
 	for _, id := range slices.Sorted(maps.Keys(m.Tokens)) {
 		var t token

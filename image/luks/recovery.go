@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// Length of a recovery key in characters, and of its groups. Each character has 5 bits.
+// The length of a recovery key and of its groups, in characters. Each character encodes 5 bits.
 const (
 	recoveryLength = 32
 	groupLength    = 4
 )
 
-// recoveryAlphabet has no two characters that look alike in most fonts.
+// recoveryAlphabet omits characters that look alike in most fonts.
 const recoveryAlphabet = "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 
-// NewRecoveryKey for people to write down, such as ABCD-EFGH-...; it has 160 random bits.
+// NewRecoveryKey returns a key with 160 random bits, formatted for writing down, such as ABCD-EFGH-...
 func NewRecoveryKey() string {
 	random := make([]byte, recoveryLength)
 	_, _ = rand.Read(random) // never fails
@@ -28,9 +28,9 @@ func NewRecoveryKey() string {
 	return b.String()
 }
 
-// TypedRecoveryKey is the key as NewRecoveryKey has made it, from what a person has typed: small
-// letters, and groups that are divided otherwise.
-func TypedRecoveryKey(typed string) string {
+// NormalizeRecoveryKey converts a key that a user has typed to the format of NewRecoveryKey. It ignores case, spaces
+// and hyphens.
+func NormalizeRecoveryKey(typed string) string {
 	var b strings.Builder
 	n := 0
 	for _, c := range strings.ToUpper(typed) {

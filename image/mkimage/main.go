@@ -1,5 +1,5 @@
-// Command mkimage builds the appliance's disk image out of Debian's packages and
-// two programs. It needs neither root nor mounts.
+// Command mkimage builds the appliance's disk image from Debian packages, the initrd program and the bumpless program.
+// It needs neither root privileges nor mounts.
 package main
 
 import (
@@ -14,13 +14,14 @@ import (
 
 func main() {
 	var o build.ApplianceOptions
-	flag.StringVar(&o.CacheDir, "cache", "out/cache", "folder for what is fetched")
+	flag.StringVar(&o.CacheDir, "cache", "out/cache", "folder for downloaded packages")
 	flag.StringVar(&o.OutDir, "out", "out/image", "folder for the image")
 	flag.StringVar(&o.Init, "init", "out/image/init", "static program that the kernel starts")
 	flag.StringVar(&o.Program, "program", "out/image/bumpless", "program that runs the appliance")
 	flag.StringVar(&o.Version, "version", "", "version of the release")
-	flag.IntVar(&o.Security, "security", 1, "security level: hosts never go back to a lower one")
-	keys := flag.String("keys", "out/keys", "folder with sign.key, sign.crt and update.key; development keys are made where there are none")
+	flag.IntVar(&o.Security, "security", 1, "security level; a host refuses a release with a lower level than its own")
+	keys := flag.String("keys", "out/keys", "folder with sign.key, sign.crt and update.key; "+
+		"development keys are generated if they are missing")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

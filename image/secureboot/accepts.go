@@ -1,5 +1,5 @@
-// Package secureboot tells, before a version is installed, whether the firmware would
-// start it: one that it refuses stops a host until somebody switches it off and on.
+// Package secureboot checks, before an installation, whether the firmware would boot a kernel image. If the firmware
+// rejects an image, the host hangs until it is power-cycled.
 package secureboot
 
 import (
@@ -14,11 +14,12 @@ import (
 	"github.com/foxboron/go-uefi/efi/signature"
 )
 
-// ErrRefused: no certificate of the firmware has signed the program.
-var ErrRefused = errors.New("the firmware would refuse it: it is not signed by a certificate of Secure Boot's list db")
+// ErrRefused means that the program is not signed by any certificate that the firmware trusts.
+var ErrRefused = errors.New("the firmware would refuse to boot this kernel, " +
+	"because no certificate in the Secure Boot database (db) has signed it")
 
-// Accepts judges a program by the firmware's list of certificates, the variable db (UEFI
-// 2.10, 32.4.1). Another error than ErrRefused means that it cannot be judged.
+// Accepts returns nil if a certificate in db, the firmware's signature database (UEFI 2.10, 32.4.1), has signed the
+// program. Otherwise it returns ErrRefused. Any other error means that db cannot be parsed.
 func Accepts(db, program []byte) error {
 	lists, err := signature.ReadSignatureDatabase(bytes.NewReader(db))
 	if err != nil {
@@ -26,7 +27,7 @@ func Accepts(db, program []byte) error {
 	}
 	p, err := authenticode.Parse(bytes.NewReader(program))
 	if err != nil {
-		return ErrRefused // no program of the firmware's
+		return ErrRefused // not a PE file
 	}
 	for _, list := range lists {
 		if list.SignatureType != signature.CERT_X509_GUID {
@@ -35,7 +36,7 @@ func Accepts(db, program []byte) error {
 		for _, entry := range list.Signatures {
 			cert, err := x509.ParseCertificate(entry.Data)
 			if err != nil {
-				continue // the others count
+				continue // another certificate may still match
 			}
 			if signedBy(p, cert) {
 				return nil
@@ -52,22 +53,24 @@ func signedBy(p *authenticode.PECOFFBinary, cert *x509.Certificate) bool {
 	}
 	for _, s := range signatures {
 		a, err := authenticode.ParseAuthenticode(s.Certificate)
-		if err == nil && bytes.Equal(a.Digest, p.Hash(crypto.SHA256)) && (signsContent(a, cert) || signsAttributes(a, cert)) {
+		if err == nil && bytes.Equal(a.Digest, p.Hash(crypto.SHA256)) &&
+			(signsContent(a, cert) || signsAttributes(a, cert)) {
 			return true
 		}
 	}
 	return false
 }
 
-// signsContent: a signature without attributes is of the content itself (RFC 2315, 9.3), as in
-// releases, which hold no time. The library makes such signatures, and cannot verify them.
+// signsContent reports whether cert has signed the content directly, without authenticated attributes (RFC 2315, 9.3).
+// Releases are signed that way to avoid a time stamp. The library can create such signatures but cannot verify them.
 func signsContent(a *authenticode.Authenticode, cert *x509.Certificate) bool {
 	var content asn1.RawValue
 	if _, err := asn1.Unmarshal(a.Pkcs.ContentInfo, &content); err != nil {
 		return false
 	}
 	for _, s := range a.Pkcs.SignerInfo {
-		if s.AuthenticatedAttributes == nil && cert.CheckSignature(x509.SHA256WithRSA, content.Bytes, s.EncryptedDigest) == nil {
+		if s.AuthenticatedAttributes == nil &&
+			cert.CheckSignature(x509.SHA256WithRSA, content.Bytes, s.EncryptedDigest) == nil {
 			return true
 		}
 	}

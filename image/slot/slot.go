@@ -1,16 +1,15 @@
-// Package slot decides which version of the appliance starts, when a new one is
-// blessed, and when it is given up. It is pure: the state lies in the firmware's
-// variables (package efivars), which a power cut leaves whole.
+// Package slot decides which installed version of the appliance boots, when a new version becomes good, and when it is
+// rejected. The package does no I/O. Package efivars stores the state in EFI variables, which survive a power cut.
 //
-//	       Install            started from the firmware, healthy
+//	       Install            boots and passes the health check
 //	good ----------> trial ------------------------------------> good
-//	                   |  maxFailures starts that a watchdog, a panic or
-//	                   |  the health check ended, or maxCuts without a cause
-//	                   +------------------------------------------> refused, by name
+//	                   |  maxFailures boots ended by the watchdog, a panic or
+//	                   |  the health check, or maxCuts boots ended without a known cause
+//	                   +------------------------------------------> rejected (State.Refused)
 //
-// The firmware starts a trial once at a time. Whatever ends it, the good version
-// starts next; it decides whether the trial has another try. So a trial that hangs,
-// or that the firmware refuses, needs nothing of its own to be left.
+// A version on trial is always booted through a one-shot entry. However that boot ends, the good version boots next and
+// decides whether the trial gets another attempt. So the host also recovers from a trial version that hangs or that
+// the firmware refuses to boot.
 package slot
 
 import (
@@ -18,19 +17,19 @@ import (
 	"slices"
 )
 
-// End is what ended the last run of the host.
+// End is the cause of a host's shutdown or reset.
 type End string
 
-// Ends. A power cut leaves no trace, so that it is what remains.
+// The causes of a shutdown or reset. A power cut leaves no trace, so Power is assumed if no other cause is known.
 const (
 	Power     End = "power"
 	Watchdog  End = "watchdog"
-	Unhealthy End = "unhealthy" // the health check of a new version
+	Unhealthy End = "unhealthy" // a new version failed its health check
 	Requested End = "requested"
 )
 
-// Bounds of tries. Only a start that is known to have failed counts against a
-// version; power cuts count for the case that a version dies without a trace.
+// Limits on boot attempts. Only boots that are known to have failed count as failures. Power cuts have a separate,
+// higher limit, in case a version crashes without leaving a trace.
 const (
 	maxFailures     = 2
 	maxCuts         = 6
@@ -38,54 +37,52 @@ const (
 	maxRefused      = 8
 )
 
-// State of a host's versions.
+// State records the installed versions of a host and their boot attempts.
 type State struct {
-	// Good was healthy, and starts when nothing else is said. Before was good
-	// before it.
+	// Good is the version that last passed its health check. It boots by default. Previous was the good version before
+	// it.
 	Good     string `json:"good"`
 	Previous string `json:"previous,omitempty"`
-	// Trial is installed and not healthy yet.
+	// Trial is a version that is installed but has not yet passed its health check.
 	Trial string `json:"trial,omitempty"`
-	// Starting was not healthy yet. Asked: the firmware was asked to start it, and it
-	// has not written a word yet.
+	// Starting is the version that is booting and is not yet healthy. BootRequested is true if the firmware has been
+	// asked to boot that version, and the version has not yet called Start.
 	Starting      string `json:"starting,omitempty"`
 	BootRequested bool   `json:"boot_requested,omitempty"`
-	// Failures and Cuts of Trial, or of Good when there is no trial.
+	// Failures and PowerCuts count the incomplete boots of Trial, or of Good if there is no trial.
 	Failures  int `json:"failures,omitempty"`
 	PowerCuts int `json:"power_cuts,omitempty"`
-	// Refused versions were given up. They are not installed again until told.
+	// Refused lists the rejected versions. Installing one of them again requires an explicit retry.
 	Refused []string `json:"refused,omitempty"`
-	// Ending is how the present run ends, if that is known before: Ordered or
-	// Unhealthy. Ended is how the last one did. A restart into another version is not
-	// written down: Asked says it.
+	// Ending is the cause of the coming shutdown if it is known in advance: Requested or Unhealthy. Ended is the cause
+	// of the previous shutdown. A reboot into another version sets BootRequested instead of Ending.
 	Ending End `json:"ending,omitempty"`
 	Ended  End `json:"ended,omitempty"`
 }
 
-// Install makes a version, which lies on the disk whole, the one to try next. A
-// version that was given up is refused, unless again is set.
+// Install returns the state in which version, which must be completely on disk, is the next to be tried. It returns an
+// error for a rejected version, unless again is true.
 func (s State) Install(version string, again bool) (State, error) {
 	if version == s.Good {
-		return s, fmt.Errorf("version %s runs already", version)
+		return s, fmt.Errorf("version %s is already running", version)
 	}
 	if slices.Contains(s.Refused, version) && !again {
-		return s, fmt.Errorf("version %s was tried on this host and given up", version)
+		return s, fmt.Errorf("version %s failed on this host before and was rejected", version)
 	}
 	s.Refused = slices.DeleteFunc(slices.Clone(s.Refused), func(v string) bool { return v == version })
 	s.Trial, s.Starting, s.BootRequested, s.Failures, s.PowerCuts = version, version, true, 0, 0
 	return s, nil
 }
 
-// Start is called first in each start of the host, by the version that runs. bitten
-// tells whether the watchdog reset the host. next is the version to go on with: where
-// it is another one than running, the host restarts into it.
-func (s State) Start(running string, bitten bool) (after State, next string) {
-	s.Ended, s.Ending = s.ended(running, bitten), ""
+// Start updates the state at the beginning of each boot. running is the version that has booted, and watchdogFired is
+// true if the watchdog caused the reset. If next differs from running, the caller must reboot into next.
+func (s State) Start(running string, watchdogFired bool) (after State, next string) {
+	s.Ended, s.Ending = s.ended(running, watchdogFired), ""
 	if s.Good == "" { // a new disk, or the firmware has lost its variables
 		s.Good = running
 	}
 	s.count(running)
-	s.giveUp()
+	s.rejectIfFailing()
 	next = s.Good
 	if s.Trial != "" {
 		next = s.Trial
@@ -94,21 +91,20 @@ func (s State) Start(running string, bitten bool) (after State, next string) {
 	return s, next
 }
 
-func (s State) ended(running string, bitten bool) End {
+func (s State) ended(running string, watchdogFired bool) End {
 	switch {
 	case s.BootRequested && s.Starting == running:
 		return Requested
 	case s.Ending != "":
 		return s.Ending
-	case bitten:
+	case watchdogFired:
 		return Watchdog
 	}
 	return Power
 }
 
-// count takes note of a start that did not become healthy. One that was asked for
-// and begins now is none; one that was asked for and left no word was refused by the
-// firmware, or died early.
+// count records the previous boot if it did not become healthy. A requested boot that is starting now is not counted. A
+// requested boot that never called Start is counted: the firmware refused it, or it crashed early.
 func (s *State) count(running string) {
 	if s.Starting == "" || s.BootRequested && s.Starting == running {
 		return
@@ -121,8 +117,8 @@ func (s *State) count(running string) {
 	}
 }
 
-// giveUp leaves a version that has failed too often, if there is another one.
-func (s *State) giveUp() {
+// rejectIfFailing rejects a version that has failed too often, provided that there is another version to boot.
+func (s *State) rejectIfFailing() {
 	switch {
 	case s.Trial != "" && (s.Failures >= maxFailures || s.PowerCuts >= maxCuts):
 		s.refuse(s.Trial)
@@ -141,13 +137,12 @@ func (s *State) refuse(version string) {
 	s.Refused = s.Refused[max(0, len(s.Refused)-maxRefused):]
 }
 
-// Suspect tells, before Start, whether the last start of this version did not come to
-// its end. Its root file system is worth a look then.
+// Suspect reports whether the previous boot of this version did not complete, in which case its root file system should
+// be verified. Call it before Start.
 func (s State) Suspect(running string) bool { return s.Starting == running && !s.BootRequested }
 
-// Damaged gives up a version whose files are not what was installed: no further try
-// would help. next is the version to restart into; where there is no other it is the
-// same one, which may get further than nothing.
+// Damaged rejects a version whose files are corrupt, without further attempts. next is the version to reboot into. If
+// there is no other version, next is running, because a damaged system may still partly work.
 func (s State) Damaged(running string) (after State, next string) {
 	other := s.Good
 	if running == s.Good {
@@ -164,7 +159,7 @@ func (s State) Damaged(running string) (after State, next string) {
 	return s, other
 }
 
-// Healthy blesses the version that runs.
+// Healthy returns the state in which the running version is the good version.
 func (s State) Healthy(running string) State {
 	if running != s.Good {
 		s.Previous, s.Good = s.Good, running

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// host plays the firmware: it starts the trial that a restart asked for once, and
-// the good version otherwise.
+// host simulates the firmware. It boots the one-shot entry if there is one, and otherwise the good version.
 type host struct {
 	t      *testing.T
 	state  State
@@ -16,8 +15,8 @@ type host struct {
 	broken map[string]bool // versions whose start never reaches Start
 }
 
-// start the host until a version goes on.
-func (h *host) start(bitten bool) string {
+// start boots the host repeatedly until a version keeps running, and returns that version.
+func (h *host) start(watchdogFired bool) string {
 	h.t.Helper()
 	for range 20 {
 		running := h.state.Good
@@ -29,11 +28,11 @@ func (h *host) start(bitten bool) string {
 			running = "1" // the only one on a new disk
 		}
 		if h.broken[running] {
-			bitten = false
+			watchdogFired = false
 			continue
 		}
-		after, next := h.state.Start(running, bitten)
-		h.state, bitten = after, false
+		after, next := h.state.Start(running, watchdogFired)
+		h.state, watchdogFired = after, false
 		if next == running {
 			h.ran = append(h.ran, running)
 			return running
@@ -74,7 +73,7 @@ func TestAHealthyTrialBecomesGood(t *testing.T) {
 	}
 }
 
-func TestAnUnhealthyTrialIsGivenUpByName(t *testing.T) {
+func TestUnhealthyTrialIsRejected(t *testing.T) {
 	for _, end := range []End{Unhealthy, Watchdog} {
 		h := newHost(t)
 		h.install("2")
@@ -110,7 +109,7 @@ func TestPowerCutsDoNotUseUpTries(t *testing.T) {
 	}
 }
 
-func TestPowerCutsDoNotLeaveAGoodVersion(t *testing.T) {
+func TestPowerCutsKeepGoodVersion(t *testing.T) {
 	h := newHost(t)
 	h.install("2")
 	h.start(false)
@@ -122,7 +121,7 @@ func TestPowerCutsDoNotLeaveAGoodVersion(t *testing.T) {
 	}
 }
 
-func TestATrialThatTheFirmwareRefusesIsGivenUp(t *testing.T) {
+func TestUnbootableTrialIsRejected(t *testing.T) {
 	h := newHost(t)
 	h.broken = map[string]bool{"2": true}
 	h.install("2")
@@ -131,7 +130,7 @@ func TestATrialThatTheFirmwareRefusesIsGivenUp(t *testing.T) {
 	}
 }
 
-func TestAGoodVersionThatNoLongerStartsIsLeft(t *testing.T) {
+func TestFailingGoodVersionIsRejected(t *testing.T) {
 	h := newHost(t)
 	h.install("2")
 	h.start(false)
@@ -144,7 +143,7 @@ func TestAGoodVersionThatNoLongerStartsIsLeft(t *testing.T) {
 	}
 }
 
-func TestTheOnlyVersionIsNeverGivenUp(t *testing.T) {
+func TestOnlyVersionIsNeverRejected(t *testing.T) {
 	h := newHost(t)
 	for range 50 {
 		if got := h.start(true); got != "1" {
@@ -153,7 +152,7 @@ func TestTheOnlyVersionIsNeverGivenUp(t *testing.T) {
 	}
 }
 
-func TestADamagedVersionIsLeftAtOnce(t *testing.T) {
+func TestDamagedVersionIsRejected(t *testing.T) {
 	s := State{Good: "2", Previous: "1", Starting: "2"}
 	if !s.Suspect("2") || s.Suspect("1") {
 		t.Error("the version whose start did not end is not suspect, or another is")
@@ -177,23 +176,23 @@ func TestADamagedVersionIsLeftAtOnce(t *testing.T) {
 func TestTheLastEndIsKept(t *testing.T) {
 	s := State{Good: "1"}
 	for _, c := range []struct {
-		ending End
-		bitten bool
-		want   End
+		ending        End
+		watchdogFired bool
+		want          End
 	}{{"", false, Power}, {"", true, Watchdog}, {Requested, false, Requested}, {Unhealthy, true, Unhealthy}} {
 		s.Ending = c.ending
-		if after, _ := s.Start("1", c.bitten); after.Ended != c.want || after.Ending != "" {
-			t.Errorf("Start(%q, %v) = %+v; want it ended by %s", c.ending, c.bitten, after, c.want)
+		if after, _ := s.Start("1", c.watchdogFired); after.Ended != c.want || after.Ending != "" {
+			t.Errorf("Start(%q, %v) = %+v; want it ended by %s", c.ending, c.watchdogFired, after, c.want)
 		}
 	}
 }
 
-func TestNothingChangesTheStateBefore(t *testing.T) {
+func TestMethodsDoNotModifyReceiver(t *testing.T) {
 	s := State{Good: "1", Trial: "2", Starting: "2", Failures: 1, Refused: make([]string, 1, 9), Ending: Unhealthy}
 	was := s
 	was.Refused = slices.Clone(s.Refused)
 	s.Start("1", false)
-	_, _ = s.Install("3", true) // of interest is what s is afterwards
+	_, _ = s.Install("3", true) // only the effect on s matters
 	s.Healthy("2")
 	if !reflect.DeepEqual(s, was) {
 		t.Errorf("the state became %+v; want %+v", s, was)

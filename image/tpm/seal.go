@@ -11,18 +11,18 @@ import (
 	"github.com/google/go-tpm/tpm2/transport"
 )
 
-// Sealed is a secret that one TPM can read.
+// Sealed is an encrypted secret that only one particular TPM can decrypt.
 type Sealed struct {
 	Public  []byte `json:"public"`
 	Private []byte `json:"private"`
-	// AnyState: given back whatever the state of Secure Boot is.
+	// AnyState is true if the secret can be unsealed regardless of the Secure Boot state.
 	AnyState bool `json:"any_state,omitempty"`
 }
 
-// maxPart bounds each part of a sealed secret, in bytes. A key of 32 bytes makes 78 and 126.
+// maxPart is the maximum size of Public and of Private in bytes. For a 32-byte key they have 78 and 126 bytes.
 const maxPart = 1024
 
-// ParseSealed reads what json.Marshal made of one.
+// ParseSealed decodes a Sealed from JSON and checks its sizes.
 func ParseSealed(text []byte) (s Sealed, err error) {
 	if len(text) > 4*maxPart {
 		return s, fmt.Errorf("read a sealed key: %d bytes, want at most %d", len(text), 4*maxPart)
@@ -38,9 +38,8 @@ func ParseSealed(text []byte) (s Sealed, err error) {
 	return s, nil
 }
 
-// Seal a secret of at most 128 bytes to this TPM, and to the state that Secure Boot has now. It
-// can be read from the next start on, or at once where Lock was not called yet. With anyState
-// the state of Secure Boot may change.
+// Seal binds a secret of at most 128 bytes to this TPM and to the current Secure Boot state. After Lock, the secret
+// cannot be unsealed until the next boot. If anyState is true, the secret is not bound to the Secure Boot state.
 func (t *TPM) Seal(secret []byte, anyState bool) (Sealed, error) {
 	fail := func(err error) (Sealed, error) { return Sealed{}, fmt.Errorf("seal a key: %w", err) }
 	policy, err := t.policy(anyState)
@@ -53,12 +52,16 @@ func (t *TPM) Seal(secret []byte, anyState bool) (Sealed, error) {
 	}
 	defer t.flush(parent.handle)
 	made, err := tpm2.Create{
-		ParentHandle: tpm2.AuthHandle{Handle: parent.handle, Name: parent.name, Auth: tpm2.HMAC(tpm2.TPMAlgSHA256, nonceSize, parent.salt, tpm2.AESEncryption(128, tpm2.EncryptIn))},
-		InSensitive:  tpm2.TPM2BSensitiveCreate{Sensitive: &tpm2.TPMSSensitiveCreate{Data: tpm2.NewTPMUSensitiveCreate(&tpm2.TPM2BSensitiveData{Buffer: secret})}},
+		ParentHandle: tpm2.AuthHandle{
+			Handle: parent.handle,
+			Name:   parent.name,
+			Auth:   tpm2.HMAC(tpm2.TPMAlgSHA256, nonceSize, parent.salt, tpm2.AESEncryption(128, tpm2.EncryptIn)),
+		},
+		InSensitive: tpm2.TPM2BSensitiveCreate{Sensitive: &tpm2.TPMSSensitiveCreate{Data: tpm2.NewTPMUSensitiveCreate(&tpm2.TPM2BSensitiveData{Buffer: secret})}},
 		InPublic: tpm2.New2B(tpm2.TPMTPublic{
 			Type: tpm2.TPMAlgKeyedHash, NameAlg: tpm2.TPMAlgSHA256, AuthPolicy: tpm2.TPM2BDigest{Buffer: policy},
-			// There is no password that could be guessed: the TPM's lock-out, which others can
-			// cause, does not count here.
+			// The object has no password to guess, so exempt it from the dictionary attack lockout, which others can
+			// trigger.
 			ObjectAttributes: tpm2.TPMAObject{FixedTPM: true, FixedParent: true, NoDA: true},
 		}),
 	}.Execute(t.t)
@@ -87,13 +90,18 @@ func (t *TPM) Unseal(s Sealed) ([]byte, error) {
 		return fail(err)
 	}
 	defer t.flush(item.ObjectHandle)
-	asked := tpm2.Policy(tpm2.TPMAlgSHA256, nonceSize, func(_ transport.TPM, session tpm2.TPMISHPolicy, _ tpm2.TPM2BNonce) error {
-		_, err := tpm2.PolicyPCR{PolicySession: session, Pcrs: selection(pcrsOf(s.AnyState)...)}.Execute(t.t)
-		return err
-	}, parent.salt, tpm2.AESEncryption(128, tpm2.EncryptOut))
-	got, err := tpm2.Unseal{ItemHandle: tpm2.AuthHandle{Handle: item.ObjectHandle, Name: item.Name, Auth: asked}}.Execute(t.t)
+	asked := tpm2.Policy(tpm2.TPMAlgSHA256, nonceSize,
+		func(_ transport.TPM, session tpm2.TPMISHPolicy, _ tpm2.TPM2BNonce) error {
+			_, err := tpm2.PolicyPCR{PolicySession: session, Pcrs: selection(pcrsOf(s.AnyState)...)}.Execute(t.t)
+			return err
+		}, parent.salt, tpm2.AESEncryption(128, tpm2.EncryptOut))
+	got, err := tpm2.Unseal{ItemHandle: tpm2.AuthHandle{
+		Handle: item.ObjectHandle,
+		Name:   item.Name,
+		Auth:   asked,
+	}}.Execute(t.t)
 	if errors.Is(err, tpm2.TPMRCPolicyFail) {
-		err = t.whyNot()
+		err = t.policyError()
 	}
 	if err != nil {
 		return fail(err)
@@ -101,8 +109,8 @@ func (t *TPM) Unseal(s Sealed) ([]byte, error) {
 	return got.OutData.Buffer, nil
 }
 
-// whyNot says which of its PCRs keeps a secret back.
-func (t *TPM) whyNot() error {
+// policyError returns ErrLocked or ErrChanged, depending on which PCR made the policy check fail.
+func (t *TPM) policyError() error {
 	lock, err := t.pcr(lockPCR)
 	if err == nil && !bytes.Equal(lock, make([]byte, digestSize)) {
 		return ErrLocked
@@ -117,7 +125,8 @@ func pcrsOf(anyState bool) []uint {
 	return []uint{securePCR, lockPCR}
 }
 
-// policy of a secret: PCR 7 as it is now, and the other one as it is after a start.
+// policy returns the digest of a policy that requires lockPCR to be zero and, unless anyState is set, PCR 7 to keep its
+// current value.
 func (t *TPM) policy(anyState bool) ([]byte, error) {
 	sum := sha256.New()
 	if !anyState {
@@ -132,6 +141,9 @@ func (t *TPM) policy(anyState bool) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = tpm2.PolicyPCR{PcrDigest: tpm2.TPM2BDigest{Buffer: sum.Sum(nil)}, Pcrs: selection(pcrsOf(anyState)...)}.Update(c)
+	err = tpm2.PolicyPCR{
+		PcrDigest: tpm2.TPM2BDigest{Buffer: sum.Sum(nil)},
+		Pcrs:      selection(pcrsOf(anyState)...),
+	}.Update(c)
 	return c.Hash().Digest, err
 }

@@ -1,11 +1,10 @@
-// Package tpm seals small secrets to a machine's TPM 2.0. It gives them back on the same
-// machine only, while its Secure Boot state is the same, and until Lock.
+// Package tpm seals small secrets to a machine's TPM 2.0. A secret can be unsealed only on the same machine, only while
+// the Secure Boot state is unchanged, and only between boot and the call to Lock.
 //
-// Firmware, boot loader and kernel image are measured into the TPM's registers (PCRs) at each
-// start, by the firmware and by systemd's stub. Of these only PCR 7 is asked for: the state of
-// Secure Boot, its keys, and the certificate that vouched for what was started (TCG PC Client
-// Platform Firmware Profile, 3.3.4). It stays the same over signed updates. PCRs 4 and 11 have
-// the kernel image's hashes, and change with each version.
+// At each boot, the firmware and systemd's stub measure the firmware, the boot loader and the kernel image into the
+// TPM's registers (PCRs). Of these measurements, the policy uses only PCR 7. It covers the Secure Boot state, its keys,
+// and the certificate that verified the booted image (TCG PC Client Platform Firmware Profile, 3.3.4), so signed
+// updates do not change it. PCRs 4 and 11 contain hashes of the kernel image and change with each version.
 package tpm
 
 import (
@@ -21,27 +20,26 @@ import (
 // Device is the machine's TPM, behind the kernel's resource manager.
 const Device = "/dev/tpmrm0"
 
-// Errors that people can do something about.
+// Errors that an operator can act on.
 var (
-	ErrNone    = errors.New("this machine has no TPM 2.0 that answers")
+	ErrNone    = errors.New("this machine has no working TPM 2.0")
 	ErrChanged = errors.New("the state of Secure Boot or its keys has changed since the key was sealed")
 	ErrOther   = errors.New("the key was sealed by another TPM, or this one was cleared")
-	ErrLocked  = errors.New("the TPM gives no key until the next start")
+	ErrLocked  = errors.New("the TPM is locked and releases no key until the next boot")
 )
 
 // PCRs that a secret is sealed to.
 const (
 	securePCR = 7
-	// lockPCR is zero after a start, and changed by Lock. No firmware and nothing in the
-	// image writes to it.
+	// lockPCR is zero after boot until Lock extends it. Neither the firmware nor any other part of the image writes to
+	// it.
 	lockPCR = 15
 )
 
-// TPM is a connection to one.
+// TPM is a connection to a TPM 2.0.
 type TPM struct{ t transport.TPMCloser }
 
-// Open the TPM behind a device file. The error is ErrNone where there is none, or one that
-// does not answer.
+// Open connects to the TPM at the given device path. It returns ErrNone if the TPM is missing or does not respond.
 func Open(device string) (*TPM, error) {
 	f, err := os.OpenFile(device, os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -53,7 +51,7 @@ func Open(device string) (*TPM, error) {
 	return New(f)
 }
 
-// New uses a TPM that is reached otherwise, such as an emulated one. It closes rw when it fails.
+// New returns a TPM that communicates over rw, for example with an emulator. It closes rw on failure.
 func New(rw io.ReadWriteCloser) (*TPM, error) {
 	t := &TPM{transport.FromReadWriteCloser(rw)}
 	if _, err := t.pcr(securePCR); err != nil {
@@ -62,10 +60,10 @@ func New(rw io.ReadWriteCloser) (*TPM, error) {
 	return t, nil
 }
 
-// Close the connection.
+// Close closes the connection.
 func (t *TPM) Close() error { return t.t.Close() }
 
-// Lock keeps what is sealed until the next start, from everything that runs on this machine.
+// Lock prevents all software on this machine from unsealing secrets until the next boot.
 func (t *TPM) Lock() error {
 	digest := make([]byte, digestSize)
 	digest[0] = 1
@@ -79,7 +77,7 @@ func (t *TPM) Lock() error {
 	return nil
 }
 
-// digestSize of SHA-256, whose bank of PCRs every TPM 2.0 has.
+// digestSize is the size of a SHA-256 digest in bytes. Every TPM 2.0 has a SHA-256 PCR bank.
 const digestSize = 32
 
 func (t *TPM) pcr(number uint) ([]byte, error) {
@@ -88,11 +86,14 @@ func (t *TPM) pcr(number uint) ([]byte, error) {
 		return nil, fmt.Errorf("read PCR %d: %w", number, err)
 	}
 	if len(r.PCRValues.Digests) != 1 || len(r.PCRValues.Digests[0].Buffer) != digestSize {
-		return nil, fmt.Errorf("read PCR %d: the TPM has no SHA-256 for it", number)
+		return nil, fmt.Errorf("read PCR %d: the TPM returned no SHA-256 value", number)
 	}
 	return r.PCRValues.Digests[0].Buffer, nil
 }
 
 func selection(pcrs ...uint) tpm2.TPMLPCRSelection {
-	return tpm2.TPMLPCRSelection{PCRSelections: []tpm2.TPMSPCRSelection{{Hash: tpm2.TPMAlgSHA256, PCRSelect: tpm2.PCClientCompatible.PCRs(pcrs...)}}}
+	return tpm2.TPMLPCRSelection{PCRSelections: []tpm2.TPMSPCRSelection{{
+		Hash:      tpm2.TPMAlgSHA256,
+		PCRSelect: tpm2.PCClientCompatible.PCRs(pcrs...),
+	}}}
 }

@@ -16,7 +16,7 @@ import (
 
 const secret = "the key of a disk"
 
-// seal a secret on a machine, which is then started again.
+// seal seals the test secret and then simulates a reboot.
 func seal(t *testing.T, c *tpmtest.Chip, anyState bool) tpm.Sealed {
 	t.Helper()
 	chip := c.Open()
@@ -71,7 +71,7 @@ func TestALockedTPMUnsealsAfterTheNextStart(t *testing.T) {
 		if err := chip.Lock(); err != nil {
 			t.Fatal(err)
 		}
-		s, err := chip.Seal([]byte(secret), anyState) // for the next start
+		s, err := chip.Seal([]byte(secret), anyState) // can be unsealed only after the next boot
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +86,7 @@ func TestALockedTPMUnsealsAfterTheNextStart(t *testing.T) {
 	}
 }
 
-// Somebody who guesses passwords locks the TPM's other secrets out for hours.
+// An attacker who guesses passwords triggers a lockout that lasts for hours. It must not affect the sealed key.
 func TestATPMThatIsLockedOutUnseals(t *testing.T) {
 	c := tpmtest.New(t)
 	s := seal(t, c, false)
@@ -96,9 +96,12 @@ func TestATPMThatIsLockedOutUnseals(t *testing.T) {
 	}
 }
 
-// guess a password until the TPM takes no more.
+// guess sends wrong passwords until the TPM enters its lockout mode.
 func guess(t transport.TPM) error {
-	parent, err := tpm2.CreatePrimary{PrimaryHandle: tpm2.TPMRHOwner, InPublic: tpm2.New2B(tpm2.ECCSRKTemplate)}.Execute(t)
+	parent, err := tpm2.CreatePrimary{
+		PrimaryHandle: tpm2.TPMRHOwner,
+		InPublic:      tpm2.New2B(tpm2.ECCSRKTemplate),
+	}.Execute(t)
 	if err != nil {
 		return err
 	}
@@ -118,7 +121,11 @@ func guess(t transport.TPM) error {
 	}
 	defer tpm2.FlushContext{FlushHandle: item.ObjectHandle}.Execute(t)
 	for range 100 {
-		_, err = tpm2.Unseal{ItemHandle: tpm2.AuthHandle{Handle: item.ObjectHandle, Name: item.Name, Auth: tpm2.PasswordAuth([]byte("guess"))}}.Execute(t)
+		_, err = tpm2.Unseal{ItemHandle: tpm2.AuthHandle{
+			Handle: item.ObjectHandle,
+			Name:   item.Name,
+			Auth:   tpm2.PasswordAuth([]byte("guess")),
+		}}.Execute(t)
 		if errors.Is(err, tpm2.TPMRCLockout) {
 			return nil
 		}
@@ -126,7 +133,7 @@ func guess(t transport.TPM) error {
 	return errors.Join(errors.New("the TPM takes any number of guesses"), err)
 }
 
-func TestAMachineWithoutTPMSaysSo(t *testing.T) {
+func TestOpenWithoutTPM(t *testing.T) {
 	for _, device := range []string{t.TempDir() + "/none", "/dev/null"} {
 		if _, err := tpm.Open(device); !errors.Is(err, tpm.ErrNone) {
 			t.Errorf("Open(%s) = %v; want %v", device, err, tpm.ErrNone)

@@ -16,16 +16,16 @@ import (
 	"time"
 )
 
-// Code that a new machine shows, in groups such as ABCD-EFGH-JKLM-NPQR.
+// Code is the pairing code that a new machine shows on its console, such as ABCD-EFGH-JKLM-NPQR.
 type Code string
 
 const (
 	codeLength, groupLength = 16, 4
-	// codeAlphabet has no two characters that look alike in most fonts; each has 5 bits.
+	// codeAlphabet omits characters that look alike in most fonts. Each character encodes 5 bits.
 	codeAlphabet = "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 )
 
-// NewCode is random.
+// NewCode returns a random code.
 func NewCode() Code {
 	random := make([]byte, codeLength)
 	_, _ = rand.Read(random) // never fails
@@ -43,22 +43,24 @@ func grouped(characters string) Code {
 	return Code(strings.Join(groups, "-"))
 }
 
-// ParseCode takes what a person has typed: small letters, and groups that are divided otherwise.
+// ParseCode parses a code that a user has typed. It ignores case, spaces and hyphens.
 func ParseCode(typed string) (Code, error) {
 	characters := strings.NewReplacer("-", "", " ", "").Replace(strings.ToUpper(typed))
 	if len(characters) != codeLength {
-		return "", fmt.Errorf("a code has %d characters, such as ABCD-EFGH-JKLM-NPQR; this has %d", codeLength, len(characters))
+		return "", fmt.Errorf("a code has %d characters, such as ABCD-EFGH-JKLM-NPQR; this has %d",
+			codeLength, len(characters))
 	}
 	if i := strings.IndexFunc(characters, func(r rune) bool { return !strings.ContainsRune(codeAlphabet, r) }); i >= 0 {
-		return "", fmt.Errorf("a code has no %q: only letters but I and O, and the digits 2 to 9", characters[i:i+1])
+		return "", fmt.Errorf("a code contains no %q; it uses the digits 2 to 9 and all letters except I and O",
+			characters[i:i+1])
 	}
 	return grouped(characters), nil
 }
 
-// rounds make each guess at a code cost some 50 ms of a CPU.
+// rounds is the PBKDF2 iteration count. It makes each guess of a code cost about 50 ms of CPU time.
 const rounds = 200_000
 
-// keys of both ends.
+// keys holds the two private keys that are derived from a code, one for each end of the connection.
 type keys struct{ machine, partner ed25519.PrivateKey }
 
 func (c Code) keys() (k keys, err error) {
@@ -69,13 +71,17 @@ func (c Code) keys() (k keys, err error) {
 	return keys{ed25519.NewKeyFromSeed(seeds[:ed25519.SeedSize]), ed25519.NewKeyFromSeed(seeds[ed25519.SeedSize:])}, nil
 }
 
-// errOtherCode: the other end has another code.
-var errOtherCode = errors.New("it has another code")
+// errOtherCode means that the peer derived its key from a different code.
+var errOtherCode = errors.New("the peer uses another code")
 
-// tlsConfig of the end that has the key own, and speaks to nobody but the one that has other.
+// tlsConfig returns a TLS configuration that authenticates with the key own and accepts only a peer with the key other.
 func tlsConfig(own, other ed25519.PrivateKey) (*tls.Config, error) {
-	// Only the key counts; the certificate is what TLS carries it in.
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "successor"}, NotAfter: time.Unix(1<<32, 0)}
+	// Only the public key is verified. The certificate is just its container.
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1),
+		Subject:      pkix.Name{CommonName: "successor"},
+		NotAfter:     time.Unix(1<<32, 0),
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, own.Public(), own)
 	if err != nil {
 		return nil, err
@@ -85,7 +91,7 @@ func tlsConfig(own, other ed25519.PrivateKey) (*tls.Config, error) {
 		Certificates:           []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: own}},
 		ClientAuth:             tls.RequireAnyClientCert,
 		SessionTicketsDisabled: true,
-		InsecureSkipVerify:     true, // no authority: VerifyConnection wants that one key
+		InsecureSkipVerify:     true, // there is no CA; VerifyConnection pins the peer's key
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
 				return errOtherCode

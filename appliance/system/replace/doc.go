@@ -1,19 +1,17 @@
-// Package replace lets a new machine take the place of a lost host, whose partner sets it up
-// over the LAN.
+// Package replace lets the partner of a lost host set up a new machine over the LAN to replace that host.
 //
-// The two do not know each other yet. The new machine shows a code, which a person types at the
-// partner. Of it both make the same two keys, one for each end, and speak TLS 1.3 with them: each
-// end is certain that the other one has the code. Whoever listens or stands between them has 80
-// random bits to guess, each guess as costly as a password's.
+// The two machines share no credentials at first. The new machine shows a code, which an operator types at the partner.
+// Both derive the same two keys from the code, one for each end, and use them for mutual TLS 1.3. This proves to each
+// end that the other knows the code. An attacker must guess 80 random bits, and each guess costs a PBKDF2 run.
 //
-//	new machine                          partner
-//	shows CODE                           a person types CODE
-//	            <--- UDP to all nodes ---  who waits?
-//	            ---- UDP ----------------> I do
-//	            <=== TLS, both keys =====  /port: which of your ports is this?
-//	            <=========================  /place: name, networks, site file, authority
-//	            ==== request ============>  a person has it signed
-//	            <=========================  /certificate
+//	new machine                            partner
+//	shows CODE                             operator types CODE
+//	            <--- UDP to all nodes ---  discovery request
+//	            ---- UDP reply ---------->
+//	            <=== mutual TLS =========  /port: identify the port that is on this LAN
+//	            <========================  /place: host name, networks, configuration, CA
+//	            ==== certificate request > operator signs the request
+//	            <========================  /certificate
 //
-// All of this has link-local IPv6 addresses, which every port has by itself.
+// All traffic uses link-local IPv6 addresses, which need no configuration.
 package replace

@@ -14,38 +14,38 @@ import (
 	"time"
 )
 
-// Port of a new machine, by UDP and TCP, as long as it waits.
+// Port is the UDP and TCP port on which a new machine listens until it is set up.
 const Port = 7009
 
-// Place is all that a host has of its site but its key.
+// Place is the setup data for a new machine: everything that a host needs except its key and certificate.
 type Place struct {
 	Machine json.RawMessage `json:"machine"` // name and network ports, in the format of machine.json
-	Site    string          `json:"site"`    // the site file
-	CA      string          `json:"ca"`      // its certificate, PEM
+	Site    string          `json:"site"`    // the site's configuration, YAML
+	CA      string          `json:"ca"`      // the site's CA certificate, PEM
 }
 
-// Own is what a new machine says of itself.
-type Own struct {
-	MAC     string `json:"mac"` // of the port that was asked
+// PortInfo describes one network port of a new machine, and the version that the machine runs.
+type PortInfo struct {
+	MAC     string `json:"mac"` // of the port that received the request
 	Version string `json:"version"`
 }
 
-// Machine is a new machine that waits for its place.
+// Machine is a new machine that is waiting to be set up.
 type Machine interface {
-	// Take the place. Returns the request for the host's certificate, PEM.
+	// Take stores the setup data and returns the host's certificate request in PEM.
 	Take(Place) (request string, err error)
-	// Certify brings that certificate, PEM. Returns what a person has to know.
-	Certify(certificate string) (said string, err error)
+	// Certify stores the signed PEM certificate and returns a message for the operator.
+	Certify(certificate string) (message string, err error)
 }
 
-// maxBody bounds a request and an answer in bytes: a site file has up to 256 KiB.
+// maxBody is the maximum size of a request or response in bytes. A configuration can have up to 256 KiB.
 const maxBody = 1 << 20
 
-// exchangeWait bounds each exchange.
-const exchangeWait = 30 * time.Second
+// requestTimeout limits each HTTP request.
+const requestTimeout = 30 * time.Second
 
-// Serve a partner that has the code, on all ports, until ctx ends. It answers nobody who is
-// farther away than on the same LAN.
+// Serve lets a partner that knows the code set up m. It listens on all interfaces until ctx ends, and answers only
+// link-local addresses.
 func Serve(ctx context.Context, code Code, version string, m Machine) error {
 	k, err := code.keys()
 	if err != nil {
@@ -65,15 +65,23 @@ func Serve(ctx context.Context, code Code, version string, m Machine) error {
 		return err
 	}
 	go answer(udp)
-	s := &http.Server{Handler: handler(version, m), ReadTimeout: exchangeWait, WriteTimeout: exchangeWait, IdleTimeout: exchangeWait, MaxHeaderBytes: 4096, ErrorLog: silent}
+	s := &http.Server{
+		Handler:        handler(version, m),
+		ReadTimeout:    requestTimeout,
+		WriteTimeout:   requestTimeout,
+		IdleTimeout:    requestTimeout,
+		MaxHeaderBytes: 4096,
+		ErrorLog:       discardLog,
+	}
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	if err := s.Serve(tls.NewListener(neighbours{tcp, make(chan struct{}, maxConnections)}, config)); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.Serve(tls.NewListener(localListener{tcp, make(chan struct{}, maxConnections)}, config)); !errors.Is(err,
+		http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-// question and reply are as long as each other, so that nobody is flooded by way of this machine.
+// question and reply are the discovery packets. They have the same length, which prevents amplification attacks.
 var question, reply = []byte("bumpless successor 1?"), []byte("bumpless successor 1!")
 
 func answer(udp *net.UDPConn) {
@@ -84,21 +92,21 @@ func answer(udp *net.UDPConn) {
 			return
 		}
 		if err == nil && bytes.Equal(b[:n], question) && from.IP.IsLinkLocalUnicast() {
-			_, _ = udp.WriteToUDP(reply, from) // it asks again
+			_, _ = udp.WriteToUDP(reply, from) // the partner retries if the reply is lost
 		}
 	}
 }
 
-// maxConnections at one time; a partner needs one.
+// maxConnections limits concurrent connections. A partner needs only one.
 const maxConnections = 16
 
-// neighbours drops connections from farther away, and those that are too many.
-type neighbours struct {
+// localListener accepts only connections from link-local addresses, and limits how many are open at once.
+type localListener struct {
 	net.Listener
 	room chan struct{}
 }
 
-func (l neighbours) Accept() (net.Conn, error) {
+func (l localListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
@@ -107,7 +115,7 @@ func (l neighbours) Accept() (net.Conn, error) {
 		if a, ok := c.RemoteAddr().(*net.TCPAddr); ok && a.IP.IsLinkLocalUnicast() {
 			select {
 			case l.room <- struct{}{}:
-				return neighbour{c, sync.OnceFunc(func() { <-l.room })}, nil
+				return limitedConn{c, sync.OnceFunc(func() { <-l.room })}, nil
 			default:
 			}
 		}
@@ -115,13 +123,13 @@ func (l neighbours) Accept() (net.Conn, error) {
 	}
 }
 
-// neighbour makes room for the next one when it goes.
-type neighbour struct {
+// limitedConn frees its slot in a localListener when it is closed.
+type limitedConn struct {
 	net.Conn
 	gone func()
 }
 
-func (n neighbour) Close() error {
+func (n limitedConn) Close() error {
 	n.gone()
 	return n.Conn.Close()
 }
@@ -130,7 +138,7 @@ func handler(version string, m Machine) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /port", func(w http.ResponseWriter, r *http.Request) {
 		here, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-		own := Own{Version: version}
+		own := PortInfo{Version: version}
 		if here != nil {
 			if port, err := net.InterfaceByName(here.Zone); err == nil {
 				own.MAC = port.HardwareAddr.String()
@@ -153,34 +161,34 @@ func handler(version string, m Machine) http.Handler {
 			respond(w, nil, err)
 			return
 		}
-		said, err := m.Certify(certificate)
-		respond(w, said, err)
+		message, err := m.Certify(certificate)
+		respond(w, message, err)
 	})
 	return mux
 }
 
-// decode one value of bounded size, strictly.
+// decode reads one JSON value of at most maxBody bytes into v. It rejects unknown fields.
 func decode(r io.Reader, v any) error {
 	b, err := io.ReadAll(io.LimitReader(r, maxBody+1))
 	if err != nil {
 		return err
 	}
 	if len(b) > maxBody {
-		return fmt.Errorf("more than %d bytes came", maxBody)
+		return fmt.Errorf("the message is larger than %d bytes", maxBody)
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
-		return fmt.Errorf("the other machine's release speaks otherwise: %w", err)
+		return fmt.Errorf("cannot decode the message; the other machine may run an incompatible release: %w", err)
 	}
 	return nil
 }
 
-// respond with a value, or with the text of an error.
+// respond writes v as JSON. If err is not nil, it writes the error text with status 409 instead.
 func respond(w http.ResponseWriter, v any, err error) {
 	if err != nil {
 		w.WriteHeader(http.StatusConflict)
 		v = err.Error()
 	}
-	_ = json.NewEncoder(w).Encode(v) // the partner sees that nothing came
+	_ = json.NewEncoder(w).Encode(v) // if the write fails, the partner gets an error too
 }

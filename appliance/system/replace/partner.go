@@ -13,22 +13,22 @@ import (
 	"time"
 )
 
-// silent: what strangers try at the port is no news.
-var silent = log.New(io.Discard, "", 0)
+// discardLog suppresses the HTTP server's messages about failed handshakes, which any machine on the LAN can cause.
+var discardLog = log.New(io.Discard, "", 0)
 
-// findWait is how long a LAN is searched, and askAgain how often it is asked.
-const findWait, askAgain = 10 * time.Second, time.Second
+// findTimeout limits the search of one LAN. searchInterval is the time between discovery requests.
+const findTimeout, searchInterval = 10 * time.Second, time.Second
 
-// maxFound bounds the machines that are looked at in a LAN.
+// maxFound is the maximum number of addresses that a search of one LAN returns.
 const maxFound = 16
 
-// Partner sets up the new machine that has a code.
+// Partner is the client with which an existing host sets up a new machine.
 type Partner struct {
 	http *http.Client
-	at   string // of the machine, for requests
+	at   string // base URL of the new machine, set by Find
 }
 
-// NewPartner for the code that a person has typed.
+// NewPartner returns a client for the machine that shows the given code.
 func NewPartner(code Code) (*Partner, error) {
 	k, err := code.keys()
 	if err != nil {
@@ -38,25 +38,30 @@ func NewPartner(code Code) (*Partner, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Partner{http: &http.Client{Timeout: exchangeWait, Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}}, nil
+	return &Partner{http: &http.Client{
+		Timeout:   requestTimeout,
+		Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true},
+	}}, nil
 }
 
-// Find the machine in the LAN of an interface. Several of its ports may be there. Later requests
-// take the way that was found last.
-func (p *Partner) Find(ctx context.Context, lan string) (ports []Own, err error) {
+// Find searches for the new machine on the interface lan and returns all of its ports that answer there. Later requests
+// go to the address that was found last.
+func (p *Partner) Find(ctx context.Context, lan string) (ports []PortInfo, err error) {
 	addresses, err := search(ctx, lan)
 	if err != nil {
 		return nil, fmt.Errorf("search %s: %w", lan, err)
 	}
-	problem := errors.New("no new machine answers there: is its cable plugged in, and does its console show a code?")
+	problem := errors.New("no new machine answers on this LAN; " +
+		"check that its cable is plugged in and its console shows a code")
 	for _, a := range addresses {
 		at := fmt.Sprintf("https://%s", a)
-		var own Own
+		var own PortInfo
 		switch err := p.exchange(ctx, at, "/port", struct{}{}, &own); {
 		case err == nil:
 			p.at, ports = at, append(ports, own)
 		case errors.Is(err, errOtherCode):
-			problem = errors.New("a new machine answers there, with another code: compare yours with what its console shows")
+			problem = errors.New("a new machine answers on this LAN, but has another code; " +
+				"compare your code with the one on its console")
 		default:
 			problem = err
 		}
@@ -67,27 +72,28 @@ func (p *Partner) Find(ctx context.Context, lan string) (ports []Own, err error)
 	return ports, nil
 }
 
-// search a LAN for machines that wait. Returns HOST:PORT of each, for an URL.
+// search discovers the new machines on a LAN. It returns HOST:PORT for each, escaped for use in a URL.
 func search(ctx context.Context, lan string) (list []string, err error) {
 	c, err := net.ListenUDP("udp6", nil)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, findWait)
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	seen := map[string]bool{}
 	b := make([]byte, 64)
 	for last := false; ctx.Err() == nil && !last; {
-		last = len(list) > 0 // once more, for its other ports
-		if _, err := c.WriteToUDP(question, &net.UDPAddr{IP: net.IPv6linklocalallnodes, Port: Port, Zone: lan}); err != nil {
+		last = len(list) > 0 // after the first reply, search once more to find the machine's other ports
+		if _, err := c.WriteToUDP(question,
+			&net.UDPAddr{IP: net.IPv6linklocalallnodes, Port: Port, Zone: lan}); err != nil {
 			return nil, err
 		}
-		_ = c.SetReadDeadline(time.Now().Add(askAgain)) // an open socket takes it
+		_ = c.SetReadDeadline(time.Now().Add(searchInterval)) // cannot fail on an open socket
 		for len(list) < maxFound {
 			n, from, err := c.ReadFromUDP(b)
 			if err != nil {
-				break // ask again
+				break // timed out; send the next request
 			}
 			if bytes.Equal(b[:n], reply) && from.IP.IsLinkLocalUnicast() && !seen[from.String()] {
 				seen[from.String()] = true
@@ -98,14 +104,15 @@ func search(ctx context.Context, lan string) (list []string, err error) {
 	return list, nil
 }
 
-// Give the machine its place. Returns the request for its certificate.
+// Give sends the setup data to the new machine and returns its certificate request.
 func (p *Partner) Give(ctx context.Context, place Place) (request string, err error) {
 	return request, p.exchange(ctx, p.at, "/place", place, &request)
 }
 
-// Certify the machine, which then starts. Returns what it says.
-func (p *Partner) Certify(ctx context.Context, certificate string) (said string, err error) {
-	return said, p.exchange(ctx, p.at, "/certificate", certificate, &said)
+// Certify sends the signed certificate to the new machine, which then starts. It returns the machine's message for the
+// operator.
+func (p *Partner) Certify(ctx context.Context, certificate string) (message string, err error) {
+	return message, p.exchange(ctx, p.at, "/certificate", certificate, &message)
 }
 
 func (p *Partner) exchange(ctx context.Context, at, path string, in, out any) error {
@@ -129,5 +136,5 @@ func (p *Partner) exchange(ctx context.Context, at, path string, in, out any) er
 	if err := decode(answer.Body, &problem); err != nil {
 		return err
 	}
-	return fmt.Errorf("the new machine says: %s", problem)
+	return fmt.Errorf("the new machine reports: %s", problem)
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// newcomer notes what it gets.
+// newcomer is a fake Machine that records the setup data that it receives.
 type newcomer struct {
 	place Place
 	fails error
@@ -25,7 +25,7 @@ func (n *newcomer) Certify(certificate string) (string, error) {
 	return "starts with " + certificate, nil
 }
 
-// serve a new machine with a code on the loopback interface.
+// serve runs a new machine's server on the loopback interface and returns its URL.
 func serve(t *testing.T, code Code, m Machine) (url string) {
 	t.Helper()
 	k, err := code.keys()
@@ -40,7 +40,7 @@ func serve(t *testing.T, code Code, m Machine) (url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &http.Server{Handler: handler("1.2", m), ErrorLog: silent}
+	s := &http.Server{Handler: handler("1.2", m), ErrorLog: discardLog}
 	go s.Serve(tls.NewListener(l, config))
 	t.Cleanup(func() { s.Close() })
 	return "https://" + l.Addr().String()
@@ -60,15 +60,17 @@ func TestThePartnerWithTheCodeSetsTheMachineUp(t *testing.T) {
 	code, machine := NewCode(), &newcomer{}
 	p := partnerAt(t, code, serve(t, code, machine))
 	place := Place{Machine: []byte(`{"name":"host-a"}`), Site: "site: s", CA: "ca"}
-	if request, err := p.Give(t.Context(), place); request != "a request" || err != nil || machine.place.Site != place.Site {
+	if request, err := p.Give(t.Context(), place); request != "a request" ||
+		err != nil || machine.place.Site != place.Site {
 		t.Errorf("Give() = %q, %v; the machine got %+v", request, err, machine.place)
 	}
-	if said, err := p.Certify(t.Context(), "a certificate"); said != "starts with a certificate" || err != nil {
-		t.Errorf("Certify() = %q, %v", said, err)
+	if message, err := p.Certify(t.Context(), "a certificate"); message != "starts with a certificate" || err != nil {
+		t.Errorf("Certify() = %q, %v", message, err)
 	}
 	machine.fails = errors.New("the site file has no host host-a")
-	if _, err := p.Give(t.Context(), place); err == nil || !strings.Contains(err.Error(), "the new machine says: the site file has no host host-a") {
-		t.Errorf("Give() = %v; want the machine's own words", err)
+	if _, err := p.Give(t.Context(), place); err == nil ||
+		!strings.Contains(err.Error(), "the new machine reports: the site file has no host host-a") {
+		t.Errorf("Give() = %v; want the machine's error text", err)
 	}
 }
 
@@ -80,8 +82,8 @@ func TestNothingIsSentToAMachineWithAnotherCode(t *testing.T) {
 	}
 }
 
-// Whoever is on the LAN sees the machine's certificate, and still cannot set it up.
-func TestAMachineObeysNobodyWithoutItsCode(t *testing.T) {
+// Any machine on the LAN can see the new machine's certificate, but that is not enough to set it up.
+func TestMachineRejectsWrongCode(t *testing.T) {
 	machine, code := &newcomer{}, NewCode()
 	url := serve(t, code, machine)
 	p := partnerAt(t, NewCode(), url)
@@ -91,34 +93,34 @@ func TestAMachineObeysNobodyWithoutItsCode(t *testing.T) {
 	}
 }
 
-// stranger connects from the address that it is.
-type stranger struct {
+// fakeConn is a connection with a given remote address.
+type fakeConn struct {
 	net.Conn
 	from net.IP
 }
 
-func (s stranger) RemoteAddr() net.Addr { return &net.TCPAddr{IP: s.from} }
-func (s stranger) Close() error         { return nil }
+func (s fakeConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: s.from} }
+func (s fakeConn) Close() error         { return nil }
 
-// visits are accepted one after the other; then the listener is closed.
-type visits struct {
+// fakeListener accepts one connection from each address in left, and then behaves as if it were closed.
+type fakeListener struct {
 	net.Listener
 	left []net.IP
 }
 
-func (v *visits) Accept() (net.Conn, error) {
+func (v *fakeListener) Accept() (net.Conn, error) {
 	if len(v.left) == 0 {
 		return nil, net.ErrClosed
 	}
 	from := v.left[0]
 	v.left = v.left[1:]
-	return stranger{from: from}, nil
+	return fakeConn{from: from}, nil
 }
 
-func TestOnlyAFewNeighboursAreHeard(t *testing.T) {
+func TestListenerLimitsConnections(t *testing.T) {
 	near, far := net.ParseIP("fe80::1"), net.ParseIP("2001:db8::1")
-	v := &visits{left: []net.IP{far, near, near, near}}
-	l := neighbours{v, make(chan struct{}, 1)}
+	v := &fakeListener{left: []net.IP{far, near, near, near}}
+	l := localListener{v, make(chan struct{}, 1)}
 	first, err := l.Accept()
 	if err != nil || !first.RemoteAddr().(*net.TCPAddr).IP.Equal(near) {
 		t.Fatalf("Accept() = %v, %v; want the neighbour", first, err)
@@ -128,16 +130,18 @@ func TestOnlyAFewNeighboursAreHeard(t *testing.T) {
 		t.Errorf("Accept() after the first one has gone = %v; want the next", err)
 	}
 	if c, err := l.Accept(); err == nil {
-		t.Errorf("Accept() = %v; want nobody while there is no room", c)
+		t.Errorf("Accept() = %v; want no connection while the limit is reached", c)
 	}
 }
 
-func TestACodeIsTakenAsPeopleTypeIt(t *testing.T) {
+func TestParseCode(t *testing.T) {
 	for typed, want := range map[string]string{
-		"ABCD-EFGH-JKLM-NPQR": "", "abcdefgh jklm npqr": "", "ABCD-EFGH-JKLM": "this has 12", "ABCD-EFGH-JKLM-NPQ0": `no "0"`, "": "this has 0",
+		"ABCD-EFGH-JKLM-NPQR": "", "abcdefgh jklm npqr": "", "ABCD-EFGH-JKLM": "this has 12",
+		"ABCD-EFGH-JKLM-NPQ0": `no "0"`, "": "this has 0",
 	} {
 		got, err := ParseCode(typed)
-		if want == "" && (err != nil || got != "ABCD-EFGH-JKLM-NPQR") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if want == "" && (err != nil || got != "ABCD-EFGH-JKLM-NPQR") || want != "" &&
+			(err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("ParseCode(%q) = %q, %v; want %q", typed, got, err, want)
 		}
 	}

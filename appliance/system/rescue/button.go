@@ -1,6 +1,6 @@
-// Package rescue has root's shell at a serial port, and the proof that somebody is at the machine:
-// its power button is pressed. The kernel tells of that as of a key (evdev), and does nothing by
-// itself.
+// Package rescue provides a root shell on a serial port, and a check that the user is physically at the machine. The
+// user proves that by pressing the power button. The kernel reports the press as a key event (evdev) and takes no
+// action itself.
 package rescue
 
 import (
@@ -14,18 +14,18 @@ import (
 	"strings"
 )
 
-// ErrNobody is the error of Await when its time is over.
-var ErrNobody = errors.New("nobody pressed the power button")
+// ErrNotPressed is returned by Await if the button is not pressed in time.
+var ErrNotPressed = errors.New("the power button was not pressed")
 
-// buttons of ACPI, by the names of their devices: the chipset's own one, and one that the
-// board describes. The power key of a keyboard is none of them.
+// buttons are the ACPI device names of the chipset's fixed power button and of a board-defined one. They exclude the
+// power key of a keyboard.
 var buttons = []string{"LNXPWRBN/", "PNP0C0C/"}
 
-// Buttons lists the files in dev that tell of this machine's power buttons. sysfs is /sys.
+// Buttons returns the event devices of this machine's power buttons. sysfs and dev are normally /sys and /dev.
 func Buttons(sysfs, dev string) (list []string) {
 	found, _ := filepath.Glob(sysfs + "/class/input/event*/device/phys") // fails for a malformed pattern only
 	for _, file := range found {
-		phys, _ := os.ReadFile(file) // a device may go away
+		phys, _ := os.ReadFile(file) // the device may have disappeared
 		if slices.ContainsFunc(buttons, func(b string) bool { return strings.HasPrefix(string(phys), b) }) {
 			list = append(list, filepath.Join(dev, "input", filepath.Base(filepath.Dir(filepath.Dir(file)))))
 		}
@@ -33,16 +33,16 @@ func Buttons(sysfs, dev string) (list []string) {
 	return list
 }
 
-// Listener hears the buttons.
+// Listener watches power buttons for a press.
 type Listener struct {
 	open    []*os.File
-	pressed chan bool // from each button: whether it was pressed before it could not be read any more
+	pressed chan bool // one value per button: true after a press, false after a read error
 }
 
-// Listen to the buttons from now on. It fails where none can be heard.
+// Listen starts watching the given event devices. It returns an error if it can open none of them.
 func Listen(buttons []string) (*Listener, error) {
 	l := &Listener{pressed: make(chan bool, len(buttons))}
-	problem := errors.New("this machine has no power button that its system hears")
+	problem := errors.New("no power button was found on this machine")
 	for _, path := range buttons {
 		f, err := os.Open(path)
 		if err != nil {
@@ -58,14 +58,14 @@ func Listen(buttons []string) (*Listener, error) {
 	return l, nil
 }
 
-// Close ends it.
+// Close stops watching the buttons.
 func (l *Listener) Close() {
 	for _, f := range l.open {
-		f.Close() // ends its reader
+		f.Close() // also stops the goroutine that reads f
 	}
 }
 
-// Await that a button is pressed after Listen. It returns ErrNobody when ctx ends before.
+// Await waits until a button has been pressed since Listen. It returns ErrNotPressed if ctx ends first.
 func (l *Listener) Await(ctx context.Context) error {
 	for range l.open {
 		select {
@@ -74,14 +74,13 @@ func (l *Listener) Await(ctx context.Context) error {
 				return nil
 			}
 		case <-ctx.Done():
-			return ErrNobody
+			return ErrNotPressed
 		}
 	}
 	return errors.New("the power button cannot be read")
 }
 
-// Events of the kernel's input layer on 64-bit machines (linux/input.h): two words of time, then
-// type, code and value.
+// The layout of struct input_event on 64-bit machines (linux/input.h) is 16 bytes of time, then type, code and value.
 const (
 	eventSize = 24
 	keyEvent  = 1
@@ -89,7 +88,7 @@ const (
 	down      = 1
 )
 
-// awaitPress tells whether the button was pressed before its file ended.
+// awaitPress reads events from f. It returns true at the first press of the power button, or false on a read error.
 func awaitPress(f io.Reader) bool {
 	var event [eventSize]byte
 	for {

@@ -15,18 +15,21 @@ import (
 
 func TestOnlyTheMachinesOwnPowerButtonCounts(t *testing.T) {
 	sysfs := t.TempDir()
-	for event, phys := range map[string]string{"event0": "LNXPWRBN/button/input0\n", "event1": "usb-0000:00:14.0-2/input0\n", "event2": "PNP0C0C/button/input0\n", "event3": "PNP0C0D/button/input0\n"} {
+	for event, phys := range map[string]string{"event0": "LNXPWRBN/button/input0\n",
+		"event1": "usb-0000:00:14.0-2/input0\n", "event2": "PNP0C0C/button/input0\n",
+		"event3": "PNP0C0D/button/input0\n"} {
 		dir := filepath.Join(sysfs, "class/input", event, "device")
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/phys", []byte(phys), 0o644)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, want := Buttons(sysfs, "/dev"), []string{"/dev/input/event0", "/dev/input/event2"}; !slices.Equal(got, want) {
+	if got, want := Buttons(sysfs, "/dev"), []string{"/dev/input/event0",
+		"/dev/input/event2"}; !slices.Equal(got, want) {
 		t.Errorf("Buttons() = %v; want %v: no keyboard, no lid", got, want)
 	}
 }
 
-// button that a test presses.
+// button creates a fake event device. It returns the device's path and a function that sends a key event.
 func button(t *testing.T) (path string, press func(code uint16, value uint32)) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "event0")
@@ -70,19 +73,19 @@ func TestAPressOfTheButtonIsSeen(t *testing.T) {
 	}
 }
 
-func TestAnotherKeyAndALetGoButtonAreNoPress(t *testing.T) {
+func TestOtherKeysAndReleasesAreIgnored(t *testing.T) {
 	path, press := button(t)
 	l := listen(t, path)
 	press(30, down)
 	press(powerKey, 0)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := l.Await(ctx); !errors.Is(err, ErrNobody) {
-		t.Errorf("Await() = %v; want %v", err, ErrNobody)
+	if err := l.Await(ctx); !errors.Is(err, ErrNotPressed) {
+		t.Errorf("Await() = %v; want %v", err, ErrNotPressed)
 	}
 }
 
-func TestWithoutAButtonNobodyCanBeThere(t *testing.T) {
+func TestListenFailsWithoutButton(t *testing.T) {
 	for _, buttons := range [][]string{nil, {"/nowhere/event0"}} {
 		if _, err := Listen(buttons); err == nil {
 			t.Errorf("Listen(%v) = nil; want the reason", buttons)

@@ -14,17 +14,17 @@ import (
 // Idle is how long a shell stays open while nothing is typed or printed.
 const Idle = 10 * time.Minute
 
-// busybox is the shell and all of its tools; toolsDir has a link for each.
+// busybox provides the shell and its tools. toolsDir gets a symbolic link for each tool.
 const busybox, toolsDir = "/usr/bin/busybox", "/run/rescue"
 
-// Shell of root at a serial port, until it ends.
+// Shell runs a root shell on the serial device and returns when the shell exits.
 func Shell(device string) error {
 	tty, err := os.OpenFile(device, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		return err
 	}
 	defer tty.Close()
-	if err := cook(int(tty.Fd())); err != nil {
+	if err := setCookedMode(int(tty.Fd())); err != nil {
 		return fmt.Errorf("prepare %s: %w", device, err)
 	}
 	if err := os.MkdirAll(toolsDir, 0o700); err != nil {
@@ -38,19 +38,19 @@ func Shell(device string) error {
 	shell.Env = []string{"PATH=/usr/bin:/usr/sbin:" + toolsDir, "HOME=/run", "TERM=vt102", "PS1=rescue# "}
 	shell.Stdin, shell.Stdout, shell.Stderr = tty, tty, tty
 	shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Pdeathsig: syscall.SIGKILL}
-	runtime.LockOSThread() // the signal comes when this thread ends
+	runtime.LockOSThread() // the kernel sends Pdeathsig when this thread exits
 	defer runtime.UnlockOSThread()
 	if err := shell.Start(); err != nil {
 		return err
 	}
 	ended := make(chan struct{})
 	defer close(ended)
-	go hangUp(tty, shell.Process, ended)
+	go hangUpWhenIdle(tty, shell.Process, ended)
 	return shell.Wait()
 }
 
-// cook gives a serial port lines, echo and Ctrl-C; its rate stays.
-func cook(fd int) error {
+// setCookedMode enables line editing, echo and Ctrl-C on a serial port. It does not change the baud rate.
+func setCookedMode(fd int) error {
 	t, err := unix.IoctlGetTermios(fd, unix.TCGETS)
 	if err != nil {
 		return err
@@ -62,8 +62,9 @@ func cook(fd int) error {
 	return unix.IoctlSetTermios(fd, unix.TCSETS, t)
 }
 
-// hangUp ends a shell that was forgotten. The kernel notes a port's last input and output, to 8 s.
-func hangUp(tty *os.File, shell *os.Process, ended <-chan struct{}) {
+// hangUpWhenIdle sends SIGHUP to the shell after Idle without input or output. It uses the port's time stamps, which
+// the kernel updates with a resolution of 8 s.
+func hangUpWhenIdle(tty *os.File, shell *os.Process, ended <-chan struct{}) {
 	for began := time.Now(); ; {
 		select {
 		case <-ended:
@@ -72,11 +73,11 @@ func hangUp(tty *os.File, shell *os.Process, ended <-chan struct{}) {
 		}
 		var s unix.Stat_t
 		if err := unix.Fstat(int(tty.Fd()), &s); err != nil {
-			return // closed
+			return // the port has been closed
 		}
 		last := max(began.Unix(), s.Atim.Sec, s.Mtim.Sec)
 		if time.Since(time.Unix(last, 0)) > Idle {
-			_ = shell.Signal(syscall.SIGHUP) // an interactive shell takes its programs along
+			_ = shell.Signal(syscall.SIGHUP) // an interactive shell forwards SIGHUP to its jobs
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package systemd holds the unit file of the daemon, and the tests that keep its
-// promises: guests outlive the daemon, and the daemon is started again for ever.
+// Package systemd holds the daemon's systemd units and their tests. The tests check that guests outlive the daemon and
+// that systemd restarts the daemon indefinitely.
 package systemd
 
 import (
@@ -22,7 +22,8 @@ func install(t *testing.T, variables ...string) (folder string) {
 
 func makeInstall(t *testing.T, folder string, variables ...string) {
 	t.Helper()
-	out, err := exec.Command("make", append([]string{"--no-print-directory", "-C", repo.Root(), "install", "DESTDIR=" + folder}, variables...)...).CombinedOutput()
+	out, err := exec.Command("make", append([]string{"--no-print-directory", "-C", repo.Root(), "install",
+		"DESTDIR=" + folder}, variables...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("make install: %v: %s", err, out)
 	}
@@ -72,14 +73,17 @@ func TestInstallPutsEachFileInItsPlaceAndKeepsTheHostFile(t *testing.T) {
 
 func TestSystemdUnderstandsEachLineOfTheUnits(t *testing.T) {
 	folder := install(t)
-	for _, target := range []string{"sysinit", "basic", "shutdown", "network-online"} { // systemd's own
-		if err := os.WriteFile(filepath.Join(folder, "usr/local/lib/systemd/system", target+".target"), []byte("[Unit]\n"), 0o644); err != nil {
+	for _, target := range []string{"sysinit", "basic", "shutdown", "network-online"} {
+		// stubs for the standard targets that the units refer to
+		if err := os.WriteFile(filepath.Join(folder, "usr/local/lib/systemd/system", target+".target"),
+			[]byte("[Unit]\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	// What is not understood is a warning with status 0.
-	out, err := exec.Command("systemd-analyze", "--root="+folder, "verify", "bumpless.service", "bumpless.slice", "bumpless-relay.service").CombinedOutput()
+	// systemd-analyze only warns about unknown settings and exits with status 0, so check its output too.
+	out, err := exec.Command("systemd-analyze", "--root="+folder, "verify", "bumpless.service", "bumpless.slice",
+		"bumpless-relay.service").CombinedOutput()
 	if err != nil || len(out) > 0 {
-		t.Errorf("systemd-analyze verify = %v: %s; want not a word", err, out)
+		t.Errorf("systemd-analyze verify = %v: %s; want no output", err, out)
 	}
 }

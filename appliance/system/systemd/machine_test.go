@@ -19,15 +19,15 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// machine is a host of its own that systemd runs: namespaces, and a control group.
+// machine is a simulated host that runs systemd in its own namespaces and control group.
 type machine struct {
 	t       *testing.T
-	dir     string // of its site file, certificates and disk
+	dir     string // holds the site file, the certificates and the state
 	systemd int    // process id
 }
 
-// boot starts systemd as process 1 of new namespaces. It sees no units but those in
-// /usr/local, which is the folder that was installed into, and starts bumpless.service.
+// boot is a script that starts systemd as PID 1 of new namespaces. That systemd sees only the units of the test
+// installation, mounted at /usr/local, and starts bumpless.service.
 const boot = `set -e
 mount -t tmpfs run /run
 mount -t sysfs sysfs /sys
@@ -50,7 +50,7 @@ func start(t *testing.T, installed, dir string) *machine {
 		t.Skip("systemd as process 1 of a namespace needs root, for its control group")
 	}
 	group := controlGroup(t)
-	// The kernel ends systemd when the thread that started it ends.
+	// The kernel kills systemd when the thread that started it exits.
 	runtime.LockOSThread()
 	t.Cleanup(runtime.UnlockOSThread)
 	cmd := exec.Command("unshare", "--cgroup", "--mount-proc", "sh", "-c", boot)
@@ -63,17 +63,17 @@ func start(t *testing.T, installed, dir string) *machine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // everything in its namespace ends with it
+		_ = cmd.Process.Kill() // this kills all processes in its PID namespace
 		_ = cmd.Wait()
 		if t.Failed() {
-			said, _ := os.ReadFile(filepath.Join(dir, "daemon.log"))
-			t.Logf("at boot: %s\nthe daemon: %s", log, said[max(0, len(said)-4000):])
+			message, _ := os.ReadFile(filepath.Join(dir, "daemon.log"))
+			t.Logf("at boot: %s\nthe daemon: %s", log, message[max(0, len(message)-4000):])
 		}
 	})
 	return &machine{t: t, dir: dir, systemd: cmd.Process.Pid}
 }
 
-// controlGroup makes one for systemd in the version 2 hierarchy, and removes it at the end.
+// controlGroup creates a cgroup v2 group for systemd and removes it when the test ends.
 func controlGroup(t *testing.T) *os.File {
 	t.Helper()
 	out, err := exec.Command("findmnt", "-n", "-o", "TARGET", "-t", "cgroup2").Output()
@@ -92,7 +92,7 @@ func controlGroup(t *testing.T) *os.File {
 				return
 			}
 		}
-		t.Errorf("the control group %s is left", dir)
+		t.Errorf("cannot remove the control group %s", dir)
 	})
 	f, err := os.Open(dir)
 	if err != nil {
@@ -102,11 +102,12 @@ func controlGroup(t *testing.T) *os.File {
 	return f
 }
 
-// run a command in the machine.
+// run executes a command in the machine's namespaces and returns its output.
 func (m *machine) run(words ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "nsenter", append([]string{"-t", strconv.Itoa(m.systemd), "-a", "--"}, words...)...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "nsenter",
+		append([]string{"-t", strconv.Itoa(m.systemd), "-a", "--"}, words...)...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
@@ -119,13 +120,13 @@ func (m *machine) must(words ...string) string {
 	return out
 }
 
-// property of the unit, as systemd has understood it.
+// property returns the value that systemd reports for a property of bumpless.service.
 func (m *machine) property(name string) string {
 	m.t.Helper()
 	return m.must("systemctl", "show", "--value", "-p", name, "bumpless.service")
 }
 
-// until waits for something to be true.
+// until polls ok and fails the test if it does not return true within limit.
 func (m *machine) until(what string, limit time.Duration, ok func() bool) {
 	m.t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(100 * time.Millisecond) {
@@ -135,10 +136,10 @@ func (m *machine) until(what string, limit time.Duration, ok func() bool) {
 	}
 }
 
-// site of one server whose guest is a kernel that halts.
+// site creates the files for a site with one server and one guest, whose kernel just halts.
 func site(t *testing.T) (dir string, outlet *outlet) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "bl-") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "bl-") // keep it short, because a socket path is limited to 108 bytes
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,8 +169,8 @@ guests:
 	return dir, plugIn(t, filepath.Join(dir, "outlet"))
 }
 
-// haltingKernel is the smallest file that a boot loader takes for Linux
-// (Documentation/arch/x86/boot.rst, "The Real-Mode Kernel Header"): it halts.
+// haltingKernel returns the smallest image that a boot loader accepts as Linux (Documentation/arch/x86/boot.rst, "The
+// Real-Mode Kernel Header"). Its code only halts the CPU.
 func haltingKernel() []byte {
 	k := make([]byte, 4096)
 	k[0x1f1] = 1                                    // setup_sects

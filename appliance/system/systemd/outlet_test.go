@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// outlet stands for the watchdog: it takes pets, as the test bed's power strip does,
-// and measures the longest time between two.
+// outlet is a fake watchdog. It accepts pets like the test bed's power strip, and measures the longest gap between
+// them.
 type outlet struct {
 	mu      sync.Mutex
 	last    time.Time
@@ -50,7 +50,7 @@ func (o *outlet) serve(c net.Conn) {
 	}
 }
 
-// gap is the longest time between two pets since the last call.
+// gap returns the longest time between two pets since the previous call.
 func (o *outlet) gap() time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()

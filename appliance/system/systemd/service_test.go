@@ -6,31 +6,33 @@ import (
 	"time"
 )
 
-// watchdogTimeout of the site file's default timing.
+// watchdogTimeout is the default watchdog timeout of a site.
 const watchdogTimeout = 4 * time.Second
 
 func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T) {
 	dir, outlet := site(t)
 	m := start(t, install(t), dir)
-	m.until("the site's log is begun", time.Minute, func() bool {
+	m.until("the site is bootstrapped", time.Minute, func() bool {
 		_, err := m.run("bumpless", "init", "--site", m.dir+"/site.yaml")
 		return err == nil
 	})
 	m.until("the guest runs", time.Minute, m.guestRuns)
 	guest := m.must("pgrep", "qemu-system")
-	// What the kernel does to processes when memory is short, and what systemd does then.
-	for name, want := range map[string]string{"MemoryMax": "infinity", "MemoryHigh": "infinity", "TasksMax": "infinity", "OOMPolicy": "continue", "OOMScoreAdjust": "-900", "Delegate": "yes", "KillMode": "process"} {
+	// Check the resource limits and the out-of-memory settings of the unit.
+	for name, want := range map[string]string{"MemoryMax": "infinity", "MemoryHigh": "infinity", "TasksMax": "infinity",
+		"OOMPolicy": "continue", "OOMScoreAdjust": "-900", "Delegate": "yes", "KillMode": "process"} {
 		if got := m.property(name); got != want {
 			t.Errorf("%s = %s; want %s", name, got, want)
 		}
 	}
-	m.until("the guests come before all others", 10*time.Second, func() bool {
+	m.until("the guests' memory is reserved", 10*time.Second, func() bool {
 		return m.must("systemctl", "show", "--value", "-p", "MemoryMin", "bumpless.slice") == "67108864"
 	})
 	if weight := m.must("systemctl", "show", "--value", "-p", "CPUWeight", "bumpless.slice"); weight != "10000" {
 		t.Errorf("CPUWeight of the guests' slice = %s; want 10000", weight)
 	}
-	if group := m.must("cat", "/proc/"+guest+"/cgroup"); !strings.Contains(group, "/bumpless.slice/bumpless.service/main1.") {
+	if group := m.must("cat",
+		"/proc/"+guest+"/cgroup"); !strings.Contains(group, "/bumpless.slice/bumpless.service/main1.") {
 		t.Errorf("the guest is in the control groups %s; want one of its own", group)
 	}
 	holder := m.holdWatchdog()
@@ -58,14 +60,14 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 	}
 }
 
-// guestRuns tells whether the daemon has a lease and knows the guest as running.
+// guestRuns reports whether the daemon lists the guest as running.
 func (m *machine) guestRuns() bool {
 	out, err := m.run("bumpless", "--json", "guests", "--site", m.dir+"/site.yaml")
 	return err == nil && strings.Contains(out, `"local_state":"running"`)
 }
 
-// holdWatchdog starts the process that keeps a watchdog's device open, in the unit's
-// control group as the daemon does, and returns its process id.
+// holdWatchdog starts the process that keeps the watchdog device open, and returns its PID. Like the daemon, it starts
+// the process in the unit's control group.
 func (m *machine) holdWatchdog() string {
 	m.t.Helper()
 	m.must("sh", "-c", `echo $$ >/sys/fs/cgroup/bumpless.slice/bumpless.service/manager/cgroup.procs

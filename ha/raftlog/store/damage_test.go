@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestAHoleInTheLogIsDamage: raft would panic at an entry that is missing.
+// Raft would panic on a missing entry, so CheckSnapshots must detect the gap first.
 func TestAHoleInTheLogIsDamage(t *testing.T) {
 	s := InMemory("a/00")
 	must(t, s.StoreLogs([]*raft.Log{{Index: 1}, {Index: 3}}))

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowDisk takes its time for each write of entries.
+// slowDisk delays each write of log entries.
 type slowDisk struct {
 	Disk
 	takes time.Duration
@@ -26,7 +26,7 @@ func must(t *testing.T, err error) {
 }
 
 // The term must not reach another host before it is on disk, and raft must not panic.
-func TestAWriteThatHangsEndsTheReplicaBeforeItReturns(t *testing.T) {
+func TestHungWriteStopsReplica(t *testing.T) {
 	dir := t.TempDir()
 	st, _, err := Open(dir, "host-a", nil)
 	must(t, err)
@@ -35,14 +35,14 @@ func TestAWriteThatHangsEndsTheReplicaBeforeItReturns(t *testing.T) {
 	st.hungAfter = 50 * time.Millisecond
 	failed := make(chan error, 1)
 	st.OnFailure = func(err error) { failed <- err }
-	begun := time.Now()
+	start := time.Now()
 	if err := st.StoreLog(&raft.Log{Index: 1}); err == nil {
 		t.Error("StoreLog() on a disk that hung = nil; want an error")
 	}
 	select {
 	case <-failed:
 	default:
-		t.Fatalf("the replica was not ended within %v", time.Since(begun))
+		t.Fatalf("the replica was not ended within %v", time.Since(start))
 	}
 	if err := st.SetUint64([]byte("CurrentTerm"), 7); err != nil {
 		t.Errorf("SetUint64(CurrentTerm) after a failure = %v; want nil, since raft would panic", err)

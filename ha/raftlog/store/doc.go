@@ -1,7 +1,6 @@
-// Package store keeps a host's log on its disk: raft.db and snapshots. It finds damage, sets
-// damaged files aside, and ends a replica whose disk fails before anything that was not
-// written reaches another host. Hashicorp's raft would panic in these cases.
+// Package store keeps a host's Raft log on disk, in raft.db and snapshots. It detects corruption and quarantines
+// damaged files. If a write fails, it disconnects the replica before unwritten data can reach another host.
+// hashicorp/raft alone would panic in these cases.
 //
-// A log is a Member of the site, which its file names: a host that lost its log is another
-// member than before.
+// Each raft.db contains its own member ID (see Member), so a host that lost its log becomes a new member.
 package store

@@ -16,7 +16,7 @@ func TestALogOnAnotherMachineHasNoVote(t *testing.T) {
 	if got := open("52:54:00:00:00:02"); got != first {
 		t.Errorf("with one port changed the member is %s; want %s", got, first)
 	}
-	if got := open("52:54:00:00:00:01"); got != first { // each time another port came late
+	if got := open("52:54:00:00:00:01"); got != first { // each time, the driver of a different port loaded late
 		t.Errorf("with the first port again the member is %s; want %s", got, first)
 	}
 	if got := open("52:54:00:00:00:99"); got == first {

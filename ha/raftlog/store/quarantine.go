@@ -13,14 +13,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxSetAside bounds what damaged logs take of the disk.
+// maxSetAside is the maximum number of quarantine folders. It limits the disk space that damaged logs use.
 const maxSetAside = 16
 
-// SetAside moves names from dir into a new folder dir/set-aside-DATE, with the reason.
-// Nothing is deleted: somebody may want to know what happened to the disk.
-func SetAside(dir, why string, names ...string) (folder string, err error) {
+// SetAside quarantines the named files by moving them from dir into a new folder dir/set-aside-DATE, and saves the
+// reason there. It deletes nothing, so that an operator can investigate the damage.
+func SetAside(dir, reason string, names ...string) (folder string, err error) {
 	if kept, _ := filepath.Glob(filepath.Join(dir, "set-aside-*")); len(kept) >= maxSetAside {
-		return "", fmt.Errorf("%s, and %d damaged logs are kept in %s already: is the disk broken? Delete set-aside-* there when nobody needs them", why, len(kept), dir)
+		return "", fmt.Errorf("%s, and %d damaged Raft logs are already quarantined in %s. Check the disk, "+
+			"then delete the set-aside-* folders that you do not need", reason, len(kept), dir)
 	}
 	date := time.Now().UTC().Format("20060102T150405Z")
 	for n := 0; ; n++ {
@@ -33,32 +34,31 @@ func SetAside(dir, why string, names ...string) (folder string, err error) {
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("set a damaged log aside: %w", err)
+		return "", fmt.Errorf("quarantine a damaged Raft log: %w", err)
 	}
 	for _, name := range names {
 		err := os.Rename(filepath.Join(dir, name), filepath.Join(folder, filepath.Base(name)))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return "", fmt.Errorf("set a damaged log aside: %w", err)
+			return "", fmt.Errorf("quarantine a damaged Raft log: %w", err)
 		}
 	}
-	// The reason is for people; a full disk is no cause to fail here.
-	_ = os.WriteFile(filepath.Join(folder, "reason.txt"), []byte(why+"\n"), 0o600)
+	// The reason is only informational, so ignore a failure to write it, for example on a full disk.
+	_ = os.WriteFile(filepath.Join(folder, "reason.txt"), []byte(reason+"\n"), 0o600)
 	return folder, syncDir(dir)
 }
 
-// WholeLog is raft.db with the snapshots.
-var WholeLog = []string{"raft.db", "raft.db.new", "snapshots"}
+// LogFiles lists all files and folders of a Raft log.
+var LogFiles = []string{"raft.db", "raft.db.new", "snapshots"}
 
-// Orphaned: snapshots without a raft.db, whose votes are forgotten.
+// Orphaned reports whether dir has snapshots but no raft.db, which means that the host's votes are lost.
 func Orphaned(dir string) bool {
 	_, log := os.Stat(filepath.Join(dir, "raft.db"))
 	entries, err := os.ReadDir(filepath.Join(dir, "snapshots"))
 	return errors.Is(log, os.ErrNotExist) && err == nil && len(entries) > 0
 }
 
-// CheckSnapshots sets damaged snapshots aside, and returns the id of the site whose log this
-// is, "" when it does not say. ErrDamaged: what is left does not reach to the log's entries
-// without a gap, and raft would panic at it.
+// CheckSnapshots quarantines damaged snapshots and returns the site ID in the Raft log, or "" if there is none. It
+// returns ErrDamaged if entries are missing after the newest intact snapshot, because Raft would panic at the gap.
 func CheckSnapshots(dir string, snapshots raft.SnapshotStore, s *Store) (site string, err error) {
 	list, err := snapshots.List()
 	if err != nil {
@@ -75,13 +75,15 @@ func CheckSnapshots(dir string, snapshots raft.SnapshotStore, s *Store) (site st
 			return "", err
 		}
 	}
-	last, _ := s.LastIndex() // from memory, as GetLog: cannot fail otherwise
+	last, _ := s.LastIndex() // reads from memory and cannot fail
 	for i := base + 1; i <= last; i++ {
 		var entry raft.Log
 		if s.GetLog(i, &entry) != nil {
-			return "", fmt.Errorf("%w: entry %d is missing behind the newest whole snapshot, which ends at %d", ErrDamaged, i, base)
+			return "", fmt.Errorf("%w: entry %d is missing after the newest intact snapshot, which ends at %d",
+				ErrDamaged, i, base)
 		}
-		if c, err := replicated.DecodeCommand(entry.Data); entry.Type == raft.LogCommand && err == nil && c.BeginSite != nil {
+		if c, err := replicated.DecodeCommand(entry.Data); entry.Type == raft.LogCommand && err == nil &&
+			c.BeginSite != nil {
 			site = c.BeginSite.ID
 		}
 	}
@@ -89,7 +91,7 @@ func CheckSnapshots(dir string, snapshots raft.SnapshotStore, s *Store) (site st
 }
 
 func readSnapshot(snapshots raft.SnapshotStore, id string) (replicated.State, error) {
-	_, r, err := snapshots.Open(id) // checks its checksum
+	_, r, err := snapshots.Open(id) // Open verifies the checksum
 	if err != nil {
 		return replicated.State{}, fmt.Errorf("snapshot %s: %w", id, err)
 	}

@@ -19,22 +19,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Store keeps a log on disk and answers from memory. Hashicorp's raft panics when it
-// cannot read an entry or write its term; here reading cannot fail, and a failed write
-// ends the replica before raft learns of it:
+// Store writes a Raft log to disk and serves reads from memory. hashicorp/raft panics if it cannot read an entry or
+// write its term. With Store, reads cannot fail, and a failed write stops the replica before Raft sees the error:
 //
-//   - OnFailure closes the replica's connections first, so that nothing which was not
-//     written leaves this host;
-//   - then the write of a term "succeeds", since raft would panic, and every other fails.
+//   - First, OnFailure closes the replica's connections, so that no unwritten data leaves this host.
+//   - From then on, all writes fail, except that writes of the term pretend to succeed to avoid the panic.
 //
-// The log is short, so that memory holds it easily: a snapshot is taken after a few
-// hundred entries.
+// The log fits easily in memory, because a snapshot is taken every few hundred entries.
 type Store struct {
-	*raft.InmemStore      // what is on disk, for reading
-	disk             Disk // nil: this log is in memory only
+	*raft.InmemStore      // mirrors the disk and serves all reads
+	disk             Disk // nil if the log is in memory only
 	// OnFailure is called once, on one of raft's goroutines, before the failed write returns.
 	OnFailure func(error)
-	// OnSlow is told how long a write took that took SlowWrite or more.
+	// OnSlow is called with the duration of each write that takes longer than SlowWrite.
 	OnSlow    func(time.Duration)
 	hungAfter time.Duration
 
@@ -43,14 +40,14 @@ type Store struct {
 	failed error // set when OnFailure has returned
 }
 
-// Disk is raft.db.
+// Disk is the persistent part of a Store, normally the file raft.db.
 type Disk interface {
 	raft.LogStore
 	raft.StableStore
 	Close() error
 }
 
-// Wrap puts something between the log and its disk, as a test does that needs a slow one.
+// Wrap replaces the store's Disk with with(disk). Tests use it to simulate a slow disk.
 func (s *Store) Wrap(with func(Disk) Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,38 +55,43 @@ func (s *Store) Wrap(with func(Disk) Disk) {
 }
 
 const (
-	startTimeout = 2 * time.Second // for another daemon's lock on raft.db
-	// reserved bytes on disk: the log can be written when other files fill the disk.
+	startTimeout = 2 * time.Second // how long to wait for another daemon to unlock raft.db
+	// reserved is the number of bytes preallocated for raft.db, so that it stays writable when the disk is full.
 	reserved = 8 << 20
-	// maxEntries in raft.db; more means that its keys are damaged.
+	// maxEntries is the largest plausible number of entries in raft.db. More means that its keys are corrupt.
 	maxEntries = 1 << 20
-	// A write that takes SlowWrite is reported; after HungWrite the disk counts as dead.
+	// SlowWrite is the duration above which a write is reported as slow. After HungWrite, the disk counts as failed.
 	SlowWrite = time.Second
 	HungWrite = 10 * time.Second
 )
 
-// ErrDamaged: the file's content is not what was written.
+// ErrDamaged means that a file of the Raft log is corrupt or incomplete.
 var ErrDamaged = errors.New("the file is damaged")
 
-// Keys in raft.db beside raft's own.
+// Keys that this package stores in raft.db in addition to the keys of Raft.
 var (
 	keyMember   = []byte("Member")
 	keyHardware = []byte("Hardware")
 )
 
 func newStore() *Store {
-	return &Store{InmemStore: raft.NewInmemStore(), OnFailure: func(error) {}, OnSlow: func(time.Duration) {}, hungAfter: HungWrite}
+	return &Store{
+		InmemStore: raft.NewInmemStore(),
+		OnFailure:  func(error) {},
+		OnSlow:     func(time.Duration) {},
+		hungAfter:  HungWrite,
+	}
 }
 
-// InMemory is for a member that does not vote.
+// InMemory returns a store without a disk, for a member that does not vote.
 func InMemory(self Member) *Store {
 	s := newStore()
 	_ = s.InmemStore.Set(keyMember, []byte(self)) // in memory: cannot fail
 	return s
 }
 
-// Open opens or makes raft.db in dir and reads all of it. ErrDamaged means that the
-// file must be set aside.
+// Open opens or creates raft.db in dir and reads it into memory. name is the host's name, and hardware lists its MAC
+// addresses. If Open returns ErrDamaged, the caller must quarantine the file.
 func Open(dir, name string, hardware []string) (s *Store, self Member, err error) {
 	path := filepath.Join(dir, "raft.db")
 	s = newStore()
@@ -111,54 +113,58 @@ func Open(dir, name string, hardware []string) (s *Store, self Member, err error
 	})
 	if err != nil {
 		if s.disk != nil {
-			_ = guarded(s.disk.Close) // what counts is err
+			_ = guarded(s.disk.Close) // err is the error to report
 		}
 		return nil, "", fmt.Errorf("raft.db: %w", err)
 	}
 	return s, self, nil
 }
 
-// makeStore writes a whole new file under another name first: after a power cut there is
-// either none or one that names its member.
+// makeStore creates raft.db atomically, so that a power cut cannot leave a file without a member ID.
 func makeStore(dir, path string, self Member) error {
-	begun := path + ".new"
-	if err := os.Remove(begun); err != nil && !errors.Is(err, os.ErrNotExist) {
+	start := path + ".new"
+	if err := os.Remove(start); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	disk, err := openBolt(begun)
+	disk, err := openBolt(start)
 	if err != nil {
 		return err
 	}
 	if err := errors.Join(disk.Set(keyMember, []byte(self)), disk.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(begun, path); err != nil {
+	if err := os.Rename(start, path); err != nil {
 		return err
 	}
 	return syncDir(dir)
 }
 
 func openBolt(path string) (*raftboltdb.BoltStore, error) {
-	disk, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: startTimeout}, MsgpackUseNewTimeFormat: true})
+	disk, err := raftboltdb.New(raftboltdb.Options{
+		Path:                    path,
+		BoltOptions:             &bbolt.Options{Timeout: startTimeout},
+		MsgpackUseNewTimeFormat: true,
+	})
 	var errno syscall.Errno
 	switch {
-	case err == nil, errors.As(err, &errno): // the disk's own error
+	case err == nil, errors.As(err, &errno): // a system call error indicates a disk problem, not corruption
 		return disk, err
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, errors.New("another process holds the file: does another daemon of this host still run?")
+		return nil, errors.New("the file is locked by another process; " +
+			"check whether a second daemon is running on this host")
 	}
 	return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 }
 
-// reserve room for the log, as much as there is.
+// reserve preallocates up to reserved bytes for the file, or less if the disk is nearly full.
 func reserve(path string) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return // opening it again says why
+		return // openBolt will report the same error
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err != nil || info.Size() == 0 {
-		return // bbolt would take zeros for its header
+		return // bbolt would read preallocated zeros as its header
 	}
 	for size := int64(reserved); size >= 1<<20; size /= 2 {
 		if unix.Fallocate(int(f.Fd()), 0, 0, size) == nil {
@@ -167,26 +173,27 @@ func reserve(path string) {
 	}
 }
 
-// load reads the file into memory, and writes once: a file that can be read and not
-// written is of no use.
+// load reads the file into memory and returns its member ID. It also writes to the file, to detect a read-only disk
+// early.
 func (s *Store) load(name string, hardware []string) (Member, error) {
 	text, err := s.disk.Get(keyMember)
 	if err != nil {
-		return "", fmt.Errorf("%w: it names no member", ErrDamaged)
+		return "", fmt.Errorf("%w: it contains no member ID", ErrDamaged)
 	}
 	self, err := ParseMember(string(text))
 	if err != nil || self.Name() != name {
-		return "", fmt.Errorf("%w: it is of %.100q and not of host %s", ErrDamaged, text, name)
+		return "", fmt.Errorf("%w: it belongs to member %.100q, not to host %s", ErrDamaged, text, name)
 	}
 	if before := s.hardware(); !sameMachine(before, hardware) {
 		self = NewMember(name, true)
-	} else { // a port whose driver comes late is missing now and then
+	} else { // keep the known addresses too: a port is missing if its driver loads late
 		hardware = slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, hardware))))
 	}
-	if err := errors.Join(s.disk.Set(keyMember, []byte(self)), s.disk.Set(keyHardware, []byte(strings.Join(hardware, " ")))); err != nil {
+	if err := errors.Join(s.disk.Set(keyMember, []byte(self)),
+		s.disk.Set(keyHardware, []byte(strings.Join(hardware, " ")))); err != nil {
 		return "", err
 	}
-	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} { // raft's own names
+	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} { // the keys that hashicorp/raft uses
 		if v, err := s.disk.GetUint64([]byte(key)); err == nil {
 			_ = s.InmemStore.SetUint64([]byte(key), v)
 		}
@@ -197,7 +204,7 @@ func (s *Store) load(name string, hardware []string) (Member, error) {
 	return self, s.loadEntries()
 }
 
-// hardware of the machine on which the log was written.
+// hardware returns the MAC addresses of the machine that wrote the log.
 func (s *Store) hardware() []string {
 	text, err := s.disk.Get(keyHardware)
 	if err != nil {
@@ -206,11 +213,11 @@ func (s *Store) hardware() []string {
 	return strings.Fields(string(text))
 }
 
-// sameMachine tells whether the log was written on this machine. A disk, or its image, that
-// was put into another one must not vote as the first one does: that may be alive.
+// sameMachine reports whether the log was written on this machine, by comparing MAC addresses. A disk that was moved or
+// cloned to another machine must not vote under the old member ID, because the original may still be running.
 func sameMachine(before, hardware []string) bool {
 	if len(before) == 0 || len(hardware) == 0 {
-		return true // nothing tells them apart
+		return true // no addresses to compare
 	}
 	return slices.ContainsFunc(hardware, func(port string) bool { return slices.Contains(before, port) })
 }
@@ -225,7 +232,7 @@ func (s *Store) loadEntries() error {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if first > last || last-first > maxEntries {
-		return fmt.Errorf("%w: entries from %d to %d", ErrDamaged, first, last)
+		return fmt.Errorf("%w: implausible entry range %d to %d", ErrDamaged, first, last)
 	}
 	for i := first; i <= last && last > 0; i++ {
 		var entry raft.Log
@@ -241,8 +248,7 @@ func (s *Store) loadEntries() error {
 	return nil
 }
 
-// guarded turns what damaged pages do to bbolt, a panic or a fault in mapped memory, into
-// ErrDamaged.
+// guarded calls f and converts a panic or memory fault into ErrDamaged. Corrupt pages cause both in bbolt.
 func guarded(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -256,28 +262,35 @@ func guarded(f func() error) (err error) {
 func (s *Store) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
 func (s *Store) StoreLogs(entries []*raft.Log) error {
-	return s.write(func() error { return s.disk.StoreLogs(entries) }, func() error { return s.InmemStore.StoreLogs(entries) })
+	return s.write(func() error { return s.disk.StoreLogs(entries) }, func() error {
+		return s.InmemStore.StoreLogs(entries)
+	})
 }
 
 func (s *Store) DeleteRange(first, last uint64) error {
-	return s.write(func() error { return s.disk.DeleteRange(first, last) }, func() error { return s.InmemStore.DeleteRange(first, last) })
+	return s.write(func() error { return s.disk.DeleteRange(first, last) }, func() error {
+		return s.InmemStore.DeleteRange(first, last)
+	})
 }
 
 func (s *Store) Set(key, value []byte) error {
 	return s.write(func() error { return s.disk.Set(key, value) }, func() error { return s.InmemStore.Set(key, value) })
 }
 
-// SetUint64 writes raft's term and the term of its vote. A vote that was not written is
-// not given; a term that was not written is a secret of this replica, which has ended.
+// SetUint64 stores the current term or the term of the last vote. If the write fails, the error makes Raft withhold its
+// vote. For the current term it returns nil instead, because Raft would panic. That is safe, because the replica is
+// already disconnected.
 func (s *Store) SetUint64(key []byte, value uint64) error {
-	err := s.write(func() error { return s.disk.SetUint64(key, value) }, func() error { return s.InmemStore.SetUint64(key, value) })
+	err := s.write(func() error { return s.disk.SetUint64(key, value) }, func() error {
+		return s.InmemStore.SetUint64(key, value)
+	})
 	if err != nil && string(key) == "CurrentTerm" {
 		return nil
 	}
 	return err
 }
 
-// write to disk, then to memory.
+// write calls disk and, if that succeeds, memory. A write that fails or hangs stops the replica.
 func (s *Store) write(disk, memory func() error) error {
 	if s.disk == nil {
 		return memory()
@@ -285,11 +298,11 @@ func (s *Store) write(disk, memory func() error) error {
 	if err := s.failure(); err != nil {
 		return err
 	}
-	begun := time.Now()
+	start := time.Now()
 	hung := time.AfterFunc(s.hungAfter, func() { s.Fail(fmt.Errorf("a write has taken more than %v", s.hungAfter)) })
 	err := guarded(disk)
 	hung.Stop()
-	if took := time.Since(begun); took > SlowWrite {
+	if took := time.Since(start); took > SlowWrite {
 		s.OnSlow(took)
 	}
 	if err != nil {
@@ -307,7 +320,7 @@ func (s *Store) failure() error {
 	return s.failed
 }
 
-// Fail ends the replica, and returns when that is so; the first cause stands.
+// Fail stops the replica and returns after OnFailure has finished. Only the first error is recorded.
 func (s *Store) Fail(err error) {
 	s.ending.Do(func() {
 		s.OnFailure(err)

@@ -15,17 +15,17 @@ import (
 	"bumpless/image/tpm"
 )
 
-// Chip is a TPM, which keeps its keys over restarts of its machine.
+// Chip is an emulated TPM. It keeps its keys across simulated reboots.
 type Chip struct {
 	t   *testing.T
 	dir string
 	run *exec.Cmd
 }
 
-// New makes one for a machine that has just started.
+// New returns an emulated TPM in the state after a boot.
 func New(t *testing.T) *Chip {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "tpm") // a socket's path is short
+	dir, err := os.MkdirTemp("", "tpm") // keep it short, because the length of a socket path is limited
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,11 +38,12 @@ func New(t *testing.T) *Chip {
 	return c
 }
 
-// Restart the machine: the PCRs are as after a start whose firmware has measured nothing.
+// Restart simulates a reboot in which the firmware measures nothing. It resets the PCRs.
 func (c *Chip) Restart() {
 	c.t.Helper()
 	c.stop()
-	c.run = exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+c.dir, "--server", "type=unixio,path="+c.socket(), "--flags", "not-need-init,startup-clear")
+	c.run = exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+c.dir, "--server",
+		"type=unixio,path="+c.socket(), "--flags", "not-need-init,startup-clear")
 	c.run.Stderr = os.Stderr
 	if err := c.run.Start(); err != nil {
 		c.t.Fatalf("start an emulated TPM (package swtpm; `make deps` installs it): %v", err)
@@ -71,7 +72,7 @@ func (c *Chip) dial() net.Conn {
 	}
 }
 
-// Open a connection. There is one at a time, and the test's end closes it.
+// Open connects to the TPM. Only one connection can be open at a time, and it ends with the test.
 func (c *Chip) Open() *tpm.TPM {
 	c.t.Helper()
 	chip, err := tpm.New(c.dial())
@@ -81,7 +82,7 @@ func (c *Chip) Open() *tpm.TPM {
 	return chip
 }
 
-// Raw sends commands that the program has no use for. There must be no other connection.
+// Raw calls do with a raw connection, for commands that package tpm does not offer. No other connection may be open.
 func (c *Chip) Raw(do func(transport.TPM) error) {
 	c.t.Helper()
 	conn := c.dial()
@@ -91,12 +92,15 @@ func (c *Chip) Raw(do func(transport.TPM) error) {
 	}
 }
 
-// Measure something into PCR 7, as firmware does with another state of Secure Boot.
+// Measure extends PCR 7, which simulates a changed Secure Boot state.
 func (c *Chip) Measure() {
 	c.t.Helper()
 	c.Raw(func(t transport.TPM) error {
 		_, err := tpm2.PCRExtend{PCRHandle: tpm2.AuthHandle{Handle: 7, Auth: tpm2.PasswordAuth(nil)},
-			Digests: tpm2.TPMLDigestValues{Digests: []tpm2.TPMTHA{{HashAlg: tpm2.TPMAlgSHA256, Digest: make([]byte, 32)}}}}.Execute(t)
+			Digests: tpm2.TPMLDigestValues{Digests: []tpm2.TPMTHA{{
+				HashAlg: tpm2.TPMAlgSHA256,
+				Digest:  make([]byte, 32),
+			}}}}.Execute(t)
 		return err
 	})
 }

@@ -9,20 +9,19 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// load is what the guest does while it is moved.
+// load is the workload that the guest runs during a move.
 type load struct {
 	name    string
 	regions []protection.Region
-	// program that the guest runs beside the protection, one of protection.Loads;
-	// "" for none.
+	// program is the application that the guest runs in addition to the protection task. It is one of protection.Loads,
+	// or "" for none.
 	program string
-	// budgets in ms: QEMU's own default, and of a hot set what it takes over 200
-	// Mbit/s uncompressed and a good fifth more.
+	// budgets are the budgets to test, in ms. The first is QEMU's default. The second, if any, is the time to send the
+	// hot set uncompressed at 200 Mbit/s, plus at least 20%.
 	budgets []int
 }
 
-// Memory of the guests. A load of programs needs more: what it writes, and its
-// files' cache, lie in memory.
+// Memory sizes of the guests. A load with a program needs more, because its files and page cache are in memory.
 const (
 	guestMiB   = 384
 	programMiB = 512
@@ -35,30 +34,37 @@ func (l load) memoryMiB() int {
 	return guestMiB
 }
 
-// checked is what verifies itself beside a load of programs.
+// checked is the self-verifying memory region of a guest that runs a program.
 var checked = []protection.Region{{Name: "check", MiB: 4, PagesPerS: 100, WriteBytes: 64}}
 
-// still is what verifies itself in a guest that writes nothing: it is read, as often as
-// any other's.
-var still = []protection.Region{{Name: "still", MiB: 4, WriteBytes: 64}}
+// readOnlyRegion is the self-verifying memory region of an idle guest. It is never written, but is verified as often as
+// any other region.
+var readOnlyRegion = []protection.Region{{Name: "still", MiB: 4, WriteBytes: 64}}
 
-// The loads of programs run on one CPU under emulation, at a lower priority than
-// the protection. How fast they dirty memory is what their traces say
-// (migrate/replay/testdata): pages that QEMU found dirty in each second of its looks,
-// several a second, and different ones in 5 s. The idle guest has 2,700 and 700.
+// loads lists the workloads. The programs run on one emulated CPU, at a lower priority than the protection task.
 //
-//	redis       a cache of 95,000 keys and a hash, values of 256 bytes, nothing
-//	            saved; redis-benchmark sets, gets, increments, pushes, pops and
-//	            writes to the hash, 50 clients: 10,000 pages/s, 7,500 different;
-//	            43 % of them found as they were
-//	postgresql  pgbench's own transactions, 4 clients, scale 3 (45 MB), 64 MB of
-//	            shared buffers, data and log on a tmpfs: 7,300 pages/s, 5,000; 45 %
-//	compile     make and gcc -O2 -g over four files of generated C, again and
-//	            again; the objects must be the same: 5,800 pages/s, 3,500; 32 %
+// The figures below come from the traces in migrate/replay/testdata, which sample QEMU's dirty bitmap several times a
+// second. They give the dirty pages per second, the distinct dirty pages in 5 s, and the share of dirty pages whose
+// content was unchanged. The idle guest has 2,700 pages/s and 700 distinct pages.
+//
+//	redis       a cache of 95,000 keys and a hash, 256-byte values, no persistence; redis-benchmark with
+//	            50 clients runs SET, GET, INCR, push, pop and HSET: 10,000 pages/s, 7,500 distinct, 43%
+//	postgresql  pgbench's default transactions, 4 clients, scale 3 (45 MB), 64 MB of shared buffers,
+//	            data and log on a tmpfs: 7,300 pages/s, 5,000 distinct, 45%
+//	compile     make and gcc -O2 -g on four generated C files in a loop, checking that the objects
+//	            are identical: 5,800 pages/s, 3,500 distinct, 32%
 var loads = []load{
-	{name: "idle", budgets: []int{300}, regions: still},
-	{name: "hot16", budgets: []int{300, 1000}, regions: []protection.Region{{Name: "hot", MiB: 16, PagesPerS: 8000, WriteBytes: protection.PageSize}}},
-	{name: "hot48", budgets: []int{300, 2500}, regions: []protection.Region{{Name: "hot", MiB: 48, PagesPerS: 24000, WriteBytes: protection.PageSize}}},
+	{name: "idle", budgets: []int{300}, regions: readOnlyRegion},
+	{
+		name:    "hot16",
+		budgets: []int{300, 1000},
+		regions: []protection.Region{{Name: "hot", MiB: 16, PagesPerS: 8000, WriteBytes: protection.PageSize}},
+	},
+	{
+		name:    "hot48",
+		budgets: []int{300, 2500},
+		regions: []protection.Region{{Name: "hot", MiB: 48, PagesPerS: 24000, WriteBytes: protection.PageSize}},
+	},
 	{name: "mix", budgets: []int{300}, regions: []protection.Region{
 		{Name: "hot", MiB: 4, PagesPerS: 6000, WriteBytes: protection.PageSize},
 		{Name: "warm", MiB: 32, PagesPerS: 1500, WriteBytes: 64},
@@ -68,18 +74,19 @@ var loads = []load{
 	{name: "compile", program: protection.LoadCompile, regions: checked, budgets: []int{300}},
 }
 
-// cable between the two hosts.
+// cable describes the simulated link between the two hosts.
 type cable struct {
 	name     string
 	bitsPerS int64 // 0: not shaped
-	rttMs    int   // that it adds
-	byName   bool  // taken only where it is named
+	rttMs    int   // added round-trip time
+	byName   bool  // used only if -only names it
 }
 
-// Both hosts, their hypervisors and gateways run on one machine's cores here: 500 Mbit/s is
-// to these what 1 Gbit/s is to hosts that have as many each.
+// links lists the simulated links. Both hosts share the cores of one machine, so 500 Mbit/s here is comparable to 1
+// Gbit/s between hosts that each have that many cores.
 var links = []cable{
-	{name: "200M", bitsPerS: 200e6}, {name: "1G", bitsPerS: 1e9}, {name: "unshaped"}, {name: "1G-20ms", bitsPerS: 1e9, rttMs: 20},
+	{name: "200M", bitsPerS: 200e6}, {name: "1G", bitsPerS: 1e9}, {name: "unshaped"},
+	{name: "1G-20ms", bitsPerS: 1e9, rttMs: 20},
 	{name: "500M", bitsPerS: 500e6, byName: true},
 }
 
@@ -92,14 +99,14 @@ func linkName(bitsPerS int64, rttMs float64) string {
 	return fmt.Sprintf("%dM-%gms", bitsPerS/1e6, rttMs)
 }
 
-// native is one of QEMU's own ways to migrate.
+// native is one of QEMU's built-in migration methods.
 type native struct {
 	name         string
 	capabilities []string
-	compression  string // of multifd
+	compression  string // the multifd-compression parameter
 }
 
-// nativePrefix tells QEMU's methods from our policies, which have a precopy too.
+// nativePrefix distinguishes QEMU's methods from the Bumpless policies, which also include one named precopy.
 const nativePrefix = "qemu-"
 
 func isNative(method string) bool { return strings.HasPrefix(method, nativePrefix) }
@@ -112,10 +119,10 @@ var natives = []native{
 	{name: nativePrefix + "multifd-zero-page", capabilities: []string{"multifd"}, compression: "none"},
 }
 
-// defaultPolicy of the site file.
+// defaultPolicy is the migration policy that a site uses by default.
 const defaultPolicy = "bumpless"
 
-// methods in the order of a turn.
+// methods returns the names of all methods in the sequence in which they run.
 func methods() []string {
 	var names []string
 	for _, n := range natives {
@@ -124,7 +131,7 @@ func methods() []string {
 	return append(names, policy.Names()...)
 }
 
-// quick is the part that is done in a few minutes.
+// quick is the subset of the benchmark that finishes in a few minutes.
 var quick = selection{
 	loads:   []string{"idle", "hot16", "mix"},
 	links:   []string{"200M", "1G"},
@@ -144,8 +151,8 @@ func (t trial) String() string {
 	return fmt.Sprintf("%s, %s, %d ms, %s, run %d", t.load.name, t.cable.name, t.budgetMs, t.method, t.run)
 }
 
-// plan lists the trials in order: one boot for each load, and within a link the
-// methods in turn, so that a slow drift of the machine meets all of them.
+// plan returns the trials to run. Each load boots once. On each link the methods alternate, so that a gradual change in
+// machine speed affects all of them equally.
 func plan(s selection, runs int, firstBudgetOnly bool) []trial {
 	var all []trial
 	for _, l := range loads {
@@ -170,7 +177,7 @@ func plan(s selection, runs int, firstBudgetOnly bool) []trial {
 	return all
 }
 
-// selection of loads, links and methods; an empty list takes all.
+// selection filters the loads, links and methods. An empty list selects all.
 type selection struct{ loads, links, methods []string }
 
 func (s selection) has(load, link, method string) bool {
@@ -178,8 +185,8 @@ func (s selection) has(load, link, method string) bool {
 	return in(s.loads, load) && in(s.links, link) && in(s.methods, method)
 }
 
-// only narrows a selection by LOADS/LINKS/METHODS, each a list with commas; an
-// empty or missing one narrows nothing.
+// only narrows a selection by a filter of the form LOADS/LINKS/METHODS. Each part is a comma-separated list. An empty
+// or missing part has no effect.
 func (s selection) only(filter string) (selection, error) {
 	parts := strings.Split(filter, "/")
 	if len(parts) > 3 {
@@ -202,7 +209,7 @@ func (s selection) only(filter string) (selection, error) {
 		*list = strings.Split(words, ",")
 		for _, w := range *list {
 			if !slices.Contains(known, w) {
-				return fmt.Errorf("-only %q: no %q, there are %v", filter, w, known)
+				return fmt.Errorf("-only %q: unknown name %q; want one of %v", filter, w, known)
 			}
 		}
 		return nil

@@ -34,7 +34,7 @@ func TestQuickPlanHasThreeLoadsTwoLinksAndThreeMethods(t *testing.T) {
 	}
 }
 
-func TestALinkThatIsTakenByNameIsInNoOtherPlan(t *testing.T) {
+func TestOptionalLinkMustBeNamed(t *testing.T) {
 	for links, want := range map[string]bool{"": false, "200M,1G": false, "500M": true} {
 		s, err := selection{}.only("idle/" + links)
 		if err != nil {
@@ -49,7 +49,7 @@ func TestALinkThatIsTakenByNameIsInNoOtherPlan(t *testing.T) {
 func TestOnlyNarrowsASelection(t *testing.T) {
 	for _, c := range []struct {
 		filter string
-		runs   int // of the quick plan
+		runs   int // expected number of runs in the quick plan
 	}{{"", 18}, {"idle", 6}, {"idle,mix/1G", 6}, {"//bumpless", 6}, {"mix/200M/qemu-precopy", 1}} {
 		s, err := quick.only(c.filter)
 		if n := len(plan(s, 1, true)); err != nil || n != c.runs {
@@ -58,7 +58,7 @@ func TestOnlyNarrowsASelection(t *testing.T) {
 	}
 }
 
-func TestOnlyRefusesWhatThereIsNot(t *testing.T) {
+func TestOnlyRejectsUnknownNames(t *testing.T) {
 	for _, filter := range []string{"idel", "/10G", "//qemu", "a/b/c/d"} {
 		if _, err := quick.only(filter); err == nil {
 			t.Errorf("only(%q): no error", filter)

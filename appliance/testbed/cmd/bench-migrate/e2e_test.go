@@ -20,15 +20,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// One of QEMU's own ways and one of ours, there and back: all figures are there. How
-// large they are is the bench's to say.
+// The test moves a guest with one QEMU method and back with Bumpless. It checks that every metric is recorded, but not
+// the values.
 func TestE2EAMoveIsMeasured(t *testing.T) {
 	cache, err := filepath.Abs(repo.Root() + "/out/cache")
 	must(t, err)
 	if _, err := os.Stat(filepath.Join(cache, "guest-vmlinuz")); err != nil {
 		t.Fatalf("the protection guest is missing (%v): run `make guest`", err)
 	}
-	dir, err := os.MkdirTemp("", "bl-") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "bl-") // keep it short, because a socket path is limited to 108 bytes
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	g, err := newRig(dir, "/proc/self/exe", cache)
@@ -47,7 +47,8 @@ func TestE2EAMoveIsMeasured(t *testing.T) {
 	}
 	for _, row := range r.Rows {
 		t.Logf("%s: %s", row.Method, row.line())
-		if row.Outcome != moved || row.TotalS <= 0 || row.StopMs <= 0 || row.BlackoutMs <= 0 || row.LinkBytes <= 0 || row.CorruptPages != 0 {
+		if row.Outcome != moved || row.TotalS <= 0 || row.StopMs <= 0 || row.BlackoutMs <= 0 || row.LinkBytes <= 0 ||
+			row.CorruptPages != 0 {
 			t.Errorf("%+v; want it moved, and every figure", row)
 		}
 	}

@@ -12,22 +12,22 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// marginMs and connections are the site file's defaults, resumeLatencyMs that of an emulated site.
+// marginMs and connections are a site's defaults. resumeLatencyMs is the value for emulated guests.
 const (
 	marginMs        = 30
 	resumeLatencyMs = testbed.ResumeLatencyMs
 	connections     = 2
-	ourLimitS       = 60 // as long as QEMU may try
+	ourLimitS       = 60 // the same time limit as for QEMU's methods
 )
 
-// end of a move: a gateway, and what is measured of it.
+// end is the gateway at one end of a move, with its measurements.
 type end struct {
 	*pair.Gateway
 	firstPass time.Duration // final once Done is closed
 }
 
-// expectMove starts the source's gateway before the destination's copy, as the daemon
-// does, in a directory for the move.
+// expectMove creates a directory for the move and starts the source gateway. Like the daemon, it does so before the
+// destination instance starts.
 func (g *rig) expectMove() (*end, string, error) {
 	dir, err := os.MkdirTemp(g.Dir, "move")
 	if err != nil {
@@ -40,23 +40,25 @@ func (g *rig) expectMove() (*end, string, error) {
 	return &end{Gateway: source}, dir, nil
 }
 
-// saw one of a source's lines.
-func (e *end) saw(event gatewayapi.Event) {
+// onEvent records the duration of the first pass from an event of the source gateway.
+func (e *end) onEvent(event gatewayapi.Event) {
 	if event.Pass != nil {
 		e.firstPass = time.Duration(event.Pass.FirstPassMs * float64(time.Millisecond))
 	}
 }
 
-// ramBytes that the guest's stream announces, at most: with video, firmware and
-// ROMs.
+// ramBytes returns an upper bound for the RAM size in the migration stream, including video memory, firmware and ROMs.
 func (g *rig) ramBytes() uint64 { return uint64(g.load.memoryMiB()+64) << 20 }
 
-// migrateOurs moves the guest through our gateways, of which the source's is waiting.
-func (g *rig) migrateOurs(ctx context.Context, policy string, budgetMs int, source *end, dir string, m *measurement) error {
+// migrateOurs moves the guest through the Bumpless gateways. The source gateway is already waiting.
+func (g *rig) migrateOurs(
+	ctx context.Context, policy string, budgetMs int, source *end, dir string, m *measurement,
+) error {
 	id := fmt.Sprintf("%s-%d", guestName, m.epoch)
 	ram := g.ramBytes()
 	there, err := g.StartGateway(m.to, "destination", dir, gatewayapi.DestinationConfig{Move: id, Guest: guestName,
-		QMP: g.Runners[m.to].MoveSocket(guestName, m.epoch), TLS: g.TLS(m.to), Peer: m.from, Listen: []string{g.address(m.to) + ":0"},
+		QMP: g.Runners[m.to].MoveSocket(guestName, m.epoch), TLS: g.TLS(m.to), Peer: m.from,
+		Listen:   []string{g.address(m.to) + ":0"},
 		RAMBytes: ram, TimeoutS: ourLimitS * 2}, func(gatewayapi.Event) {})
 	if err != nil {
 		return err
@@ -71,8 +73,9 @@ func (g *rig) migrateOurs(ctx context.Context, policy string, budgetMs int, sour
 		return err
 	}
 	if err := source.Begin(gatewayapi.SourceConfig{Move: id, Guest: guestName,
-		QMP: g.Runners[m.from].MoveSocket(guestName, g.Epoch), RunDir: dir, Policy: policy, TLS: g.TLS(m.from), Peer: m.to, Addresses: addresses,
-		BudgetMs: budgetMs, MarginMs: marginMs, ResumeLatencyMs: resumeLatencyMs, Connections: connections, RAMBytes: ram, TimeoutS: ourLimitS}, source.saw); err != nil {
+		QMP: g.Runners[m.from].MoveSocket(guestName, g.Epoch), RunDir: dir, Policy: policy, TLS: g.TLS(m.from),
+		Peer: m.to, Addresses: addresses,
+		BudgetMs: budgetMs, MarginMs: marginMs, ResumeLatencyMs: resumeLatencyMs, Connections: connections, RAMBytes: ram, TimeoutS: ourLimitS}, source.onEvent); err != nil {
 		return err
 	}
 	if err := await(ctx, source.Gateway, destination.Gateway); err != nil {
@@ -95,11 +98,11 @@ func await(ctx context.Context, ends ...*pair.Gateway) error {
 	return nil
 }
 
-// note takes over what the gateways say.
+// note copies the results of both gateways into the row.
 func (m *measurement) note(source, destination *end) {
 	m.row.GatewayCPUS = source.CPUSeconds() + destination.CPUSeconds()
 	m.row.FirstPassS = source.firstPass.Seconds()
-	m.row.Outcome, m.row.Reason = failed, "the source's gateway ended without a word"
+	m.row.Outcome, m.row.Reason = failed, "the source gateway exited without a result"
 	if r := source.Result; r != nil {
 		m.row.Outcome, m.row.Reason, m.row.StopMs, m.row.TotalS = string(r.Outcome), r.Reason, r.StopMs, r.TotalS
 		m.row.Passes = r.Passes

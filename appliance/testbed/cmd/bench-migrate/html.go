@@ -15,16 +15,15 @@ var pageText string
 
 const pageName = "migrate.html"
 
-// Chart: sizes in pixels. A scene is a row of panels, a panel has a bar for
-// each method.
+// Chart dimensions in pixels. Each scene is a row of panels, and each panel has one bar per method.
 const (
 	sceneWidth, nameWidth = 1140, 130
 	panels                = 4
 	panelWidth            = (sceneWidth - nameWidth) / panels
-	barsWidth             = panelWidth - 80 // the rest is for the figures
+	barsWidth             = panelWidth - 80 // the remaining width is for the value labels
 	headHeight            = 24
 	rowHeight, barHeight  = 20, 12
-	baseline              = 10 // of a text, below the top of its bar
+	baseline              = 10 // offset of a label's baseline from the top of its bar
 )
 
 type page struct {
@@ -66,7 +65,7 @@ type bar struct {
 	Low, High, Middle float64
 }
 
-// writePage makes migrate.html: one page, no scripts, nothing from elsewhere.
+// writePage writes migrate.html, a self-contained page without scripts.
 func writePage(dir string, measured []Row) error {
 	b, err := render(measured)
 	if err != nil {
@@ -86,7 +85,8 @@ func render(rows []Row) ([]byte, error) {
 	}
 	p := page{GuestMiB: guestMiB, Rows: rows}
 	n := count(rows)
-	p.Totals.Switchovers, p.Totals.Overruns, p.Totals.Corrupt, p.Totals.NativeCorrupt = n.switchovers, n.overruns, n.corrupt, n.nativeCorrupt
+	p.Totals.Switchovers, p.Totals.Overruns, p.Totals.Corrupt, p.Totals.NativeCorrupt = n.switchovers, n.overruns,
+		n.corrupt, n.nativeCorrupt
 	for _, c := range compare(rows) {
 		p.Scenes = append(p.Scenes, c.draw())
 	}
@@ -96,7 +96,11 @@ func render(rows []Row) ([]byte, error) {
 }
 
 func (c comparison) draw() drawing {
-	d := drawing{Title: fmt.Sprintf("%s, link %s, budget %d ms", c.load, linkName(c.linkBitsPerS, c.rttMs), c.budgetMs), Width: sceneWidth, Height: headHeight + rowHeight*len(c.methods)}
+	d := drawing{
+		Title:  fmt.Sprintf("%s, link %s, budget %d ms", c.load, linkName(c.linkBitsPerS, c.rttMs), c.budgetMs),
+		Width:  sceneWidth,
+		Height: headHeight + rowHeight*len(c.methods),
+	}
 	for i, m := range c.methods {
 		d.Names = append(d.Names, label{Y: barTop(i) + baseline, Text: m.method})
 	}
@@ -111,7 +115,7 @@ func (c comparison) draw() drawing {
 
 func barTop(i int) float64 { return float64(headHeight + rowHeight*i + (rowHeight-barHeight)/2) }
 
-// panel draws one figure of every method; mark is the budget, 0 for none.
+// panel draws one metric for all methods. mark is the position of the budget line, or 0 for no line.
 func (c comparison) panel(column int, title, format string, unit, mark float64, of func(summary) spread) panel {
 	left := float64(nameWidth + column*panelWidth)
 	most := mark
@@ -130,9 +134,10 @@ func (c comparison) panel(column int, title, format string, unit, mark float64, 
 			continue
 		}
 		v := s.median * unit
-		p.Bars = append(p.Bars, bar{X: left, Y: top, W: x(v) - left, H: barHeight, Class: class(m.method), Text: fmt.Sprintf(format, v),
-			Tip: m.method + ": " + s.text(format, unit), TextX: x(s.max*unit) + 4, TextY: top + baseline,
-			Spread: s.n > 1, Low: x(s.min * unit), High: x(s.max * unit), Middle: top + barHeight/2})
+		p.Bars = append(p.Bars,
+			bar{X: left, Y: top, W: x(v) - left, H: barHeight, Class: class(m.method), Text: fmt.Sprintf(format, v),
+				Tip: m.method + ": " + s.text(format, unit), TextX: x(s.max*unit) + 4, TextY: top + baseline,
+				Spread: s.n > 1, Low: x(s.min * unit), High: x(s.max * unit), Middle: top + barHeight/2})
 	}
 	return p
 }

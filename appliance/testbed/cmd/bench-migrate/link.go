@@ -6,13 +6,13 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// lan is the one link between the hosts that carries migrations: QEMU can use
-// no more than one, and ours get no more than it does.
+// lan is the only LAN that carries migrations. QEMU cannot use more than one, so Bumpless gets the same for a fair
+// comparison.
 const lan = testbed.LANA
 
 func (g *rig) address(host string) string { return g.Address(host, lan) }
 
-// setLink shapes the link both ways.
+// setLink applies the bandwidth and delay of l in both directions.
 func (g *rig) setLink(l cable) error {
 	for _, host := range hosts {
 		if err := g.Bed.SetLink(host, lan, l.bitsPerS); err != nil {
@@ -36,7 +36,7 @@ func (g *rig) setDelay(oneWay time.Duration) (err error) {
 	return err
 }
 
-// linkBytes that crossed the link so far, both ways.
+// linkBytes returns the number of bytes that have crossed the link in both directions.
 func (g *rig) linkBytes() (sum int64, err error) {
 	for _, host := range hosts {
 		n, err := g.Bed.LinkBytes(host)

@@ -12,20 +12,20 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// measurement of one run, while it runs.
+// measurement is the state of a run in progress.
 type measurement struct {
 	g         *rig
 	row       Row
 	from, to  string
-	epoch     uint64 // of the copy at the destination
-	committed bool   // by a gateway of ours
+	epoch     uint64 // epoch of the destination instance
+	committed bool   // the source gateway has committed the move
 
 	asked time.Time // when the preparation began
 	began time.Time
 	bytes int64
 }
 
-// begin is called at the order to migrate.
+// begin starts the measurement. Call it just before the migration is requested.
 func (m *measurement) begin() (err error) {
 	m.row.PreparationS = time.Since(m.asked).Seconds()
 	if err := warm(); err != nil {
@@ -38,7 +38,7 @@ func (m *measurement) begin() (err error) {
 	return nil
 }
 
-// end is called when the guest runs on, there or here.
+// end finishes the measurement. Call it when the guest is running again on either host.
 func (m *measurement) end() error {
 	if m.began.IsZero() {
 		return errors.New("the migration did not begin")
@@ -51,8 +51,8 @@ func (m *measurement) end() error {
 	return err
 }
 
-// rest for as long.
-func rest(ctx context.Context, d time.Duration) error {
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
@@ -61,10 +61,23 @@ func rest(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// measure carries out one trial and leaves the guest running, on one of the two
-// hosts. An error means that the guest is in no known state.
+// measure runs one trial and leaves the guest running on one of the two hosts. After an error, the guest's state is
+// unknown.
 func (g *rig) measure(ctx context.Context, t trial) (Row, error) {
-	m := &measurement{g: g, from: g.At, to: pair.Other(g.At), row: Row{Load: t.load.name, LinkBitsPerS: t.cable.bitsPerS, RTTMs: float64(t.cable.rttMs), Method: t.method, Run: t.run, BudgetMs: t.budgetMs}, asked: time.Now()}
+	m := &measurement{
+		g:    g,
+		from: g.At,
+		to:   pair.Other(g.At),
+		row: Row{
+			Load:         t.load.name,
+			LinkBitsPerS: t.cable.bitsPerS,
+			RTTMs:        float64(t.cable.rttMs),
+			Method:       t.method,
+			Run:          t.run,
+			BudgetMs:     t.budgetMs,
+		},
+		asked: time.Now(),
+	}
 	err := m.run(ctx, t)
 	if err != nil {
 		m.row.Outcome, m.row.Reason = failed, err.Error()
@@ -80,7 +93,8 @@ func (m *measurement) run(ctx context.Context, t trial) (err error) {
 	if m.row.CorruptPages, err = g.Verify(); err != nil {
 		return err
 	}
-	m.row.BlackoutMs = milliseconds(g.Blackout(m.from, m.began, m.began.Add(time.Duration(m.row.TotalS*float64(time.Second)))))
+	m.row.BlackoutMs = milliseconds(g.Blackout(m.from, m.began,
+		m.began.Add(time.Duration(m.row.TotalS*float64(time.Second)))))
 	return nil
 }
 
@@ -96,7 +110,7 @@ func (m *measurement) migrate(ctx context.Context, t trial) error {
 	return m.attempt(ctx, func() error { return m.g.migrateOurs(ctx, t.method, t.budgetMs, source, dir, m) })
 }
 
-// attempt starts a destination, lets the guest migrate and leaves one copy.
+// attempt starts a destination instance, calls migrate, and leaves exactly one instance running.
 func (m *measurement) attempt(ctx context.Context, migrate func() error) (err error) {
 	g := m.g
 	if m.epoch, err = g.Start(ctx, m.to, true); err != nil {
@@ -111,11 +125,10 @@ func (m *measurement) attempt(ctx context.Context, migrate func() error) (err er
 	return g.settle(ctx, m)
 }
 
-// settle does what the daemons do after a move: one copy goes on. The source's
-// does unless the guest runs at the destination; a source that has committed
-// goes on only when the destination's copy is dead. A source's copy is ended when the
-// guest has been observed for long enough: its memory takes the kernel a tenth of a
-// second to give back, which on two hosts is not the destination's time.
+// settle leaves exactly one instance running after a move, as the daemons would. If the guest does not run at the
+// destination, settle kills the destination instance first and then resumes the source. Otherwise it kills the source
+// instance, but only after the observation period: freeing its memory takes the kernel 0.1 s, which would not affect
+// the destination if the hosts were separate machines.
 func (g *rig) settle(ctx context.Context, m *measurement) error {
 	ctx, cancel := context.WithTimeout(ctx, pair.KillWait)
 	defer cancel()
@@ -124,19 +137,20 @@ func (g *rig) settle(ctx context.Context, m *measurement) error {
 		return err
 	}
 	if there == vm.Running {
-		if err := rest(ctx, pair.Afterglow); err != nil {
+		if err := sleep(ctx, pair.Afterglow); err != nil {
 			return err
 		}
 		if err := g.Kill(ctx, m.from, g.Epoch); err != nil {
 			return err
 		}
 		if !strings.HasPrefix(m.row.Method, nativePrefix) && !m.committed {
-			return fmt.Errorf("the destination's copy runs although the source did not commit (%s)", m.row.Outcome)
+			return fmt.Errorf("the destination instance is running although the source did not commit (%s)",
+				m.row.Outcome)
 		}
 		return g.Arrived(m.to, m.epoch)
 	}
 	if m.row.Outcome == moved {
-		return fmt.Errorf("moved, but the destination's copy is %s", there)
+		return fmt.Errorf("the move succeeded, but the destination instance is %s", there)
 	}
 	if err := g.Kill(ctx, m.to, m.epoch); err != nil {
 		return err

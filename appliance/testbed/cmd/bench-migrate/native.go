@@ -11,23 +11,23 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// nativeLimit is how long QEMU may try; then it has not converged.
+// nativeLimit is the time after which a QEMU migration counts as not converged.
 const nativeLimit = time.Minute
 
-// Parameters that all of QEMU's methods get. Its default max-bandwidth is
-// 1 Gbit/s, and its default XBZRLE cache holds a sixth of the guest.
+// Parameters for all of QEMU's methods. They replace QEMU's defaults, a max-bandwidth of 1 Gbit/s and an XBZRLE cache
+// that holds only a sixth of the guest.
 const (
-	maxBandwidth    = 20e9 // bytes per second: the link is the limit
+	maxBandwidth    = 20e9 // bytes per second; high enough that only the link limits the rate
 	xbzrleCache     = 256 << 20
 	multifdChannels = 2
 	migrationPort   = 4444
 )
 
-// pause is what the two hypervisors said of a native migration.
+// pause holds the times of the source's STOP event and the destination's RESUME event.
 type pause struct{ stop, resume time.Time }
 
-// migrateNative lets QEMU move the guest by itself. The destination resumes on
-// its own, as it does for anyone who uses QEMU's migration.
+// migrateNative moves the guest with QEMU's built-in migration. The destination resumes the guest automatically, as in
+// normal use of QEMU.
 func (g *rig) migrateNative(ctx context.Context, n native, budgetMs int, m *measurement) error {
 	source, err := qmp.Dial(ctx, g.Runners[m.from].MoveSocket(guestName, g.Epoch))
 	if err != nil {
@@ -44,12 +44,12 @@ func (g *rig) migrateNative(ctx context.Context, n native, budgetMs int, m *meas
 			return err
 		}
 	}
-	// As our gateway does: all of the guest's memory is there before the move begins.
+	// Preallocate the destination's memory before the move, as the Bumpless gateway does.
 	taken := map[string]any{"path": "/objects/pc.ram", "property": "prealloc", "value": true}
 	if err := destination.Execute(ctx, "qom-set", taken, nil); err != nil {
 		return err
 	}
-	// Started with -S; said while it waits, `cont` means: run once you have arrived.
+	// QEMU was started with -S. Sending `cont` before the migration makes it run the guest on arrival.
 	if err := destination.Execute(ctx, "cont", nil, nil); err != nil {
 		return err
 	}
@@ -66,11 +66,11 @@ func (g *rig) migrateNative(ctx context.Context, n native, budgetMs int, m *meas
 	return g.follow(ctx, source, destination, m)
 }
 
-// configure sets everything that matters: this QEMU may have been through
-// another method's run.
+// configure sets every relevant capability and parameter, because this QEMU may have been used for another method.
 func (n native) configure(ctx context.Context, q *qmp.Client, budgetMs int) error {
 	var list []map[string]any
-	for _, c := range []string{"xbzrle", "auto-converge", "multifd", "switchover-ack", "pause-before-switchover", "postcopy-ram"} {
+	for _, c := range []string{"xbzrle", "auto-converge", "multifd", "switchover-ack", "pause-before-switchover",
+		"postcopy-ram"} {
 		list = append(list, map[string]any{"capability": c, "state": slices.Contains(n.capabilities, c)})
 	}
 	for _, c := range []string{"return-path", "events"} {
@@ -80,8 +80,9 @@ func (n native) configure(ctx context.Context, q *qmp.Client, budgetMs int) erro
 		return err
 	}
 	return q.Execute(ctx, "migrate-set-parameters", map[string]any{
-		"max-bandwidth": int64(maxBandwidth), "avail-switchover-bandwidth": 0, "downtime-limit": budgetMs, "xbzrle-cache-size": xbzrleCache,
-		"multifd-channels": multifdChannels, "multifd-compression": n.compression, "zero-page-detection": "multifd",
+		"max-bandwidth": int64(maxBandwidth), "avail-switchover-bandwidth": 0, "downtime-limit": budgetMs,
+		"xbzrle-cache-size": xbzrleCache,
+		"multifd-channels":  multifdChannels, "multifd-compression": n.compression, "zero-page-detection": "multifd",
 	}, nil)
 }
 
@@ -95,13 +96,13 @@ func (g *rig) follow(ctx context.Context, source, destination *qmp.Client, m *me
 		select {
 		case e, open := <-source.Events:
 			if !open {
-				return errors.New("the source's QEMU is gone")
+				return errors.New("the source QEMU has exited")
 			}
 			switch status(e) {
 			case "STOP":
 				p.stop = e.At
 			case "cancelled", "failed":
-				m.row.Outcome, m.row.Reason = failed, "QEMU says "+status(e)
+				m.row.Outcome, m.row.Reason = failed, "QEMU reports the status "+status(e)
 				if cancelled {
 					m.row.Outcome, m.row.Reason = notConverged, "cancelled after "+nativeLimit.String()
 				}
@@ -109,7 +110,7 @@ func (g *rig) follow(ctx context.Context, source, destination *qmp.Client, m *me
 			}
 		case e, open := <-destination.Events:
 			if !open {
-				return errors.New("the destination's QEMU is gone")
+				return errors.New("the destination QEMU has exited")
 			}
 			if e.Name == "RESUME" {
 				p.resume = e.At
@@ -130,7 +131,7 @@ func (g *rig) follow(ctx context.Context, source, destination *qmp.Client, m *me
 	}
 }
 
-// status of a migration that the event tells, or the event's name.
+// status returns the migration status in a MIGRATION event, or the name of any other event.
 func status(e qmp.Event) string {
 	var data struct {
 		Status string `json:"status"`

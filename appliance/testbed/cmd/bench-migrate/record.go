@@ -15,14 +15,14 @@ import (
 	"bumpless/migrate/trace"
 )
 
-// Traces of the loads for migrate/replay/testdata are short and coarse: a trace
-// begins again behind its end, and a policy is not decided by tenths of a second.
+// The traces for migrate/replay/testdata can be short and coarse, because replay loops them and the choice of a policy
+// does not depend on tenths of a second.
 const (
 	recordMs         = 4000
 	recordIntervalMs = 150
 )
 
-// record boots each load that is selected and keeps a trace of it in dir.
+// record boots each selected load and saves a trace of it in dir.
 func (g *rig) record(ctx context.Context, s selection, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -47,7 +47,7 @@ func (g *rig) record(ctx context.Context, s selection, dir string) error {
 	return nil
 }
 
-// trace records the guest, and packs the trace into path.
+// trace records the guest's memory writes and saves the compressed trace at path.
 func (g *rig) trace(ctx context.Context, path string) (gatewayapi.Result, error) {
 	dir, err := os.MkdirTemp(g.Dir, "trace")
 	if err != nil {
@@ -71,7 +71,7 @@ func (g *rig) trace(ctx context.Context, path string) (gatewayapi.Result, error)
 	return r, pack(cfg.Path, path)
 }
 
-// pack a file: a trace shrinks to a third or less.
+// pack compresses a file with gzip. A trace shrinks to a third or less.
 func pack(from, to string) error {
 	b, err := os.ReadFile(from)
 	if err != nil {

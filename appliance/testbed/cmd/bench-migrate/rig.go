@@ -17,13 +17,12 @@ const guestName = pair.Guest
 
 var hosts = pair.Hosts
 
-// rig is two hosts and a guest that moves there and back: what has moved moves
-// back in the next run.
+// rig is two hosts and one guest. Each run moves the guest from its current host to the other.
 type rig struct {
 	*pair.Pair
-	cache    string // of the protection guest
+	cache    string // folder with the kernel and initramfs of the protection guest
 	load     load
-	cable    cable // "" until the first one is set
+	cable    cable // zero until setLink is first called
 	endDelay func() error
 }
 
@@ -34,18 +33,21 @@ func newRig(dir, binary, cache string) (*rig, error) {
 
 func (g *rig) close() error { return errors.Join(g.setDelay(0), g.Close()) }
 
-// spec of the load's guest.
+// spec returns the VM specification of a guest with this load.
 func (l load) spec(cache string, settings protection.Settings) vm.Spec {
 	s := vm.Spec{Name: guestName, MemoryMiB: l.memoryMiB(), VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
 		Kernel: filepath.Join(cache, "guest-vmlinuz"), Initrd: filepath.Join(cache, "guest-initrd"),
-		Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: testbed.BusBridge}}}
+		Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []vm.Port{{
+			MAC:    "52:54:00:00:00:01",
+			Bridge: testbed.BusBridge,
+		}}}
 	if l.program != "" {
 		s.Disks = []vm.Disk{{Path: userland(cache), Format: "raw", ReadOnly: true}}
 	}
 	return s
 }
 
-// userland is the image that `make guest-userland` builds.
+// userland returns the path of the disk image that `make guest-userland` builds.
 func userland(cache string) string { return filepath.Join(cache, "guest-userland.img") }
 
 // boot starts a guest with the load on the first host, and waits until the load

@@ -11,36 +11,35 @@ import (
 type Row struct {
 	Load         string  `json:"load"`
 	LinkBitsPerS int64   `json:"link_bits_per_s"` // 0: not shaped
-	RTTMs        float64 `json:"rtt_ms"`          // that the link adds
-	Method       string  `json:"method"`          // qemu-…, or the name of a policy of ours
+	RTTMs        float64 `json:"rtt_ms"`          // round-trip time that the link adds
+	Method       string  `json:"method"`          // qemu-…, or the name of a Bumpless policy
 	Run          int     `json:"run"`
-	// Outcome is moved, not-converged (QEMU, after a minute), failed; of ours
-	// also refused, rolled-back, in-doubt.
+	// Outcome is moved, not-converged (QEMU, after a minute) or failed. For Bumpless it can also be refused,
+	// rolled-back or in-doubt.
 	Outcome string `json:"outcome"`
 	Reason  string `json:"reason,omitempty"`
-	// PreparationS is what came before the order: the destination's copy is started, and
-	// its memory taken; of ours, both gateways too.
+	// PreparationS is the time before the migration request. It covers starting the destination instance, allocating
+	// its memory and, for Bumpless, starting both gateways.
 	PreparationS float64 `json:"preparation_s"`
-	// TotalS is from the order to migrate to the guest running on, there or here.
+	// TotalS is the time from the migration request until the guest runs again on either host.
 	TotalS float64 `json:"total_s"`
-	// BlackoutMs is the observer's: the largest gap between two of the guest's
-	// frames, less their period, from the order until a second after the guest
-	// came over.
+	// BlackoutMs is the largest gap between two of the guest's frames on the station bus, minus their normal period. It
+	// is observed from the request until one second after the guest has arrived.
 	BlackoutMs float64 `json:"blackout_ms"`
-	StopMs     float64 `json:"stop_ms"` // the hypervisor's: from STOP to RESUME
+	StopMs     float64 `json:"stop_ms"` // from QEMU's STOP event to its RESUME event
 	BudgetMs   int     `json:"budget_ms"`
-	// LinkBytes both ways, counted at the hosts' ports: frames whole.
+	// LinkBytes counts complete frames in both directions at the hosts' ports.
 	LinkBytes    int64   `json:"link_bytes"`
-	GatewayCPUS  float64 `json:"gateway_cpu_s"` // of both gateways
-	CorruptPages uint64  `json:"corrupt_pages"` // as the guest found them afterwards
-	// Of ours only: how long it took until every page had been sent once, or was held,
-	// how many passes there were, and where the pause went.
+	GatewayCPUS  float64 `json:"gateway_cpu_s"` // sum of both gateways
+	CorruptPages uint64  `json:"corrupt_pages"` // found by the guest after the move
+	// The remaining fields are set only for Bumpless: the time until every page had been sent or held back once, the
+	// number of passes, and the breakdown of the stop time.
 	FirstPassS float64               `json:"first_pass_s,omitempty"`
 	Passes     uint32                `json:"passes,omitempty"`
 	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`
 }
 
-// outcomes of QEMU's own migrations; ours are those of package gateway.
+// Outcomes of QEMU's built-in migrations. Package gateway defines the outcomes of Bumpless moves.
 const (
 	moved        = "moved"
 	notConverged = "not-converged"
@@ -48,10 +47,11 @@ const (
 )
 
 func (r Row) is(t trial) bool {
-	return r.Load == t.load.name && r.LinkBitsPerS == t.cable.bitsPerS && r.RTTMs == float64(t.cable.rttMs) && r.BudgetMs == t.budgetMs && r.Method == t.method && r.Run == t.run
+	return r.Load == t.load.name && r.LinkBitsPerS == t.cable.bitsPerS && r.RTTMs == float64(t.cable.rttMs) &&
+		r.BudgetMs == t.budgetMs && r.Method == t.method && r.Run == t.run
 }
 
-// results are the rows of a bench, on disk after every run.
+// results holds the rows of a benchmark and saves them after every run.
 type results struct{ *rows.File[Row] }
 
 func openResults(dir string, resume bool) (results, error) {

@@ -14,7 +14,8 @@ func TestRowHasTheContractsFields(t *testing.T) {
 	if err := json.Unmarshal(b, &fields); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"load", "link_bits_per_s", "rtt_ms", "method", "run", "outcome", "total_s", "blackout_ms", "stop_ms", "budget_ms",
+	for _, name := range []string{"load", "link_bits_per_s", "rtt_ms", "method", "run", "outcome", "total_s",
+		"blackout_ms", "stop_ms", "budget_ms",
 		"link_bytes", "gateway_cpu_s", "corrupt_pages"} {
 		if _, ok := fields[name]; !ok {
 			t.Errorf("a row has no %s", name)
@@ -22,7 +23,7 @@ func TestRowHasTheContractsFields(t *testing.T) {
 	}
 }
 
-func TestABenchGoesOnWithWhatIsMissing(t *testing.T) {
+func TestResumeSkipsFinishedTrials(t *testing.T) {
 	dir := t.TempDir()
 	all := plan(quick, 1, true)
 	r, err := openResults(dir, false)
@@ -30,7 +31,15 @@ func TestABenchGoesOnWithWhatIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range all[:2] {
-		row := Row{Load: c.load.name, LinkBitsPerS: c.cable.bitsPerS, RTTMs: float64(c.cable.rttMs), BudgetMs: c.budgetMs, Method: c.method, Run: c.run, Outcome: moved}
+		row := Row{
+			Load:         c.load.name,
+			LinkBitsPerS: c.cable.bitsPerS,
+			RTTMs:        float64(c.cable.rttMs),
+			BudgetMs:     c.budgetMs,
+			Method:       c.method,
+			Run:          c.run,
+			Outcome:      moved,
+		}
 		if err := r.Add(row); err != nil {
 			t.Fatal(err)
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// spread of a figure over the runs of one method.
+// spread is the median, minimum and maximum of a metric over the runs of one method.
 type spread struct {
 	n                int
 	median, min, max float64
@@ -23,7 +23,7 @@ func spreadOf(values []float64) spread {
 	return s
 }
 
-// scene is what methods are compared in.
+// scene is a combination of load, link and budget under which the methods are compared.
 type scene struct {
 	load         string
 	linkBitsPerS int64
@@ -31,8 +31,7 @@ type scene struct {
 	budgetMs     int
 }
 
-// summary of one method in a scene. The spreads of time, pause and bytes are
-// over the runs that moved the guest; a run that did not has no such figure.
+// summary holds the statistics of one method in one scene. The times and byte counts cover only the successful runs.
 type summary struct {
 	method     string
 	runs       []Row
@@ -41,15 +40,15 @@ type summary struct {
 	blackout   spread // ms
 	stop       spread // ms
 	linkBytes  spread
-	gatewayCPU spread // s; over all runs, as the two below
+	gatewayCPU spread // s; this and the following two fields cover all runs
 	tried      spread // s
 	corrupt    uint64
 }
 
-// allMoved tells whether every run moved the guest.
+// allMoved reports whether every run moved the guest.
 func (s summary) allMoved() bool { return len(s.runs) > 0 && s.moved == len(s.runs) }
 
-// outcome is the one of the runs that did not move the guest, or moved.
+// outcome returns the outcome of the first unsuccessful run, or moved if all runs succeeded.
 func (s summary) outcome() string {
 	for _, r := range s.runs {
 		if r.Outcome != moved {
@@ -59,13 +58,13 @@ func (s summary) outcome() string {
 	return moved
 }
 
-// comparison is a scene with what every method did in it.
+// comparison holds the results of all methods in one scene.
 type comparison struct {
 	scene
 	methods []summary
 }
 
-// compare groups the rows, scenes and methods in the order of the plan.
+// compare groups the rows by scene and method, sorted as in the plan.
 func compare(rows []Row) []comparison {
 	var all []comparison
 	for _, r := range rows {
@@ -80,13 +79,13 @@ func compare(rows []Row) []comparison {
 		}
 		all[i].methods[m].runs = append(all[i].methods[m].runs, r)
 	}
-	order := methods()
+	names := methods()
 	for i := range all {
 		for m := range all[i].methods {
 			all[i].methods[m].summarise()
 		}
 		slices.SortStableFunc(all[i].methods, func(a, b summary) int {
-			return cmp.Compare(slices.Index(order, a.method), slices.Index(order, b.method))
+			return cmp.Compare(slices.Index(names, a.method), slices.Index(names, b.method))
 		})
 	}
 	return all
@@ -121,9 +120,9 @@ func (s *summary) summarise() {
 	}
 }
 
-// totals over all rows: budgets overrun, pages corrupted.
+// totals counts the budget overruns and corrupt pages over all rows.
 type totals struct {
-	switchovers, overruns int // of ours, by the hypervisor's stop or the bus' blackout
+	switchovers, overruns int // Bumpless only; an overrun is a stop time or blackout above the budget
 	corrupt               uint64
 	nativeCorrupt         uint64
 }

@@ -5,9 +5,10 @@ import (
 	"testing"
 )
 
-// row of a run that moved the guest.
+// row returns the Row of a successful run.
 func row(load string, bitsPerS int64, method string, run int, totalS, blackoutMs, stopMs float64, mb int64) Row {
-	return Row{Load: load, LinkBitsPerS: bitsPerS, BudgetMs: 300, Method: method, Run: run, Outcome: moved, TotalS: totalS, BlackoutMs: blackoutMs,
+	return Row{Load: load, LinkBitsPerS: bitsPerS, BudgetMs: 300, Method: method, Run: run, Outcome: moved,
+		TotalS: totalS, BlackoutMs: blackoutMs,
 		StopMs: stopMs, LinkBytes: mb * 1e6}
 }
 
@@ -32,7 +33,7 @@ func TestSpreadOf(t *testing.T) {
 	}
 }
 
-func TestMediansAreOfTheRunsThatMoved(t *testing.T) {
+func TestMediansIgnoreFailedRuns(t *testing.T) {
 	all := compare([]Row{
 		row("mix", 1e9, "bumpless", 1, 2, 80, 50, 60),
 		row("mix", 1e9, "qemu-precopy", 1, 3, 90, 60, 200),
@@ -42,7 +43,8 @@ func TestMediansAreOfTheRunsThatMoved(t *testing.T) {
 	if len(all) != 1 || len(all[0].methods) != 2 || all[0].methods[0].method != "qemu-precopy" {
 		t.Fatalf("compare() = %+v; want one scene, QEMU's method first", all)
 	}
-	if m := all[0].methods[1]; m.moved != 2 || m.total.median != 3 || m.blackout.max != 90 || m.success() != "2/3, refused (4.0 s)" {
+	if m := all[0].methods[1]; m.moved != 2 || m.total.median != 3 || m.blackout.max != 90 ||
+		m.success() != "2/3, refused (4.0 s)" {
 		t.Errorf("summary = %+v, %s", m, m.success())
 	}
 }
@@ -51,7 +53,8 @@ func TestOverrunsAndCorruptPagesAreCounted(t *testing.T) {
 	late := row("mix", 1e9, "delayed", 1, 2, 400, 301, 60)
 	bad := row("mix", 1e9, "qemu-precopy", 1, 2, 400, 500, 60)
 	bad.CorruptPages = 3
-	got := count([]Row{late, bad, row("mix", 1e9, "bumpless", 1, 2, 310, 300, 60), without(row("mix", 1e9, "bumpless", 2, 2, 0, 0, 60), "refused", "", 1)})
+	got := count([]Row{late, bad, row("mix", 1e9, "bumpless", 1, 2, 310, 300, 60),
+		without(row("mix", 1e9, "bumpless", 2, 2, 0, 0, 60), "refused", "", 1)})
 	if want := (totals{switchovers: 2, overruns: 2, nativeCorrupt: 3}); got != want {
 		t.Errorf("count() = %+v; want %+v", got, want)
 	}
@@ -60,7 +63,8 @@ func TestOverrunsAndCorruptPagesAreCounted(t *testing.T) {
 func TestTheTableShowsMediansAndSpread(t *testing.T) {
 	var b strings.Builder
 	print(&b, []Row{
-		row("mix", 200e6, "qemu-multifd-zstd", 1, 4, 300, 200, 100), row("mix", 200e6, "bumpless", 1, 3, 60, 40, 45), row("mix", 200e6, "bumpless", 2, 5, 70, 40, 47),
+		row("mix", 200e6, "qemu-multifd-zstd", 1, 4, 300, 200, 100), row("mix", 200e6, "bumpless", 1, 3, 60, 40, 45),
+		row("mix", 200e6, "bumpless", 2, 5, 70, 40, 47),
 		without(row("hot16", 200e6, "qemu-precopy", 1, 60, 0, 0, 1400), notConverged, "", 0)})
 	for _, want := range []string{"4.00 [3.00-5.00]", "0/1, not-converged (60.0 s)", "0 overruns in 2 switchovers"} {
 		if !strings.Contains(b.String(), want) {
@@ -69,15 +73,17 @@ func TestTheTableShowsMediansAndSpread(t *testing.T) {
 	}
 }
 
-func TestThePageIsWholeAndShowsEveryRun(t *testing.T) {
+func TestPageShowsEveryRun(t *testing.T) {
 	b, err := render([]Row{
-		row("mix", 200e6, "qemu-multifd-zstd", 1, 4, 300, 200, 100), row("mix", 200e6, "bumpless", 1, 3, 60, 40, 45), row("mix", 200e6, "bumpless", 2, 5, 70, 40, 47),
+		row("mix", 200e6, "qemu-multifd-zstd", 1, 4, 300, 200, 100), row("mix", 200e6, "bumpless", 1, 3, 60, 40, 45),
+		row("mix", 200e6, "bumpless", 2, 5, 70, 40, 47),
 		without(row("hot16", 0, "qemu-precopy", 1, 60, 0, 0, 1400), notConverged, `<script>alert("x")</script>`, 0)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := string(b)
-	for _, want := range []string{"mix, link 200M, budget 300 ms", "hot16, link unshaped, budget 300 ms", "bumpless: 4.00 [3.00-5.00]", "budget: 300", "not-converged", "</html>"} {
+	for _, want := range []string{"mix, link 200M, budget 300 ms", "hot16, link unshaped, budget 300 ms",
+		"bumpless: 4.00 [3.00-5.00]", "budget: 300", "not-converged", "</html>"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page lacks %q", want)
 		}

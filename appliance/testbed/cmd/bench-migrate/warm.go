@@ -6,14 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// warmBytes are more than two gateways and a load take of a machine's free memory
-// during a migration.
+// warmBytes exceeds the memory that two gateways and a load allocate during a migration.
 const warmBytes = 384 << 20
 
-// warm has so much of the machine's free memory be there: it is taken, and given back.
-// A virtual machine whose own host takes free memory back (free page reporting) waits
-// for 10 µs for each page that it uses after that, and for 1 µs else: what a migration
-// then takes depends on how long ago what was done with the memory that it gets.
+// warm touches and releases warmBytes of free memory, to make the measurements repeatable. On a virtual machine with
+// free page reporting, the first access to a reclaimed page takes 10 µs instead of 1 µs. Without warming, a migration's
+// duration would depend on how recently its memory was used.
 func warm() error {
 	b, err := unix.Mmap(-1, 0, warmBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {

@@ -6,20 +6,30 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// load is what a guest of 384 MiB does with its memory.
+// load is the memory workload of a guest with 384 MiB.
 type load struct {
 	name  string
 	dirty []protection.Region
 }
 
-// loads, the most telling one first.
+// loads lists the workloads, starting with the most informative.
 var loads = []load{
-	{"mix", []protection.Region{{Name: "hot", MiB: 4, PagesPerS: 6000, WriteBytes: 4096}, {Name: "warm", MiB: 32, PagesPerS: 1500, WriteBytes: 64}, {Name: "cold", MiB: 96, PagesPerS: 50, WriteBytes: 64}}},
+	{"mix", []protection.Region{{
+		Name:       "hot",
+		MiB:        4,
+		PagesPerS:  6000,
+		WriteBytes: 4096,
+	}, {
+		Name:       "warm",
+		MiB:        32,
+		PagesPerS:  1500,
+		WriteBytes: 64,
+	}, {Name: "cold", MiB: 96, PagesPerS: 50, WriteBytes: 64}}},
 	{"hot16", []protection.Region{{Name: "hot", MiB: 16, PagesPerS: 8000, WriteBytes: 4096}}},
 	{"idle", []protection.Region{{Name: "still", MiB: 4, PagesPerS: 0, WriteBytes: 64}}},
 }
 
-// namedLine has a rank: those of a lower one are measured first.
+// namedLine is a simulated WAN link with a name and a rank. Links with a lower rank are measured first.
 type namedLine struct {
 	name string
 	rank int
@@ -43,12 +53,12 @@ var lines = []namedLine{
 	{"1ms-loss", 2, line{BitsPerS: gigabit, OneWay: time.Millisecond / 2, Loss: 0.001}},
 }
 
-// method is how QEMU migrates, and what the hosts' TCP does for it.
+// method is a combination of QEMU migration settings, TCP tuning and the use of relays.
 type method struct {
 	mode    string
-	tuned   bool // BBR, and windows of 64 MB; else what Debian has
-	multifd int  // channels with zstd; 0: none
-	pair    bool // through relays
+	tuned   bool // use BBR and 64 MB windows instead of Debian's defaults
+	multifd int  // number of multifd channels with zstd, or 0 for no multifd
+	pair    bool // migrate through a pair of relays
 }
 
 func (m method) name() string {

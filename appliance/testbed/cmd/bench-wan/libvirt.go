@@ -12,10 +12,10 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// libvirtDirs are libvirt's own on each host. The first ones are configuration.
+// libvirtDirs are the libvirt directories of which each simulated host needs a private version.
 var libvirtDirs = []string{"/etc/libvirt", "/var/lib/libvirt", "/var/log/libvirt", "/var/cache/libvirt"}
 
-// libvirtd listens without TLS or passwords, on a LAN that has nobody else.
+// libvirtdConf makes libvirtd listen without TLS or authentication, which is safe on the isolated test LAN.
 const libvirtdConf = `listen_tls = 0
 listen_tcp = 1
 auth_tcp = "none"
@@ -25,7 +25,7 @@ host_uuid = "00000000-0000-4000-8000-%012d"
 log_outputs = "2:stderr"
 `
 
-// qemuConf has libvirt do without what a namespace does not have.
+// qemuConf disables the libvirt features that are unavailable inside a namespace.
 const qemuConf = `user = "root"
 group = "root"
 dynamic_ownership = 0
@@ -37,14 +37,15 @@ seccomp_sandbox = 0
 stdio_handler = "file"
 `
 
-// startLibvirt runs libvirtd on a host of the bed, as the distribution ships it.
+// startLibvirt runs the distribution's unmodified libvirtd on a test bed host, and waits until it answers.
 func startLibvirt(ctx context.Context, h *testbed.Host, hosts string) error {
 	for _, dir := range libvirtDirs {
 		if err := os.MkdirAll(filepath.Join(h.Dir, dir), 0o755); err != nil {
 			return fmt.Errorf("configure libvirt: %w", err)
 		}
 	}
-	for name, text := range map[string]string{"etc/libvirt/libvirtd.conf": fmt.Sprintf(libvirtdConf, h.Number), "etc/libvirt/qemu.conf": qemuConf, "hosts": hosts} {
+	for name, text := range map[string]string{"etc/libvirt/libvirtd.conf": fmt.Sprintf(libvirtdConf, h.Number),
+		"etc/libvirt/qemu.conf": qemuConf, "hosts": hosts} {
 		if err := os.WriteFile(filepath.Join(h.Dir, name), []byte(text), 0o644); err != nil {
 			return fmt.Errorf("configure libvirt: %w", err)
 		}
@@ -72,13 +73,13 @@ func startLibvirt(ctx context.Context, h *testbed.Host, hosts string) error {
 	}
 }
 
-// virsh on a host, as a person uses it there.
+// virsh runs a virsh command on the host and returns its output.
 func virsh(ctx context.Context, h *testbed.Host, args ...string) (string, error) {
 	out, err := h.Exec(ctx, append([]string{"virsh", "--quiet"}, args...)...)
 	return strings.TrimSpace(string(out)), err
 }
 
-// domain is the protection guest as libvirt describes it.
+// domain returns the libvirt XML of the protection guest.
 func domain(kernel, initrd string, memoryMiB int, s protection.Settings) string {
 	return fmt.Sprintf(`<domain type="qemu">
   <name>prot</name>

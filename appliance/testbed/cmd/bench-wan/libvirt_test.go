@@ -45,7 +45,7 @@ type site struct {
 
 func newSite(t *testing.T, l line, relayFlags ...string) *site {
 	t.Helper()
-	// A socket's path is short: the test's own directory may be too deep.
+	// The length of a socket path is limited, and t.TempDir() may be too long.
 	dir, err := os.MkdirTemp("", "wan")
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
@@ -57,15 +57,18 @@ func newSite(t *testing.T, l line, relayFlags ...string) *site {
 	stop, err := s.bed.Through("host-a", testbed.LANA, s.link.carry)
 	must(t, err)
 	t.Cleanup(func() { _ = stop() })
-	s.observer, err = testbed.NewObserver(map[string]string{"host-a": testbed.Port("host-a", testbed.Bus), "host-b": testbed.Port("host-b", testbed.Bus)})
+	s.observer, err = testbed.NewObserver(map[string]string{
+		"host-a": testbed.Port("host-a", testbed.Bus),
+		"host-b": testbed.Port("host-b", testbed.Bus),
+	})
 	must(t, err)
 	t.Cleanup(s.observer.Close)
-	authority, err := pki.Init(dir+"/pki", "relays")
+	ca, err := pki.Init(dir+"/pki", "relays")
 	must(t, err)
 	hosts := "127.0.0.1 localhost\n"
 	for i, name := range hostNames {
 		address := testbed.Address(i+1, testbed.LANA)
-		must(t, authority.Relay(address))
+		must(t, ca.Relay(address))
 		hosts += address + " " + name + "\n"
 	}
 	started := make(chan error, len(hostNames))
@@ -75,8 +78,11 @@ func newSite(t *testing.T, l line, relayFlags ...string) *site {
 			err := startLibvirt(s.within(time.Minute), h, hosts)
 			if err == nil {
 				own, peer := testbed.Address(i+1, testbed.LANA), testbed.Address(2-i, testbed.LANA)
-				words := append([]string{"relay", "--install", "--peer", peer, "--cert", dir + "/pki/" + own + ".crt", "--memory-mib", "256", "--log-level", "debug", "--status-socket", testbed.DiskDir + "/relay.sock"}, relayFlags...)
-				_, err = h.Exec(s.within(time.Minute), "sh", "-c", fmt.Sprintf("exec >%s/relay.log 2>&1; exec %s %s &", testbed.DiskDir, self(t), strings.Join(words, " ")))
+				words := append([]string{"relay", "--install", "--peer", peer, "--cert", dir + "/pki/" + own + ".crt",
+					"--memory-mib", "256", "--log-level", "debug", "--status-socket",
+					testbed.DiskDir + "/relay.sock"}, relayFlags...)
+				_, err = h.Exec(s.within(time.Minute), "sh", "-c", fmt.Sprintf("exec >%s/relay.log 2>&1; exec %s %s &",
+					testbed.DiskDir, self(t), strings.Join(words, " ")))
 			}
 			started <- err
 		}()
@@ -119,44 +125,50 @@ func guestFile(t *testing.T, name string) string {
 	return path
 }
 
-// boot the guest on host-a, and wait until it has verified its memory.
+// boot starts the guest on host-a and waits until it has verified its memory.
 func (s *site) boot() {
 	s.t.Helper()
 	xml := filepath.Join(s.bed.Host("host-a").Dir, "prot.xml")
-	must(s.t, os.WriteFile(xml, []byte(domain(guestFile(s.t, "guest-vmlinuz"), guestFile(s.t, "guest-initrd"), 160, s.settings)), 0o644))
+	must(s.t, os.WriteFile(xml,
+		[]byte(domain(guestFile(s.t, "guest-vmlinuz"), guestFile(s.t, "guest-initrd"), 160, s.settings)), 0o644))
 	_, err := virsh(s.within(time.Minute), s.bed.Host("host-a"), "create", testbed.DiskDir+"/prot.xml")
 	must(s.t, err)
-	_, err = s.observer.Wait(s.settings.GocbRef, 2*time.Minute, func(x testbed.Sighting) bool { return x.Report.VerifyPasses >= 1 })
+	_, err = s.observer.Wait(s.settings.GocbRef, 2*time.Minute,
+		func(x testbed.Sighting) bool { return x.Report.VerifyPasses >= 1 })
 	must(s.t, err)
 }
 
-// migrate by virsh's own means.
+// migrate runs `virsh migrate --live` on the host from.
 func (s *site) migrate(from, to string, flags ...string) error {
 	words := append([]string{"migrate", "--live"}, flags...)
-	_, err := virsh(s.within(time.Minute), s.bed.Host(from), append(words, "prot", "qemu+tcp://"+testbed.Address(s.bed.Host(to).Number, testbed.LANA)+"/system")...)
+	_, err := virsh(s.within(time.Minute), s.bed.Host(from),
+		append(words, "prot", "qemu+tcp://"+testbed.Address(s.bed.Host(to).Number, testbed.LANA)+"/system")...)
 	return err
 }
 
-// intactOn checks that the guest runs on that host and nowhere else, and that its memory is
-// what it wrote.
+// intactOn checks that the guest runs only on the given host and that its memory is not corrupt.
 func (s *site) intactOn(host string) {
 	s.t.Helper()
 	from := time.Now()
-	start, err := s.observer.Wait(s.settings.GocbRef, 30*time.Second, func(x testbed.Sighting) bool { return x.At.After(from) && x.Source == host })
+	start, err := s.observer.Wait(s.settings.GocbRef, 30*time.Second, func(x testbed.Sighting) bool {
+		return x.At.After(from) && x.Source == host
+	})
 	must(s.t, err)
-	last, err := s.observer.Wait(s.settings.GocbRef, time.Minute, func(x testbed.Sighting) bool { return x.Report.VerifyPasses >= start.Report.VerifyPasses+2 })
+	last, err := s.observer.Wait(s.settings.GocbRef, time.Minute, func(x testbed.Sighting) bool {
+		return x.Report.VerifyPasses >= start.Report.VerifyPasses+2
+	})
 	must(s.t, err)
 	if last.Report.CorruptPages != 0 || last.Report.BootID != start.Report.BootID {
 		s.t.Fatalf("the guest reports %+v; want no corrupt page", last.Report)
 	}
 	for _, x := range s.observer.Between(s.settings.GocbRef, start.At, time.Now())[1:] {
 		if x.Source != host {
-			s.t.Fatalf("the guest is heard on %s too", x.Source)
+			s.t.Fatalf("the guest also sends frames from %s", x.Source)
 		}
 	}
 }
 
-// relayed is what host-a's relay says of the last migration.
+// relayed returns the last migration in the status of host-a's relay.
 func (s *site) relayed() relay.Migration { return s.relayedBy("host-a") }
 
 func (s *site) relayedBy(host string) relay.Migration {
@@ -169,19 +181,19 @@ func (s *site) relayedBy(host string) relay.Migration {
 	return status.Migrations[len(status.Migrations)-1]
 }
 
-// silence is the largest gap between two frames of the guest since then, less their period.
-func (s *site) silence(since time.Time) time.Duration {
+// blackout returns the largest gap between two frames of the guest since the given time, minus their normal period.
+func (s *site) blackout(since time.Time) time.Duration {
 	gap, _ := s.observer.Between(s.settings.GocbRef, since, time.Now()).LargestGapUntil(time.Now(), time.Now())
 	return gap - s.settings.GoosePeriod
 }
 
-// libvirt and QEMU are the distribution's, and know nothing of the relays.
+// The test uses the distribution's unmodified libvirt and QEMU, which are unaware of the relays.
 func TestE2EVirshMigratesThroughThePair(t *testing.T) {
 	const limit = 2 * time.Second
 	s := newSite(t, line{BitsPerS: 1e9, OneWay: 25 * time.Millisecond}, "--max-stop", limit.String())
 	s.boot()
 
-	// The line stands still from the guest's stop on: the guest must run on here, in time.
+	// Stall the link as soon as the guest is stopped. The guest must resume on the source in time.
 	began := time.Now()
 	stalled := make(chan bool)
 	go func() {
@@ -198,14 +210,16 @@ func TestE2EVirshMigratesThroughThePair(t *testing.T) {
 	}()
 	err := s.migrate("host-a", "host-b")
 	<-stalled
-	silence, told := s.silence(began), s.relayed()
-	t.Logf("with a stalled line: silent for %v; relay: %+v; virsh: %v", silence, told, err)
-	if err == nil || told.State != relay.RolledBack {
-		t.Fatalf("virsh migrate over a stalled line = %v, the relay says %q; want an error and %q", err, told.State, relay.RolledBack)
+	blackout, migration := s.blackout(began), s.relayed()
+	t.Logf("with a stalled link: blackout %v; relay: %+v; virsh: %v", blackout, migration, err)
+	if err == nil || migration.State != relay.RolledBack {
+		t.Fatalf("virsh migrate over a stalled link = %v, the relay reports %q; want an error and %q",
+			err, migration.State, relay.RolledBack)
 	}
 	s.intactOn("host-a")
-	if list, err := virsh(s.within(time.Minute), s.bed.Host("host-b"), "list", "--all", "--name"); err != nil || list != "" {
-		t.Errorf("host-b has %q, %v; want no copy", list, err)
+	if list, err := virsh(s.within(time.Minute), s.bed.Host("host-b"), "list", "--all", "--name"); err != nil ||
+		list != "" {
+		t.Errorf("host-b has %q, %v; want no instance", list, err)
 	}
 
 	for _, c := range []struct {
@@ -214,17 +228,19 @@ func TestE2EVirshMigratesThroughThePair(t *testing.T) {
 		kind     string
 	}{
 		{"host-a", "host-b", nil, "QEMU"},
-		{"host-b", "host-a", []string{"--p2p"}, "QEMU"}, // the source's libvirtd conducts it
+		{"host-b", "host-a", []string{"--p2p"}, "QEMU"}, // the source's libvirtd controls the migration
 		{"host-a", "host-b", []string{"--parallel", "--parallel-connections", "3"}, "multifd channel"},
 	} {
 		began = time.Now()
 		must(t, s.migrate(c.from, c.to, c.flags...))
 		took := time.Since(began)
 		s.intactOn(c.to)
-		told = s.relayedBy(c.from)
-		t.Logf("virsh migrate %v took %v; silent for %v; relay: %+v", c.flags, took, s.silence(began), told)
-		if understood := told.StopMs > 0 && told.Saved() > 0; told.State != relay.Done || told.Kind != c.kind || understood != (c.kind == "QEMU") {
-			t.Errorf("virsh migrate %v: the relay says %+v; want a %s that is done, and the stop and savings of QEMU's own stream", c.flags, told, c.kind)
+		migration = s.relayedBy(c.from)
+		t.Logf("virsh migrate %v took %v; blackout %v; relay: %+v", c.flags, took, s.blackout(began), migration)
+		if understood := migration.StopMs > 0 && migration.Saved() > 0; migration.State != relay.Done ||
+			migration.Kind != c.kind || understood != (c.kind == "QEMU") {
+			t.Errorf("virsh migrate %v: the relay reports %+v; want a finished %s migration, "+
+				"with stop time and savings only for a plain QEMU stream", c.flags, migration, c.kind)
 		}
 	}
 }

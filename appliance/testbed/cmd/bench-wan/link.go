@@ -11,15 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// line is what a long line between two sites does to frames. The kernel's netem does the same
-// where there is one.
+// line describes a simulated WAN link between two sites. It replaces netem, which not every kernel has.
 type line struct {
 	BitsPerS float64       // 0: not shaped
 	OneWay   time.Duration // delay
-	Loss     float64       // of single TCP segments, 0 to 1
+	Loss     float64       // probability of losing each TCP segment, 0 to 1
 }
 
-// queueBytes is the line's buffer: half of what is on the way at a time, at least 2 MB.
+// queueBytes returns the size of the link's buffer: half the bandwidth-delay product, but at least 2 MB.
 func (l line) queueBytes() float64 {
 	return max(2e6, l.BitsPerS/8*l.OneWay.Seconds())
 }
@@ -28,7 +27,7 @@ func (l line) queueBytes() float64 {
 type link struct {
 	line    atomic.Pointer[line]
 	stalled atomic.Bool
-	bytes   atomic.Int64 // carried, in both directions
+	bytes   atomic.Int64 // total carried in both directions
 }
 
 func newLink(l line) *link {
@@ -37,31 +36,31 @@ func newLink(l line) *link {
 	return k
 }
 
-// dueFrame is a frame on its way.
+// dueFrame is a frame in transit, with its delivery time.
 type dueFrame struct {
 	due   time.Time
 	frame []byte
 }
 
-// maxOnTheWay frames at a time: 100 ms of 1 Gbit/s in single segments.
-const maxOnTheWay = 20_000
+// maxInFlight is the maximum number of frames in transit. It covers 100 ms at 1 Gbit/s in single segments.
+const maxInFlight = 20_000
 
-// carry frames in one direction until the taps are closed. See Bed.Through.
+// carry forwards frames in one direction until the taps are closed. See Bed.Through.
 func (k *link) carry(from, to *os.File) {
-	way := make(chan dueFrame, maxOnTheWay)
+	way := make(chan dueFrame, maxInFlight)
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	sender.Go(func() {
 		for f := range way {
-			nap(time.Until(f.due))
+			preciseSleep(time.Until(f.due))
 			if !k.stalled.Load() {
-				_, _ = to.Write(f.frame) // a line may lose a frame
+				_, _ = to.Write(f.frame) // a failed write is just another lost frame
 			}
 		}
 	})
 	defer close(way)
 	buffer := make([]byte, 64<<10+64)
-	free := time.Now() // when the line has sent all that it took
+	free := time.Now() // when the link will have sent all queued frames
 	for {
 		n, err := from.Read(buffer)
 		if err != nil {
@@ -79,35 +78,35 @@ func (k *link) carry(from, to *os.File) {
 			k.bytes.Add(int64(p.onWire))
 			select {
 			case way <- dueFrame{free.Add(l.OneWay), p.frame}:
-			default: // the line is full
+			default: // drop the frame, because the queue is full
 			}
 		}
 	}
 }
 
-// nap is more exact than time.Sleep, whose timers wait for the Go scheduler.
-func nap(d time.Duration) {
+// preciseSleep is more accurate than time.Sleep, whose timers depend on the Go scheduler.
+func preciseSleep(d time.Duration) {
 	if d > 0 {
 		t := unix.NsecToTimespec(int64(d))
 		_ = unix.Nanosleep(&t, nil)
 	}
 }
 
-// part of a frame that passes, with its length on the wire.
+// part is a surviving piece of a frame, with its length on the wire in bytes.
 type part struct {
 	frame  []byte
 	onWire int
 }
 
-// Bytes of a frame's headers, and those that no interface counts: preamble, FCS and gap.
+// Header sizes in bytes. wireOverhead covers the preamble, FCS and inter-frame gap, which no interface counts.
 const (
 	virtioHeader = 10
 	ethernet     = 14
-	between      = 24
+	wireOverhead = 24
 )
 
-// pass gives the parts of a frame that the line does not lose. Frames come as TCP's
-// segmentation offload leaves them, with up to 64 KiB: each segment is lost by itself.
+// pass returns the parts of a frame that the link does not lose. With TCP segmentation offload, a frame has up to 64
+// KiB, so each of its segments is dropped independently.
 func (l line) pass(f []byte, backlog time.Duration) (list []part) {
 	room := l.queueBytes() - backlog.Seconds()*l.BitsPerS/8
 	if l.BitsPerS == 0 {
@@ -116,7 +115,7 @@ func (l line) pass(f []byte, backlog time.Duration) (list []part) {
 	head, segment := layout(f)
 	if segment == 0 {
 		if float64(len(f)) <= room && rand.Float64() >= l.Loss {
-			list = append(list, part{append([]byte(nil), f...), len(f) - virtioHeader + between})
+			list = append(list, part{append([]byte(nil), f...), len(f) - virtioHeader + wireOverhead})
 		}
 		return list
 	}
@@ -124,7 +123,8 @@ func (l line) pass(f []byte, backlog time.Duration) (list []part) {
 	keep := func(to int) {
 		if to > from {
 			segments := (to - from + segment - 1) / segment
-			list = append(list, part{cut(f, head, from, to, segment), to - from + segments*(head-virtioHeader+between)})
+			list = append(list, part{cut(f, head, from, to, segment),
+				to - from + segments*(head-virtioHeader+wireOverhead)})
 		}
 	}
 	for at := head; at < end; at += segment {
@@ -142,8 +142,8 @@ func (l line) pass(f []byte, backlog time.Duration) (list []part) {
 	return list
 }
 
-// layout of a frame that stands for several TCP segments: the length of its headers, and that
-// of a segment; 0 for an ordinary frame.
+// layout returns the header length and segment size of a frame that contains several TCP segments. For an ordinary
+// frame it returns zeros.
 func layout(f []byte) (head, segment int) {
 	if len(f) < virtioHeader+ethernet+40 || f[1] == 0 { // gso_type
 		return 0, 0
@@ -152,8 +152,7 @@ func layout(f []byte) (head, segment int) {
 	return tcp + int(f[tcp+12]>>4)*4, int(binary.LittleEndian.Uint16(f[4:])) // gso_size
 }
 
-// headerIP is the length of a packet's IP header. What TCP's segmentation offload leaves has no
-// extension headers of IPv6.
+// headerIP returns the length of a packet's IP header. Offloaded TCP packets have no IPv6 extension headers.
 func headerIP(ip []byte) int {
 	if ip[0]>>4 == 6 {
 		return 40
@@ -161,8 +160,7 @@ func headerIP(ip []byte) int {
 	return int(ip[0]&15) * 4
 }
 
-// cut makes a frame of some of the segments: its lengths, TCP sequence number and checksums
-// are its own.
+// cut builds a new frame from the segments in f[from:to], and adjusts its lengths, TCP sequence number and checksums.
 func cut(f []byte, head, from, to, segment int) []byte {
 	g := append(append(make([]byte, 0, head+to-from), f[:head]...), f[from:to]...)
 	if to-from <= segment {
@@ -182,13 +180,13 @@ func cut(f []byte, head, from, to, segment int) []byte {
 	}
 	tcp := ip[headIP:]
 	binary.BigEndian.PutUint32(tcp[4:], binary.BigEndian.Uint32(tcp[4:])+uint32(from-head))
-	// The kernel completes the checksum, which begins as that of the pseudo header.
+	// Store the checksum of the pseudo header. The kernel computes the rest.
 	pseudo := append(append([]byte(nil), addresses...), 0, 6, byte(len(tcp)>>8), byte(len(tcp)))
 	binary.BigEndian.PutUint16(tcp[16:], sum(pseudo))
 	return g
 }
 
-// sum is the Internet checksum before its complement (RFC 1071).
+// sum returns the Internet checksum of b without the final complement (RFC 1071).
 func sum(b []byte) uint16 {
 	var s uint32
 	for i := 0; i+1 < len(b); i += 2 {

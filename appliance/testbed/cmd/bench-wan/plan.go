@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// trial is one migration that is planned.
+// trial is one planned migration.
 type trial struct {
 	load   load
 	line   namedLine
@@ -18,22 +18,22 @@ func (t trial) String() string {
 	return fmt.Sprintf("%s/%s/%s, run %d", t.load.name, t.line.name, t.method.name(), t.run)
 }
 
-// in tells whether it was carried out.
+// in reports whether list already has a result for the trial.
 func (t trial) in(list []row) bool {
 	return slices.ContainsFunc(list, func(r row) bool {
 		return r.Load == t.load.name && r.Line == t.line.name && r.Method == t.method.name() && r.Run == t.run
 	})
 }
 
-// choice is what is measured.
+// choice is the set of loads, links and methods to measure.
 type choice struct {
 	loads   []load
 	lines   []namedLine
 	methods []method
 }
 
-// plan the migrations in the order of their worth: the first rank of lines under each load,
-// then the second one. Methods take turns, so that all of them see the same machine.
+// plan returns the trials, most informative first: all loads on the links of the first rank, then those of the next
+// rank. The methods alternate, so that they all run under the same machine conditions.
 func (c choice) plan(count int) (list []trial) {
 	for rank := range ranks {
 		for _, load := range c.loads {
@@ -52,7 +52,7 @@ func (c choice) plan(count int) (list []trial) {
 	return list
 }
 
-// choose some of all: LOADS/LINES/METHODS.
+// choose parses a filter of the form LOADS/LINES/METHODS. An empty part selects everything.
 func choose(only string) (c choice, err error) {
 	parts := strings.Split(only+"//", "/")
 	if c.loads, err = pick(loads, parts[0], func(l load) string { return l.name }); err != nil {
@@ -76,7 +76,7 @@ func pick[T any](all []T, names string, name func(T) string) (list []T, err erro
 			for _, t := range all {
 				known = append(known, name(t))
 			}
-			return nil, fmt.Errorf("no %q, there are %s", n, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown name %q; want one of %s", n, strings.Join(known, ", "))
 		}
 		list = append(list, all[i])
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestWhatSaysMostIsMeasuredFirstAndNothingTwice(t *testing.T) {
+func TestPlanSequence(t *testing.T) {
 	all, err := choose("")
 	must(t, err)
 	list := all.plan(3)
@@ -16,7 +16,7 @@ func TestWhatSaysMostIsMeasuredFirstAndNothingTwice(t *testing.T) {
 	if first := list[0].String(); first != "mix/50ms/precopy, run 1" {
 		t.Errorf("the first one is %s", first)
 	}
-	// Each method once, before any has its second run.
+	// Every method runs once before any method runs a second time.
 	for i, m := range methods {
 		if got := list[i]; got.method != m || got.run != 1 {
 			t.Errorf("number %d is %s; want run 1 of %s", i+1, got, m.name())
@@ -31,7 +31,7 @@ func TestWhatSaysMostIsMeasuredFirstAndNothingTwice(t *testing.T) {
 	}
 }
 
-func TestTheMedianIsOfWhatMovedUnlessHalfDidNot(t *testing.T) {
+func TestMedians(t *testing.T) {
 	kind := func(outcome string, totalS float64) row {
 		return row{Load: "mix", Line: "50ms", Method: "precopy", Outcome: outcome, TotalS: totalS}
 	}
@@ -42,19 +42,31 @@ func TestTheMedianIsOfWhatMovedUnlessHalfDidNot(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("medians = %+v; want %+v", got, want)
 	}
-	if got := medians([]row{kind(moved, 5), kind("not in 40s", 0)}); got[0].Outcome != "not in 40s" || got[0].TotalS != 0 {
-		t.Errorf("one that moved and one that did not: %+v; want that it does not end", got[0])
+	if got := medians([]row{kind(moved, 5), kind("not in 40s", 0)}); got[0].Outcome != "not in 40s" ||
+		got[0].TotalS != 0 {
+		t.Errorf("median of one success and one timeout = %+v; want the timeout as outcome", got[0])
 	}
 }
 
-func TestGoalsAreJudgedAgainstQEMUAloneOnTheSameLine(t *testing.T) {
+func TestGoals(t *testing.T) {
 	of := func(line string, roundTripMs float64, method string, totalS, stopMs float64) row {
-		return row{Load: "mix", Line: line, RoundTrip: roundTripMs, Method: method, Pair: strings.HasPrefix(method, "pair-"), Outcome: moved, TotalS: totalS, StopMs: stopMs, LinkBytes: 200e6}
+		return row{
+			Load:      "mix",
+			Line:      line,
+			RoundTrip: roundTripMs,
+			Method:    method,
+			Pair:      strings.HasPrefix(method, "pair-"),
+			Outcome:   moved,
+			TotalS:    totalS,
+			StopMs:    stopMs,
+			LinkBytes: 200e6,
+		}
 	}
 	got := goals([]row{
-		of("100ms", 100, "precopy", 10, 400), of("100ms", 100, "multifd-zstd", 3, 600), of("100ms", 100, "pair-precopy", 4, 150),
+		of("100ms", 100, "precopy", 10, 400), of("100ms", 100, "multifd-zstd", 3, 600),
+		of("100ms", 100, "pair-precopy", 4, 150),
 		of("1ms", 1, "precopy", 2, 100), of("1ms", 1, "pair-precopy", 2.1, 120),
-		of("20ms", 20, "pair-precopy", 2, 100), // nothing to judge it by
+		of("20ms", 20, "pair-precopy", 2, 100), // no baseline to compare with
 	})
 	want := []string{
 		"reached  mix/100ms: total time 4 s, wanted 5",

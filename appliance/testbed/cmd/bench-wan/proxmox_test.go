@@ -17,23 +17,23 @@ import (
 	"bumpless/migrate/relay"
 )
 
-// Ports of `qm migrate --migration_type insecure`: the next two free ones from 60000 to 60050.
+// The ports that `qm migrate --migration_type insecure` uses: the first two free ports from 60000 to 60050.
 const (
 	proxmoxMemory = "60000"
 	proxmoxDisk   = "60001"
 )
 
-// drive is the disk's name, and that of its export.
+// drive is the name of both the disk and its NBD export.
 const drive = "drive-virtio0"
 
-// newProxmox is two hosts with a pair of relays, and a guest with a disk of its own. Proxmox VE
-// itself is not here: what `qm migrate` has the two QEMUs do is (its package qemu-server,
-// QemuMigrate.pm and vm_start_nolock).
+// newProxmox returns a rig with two hosts, a pair of relays and a guest with a local disk. It does not run Proxmox VE.
+// The tests replay the QMP commands of `qm migrate` (package qemu-server, QemuMigrate.pm and vm_start_nolock).
 func newProxmox(t *testing.T, address func(int) string, flags ...string) *rig {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "wan") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "wan") // keep it short, because a socket path is limited to 108 bytes
 	must(t, err)
-	r := &rig{dir: dir, binary: self(t), cache: filepath.Dir(guestFile(t, "guest-initrd")), settings: protection.Defaults(), relayFlags: flags, address: address,
+	r := &rig{dir: dir, binary: self(t), cache: filepath.Dir(guestFile(t, "guest-initrd")),
+		settings: protection.Defaults(), relayFlags: flags, address: address,
 		link: newLink(line{BitsPerS: 1e9, OneWay: 10 * time.Millisecond})}
 	t.Cleanup(func() {
 		for _, host := range hostNames {
@@ -42,7 +42,8 @@ func newProxmox(t *testing.T, address func(int) string, flags ...string) *rig {
 		}
 		must(t, r.close())
 	})
-	r.hardware = []string{"-drive", "file=" + testbed.DiskDir + "/disk.raw,if=none,format=raw,id=" + drive, "-device", "virtio-blk-pci,drive=" + drive}
+	r.hardware = []string{"-drive", "file=" + testbed.DiskDir + "/disk.raw,if=none,format=raw,id=" + drive, "-device",
+		"virtio-blk-pci,drive=" + drive}
 	for _, host := range hostNames {
 		must(t, os.MkdirAll(filepath.Join(dir, host), 0o755))
 		disk := filepath.Join(dir, host, "disk.raw")
@@ -55,7 +56,7 @@ func newProxmox(t *testing.T, address func(int) string, flags ...string) *rig {
 	return r
 }
 
-// monitor is a QEMU as Proxmox talks to it.
+// monitor sends QEMU the same QMP commands that Proxmox would send.
 type monitor struct {
 	t *testing.T
 	*qmp.Client
@@ -68,18 +69,21 @@ func (m monitor) do(command string, arguments, result any) {
 	must(m.t, m.Execute(ctx, command, arguments, result))
 }
 
-// capabilities: two on, all others off, return-path among them.
+// capabilities enables auto-converge, xbzrle and dirty-bitmaps. It disables all others, including return-path.
 func (m monitor) capabilities() {
 	var known, list []map[string]any
 	m.do("query-migrate-capabilities", nil, &known)
 	for _, c := range known {
 		name := c["capability"]
-		list = append(list, map[string]any{"capability": name, "state": name == "auto-converge" || name == "xbzrle" || name == "dirty-bitmaps"})
+		list = append(list, map[string]any{
+			"capability": name,
+			"state":      name == "auto-converge" || name == "xbzrle" || name == "dirty-bitmaps",
+		})
 	}
 	m.do("migrate-set-capabilities", map[string]any{"capabilities": list}, nil)
 }
 
-// await a state of the only block job.
+// await polls the only block job until ok returns true.
 func (m monitor) await(what string, ok func(job map[string]any) bool) {
 	m.t.Helper()
 	var jobs []map[string]any
@@ -97,10 +101,13 @@ func (m monitor) await(what string, ok func(job map[string]any) bool) {
 	m.t.Fatalf("the mirror is %v; want it to be %s", jobs, what)
 }
 
-// receive is what `qm start` does at the destination.
+// receive replays the commands that `qm start` sends to the destination.
 func (m monitor) receive(address string) {
 	m.do("migrate-incoming", map[string]string{"uri": "tcp:" + bracketed(address) + ":" + proxmoxMemory}, nil)
-	m.do("nbd-server-start", map[string]any{"addr": map[string]any{"type": "inet", "data": map[string]string{"host": address, "port": proxmoxDisk}}}, nil)
+	m.do("nbd-server-start", map[string]any{"addr": map[string]any{
+		"type": "inet",
+		"data": map[string]string{"host": address, "port": proxmoxDisk},
+	}}, nil)
 	var blocks []struct {
 		Device   string
 		Inserted struct {
@@ -110,25 +117,42 @@ func (m monitor) receive(address string) {
 	m.do("query-block", nil, &blocks)
 	for _, b := range blocks {
 		if b.Device == drive {
-			m.do("block-export-add", map[string]any{"id": drive, "node-name": b.Inserted.Node, "writable": true, "type": "nbd", "name": drive}, nil)
+			m.do("block-export-add", map[string]any{
+				"id":        drive,
+				"node-name": b.Inserted.Node,
+				"writable":  true,
+				"type":      "nbd",
+				"name":      drive,
+			}, nil)
 		}
 	}
 	m.capabilities()
 }
 
-// send is what `qm migrate` does at the source, until the memory has gone.
+// send replays the commands that `qm migrate` sends to the source, until the memory is transferred.
 func (m monitor) send(address string) {
 	m.t.Helper()
-	// Backups have a bitmap of what has changed since the last one.
+	// Proxmox backups keep a bitmap of the blocks that changed since the last backup.
 	m.do("block-dirty-bitmap-add", map[string]string{"node": drive, "name": "backup"}, nil)
 	target := "nbd:" + bracketed(address) + ":" + proxmoxDisk + ":exportname=" + drive
-	m.do("drive-mirror", map[string]any{"device": drive, "target": target, "sync": "full", "mode": "existing", "format": "nbd", "auto-dismiss": false}, nil)
+	m.do("drive-mirror", map[string]any{
+		"device":       drive,
+		"target":       target,
+		"sync":         "full",
+		"mode":         "existing",
+		"format":       "nbd",
+		"auto-dismiss": false,
+	}, nil)
 	m.await("ready", func(job map[string]any) bool { return job["ready"] == true })
 	m.do("block-job-change", map[string]string{"id": drive, "type": "mirror", "copy-mode": "write-blocking"}, nil)
 	m.await("actively synced", func(job map[string]any) bool { return job["actively-synced"] == true })
 	m.capabilities()
 	downtimeMs := 100
-	m.do("migrate-set-parameters", map[string]any{"max-bandwidth": 16 << 30, "downtime-limit": downtimeMs, "xbzrle-cache-size": 32 << 20}, nil)
+	m.do("migrate-set-parameters", map[string]any{
+		"max-bandwidth":     16 << 30,
+		"downtime-limit":    downtimeMs,
+		"xbzrle-cache-size": 32 << 20,
+	}, nil)
 	m.do("migrate", map[string]string{"uri": "tcp:" + bracketed(address) + ":" + proxmoxMemory}, nil)
 	var last int64
 	for more, end := 0, time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
@@ -162,7 +186,7 @@ func bracketed(address string) string {
 	return address
 }
 
-// migrate the guest from host-a to host-b, where its address is this one.
+// qmMigrate moves the guest from host-a to host-b, which has the given address.
 func (r *rig) qmMigrate(t *testing.T, address string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
@@ -182,7 +206,8 @@ func (r *rig) qmMigrate(t *testing.T, address string) {
 // intact checks that the guest runs on host-b with the memory and the disk that it has written.
 func (r *rig) intact(t *testing.T) {
 	t.Helper()
-	start, err := r.observer.Wait(r.settings.GocbRef, 30*time.Second, func(s testbed.Sighting) bool { return s.Source == "host-b" })
+	start, err := r.observer.Wait(r.settings.GocbRef, 30*time.Second,
+		func(s testbed.Sighting) bool { return s.Source == "host-b" })
 	must(t, err)
 	end, err := r.observer.Wait(r.settings.GocbRef, time.Minute, func(s testbed.Sighting) bool {
 		return s.Report.VerifyPasses >= start.Report.VerifyPasses+2 && s.Report.DiskPasses >= start.Report.DiskPasses+2
@@ -193,21 +218,22 @@ func (r *rig) intact(t *testing.T) {
 	}
 }
 
-// A guest with a disk of its own moves as Proxmox moves it. Its QEMU has no return path, and
-// counts the guest as gone as soon as the last byte is handed to the kernel: a limit of the stop
-// that cannot be kept must not cost the guest.
+// A guest with a local disk is moved as Proxmox would move it. Without a return path, the source QEMU considers the
+// guest gone once the last byte is passed to the kernel. So an unachievable --max-stop must not cause the loss of the
+// guest.
 func TestE2EProxmoxsSequenceGoesThroughThePair(t *testing.T) {
 	r := newProxmox(t, onLANA, "--max-stop", "20ms")
 	r.goesThroughThePair(t)
 }
 
-// The same where the hosts have IPv6 only: relays, their rules, and hypervisors.
+// The Proxmox sequence must also work if the relays, their rules and the hypervisors use only IPv6.
 func TestE2EProxmoxsSequenceGoesThroughThePairByIPv6(t *testing.T) {
 	r := newProxmox(t, func(host int) string { return fmt.Sprintf("fd77:1::%d", host) })
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for i, name := range hostNames {
-		_, err := r.bed.Host(name).Exec(ctx, "sh", "-c", fmt.Sprintf("ip -4 addr flush dev lana; echo 0 >/proc/sys/net/ipv6/conf/lana/disable_ipv6; ip addr add %s/64 dev lana nodad", r.address(i+1)))
+		_, err := r.bed.Host(name).Exec(ctx, "sh", "-c", fmt.Sprintf("ip -4 addr flush dev lana; "+
+			"echo 0 >/proc/sys/net/ipv6/conf/lana/disable_ipv6; ip addr add %s/64 dev lana nodad", r.address(i+1)))
 		must(t, err)
 	}
 	r.goesThroughThePair(t)
@@ -228,7 +254,8 @@ func (r *rig) goesThroughThePair(t *testing.T) {
 	}
 	text, _ := json.MarshalIndent(status.Migrations, "", " ")
 	t.Logf("%s", text)
-	if m := kinds["QEMU"]; m.State != relay.Done || m.StopMs == 0 || m.Saved() == 0 || m.To != net.JoinHostPort(r.address(2), proxmoxMemory) {
+	if m := kinds["QEMU"]; m.State != relay.Done || m.StopMs == 0 || m.Saved() == 0 ||
+		m.To != net.JoinHostPort(r.address(2), proxmoxMemory) {
 		t.Errorf("the guest's memory: %+v; want it done, with its stop and savings", m)
 	}
 	if m := kinds["NBD"]; m.State != relay.Done || m.TakenBytes < int64(r.settings.DiskMiB)<<20 {

@@ -8,7 +8,7 @@ import (
 	"bumpless/migrate/relay"
 )
 
-// awaitRelay until it has all of its connections.
+// awaitRelay waits until the relay has established all of its connections.
 func awaitRelay(ctx context.Context, socket string) error {
 	var status relay.Status
 	var err error

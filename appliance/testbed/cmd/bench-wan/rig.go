@@ -16,35 +16,43 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// rig is two hosts, joined by a long line, with QEMU and nothing around it. The guest runs on
-// host-a; each migration makes a copy on host-b, which is ended after it was measured.
+// rig is two hosts with plain QEMU, joined by a simulated WAN link. The guest runs on host-a. Each migration creates an
+// instance on host-b, which is killed after the measurement.
 type rig struct {
 	dir, binary, cache string
 	bed                *testbed.Bed
 	link               *link
-	unlink             func() error // takes the long line out again
+	unlink             func() error // removes the simulated link
 	observer           *testbed.Observer
 	load               load
 	settings           protection.Settings
 	source             *qmp.Client
-	hardware           []string // more of the guest's command line, on both hosts
+	hardware           []string // extra QEMU arguments for both hosts
 	relayFlags         []string
-	address            func(host int) string // by which hosts reach each other, from 1
+	address            func(host int) string // returns the address of a host, numbered from 1
 }
 
 var hostNames = []string{"host-a", "host-b"}
 
-// migrationPort is one of libvirt's, which relays take by default.
+// migrationPort is in libvirt's port range, which relays intercept by default.
 const migrationPort = "49152"
 
 func newRig(ctx context.Context, binary, cache string, l load) (*rig, error) {
 	binary, err1 := filepath.Abs(binary)
 	cache, err2 := filepath.Abs(cache)
-	dir, err3 := os.MkdirTemp("", "wan") // short: a socket's path has 108 bytes
+	dir, err3 := os.MkdirTemp("", "wan") // keep it short, because a socket path is limited to 108 bytes
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
 	}
-	r := &rig{dir: dir, binary: binary, cache: cache, link: newLink(line{}), load: l, settings: protection.Defaults(), address: onLANA}
+	r := &rig{
+		dir:      dir,
+		binary:   binary,
+		cache:    cache,
+		link:     newLink(line{}),
+		load:     l,
+		settings: protection.Defaults(),
+		address:  onLANA,
+	}
 	r.settings.Dirty, r.settings.VerifyPassMs, r.settings.DiskWritesPerS = l.dirty, 1500, 0
 	if err := r.build(ctx); err != nil {
 		return nil, errors.Join(err, r.close())
@@ -61,32 +69,34 @@ func (r *rig) build(ctx context.Context) (err error) {
 	if r.unlink, err = r.bed.Through("host-a", testbed.LANA, r.link.carry); err != nil {
 		return err
 	}
-	if r.observer, err = testbed.NewObserver(map[string]string{"host-a": testbed.Port("host-a", testbed.Bus), "host-b": testbed.Port("host-b", testbed.Bus)}); err != nil {
+	if r.observer, err = testbed.NewObserver(map[string]string{"host-a": testbed.Port("host-a", testbed.Bus),
+		"host-b": testbed.Port("host-b", testbed.Bus)}); err != nil {
 		return err
 	}
-	authority, err := pki.Init(r.dir+"/pki", "relays")
+	ca, err := pki.Init(r.dir+"/pki", "relays")
 	if err != nil {
 		return err
 	}
 	for i := range hostNames {
-		if err := authority.Relay(r.address(i + 1)); err != nil {
+		if err := ca.Relay(r.address(i + 1)); err != nil {
 			return err
 		}
 	}
 	if r.source, err = r.start(ctx, "host-a"); err != nil {
 		return err
 	}
-	_, err = r.observer.Wait(r.settings.GocbRef, 2*time.Minute, func(s testbed.Sighting) bool { return s.Report.VerifyPasses >= 2 })
+	_, err = r.observer.Wait(r.settings.GocbRef, 2*time.Minute,
+		func(s testbed.Sighting) bool { return s.Report.VerifyPasses >= 2 })
 	return err
 }
 
-// keepLogs of the relays in a folder.
+// keepLogs appends the relays' logs to files in the folder.
 func (r *rig) keepLogs(folder string) error {
 	var errs []error
 	for _, host := range hostNames {
 		b, err := os.ReadFile(r.bed.Host(host).Dir + "/relay.log")
 		if errors.Is(err, os.ErrNotExist) {
-			continue // no method with a pair was chosen
+			continue // no selected method uses relays
 		}
 		errs = append(errs, err, appendTo(filepath.Join(folder, r.load.name+"-"+host+".log"), b))
 	}
@@ -116,17 +126,21 @@ func (r *rig) close() error {
 	return errors.Join(append(errs, os.RemoveAll(r.dir))...)
 }
 
-// start a QEMU; on host-b it waits for a migration.
+// start launches QEMU on the host. On host-b, QEMU waits for an incoming migration.
 func (r *rig) start(ctx context.Context, host string, more ...string) (*qmp.Client, error) {
-	words := []string{"qemu-system-x86_64", "-nodefaults", "-no-user-config", "-display", "none", "-M", "pc-q35-10.0", "-accel", "tcg", "-cpu", "max", "-smp", "1", "-m", "384",
+	words := []string{"qemu-system-x86_64", "-nodefaults", "-no-user-config", "-display", "none", "-M", "pc-q35-10.0",
+		"-accel", "tcg", "-cpu", "max", "-smp", "1", "-m", "384",
 		"-qmp", "unix:" + testbed.DiskDir + "/qmp,server=on,wait=off", "-device", "virtio-rng-pci",
-		"-netdev", "tap,id=n0,ifname=guest0,script=no,downscript=no", "-device", "virtio-net-pci,netdev=n0,romfile=,mac=52:54:00:00:00:01",
-		"-kernel", r.cache + "/guest-vmlinuz", "-initrd", r.cache + "/guest-initrd", "-append", "'" + testbed.BootLine + " " + r.settings.CommandLine() + "'"}
+		"-netdev", "tap,id=n0,ifname=guest0,script=no,downscript=no", "-device",
+		"virtio-net-pci,netdev=n0,romfile=,mac=52:54:00:00:00:01",
+		"-kernel", r.cache + "/guest-vmlinuz", "-initrd", r.cache + "/guest-initrd", "-append",
+		"'" + testbed.BootLine + " " + r.settings.CommandLine() + "'"}
 	words = append(append(words, r.hardware...), more...)
 	if host == "host-b" {
 		words = append(words, "-incoming", "defer")
 	}
-	script := fmt.Sprintf("ip link show guest0 >/dev/null 2>&1 || ip tuntap add guest0 mode tap; ip link set guest0 master %s up; rm -f %s/qmp; exec >%s/qemu.log 2>&1; %s & echo $! >%s/qemu.pid",
+	script := fmt.Sprintf("ip link show guest0 >/dev/null 2>&1 || ip tuntap add guest0 mode tap; "+
+		"ip link set guest0 master %s up; rm -f %s/qmp; exec >%s/qemu.log 2>&1; %s & echo $! >%s/qemu.pid",
 		testbed.BusBridge, testbed.DiskDir, testbed.DiskDir, strings.Join(words, " "), testbed.DiskDir)
 	h := r.bed.Host(host)
 	if _, err := h.Exec(ctx, "sh", "-c", script); err != nil {
@@ -143,21 +157,25 @@ func (r *rig) start(ctx context.Context, host string, more ...string) (*qmp.Clie
 	return nil, fmt.Errorf("QEMU on %s: %w: %s", host, err, text)
 }
 
-// end what a pid file of the host names.
-func (r *rig) end(host, name string) {
+// kill terminates the process in the host's file NAME.pid and waits for it to exit.
+func (r *rig) kill(host, name string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	_, _ = r.bed.Host(host).Exec(ctx, "sh", "-c", fmt.Sprintf("p=$(cat %[1]s/%[2]s.pid) && kill $p && while kill -0 $p 2>/dev/null; do sleep 0.05; done", testbed.DiskDir, name)) // it may have ended
+	// it may have ended
+	_, _ = r.bed.Host(host).Exec(ctx, "sh", "-c", fmt.Sprintf("p=$(cat %[1]s/%[2]s.pid) && kill $p && while kill -0 "+
+		"$p 2>/dev/null; do sleep 0.05; done", testbed.DiskDir, name))
 }
 
-// tune the hosts' TCP: Debian's own values, or what long lines want.
+// tune sets the hosts' TCP parameters to Debian's defaults or, if tuned is true, to values for WAN links.
 func (r *rig) tune(ctx context.Context, tuned bool) error {
 	control, send, receive := "cubic", 4194304, 6291456
 	if tuned {
 		control, send, receive = "bbr", 64<<20, 64<<20
 	}
 	for _, host := range hostNames {
-		script := fmt.Sprintf("set -e; cd /proc/sys/net/ipv4; echo %s >tcp_congestion_control; echo 4096 16384 %d >tcp_wmem; echo 4096 131072 %d >tcp_rmem; echo 1 >tcp_no_metrics_save", control, send, receive)
+		script := fmt.Sprintf("set -e; cd /proc/sys/net/ipv4; echo %s >tcp_congestion_control; "+
+			"echo 4096 16384 %d >tcp_wmem; echo 4096 131072 %d >tcp_rmem; echo 1 >tcp_no_metrics_save",
+			control, send, receive)
 		if _, err := r.bed.Host(host).Exec(ctx, "sh", "-c", script); err != nil {
 			return err
 		}
@@ -168,8 +186,11 @@ func (r *rig) tune(ctx context.Context, tuned bool) error {
 // relays starts the pair, and waits until it is connected.
 func (r *rig) relays(ctx context.Context) error {
 	for i, host := range hostNames {
-		own, peer := strings.ReplaceAll(r.address(i+1), ":", "."), r.address(2-i) // the certificate's name has no colon
-		script := fmt.Sprintf("exec >>%[1]s/relay.log 2>&1; %[2]s relay --install --peer %[3]s --cert %[4]s/pki/%[5]s.crt --log-level debug --status-socket %[1]s/relay.sock %[6]s & echo $! >%[1]s/relay.pid",
+		// certificate file names use dots instead of colons
+		own, peer := strings.ReplaceAll(r.address(i+1), ":", "."), r.address(2-i)
+		script := fmt.Sprintf("exec >>%[1]s/relay.log 2>&1; "+
+			"%[2]s relay --install --peer %[3]s --cert %[4]s/pki/%[5]s.crt --log-level debug --status-socket "+
+			"%[1]s/relay.sock %[6]s & echo $! >%[1]s/relay.pid",
 			testbed.DiskDir, r.binary, peer, r.dir, own, strings.Join(r.relayFlags, " "))
 		if _, err := r.bed.Host(host).Exec(ctx, "sh", "-c", script); err != nil {
 			return err
@@ -179,7 +200,16 @@ func (r *rig) relays(ctx context.Context) error {
 }
 
 func (r *rig) move(ctx context.Context, l namedLine, m method) (result row, err error) {
-	result = row{Load: r.load.name, Line: l.name, BitsPerS: l.BitsPerS, RoundTrip: 2e3 * l.OneWay.Seconds(), Loss: l.Loss, Method: m.name(), Pair: m.pair, Migrations: 1}
+	result = row{
+		Load:       r.load.name,
+		Line:       l.name,
+		BitsPerS:   l.BitsPerS,
+		RoundTrip:  2e3 * l.OneWay.Seconds(),
+		Loss:       l.Loss,
+		Method:     m.name(),
+		Pair:       m.pair,
+		Migrations: 1,
+	}
 	r.link.line.Store(&l.line)
 	if err := r.tune(ctx, m.tuned); err != nil {
 		return result, err
@@ -188,11 +218,11 @@ func (r *rig) move(ctx context.Context, l namedLine, m method) (result row, err 
 	if err != nil {
 		return result, err
 	}
-	defer r.end("host-b", "qemu")
+	defer r.kill("host-b", "qemu")
 	defer destination.Close()
 	if m.pair {
-		defer r.end("host-a", "relay")
-		defer r.end("host-b", "relay")
+		defer r.kill("host-a", "relay")
+		defer r.kill("host-b", "relay")
 		if err := r.relays(ctx); err != nil {
 			return result, err
 		}
@@ -202,19 +232,21 @@ func (r *rig) move(ctx context.Context, l namedLine, m method) (result row, err 
 			return result, err
 		}
 	}
-	if err := destination.Execute(ctx, "migrate-incoming", map[string]string{"uri": "tcp:0.0.0.0:" + migrationPort}, nil); err != nil {
+	if err := destination.Execute(ctx, "migrate-incoming",
+		map[string]string{"uri": "tcp:0.0.0.0:" + migrationPort}, nil); err != nil {
 		return result, err
 	}
 	if err := r.measure(ctx, destination, &result); err != nil {
 		return result, err
 	}
-	return result, r.goOn(ctx, destination)
+	return result, r.resumeSource(ctx, destination)
 }
 
-// prepare what libvirt sets by itself, and the method's own.
+// prepare sets the migration capabilities that libvirt would set, and the parameters of the method.
 func prepare(ctx context.Context, q *qmp.Client, m method) error {
 	var list []map[string]any
-	for name, on := range map[string]bool{"return-path": true, "switchover-ack": true, "events": true, "multifd": m.multifd > 0} {
+	for name, on := range map[string]bool{"return-path": true, "switchover-ack": true, "events": true,
+		"multifd": m.multifd > 0} {
 		list = append(list, map[string]any{"capability": name, "state": on})
 	}
 	if err := q.Execute(ctx, "migrate-set-capabilities", map[string]any{"capabilities": list}, nil); err != nil {
@@ -227,8 +259,8 @@ func prepare(ctx context.Context, q *qmp.Client, m method) error {
 	return q.Execute(ctx, "migrate-set-parameters", parameters, nil)
 }
 
-// tooLong is when a migration is given up: it does not end.
-const tooLong = 40 * time.Second
+// migrationTimeout is the time after which a migration is cancelled as not converging.
+const migrationTimeout = 40 * time.Second
 
 func (r *rig) measure(ctx context.Context, destination *qmp.Client, result *row) error {
 	for len(r.source.Events) > 0 {
@@ -236,16 +268,17 @@ func (r *rig) measure(ctx context.Context, destination *qmp.Client, result *row)
 	}
 	carried, began := r.link.bytes.Load(), time.Now()
 	corrupt, _ := r.observer.Last(r.settings.GocbRef)
-	if err := r.source.Execute(ctx, "migrate", map[string]string{"uri": "tcp:" + testbed.Address(2, testbed.LANA) + ":" + migrationPort}, nil); err != nil {
+	if err := r.source.Execute(ctx, "migrate",
+		map[string]string{"uri": "tcp:" + testbed.Address(2, testbed.LANA) + ":" + migrationPort}, nil); err != nil {
 		return err
 	}
 	var stopped time.Time
-	limit := time.After(tooLong)
+	limit := time.After(migrationTimeout)
 	for result.Outcome == "" {
 		select {
 		case e := <-r.source.Events:
 			var data struct{ Status string }
-			_ = json.Unmarshal(e.Data, &data) // not every event has one
+			_ = json.Unmarshal(e.Data, &data) // not every event has data
 			if e.Name == "STOP" {
 				stopped = e.At
 			}
@@ -260,7 +293,7 @@ func (r *rig) measure(ctx context.Context, destination *qmp.Client, result *row)
 				result.TotalS, result.StopMs = e.At.Sub(began).Seconds(), float64(e.At.Sub(stopped).Microseconds())/1e3
 			}
 		case <-limit:
-			result.Outcome = fmt.Sprintf("not in %v", tooLong)
+			result.Outcome = fmt.Sprintf("not in %v", migrationTimeout)
 			if err := r.source.Execute(ctx, "migrate_cancel", nil, nil); err != nil {
 				return err
 			}
@@ -272,18 +305,21 @@ func (r *rig) measure(ctx context.Context, destination *qmp.Client, result *row)
 	if result.Outcome != moved {
 		return nil
 	}
-	// The copy verifies all of its memory once.
-	start, err := r.observer.Wait(r.settings.GocbRef, 20*time.Second, func(s testbed.Sighting) bool { return s.Source == "host-b" })
+	// Wait until the destination instance has verified all of its memory once.
+	start, err := r.observer.Wait(r.settings.GocbRef, 20*time.Second,
+		func(s testbed.Sighting) bool { return s.Source == "host-b" })
 	if err != nil {
 		return err
 	}
-	end, err := r.observer.Wait(r.settings.GocbRef, 30*time.Second, func(s testbed.Sighting) bool { return s.Report.VerifyPasses >= start.Report.VerifyPasses+2 })
+	end, err := r.observer.Wait(r.settings.GocbRef, 30*time.Second, func(s testbed.Sighting) bool {
+		return s.Report.VerifyPasses >= start.Report.VerifyPasses+2
+	})
 	result.Corrupt = end.Report.CorruptPages - corrupt.Report.CorruptPages
 	return err
 }
 
-// goOn ends the copy and lets the source's guest run again.
-func (r *rig) goOn(ctx context.Context, destination *qmp.Client) error {
+// resumeSource stops the destination instance and resumes the guest on the source.
+func (r *rig) resumeSource(ctx context.Context, destination *qmp.Client) error {
 	_ = destination.Execute(ctx, "stop", nil, nil) // it may have ended
 	var status struct{ Running bool }
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -291,10 +327,11 @@ func (r *rig) goOn(ctx context.Context, destination *qmp.Client) error {
 			return err
 		}
 		if status.Running {
-			_, err := r.observer.Wait(r.settings.GocbRef, 20*time.Second, func(s testbed.Sighting) bool { return s.Source == "host-a" })
+			_, err := r.observer.Wait(r.settings.GocbRef, 20*time.Second,
+				func(s testbed.Sighting) bool { return s.Source == "host-a" })
 			return err
 		}
-		_ = r.source.Execute(ctx, "cont", nil, nil) // refused as long as the migration ends
+		_ = r.source.Execute(ctx, "cont", nil, nil) // QEMU rejects this while it is still finishing the migration
 	}
-	return errors.New("the source's guest does not run on")
+	return errors.New("the guest did not resume on the source")
 }

@@ -7,9 +7,9 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// powerBack: the host that lost its power has it again, and redundancy is whole.
+// powerBack: the host that lost its power has it again, and redundancy is restored.
 func (s *story) powerBack() error {
-	s.say("7. %s has power again; the site waits until it is well", hostB)
+	s.logf("7. %s has power again; the site waits until it is well", hostB)
 	if err := s.cluster.PowerOn(hostB); err != nil {
 		return err
 	}
@@ -25,9 +25,9 @@ func (s *story) powerBack() error {
 	return err
 }
 
-// damage: a disk of host-a reports that it can only be read. Nobody orders anything.
+// damage: a disk of host-a reports that it can only be read. The site reacts automatically.
 func (s *story) damage() error {
-	s.say("8. a disk of %s reports damage (played to the daemon's own reader); nobody orders anything", hostA)
+	s.logf("8. a disk of %s reports damage (played to the daemon's own reader); the site reacts automatically", hostA)
 	from := time.Now()
 	if err := s.cluster.WarnOfDisk(hostA, testbed.DiskReadOnly); err != nil {
 		return err
@@ -35,7 +35,7 @@ func (s *story) damage() error {
 	if err := s.movedTo(hostB, from); err != nil {
 		return err
 	}
-	s.say("the guest runs on %s %.1f s later; it verifies its memory", hostB, time.Since(from).Seconds())
+	s.logf("the guest runs on %s %.1f s later; it verifies its memory", hostB, time.Since(from).Seconds())
 	last, err := s.verified(hostB)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (s *story) damage() error {
 	if err := s.cluster.WarnOfDisk(hostA, 0); err != nil {
 		return err
 	}
-	s.say("the damage is gone; the guest returns when %s has been well for %v", hostA, restoreAfter)
+	s.logf("the damage is gone; the guest returns when %s has been well for %v", hostA, restoreAfter)
 	if err := s.movedTo(hostA, from); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *story) damage() error {
 	return s.takeMoves("return", last.Report.CorruptPages)
 }
 
-// movedTo waits until the guest is heard from that host, later than from.
+// movedTo waits until the guest sends from that host, later than from.
 func (s *story) movedTo(host string, from time.Time) error {
 	_, err := s.cluster.Observer.Wait(s.settings.GocbRef, restoreAfter+time.Minute, func(x testbed.Sighting) bool { return x.At.After(from) && x.Source == host })
 	return err

@@ -14,13 +14,13 @@ import (
 
 // drill: an operator has the site prove itself.
 func (s *story) drill() error {
-	s.say("9. an operator orders a drill at %s", hostA)
-	said, err := s.consoles[hostA].do(s.ctx, "drill move "+guestName)
+	s.logf("9. an operator starts a drill at %s", hostA)
+	output, err := s.consoles[hostA].do(s.ctx, "drill move "+guestName)
 	if err != nil {
 		return err
 	}
-	if !strings.Contains(said, "the drill passed") {
-		return fmt.Errorf("the drill did not pass: %s", said)
+	if !strings.Contains(output, "the drill passed") {
+		return fmt.Errorf("the drill did not pass: %s", output)
 	}
 	last, err := s.verified(hostA)
 	if err != nil {
@@ -29,7 +29,7 @@ func (s *story) drill() error {
 	if err := s.takeMoves("drill", last.Report.CorruptPages); err != nil {
 		return err
 	}
-	_, id, _ := strings.Cut(said, "records show ")
+	_, id, _ := strings.Cut(output, "records show ")
 	return s.checkRecords(strings.TrimRight(id, "`\r\n"))
 }
 
@@ -38,7 +38,7 @@ const pageName = "records.html"
 
 // checkRecords as an auditor does: with the records and the authority's certificate only.
 func (s *story) checkRecords(drill string) error {
-	s.say("10. the drill's record; an auditor checks it and the others, for which he needs no daemon")
+	s.logf("10. the drill's record; an auditor checks it and the others, for which he needs no daemon")
 	if _, err := s.consoles[hostA].do(s.ctx, "records show "+drill); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *story) checkRecords(drill string) error {
 		return fmt.Errorf("the records are not sound: %w", err)
 	}
 	for line := range strings.Lines(string(out)) {
-		s.screen.say(indent + strings.TrimRight(line, "\n"))
+		s.screen.logf(indent + strings.TrimRight(line, "\n"))
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (s *story) checkRecords(drill string) error {
 func (s *story) savePage(dir string) error {
 	b, err := os.ReadFile(filepath.Join(s.cluster.Bed.Host(hostA).Dir, pageName))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // the story did not come that far, which is told
+		return nil // the story did not come that far, which is reported
 	}
 	if err != nil {
 		return err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// judge says which promises were broken, all of them.
-func (r Result) judge() error {
+// evaluate reports which promises were broken, all of them.
+func (r Result) evaluate() error {
 	var broken []error
 	must := func(ok bool, format string, args ...any) {
 		if !ok {

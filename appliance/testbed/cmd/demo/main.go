@@ -39,7 +39,7 @@ func run(ctx context.Context, t *testbed.Tool, dir string) error {
 		return err
 	}
 	defer s.close()
-	told := s.tell()
+	runErr := s.run()
 	if err := s.cluster.SaveLogs(t.Out, "demo"); err != nil {
 		return err
 	}
@@ -54,10 +54,10 @@ func run(ctx context.Context, t *testbed.Tool, dir string) error {
 		return err
 	}
 	s.result.print(os.Stdout)
-	if told != nil {
-		return told
+	if runErr != nil {
+		return runErr
 	}
-	if err := s.result.judge(); err != nil {
+	if err := s.result.evaluate(); err != nil {
 		return err
 	}
 	fmt.Printf("\nEvery promise was kept. The figures are in %s, the timeline in %s, the signed records in %s.\n", filepath.Join(t.Out, "demo.json"), filepath.Join(t.Out, "demo.html"), filepath.Join(t.Out, pageName))

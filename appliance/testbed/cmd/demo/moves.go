@@ -34,7 +34,7 @@ func (s *story) takeMoves(reason string, corrupt uint64) error {
 		}
 		m.Reason, m.CorruptPages = reason, corrupt
 		s.result.Moves = append(s.result.Moves, m)
-		s.say("%s: blackout %.1f ms of %d ms, as the observer saw it", m.Outcome, m.BlackoutMs, m.BudgetMs)
+		s.logf("%s: blackout %.1f ms of %d ms, as the observer saw it", m.Outcome, m.BlackoutMs, m.BudgetMs)
 	}
 	if len(s.result.Moves) == before {
 		return errors.New("the site's log knows of no new move")

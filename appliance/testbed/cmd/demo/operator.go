@@ -56,15 +56,15 @@ func (o *operator) do(ctx context.Context, line string) (string, error) {
 	}
 	for {
 		o.mu.Lock()
-		said := o.read[from:]
+		output := o.read[from:]
 		o.mu.Unlock()
 		// The first line is the echo of what was typed.
-		if _, answer, echoed := strings.Cut(said, "\n"); echoed && strings.HasSuffix(answer, o.host+"> ") {
+		if _, answer, echoed := strings.Cut(output, "\n"); echoed && strings.HasSuffix(answer, o.host+"> ") {
 			return strings.TrimSuffix(answer, o.host+"> "), nil
 		}
 		select {
 		case <-ctx.Done():
-			return said, fmt.Errorf("wait for the console of %s after %q: %w; it said %q", o.host, line, ctx.Err(), said)
+			return output, fmt.Errorf("wait for the console of %s after %q: %w; its output was %q", o.host, line, ctx.Err(), output)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}

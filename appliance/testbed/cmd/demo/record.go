@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// sampleEvery is how often the links are looked at.
+// sampleEvery is how often the links are sampled.
 const sampleEvery = 50 * time.Millisecond
 
 // record collects what the timeline shows. All times are seconds since began.

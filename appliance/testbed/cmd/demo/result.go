@@ -27,7 +27,7 @@ type Move struct {
 	// BlackoutMs is the observer's: the largest gap between two of the guest's
 	// frames, less the period.
 	BlackoutMs float64 `json:"blackout_ms"`
-	// StopMs is the gateway's: from the order to stop to RUNNING, or to the
+	// StopMs is the gateway's: from the stop command to RUNNING, or to the
 	// guest running on at the source.
 	StopMs     float64 `json:"stop_ms"`
 	EstimateMs float64 `json:"estimate_ms"` // of StopMs, just before
@@ -47,12 +47,12 @@ type Failover struct {
 	From  string `json:"from"`
 	To    string `json:"to"`
 	Cause string `json:"cause"`
-	// BoundS is the computed bound on RestoredS: waiting period, election, the
+	// BoundS is the computed bound on RestoredS: failover delay, election, the
 	// leader's repeat interval, and the guest's boot as measured before.
 	BoundS float64 `json:"bound_s"`
 	// RestoredS is from the power cut to the guest's first frame.
 	RestoredS float64 `json:"restored_s"`
-	// CopiesMax is the largest number of hosts from which the guest was heard
+	// CopiesMax is the largest number of hosts from which the guest sent frames
 	// at the same moment.
 	CopiesMax int `json:"copies_max"`
 }

@@ -50,7 +50,7 @@ type story struct {
 
 func newStory(ctx context.Context, dir, binary, cache string) (*story, error) {
 	s := &story{ctx: ctx, began: time.Now(), settings: protection.Defaults(), screen: &screen{to: os.Stdout}, consoles: map[string]*operator{}, result: Result{Version: 1}, taken: map[string]bool{}, binary: binary}
-	s.say("1. three hosts come up: %s, %s and a witness, on a station bus and two LANs", hostA, hostB)
+	s.logf("1. three hosts come up: %s, %s and a witness, on a station bus and two LANs", hostA, hostB)
 	var err error
 	s.cluster, err = testbed.NewCluster(testbed.ClusterOptions{Dir: dir, Binary: binary,
 		Kernel: filepath.Join(cache, "guest-vmlinuz"), Initrd: filepath.Join(cache, "guest-initrd"),
@@ -73,16 +73,16 @@ func (s *story) close() {
 	}
 }
 
-// say tells a step, with the time since the beginning.
-func (s *story) say(format string, args ...any) {
+// logf prints a step, with the time since the beginning.
+func (s *story) logf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	s.screen.say(fmt.Sprintf("\n[%6.2f s] %s", time.Since(s.began).Seconds(), text))
+	s.screen.logf(fmt.Sprintf("\n[%6.2f s] %s", time.Since(s.began).Seconds(), text))
 	if s.record != nil {
 		s.record.mark(text)
 	}
 }
 
-func (s *story) tell() error {
+func (s *story) run() error {
 	defer s.record.stop()
 	for _, step := range []func() error{s.comeUp, s.startGuest, s.drain, s.stalledMove, s.powerCut, s.powerBack, s.damage, s.drill} {
 		if err := step(); err != nil {
@@ -98,8 +98,8 @@ func (s *story) comeUp() error {
 	if err != nil {
 		return err
 	}
-	s.say("the cluster is up: %s leads", st.Leader)
-	s.screen.say("    " + st.FailoverDelay)
+	s.logf("the cluster is up: %s leads", st.Leader)
+	s.screen.logf("    " + st.FailoverDelay)
 	for _, host := range []string{hostA, hostB} {
 		s.consoles[host] = newOperator(host, s.cluster.Console(host), s.screen.console())
 	}
@@ -108,18 +108,18 @@ func (s *story) comeUp() error {
 
 func (s *story) startGuest() error {
 	from := time.Now()
-	s.say("2. guest %s starts on %s: QEMU, Debian's kernel, the protection guest; GOOSE every %v, SV in, memory dirtied", guestName, hostA, s.settings.GoosePeriod)
+	s.logf("2. guest %s starts on %s: QEMU, Debian's kernel, the protection guest; GOOSE every %v, SV in, memory dirtied", guestName, hostA, s.settings.GoosePeriod)
 	first, err := s.cluster.Observer.Wait(s.settings.GocbRef, 2*time.Minute, func(x testbed.Sighting) bool { return x.Source == hostA })
 	if err != nil {
 		return err
 	}
 	s.bootS, s.bootID = first.At.Sub(from).Seconds(), first.Report.BootID
-	s.say("the observer on the station bus hears it after %.1f s; the guest verifies its memory", s.bootS)
+	s.logf("the observer on the station bus sees it after %.1f s; the guest verifies its memory", s.bootS)
 	_, err = s.verified(hostA)
 	return err
 }
 
-// verified waits until the guest, heard from that host, has passed over all of
+// verified waits until the guest, running on that host, has passed over all of
 // its memory from now on.
 func (s *story) verified(host string) (testbed.Sighting, error) {
 	now := time.Now()
@@ -134,14 +134,14 @@ func (s *story) verified(host string) (testbed.Sighting, error) {
 }
 
 func (s *story) drain() error {
-	s.say("3. an operator types at the serial console of %s", hostA)
+	s.logf("3. an operator types at the serial console of %s", hostA)
 	if err := s.consoles[hostA].attention(s.ctx); err != nil {
 		return err
 	}
 	if _, err := s.consoles[hostA].do(s.ctx, "drain "+hostA); err != nil {
 		return err
 	}
-	s.say("4. the guest runs on %s; it verifies its memory", hostB)
+	s.logf("4. the guest runs on %s; it verifies its memory", hostB)
 	last, err := s.verified(hostB)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (s *story) drain() error {
 }
 
 func (s *story) stalledMove() error {
-	s.say("5. a second move, back to %s, with both LANs stalled from the moment that the guest is stopped", hostA)
+	s.logf("5. a second move, back to %s, with both LANs stalled from the moment that the guest is stopped", hostA)
 	if _, err := s.consoles[hostA].do(s.ctx, "resume "+hostA); err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (s *story) stalledMove() error {
 	if err := <-stalled; err != nil {
 		return fmt.Errorf("stall the link: %w", err)
 	}
-	s.say("the guest carries on at %s; it verifies its memory", hostB)
+	s.logf("the guest carries on at %s; it verifies its memory", hostB)
 	last, err := s.verified(hostB)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (s *story) powerCut() error {
 	gap, _ := all.LargestGap()
 	s.result.Goose = Goose{Frames: before, PeriodMs: s.settings.GoosePeriod.Seconds() * 1000, MaxGapMs: gap.Seconds() * 1000}
 	bound := s.bound(st)
-	s.say("6. the power of %s is cut; the guest must be back within %.1f s, and not start before the waiting period of %.1f s", hostB, bound, st.FailoverDelayS)
+	s.logf("6. the power of %s is cut; the guest must be back within %.1f s, and not start before the failover delay of %.1f s", hostB, bound, st.FailoverDelayS)
 	cut := time.Now()
 	if err := s.cluster.Bed.PowerCut(hostB); err != nil {
 		return err
@@ -217,7 +217,7 @@ func (s *story) powerCut() error {
 		return err
 	}
 	f := Failover{Guest: guestName, From: hostB, To: hostA, Cause: "power", BoundS: bound, RestoredS: back.At.Sub(cut).Seconds()}
-	s.say("the guest is back on %s after %.1f s; it verifies its memory", hostA, f.RestoredS)
+	s.logf("the guest is back on %s after %.1f s; it verifies its memory", hostA, f.RestoredS)
 	if _, err := s.verified(hostA); err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (s *story) bound(st api.Status) float64 {
 }
 
 // notBefore: the lease may have been asked for up to a third of it before the
-// cut, so the waiting period may have begun that much earlier.
+// cut, so the failover delay may have begun that much earlier.
 func (s *story) notBefore(f Failover, waitingS float64) error {
 	if least := waitingS - testbed.DefaultTiming().Lease.Seconds()/3; f.RestoredS < least {
 		return fmt.Errorf("the guest was back after %.1f s: it must not start before %.1f s", f.RestoredS, least)

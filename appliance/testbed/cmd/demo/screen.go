@@ -8,7 +8,7 @@ import (
 )
 
 // screen shows the story's lines and, indented between them, what the serial
-// consoles say. Its writes to a terminal are not checked: nobody is left to tell.
+// consoles print. Its writes to a terminal are not checked: errors cannot be reported.
 type screen struct {
 	mu      sync.Mutex
 	to      io.Writer
@@ -17,7 +17,7 @@ type screen struct {
 
 const indent = "    | "
 
-func (s *screen) say(line string) {
+func (s *screen) logf(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.endLine()

@@ -20,5 +20,5 @@ func (r Result) print(to io.Writer) {
 		row("%s cut\t%s\t%s\t%s\trestored\t%.1f s\t%.1f s bound\t\t\t\t\t\t%d copy at most", f.Cause, f.Guest, f.From, f.To, f.RestoredS, f.BoundS, f.CopiesMax)
 	}
 	row("GOOSE\t\t\t\t%d frames\t%.1f ms largest gap\t%.0f ms period", r.Goose.Frames, r.Goose.MaxGapMs, r.Goose.PeriodMs)
-	_ = w.Flush() // to a terminal; nobody is left to tell
+	_ = w.Flush() // to a terminal; errors cannot be reported
 }

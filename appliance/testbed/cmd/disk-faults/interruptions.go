@@ -9,67 +9,73 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// stillAtMost bounds how long the guest's writes may stand still when the other server is lost:
-// package replication waits 4 s for it, the log takes its time, and this machine is busy.
-const stillAtMost = 8 * time.Second
+// maxWriteStall is how long the guest's writes may block when the other server fails. It allows for the 4 s timeout in
+// package replication, a Raft commit, and a busy test machine.
+const maxWriteStall = 8 * time.Second
 
-// interruptions cost the guest no restart, and its writes a pause.
+// interruptions restarts the guest's daemon and then cuts the power of the other server. Each fault may pause the
+// guest's writes but must not restart the guest.
 func (s *site) interruptions() error {
-	first, err := s.heard(time.Now(), 2*time.Minute)
+	first, err := s.waitForDiskReport(time.Now(), 2*time.Minute)
 	if err != nil {
 		return err
 	}
-	if _, err := s.Wait(3*time.Minute, "the first copy of the disk to be in sync", inSync); err != nil {
+	if _, err := s.Wait(3*time.Minute, "the first sync of the disk replica", inSync); err != nil {
 		return err
 	}
 	here, there := first.Source, other(first.Source)
 
-	still, err := s.still(first, func(ctx context.Context) error {
+	stall, err := s.writeStall(first, func(ctx context.Context) error {
 		if err := s.Bed.Host(here).KillDaemon(ctx); err != nil {
 			return err
 		}
 		return s.StartDaemon(here)
 	})
 	if err != nil {
-		return fmt.Errorf("the daemon of the guest's host is restarted: %w", err)
+		return fmt.Errorf("restart the daemon on the guest's host: %w", err)
 	}
-	fmt.Printf("the daemon of the guest's host is restarted: writes stand still for %.1f s\n", still.Seconds())
-	if _, err := s.Wait(time.Minute, "the copy to be in sync as before", inSync); err != nil {
+	fmt.Printf("restarting the daemon on the guest's host blocked writes for %.1f s\n", stall.Seconds())
+	if _, err := s.Wait(time.Minute, "the replica to be in sync again", inSync); err != nil {
 		return err
 	}
 
-	still, err = s.still(first, func(context.Context) error { return s.Bed.PowerCut(there) })
+	stall, err = s.writeStall(first, func(context.Context) error { return s.Bed.PowerCut(there) })
 	if err != nil {
-		return fmt.Errorf("the other server loses its power: %w", err)
+		return fmt.Errorf("cut the power of the other server: %w", err)
 	}
-	fmt.Printf("the other server loses its power: writes stand still for %.1f s\n", still.Seconds())
-	if _, err := s.Wait(time.Minute, "the log to say that the copy is old", func(st api.Status) bool { return len(st.Guests) == 1 && !inSync(st) }); err != nil {
+	fmt.Printf("a power cut of the other server blocked writes for %.1f s\n", stall.Seconds())
+	if _, err := s.Wait(time.Minute, "the replica to be marked as stale", func(st api.Status) bool {
+		return len(st.Guests) == 1 && !inSync(st)
+	}); err != nil {
 		return err
 	}
 	return s.PowerOn(there)
 }
 
-// still is the longest time without an acknowledged write around an event.
-func (s *site) still(before testbed.Sighting, event func(context.Context) error) (longest time.Duration, err error) {
+// writeStall triggers an event and returns the longest time without an acknowledged write that follows it.
+func (s *site) writeStall(
+	before testbed.Sighting, event func(context.Context) error,
+) (longest time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	from := time.Now()
 	if err := event(ctx); err != nil {
 		return 0, err
 	}
-	time.Sleep(2 * stillAtMost)
+	time.Sleep(2 * maxWriteStall)
 	var last testbed.Sighting
 	for _, x := range s.Observer.Between(s.ref, from, time.Now()) {
 		if x.Report.BootID != before.Report.BootID {
-			return 0, fmt.Errorf("the guest was booted again")
+			return 0, fmt.Errorf("the guest was restarted")
 		}
 		if last.At.IsZero() || x.Report.DiskWritten != last.Report.DiskWritten {
 			last = x
 		}
 		longest = max(longest, x.At.Sub(last.At))
 	}
-	if longest > stillAtMost {
-		return longest, fmt.Errorf("the guest's writes stand still for %.1f s, at most %v are allowed", longest.Seconds(), stillAtMost)
+	if longest > maxWriteStall {
+		return longest, fmt.Errorf("the guest's writes blocked for %.1f s; at most %v are allowed",
+			longest.Seconds(), maxWriteStall)
 	}
 	return longest, nil
 }

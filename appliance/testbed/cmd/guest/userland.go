@@ -12,28 +12,28 @@ import (
 	"strings"
 )
 
-// userlandPackages are what the bench's loads run; apt adds what they depend
-// on. dash is /bin/sh, which initdb and make call.
+// userlandPackages provide the benchmark's workloads. apt adds their dependencies. dash provides /bin/sh for initdb and
+// make.
 var userlandPackages = []string{"redis-server", "redis-tools", "postgresql", "gcc", "make", "libc6-dev", "dash"}
 
-// userlandName is the image in the cache.
+// userlandName is the file name of the image in the cache.
 const userlandName = "guest-userland.img"
 
-// unwanted in the image: nothing there reads it.
+// unwanted lists the folders that are removed from the image because nothing reads them.
 var unwanted = []string{"usr/share/doc", "usr/share/man", "usr/share/locale", "usr/share/info", "usr/share/lintian"}
 
-// userlandUser is who the loads run as: postgres refuses to be root, and wants
-// its user to have a name.
+// userlandUser is the passwd entry of the user that runs the workloads. PostgreSQL refuses to run as root or as a user
+// without a name.
 const userlandUser = "load:x:1000:1000::/tmp:/bin/sh\n"
 
-// madeOf is a file beside the image that says which packages it was asked to hold.
-const madeOf = ".packages"
+// packageListSuffix is the suffix of the file that records which packages the cached image was built from.
+const packageListSuffix = ".packages"
 
-// makeUserland builds the image, once: a read-only ext4 file system of Debian's
-// packages, unpacked and not installed. Both hosts of a move open the same file.
+// makeUserland builds the image unless it is cached, and returns its path. The image is a read-only ext4 file system
+// with unpacked Debian packages. Both hosts of a move open the same file.
 func makeUserland(ctx context.Context, cache string, progress func(string)) (string, error) {
 	image, packages := filepath.Join(cache, userlandName), []byte(strings.Join(userlandPackages, "\n")+"\n")
-	if was, err := os.ReadFile(image + madeOf); err == nil && bytes.Equal(was, packages) {
+	if was, err := os.ReadFile(image + packageListSuffix); err == nil && bytes.Equal(was, packages) {
 		if _, err := os.Stat(image); err == nil {
 			return image, nil
 		}
@@ -49,11 +49,11 @@ func makeUserland(ctx context.Context, cache string, progress func(string)) (str
 	if err := os.Rename(filepath.Join(tmp, userlandName), image); err != nil {
 		return "", fmt.Errorf("build the userland: %w", err)
 	}
-	return image, os.WriteFile(image+madeOf, packages, 0o644)
+	return image, os.WriteFile(image+packageListSuffix, packages, 0o644)
 }
 
 func buildUserland(ctx context.Context, tmp string, progress func(string)) error {
-	progress("fetch " + strings.Join(userlandPackages, ", ") + " and what they depend on")
+	progress("fetch " + strings.Join(userlandPackages, ", ") + " and their dependencies")
 	debs, err := fetch(ctx, tmp, userlandPackages)
 	if err != nil {
 		return err
@@ -72,27 +72,28 @@ func buildUserland(ctx context.Context, tmp string, progress func(string)) error
 	return makeImage(ctx, root, filepath.Join(tmp, userlandName))
 }
 
-// fetch downloads packages and all that they depend on: apt is told of a machine
-// on which nothing is installed.
+// fetch downloads packages with all of their dependencies. An empty status file makes apt assume that nothing is
+// installed.
 func fetch(ctx context.Context, tmp string, packages []string) ([]string, error) {
 	status, archives := filepath.Join(tmp, "status"), filepath.Join(tmp, "archives")
-	if err := errors.Join(os.WriteFile(status, nil, 0o644), os.MkdirAll(filepath.Join(archives, "partial"), 0o755), os.Chmod(tmp, 0o755)); err != nil {
+	if err := errors.Join(os.WriteFile(status, nil, 0o644), os.MkdirAll(filepath.Join(archives, "partial"), 0o755),
+		os.Chmod(tmp, 0o755)); err != nil {
 		return nil, err
 	}
-	args := []string{"-qq", "-y", "--download-only", "--no-install-recommends", "-o", "Dir::State::status=" + status, "-o", "Dir::Cache::archives=" + archives,
+	args := []string{"-qq", "-y", "--download-only", "--no-install-recommends", "-o",
+		"Dir::State::status=" + status, "-o", "Dir::Cache::archives=" + archives,
 		"-o", "Debug::NoLocking=1", "-o", "APT::Sandbox::User=", "install"}
 	if err := run(ctx, "apt-get", append(args, packages...)...); err != nil {
-		return nil, fmt.Errorf("fetch packages (is the package list there? try `apt-get update`): %w", err)
+		return nil, fmt.Errorf("fetch packages (if the package list is outdated, run `apt-get update`): %w", err)
 	}
 	debs, err := filepath.Glob(filepath.Join(archives, "*.deb"))
 	if err == nil && len(debs) < len(packages) {
-		err = fmt.Errorf("fetch packages: %d came, want %d at least", len(debs), len(packages))
+		err = fmt.Errorf("fetch packages: downloaded %d, want at least %d", len(debs), len(packages))
 	}
 	return debs, err
 }
 
-// finishRoot does what the packages' scripts would have done, as far as the loads
-// need it.
+// finishRoot performs those steps of the packages' install scripts that the workloads need.
 func finishRoot(root string) error {
 	for _, dir := range unwanted {
 		if err := os.RemoveAll(filepath.Join(root, dir)); err != nil {
@@ -104,33 +105,34 @@ func finishRoot(root string) error {
 			return err
 		}
 	}
-	// Debian 13's packages are all below /usr, the links come from base-files;
-	// Debian 12's have files in both places.
+	// Debian 13 puts all files under /usr and gets these links from base-files. Debian 12 has files in both places.
 	for _, dir := range []string{"bin", "lib", "lib64"} {
 		if err := os.Symlink("usr/"+dir, filepath.Join(root, dir)); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
-	if err := os.WriteFile(filepath.Join(root, "etc/passwd"), []byte("root:x:0:0::/:/bin/sh\n"+userlandUser), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(root, "etc/passwd"), []byte("root:x:0:0::/:/bin/sh\n"+userlandUser),
+		0o644); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(root, "etc/group"), []byte("root:x:0:\nload:x:1000:\n"), 0o644)
 }
 
-// imageSlack is the file system's own need beside the files.
+// imageSlack is the space in bytes that is added for file system overhead.
 const imageSlack = 64 << 20
 
-// makeImage packs root into an ext4 image. No journal: nobody writes to it.
+// makeImage packs root into an ext4 image. The image is read-only, so it has no journal.
 func makeImage(ctx context.Context, root, image string) error {
 	size, err := sizeOf(root)
 	if err != nil {
 		return err
 	}
-	return run(ctx, "/usr/sbin/mke2fs", "-q", "-t", "ext4", "-O", "^has_journal,^resize_inode", "-m", "0", "-E", "root_owner=0:0", "-d", root, image,
+	return run(ctx, "/usr/sbin/mke2fs", "-q", "-t", "ext4", "-O", "^has_journal,^resize_inode", "-m", "0", "-E",
+		"root_owner=0:0", "-d", root, image,
 		fmt.Sprintf("%dk", (size+size/8+imageSlack)>>10))
 }
 
-// sizeOf the files, each rounded up to blocks.
+// sizeOf returns the total size in bytes of the files under root, each rounded up to full blocks.
 func sizeOf(root string) (sum int64, err error) {
 	const block = 4096
 	err = filepath.WalkDir(root, func(_ string, d fs.DirEntry, err error) error {

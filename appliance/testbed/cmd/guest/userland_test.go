@@ -19,7 +19,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-func TestAnImageHoldsTheRootWithItsUserAndWithoutDocuments(t *testing.T) {
+func TestImageContents(t *testing.T) {
 	root, image := filepath.Join(t.TempDir(), "root"), filepath.Join(t.TempDir(), "image")
 	write(t, root+"/usr/bin/program", strings.Repeat("p", 3<<20))
 	write(t, root+"/usr/share/doc/program/copyright", "long")
@@ -48,7 +48,7 @@ func TestAnImageHoldsTheRootWithItsUserAndWithoutDocuments(t *testing.T) {
 }
 
 // Debian 12 has files in /bin and in /usr/bin.
-func TestAFolderThatAPackageBringsIsNoLink(t *testing.T) {
+func TestExistingFolderIsKept(t *testing.T) {
 	root := t.TempDir()
 	write(t, root+"/bin/sh", "dash")
 	if err := finishRoot(root); err != nil {
@@ -62,11 +62,13 @@ func TestAFolderThatAPackageBringsIsNoLink(t *testing.T) {
 	}
 }
 
-func TestAnImageThatIsThereIsNotMadeAgain(t *testing.T) {
+func TestCachedImageIsReused(t *testing.T) {
 	cache := t.TempDir()
 	write(t, filepath.Join(cache, userlandName), "made")
-	write(t, filepath.Join(cache, userlandName+madeOf), strings.Join(userlandPackages, "\n")+"\n")
-	path, err := makeUserland(context.Background(), cache, func(step string) { t.Errorf("%s, though all is there", step) })
+	write(t, filepath.Join(cache, userlandName+packageListSuffix), strings.Join(userlandPackages, "\n")+"\n")
+	path, err := makeUserland(context.Background(), cache, func(step string) {
+		t.Errorf("%s, though all is there", step)
+	})
 	if b, _ := os.ReadFile(path); err != nil || string(b) != "made" {
 		t.Errorf("makeUserland() = %q, %v; want what was there", b, err)
 	}

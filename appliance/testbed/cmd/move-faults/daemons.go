@@ -16,24 +16,23 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-// daemons is the line between the two hosts' daemons over the LANs, for COMMIT
-// that goes past the gateways (package gateway, "COMMIT, twice"). What strikes the
-// links strikes it; the relays, which stand for what the gateways' connections
-// meet, do not.
+// daemons simulates the connection between the two hosts' daemons. It carries a repeated COMMIT that bypasses the
+// gateways (see package gateway). Link faults affect this connection. Faults in the relays do not, because the relays
+// carry only the gateways' connections.
 //
-//	source's daemon ==TCP over LAN A, then B==> destination's: kills its gateway, continues the copy
+//	source daemon ==TCP over LAN A, then B==> destination daemon: kills its gateway, resumes the instance
 type daemons struct {
 	listeners []net.Listener
 	addresses []string
 }
 
-// Bounds as a daemon's (appliance/daemon/moves, commitretry.go).
+// These timeouts match those of the daemon (appliance/daemon/moves, commitretry.go).
 const (
-	againWait = time.Second
-	secondLAN = 200 * time.Millisecond
+	commitTimeout = time.Second
+	secondLAN     = 200 * time.Millisecond
 )
 
-// listen answers at the destination with what settle says.
+// listen accepts COMMIT requests on the destination host and answers each with the result of settle.
 func (d *daemons) listen(host *testbed.Host, addresses []string, settle func() string) error {
 	for _, address := range addresses {
 		var l net.Listener
@@ -50,7 +49,7 @@ func (d *daemons) listen(host *testbed.Host, addresses []string, settle func() s
 				go func() {
 					defer c.Close()
 					if line, _ := bufio.NewReader(c).ReadString('\n'); line == commitLine {
-						_, _ = fmt.Fprintln(c, settle()) // who asked may have given up
+						_, _ = fmt.Fprintln(c, settle()) // the client may have timed out
 					}
 				}()
 			}
@@ -64,8 +63,8 @@ const (
 	itRuns     = "it runs"
 )
 
-// commit asks from the source's network; it returns what was answered. The first answer
-// counts: only of a LAN over which none comes the other one is waited for.
+// commit sends COMMIT from the source host over each LAN, with staggered starts. It returns the first response, or the
+// reason why there was none.
 func (d *daemons) commit(host *testbed.Host) string {
 	type answer struct {
 		text string
@@ -79,29 +78,29 @@ func (d *daemons) commit(host *testbed.Host) string {
 			answers <- answer{text, err}
 		}()
 	}
-	why, late := "no answer within "+againWait.String(), time.After(againWait)
+	reason, late := "no answer within "+commitTimeout.String(), time.After(commitTimeout)
 	for range d.addresses {
 		select {
 		case a := <-answers:
 			if a.err == nil {
 				return a.text
 			}
-			why = a.err.Error()
+			reason = a.err.Error()
 		case <-late:
-			return why
+			return reason
 		}
 	}
-	return why
+	return reason
 }
 
 func ask(host *testbed.Host, address string) (string, error) {
 	var c net.Conn
-	err := host.InNetwork(func() (err error) { c, err = net.DialTimeout("tcp", address, againWait); return err })
+	err := host.InNetwork(func() (err error) { c, err = net.DialTimeout("tcp", address, commitTimeout); return err })
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(againWait)) // an error shows in what follows
+	_ = c.SetDeadline(time.Now().Add(commitTimeout)) // the following calls report any error
 	if _, err := fmt.Fprint(c, commitLine); err != nil {
 		return "", err
 	}
@@ -115,53 +114,55 @@ func (d *daemons) close() {
 	}
 }
 
-// answered to a COMMIT that was sent again.
-type answered struct {
+// commitResponse is the response to a repeated COMMIT, with its latency.
+type commitResponse struct {
 	text  string
 	after time.Duration
 }
 
-// sendCommitAgain is the source's daemon: only behind the marker.
+// sendCommitAgain repeats COMMIT as the source daemon would, but only if the commit marker exists. It reports whether
+// the guest runs at the destination.
 func (s *switchover) sendCommitAgain() (runs bool) {
 	if _, err := os.Lstat(filepath.Join(s.dir, gatewayapi.CommittedMarker)); err != nil {
 		return false
 	}
 	began := time.Now()
 	text := s.daemons.commit(s.h.Bed.Host(s.from))
-	s.answer.Store(&answered{text, time.Since(began)})
+	s.answer.Store(&commitResponse{text, time.Since(began)})
 	return text == itRuns
 }
 
-// commitUnheard is what the source's guard calls: no RUNNING.
-func (s *switchover) commitUnheard() {
+// onCommitTimeout is called by the source's stop timer if RUNNING does not arrive after COMMIT.
+func (s *switchover) onCommitTimeout() {
 	if s.again.Answered() {
 		s.source.Say("runs")
 	} else {
-		s.source.Kill() // the log decides
+		s.source.Kill() // the cluster state decides where the guest runs
 	}
 }
 
-// settleCommit is the destination's daemon, told by the source's or by the log.
+// settleCommit simulates the destination daemon when it learns of a COMMIT, from the source daemon or the cluster
+// state.
 func (s *switchover) settleCommit() string {
 	if !s.arrival.Commit() {
 		return "too late"
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*againWait)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*commitTimeout)
 	defer cancel()
-	runs, why := s.arrival.Settle(ctx, s.destination.Kill)
+	runs, reason := s.arrival.Settle(ctx, s.destination.Kill)
 	if !runs {
-		return why
+		return reason
 	}
 	return itRuns
 }
 
-// destinationEnds follows the destination's gateway, as its daemon does.
-func (s *switchover) destinationEnds() {
+// watchDestination waits for the destination gateway to exit and then handles its result, as the daemon would.
+func (s *switchover) watchDestination() {
 	<-s.destination.Done
 	r := s.destination.Result
 	moved := r != nil && r.Outcome == gatewayapi.Moved
 	s.arrival.End(context.Background(), moved, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), againWait)
+		ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
 		defer cancel()
 		return qemu.RunLoaded(ctx, s.h.Runners[s.to].MoveSocket(pair.Guest, s.incoming))
 	})

@@ -22,25 +22,31 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Four times the demo's, and no more than a process of a shared machine may wait
-// for its CPU. The full run holds the demo's.
+// The test uses four times the demo's budget and margin, because a process on a shared machine may wait that long for a
+// CPU. The full run uses the demo's values.
 const (
 	testBudgetMs = 1200
 	testMarginMs = 120
 )
 
-// Each fault of the matrix once, in the phase that the day gives it: over time
-// all are met. The seed is in the log, and replays the order.
+// The test injects each fault once. The day of the year selects the phases, so all are covered over time. The logged
+// seed reproduces a run.
 func TestE2EEachFaultLeavesTheGuestInOnePlaceWithinItsBudget(t *testing.T) {
 	cache, err := filepath.Abs(repo.Root() + "/out/cache")
 	must(t, err)
 	if _, err := os.Stat(filepath.Join(cache, "guest-vmlinuz")); err != nil {
 		t.Fatalf("the protection guest is missing (%v): run `make guest`", err)
 	}
-	dir, err := os.MkdirTemp("", "bl-") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "bl-") // keep it short, because a socket path is limited to 108 bytes
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	h, err := newHarness(dir, options{binary: "/proc/self/exe", cache: cache, budgetMs: testBudgetMs, marginMs: testMarginMs, resumeLatencyMs: testbed.ResumeLatencyMs})
+	h, err := newHarness(dir, options{
+		binary:          "/proc/self/exe",
+		cache:           cache,
+		budgetMs:        testBudgetMs,
+		marginMs:        testMarginMs,
+		resumeLatencyMs: testbed.ResumeLatencyMs,
+	})
 	must(t, err)
 	t.Cleanup(func() { must(t, h.Close()) })
 	r, err := rows.Open[Row](t.TempDir(), "faults.json", false)
@@ -57,15 +63,15 @@ func TestE2EEachFaultLeavesTheGuestInOnePlaceWithinItsBudget(t *testing.T) {
 	broken := print(&table, r.Rows)
 	t.Log("\n" + table.String())
 	if broken > 0 {
-		t.Errorf("%d of %d switchovers broke a promise; want none", broken, len(r.Rows))
+		t.Errorf("%d of %d switchovers violated a guarantee; want none", broken, len(r.Rows))
 	}
 	met := map[string]bool{}
 	for _, row := range r.Rows {
-		met[row.Fault] = met[row.Fault] || row.Struck
+		met[row.Fault] = met[row.Fault] || row.Injected
 	}
 	for _, f := range faults {
 		if !met[f.name] {
-			t.Errorf("%s did not strike in %d switchovers", f.name, len(r.Rows))
+			t.Errorf("%s was not injected in %d switchovers", f.name, len(r.Rows))
 		}
 	}
 }

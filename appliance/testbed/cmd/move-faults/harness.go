@@ -15,7 +15,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// What is moved.
+// Parameters of the test guest and the links.
 const (
 	guestMiB     = 160
 	diskMiB      = 8
@@ -23,7 +23,7 @@ const (
 	linkBitsPerS = 1_000_000_000 // of each LAN
 )
 
-// harness is a pair of hosts with a guest whose disk both reach.
+// harness is two hosts and one guest, whose disk is shared between the hosts.
 type harness struct {
 	*pair.Pair
 	budgetMs        int
@@ -31,12 +31,19 @@ type harness struct {
 	resumeLatencyMs int
 	cache           string
 	disk            string
-	corruptBlocks   uint64 // that the guest has found since it booted
+	corruptBlocks   uint64 // total that the guest has found since it booted
 }
 
 func newHarness(dir string, o options) (*harness, error) {
 	p, err := pair.New(dir, o.binary)
-	h := &harness{Pair: p, budgetMs: o.budgetMs, marginMs: o.marginMs, resumeLatencyMs: o.resumeLatencyMs, cache: o.cache, disk: filepath.Join(dir, "shared.img")}
+	h := &harness{
+		Pair:            p,
+		budgetMs:        o.budgetMs,
+		marginMs:        o.marginMs,
+		resumeLatencyMs: o.resumeLatencyMs,
+		cache:           o.cache,
+		disk:            filepath.Join(dir, "shared.img"),
+	}
 	if err != nil {
 		return h, err
 	}
@@ -68,9 +75,13 @@ func (h *harness) boot(ctx context.Context) error {
 	settings := protection.Defaults()
 	settings.VerifyPassMs, settings.DiskMiB = verifyPassMs, diskMiB
 	err := h.Boot(ctx, settings, func(string) vm.Spec {
-		return vm.Spec{Name: pair.Guest, MemoryMiB: guestMiB, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
+		return vm.Spec{Name: pair.Guest, MemoryMiB: guestMiB, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max",
+			Accel:  "tcg",
 			Kernel: filepath.Join(h.cache, "guest-vmlinuz"), Initrd: filepath.Join(h.cache, "guest-initrd"),
-			Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: testbed.BusBridge}},
+			Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []vm.Port{{
+				MAC:    "52:54:00:00:00:01",
+				Bridge: testbed.BusBridge,
+			}},
 			Disks: []vm.Disk{{Path: h.disk, Format: "raw"}}}
 	})
 	if err != nil {
@@ -81,8 +92,8 @@ func (h *harness) boot(ctx context.Context) error {
 	return nil
 }
 
-// all carries out the plan; at most so many switchovers, 0: all of them.
-func (h *harness) all(ctx context.Context, p plan, seed uint64, most int, r *rows.File[Row], say func(string)) error {
+// all runs the plan. It stops after most switchovers, unless most is 0.
+func (h *harness) all(ctx context.Context, p plan, seed uint64, most int, r *rows.File[Row], logf func(string)) error {
 	began := time.Now()
 	for n := 0; most == 0 || n < most; n++ {
 		t, more := p.next(r.Rows)
@@ -96,10 +107,10 @@ func (h *harness) all(ctx context.Context, p plan, seed uint64, most int, r *row
 		}
 		row, err := h.switchOver(ctx, t, len(r.Rows)+1, seed)
 		if ctx.Err() != nil {
-			return context.Cause(ctx) // what was interrupted is no result
+			return context.Cause(ctx) // discard the interrupted switchover
 		}
 		if err != nil {
-			// A guest in an unknown state is of no use for the next one.
+			// The guest's state is unknown, so boot a fresh guest for the next switchover.
 			row.Violations = append(row.Violations, err.Error())
 			if err := h.ShutDown(ctx); err != nil {
 				return err
@@ -108,13 +119,12 @@ func (h *harness) all(ctx context.Context, p plan, seed uint64, most int, r *row
 		if err := r.Add(row); err != nil {
 			return err
 		}
-		say(fmt.Sprintf("%4.0f s  %3d/%d  %s", time.Since(began).Seconds(), len(r.Rows), p.count, row.line()))
+		logf(fmt.Sprintf("%4.0f s  %3d/%d  %s", time.Since(began).Seconds(), len(r.Rows), p.count, row.line()))
 	}
 	return nil
 }
 
-// loadAverage of the machine: where it is high, times are of a machine that has
-// other work.
+// loadAverage returns the contents of /proc/loadavg. A high load shows that other work may have distorted the times.
 func loadAverage() string {
 	b, err := os.ReadFile("/proc/loadavg")
 	if err != nil {

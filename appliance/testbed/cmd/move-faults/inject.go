@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// onBothLANs does something to the destination's links, and heals it later.
+// onBothLANs calls harm for both links of the destination, and registers heal for the cleanup.
 func (s *switchover) onBothLANs(harm, heal func(host, lan string) error) error {
 	var errs []error
 	for _, lan := range lans {
@@ -25,7 +25,7 @@ func (s *switchover) stallLink() error { return s.onBothLANs(s.h.Bed.Stall, s.h.
 
 func (s *switchover) cutLink() error { return s.onBothLANs(s.h.Bed.Cut, s.h.Bed.Heal) }
 
-// slowLink leaves a tenth of what the link carries.
+// slowLink reduces the bandwidth of both links to a tenth.
 func (s *switchover) slowLink() error {
 	rate := func(bitsPerS int64) func(host, lan string) error {
 		return func(host, lan string) error { return s.h.Bed.SetLink(host, lan, bitsPerS) }
@@ -41,35 +41,35 @@ func (s *switchover) resetConnections() error {
 	return errors.Join(errs...)
 }
 
-// behind is how late what one connection carries is against the other one.
-const behind = 40 * time.Millisecond
+// connectionDelay is how far the delayed connection lags connectionDelay the other.
+const connectionDelay = 40 * time.Millisecond
 
-// delayOneConnection lets frames overtake each other: those of connection 0, which
-// has the control frames, or those of the other one, in turn.
+// delayOneConnection delays one of the two connections, so that frames arrive out of sequence. It alternates between
+// connection 0, which carries the control frames, and connection 1.
 func (s *switchover) delayOneConnection() error {
-	s.relays[s.row.N/2%len(s.relays)].orders.delay.Store(int64(behind))
+	s.relays[s.row.N/2%len(s.relays)].forward.delay.Store(int64(connectionDelay))
 	return nil
 }
 
-func (s *switchover) loseOrders() error {
+func (s *switchover) dropForward() error {
 	for _, r := range s.relays {
-		r.orders.deaf.Store(true)
+		r.forward.drop.Store(true)
 	}
 	return nil
 }
 
-func (s *switchover) loseAnswers() error {
+func (s *switchover) dropBackward() error {
 	for _, r := range s.relays {
-		r.answers.deaf.Store(true)
+		r.backward.drop.Store(true)
 	}
 	return nil
 }
 
 func (s *switchover) killDestination() error {
-	return s.signalCopy(unix.SIGKILL)
+	return s.signalInstance(unix.SIGKILL)
 }
 
-func (s *switchover) signalCopy(signal unix.Signal) error {
+func (s *switchover) signalInstance(signal unix.Signal) error {
 	pid, err := s.h.PID(s.to, s.incoming)
 	if err != nil {
 		return err
@@ -85,8 +85,7 @@ func (s *switchover) freezeSourceGateway() error { return s.freeze(s.source) }
 
 func (s *switchover) freezeDestinationGateway() error { return s.freeze(s.destination) }
 
-// freeze stops a gateway's process, as a debugger does, or a machine without
-// memory.
+// freeze stops a gateway process with SIGSTOP. This simulates a debugger or a machine that is out of memory.
 func (s *switchover) freeze(g *pair.Gateway) error {
 	s.heal = append(s.heal, func() error {
 		select {
@@ -99,15 +98,14 @@ func (s *switchover) freeze(g *pair.Gateway) error {
 	return g.Cmd.Process.Signal(unix.SIGSTOP)
 }
 
-// exhaustMemory is about what fails when it asks for memory. Where the kernel has
-// none left to give it kills (destination-qemu-killed, destination-gateway-killed),
-// and a host that has too little is refused at admission (appliance/vm).
+// exhaustMemory makes allocations fail in the destination gateway, and in the destination QEMU until it has loaded the
+// guest. It sets RLIMIT_DATA (setrlimit(2)). RLIMIT_AS would not work, because Go and glibc reserve address space
+// early.
 //
-// It lets the destination's gateway, and its QEMU until that has loaded
-// the guest, have no more memory than they have now (setrlimit(2), RLIMIT_DATA:
-// Go and glibc have reserved addresses, which RLIMIT_AS counts, long before). A
-// host that has none once the guest runs there is a lost host, and none of a
-// move's: a QEMU that was limited at READY ran the guest, and then aborted.
+// Other memory shortages are covered elsewhere. The faults destination-qemu-killed and destination-gateway-killed
+// simulate the OOM killer, and appliance/vm refuses a move to a host with too little memory. Running out of memory once
+// the guest runs at the destination is a host failure, not a move failure: a QEMU that was limited at READY ran the
+// guest and then aborted.
 func (s *switchover) exhaustMemory() error {
 	err := limitMemory(s.destination.Cmd.Process.Pid, almostNothing)
 	if p := s.trial.phase; p == gatewayapi.AtReady || p == gatewayapi.Committed {
@@ -117,11 +115,11 @@ func (s *switchover) exhaustMemory() error {
 	if err = errors.Join(err, perr); err != nil {
 		return err
 	}
-	s.loaded = func() { _ = limitMemory(pid, unix.RLIM_INFINITY) } // it may have died of it
+	s.loaded = func() { _ = limitMemory(pid, unix.RLIM_INFINITY) } // QEMU may already have died from the limit
 	return limitMemory(pid, almostNothing)
 }
 
-// almostNothing in bytes: Linux takes 0 for no limit (mm/mmap.c, may_expand_vm).
+// almostNothing is a tiny memory limit in bytes. Linux treats 0 as no limit (mm/mmap.c, may_expand_vm).
 const almostNothing = 4096
 
 func limitMemory(pid int, bytes uint64) error {
@@ -132,14 +130,14 @@ func limitMemory(pid int, bytes uint64) error {
 	return nil
 }
 
-// takeDisk is a third program that opens the image while nobody has locked it:
-// the source has given it up, the destination takes it with `cont`. It lets go
-// when the source is to go on, which could not run either otherwise.
+// takeDisk simulates a third program that locks the disk image after the source has released it and before the
+// destination locks it with `cont`. The lock is released before the source resumes, because the source could not run
+// otherwise.
 func (s *switchover) takeDisk() error {
 	f, err := takeLock(s.h.disk)
 	if err != nil {
 		return err
 	}
-	s.letGo = func() { f.Close() } // twice is harmless
+	s.unlockDisk = func() { f.Close() } // safe to call twice
 	return nil
 }

@@ -14,35 +14,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// QEMU locks single bytes of an image for what it does with it, and for what it
-// does not share (block/file-posix.c, RAW_LOCK_PERM_BASE and
-// RAW_LOCK_SHARED_BASE; BLK_PERM_WRITE is bit 1).
+// QEMU locks one byte of an image for each permission that it uses, and one for each that it denies to others
+// (block/file-posix.c, RAW_LOCK_PERM_BASE and RAW_LOCK_SHARED_BASE; BLK_PERM_WRITE is bit 1).
 const (
-	lockWrites  = 100 + 1 // "I write"
-	lockNoWrite = 200 + 1 // "nobody else may write"
+	lockWrites  = 100 + 1 // this process writes to the image
+	lockNoWrite = 200 + 1 // no other process may write to the image
 )
 
-// lockers are the processes that hold any lock on the file, in order. Locks on
-// open file descriptions belong to no process in /proc/locks; fdinfo names them
-// (proc_pid_fdinfo(5)).
+// lockers returns the sorted PIDs of all processes that hold a lock on the file. It reads fdinfo (proc_pid_fdinfo(5)),
+// because /proc/locks shows no PID for open file description locks.
 func lockers(path string) ([]int, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, fmt.Errorf("look who locks the disk: %w", err)
+		return nil, fmt.Errorf("find the holders of the disk lock: %w", err)
 	}
 	inode := info.Sys().(*syscall.Stat_t).Ino
 	files, err := filepath.Glob("/proc/[0-9]*/fdinfo/[0-9]*")
 	if err != nil {
-		return nil, fmt.Errorf("look who locks the disk: %w", err)
+		return nil, fmt.Errorf("find the holders of the disk lock: %w", err)
 	}
 	var pids []int
 	for _, f := range files {
 		text, err := os.ReadFile(f)
 		if err != nil {
 			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-				continue // it has just ended, or closed it
+				continue // the process has just exited or closed the file
 			}
-			return nil, fmt.Errorf("look who locks the disk: %w", err)
+			return nil, fmt.Errorf("find the holders of the disk lock: %w", err)
 		}
 		pid, err := strconv.Atoi(strings.Split(f, "/")[2])
 		if err == nil && locks(string(text), inode) && !slices.Contains(pids, pid) {
@@ -53,7 +51,7 @@ func lockers(path string) ([]int, error) {
 	return pids, nil
 }
 
-// locks tells whether a descriptor's fdinfo has a lock on the inode.
+// locks reports whether a descriptor's fdinfo shows a lock on the inode. A lock line has this form:
 //
 //	lock:	1: OFDLCK  ADVISORY  READ -1 08:01:1234 201 201
 func locks(fdinfo string, inode uint64) bool {
@@ -71,8 +69,7 @@ func locks(fdinfo string, inode uint64) bool {
 	return false
 }
 
-// takeLock takes the image as a program would that writes to it, and shares it
-// with nobody else who does. Closing the file lets go.
+// takeLock locks the image for exclusive writing, as QEMU would. Closing the returned file releases the lock.
 func takeLock(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 )
 
 func TestALockIsFoundByItsInode(t *testing.T) {
-	const held = "pos:\t0\nflags:\t02140002\nmnt_id:\t29\nino:\t77\nlock:\t1: OFDLCK  ADVISORY  READ -1 00:1f:77 201 201\n"
+	const held = "pos:\t0\nflags:\t02140002\nmnt_id:\t29\nino:\t77\nlock:\t1: " +
+		"OFDLCK  ADVISORY  READ -1 00:1f:77 201 201\n"
 	for _, c := range []struct {
 		fdinfo string
 		inode  uint64
@@ -25,7 +26,7 @@ func TestALockIsFoundByItsInode(t *testing.T) {
 	}
 }
 
-func TestWhoLocksADiskIsSeenUntilItLetsGo(t *testing.T) {
+func TestLockers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "image")
 	must(t, os.WriteFile(path, make([]byte, 4096), 0o600))
 	for _, step := range []struct {

@@ -6,23 +6,24 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// fault is something that goes wrong in a move.
+// fault is a failure that can be injected into a move.
 type fault struct {
 	name   string
-	phases []gatewayapi.Phase // in which it is tried
-	// relayed: the gateways' connections go through relays of ours.
+	phases []gatewayapi.Phase // the phases in which to inject the fault
+	// relayed is true if the fault needs the gateways' connections to go through test relays.
 	relayed bool
-	strike  func(s *switchover) error
+	inject  func(s *switchover) error
 }
 
-// Phases in the order of a move.
+// The phases of a move, in sequence.
 var (
-	allPhases    = []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.AskingStop, gatewayapi.Stopped, gatewayapi.Draining, gatewayapi.Loading, gatewayapi.AtReady, gatewayapi.Committed, gatewayapi.Running}
+	allPhases = []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.AskingStop, gatewayapi.Stopped,
+		gatewayapi.Draining, gatewayapi.Loading, gatewayapi.AtReady, gatewayapi.Committed, gatewayapi.Running}
 	beforeItRuns = allPhases[:len(allPhases)-1]
 )
 
-// faults of the matrix. A destination whose QEMU dies while the guest runs in it
-// is a lost host, and none of a move's.
+// faults lists all faults of the matrix. It omits the death of the destination QEMU after the guest has resumed there,
+// because that is a host failure, not a move failure.
 var faults = []fault{
 	{"link-stalled", allPhases, false, (*switchover).stallLink},
 	{"link-cut", allPhases, false, (*switchover).cutLink},
@@ -36,16 +37,16 @@ var faults = []fault{
 	{"destination-gateway-killed", allPhases, false, (*switchover).killDestinationGateway},
 	{"destination-gateway-frozen", allPhases, false, (*switchover).freezeDestinationGateway},
 	{"cont-refused", []gatewayapi.Phase{gatewayapi.Committed}, false, (*switchover).takeDisk},
-	{"ready-lost", []gatewayapi.Phase{gatewayapi.AtReady}, true, (*switchover).loseAnswers},
-	{"commit-lost", []gatewayapi.Phase{gatewayapi.Committed}, true, (*switchover).loseOrders},
-	{"running-lost", []gatewayapi.Phase{gatewayapi.Running}, true, (*switchover).loseAnswers},
+	{"ready-lost", []gatewayapi.Phase{gatewayapi.AtReady}, true, (*switchover).dropBackward},
+	{"commit-lost", []gatewayapi.Phase{gatewayapi.Committed}, true, (*switchover).dropForward},
+	{"running-lost", []gatewayapi.Phase{gatewayapi.Running}, true, (*switchover).dropBackward},
 }
 
-// onTheLink begins the names of the faults that strike what lies between the two hosts,
-// the daemons' line included.
-const onTheLink = "link-"
+// linkFaultPrefix starts the names of the faults that affect the network between the hosts, including the daemons'
+// connection.
+const linkFaultPrefix = "link-"
 
-// trial is what is tried in one switchover; without a fault it is a plain one.
+// trial is the fault and phase for one switchover. A nil fault means a normal switchover.
 type trial struct {
 	fault *fault
 	phase gatewayapi.Phase
@@ -58,11 +59,11 @@ func (t trial) name() string {
 	return t.fault.name
 }
 
-// plain is the name of no fault.
+// plain is the fault name of a switchover without a fault.
 const plain = "none"
 
-// deck is the matrix in the order that the seed gives it; quick takes one phase
-// of each fault.
+// deck returns all combinations of fault and phase, shuffled by the seed. If quick is true, it picks one phase per
+// fault.
 func deck(seed uint64, quick bool) (all []trial) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for i := range faults {
@@ -79,80 +80,80 @@ func deck(seed uint64, quick bool) (all []trial) {
 	return all
 }
 
-// plan says what comes next.
+// plan determines the next trial from the results so far.
 type plan struct {
 	deck    []trial
-	count   int // switchovers
-	faulted int // of so many, with a fault that struck
+	count   int // number of switchovers to run
+	faulted int // faulted out of every of switchovers must have an injected fault
 	of      int
-	// stopped: a move that ended before its guest was stopped is no switchover, and not
-	// counted.
+	// stopped excludes from the count any move that ended before its guest was stopped.
 	stopped bool
 }
 
-// missedWorth: a trial whose phase was not reached is tried again, but does not
-// hold up the others for ever.
-const missedWorth = 3
+// missesPerTry is how many misses count as one completed try. A trial whose phase was not reached is retried, but must
+// not block the other trials forever.
+const missesPerTry = 3
 
-// next after the rows so far; false when the plan is fulfilled.
+// next returns the trial that follows the given rows, or false if the plan is complete.
 func (p plan) next(rows []Row) (trial, bool) {
-	type tries struct{ struck, missed int }
+	type tries struct{ injected, missed int }
 	done := map[string]tries{}
-	count, struck := 0, 0
+	count, injected := 0, 0
 	for _, r := range rows {
 		t := done[r.Fault+" "+r.Phase]
 		counts := !p.stopped || r.stopMs() > 0
 		if counts {
 			count++
 		}
-		if r.Struck {
-			t.struck++
+		if r.Injected {
+			t.injected++
 			if counts {
-				struck++
+				injected++
 			}
 		} else {
 			t.missed++
 		}
 		done[r.Fault+" "+r.Phase] = t
 	}
-	if count >= p.count && struck >= p.count*p.faulted/p.of {
+	if count >= p.count && injected >= p.count*p.faulted/p.of {
 		return trial{}, false
 	}
-	if struck >= (count+1)*p.faulted/p.of && count < p.count {
+	if injected >= (count+1)*p.faulted/p.of && count < p.count {
 		return trial{}, true
 	}
 	best, least := trial{}, -1
 	for _, t := range p.deck {
 		d := done[t.name()+" "+string(t.phase)]
-		if score := d.struck + d.missed/missedWorth; least < 0 || score < least {
+		if score := d.injected + d.missed/missesPerTry; least < 0 || score < least {
 			best, least = t, score
 		}
 	}
 	return best, true
 }
 
-// waits says which gateway waits in the trial's phase, so that the fault meets
-// it there: "source", "destination", or "" where nothing needs to wait.
-func (t trial) waits() string {
+// pausedSide returns which gateway must pause in the trial's phase so that the fault hits it there: "source",
+// "destination", or "" if no pause is needed.
+func (t trial) pausedSide() string {
 	if t.fault == nil {
 		return ""
 	}
 	switch t.phase {
 	case gatewayapi.Streaming, gatewayapi.AskingStop:
-		return "" // it lasts; the daemon's answer is waited for
+		return "" // streaming lasts long enough, and AskingStop already waits for the daemon
 	case gatewayapi.Loading, gatewayapi.Running:
 		return destination
 	case gatewayapi.AtReady:
 		if t.fault.name == "ready-lost" {
-			return destination // which has not sent it yet
+			return destination // before it sends READY
 		}
 	case gatewayapi.Committed:
 		switch t.fault.name {
-		case "destination-qemu-killed", "destination-memory-exhausted", "destination-gateway-killed", "destination-gateway-frozen", "cont-refused":
-			return destination // COMMIT came, `cont` was not said
+		case "destination-qemu-killed", "destination-memory-exhausted", "destination-gateway-killed",
+			"destination-gateway-frozen", "cont-refused":
+			return destination // after it has received COMMIT and before it sends `cont`
 		}
 	}
-	return source // for Committed: the marker is made, COMMIT was not sent
+	return source // for Committed: after it has created the marker and before it sends COMMIT
 }
 
 const (

@@ -6,31 +6,35 @@ import (
 	"testing"
 )
 
-// carriedOut plays the plan; reached says whether the n-th row's fault strikes.
-func carriedOut(p plan, reached func(n int) bool) (rows []Row) {
+// simulate runs the plan without a guest. reached reports whether switchover n reaches the phase of its fault.
+func simulate(p plan, reached func(n int) bool) (rows []Row) {
 	for len(rows) < 10*p.count {
 		t, more := p.next(rows)
 		if !more {
 			break
 		}
-		rows = append(rows, Row{Fault: t.name(), Phase: string(t.phase), Struck: t.fault != nil && reached(len(rows))})
+		rows = append(rows, Row{
+			Fault:    t.name(),
+			Phase:    string(t.phase),
+			Injected: t.fault != nil && reached(len(rows)),
+		})
 	}
 	return rows
 }
 
-func struck(rows []Row) (names []string) {
+func injected(rows []Row) (names []string) {
 	for _, r := range rows {
-		if r.Struck {
+		if r.Injected {
 			names = append(names, r.Fault+" "+r.Phase)
 		}
 	}
 	return names
 }
 
-func TestHalfOfTheSwitchoversHaveAFaultAndTheWholeMatrixIsTried(t *testing.T) {
+func TestPlanCoversMatrix(t *testing.T) {
 	p := plan{deck: deck(1, false), count: 200, faulted: 1, of: 2}
-	rows := carriedOut(p, func(int) bool { return true })
-	names := struck(rows)
+	rows := simulate(p, func(int) bool { return true })
+	names := injected(rows)
 	if len(rows) != 200 || len(names) != 100 {
 		t.Fatalf("%d switchovers, %d with faults; want 200, 100", len(rows), len(names))
 	}
@@ -55,44 +59,45 @@ func TestAMoveThatEndedBeforeItsStopIsNoSwitchover(t *testing.T) {
 		if !more {
 			break
 		}
-		r := Row{Fault: trial.name(), Phase: string(trial.phase), Struck: trial.fault != nil}
-		if !r.Struck || len(rows)%3 > 0 {
+		r := Row{Fault: trial.name(), Phase: string(trial.phase), Injected: trial.fault != nil}
+		if !r.Injected || len(rows)%3 > 0 {
 			r.QEMUStopMs = 40
 			switchovers++
-			if r.Struck {
+			if r.Injected {
 				faulted++
 			}
 		}
 		rows = append(rows, r)
 	}
 	if switchovers != 40 || faulted != 20 || len(rows) == switchovers {
-		t.Errorf("%d switchovers, %d with a fault, in %d moves; want 40 and 20, in more moves", switchovers, faulted, len(rows))
+		t.Errorf("%d switchovers, %d with a fault, in %d moves; want 40 and 20, in more moves",
+			switchovers, faulted, len(rows))
 	}
 }
 
-func TestAFaultThatDidNotStrikeIsTriedAgain(t *testing.T) {
-	rows := carriedOut(plan{deck: deck(1, false), count: 20, faulted: 1, of: 2}, func(n int) bool { return n%3 > 0 })
-	if n := len(struck(rows)); n != 10 {
-		t.Errorf("%d faults struck; want 10, however often it takes", n)
+func TestMissedFaultIsRetried(t *testing.T) {
+	rows := simulate(plan{deck: deck(1, false), count: 20, faulted: 1, of: 2}, func(n int) bool { return n%3 > 0 })
+	if n := len(injected(rows)); n != 10 {
+		t.Errorf("%d faults injected; want 10, however often it takes", n)
 	}
-	rows = carriedOut(plan{deck: deck(1, false), count: 20, faulted: 1, of: 2}, func(int) bool { return false })
-	if len(struck(rows)) != 0 || len(rows) != 200 {
-		t.Fatalf("%d rows, %d struck; want none to strike", len(rows), len(struck(rows)))
+	rows = simulate(plan{deck: deck(1, false), count: 20, faulted: 1, of: 2}, func(int) bool { return false })
+	if len(injected(rows)) != 0 || len(rows) != 200 {
+		t.Fatalf("%d rows, %d with an injected fault; want none", len(rows), len(injected(rows)))
 	}
 	tried := map[string]bool{}
 	for _, r := range rows {
 		tried[r.Fault+r.Phase] = true
 	}
 	if len(tried) < 20 {
-		t.Errorf("%d trials took turns; one that is never reached must not hold up the others", len(tried))
+		t.Errorf("only %d trials were attempted; an unreachable trial must not block the others", len(tried))
 	}
 }
 
-func TestQuickMeetsEachFaultOnce(t *testing.T) {
+func TestQuickPlanCoversAllFaults(t *testing.T) {
 	for seed := range uint64(5) {
 		p := plan{deck: deck(seed, true), count: quickCount(), faulted: 2, of: 3}
-		rows := carriedOut(p, func(int) bool { return true })
-		names := struck(rows)
+		rows := simulate(p, func(int) bool { return true })
+		names := injected(rows)
 		for _, f := range faults {
 			if !slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, f.name+" ") }) {
 				t.Errorf("seed %d: %s was not tried", seed, f.name)
@@ -104,9 +109,10 @@ func TestQuickMeetsEachFaultOnce(t *testing.T) {
 	}
 }
 
-func TestASeedGivesTheSameOrder(t *testing.T) {
+func TestDeckDependsOnSeed(t *testing.T) {
 	same := func(a, b trial) bool { return a == b }
-	if !slices.EqualFunc(deck(7, false), deck(7, false), same) || slices.EqualFunc(deck(7, false), deck(8, false), same) {
-		t.Error("a seed must fix the order, and another one change it")
+	if !slices.EqualFunc(deck(7, false), deck(7, false), same) ||
+		slices.EqualFunc(deck(7, false), deck(8, false), same) {
+		t.Error("the same seed must give the same sequence, and another seed a different sequence")
 	}
 }

@@ -11,32 +11,31 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// relay carries the connections of one LAN between two gateways, on the source's
-// host. It can go deaf in one direction, be late, or reset what it carries: what
-// TLS hides, a relay can still lose.
+// relay is a TCP proxy on the source host for the gateways' connections over one LAN. It can drop all data in one
+// direction, delay data, or reset the connections. None of this requires decrypting TLS.
 //
 //	source's gateway --loopback--> relay --LAN--> destination's gateway
 type relay struct {
 	listener net.Listener
 	dial     func() (net.Conn, error)
 
-	orders, answers way // source to destination, and back
+	forward, backward direction // from source to destination, and back
 
 	mu    sync.Mutex
 	conns []*net.TCPConn
 	gone  bool
 }
 
-// way is one direction.
-type way struct {
-	deaf  atomic.Bool  // what comes is lost
-	delay atomic.Int64 // ns, of everything
+// direction holds the faults for one direction of a relay.
+type direction struct {
+	drop  atomic.Bool  // discard all data
+	delay atomic.Int64 // delay of all data in ns
 }
 
-// newRelay listens on the host and carries to an address that it reaches.
+// newRelay starts a relay that listens on the host's loopback interface and forwards to the address to.
 func newRelay(host *testbed.Host, to string) (*relay, error) {
 	r := &relay{dial: func() (c net.Conn, err error) {
-		err = host.InNetwork(func() (err error) { c, err = net.DialTimeout("tcp", to, relayWait); return err })
+		err = host.InNetwork(func() (err error) { c, err = net.DialTimeout("tcp", to, dialTimeout); return err })
 		return c, err
 	}}
 	err := host.InNetwork(func() (err error) { r.listener, err = net.Listen("tcp", "127.0.0.1:0"); return err })
@@ -47,7 +46,7 @@ func newRelay(host *testbed.Host, to string) (*relay, error) {
 	return r, nil
 }
 
-const relayWait = 5 * time.Second
+const dialTimeout = 5 * time.Second
 
 func (r *relay) address() string { return r.listener.Addr().String() }
 
@@ -62,8 +61,8 @@ func (r *relay) accept() {
 			near.Close()
 			continue
 		}
-		go carry(near, far, &r.orders)
-		go carry(far, near, &r.answers)
+		go carry(near, far, &r.forward)
+		go carry(far, near, &r.backward)
 	}
 }
 
@@ -72,13 +71,13 @@ func (r *relay) keep(conns ...net.Conn) bool {
 	defer r.mu.Unlock()
 	for _, c := range conns {
 		tcp := c.(*net.TCPConn)
-		_, _ = tcp.SetReadBuffer(relayBuffer), tcp.SetWriteBuffer(relayBuffer) // a larger one only delays
+		_, _ = tcp.SetReadBuffer(relayBuffer), tcp.SetWriteBuffer(relayBuffer) // larger buffers would only add delay
 		r.conns = append(r.conns, tcp)
 	}
 	return !r.gone
 }
 
-// reset ends the connections at once, for both sides.
+// reset aborts all connections with a TCP reset to both sides.
 func (r *relay) reset() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,22 +99,21 @@ func (r *relay) close() error {
 	return r.reset()
 }
 
-// chunk that is on its way.
+// chunk is a piece of data in transit, with its delivery time.
 type chunk struct {
 	due  time.Time
 	data []byte
 }
 
-// A relay holds no more than the link that it stands for: what waits in it, a
-// source takes for sent. Only a way that is late has more under way, 16 MiB at
-// most: 1 Gbit/s has 5 MB in 40 ms.
+// A relay buffers no more than a real link would, because the source considers buffered data as sent. Only a delayed
+// direction holds more, up to 16 MiB. At 1 Gbit/s, a delay of 40 ms needs 5 MB.
 const (
 	relayBuffer = 64 << 10
 	maxChunks   = 256
 )
 
-// carry ends when one side closes, and closes the other one.
-func carry(from, to net.Conn, w *way) {
+// carry copies data in one direction. When one side closes, it closes the other and returns.
+func carry(from, to net.Conn, w *direction) {
 	defer from.Close()
 	queue, written, ended := make(chan chunk, maxChunks), make(chan struct{}, maxChunks), make(chan struct{})
 	go func() {
@@ -133,8 +131,8 @@ func carry(from, to net.Conn, w *way) {
 	for sent := 0; ; {
 		b := make([]byte, relayBuffer)
 		n, err := from.Read(b)
-		deaf, delay := w.deaf.Load(), time.Duration(w.delay.Load())
-		if n > 0 && !deaf {
+		drop, delay := w.drop.Load(), time.Duration(w.delay.Load())
+		if n > 0 && !drop {
 			queue <- chunk{time.Now().Add(delay), b[:n]}
 			for sent++; sent == maxChunks || (delay == 0 && sent > 0); sent-- {
 				select {
@@ -145,8 +143,8 @@ func carry(from, to net.Conn, w *way) {
 			}
 		}
 		if err != nil {
-			if deaf && errors.Is(err, io.EOF) {
-				<-ended // a link that lost what was said loses the farewell too
+			if drop && errors.Is(err, io.EOF) {
+				<-ended // a link that drops data also drops the FIN
 			}
 			return
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// relayed is a relay on this host, with a connection through it.
+// relayed starts a relay on the loopback interface and returns both ends of a connection through it.
 func relayed(t *testing.T) (r *relay, near, far net.Conn) {
 	t.Helper()
 	server, err := net.Listen("tcp", "127.0.0.1:0")
@@ -33,8 +33,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// hears tells whether the text arrives within a moment.
-func hears(t *testing.T, c net.Conn, text string, within time.Duration) bool {
+// receives reports whether text arrives on c within the given time.
+func receives(t *testing.T, c net.Conn, text string, within time.Duration) bool {
 	t.Helper()
 	must(t, c.SetReadDeadline(time.Now().Add(within)))
 	b := make([]byte, len(text))
@@ -42,34 +42,34 @@ func hears(t *testing.T, c net.Conn, text string, within time.Duration) bool {
 	return err == nil && string(b) == text
 }
 
-func TestARelayThatIsDeafInOneDirectionCarriesTheOther(t *testing.T) {
+func TestRelayDropsOneDirection(t *testing.T) {
 	r, near, far := relayed(t)
-	say := func(c net.Conn, text string) {
+	send := func(c net.Conn, text string) {
 		_, err := io.WriteString(c, text)
 		must(t, err)
 	}
-	say(near, "READY?")
-	if !hears(t, far, "READY?", time.Second) {
-		t.Fatal("a relay that nothing is wrong with does not carry")
+	send(near, "READY?")
+	if !receives(t, far, "READY?", time.Second) {
+		t.Fatal("a relay without a fault does not forward data")
 	}
-	r.answers.deaf.Store(true)
-	say(far, "READY")
-	say(near, "well?")
-	if !hears(t, far, "well?", time.Second) {
-		t.Error("orders are lost, too")
+	r.backward.drop.Store(true)
+	send(far, "READY")
+	send(near, "well?")
+	if !receives(t, far, "well?", time.Second) {
+		t.Error("data in the forward direction was dropped too")
 	}
-	if hears(t, near, "READY", 100*time.Millisecond) {
+	if receives(t, near, "READY", 100*time.Millisecond) {
 		t.Error("the answer came although it should be lost")
 	}
 }
 
-func TestARelayCanBeLateAndCanReset(t *testing.T) {
+func TestRelayDelayAndReset(t *testing.T) {
 	r, near, far := relayed(t)
-	r.orders.delay.Store(int64(100 * time.Millisecond))
+	r.forward.delay.Store(int64(100 * time.Millisecond))
 	began := time.Now()
 	_, err := io.WriteString(near, "late")
 	must(t, err)
-	if !hears(t, far, "late", 5*time.Second) || time.Since(began) < 100*time.Millisecond {
+	if !receives(t, far, "late", 5*time.Second) || time.Since(began) < 100*time.Millisecond {
 		t.Errorf("it came after %v; want 100 ms at least", time.Since(began))
 	}
 	must(t, r.reset())

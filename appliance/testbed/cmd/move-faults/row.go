@@ -12,61 +12,59 @@ type Row struct {
 	Seed  uint64 `json:"seed"`
 	Fault string `json:"fault"` // "none" for a plain switchover
 	Phase string `json:"phase,omitempty"`
-	// Struck: the phase was reached and the fault was there. A move that ended
-	// before it (refused, rolled back) counts as a plain one.
-	Struck bool   `json:"struck"`
-	From   string `json:"from"`
-	// Outcome is the source's gateway's word, or "no-word" when it died.
+	// Injected is true if the move reached the phase and the fault was injected. A move that ended earlier (refused or
+	// rolled back) counts as having no fault.
+	Injected bool   `json:"struck"`
+	From     string `json:"from"`
+	// Outcome is the result that the source gateway reported, or "no-word" if it died without one.
 	Outcome   string `json:"outcome"`
 	Reason    string `json:"reason,omitempty"`
-	Committed bool   `json:"committed"` // the marker was made
-	// Unanswered: COMMIT was sent and no RUNNING came back, neither to the gateway nor
-	// to its daemon: the log decides. With a fault on the link it is the one exception
-	// from the budget.
+	Committed bool   `json:"committed"` // the commit marker was created
+	// Unanswered is true if COMMIT was sent and neither the gateway nor its daemon received RUNNING, so the cluster
+	// state decides. Combined with a link fault, this is the only permitted overrun of the budget.
 	Unanswered bool   `json:"unanswered,omitempty"`
 	RunsAt     string `json:"runs_at"` // source or destination: where the guest is afterwards
-	// StopMs is the source's gateway's: from the order to stop until the guest ran
-	// again; 0 when it never stopped it, died, or does not know (in-doubt).
+	// StopMs is the time from the stop command until the guest ran again, as reported by the source gateway. It is 0 if
+	// the gateway never stopped the guest, died, or is in doubt.
 	StopMs float64 `json:"stop_ms"`
-	// QEMUStopMs is from the event STOP of the source's QEMU to the first RESUME of
-	// either, as the harness heard them.
+	// QEMUStopMs is the time from the source QEMU's STOP event to the first RESUME event of either QEMU.
 	QEMUStopMs float64 `json:"qemu_stop_ms"`
-	// BlackoutMs is the observer's: the largest gap between two frames of the
-	// guest, less their period, until a second after the guest ran again.
+	// BlackoutMs is the largest gap between two of the guest's frames on the bus, minus their normal period. It is
+	// observed until one second after the guest resumed.
 	BlackoutMs float64 `json:"blackout_ms"`
 	BudgetMs   int     `json:"budget_ms"`
-	// HeldMs of the stop went into bringing the fault about.
+	// HeldMs is the part of the stop time that was spent on injecting the fault.
 	HeldMs       float64 `json:"held_ms,omitempty"`
 	CorruptPages uint64  `json:"corrupt_pages"`
-	// CorruptBlocks of the guest's disk.
+	// CorruptBlocks is the number of corrupt blocks that the guest found on its disk.
 	CorruptBlocks uint64 `json:"corrupt_blocks"`
-	// Copies that ran at the same moment, at most: asked through QMP, and counted
-	// on the bus.
-	Copies int `json:"copies"`
-	// LockedAt is the host whose copy, and nobody else, holds the disk's lock; ""
-	// for none, "others" when anybody else has one.
+	// Instances is the maximum number of instances that ran at the same time, according to QMP and the bus.
+	Instances int `json:"copies"`
+	// LockedAt is the host whose instance is the only holder of the disk lock. It is "" if the disk is not locked, and
+	// "others" if any other process holds a lock.
 	LockedAt string `json:"locked_at"`
-	// Exception names why an overrun is not a broken promise.
+	// Exception explains why an overrun is permitted.
 	Exception  string                `json:"exception,omitempty"`
 	Violations []string              `json:"violations,omitempty"`
 	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`
 	Load       string                `json:"load,omitempty"` // /proc/loadavg
 }
 
-// noWord is the outcome of a gateway that died.
-const noWord = "no-word"
+// noResult is the outcome of a move whose source gateway died.
+const noResult = "no-word"
 
-// line says how a switchover went, for the terminal.
+// line returns a one-line summary of the switchover.
 func (r Row) line() string {
 	what := r.Fault
 	if r.Fault != plain {
 		what += " in " + r.Phase
-		if !r.Struck {
+		if !r.Injected {
 			what += " (not reached)"
 		}
 	}
-	s := fmt.Sprintf("%-44s %-11s runs at %-11s stop %4.0f ms, QEMU's %4.0f ms, blackout %4.0f ms of %d; copies %d, locked at %s, corrupt %d", what, r.Outcome, r.RunsAt,
-		r.StopMs, r.QEMUStopMs, r.BlackoutMs, r.BudgetMs, r.Copies, r.LockedAt, r.CorruptPages+r.CorruptBlocks)
+	s := fmt.Sprintf("%-44s %-11s runs at %-11s stop %4.0f ms, QEMU's %4.0f ms, blackout %4.0f ms of %d; "+
+		"instances %d, locked at %s, corrupt %d", what, r.Outcome, r.RunsAt,
+		r.StopMs, r.QEMUStopMs, r.BlackoutMs, r.BudgetMs, r.Instances, r.LockedAt, r.CorruptPages+r.CorruptBlocks)
 	for _, v := range r.Violations {
 		s += "; VIOLATION: " + v
 	}

@@ -15,56 +15,66 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// switchover is one move under way, and what goes wrong in it.
+// switchover is the state of one move and its injected fault.
 type switchover struct {
 	h        *harness
 	trial    trial
 	row      Row
 	from, to string
-	incoming uint64 // copy at the destination
-	dir      string // of the move
+	incoming uint64 // epoch of the destination instance
+	dir      string // run directory of the move
 	began    time.Time
-	killed   atomic.Int64 // when the guard killed the source's gateway, in us; 0: it did not
-	resumed  time.Time    // when the harness itself continued the guest, as a daemon would
+	killed   atomic.Int64 // Unix time in µs at which the stop timer killed the source gateway, or 0
+	resumed  time.Time    // when the harness resumed the guest itself, as a daemon would
 
 	relays  []*relay
-	events  chan said
+	events  chan gatewayEvent
 	watches map[string]*watcher // by host
 
 	source, destination *pair.Gateway
 	daemons             daemons
 	arrival             *supervise.Takeover
-	arrived             chan struct{}            // closed when the destination's gateway is gone, and the copy's place decided
-	again               *supervise.CommitRetry   // COMMIT, sent again
-	answer              atomic.Pointer[answered] // to that; nil: none yet
-	heal                []func() error           // undoes the fault
-	letGo               func()                   // of the disk; nil: it was not taken
-	loaded              func()                   // what ends when the destination has loaded the guest; nil: nothing
+	// closed once the destination gateway has exited and its result is handled
+	arrived    chan struct{}
+	again      *supervise.CommitRetry         // repeats COMMIT through the daemons
+	answer     atomic.Pointer[commitResponse] // response to the repeated COMMIT, or nil
+	heal       []func() error                 // undoes the fault
+	unlockDisk func()                         // releases the disk lock of takeDisk, or nil
+	loaded     func()                         // called when the destination has loaded the guest; may be nil
 }
 
-// said is a line of one of the gateways.
-type said struct {
+// gatewayEvent is an event from the source or destination gateway.
+type gatewayEvent struct {
 	side string
 	gatewayapi.Event
 }
 
-// Bounds of what is waited for.
+// Timeouts and durations of a switchover.
 const (
-	moveWait    = time.Minute
-	endWait     = 2 * time.Second // for a destination whose source says that it has moved
-	abortGrace  = time.Second     // as a daemon's
-	passing     = time.Second     // a fault lasts in a phase that no deadline ends
-	continueFor = 2 * time.Second // a paused guest is told to go on
+	moveTimeout        = time.Minute
+	exitTimeout        = 2 * time.Second // for the destination gateway to exit after a successful move
+	abortGrace         = time.Second     // the same value as in the daemon
+	transientFaultTime = time.Second     // how long a fault lasts in a phase without a deadline
+	resumeTimeout      = 2 * time.Second // for resuming a paused guest
 )
 
-// switchOver carries out one trial and leaves the guest running, on one of the
-// two hosts. An error means that the guest is in no known state.
+// switchOver runs one trial and leaves the guest running on one of the two hosts. After an error, the guest's state is
+// unknown.
 func (h *harness) switchOver(ctx context.Context, t trial, n int, seed uint64) (Row, error) {
-	s := &switchover{h: h, trial: t, from: h.At, to: other(h.At), dir: filepath.Join(h.Dir, fmt.Sprint("move", n)), events: make(chan said, 10_000), watches: map[string]*watcher{},
+	s := &switchover{h: h, trial: t, from: h.At, to: other(h.At), dir: filepath.Join(h.Dir, fmt.Sprint("move", n)),
+		events: make(chan gatewayEvent, 10_000), watches: map[string]*watcher{},
 		arrival: supervise.NewTakeover(), arrived: make(chan struct{}),
-		row: Row{N: n, Seed: seed, Fault: t.name(), Phase: string(t.phase), From: h.At, BudgetMs: h.budgetMs, Load: loadAverage()}}
+		row: Row{
+			N:        n,
+			Seed:     seed,
+			Fault:    t.name(),
+			Phase:    string(t.phase),
+			From:     h.At,
+			BudgetMs: h.budgetMs,
+			Load:     loadAverage(),
+		}}
 	s.again = supervise.NewCommitRetry(s.sendCommitAgain)
-	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	err := s.run(ctx)
 	err = errors.Join(err, s.cleanUp())
@@ -74,7 +84,7 @@ func (h *harness) switchOver(ctx context.Context, t trial, n int, seed uint64) (
 	if err := s.check(); err != nil {
 		return s.row, err
 	}
-	s.row.judge()
+	s.row.evaluate()
 	return s.row, nil
 }
 
@@ -88,7 +98,7 @@ func (s *switchover) run(ctx context.Context) error {
 	return s.settle(ctx)
 }
 
-// begin starts the destination's copy and both gateways, in the order of the daemons.
+// begin starts the destination instance and both gateways, in the same sequence as the daemons.
 func (s *switchover) begin(ctx context.Context) (err error) {
 	h := s.h
 	if err := os.Mkdir(s.dir, 0o700); err != nil {
@@ -108,11 +118,11 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 	sc, dc := s.configs()
 	if s.destination, err = h.StartGateway(s.to, destination, s.dir, dc, func(e gatewayapi.Event) {
 		s.arrival.Saw(e)
-		s.events <- said{destination, e}
+		s.events <- gatewayEvent{destination, e}
 	}); err != nil {
 		return err
 	}
-	go s.destinationEnds()
+	go s.watchDestination()
 	if err := s.daemons.listen(h.Bed.Host(s.to), dc.Listen, s.settleCommit); err != nil {
 		return err
 	}
@@ -124,11 +134,11 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 		<-started
 		s.killed.Store(time.Now().UnixMicro())
 		s.source.Kill()
-	}, func() { <-started; go s.commitUnheard() })
+	}, func() { <-started; go s.onCommitTimeout() })
 	s.began = time.Now()
 	err = s.source.Begin(sc, func(e gatewayapi.Event) {
 		guard.Saw(e)
-		s.events <- said{source, e}
+		s.events <- gatewayEvent{source, e}
 	})
 	if err != nil {
 		return err
@@ -145,12 +155,15 @@ func (s *switchover) configs() (gatewayapi.SourceConfig, gatewayapi.DestinationC
 	for _, lan := range lans {
 		listen = append(listen, h.Address(s.to, lan)+":0")
 	}
-	sc := gatewayapi.SourceConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.from].MoveSocket(pair.Guest, h.Epoch), RunDir: s.dir,
-		Policy: "bumpless", TLS: h.TLS(s.from), Peer: s.to, BudgetMs: h.budgetMs, MarginMs: h.marginMs, ResumeLatencyMs: h.resumeLatencyMs, Connections: len(lans), RAMBytes: ram,
-		TimeoutS: int(moveWait.Seconds()), AskToStop: true, CommitAgain: true}
-	dc := gatewayapi.DestinationConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.to].MoveSocket(pair.Guest, s.incoming),
-		TLS: h.TLS(s.to), Peer: s.from, Listen: listen, RAMBytes: ram, TimeoutS: int(moveWait.Seconds())}
-	switch s.trial.waits() {
+	sc := gatewayapi.SourceConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.from].MoveSocket(pair.Guest, h.Epoch),
+		RunDir: s.dir,
+		Policy: "bumpless", TLS: h.TLS(s.from), Peer: s.to, BudgetMs: h.budgetMs, MarginMs: h.marginMs,
+		ResumeLatencyMs: h.resumeLatencyMs, Connections: len(lans), RAMBytes: ram,
+		TimeoutS: int(moveTimeout.Seconds()), AskToStop: true, CommitAgain: true}
+	dc := gatewayapi.DestinationConfig{Move: id, Guest: pair.Guest,
+		QMP: h.Runners[s.to].MoveSocket(pair.Guest, s.incoming),
+		TLS: h.TLS(s.to), Peer: s.from, Listen: listen, RAMBytes: ram, TimeoutS: int(moveTimeout.Seconds())}
+	switch s.trial.pausedSide() {
 	case source:
 		sc.PauseAt = s.trial.phase
 	case destination:
@@ -159,8 +172,8 @@ func (s *switchover) configs() (gatewayapi.SourceConfig, gatewayapi.DestinationC
 	return sc, dc
 }
 
-// addresses for the source: the destination's, or those of relays to them. The
-// first connection goes over the first LAN, the second one over the other.
+// addresses returns the addresses for the source gateway to dial, one per LAN. If the fault needs relays, it starts
+// them and returns their addresses instead of the destination's.
 func (s *switchover) addresses() ([]string, error) {
 	list, err := s.destination.Addresses()
 	if err != nil || s.trial.fault == nil || !s.trial.fault.relayed {
@@ -177,32 +190,31 @@ func (s *switchover) addresses() ([]string, error) {
 	return list, nil
 }
 
-// follow answers the source's question and brings the fault about, until the
-// source's gateway has ended.
+// follow handles the gateways' events until the source gateway exits. It approves the stop and injects the fault.
 func (s *switchover) follow(ctx context.Context) error {
 	for {
 		select {
 		case e := <-s.events:
-			if err := s.hear(e); err != nil {
+			if err := s.handleEvent(e); err != nil {
 				return err
 			}
 		case <-s.source.Done:
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("the source's gateway does not end: %w", ctx.Err())
+			return fmt.Errorf("the source gateway did not exit: %w", ctx.Err())
 		}
 	}
 }
 
-func (s *switchover) hear(e said) error {
-	heard := time.Now()
-	if s.isNow(e) {
-		if err := s.trial.fault.strike(s); err != nil {
-			return fmt.Errorf("bring %s about: %w", s.trial.fault.name, err)
+func (s *switchover) handleEvent(e gatewayEvent) error {
+	received := time.Now()
+	if s.shouldInject(e) {
+		if err := s.trial.fault.inject(s); err != nil {
+			return fmt.Errorf("inject %s: %w", s.trial.fault.name, err)
 		}
-		s.row.Struck = true
-		if s.passes() {
-			time.AfterFunc(passing, s.undo) // cleanUp does it again
+		s.row.Injected = true
+		if s.isTransient() {
+			time.AfterFunc(transientFaultTime, s.undo) // cleanUp repeats this
 		}
 	}
 	if s.loaded != nil && e.side == destination && e.Phase == gatewayapi.AtReady {
@@ -211,8 +223,8 @@ func (s *switchover) hear(e said) error {
 	if e.side == source && e.Phase == gatewayapi.AskingStop {
 		s.source.Say("go")
 	}
-	if s.row.Struck && s.waitsIn(e) {
-		s.row.HeldMs = milliseconds(time.Since(heard))
+	if s.row.Injected && s.waitsIn(e) {
+		s.row.HeldMs = milliseconds(time.Since(received))
 		s.gateway(e.side).Say("on")
 	}
 	return nil
@@ -225,10 +237,10 @@ func (s *switchover) gateway(side string) *pair.Gateway {
 	return s.destination
 }
 
-// isNow: the trial's phase has come.
-func (s *switchover) isNow(e said) bool {
+// shouldInject reports whether e marks the moment at which to inject the trial's fault.
+func (s *switchover) shouldInject(e gatewayEvent) bool {
 	switch {
-	case s.trial.fault == nil || s.row.Struck || e.Phase != s.trial.phase || e.Result != nil:
+	case s.trial.fault == nil || s.row.Injected || e.Phase != s.trial.phase || e.Result != nil:
 		return false
 	case s.trial.phase == gatewayapi.Streaming:
 		return e.side == source && e.Pass != nil
@@ -238,95 +250,96 @@ func (s *switchover) isNow(e said) bool {
 	return s.waitsIn(e)
 }
 
-func (s *switchover) waitsIn(e said) bool {
-	return s.trial.waits() == e.side && e.Phase == s.trial.phase
+func (s *switchover) waitsIn(e gatewayEvent) bool {
+	return s.trial.pausedSide() == e.side && e.Phase == s.trial.phase
 }
 
-// passes: no deadline ends this phase, so that the fault has to pass by itself.
-func (s *switchover) passes() bool {
+// isTransient reports whether the trial's phase has no deadline, in which case the fault must be removed after a while.
+func (s *switchover) isTransient() bool {
 	return s.trial.phase == gatewayapi.Streaming || s.trial.phase == gatewayapi.AskingStop
 }
 
-// settle does what the daemons and the log do when the source's gateway has
-// ended (appliance/daemon/moves, commitretry.go; ha/agent, moves.go): the source's copy goes on
-// unless it committed. If it did, COMMIT is sent again, by the daemon and then by
-// the log; a copy that does not run for all that is killed before the source's may
-// go on.
+// settle simulates the daemons and the cluster after the source gateway has exited (appliance/daemon/moves,
+// commitretry.go; ha/agent, moves.go). The source instance resumes unless the move was committed. After a commit,
+// COMMIT is repeated, first by the daemon and then through the cluster state. If the destination instance still does
+// not run, it is killed before the source resumes.
 func (s *switchover) settle(ctx context.Context) error {
 	s.noteResult()
-	heard := map[string][2]time.Time{}
-	heard[s.from] = s.hearOut(s.from)
+	times := map[string][2]time.Time{}
+	times[s.from] = s.stopWatching(s.from)
 	ended := time.Now()
 	if !s.row.Committed && s.row.Outcome != string(gatewayapi.Refused) {
-		if err := s.goOn(ctx); err != nil {
+		if err := s.resumeSource(ctx); err != nil {
 			return err
 		}
 	}
 	if at := s.killed.Load(); at > 0 {
-		s.row.Reason += fmt.Sprintf(": the guard killed it, its end took %.0f ms", milliseconds(ended.Sub(time.UnixMicro(at))))
+		s.row.Reason += fmt.Sprintf(": the stop timer killed it, and it took %.0f ms to exit",
+			milliseconds(ended.Sub(time.UnixMicro(at))))
 		if !s.resumed.IsZero() {
-			s.row.Reason += fmt.Sprintf(", to continue the guest %.0f ms", milliseconds(s.resumed.Sub(ended)))
+			s.row.Reason += fmt.Sprintf("; resuming the guest took %.0f ms", milliseconds(s.resumed.Sub(ended)))
 		}
 	}
 	s.commitLate()
 	s.endDestination()
-	heard[s.to] = s.hearOut(s.to)
-	s.row.QEMUStopMs = s.stopOf(heard)
+	times[s.to] = s.stopWatching(s.to)
+	s.row.QEMUStopMs = s.qemuStopMs(times)
 	running, there, err := s.running(ctx)
 	if err != nil {
 		return err
 	}
-	s.row.Copies = running
-	if err := s.decide(ctx, there, heard); err != nil {
+	s.row.Instances = running
+	if err := s.decide(ctx, there, times); err != nil {
 		return err
 	}
 	running, _, err = s.running(ctx)
-	s.row.Copies = max(s.row.Copies, running)
+	s.row.Instances = max(s.row.Instances, running)
 	if err == nil && running != 1 {
-		err = fmt.Errorf("%d copies run after the move", running)
+		err = fmt.Errorf("%d instances are running after the move", running)
 	}
 	return err
 }
 
-// commitLate: a move that committed and did not end well is in doubt, unless the
-// destination's daemon says that the guest runs.
+// commitLate repeats COMMIT for a committed move that did not succeed. The move is in doubt unless the destination
+// daemon confirms that the guest is running.
 func (s *switchover) commitLate() {
 	if !s.row.Committed || s.row.Outcome == string(gatewayapi.Moved) {
 		return
 	}
 	runs := s.again.Soon()
 	if a := s.answer.Load(); a != nil {
-		s.row.Reason += fmt.Sprintf("; COMMIT was sent again through the daemons, and answered after %d ms: %s", a.after.Milliseconds(), a.text)
+		s.row.Reason += fmt.Sprintf("; COMMIT was sent again through the daemons, and commitResponse after %d ms: %s",
+			a.after.Milliseconds(), a.text)
 	}
 	if !runs {
 		s.row.Unanswered = true
-		// The log has the move in doubt, and the destination's host hears of it.
-		s.row.Reason += "; told by the log, the destination's daemon says: " + s.settleCommit()
+		// The cluster state marks the move as in doubt, which makes the destination daemon act.
+		s.row.Reason += "; after the move was marked as in doubt, the destination daemon reported: " + s.settleCommit()
 	}
 }
 
-// decide carries out what the log says.
-func (s *switchover) decide(ctx context.Context, there bool, heard map[string][2]time.Time) error {
+// decide keeps one instance and kills the other, as the cluster would. there is true if the destination is running.
+func (s *switchover) decide(ctx context.Context, there bool, times map[string][2]time.Time) error {
 	switch {
 	case there && !s.row.Committed:
-		return errors.New("the destination's copy runs although the source did not commit")
+		return errors.New("the destination instance is running although the source did not commit")
 	case there:
 		s.row.RunsAt = destination
 		return errors.Join(s.h.Kill(ctx, s.from, s.h.Epoch), s.h.Arrived(s.to, s.incoming))
 	case s.row.Outcome == string(gatewayapi.Moved):
-		return errors.New("moved, and the destination's copy does not run")
+		return errors.New("the move succeeded, but the destination instance is not running")
 	}
 	s.row.RunsAt = source
 	err := s.h.Kill(ctx, s.to, s.incoming)
-	if err == nil && s.row.Committed { // proved: it never ran
-		err = s.goOn(ctx)
-		s.row.QEMUStopMs = s.stopOf(heard)
+	if err == nil && s.row.Committed { // the destination is dead and never ran, so the source may resume
+		err = s.resumeSource(ctx)
+		s.row.QEMUStopMs = s.qemuStopMs(times)
 	}
 	return err
 }
 
 func (s *switchover) noteResult() {
-	s.row.Outcome, s.row.Reason = noWord, "the source's gateway died"
+	s.row.Outcome, s.row.Reason = noResult, "the source's gateway died"
 	_, err := os.Lstat(filepath.Join(s.dir, gatewayapi.CommittedMarker))
 	s.row.Committed = err == nil
 	r := s.source.Result
@@ -345,29 +358,29 @@ func (s *switchover) noteResult() {
 	}
 }
 
-func (s *switchover) hearOut(host string) [2]time.Time {
+func (s *switchover) stopWatching(host string) [2]time.Time {
 	stopped, resumed := s.watches[host].close()
 	return [2]time.Time{stopped, resumed}
 }
 
-// goOn continues the source's copy. One that runs is none the worse for it, and
-// to look first would take time.
-func (s *switchover) goOn(ctx context.Context) error {
-	if s.letGo != nil {
-		s.letGo()
+// resumeSource resumes the source instance. It does not check the state first, because that would take time and
+// resuming a running instance is harmless.
+func (s *switchover) resumeSource(ctx context.Context) error {
+	if s.unlockDisk != nil {
+		s.unlockDisk()
 	}
-	ctx, cancel := context.WithTimeout(ctx, continueFor)
+	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
 	err := s.h.Runners[s.from].Continue(ctx, pair.Guest, s.h.Epoch)
 	s.resumed = time.Now()
 	return err
 }
 
-// endDestination ends the destination's gateway as its daemon would: asked, and
-// killed a second later.
+// endDestination stops the destination gateway as the daemon would. It asks the gateway to exit and kills it a second
+// later.
 func (s *switchover) endDestination() {
 	if s.row.Outcome == string(gatewayapi.Moved) {
-		wait(s.destination.Done, endWait)
+		wait(s.destination.Done, exitTimeout)
 	}
 	s.destination.LetGo()
 	wait(s.destination.Done, abortGrace)
@@ -382,32 +395,33 @@ func wait(done <-chan struct{}, limit time.Duration) {
 	}
 }
 
-// stopOf is how long the guest was stopped, as the QEMUs said.
-func (s *switchover) stopOf(heard map[string][2]time.Time) float64 {
-	stopped := heard[s.from][0]
+// qemuStopMs returns the time from the source's STOP event to the first resumption on either host, in ms.
+func (s *switchover) qemuStopMs(times map[string][2]time.Time) float64 {
+	stopped := times[s.from][0]
 	if stopped.IsZero() {
 		return 0
 	}
 	var first time.Time
-	for _, at := range []time.Time{heard[s.from][1], heard[s.to][1], s.resumed} {
+	for _, at := range []time.Time{times[s.from][1], times[s.to][1], s.resumed} {
 		if !at.IsZero() && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
 	}
 	if first.IsZero() {
-		return 0 // it does not run yet
+		return 0 // the guest has not resumed yet
 	}
 	return milliseconds(first.Sub(stopped))
 }
 
-// running asks every copy, also one that should be gone.
+// running counts the running instances on both hosts, including any that should have exited. there is true if the
+// destination instance is running.
 func (s *switchover) running(ctx context.Context) (n int, there bool, err error) {
 	for host, runner := range s.h.Runners {
-		copies, err := runner.Find()
+		instances, err := runner.Find()
 		if err != nil {
 			return 0, false, err
 		}
-		for _, c := range copies {
+		for _, c := range instances {
 			if runner.Look(ctx, c) == vm.Running {
 				n++
 				there = there || (host == s.to && c.Epoch == s.incoming)
@@ -419,17 +433,17 @@ func (s *switchover) running(ctx context.Context) (n int, there bool, err error)
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// undo heals what the fault broke. cleanUp does it again, and says if that failed.
+// undo removes the fault and ignores errors. cleanUp repeats it and reports them.
 func (s *switchover) undo() {
 	for _, f := range s.heal {
 		_ = f()
 	}
 }
 
-// cleanUp leaves nothing of the move but the guest.
+// cleanUp removes the fault and releases all resources of the move, except the guest.
 func (s *switchover) cleanUp() error {
-	if s.letGo != nil {
-		s.letGo()
+	if s.unlockDisk != nil {
+		s.unlockDisk()
 	}
 	for _, g := range []*pair.Gateway{s.source, s.destination} {
 		if g != nil {

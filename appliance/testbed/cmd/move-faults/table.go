@@ -9,13 +9,13 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// tally of one fault's switchovers.
+// tally holds the totals of the switchovers with one kind of fault.
 type tally struct {
-	outcomes                             map[string]int
-	n, there, here                       int
-	stop, blackout                       float64 // the longest
-	exceptions, overruns, copies, broken int
-	corrupt                              uint64
+	outcomes                                map[string]int
+	n, there, here                          int
+	stop, blackout                          float64 // maxima in ms
+	exceptions, overruns, instances, broken int
+	corrupt                                 uint64
 }
 
 func (t *tally) add(r Row) {
@@ -29,30 +29,32 @@ func (t *tally) add(r Row) {
 	} else {
 		t.here++
 	}
-	t.stop, t.blackout, t.copies = max(t.stop, r.stopMs()), max(t.blackout, r.BlackoutMs), max(t.copies, r.Copies)
+	t.stop, t.blackout, t.instances = max(t.stop, r.stopMs()), max(t.blackout, r.BlackoutMs),
+		max(t.instances, r.Instances)
 	t.corrupt += r.CorruptPages + r.CorruptBlocks
 	for _, c := range []struct {
 		is    bool
 		count *int
-	}{{r.Exception != "", &t.exceptions}, {r.overrun() && r.Exception == "", &t.overruns}, {len(r.Violations) > 0, &t.broken}} {
+	}{{r.Exception != "", &t.exceptions}, {r.overrun() && r.Exception == "", &t.overruns},
+		{len(r.Violations) > 0, &t.broken}} {
 		if c.is {
 			*c.count++
 		}
 	}
 }
 
-// print writes the summary and returns how many switchovers broke a promise.
+// print writes the summary and returns the number of switchovers that violated a guarantee.
 func print(out io.Writer, rows []Row) (broken int) {
-	tallies, all, stopped, struck := map[string]*tally{}, &tally{}, 0, 0
+	tallies, all, stopped, injected := map[string]*tally{}, &tally{}, 0, 0
 	for _, r := range rows {
 		name := r.Fault
-		if !r.Struck {
+		if !r.Injected {
 			name = plain
 		}
 		if r.stopMs() > 0 {
 			stopped++
-			if r.Struck {
-				struck++
+			if r.Injected {
+				injected++
 			}
 		}
 		if tallies[name] == nil {
@@ -62,9 +64,11 @@ func print(out io.Writer, rows []Row) (broken int) {
 		all.add(r)
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "fault\tn\toutcomes\tat source/destination\tlongest stop, ms\tlongest blackout, ms\tcopies\tcorrupt\toverruns\texceptions\tviolations")
+	fmt.Fprintln(w, "fault\tn\toutcomes\tat source/destination\tlongest stop, ms\tlongest blackout, "+
+		"ms\tinstances\tcorrupt\toverruns\texceptions\tviolations")
 	line := func(name string, t *tally) {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%d/%d\t%.0f\t%.0f\t%d\t%d\t%d\t%d\t%d\n", name, t.n, t.said(), t.here, t.there, t.stop, t.blackout, t.copies, t.corrupt,
+		fmt.Fprintf(w, "%s\t%d\t%s\t%d/%d\t%.0f\t%.0f\t%d\t%d\t%d\t%d\t%d\n",
+			name, t.n, t.outcomeList(), t.here, t.there, t.stop, t.blackout, t.instances, t.corrupt,
 			t.overruns, t.exceptions, t.broken)
 	}
 	if t := tallies[plain]; t != nil {
@@ -77,15 +81,17 @@ func print(out io.Writer, rows []Row) (broken int) {
 	}
 	line("all", all)
 	w.Flush()
-	fmt.Fprintf(out, "\n%d switchovers, %d with a fault, and %d moves that ended before: %d overruns, %d named exceptions, %d corrupt pages and blocks, at most %d copies at a time, %d with a broken promise\n",
-		stopped, struck, len(rows)-stopped, all.overruns, all.exceptions, all.corrupt, all.copies, all.broken)
+	fmt.Fprintf(out, "\n%d switchovers (%d with a fault) and %d moves that ended before the stop: %d overruns, "+
+		"%d permitted exceptions, %d corrupt pages and blocks, at most %d instances at a time, %d with violations\n",
+		stopped, injected, len(rows)-stopped, all.overruns, all.exceptions, all.corrupt, all.instances, all.broken)
 	return all.broken
 }
 
-// said lists the outcomes, those of the protocol in their order.
-func (t *tally) said() string {
+// outcomeList formats the count of each outcome, in a fixed sequence.
+func (t *tally) outcomeList() string {
 	var parts []string
-	for _, o := range []string{string(gatewayapi.Moved), string(gatewayapi.RolledBack), string(gatewayapi.Refused), string(gatewayapi.Failed), string(gatewayapi.InDoubt), noWord} {
+	for _, o := range []string{string(gatewayapi.Moved), string(gatewayapi.RolledBack), string(gatewayapi.Refused),
+		string(gatewayapi.Failed), string(gatewayapi.InDoubt), noResult} {
 		if n := t.outcomes[o]; n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n, o))
 		}

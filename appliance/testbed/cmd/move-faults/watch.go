@@ -10,14 +10,14 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// watcher hears when a copy's QEMU stops and goes on. It holds the monitor of the
-// host's daemon: nobody else can look at the copy meanwhile.
+// watcher records when an instance's QEMU stops and resumes. It occupies the daemon's QMP socket, so nothing else can
+// query the instance until it is closed.
 type watcher struct {
 	q    *qmp.Client
 	done chan struct{}
 
 	mu               sync.Mutex
-	stopped, resumed time.Time // the first STOP; the first RESUME after it, or at all
+	stopped, resumed time.Time // the first STOP, and the first RESUME after it (or without a STOP)
 }
 
 func (h *harness) watch(ctx context.Context, host string, epoch uint64) (*watcher, error) {
@@ -46,9 +46,9 @@ func (w *watcher) listen() {
 	}
 }
 
-// close gives the monitor back, and returns what was heard.
+// close releases the QMP socket and returns the recorded times.
 func (w *watcher) close() (stopped, resumed time.Time) {
-	_ = w.q.Close() // twice is harmless
+	_ = w.q.Close() // safe to call twice
 	<-w.done
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -12,112 +12,119 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// fault happens and ends within do. What it may cost is said by the hosts that it hits.
+// fault is a failure to inject. do injects it, removes it again, and returns its permitted impact.
 type fault struct {
 	name string
-	do   func(s *site, r *rand.Rand) (cost, error)
+	do   func(s *site, r *rand.Rand) (impact, error)
 }
 
-// cost names hosts by what a fault took from them.
-type cost struct {
-	// dark hosts lost their power: each of their guests may stop, and comes back.
-	dark []string
-	// cut hosts reached no quorum for longer than a lease lasts: a guest that is not to
-	// run on in isolation may stop, and comes back.
-	cut []string
-	// mute: the station bus did not hear the host's guests for that long. They ran on.
-	mute time.Duration
+// impact describes which interruptions a fault is allowed to cause.
+type impact struct {
+	// poweredOff lists the hosts that lost power. Their guests may stop, but must come back.
+	poweredOff []string
+	// isolated lists the hosts that had no quorum for longer than a lease. Their guests may stop and must come back,
+	// unless they are configured to keep running in isolation.
+	isolated []string
+	// busOutage is how long running guests may be cut off from the station bus.
+	busOutage time.Duration
 }
 
 var faults = []fault{
-	{"power cut of a server", func(s *site, r *rand.Rand) (cost, error) {
+	{"power cut of a server", func(s *site, r *rand.Rand) (impact, error) {
 		h := s.server(r)
-		return cost{dark: []string{h}}, s.powerCut(h, between(r, 3*time.Second, 20*time.Second))
+		return impact{poweredOff: []string{h}}, s.powerCut(h, between(r, 3*time.Second, 20*time.Second))
 	}},
-	{"power cut of the witness", func(s *site, r *rand.Rand) (cost, error) {
-		return cost{}, s.powerCut(testbed.WitnessHost, between(r, time.Second, 15*time.Second))
+	{"power cut of the witness", func(s *site, r *rand.Rand) (impact, error) {
+		return impact{}, s.powerCut(testbed.WitnessHost, between(r, time.Second, 15*time.Second))
 	}},
-	{"daemon dies", func(s *site, r *rand.Rand) (cost, error) { return cost{}, s.restart(s.any(r), nil) }},
-	{"daemons restarted one after the other", func(s *site, r *rand.Rand) (cost, error) {
+	{"daemon dies", func(s *site, r *rand.Rand) (impact, error) { return impact{}, s.restart(s.any(r), nil) }},
+	{"daemons restarted one after the other", func(s *site, r *rand.Rand) (impact, error) {
 		var errs []error
 		for _, h := range hosts {
 			errs = append(errs, s.restart(h, nil))
 			time.Sleep(2 * time.Second)
 		}
-		return cost{}, errors.Join(errs...)
+		return impact{}, errors.Join(errs...)
 	}},
-	{"daemon hangs", func(s *site, r *rand.Rand) (cost, error) {
+	{"daemon hangs", func(s *site, r *rand.Rand) (impact, error) {
 		h, d := s.any(r), between(r, 500*time.Millisecond, 3*time.Second)
-		return cost{}, s.shell(h, fmt.Sprintf("p=$(pgrep -f 'run --host-fil[e]'); kill -STOP $p; sleep %.2f; kill -CONT $p", d.Seconds()))
+		return impact{}, s.shell(h, fmt.Sprintf("p=$(pgrep -f 'run --host-fil[e]'); kill -STOP $p; sleep %.2f; "+
+			"kill -CONT $p", d.Seconds()))
 	}},
-	{"both switches restart quickly", func(s *site, r *rand.Rand) (cost, error) {
-		return cost{}, s.stall(hosts, both, between(r, 500*time.Millisecond, 2500*time.Millisecond))
+	{"both switches restart quickly", func(s *site, r *rand.Rand) (impact, error) {
+		return impact{}, s.stall(hosts, both, between(r, 500*time.Millisecond, 2500*time.Millisecond))
 	}},
-	{"both switches are down", func(s *site, r *rand.Rand) (cost, error) {
-		return cost{cut: hosts}, s.stall(hosts, both, between(r, 8*time.Second, 20*time.Second))
+	{"both switches are down", func(s *site, r *rand.Rand) (impact, error) {
+		return impact{isolated: hosts}, s.stall(hosts, both, between(r, 8*time.Second, 20*time.Second))
 	}},
-	{"a server is cut off", func(s *site, r *rand.Rand) (cost, error) {
+	{"a server is cut off", func(s *site, r *rand.Rand) (impact, error) {
 		h := s.server(r)
-		return cost{cut: []string{h}}, s.stall([]string{h}, both, between(r, 6*time.Second, 20*time.Second))
+		return impact{isolated: []string{h}}, s.stall([]string{h}, both, between(r, 6*time.Second, 20*time.Second))
 	}},
-	{"one switch is down", func(s *site, r *rand.Rand) (cost, error) {
-		return cost{}, s.stall(hosts, []string{lan(r)}, between(r, 5*time.Second, 15*time.Second))
+	{"one switch is down", func(s *site, r *rand.Rand) (impact, error) {
+		return impact{}, s.stall(hosts, []string{lan(r)}, between(r, 5*time.Second, 15*time.Second))
 	}},
-	{"one cable flaps", func(s *site, r *rand.Rand) (cost, error) {
+	{"one cable flaps", func(s *site, r *rand.Rand) (impact, error) {
 		h, l := s.any(r), lan(r)
 		for range 8 {
 			if err := s.stall([]string{h}, []string{l}, between(r, 300*time.Millisecond, 2*time.Second)); err != nil {
-				return cost{}, err
+				return impact{}, err
 			}
 			time.Sleep(between(r, 100*time.Millisecond, time.Second))
 		}
-		return cost{}, nil
+		return impact{}, nil
 	}},
-	{"a drill takes a server's LANs down", func(s *site, r *rand.Rand) (cost, error) { return cost{}, s.drillLinks(s.server(r)) }},
-	{"crossed cuts", func(s *site, r *rand.Rand) (cost, error) {
+	{"a drill takes a server's LANs down", func(s *site, r *rand.Rand) (impact, error) {
+		return impact{}, s.drillLinks(s.server(r))
+	}},
+	{"crossed cuts", func(s *site, r *rand.Rand) (impact, error) {
 		p := r.Perm(len(hosts))
-		return cost{}, s.deafen(between(r, 5*time.Second, 15*time.Second), link{hosts[p[0]], hosts[p[1]], testbed.LANA}, link{hosts[p[1]], hosts[p[0]], testbed.LANA},
+		return impact{}, s.dropOneWay(between(r, 5*time.Second, 15*time.Second),
+			link{hosts[p[0]], hosts[p[1]], testbed.LANA}, link{hosts[p[1]], hosts[p[0]], testbed.LANA},
 			link{hosts[p[1]], hosts[p[2]], testbed.LANB}, link{hosts[p[2]], hosts[p[1]], testbed.LANB})
 	}},
-	{"one-way links", func(s *site, r *rand.Rand) (cost, error) {
+	{"one-way links", func(s *site, r *rand.Rand) (impact, error) {
 		p := r.Perm(len(hosts))
-		return cost{}, s.deafen(between(r, 5*time.Second, 15*time.Second), link{hosts[p[0]], hosts[p[1]], testbed.LANA}, link{hosts[p[1]], hosts[p[0]], testbed.LANB})
+		return impact{}, s.dropOneWay(between(r, 5*time.Second, 15*time.Second),
+			link{hosts[p[0]], hosts[p[1]], testbed.LANA}, link{hosts[p[1]], hosts[p[0]], testbed.LANB})
 	}},
-	{"a LAN loses 30 % of the frames", func(s *site, r *rand.Rand) (cost, error) {
+	{"a LAN loses 30 % of the frames", func(s *site, r *rand.Rand) (impact, error) {
 		stop, err := s.Bed.Lossy(s.any(r), lan(r), 30)
 		if err != nil {
-			return cost{}, err
+			return impact{}, err
 		}
 		time.Sleep(between(r, 5*time.Second, 12*time.Second))
-		return cost{}, stop()
+		return impact{}, stop()
 	}},
-	{"a LAN is missing when the daemon starts", func(s *site, r *rand.Rand) (cost, error) {
+	{"a LAN is missing when the daemon starts", func(s *site, r *rand.Rand) (impact, error) {
 		h, l := s.any(r), lan(r)
 		address := s.address(h, l)
 		err := s.restart(h, func() error { return s.shell(h, fmt.Sprintf("ip addr del %s/24 dev %s", address, l)) })
 		time.Sleep(between(r, 2*time.Second, 8*time.Second))
-		return cost{}, errors.Join(err, s.shell(h, fmt.Sprintf("ip addr add %s/24 dev %s", address, l)))
+		return impact{}, errors.Join(err, s.shell(h, fmt.Sprintf("ip addr add %s/24 dev %s", address, l)))
 	}},
-	{"a host forgets its log", func(s *site, r *rand.Rand) (cost, error) {
+	{"a host loses its Raft log", func(s *site, r *rand.Rand) (impact, error) {
 		h := s.any(r)
-		return cost{}, s.restart(h, func() error { return s.shell(h, "rm -rf "+testbed.DiskDir+"/state") })
+		return impact{}, s.restart(h, func() error { return s.shell(h, "rm -rf "+testbed.DiskDir+"/state") })
 	}},
-	{"a log is damaged", func(s *site, r *rand.Rand) (cost, error) {
+	{"a Raft log is damaged", func(s *site, r *rand.Rand) (impact, error) {
 		h := s.any(r)
-		return cost{}, s.restart(h, func() error {
-			return s.shell(h, fmt.Sprintf("dd if=/dev/urandom of=%s/state/raft/raft.db bs=4k count=%d conv=notrunc 2>/dev/null", testbed.DiskDir, 1+r.IntN(8)))
+		return impact{}, s.restart(h, func() error {
+			return s.shell(h, fmt.Sprintf("dd if=/dev/urandom of=%s/state/raft/raft.db bs=4k count=%d conv=notrunc "+
+				"2>/dev/null", testbed.DiskDir, 1+r.IntN(8)))
 		})
 	}},
-	{"the disk under a log takes no writes", func(s *site, r *rand.Rand) (cost, error) {
+	{"the disk of a Raft log rejects writes", func(s *site, r *rand.Rand) (impact, error) {
 		h := s.any(r)
 		const limit = "prlimit --fsize=%s: --pid $(pgrep -f 'run --host-fil[e]')"
 		err := s.shell(h, fmt.Sprintf(limit, "0"))
 		time.Sleep(between(r, 3*time.Second, 15*time.Second))
-		return cost{}, errors.Join(err, s.shell(h, fmt.Sprintf(limit, "unlimited")))
+		return impact{}, errors.Join(err, s.shell(h, fmt.Sprintf(limit, "unlimited")))
 	}},
-	{"the station bus's bridge is made anew", func(s *site, r *rand.Rand) (cost, error) {
-		return cost{mute: 3 * time.Second}, s.shell(s.server(r), strings.ReplaceAll(
-			"ip link del BR; ip link add BR type bridge stp_state 0 mcast_snooping 0 forward_delay 0; ip link set bus0 master BR up; ip link set BR up", "BR", testbed.BusBridge))
+	{"the station bus's bridge is recreated", func(s *site, r *rand.Rand) (impact, error) {
+		return impact{busOutage: 3 * time.Second}, s.shell(s.server(r), strings.ReplaceAll(
+			"ip link del BR; ip link add BR type bridge stp_state 0 mcast_snooping 0 forward_delay 0; "+
+				"ip link set bus0 master BR up; ip link set BR up", "BR", testbed.BusBridge))
 	}},
 }
 
@@ -155,7 +162,8 @@ func (s *site) powerCut(host string, off time.Duration) error {
 	return s.PowerOn(host)
 }
 
-// restart kills the host's daemon; the next one is there after 0.1 s, as with systemd.
+// restart kills the host's daemon, calls between if it is not nil, and starts a new daemon after 0.1 s, as systemd
+// would.
 func (s *site) restart(host string, between func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -189,10 +197,10 @@ func (s *site) stall(hosts, lans []string, d time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// link from one host to another over a LAN.
+// link is one direction of the path between two hosts over one LAN.
 type link struct{ from, to, lan string }
 
-func (s *site) deafen(d time.Duration, links ...link) error {
+func (s *site) dropOneWay(d time.Duration, links ...link) error {
 	var errs []error
 	for _, l := range links {
 		errs = append(errs, s.Bed.Deafen(l.from, l.to, l.lan))
@@ -204,12 +212,16 @@ func (s *site) deafen(d time.Duration, links ...link) error {
 	return errors.Join(errs...)
 }
 
-// drillLinks has the site itself take each LAN of a server down, one at a time.
+// drillLinks runs a link drill, in which the site disables each LAN of the server in turn.
 func (s *site) drillLinks(host string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	var last api.DrillLine
-	err := api.RunDrill.Call(ctx, s.Client(host), api.DrillRequest{Kind: "link", Target: host, Reason: "site-faults"}, func(l api.DrillLine) { last = l })
+	err := api.RunDrill.Call(ctx, s.Client(host), api.DrillRequest{
+		Kind:   "link",
+		Target: host,
+		Reason: "site-faults",
+	}, func(l api.DrillLine) { last = l })
 	if err == nil && last.Outcome != "passed" {
 		err = errors.New(last.Text)
 	}

@@ -65,7 +65,7 @@ func program(name, flags string) string {
 	return "go build -o out/" + name + ".bin ./" + testbed + "cmd/" + name + "; exec out/" + name + ".bin " + flags
 }
 
-// parts are in the order in which they match tests, and in which they run.
+// parts lists all parts. They match tests, and run, in this sequence.
 var parts = []part{
 	{
 		name:    "fake",
@@ -219,7 +219,8 @@ var parts = []part{
 		about:    "COUNT=100 power cuts during an update, BOOTS=3 of them booted; SEED",
 		needs:    "test-images",
 		script: program("update-faults",
-			"-bundle out/image/next/bumpless-$VERSION.next.bundle -count ${COUNT:-100} -boots ${BOOTS:-3} -seed ${SEED:-1}"),
+			"-bundle out/image/next/bumpless-$VERSION.next.bundle -count ${COUNT:-100} -boots ${BOOTS:-3} -seed "+
+				"${SEED:-1}"),
 	},
 	{
 		name:     "point-releases",
@@ -227,7 +228,8 @@ var parts = []part{
 		optional: true,
 		about:    "moves between two point releases of QEMU, recorded for the release; ACCEL=kvm, MACHINES",
 		needs:    "guest",
-		script:   program("point-releases", "-release $VERSION -accel ${ACCEL:-kvm} -machines ${MACHINES:-pc-q35-10.0}"),
+		script: program("point-releases",
+			"-release $VERSION -accel ${ACCEL:-kvm} -machines ${MACHINES:-pc-q35-10.0}"),
 	},
 	{
 		name:     "mutants",
@@ -257,6 +259,7 @@ var parts = []part{
 		optional: true,
 		about:    "QEMU's migration over long lines with and without relays (hours); CASES, COUNT=3, MINUTES, RESUME=1",
 		needs:    "guest build",
-		script:   program("bench-wan", `-out out/relay -only "$CASES" -count ${COUNT:-3} -limit ${MINUTES:-0}m -resume=${RESUME:-0}`),
+		script: program("bench-wan",
+			`-out out/relay -only "$CASES" -count ${COUNT:-3} -limit ${MINUTES:-0}m -resume=${RESUME:-0}`),
 	},
 }

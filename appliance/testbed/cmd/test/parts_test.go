@@ -71,7 +71,8 @@ func TestMakeCheckSkipsExactlyTheTestsOfTheParts(t *testing.T) {
 
 func TestChoose(t *testing.T) {
 	regular, err := choose(long, "")
-	if err != nil || len(regular) == 0 || slices.ContainsFunc(regular, func(p part) bool { return p.optional || p.tier != long }) {
+	if err != nil || len(regular) == 0 ||
+		slices.ContainsFunc(regular, func(p part) bool { return p.optional || p.tier != long }) {
 		t.Errorf(`choose(long, "") = %d parts, %v; want the regular parts of that tier`, len(regular), err)
 	}
 	if got, err := choose(long, "known-bugs,xen"); err != nil || len(got) != 2 {

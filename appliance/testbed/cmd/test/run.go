@@ -37,7 +37,8 @@ func (p part) prepare(ctx context.Context, tests []test) error {
 		}
 	}
 	for dir := range byPackage(tests) {
-		if err := p.command(ctx, "go", "test", "-c", "-vet=off", "-tags="+p.tags, "-o", p.binary(dir), "./"+dir).Run(); err != nil {
+		if err := p.command(ctx, "go", "test", "-c", "-vet=off", "-tags="+p.tags, "-o",
+			p.binary(dir), "./"+dir).Run(); err != nil {
 			return fmt.Errorf("compile %s: %w", dir, err)
 		}
 	}
@@ -55,7 +56,8 @@ func (p part) run(ctx context.Context, tests []test) error {
 	var failed []string
 	names := byPackage(tests)
 	for _, dir := range slices.Sorted(maps.Keys(names)) {
-		cmd := p.command(ctx, p.binary(dir), "-test.run=^("+strings.Join(names[dir], "|")+")$", "-test.timeout="+p.timeout.String())
+		cmd := p.command(ctx, p.binary(dir), "-test.run=^("+strings.Join(names[dir], "|")+")$",
+			"-test.timeout="+p.timeout.String())
 		cmd.Args = append(cmd.Args, p.flags...)
 		if p.tier != short || os.Getenv("V") != "" {
 			cmd.Args = append(cmd.Args, "-test.v")

@@ -1,4 +1,4 @@
-// Trace records which pages a running QEMU guest writes, as input for package migrate/replay.
+// Command trace records which pages a running QEMU guest writes, as input for package migrate/replay.
 //
 //	trace -qmp SOCKET -o FILE [-seconds N]
 //
@@ -29,7 +29,7 @@ import (
 func main() {
 	socket := flag.String("qmp", "", "the guest's monitor `socket` for moves")
 	path := flag.String("o", "", "the `file` for the trace, which must not exist")
-	seconds := flag.Int("seconds", 10, "the least duration after the first pass over the guest's memory")
+	seconds := flag.Int("seconds", 10, "minimum recording time after the first pass over the guest's memory")
 	flag.Parse()
 	if *socket == "" || *path == "" || flag.NArg() > 0 {
 		flag.Usage()

@@ -49,7 +49,8 @@ func TestATraceThatCannotBeKeptIsNotBegun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, cfg := range []trace.Config{
-		{Path: dir + "/t", Ms: 1000}, {Path: dir + "/none/t", Ms: 1000}, {Path: dir + "/t/t", Ms: 1000}, {Path: "/proc/t", Ms: 1000},
+		{Path: dir + "/t", Ms: 1000}, {Path: dir + "/none/t", Ms: 1000}, {Path: dir + "/t/t", Ms: 1000},
+		{Path: "/proc/t", Ms: 1000},
 		{Path: dir + "/u"}, {Path: dir + "/u", Ms: trace.MaxMs + 1000},
 	} {
 		began := false
@@ -70,7 +71,8 @@ func TestAFailedTraceLeavesNoFile(t *testing.T) {
 		"no QEMU":     record,
 	} {
 		dir := t.TempDir()
-		if err := run(t.Context(), trace.Config{QMP: dir + "/none", Path: dir + "/t", Ms: 1000}, fails, io.Discard); err == nil {
+		if err := run(t.Context(), trace.Config{QMP: dir + "/none", Path: dir + "/t", Ms: 1000}, fails,
+			io.Discard); err == nil {
 			t.Errorf("%s: run() = nil; want an error", what)
 		}
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

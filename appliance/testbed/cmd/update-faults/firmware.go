@@ -10,23 +10,22 @@ import (
 	"unicode/utf16"
 )
 
-// Format of the firmware's variables in flash (EDK II, MdeModulePkg/Include/Guid/
-// VariableFormat.h): behind the volume's header a store, and in it one variable behind
-// the other.
+// The format of the EFI variables in flash (EDK II, MdeModulePkg/Include/Guid/VariableFormat.h). The volume header is
+// followed by a store header and then by the variables.
 const (
 	volumeHeaderLength = 48 // offset of the length of the volume's header
 	storeHeader        = 28
 	variableHeader     = 60 // AUTHENTICATED_VARIABLE_HEADER
 	variableStart      = 0x55aa
 	added              = 0x3f
-	addedInDeletion    = 0x3e // valid until another one of that name is added
+	addedInDeletion    = 0x3e // valid until a newer variable with the same name is added
 )
 
-// maxStore bounds the flash's file, in bytes.
+// maxStore is the maximum size of the flash image in bytes.
 const maxStore = 16 << 20
 
-// variables of a flash, as files in dir like those of Linux's efivarfs.
-func variables(flash []byte, dir string) error {
+// extractVariables writes the EFI variables in a flash image to dir, as files in the format of efivarfs.
+func extractVariables(flash []byte, dir string) error {
 	if len(flash) < volumeHeaderLength+2 || len(flash) > maxStore {
 		return fmt.Errorf("the firmware's flash has %d bytes", len(flash))
 	}
@@ -36,11 +35,12 @@ func variables(flash []byte, dir string) error {
 	}
 	end := min(len(flash), store+int(binary.LittleEndian.Uint32(flash[store+16:])))
 	var problems error
-	for at := store + storeHeader; at+variableHeader <= end && binary.LittleEndian.Uint16(flash[at:]) == variableStart; {
+	for at := store + storeHeader; at+variableHeader <= end &&
+		binary.LittleEndian.Uint16(flash[at:]) == variableStart; {
 		h := flash[at:]
 		name, data := int(binary.LittleEndian.Uint32(h[36:])), int(binary.LittleEndian.Uint32(h[40:]))
 		if name < 0 || data < 0 || name > end || data > end || at+variableHeader+name+data > end {
-			break // its header was not written whole
+			break // the header was only partly written
 		}
 		if h[2] == added || h[2] == addedInDeletion {
 			value := append(bytes.Clone(h[4:8]), h[variableHeader+name:][:data]...)
@@ -54,7 +54,7 @@ func variables(flash []byte, dir string) error {
 	return problems
 }
 
-// fileName is NAME-GUID.
+// fileName returns the efivarfs file name of a variable, NAME-GUID.
 func fileName(name, guid []byte) string {
 	var text []uint16
 	for i := 0; i+1 < len(name); i += 2 {
@@ -63,5 +63,6 @@ func fileName(name, guid []byte) string {
 		}
 	}
 	le := binary.LittleEndian
-	return fmt.Sprintf("%s-%08x-%04x-%04x-%x-%x", string(utf16.Decode(text)), le.Uint32(guid), le.Uint16(guid[4:]), le.Uint16(guid[6:]), guid[8:10], guid[10:])
+	return fmt.Sprintf("%s-%08x-%04x-%04x-%x-%x",
+		string(utf16.Decode(text)), le.Uint32(guid), le.Uint16(guid[4:]), le.Uint16(guid[6:]), guid[8:10], guid[10:])
 }

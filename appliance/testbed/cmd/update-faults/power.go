@@ -6,12 +6,12 @@ import (
 	"os"
 )
 
-// device is a copy of what a device holds at the power cut.
+// device is a file that reproduces the contents of a disk or flash chip after a power cut.
 type device struct {
 	file   *os.File
 	stream stream
-	done   int    // writes that are there for good
-	undo   []undo // of writes that were there only for this cut
+	done   int    // number of writes that are permanently applied
+	undo   []undo // reverts the writes that apply only to the current cut
 }
 
 type undo struct {
@@ -19,8 +19,8 @@ type undo struct {
 	data []byte
 }
 
-// cut the power after n writes, which come in growing order. A disk has a cache: of what
-// came since the last flush each write may be there or not, and the last one in part.
+// cut simulates a power cut after n writes. n must not decrease between calls. If cache is true, any write since the
+// last flush may be lost, and the last write may be partial.
 func (d *device) cut(n int, cache bool, random *rand.Rand) error {
 	if err := d.restore(); err != nil {
 		return err
@@ -35,7 +35,7 @@ func (d *device) cut(n int, cache bool, random *rand.Rand) error {
 		return err
 	}
 	d.done = last
-	lossy := random.IntN(2) == 0 // half of the disks write everything in order
+	lossy := random.IntN(2) == 0 // in half of the cuts, the disk does not reorder writes
 	for i := last; i < n; i++ {
 		w := d.stream.writes[i]
 		if lossy && !w.fua && random.IntN(2) == 0 {
@@ -51,7 +51,7 @@ func (d *device) cut(n int, cache bool, random *rand.Rand) error {
 	return nil
 }
 
-// try a write, which restore takes back.
+// try applies a write temporarily. restore reverts it.
 func (d *device) try(w write) error {
 	old := make([]byte, w.size)
 	if _, err := d.file.ReadAt(old, w.at); err != nil && err != io.EOF {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// recorded makes a log of writes of one sector each; a 0 is a flush.
+// recorded builds a write log with one write for each of the given sectors. Sector 0 means a flush.
 func recorded(t *testing.T, sectors ...byte) stream {
 	t.Helper()
 	header := make([]byte, logSector)
@@ -38,7 +38,7 @@ func recorded(t *testing.T, sectors ...byte) stream {
 	return s
 }
 
-func TestWhatWasFlushedIsThereAndNothingElseForSure(t *testing.T) {
+func TestOnlyFlushedWritesAreDurable(t *testing.T) {
 	s := recorded(t, 1, 2, 0, 3, 4, 5, 6, 7, 0)
 	if len(s.writes) != 9 {
 		t.Fatalf("the log has %d writes; want 9 with the flushes", len(s.writes))
@@ -64,7 +64,7 @@ func TestWhatWasFlushedIsThereAndNothingElseForSure(t *testing.T) {
 		return list
 	}
 	d, random, lost := &device{file: f, stream: s}, rand.New(rand.NewPCG(1, 1)), false
-	for range 20 { // cuts at the same place differ in what was in the cache
+	for range 20 { // repeat, because each cut loses different cached writes
 		if err := d.cut(8, true, random); err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func TestWhatWasFlushedIsThereAndNothingElseForSure(t *testing.T) {
 	}
 }
 
-func TestAVariableThatIsHalfWrittenIsNotThere(t *testing.T) {
+func TestPartialVariableIsIgnored(t *testing.T) {
 	flash := make([]byte, 4096)
 	const header = 72
 	binary.LittleEndian.PutUint16(flash[volumeHeaderLength:], header)
@@ -98,7 +98,7 @@ func TestAVariableThatIsHalfWrittenIsNotThere(t *testing.T) {
 		at += variableHeader + 8
 	}
 	dir := t.TempDir()
-	if err := variables(flash, dir); err != nil {
+	if err := extractVariables(flash, dir); err != nil {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(filepath.Join(dir, "A-00000000-0000-0000-0000-000000000000"))

@@ -13,25 +13,25 @@ import (
 	"bumpless/appliance/testbed/emulator"
 )
 
-// Files of a recording, beside those of the machine.
+// The files of a recording. They are stored next to the files of the emulated machine.
 const (
 	diskBefore, flashBefore = "disk-before.img", "vars-before.fd"
 	kernelAfter             = "update.efi"
 	marksFile               = "marks.json"
 )
 
-// marks are sizes of the logs, in bytes. The update writes the flash, then the disk, then
-// the flash again, and waits for each of them.
+// marks are positions in the write logs, in bytes. An update writes the flash, then the disk, then the flash again, and
+// waits for each step to finish.
 type marks struct {
-	DiskBegan, FlashBegan int64 // when the order was given
+	DiskBegan, FlashBegan int64 // when the install command was typed
 	FlashMiddle           int64 // while the disk was written
 }
 
-// patience with an emulated machine.
-const patience = 30 * time.Minute
+// machineTimeout limits each wait for the emulated machine.
+const machineTimeout = 30 * time.Minute
 
-// record an update of a new machine.
-func record(image, bundle, out string, say func(string, ...any)) error {
+// record boots a new machine, installs the bundle, and records all writes.
+func record(image, bundle, out string, logf func(string, ...any)) error {
 	if err := errors.Join(os.RemoveAll(out), os.MkdirAll(out, 0o755)); err != nil {
 		return err
 	}
@@ -39,11 +39,21 @@ func record(image, bundle, out string, say func(string, ...any)) error {
 	if err != nil {
 		return err
 	}
-	// `make image` leaves the bundle's kernel beside it.
-	if err := copyFile(filepath.Join(filepath.Dir(bundle), "bumpless.efi"), filepath.Join(out, kernelAfter)); err != nil {
+	// `make image` puts the bundle's kernel image next to the bundle.
+	if err := copyFile(filepath.Join(filepath.Dir(bundle), "bumpless.efi"),
+		filepath.Join(out, kernelAfter)); err != nil {
 		return err
 	}
-	o := emulator.Options{Name: "host", Dir: out, Image: image, DiskSize: 2 << 30, MemoryMiB: 768, Steady: true, Drive: stick, Record: true}
+	o := emulator.Options{
+		Name:      "host",
+		Dir:       out,
+		Image:     image,
+		DiskSize:  2 << 30,
+		MemoryMiB: 768,
+		Steady:    true,
+		Drive:     stick,
+		Record:    true,
+	}
 	if err := o.Prepare(); err != nil {
 		return err
 	}
@@ -57,26 +67,27 @@ func record(image, bundle, out string, say func(string, ...any)) error {
 		return err
 	}
 	defer m.Kill()
-	if _, err := m.Expect(emulator.Prompt, patience); err != nil {
+	if _, err := m.Expect(emulator.Prompt, machineTimeout); err != nil {
 		return err
 	}
-	say("the machine has started")
-	time.Sleep(5 * time.Second) // the version that runs is noted as good
+	logf("the machine has started")
+	time.Sleep(5 * time.Second) // wait until the running version is marked as good
 	began := marks{DiskBegan: size(out, "disk.log"), FlashBegan: size(out, "vars.log")}
 	if err := m.Type("install update"); err != nil {
 		return err
 	}
-	for end := time.Now().Add(patience); size(out, "disk.log") < began.DiskBegan+rootBegun; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(machineTimeout); size(out,
+		"disk.log") < began.DiskBegan+rootWriteThreshold; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			return fmt.Errorf("no root file system was written within %v", patience)
+			return fmt.Errorf("no root file system was written within %v", machineTimeout)
 		}
 	}
 	began.FlashMiddle = size(out, "vars.log")
-	if _, err := m.Expect("starts now", patience); err != nil {
+	if _, err := m.Expect("starts now", machineTimeout); err != nil {
 		return err
 	}
 	m.Kill()
-	say("the update is recorded")
+	logf("the update is recorded")
 	text, err := json.Marshal(began)
 	if err != nil {
 		return err
@@ -84,8 +95,8 @@ func record(image, bundle, out string, say func(string, ...any)) error {
 	return os.WriteFile(filepath.Join(out, marksFile), text, 0o644)
 }
 
-// rootBegun: so many bytes are written of nothing but the new root file system.
-const rootBegun = 10 << 20
+// rootWriteThreshold is a number of bytes that only the writing of the new root file system can exceed.
+const rootWriteThreshold = 10 << 20
 
 func size(out, file string) int64 {
 	info, err := os.Stat(filepath.Join(out, file))
@@ -95,7 +106,7 @@ func size(out, file string) int64 {
 	return info.Size()
 }
 
-// bundleDisk is a stick with the update.
+// bundleDisk creates the image of a USB stick that contains the bundle, and returns its path.
 func bundleDisk(out, bundle string) (string, error) {
 	files, image := filepath.Join(out, "files"), filepath.Join(out, "stick.img")
 	if err := os.MkdirAll(files, 0o755); err != nil {

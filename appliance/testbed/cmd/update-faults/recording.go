@@ -12,18 +12,18 @@ import (
 	"bumpless/image/disk"
 )
 
-// stream of writes to one device, and what it held before them.
+// stream is the sequence of writes to one device, with the log file that holds their data.
 type stream struct {
 	writes []write
 	log    *os.File
 }
 
-// recording of an update. Numbers count writes.
+// recording holds the writes of one update. Its integer fields are indexes into the writes.
 type recording struct {
 	dir         string
 	disk, flash stream
-	// began, when the order was given; written: the last write to the boot partition or to
-	// a root file system is done; middle: the flash's first change is done.
+	// diskBegan and flashBegan mark the install command. diskWritten follows the last write to the boot partition or a
+	// root partition. flashMiddle follows the first change of the EFI variables.
 	diskBegan, diskWritten, flashBegan, flashMiddle int
 }
 
@@ -34,7 +34,7 @@ func openStream(path string) (s stream, err error) {
 	return s, err
 }
 
-// index of the first write behind a size of the log.
+// index returns the index of the first write whose data starts at or after the given log position.
 func (s stream) index(size int64) int {
 	i := slices.IndexFunc(s.writes, func(w write) bool { return w.data >= size })
 	if i < 0 {
@@ -59,34 +59,35 @@ func openRecording(dir string) (r *recording, err error) {
 	if r.flash, err = openStream(filepath.Join(dir, "vars.log")); err != nil {
 		return nil, err
 	}
-	r.diskBegan, r.flashBegan, r.flashMiddle = r.disk.index(m.DiskBegan), r.flash.index(m.FlashBegan), r.flash.index(m.FlashMiddle)
+	r.diskBegan, r.flashBegan, r.flashMiddle = r.disk.index(m.DiskBegan), r.flash.index(m.FlashBegan),
+		r.flash.index(m.FlashMiddle)
 	for i, w := range r.disk.writes {
 		if w.size > 0 && w.at < disk.Start(disk.Data) {
 			r.diskWritten = i + 1
 		}
 	}
 	if r.diskWritten <= r.diskBegan || r.flashMiddle < r.flashBegan || len(r.flash.writes) <= r.flashMiddle {
-		return nil, errors.New("the recording holds no whole update: remove its folder")
+		return nil, errors.New("the recording does not contain a complete update; remove its folder")
 	}
 	return r, nil
 }
 
 func (r *recording) close() {
-	_ = r.disk.log.Close() // only read
+	_ = r.disk.log.Close() // opened read-only
 	_ = r.flash.log.Close()
 }
 
-// cut of the power: how many writes were given to each device.
+// cut identifies a power cut by the number of writes that each device has received.
 type cut struct{ disk, flash int }
 
-// phases of an update, in their order. Each has a share of the cuts.
+// phases lists the phases of an update in sequence, with the share of the power cuts that each gets.
 var phases = []struct {
 	name  string
 	share float64
 }{{"first change of the variables", 0.1}, {"disk", 0.6}, {"second change of the variables", 0.3}}
 
-// draw a cut, and name its phase. Within the phases the power is cut at any write; of the
-// disk's every second time at any byte, since few writes carry nearly all of them.
+// draw returns a random cut and the name of its phase. It normally picks a random write. In the disk phase it picks a
+// random byte half of the time, because a few writes carry nearly all the data.
 func (r *recording) draw(random *rand.Rand) (cut, string) {
 	at := random.Float64()
 	i := 0
@@ -94,7 +95,7 @@ func (r *recording) draw(random *rand.Rand) (cut, string) {
 		at -= phases[i].share
 	}
 	if i == 0 && r.flashMiddle == r.flashBegan {
-		i = 1 // a first update has nothing to take back before it writes
+		i = 1 // the first update has no older version to remove from the variables
 	}
 	name := phases[i].name
 	switch i {

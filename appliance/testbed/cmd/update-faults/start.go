@@ -18,14 +18,14 @@ import (
 	"bumpless/image/efivars"
 )
 
-// release is what a version's files must be.
+// release holds the expected hashes of a version's files.
 type release struct {
 	kernel string // SHA-256
 	root   disk.Root
 }
 
-// machine plays the firmware, the boot loader and the first program of a start, with the
-// code of image/slot, image/efivars and image/disk.
+// machine simulates the firmware, the boot loader and the initrd, using the real code of image/slot, image/efivars and
+// image/disk.
 type machine struct {
 	disk     *os.File
 	vars     string // folder
@@ -33,10 +33,10 @@ type machine struct {
 	releases map[string]release
 }
 
-// maxStarts: a machine that restarts more often goes round in circles.
+// maxStarts is the number of reboots after which the machine counts as being in a boot loop.
 const maxStarts = 20
 
-// start returns the version that runs in the end, whose every byte was looked at.
+// start simulates boots until a version keeps running. It returns that version after verifying all of its bytes.
 func (m machine) start() (string, error) {
 	for range maxStarts {
 		version, err := m.load()
@@ -54,8 +54,8 @@ func (m machine) start() (string, error) {
 		if next != version {
 			continue
 		}
-		whole, err := m.whole(m.releases[version].root)
-		if err != nil || whole {
+		intact, err := m.intact(m.releases[version].root)
+		if err != nil || intact {
 			return version, err
 		}
 		after, next = after.Damaged(version)
@@ -66,7 +66,7 @@ func (m machine) start() (string, error) {
 			return "", err
 		}
 	}
-	return "", errors.New("the machine restarts without end")
+	return "", errors.New("the machine is in a boot loop")
 }
 
 // Variables of systemd-boot (systemd.io, Boot Loader Interface).
@@ -75,15 +75,14 @@ const (
 	always = "LoaderEntryDefault-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
 )
 
-// load the kernel that systemd-boot would: the one that is asked for once, else the
-// default, else the newest.
+// load returns the version that systemd-boot would start: the one-shot entry, else the default entry, else the newest.
 func (m machine) load() (version string, err error) {
 	entries, err := m.kernels()
 	if err != nil {
 		return "", err
 	}
 	name := m.variable(once)
-	_ = os.Remove(filepath.Join(m.vars, once)) // mostly it is not there
+	_ = os.Remove(filepath.Join(m.vars, once)) // usually does not exist
 	if !slices.Contains(entries, name) {
 		name = m.variable(always)
 	}
@@ -111,7 +110,7 @@ func sum(b []byte) string {
 }
 
 func (m machine) variable(name string) string {
-	b, _ := os.ReadFile(filepath.Join(m.vars, name)) // mostly it is not there
+	b, _ := os.ReadFile(filepath.Join(m.vars, name)) // usually does not exist
 	var text []uint16
 	for i := 4; i+1 < len(b); i += 2 {
 		if c := binary.LittleEndian.Uint16(b[i:]); c != 0 {
@@ -121,7 +120,7 @@ func (m machine) variable(name string) string {
 	return string(utf16.Decode(text))
 }
 
-// esp of the disk, for mtools.
+// esp returns the location of the disk's boot partition in the syntax of mtools.
 func (m machine) esp() string { return fmt.Sprintf("%s@@%d", m.disk.Name(), disk.Start(disk.ESP)) }
 
 func (m machine) kernels() (names []string, err error) {
@@ -154,8 +153,8 @@ func mtools(name string, args ...string) ([]byte, error) {
 	return out, err
 }
 
-// whole tells whether a slot holds this root file system, with every byte.
-func (m machine) whole(root disk.Root) (bool, error) {
+// intact reports whether one of the slots contains this root file system without any damage.
+func (m machine) intact(root disk.Root) (bool, error) {
 	for _, slot := range []string{disk.RootA, disk.RootB} {
 		partition := section{m.disk, disk.Start(slot)}
 		found, err := root.In(partition)
@@ -169,7 +168,7 @@ func (m machine) whole(root disk.Root) (bool, error) {
 	return false, nil
 }
 
-// section of a disk from a byte on.
+// section is the part of a disk that begins at the byte offset start.
 type section struct {
 	file  *os.File
 	start int64

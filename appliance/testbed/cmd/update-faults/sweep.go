@@ -16,18 +16,18 @@ import (
 	"bumpless/image/disk"
 )
 
-// outcome of a power cut.
+// outcome is the result of one power cut in result.json.
 type outcome struct {
 	Phase       string `json:"phase"`
-	DiskWrites  int    `json:"disk_writes"` // that the disk was given before the cut
+	DiskWrites  int    `json:"disk_writes"` // writes that the disk received before the cut
 	FlashWrites int    `json:"flash_writes"`
-	Version     string `json:"version"` // that runs at last, whole
+	Version     string `json:"version"` // the intact version that finally runs
 	Booted      bool   `json:"booted"`
 	Problem     string `json:"problem,omitempty"`
 }
 
 // cutAll cuts the power count times, and writes result.json.
-func (r *recording) cutAll(count, boots int, random *rand.Rand, say func(string, ...any)) error {
+func (r *recording) cutAll(count, boots int, random *rand.Rand, logf func(string, ...any)) error {
 	releases, err := r.releases()
 	if err != nil {
 		return err
@@ -49,24 +49,25 @@ func (r *recording) cutAll(count, boots int, random *rand.Rand, say func(string,
 		cuts[i], name = r.draw(random)
 		names[cuts[i]] = name
 	}
-	slices.SortFunc(cuts, func(a, b cut) int { return a.disk + a.flash - b.disk - b.flash }) // neither goes back
+	// both counts only ever increase
+	slices.SortFunc(cuts, func(a, b cut) int { return a.disk + a.flash - b.disk - b.flash })
 	for i, c := range cuts {
 		if err := errors.Join(disk.cut(c.disk, true, random), flash.cut(c.flash, false, random)); err != nil {
 			return err
 		}
 		o := outcome{Phase: names[c], DiskWrites: c.disk - r.diskBegan, FlashWrites: c.flash - r.flashBegan}
-		o.Version, err = r.judge(disk.file, flash.file, releases)
+		o.Version, err = r.simulateBoot(disk.file, flash.file, releases)
 		if i*boots/count != (i+1)*boots/count && err == nil {
 			o.Booted = true
-			err = r.boot(o.Version, say)
+			err = r.boot(o.Version, logf)
 		}
 		if err != nil {
 			o.Problem = err.Error()
-			say("cut %d, %s: %v", i, o.Phase, err)
+			logf("cut %d, %s: %v", i, o.Phase, err)
 		}
 		list = append(list, o)
 	}
-	return r.report(list, say)
+	return r.report(list, logf)
 }
 
 func (r *recording) open(name, from string, s stream) (*device, error) {
@@ -78,8 +79,8 @@ func (r *recording) open(name, from string, s stream) (*device, error) {
 	return &device{file: f, stream: s}, err
 }
 
-// judge which version starts.
-func (r *recording) judge(disk, flash *os.File, releases map[string]release) (string, error) {
+// simulateBoot returns the version that would start from the given disk and flash.
+func (r *recording) simulateBoot(disk, flash *os.File, releases map[string]release) (string, error) {
 	scratch, err := os.MkdirTemp(r.dir, "start-*")
 	if err != nil {
 		return "", err
@@ -91,7 +92,7 @@ func (r *recording) judge(disk, flash *os.File, releases map[string]release) (st
 		err = os.Mkdir(m.vars, 0o755)
 	}
 	if err == nil {
-		err = variables(content, m.vars)
+		err = extractVariables(content, m.vars)
 	}
 	if err != nil {
 		return "", err
@@ -99,13 +100,14 @@ func (r *recording) judge(disk, flash *os.File, releases map[string]release) (st
 	return m.start()
 }
 
-// boot the disk as it is after the cut, and ask which version runs.
-func (r *recording) boot(want string, say func(string, ...any)) error {
+// boot starts an emulated machine from the disk after the cut, and checks that it runs the version want.
+func (r *recording) boot(want string, logf func(string, ...any)) error {
 	dir := filepath.Join(r.dir, "booted")
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
 		return err
 	}
-	if err := errors.Join(copyFile(filepath.Join(r.dir, "disk-cut"), filepath.Join(dir, "disk.img")), copyFile(filepath.Join(r.dir, "flash-cut"), filepath.Join(dir, "vars.fd"))); err != nil {
+	if err := errors.Join(copyFile(filepath.Join(r.dir, "disk-cut"), filepath.Join(dir, "disk.img")),
+		copyFile(filepath.Join(r.dir, "flash-cut"), filepath.Join(dir, "vars.fd"))); err != nil {
 		return err
 	}
 	m, err := emulator.Start(emulator.Options{Name: "host", Dir: dir, MemoryMiB: 768, Steady: true})
@@ -113,18 +115,18 @@ func (r *recording) boot(want string, say func(string, ...any)) error {
 		return err
 	}
 	defer m.Kill()
-	if _, err := m.Expect(emulator.Prompt, patience); err != nil {
+	if _, err := m.Expect(emulator.Prompt, machineTimeout); err != nil {
 		return err
 	}
-	said, err := m.Command(emulator.Prompt, "versions", patience)
-	if err == nil && !strings.Contains(said, "running "+want+",") {
-		err = fmt.Errorf("%s was expected to run; it says: %s", want, said)
+	output, err := m.Command(emulator.Prompt, "versions", machineTimeout)
+	if err == nil && !strings.Contains(output, "running "+want+",") {
+		err = fmt.Errorf("want version %s to run; the console reports: %s", want, output)
 	}
-	say("booted: %s", strings.TrimSpace(said))
+	logf("booted: %s", strings.TrimSpace(output))
 	return err
 }
 
-// releases before and after the update: the one on the disk, and the one of the bundle.
+// releases returns the two releases of the update by version: the original on the disk and the new one in the bundle.
 func (r *recording) releases() (map[string]release, error) {
 	before, err := os.Open(filepath.Join(r.dir, diskBefore))
 	if err != nil {
@@ -155,13 +157,13 @@ func (r *recording) releases() (map[string]release, error) {
 	return list, nil
 }
 
-// option on the command line that lies in a kernel image.
+// option returns the value of an option on the command line that is embedded in a kernel image.
 func option(kernel []byte, name string) string {
 	_, text, _ := strings.Cut(string(kernel), name)
 	return text[:max(0, strings.IndexAny(text, " \x00"))]
 }
 
-func (r *recording) report(list []outcome, say func(string, ...any)) error {
+func (r *recording) report(list []outcome, logf func(string, ...any)) error {
 	problems := 0
 	for _, p := range phases {
 		found := map[string]int{}
@@ -174,7 +176,7 @@ func (r *recording) report(list []outcome, say func(string, ...any)) error {
 		for _, version := range slices.Sorted(maps.Keys(found)) {
 			text += fmt.Sprintf("  %s: %d", version, found[version])
 		}
-		say("%-32s%s", p.name, text)
+		logf("%-32s%s", p.name, text)
 	}
 	for _, o := range list {
 		if o.Problem != "" {
@@ -186,7 +188,7 @@ func (r *recording) report(list []outcome, say func(string, ...any)) error {
 		err = os.WriteFile(filepath.Join(r.dir, "result.json"), text, 0o644)
 	}
 	if err == nil && problems > 0 {
-		err = fmt.Errorf("%d of %d power cuts leave a machine that does not start a whole version", problems, len(list))
+		err = fmt.Errorf("after %d of %d power cuts, the machine does not start an intact version", problems, len(list))
 	}
 	return err
 }

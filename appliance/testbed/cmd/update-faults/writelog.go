@@ -20,13 +20,13 @@ const (
 	maxWrite   = 64 << 20
 )
 
-// write is one that reached a disk.
+// write is one write request that a device has received.
 type write struct {
 	at    int64 // on the disk, in bytes
 	size  int64
 	data  int64 // where its data is in the log
-	flush bool  // what came before it is on the disk for good
-	fua   bool  // it is so itself
+	flush bool  // all earlier writes are durable
+	fua   bool  // this write is durable (force unit access)
 }
 
 // readWrites reads a disk's log.
@@ -38,7 +38,7 @@ func readWrites(path string) (list []write, err error) {
 	defer f.Close()
 	header := make([]byte, logSector)
 	if _, err := f.ReadAt(header, 0); err != nil || binary.LittleEndian.Uint64(header) != logMagic {
-		return nil, fmt.Errorf("%s is no log of writes: %w", path, err)
+		return nil, fmt.Errorf("%s is not a write log: %w", path, err)
 	}
 	for at := int64(logSector); ; {
 		_, err := f.ReadAt(header, at)
@@ -49,7 +49,13 @@ func readWrites(path string) (list []write, err error) {
 			return nil, err
 		}
 		sectors, flags := int64(binary.LittleEndian.Uint64(header[8:])), binary.LittleEndian.Uint64(header[16:])
-		w := write{at: int64(binary.LittleEndian.Uint64(header)) * logSector, size: sectors * logSector, data: at + logSector, flush: flags&flagFlush != 0, fua: flags&flagFUA != 0}
+		w := write{
+			at:    int64(binary.LittleEndian.Uint64(header)) * logSector,
+			size:  sectors * logSector,
+			data:  at + logSector,
+			flush: flags&flagFlush != 0,
+			fua:   flags&flagFUA != 0,
+		}
 		if sectors < 0 || w.size > maxWrite || w.at < 0 {
 			return nil, fmt.Errorf("%s: byte %d: a write of %d sectors at %d", path, at, sectors, w.at)
 		}
@@ -61,7 +67,7 @@ func readWrites(path string) (list []write, err error) {
 	}
 }
 
-// replay puts writes on a copy of the disk.
+// replay applies the writes to disk, reading their data from log.
 func replay(disk io.WriterAt, log io.ReaderAt, writes ...write) error {
 	var buffer []byte
 	for _, w := range writes {

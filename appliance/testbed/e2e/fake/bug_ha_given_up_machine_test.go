@@ -22,7 +22,7 @@ func TestE2EAMachineThatWasGivenUpGetsNoLeaseAndNoGuest(t *testing.T) {
 	must(t, err)
 	must(t, e2e.BothLANs(hostB, c.Bed.Heal))
 	time.Sleep(10 * time.Second)
-	if s := c.status(hostB, "an alarm that it was replaced", warned("given up")); s.LeaseLeftS > 0 {
+	if s := c.status(hostB, "an alarm that it was replaced", warned("this machine was retired")); s.LeaseLeftS > 0 {
 		t.Errorf("the machine that was given up has a lease for %.1f s", s.LeaseLeftS)
 	}
 	c.power("prot1", api.StopGuest)

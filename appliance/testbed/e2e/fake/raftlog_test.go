@@ -76,9 +76,9 @@ func TestE2ELostRaftLogsCauseNoSecondInstance(t *testing.T) {
 	for _, host := range []string{hostB, WitnessHost} {
 		must(t, c.StartDaemon(host))
 	}
-	c.status(hostB, "to wait for a leader", warned("the site's log is on"))
+	c.status(hostB, "to wait for a leader", warned("the site's Raft log is on"))
 	var refused *api.Refusal
-	if _, err := api.Init.Call(within(t), c.Client(hostB), api.InitRequest{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a log") {
+	if _, err := api.Init.Call(within(t), c.Client(hostB), api.InitRequest{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a Raft log") {
 		t.Errorf("init on host-b beside host-a's log = %v; want it refused", err)
 	}
 	time.Sleep(15 * time.Second) // longer than the failover delay
@@ -119,7 +119,7 @@ func TestE2ERaftDiskFailureStopsNoGuest(t *testing.T) {
 
 	c.takesWrites(leader, false)
 	c.commitEntries(hostB)
-	c.status(leader, "an alarm that the disk has failed", warned("does not serve"))
+	c.status(leader, "an alarm that the disk has failed", warned("is not writable"))
 	c.status(leader, "another leader", func(s api.Status) bool { return s.Leader != "" && s.Leader != leader })
 	time.Sleep(5 * time.Second)
 	c.undisturbed(1, from)

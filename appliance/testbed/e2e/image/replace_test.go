@@ -81,7 +81,7 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	}
 	code := regexp.MustCompile(`[A-Z2-9]{4}(-[A-Z2-9]{4}){3}`).FindString(greeting)
 	passed("host-b and the witness run; a new machine shows the code " + code)
-	eventuallyAt(t, partner, prompt, "init --absent host-a", "the log of a site already")
+	eventuallyAt(t, partner, prompt, "init --absent host-a", "already belongs to a site")
 	eventuallyAt(t, partner, prompt, "status", "s left") // host-b has a lease, whichever host leads
 	passed("the cluster is bootstrapped without host-a")
 

@@ -28,7 +28,7 @@ func TestE2ERootsShellNeedsThePowerButton(t *testing.T) {
 	m := start(t, Options{Dir: t.TempDir(), Direct: imageFile(t, "bumpless.efi")})
 	awaitConsole(t, m, Prompt)
 	passed("a new host is ready")
-	if output, err := m.Command(Prompt, "rescue", 4*time.Minute); !strings.Contains(output, "not done: nobody pressed the power button") {
+	if output, err := m.Command(Prompt, "rescue", 4*time.Minute); !strings.Contains(output, "not done: the power button was not pressed") {
 		t.Fatalf("rescue without a button press = %s, %v; want it refused", output, err)
 	}
 	passed("without the button there is no shell")
@@ -36,7 +36,7 @@ func TestE2ERootsShellNeedsThePowerButton(t *testing.T) {
 	if err := m.Type("rescue"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Expect("let it go at once", patience); err != nil {
+	if _, err := m.Expect("Do not hold it down", patience); err != nil {
 		t.Fatal(err)
 	}
 	pressPowerButton(t, m)

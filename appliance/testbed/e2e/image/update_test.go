@@ -121,7 +121,7 @@ func TestE2EANewHostIsSetUpAndUpdated(t *testing.T) {
 
 	install(t, m, "next")
 	awaitConsole(t, m, alonePrompt)
-	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, before it %s", next, next, first))
+	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, previous %s", next, next, first))
 	passed("the next version runs, has rejoined the site and is good")
 	m.Kill()
 	copyMachine(t, m.Dir, updated)
@@ -168,7 +168,7 @@ func TestE2EDamagedVersionIsRolledBack(t *testing.T) {
 	damage(t, dir, disk.RootB, 1<<20, 16<<20)
 	m := switchOn(t, dir)
 	passed := stopwatch(t)
-	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, given up %s", first, first, next))
+	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, rejected %s", first, first, next))
 	passed("the host has fallen back to the previous version")
 }
 
@@ -180,8 +180,8 @@ func TestE2EUnhealthyVersionIsRolledBack(t *testing.T) {
 	eventually(t, m, "versions", "running "+next+", good "+next)
 	install(t, m, "unwell")
 	passed("a version whose daemon ends at once is installed")
-	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, given up %s, the last run ended by unhealthy", next, next, unwell))
-	eventually(t, m, "install unwell", "was tried on this host and given up")
+	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, rejected %s, the last run ended by unhealthy", next, next, unwell))
+	eventually(t, m, "install unwell", "failed on this host before and was rejected")
 	passed("the host has fallen back to the previous version, and refuses the failed one")
 }
 

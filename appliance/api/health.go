@@ -10,7 +10,23 @@ var (
 		Name: "host/health", Effect: EffectRead, Roles: everyone,
 		Summary: "show the hardware health of hosts",
 	})
+	AcceptFinding = endpoint[AcceptRequest, Accepted](Route{
+		Name: "host/accept-finding", Effect: EffectConfigure, Roles: operators,
+		Summary: "tolerate one hardware finding until it gets worse, or withdraw that acceptance",
+	})
 )
+
+// AcceptRequest names the hardware finding to accept.
+type AcceptRequest struct {
+	Host      string `json:"host"`
+	Component string `json:"component"`
+	// Rule selects one of several findings of the component. It may be "" if there is only one.
+	Rule string `json:"rule,omitempty"`
+	// Withdraw makes an accepted finding count again.
+	Withdraw bool   `json:"withdraw,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+}
 
 // HealthRequest asks for the hardware health of one host, or of all hosts if Host is "".
 type HealthRequest struct {

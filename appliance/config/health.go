@@ -17,6 +17,34 @@ type Health struct {
 	HealthyAfterS int `yaml:"healthy_after_s"`
 	// Thresholds overrides the built-in thresholds of health rules. Default none.
 	Thresholds []Threshold `yaml:"thresholds"`
+	// Accepted lists the findings that operators tolerate, at most 256. `bumpless health accept` adds them. Default
+	// none.
+	Accepted []AcceptedFinding `yaml:"accepted"`
+}
+
+// AcceptedFinding is a hardware finding that does not count towards its host's health, until it gets worse.
+type AcceptedFinding struct {
+	// Host is the name of the host. Required.
+	Host string `yaml:"host"`
+	// Component is the component's name, as `bumpless health` shows it. Required.
+	Component string `yaml:"component"`
+	// Rule is the name of the health rule. Default none, for a sensor source that cannot be read.
+	Rule string `yaml:"rule"`
+	// State is the worst state that is tolerated: unknown, degraded or failing. Required.
+	State string `yaml:"state"`
+	// Count is the highest tolerated number of errors, sectors, pages or lanes. Default 0.
+	Count int `yaml:"count"`
+}
+
+// Acceptances returns the accepted findings of a host.
+func (h Health) Acceptances(host string) (list []health.Acceptance) {
+	for _, a := range h.Accepted {
+		if a.Host == host {
+			list = append(list,
+				health.Acceptance{Rule: a.Rule, Component: a.Component, State: health.State(a.State), Count: a.Count})
+		}
+	}
+	return list
 }
 
 // Threshold overrides the thresholds of one health rule.
@@ -40,12 +68,25 @@ func (h Health) Rules() []health.Rule {
 	return health.With(list)
 }
 
+const maxAccepted = 256
+
 // maxThreshold is the largest accepted threshold. It exceeds any value that a rule measures.
 const maxThreshold = 1_000_000_000
 
 func (c *checker) health(h Health) {
 	c.between("$.health.poll_s", h.PollS, 1, 3600)
 	c.between("$.health.healthy_after_s", h.HealthyAfterS, 1, 86_400)
+	c.must(len(h.Accepted) <= maxAccepted, "$.health.accepted", "%d findings, want at most %d", len(h.Accepted), maxAccepted)
+	for i, a := range h.Accepted {
+		at := fmt.Sprintf("$.health.accepted[%d]", i)
+		c.must(a.Host != "", at+".host", "missing: want the name of a host")
+		c.must(a.Component != "", at+".component", "missing: want a component that `bumpless health` shows")
+		c.must(a.Rule == "" || slices.Contains(health.Names(), a.Rule), at+".rule",
+			"%.60q, want one of %v", a.Rule, health.Names())
+		c.must(slices.Contains(health.States[1:], health.State(a.State)), at+".state",
+			"%.60q, want one of %v", a.State, health.States[1:])
+		c.must(a.Count >= 0, at+".count", "%d, want at least 0", a.Count)
+	}
 	seen := map[string]string{}
 	for i, t := range h.Thresholds {
 		at := fmt.Sprintf("$.health.thresholds[%d]", i)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -113,8 +114,9 @@ func (d *redfishBMC) do(ctx context.Context, work func(*redfish.ComputerSystem) 
 	return work(s)
 }
 
-// fetchSystem fetches the ComputerSystem resource. It discards the session if the BMC replies with an error. It keeps
-// the session if the BMC is unreachable, because a new session's readings are distrusted for settleTime.
+// fetchSystem fetches the ComputerSystem resource. It ends the session only if the BMC rejects it or no longer has the
+// resource. It keeps the session if the BMC is busy or unreachable, because a BMC allows only a few sessions, and a new
+// session's readings are distrusted for settleTime.
 func (d *redfishBMC) fetchSystem(ctx context.Context) (*redfish.ComputerSystem, error) {
 	if err := d.open(ctx); err != nil {
 		return nil, explainRedfish(d.config, err)
@@ -122,8 +124,9 @@ func (d *redfishBMC) fetchSystem(ctx context.Context) (*redfish.ComputerSystem, 
 	d.web.ctx = ctx
 	s, err := redfish.GetComputerSystem(d.session, d.system)
 	if err != nil {
-		if answer := (*common.Error)(nil); errors.As(err, &answer) {
-			d.session = nil
+		if answer := (*common.Error)(nil); errors.As(err, &answer) && answer.HTTPReturnedStatusCode/100 == 4 &&
+			answer.HTTPReturnedStatusCode != http.StatusTooManyRequests {
+			d.logout(d.session)
 		}
 		return nil, explainRedfish(d.config, err)
 	}
@@ -153,7 +156,7 @@ func (d *redfishBMC) open(ctx context.Context) error {
 		err = fmt.Errorf("the service manages %d computer systems, want exactly one", len(systems))
 	}
 	if err != nil {
-		s.Logout()
+		d.logout(s)
 		return err
 	}
 	d.session, d.system, d.opened = s, systems[0].ODataID, time.Now()
@@ -165,21 +168,62 @@ func (d *redfishBMC) initTransport() error {
 	if d.web != nil {
 		return nil
 	}
-	t := &tls.Config{InsecureSkipVerify: d.config.Insecure} //nolint:gosec // the operator has configured this
-	if d.config.CAFile != "" {
-		b, err := os.ReadFile(d.config.CAFile)
+	t := &tls.Config{InsecureSkipVerify: d.config.Insecure}
+	if d.config.CAFile != "" && !d.config.Insecure {
+		trusted, err := readCertificates(d.config.CAFile)
 		if err != nil {
 			return fmt.Errorf("read the BMC's certificate: %w", err)
 		}
-		if t.RootCAs = x509.NewCertPool(); !t.RootCAs.AppendCertsFromPEM(b) {
-			return fmt.Errorf("read the BMC's certificate: %s contains no PEM certificate", d.config.CAFile)
-		}
+		host, _, _ := splitAddress(d.config.Address, redfishPort) // validated by newRedfish
+		t.InsecureSkipVerify = true                               // VerifyConnection replaces the default check
+		t.VerifyConnection = func(s tls.ConnectionState) error { return verifyBMC(s.PeerCertificates, trusted, host) }
 	}
 	d.web = &transport{base: &http.Transport{TLSClientConfig: t, MaxIdleConns: 1, IdleConnTimeout: 2 * time.Minute}}
 	return nil
 }
 
+// readCertificates returns the certificates in a PEM file. It returns an error if there are none.
+func readCertificates(path string) (list []*x509.Certificate, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+			list = append(list, c)
+		}
+	}
+	if len(list) == 0 {
+		return nil, fmt.Errorf("%s contains no PEM certificate", path)
+	}
+	return list, nil
+}
+
+// verifyBMC accepts a chain whose leaf is one of the trusted certificates, whatever its names and dates are. A BMC's
+// factory certificate rarely names its address, and is often expired. Any other chain must be valid for host, and must
+// lead to a trusted certificate.
+func verifyBMC(chain, trusted []*x509.Certificate, host string) error {
+	if slices.ContainsFunc(trusted, chain[0].Equal) { // package tls guarantees a leaf
+		return nil
+	}
+	o := x509.VerifyOptions{DNSName: host, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
+	for _, c := range trusted {
+		o.Roots.AddCert(c)
+	}
+	for _, c := range chain[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	if _, err := chain[0].Verify(o); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	}
+	return nil
+}
+
 func explainRedfish(c Config, err error) error {
+	if untrusted := (*tls.CertificateVerificationError)(nil); errors.As(err, &untrusted) {
+		return fmt.Errorf("the certificate of BMC %s is not trusted; save it on every host, and name the file in "+
+			"fence.ca_file: %w", c.Address, untrusted.Err)
+	}
 	var answer *common.Error
 	if errors.As(err, &answer) {
 		switch answer.HTTPReturnedStatusCode {
@@ -200,12 +244,16 @@ func explainRedfish(c Config, err error) error {
 func (d *redfishBMC) Close() {
 	d.mu <- struct{}{}
 	defer d.mu.unlock()
-	if d.session == nil {
-		return
+	if d.session != nil {
+		d.logout(d.session)
 	}
+}
+
+// logout releases a session on the BMC. It has its own timeout, because the caller's context may have expired.
+func (d *redfishBMC) logout(s *gofish.APIClient) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	d.web.ctx = ctx
-	d.session.Logout()
+	s.Logout()
 	d.session = nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bougou/go-ipmi/pkg/client"
@@ -109,6 +110,10 @@ func sensorRecords(ctx context.Context, c *client.Client) ([]record, error) {
 			return nil, fmt.Errorf("read the list of sensors: %w", err)
 		}
 		if r, ok := recordOf(sdr); ok {
+			// The name must stay the same while an earlier sensor of that name has no reading.
+			if slices.ContainsFunc(list, func(other record) bool { return other.name == r.name }) {
+				r.name = fmt.Sprintf("%s (sensor %d)", r.name, r.number)
+			}
 			list = append(list, r)
 		}
 		if next = sdr.NextRecordID; next == 0xffff {
@@ -193,6 +198,9 @@ func (r record) read(ctx context.Context, c *client.Client) (s Sensor, ok bool, 
 	}
 	if r.threshold {
 		s.Severity = severities[answer.ThresholdStatus()]
+		if s.Kind == SensorTemperature && slices.Contains(lowerThresholds, answer.ThresholdStatus()) {
+			s.Kind = SensorCold
+		}
 		if r.value != nil {
 			s.State = r.value(answer.Reading)
 		}
@@ -205,6 +213,10 @@ func (r record) read(ctx context.Context, c *client.Client) (s Sensor, ok bool, 
 	}
 	s.State = strings.Join(states, ", ")
 	return s, true, nil
+}
+
+var lowerThresholds = []types.SensorThresholdStatus{
+	types.SensorThresholdStatus_LNC, types.SensorThresholdStatus_LCR, types.SensorThresholdStatus_LNR,
 }
 
 var severities = map[types.SensorThresholdStatus]int{

@@ -3,7 +3,9 @@ package fence
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/stmcginnis/gofish/common"
 	"github.com/stmcginnis/gofish/redfish"
@@ -51,9 +53,47 @@ func sensorsOf(c *redfish.Chassis) (list []Sensor, err error) {
 	for _, f := range thermal.Fans {
 		list = append(list, sensorOf(f.Name, SensorOther, f.Status, ""))
 	}
+	temperatures, err := temperaturesOf(c.GetClient(), cmp.Or(thermal.ODataID, strings.TrimSuffix(c.ODataID, "/")+"/Thermal"))
+	return append(list, temperatures...), err
+}
+
+// coldBelow is the temperature in degrees C below which a sensor without lower thresholds is not reporting heat.
+const coldBelow = 15
+
+// temperaturesOf reads the temperatures of a Thermal resource. It omits sensors without a reading, such as that of a
+// port without a transceiver. It decodes the resource itself, because the client library turns null into 0.
+func temperaturesOf(c common.Client, path string) (list []Sensor, err error) {
+	response, err := c.Get(path)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	var thermal struct {
+		Temperatures []struct {
+			Name                                                                   string
+			Status                                                                 common.Status
+			ReadingCelsius                                                         *float64
+			LowerThresholdNonCritical, LowerThresholdCritical, LowerThresholdFatal float64
+		}
+	}
+	if err := json.NewDecoder(response.Body).Decode(&thermal); err != nil {
+		return nil, fmt.Errorf("decode %s: %w", path, err)
+	}
+	names := map[string]int{}
 	for _, t := range thermal.Temperatures {
-		list = append(list, sensorOf(t.Name, SensorTemperature, t.Status,
-			fmt.Sprintf("%g degrees C", t.ReadingCelsius)))
+		// The name must stay the same while an earlier sensor of that name has no reading.
+		if names[t.Name]++; names[t.Name] > 1 {
+			t.Name = fmt.Sprintf("%s #%d", t.Name, names[t.Name])
+		}
+		if t.ReadingCelsius == nil {
+			continue
+		}
+		s := sensorOf(t.Name, SensorTemperature, t.Status, fmt.Sprintf("%g degrees C", *t.ReadingCelsius))
+		lower := max(coldBelow, t.LowerThresholdNonCritical, t.LowerThresholdCritical, t.LowerThresholdFatal)
+		if s.Severity > SeverityFine && *t.ReadingCelsius <= lower {
+			s.Kind = SensorCold
+		}
+		list = append(list, s)
 	}
 	return list, nil
 }

@@ -48,9 +48,10 @@ func TestRedfishSensors(t *testing.T) {
 			{"Name":"PSU2","Status":{"State":"UnavailableOffline","Health":"Critical"},"LineInputVoltage":null},
 				{"Name":"PSU3","Status":{"State":"Absent","Health":"Critical"}}],
 			"Redundancy":[{"Mode":"N+m","Name":"PSR","Status":{"State":"Enabled","Health":"Critical"}}]}`,
-		"/redfish/v1/Chassis/1/Thermal": `{"Fans":[{"Name":"Fan\u001b[2J 1","Status":{"State":"Enabled",
-			"Health":"OK"}}],"Temperatures":[{"Name":"Inlet","ReadingCelsius":41,"Status":{"State":"Enabled",
-				"Health":"Warning"}}]}`,
+		"/redfish/v1/Chassis/1/Thermal": `{"Fans":[{"Name":"Fan\u001b[2J 1","Status":{"State":"Enabled","Health":"OK"}}],
+			"Temperatures":[{"Name":"Inlet","ReadingCelsius":41,"Status":{"State":"Enabled","Health":"Warning"}},
+			{"Name":"Temp","ReadingCelsius":null,"Status":{"State":"Enabled","Health":"Critical"}},
+			{"Name":"Temp","ReadingCelsius":0,"LowerThresholdCritical":3,"Status":{"State":"Enabled","Health":"Critical"}}]}`,
 	}}
 	b, err := OpenBoard(serveRedfish(t, s))
 	if err != nil {
@@ -67,6 +68,7 @@ func TestRedfishSensors(t *testing.T) {
 		{"PSR", SensorOther, SeverityCritical, "Enabled, health Critical"},
 		{"Fan[2J 1", SensorOther, SeverityFine, "Enabled"},
 		{"Inlet", SensorTemperature, SeverityNonCritical, "41 degrees C, health Warning"},
+		{"Temp #2", SensorCold, SeverityCritical, "0 degrees C, health Critical"},
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("Sensors() = %+v, %v; want %+v", got, err, want)

@@ -95,6 +95,8 @@ type Report struct {
 	State State `json:"state"`
 	// Findings lists the components that are not ok, worst first.
 	Findings []Finding `json:"findings"`
+	// Accepted lists the findings that an operator has accepted. They do not count towards State.
+	Accepted []Finding `json:"accepted,omitempty"`
 	// Healthy are the components that are ok.
 	Healthy []Finding      `json:"healthy"`
 	Sources []SourceStatus `json:"sources"`

@@ -88,7 +88,7 @@ func (t *Tracker) Judge(readings []Reading, now time.Time) Report {
 			Failed:   r.Failed,
 			TookMs:   float64(r.Took.Microseconds()) / 1000,
 		})
-		for _, o := range r.Observations {
+		for _, o := range numberDuplicates(r.Observations) {
 			t.observe(r.Source, o, now)
 		}
 		t.missing(r, now)
@@ -105,6 +105,20 @@ func (t *Tracker) Judge(readings []Reading, now time.Time) Report {
 		all = append(all, track.finding)
 	}
 	return report(all, sources)
+}
+
+// numberDuplicates gives each observation a unique component name within its rule. Many BMCs use one name for several
+// sensors, and a healthy sensor must not hide a faulty one.
+func numberDuplicates(list []Observation) []Observation {
+	list = slices.Clone(list)
+	seen := map[key]int{}
+	for i, o := range list {
+		k := key{rule: o.Rule, component: o.Component}
+		if seen[k]++; seen[k] > 1 {
+			list[i].Component = fmt.Sprintf("%s #%d", o.Component, seen[k])
+		}
+	}
+	return list
 }
 
 func (t *Tracker) observe(source string, o Observation, now time.Time) {

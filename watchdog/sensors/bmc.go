@@ -82,7 +82,10 @@ func (b *remoteBMC) Read(ctx context.Context) (_ []health.Observation, err error
 	return readBoard(ctx, b.board)
 }
 
+// bmcObservations converts a BMC's sensors. Cold is reported under its own rule, so that it never counts as heat.
 func bmcObservations(sensors []fence.Sensor) (list []health.Observation) {
+	cold := health.Observation{Rule: "bmc_cold", Component: "temperatures"}
+	temperatures := false
 	for _, s := range sensors {
 		o := health.Observation{
 			Rule:         "bmc_sensor",
@@ -91,14 +94,26 @@ func bmcObservations(sensors []fence.Sensor) (list []health.Observation) {
 			Text:         s.State,
 			DisplayValue: s.State,
 		}
-		if s.Kind == fence.SensorTemperature {
-			o.Rule, o.Text = "bmc_temperature", severities[min(max(0, s.Severity), len(severities)-1)]
+		if s.Kind == fence.SensorCold {
+			o.Value = 0
+			cold.Value, cold.Text, cold.DisplayValue = 1, "the server is too cold", s.Name+" "+s.State
+		}
+		if s.Kind == fence.SensorTemperature || s.Kind == fence.SensorCold {
+			o.Rule, o.Text = "bmc_temperature", severities[min(max(0, int(o.Value)), len(severities)-1)]
+			temperatures = true
 		}
 		list = append(list, o)
+	}
+	if temperatures {
+		list = append(list, cold)
 	}
 	return list
 }
 
 // severities describes each BMC temperature severity, indexed by its number.
-var severities = []string{"temperature", "temperature beyond its non-critical threshold",
-	"temperature beyond its critical threshold", "temperature beyond its non-recoverable threshold"}
+var severities = []string{
+	"temperature",
+	"temperature above its non-critical threshold",
+	"temperature above its critical threshold",
+	"temperature above its non-recoverable threshold",
+}

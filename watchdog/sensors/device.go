@@ -99,38 +99,78 @@ type sgIO struct {
 
 const (
 	sgIoctl      = 0x2285 // SG_IO
+	sgNoData     = -1
 	sgFromDevice = -3
 )
 
-// smartReadData is ATA PASS-THROUGH (16) (SAT-4, 12.2.3) of SMART READ DATA (ACS-3, 7.48).
-var smartReadData = [16]byte{0x85, 4 << 1, 0x0e, 0, 0xd0, 0, 1, 0, 0, 0, 0x4f, 0, 0xc2, 0, 0xb0, 0}
+// Subcommands of the ATA command SMART (ACS-3, 7.48). READ THRESHOLDS is obsolete, but nearly all disks support it.
+const (
+	smartReadData       = 0xd0
+	smartReadThresholds = 0xd1
+	smartReturnStatus   = 0xda
+)
 
 // errNoSMART means that a disk is not a SATA disk, or has SMART disabled.
 var errNoSMART = errors.New("no SMART data")
 
-func askSATA(fd uintptr, into []byte) error {
-	sense, command := make([]byte, 32), smartReadData
-	h := sgIO{
+// sendSMART sends a SMART subcommand by ATA PASS-THROUGH (16) (SAT-4, 12.2.3). It reads one page into data. If data is
+// nil, it requests the disk's registers instead, which arrive in the sense data.
+func sendSMART(fd uintptr, subcommand byte, data []byte) (h sgIO, sense []byte, err error) {
+	const nonData, pioIn, returnRegisters, oneSectorIn = 3 << 1, 4 << 1, 0x20, 0x0e
+	command := [16]byte{0x85, nonData, returnRegisters, 0, subcommand, 0, 0, 0, 0, 0, 0x4f, 0, 0xc2, 0, 0xb0, 0}
+	sense = make([]byte, 32)
+	h = sgIO{
 		interfaceID:   'S',
-		direction:     sgFromDevice,
+		direction:     sgNoData,
 		commandLength: uint8(len(command)),
 		senseLength:   uint8(len(sense)),
-		length:        pageSize,
 		waits:         diskTimeoutMs,
-		data:          unsafe.Pointer(&into[0]),
 		command:       unsafe.Pointer(&command[0]),
 		sense:         unsafe.Pointer(&sense[0]),
+	}
+	if data != nil {
+		command[1], command[2], command[6] = pioIn, oneSectorIn, 1
+		h.direction, h.length, h.data = sgFromDevice, pageSize, unsafe.Pointer(&data[0])
 	}
 	_, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, sgIoctl, uintptr(unsafe.Pointer(&h)))
 	switch {
 	case errno == unix.ENOTTY || errno == unix.EINVAL:
-		return errNoSMART
+		return h, nil, errNoSMART
 	case errno != 0:
-		return fmt.Errorf("ask for SMART data: %w", errno)
+		return h, nil, fmt.Errorf("read SMART data: %w", errno)
+	}
+	return h, sense[:min(int(h.senseWritten), len(sense))], nil
+}
+
+func readSMARTPage(fd uintptr, subcommand byte, into []byte) error {
+	h, _, err := sendSMART(fd, subcommand, into)
+	switch {
+	case err != nil:
+		return err
 	case h.status != 0:
 		return errNoSMART
 	case h.host != 0:
-		return fmt.Errorf("ask for SMART data: the controller reports %#x", h.host)
+		return fmt.Errorf("read SMART data: the controller reports %#x", h.host)
 	}
 	return nil
+}
+
+// predictsFailure reports whether the disk's own verdict is FAILED. It returns false if a bridge does not pass the
+// verdict on; the attributes and their thresholds then decide.
+func predictsFailure(fd uintptr) bool {
+	_, sense, err := sendSMART(fd, smartReturnStatus, nil)
+	return err == nil && thresholdExceeded(sense)
+}
+
+// thresholdExceeded reports whether the sense data of SMART RETURN STATUS has the registers LBA mid and LBA high set to
+// F4h and 2Ch. It accepts the descriptor format and the fixed format (SAT-4, 12.2.2.6 and 12.2.2.7).
+func thresholdExceeded(sense []byte) bool {
+	const fixedFormat, descriptorFormat, ataStatusReturn = 0x70, 0x72, 9
+	switch {
+	case len(sense) >= 22 && sense[0]&0x7f == descriptorFormat && sense[8] == ataStatusReturn:
+		return sense[17] == 0xf4 && sense[19] == 0x2c
+	case len(sense) >= 12 && sense[0]&0x7f == fixedFormat:
+		return sense[10] == 0xf4 && sense[11] == 0x2c
+	}
+	return false
 }

@@ -12,7 +12,10 @@ import (
 
 // hwmon is a Source for the temperatures and fans that the kernel's drivers report
 // (Documentation/hwmon/sysfs-interface.rst).
-type hwmon struct{ root }
+type hwmon struct {
+	root
+	turned map[string]bool // the fans that have had a speed above 0, by component name
+}
 
 func (h *hwmon) Name() string { return "hwmon" }
 
@@ -25,7 +28,7 @@ func (h *hwmon) Read(context.Context) (list []health.Observation, err error) {
 			}
 		}
 		for _, input := range glob(dir, "fan[0-9]*_input") {
-			if o, ok := chip.fan(strings.TrimSuffix(input, "_input")); ok {
+			if o, ok := chip.fan(strings.TrimSuffix(input, "_input"), h.turned); ok {
 				list = append(list, o)
 			}
 		}
@@ -88,21 +91,23 @@ func (c chip) input(at string) string {
 	return c.name + " " + cmp.Or(text(at+"_label"), filepath.Base(at))
 }
 
-// fan reads one fan input. A speed of 0 without a minimum speed or an alarm means that no fan is connected.
-func (c chip) fan(at string) (o health.Observation, ok bool) {
+// fan reads one fan input. It returns false for an empty header: an input that has no minimum speed and has never
+// turned. Mainboard chips raise the alarm of every input whose minimum speed is 0, so such an alarm is ignored.
+func (c chip) fan(at string, turned map[string]bool) (o health.Observation, ok bool) {
 	speed, ok := number(at + "_input")
 	if !ok {
 		return o, false
 	}
-	least, _ := number(at + "_min")
+	least, hasMinimum := number(at + "_min")
 	o = health.Observation{Rule: "fan", Component: c.input(at)}
+	turned[o.Component] = turned[o.Component] || speed > 0
 	switch {
-	case text(at+"_fault") == "1":
+	case text(at+"_fault") == "1" || speed == 0 && (least > 0 || turned[o.Component]):
 		o.Value, o.Text = 1, "the fan does not turn"
-	case text(at+"_alarm") == "1" || speed < least:
-		o.Value, o.Text = 1, "the fan is too slow"
 	case speed == 0:
 		return o, false
+	case speed < least || text(at+"_alarm") == "1" && (least > 0 || !hasMinimum):
+		o.Value, o.Text = 1, "the fan is too slow"
 	}
 	return o, true
 }

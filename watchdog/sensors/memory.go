@@ -38,12 +38,8 @@ func (m *memory) Read(context.Context) (list []health.Observation, err error) {
 			}
 		}
 	}
-	if n := m.poisoned(); n > 0 {
-		list = append(list, health.Observation{
-			Rule:      "memory_uncorrected",
-			Component: "pages that the kernel has retired",
-			Value:     n,
-		})
+	if n := m.retired(); n > 0 {
+		list = append(list, health.Observation{Rule: "memory_retired", Component: "memory", Value: n})
 	}
 	if len(list) == 0 {
 		return nil, absent("the kernel has no EDAC driver for this memory controller, or the firmware hides errors")
@@ -51,9 +47,9 @@ func (m *memory) Read(context.Context) (list []health.Observation, err error) {
 	return list, nil
 }
 
-// poisoned returns the number of pages with an uncorrected error (HardwareCorrupted in /proc/meminfo). The kernel
-// counts them even without a driver for the memory controller.
-func (m *memory) poisoned() float64 {
+// retired returns the number of pages that the kernel has taken out of use (HardwareCorrupted in /proc/meminfo). The
+// count includes pages with corrected errors only.
+func (m *memory) retired() float64 {
 	fs, err := procfs.NewFS(m.path("proc"))
 	if err != nil {
 		return 0

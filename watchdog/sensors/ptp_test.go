@@ -91,8 +91,8 @@ func FuzzNVMeLog(f *testing.F) {
 		if n := len(parseNVMe("nvme0", b).observations()); n != 4 {
 			t.Errorf("%d observations; want 4", n)
 		}
-		if n := len(sataObservations("sda", parseSATA(b))); n != 2 {
-			t.Errorf("%d observations; want 2", n)
+		if n := len(smartReport{data: b}.observations("sda")); n != 3 {
+			t.Errorf("%d observations; want 3", n)
 		}
 	})
 }

@@ -43,8 +43,10 @@ type Options struct {
 // All returns the sources that o selects, in display order.
 func All(o Options) []Source {
 	at := root(o.Root)
-	list := []Source{&memory{at}, &nvme{at}, &sata{at}, &hwmon{at}, &localBMC{root: at}, &pcie{root: at},
-		newLinks(at, o.Links), &ptp{at}, &pressure{at}}
+	list := []Source{
+		&memory{at}, &nvme{at}, &sata{at}, &hwmon{at, map[string]bool{}}, &localBMC{root: at}, &pcie{root: at},
+		newLinks(at, o.Links), &ptp{at}, &pressure{at},
+	}
 	if o.Watch {
 		list = append(list, &machineChecks{root: at})
 	}

@@ -46,7 +46,7 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 					return Misuse("health: pass HOST or --local, not both")
 				}
 				if !slices.ContainsFunc([]string{"sys", "proc", "dev"}, func(name string) bool {
-					_, err := os.Stat(filepath.Join("/", root, name))
+					_, err := os.Stat(filepath.Join(cmp.Or(root, "/"), name))
 					return err == nil
 				}) {
 					return Misuse("health: %s contains none of sys, proc and dev: "+
@@ -75,6 +75,31 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 		c.Flags().StringVar(&root, "root", "",
 			"like --local, but read a copy of a machine's /sys, /proc and /dev in this `folder`")
 	}
+	c.AddCommand(v.acceptFindingCommand())
+	return c
+}
+
+func (v *Verbs) acceptFindingCommand() *cobra.Command {
+	var r api.AcceptRequest
+	c := &cobra.Command{
+		Use:   "accept HOST COMPONENT",
+		Short: "tolerate one finding, until it gets worse",
+		Long: `An accepted finding raises no alarm and does not affect where guests run. It counts again when its
+state gets worse, or when its count of errors grows. The acceptance is stored in the configuration.`,
+		Args:              AtMost("HOST", "COMPONENT"),
+		ValidArgsFunction: v.Complete(ServerNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return Misuse("health accept: pass the HOST and the COMPONENT, as `%shealth` shows them", v.Prefix)
+			}
+			r.Host, r.Component = args[0], args[1]
+			return Submit(c.Context(), v, "health", api.AcceptFinding, r)
+		},
+	}
+	c.Flags().StringVar(&r.Rule, "rule", "", "the finding's `rule`, if the component has several findings")
+	c.Flags().BoolVar(&r.Withdraw, "withdraw", false, "make the finding count again")
+	c.Flags().StringVar(&r.Reason, "reason", "", "`text` for the configuration's history")
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request, but change nothing")
 	return c
 }
 

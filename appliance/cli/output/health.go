@@ -26,6 +26,10 @@ func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
 	for _, f := range h.Findings {
 		printFinding(w, f)
 	}
+	for _, f := range h.Accepted {
+		f.State, f.Remedy = "accepted", ""
+		printFinding(w, f)
+	}
 	if all {
 		rows := [][]string{}
 		for _, f := range h.Healthy {

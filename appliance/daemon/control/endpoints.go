@@ -14,6 +14,7 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.Advise, api.IgnoreRequest(b.Advise))
 	api.Handle(mux, api.ListEvents, api.IgnoreCaller(b.Events))
 	api.Handle(mux, api.GetHealth, api.IgnoreCaller(b.Health))
+	api.Handle(mux, api.AcceptFinding, b.acceptFinding)
 	api.Handle(mux, api.ListStreams, api.IgnoreCaller(b.Streams))
 	api.Handle(mux, api.ListFences, api.IgnoreRequest(b.Fences))
 	api.Handle(mux, api.MeasureLatency, b.Latency)

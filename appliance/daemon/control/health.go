@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 	"bumpless/ha/replicated"
 	"bumpless/watchdog/health"
 )
@@ -69,4 +70,70 @@ func unknownHealth(host, reason string) api.HostHealth {
 			Sources:  []health.SourceStatus{},
 		},
 	}
+}
+
+// acceptFinding handles api.AcceptFinding. The acceptance is part of the configuration, so it has a history.
+func (b *Backend) acceptFinding(ctx context.Context, by api.Caller, r api.AcceptRequest) (api.Accepted, error) {
+	var accepted []config.AcceptedFinding
+	text := fmt.Sprintf("the findings of %s on %s count again", r.Component, r.Host)
+	if !r.Withdraw {
+		f, err := b.findingFor(ctx, r)
+		if err != nil {
+			return api.Accepted{}, err
+		}
+		a := health.Accept(f)
+		accepted = append(accepted,
+			config.AcceptedFinding{Host: r.Host, Component: a.Component, Rule: a.Rule, State: string(a.State), Count: a.Count})
+		r.Rule = a.Rule
+		text = fmt.Sprintf("%q of %s no longer counts towards the health of %s, until it gets worse",
+			f.Summary, f.Component, r.Host)
+	}
+	edit := configEdit{comment: r.Reason, dryRun: r.DryRun}
+	edit.apply = func(_ replicated.State, s config.Site) (config.Site, error) {
+		others := slices.DeleteFunc(slices.Clone(s.Health.Accepted), func(a config.AcceptedFinding) bool {
+			return a.Host == r.Host && a.Component == r.Component && (a.Rule == r.Rule || r.Withdraw && r.Rule == "")
+		})
+		if r.Withdraw && len(others) == len(s.Health.Accepted) {
+			return s, refuse(replicated.NotFound, "no finding of %q on %q is accepted", r.Component, r.Host)
+		}
+		s.Health.Accepted = append(others, accepted...)
+		return s, nil
+	}
+	if _, err := b.changeConfig(ctx, by, edit); err != nil {
+		return api.Accepted{}, err
+	}
+	if r.DryRun {
+		text = "dry run: " + text
+	}
+	return api.Accepted{Text: text}, nil
+}
+
+// findingFor returns the one active finding that r names.
+func (b *Backend) findingFor(ctx context.Context, r api.AcceptRequest) (health.Finding, error) {
+	if r.Host == "" {
+		return health.Finding{}, refuse(replicated.Malformed, "the request names no host")
+	}
+	hosts, err := b.Health(ctx, api.HealthRequest{Host: r.Host})
+	if err != nil {
+		return health.Finding{}, err
+	}
+	if hosts[0].Reason != "" {
+		return health.Finding{}, fmt.Errorf("read the health of %s: %s", r.Host, hosts[0].Reason)
+	}
+	var found []health.Finding
+	var rules []string
+	for _, f := range hosts[0].Findings {
+		if f.Component == r.Component && (r.Rule == "" || f.Rule == r.Rule) {
+			found, rules = append(found, f), append(rules, f.Rule)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return health.Finding{}, refuse(replicated.NotFound,
+			"%s has no such finding for %q; `bumpless health %[1]s` lists its findings", r.Host, r.Component)
+	case 1:
+		return found[0], nil
+	}
+	return health.Finding{}, refuse(replicated.Malformed,
+		"%s has several findings; pass --rule with one of %s", r.Component, strings.Join(rules, ", "))
 }

@@ -42,6 +42,12 @@ func TestE2EHostReportsAnotherHostsFailingDisk(t *testing.T) {
 		})
 		must(t, err)
 	}
+	c.expectRefusal("has no such finding", hostB, "health", "accept", hostA, "nvme1")
+	c.expect("no longer counts", hostB, "health", "accept", hostA, "nvme0", "--reason", "test")
+	await(health.OK)
+	c.expect("accepted  nvme0", hostB, "health", hostA)
+	c.expect("count again", hostB, "health", "accept", hostA, "nvme0", "--withdraw")
+	await(health.Failing)
 	must(t, c.WarnOfDisk(hostA, 0))
 	await(health.OK)
 }

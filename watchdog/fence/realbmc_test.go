@@ -1,5 +1,3 @@
-//go:build knownbugs
-
 package fence
 
 import (
@@ -132,6 +130,19 @@ func TestWhatIsNotHotIsNoCriticalTemperature(t *testing.T) {
 	for _, s := range list {
 		if s.Kind == SensorTemperature && s.Severity >= SeverityCritical {
 			t.Errorf("%+v would drain the host for overheating", s)
+		}
+	}
+}
+
+func TestAnotherCertificateThanThePinnedOneIsRefused(t *testing.T) {
+	c := (&smallBMC{}).serve(t)
+	c.Insecure = false
+	for _, file := range []string{(&smallBMC{}).serve(t).CAFile, ""} {
+		c.CAFile = file
+		d, _ := Open(c)
+		defer d.Close()
+		if _, err := d.Power(t.Context()); err == nil || !strings.Contains(err.Error(), "is not trusted") {
+			t.Errorf("ca_file %q: Power() = %v; want an error about the certificate", file, err)
 		}
 	}
 }

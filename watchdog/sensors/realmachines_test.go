@@ -1,5 +1,3 @@
-//go:build knownbugs
-
 package sensors
 
 import (
@@ -76,4 +74,61 @@ func TestAFanSocketThatWasNeverUsedIsNoFault(t *testing.T) {
 	}); got != health.OK {
 		t.Errorf("0 RPM, least 0, alarm: %s", got)
 	}
+}
+
+func TestAFanThatStopsIsAFault(t *testing.T) {
+	dir := t.TempDir()
+	source := &hwmon{root(dir), map[string]bool{}}
+	for _, c := range []struct {
+		speed string
+		want  float64
+	}{{"900", 0}, {"0", 1}} {
+		const chip = "-- sys/class/hwmon/hwmon0/"
+		unpack(t, chip+"fan1_min --\n0\n"+chip+"fan1_alarm --\n1\n"+chip+"fan1_input --\n"+c.speed, dir)
+		if got, err := source.Read(t.Context()); err != nil || len(got) != 1 || got[0].Value != c.want {
+			t.Errorf("%s RPM: Read() = %+v, %v; want the value %g", c.speed, got, err, c.want)
+		}
+	}
+}
+
+func TestColdIsNotHeat(t *testing.T) {
+	bmc := `[{"name":"Inlet","kind":"cold","severity":2,"state":"1 degrees C"}]`
+	if got := afterTenMinutes(t, map[string]string{"dev/ipmi0": bmc}); got != health.Degraded {
+		t.Errorf("below the lower critical threshold: %s; want degraded", got)
+	}
+}
+
+func TestSATAVerdict(t *testing.T) {
+	const preFailure, oldAge = 0x33, 0x32
+	for _, c := range []struct {
+		name                                string
+		id, flags, value, threshold, failed byte
+		want                                health.State
+	}{
+		{"above the threshold", 5, preFailure, 37, 36, 0, health.OK},
+		{"at the threshold", 5, preFailure, 36, 36, 0, health.Failing},
+		{"an attribute that cannot fail", 3, preFailure, 1, 0, 0, health.OK},
+		{"old age", 9, oldAge, 1, 10, 0, health.OK},
+		{"heat", 194, preFailure, 10, 20, 1, health.OK},
+		{"only the verdict", 5, preFailure, 100, 36, 1, health.Failing},
+	} {
+		b := make([]byte, 2*pageSize+1)
+		copy(b[2:], []byte{c.id, c.flags, 0, c.value})
+		copy(b[pageSize+2:], []byte{c.id, c.threshold})
+		b[2*pageSize] = c.failed
+		if got := afterTenMinutes(t, map[string]string{"dev/sda": string(b)}); got != c.want {
+			t.Errorf("%s: %s; want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func FuzzSMART(f *testing.F) {
+	failed := []byte{0x72, 1, 0, 0x1d, 0, 0, 0, 14, 9, 12, 0, 0, 0, 0, 0, 0, 0, 0xf4, 0, 0x2c, 0, 0x50}
+	if !thresholdExceeded(failed) {
+		f.Error("thresholdExceeded() = false for the sense data of a failing disk")
+	}
+	f.Add(make([]byte, pageSize), make([]byte, pageSize), failed)
+	f.Fuzz(func(t *testing.T, data, thresholds, sense []byte) {
+		smartReport{data, thresholds, thresholdExceeded(sense)}.observations("sda")
+	})
 }

@@ -7,60 +7,58 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Action is something that the daemon is to do. Every action may be repeated
-// harmlessly; Key names it, and an action whose key is still being carried out
-// may be dropped.
+// Action is an operation that the agent asks the daemon to perform. Every action is idempotent. The daemon may drop
+// an action while another action with the same key is still in progress.
 type Action interface {
-	// Key identifies the action: equal keys mean the same effect.
+	// Key identifies the action. Actions with equal keys have the same effect.
 	Key() string
 }
 
-// AskLease: send a request for a lease to the leader (also when that is this
-// host) and deliver the answer as LeaseReply with the same AskedAt.
+// AskLease sends a lease request to the leader, even if this host is the leader. The daemon delivers the response as
+// a LeaseReply with the same AskedAt.
 type AskLease struct {
 	AskedAt time.Duration
 	// WatchdogTimeout must reach the leader as LeaseRequested.WatchdogTimeout.
 	WatchdogTimeout time.Duration
 }
 
-// GrantLease (at the leader): answer Host's request. Index must reach the
-// asker as LeaseReply.Index: it starts nothing before it has applied that much.
+// GrantLease grants the lease request of Host. Only the leader emits it. Index must reach the requesting host as
+// LeaseReply.Index, because that host starts no guest before it has applied the Raft log up to that index.
 type GrantLease struct {
 	Host    string
 	AskedAt time.Duration
 	Index   uint64
-	// Terms must reach the asker as LeaseReply.Terms.
+	// Terms must reach the requesting host as LeaseReply.Terms.
 	Terms Terms
 }
 
-// RefuseLease (at the leader): answer Host's request with no.
+// RefuseLease rejects the lease request of Host. Only the leader emits it.
 type RefuseLease struct {
 	Host    string
 	AskedAt time.Duration
 	Why     string
 }
 
-// StartGuest: create the copy, unless the clock has passed NotAfter (the end
-// of the lease) or another process of the guest exists here. Always answered
-// by GuestStarted.
+// StartGuest creates an instance of the guest, unless the clock has passed NotAfter (the end of the lease) or another
+// process of the guest exists on this host. The daemon always responds with GuestStarted.
 type StartGuest struct {
 	Guest    string
 	Epoch    uint64
 	NotAfter time.Duration
 }
 
-// KillGuest: SIGKILL every process of the guest on this host with an epoch up
-// to Epoch, of whatever status, with its gateway. Confirmed by GuestsObserved.
+// KillGuest sends SIGKILL to every process of the guest on this host whose epoch is at most Epoch, regardless of its
+// status, and to its gateway. A later GuestsObserved confirms the result.
 type KillGuest struct {
 	Guest string
 	Epoch uint64
 	Why   string
 }
 
-// PetWatchdog: pet, unless the clock has passed NotAfter (0: no limit).
+// PetWatchdog pets the watchdog, unless the clock has passed NotAfter. A NotAfter of 0 means no limit.
 type PetWatchdog struct {
 	NotAfter time.Duration
-	// Timeout is what the watchdog is to run with from this pet on.
+	// Timeout is the watchdog timeout to use from this pet on.
 	Timeout time.Duration
 	// MaxTimeout matters if the watchdog does not accept Timeout: it is petted only if the timeout that it keeps is
 	// no longer than this (0: no limit).
@@ -69,55 +67,53 @@ type PetWatchdog struct {
 	Confirm bool
 }
 
-// WithholdWatchdog: do not pet. The watchdog stays armed.
+// WithholdWatchdog skips a pet of the watchdog. The watchdog stays armed.
 type WithholdWatchdog struct{ Why string }
 
-// PrepareIncoming (at the destination): create the incoming copy, unless the
-// clock has passed NotAfter, and its gateway. Answered by GuestStarted, then
-// IncomingReady or MoveResult.
+// PrepareIncoming creates the incoming instance and its gateway on the destination of a move, unless the clock has
+// passed NotAfter. The daemon responds with GuestStarted, followed by IncomingReady or MoveResult.
 type PrepareIncoming struct {
 	Move     replicated.Move
 	NotAfter time.Duration
 }
 
-// ExpectMove (at the source): the destination is being prepared, and RunMove will
-// follow if it can be. What is done ahead for it must be harmless if it does not.
+// ExpectMove notifies the source of a move that the destination is being prepared. RunMove follows only if that
+// succeeds, so any work that the daemon does in advance must be harmless without it.
 type ExpectMove struct {
 	Move  replicated.Move
-	Epoch uint64 // of the copy that runs here
+	Epoch uint64 // epoch of the instance that runs on this host
 }
 
-// RunMove (at the source): run the source gateway on the copy with that epoch,
-// towards Move.Addresses. Answered by MoveAsksToStop and MoveResult.
+// RunMove starts the source gateway for the instance with the given epoch and connects it to Move.Addresses. The
+// daemon responds with MoveAsksToStop and MoveResult.
 type RunMove struct {
 	Move  replicated.Move
 	Epoch uint64
 }
 
-// AllowStop answers MoveAsksToStop with yes.
+// AllowStop permits the source gateway to stop the guest. It is the response to MoveAsksToStop.
 type AllowStop struct{ Move string }
 
-// AbortMove: end this host's gateway of the move if there is one, wait until
-// its process is gone, THEN look for the commit marker; always answered by
-// MoveResult. (The order matters: a gateway that still lives could yet commit.)
+// AbortMove terminates this host's gateway for the move, if there is one. The daemon must wait until the gateway
+// process has exited and only then check for the commit marker, because a live gateway could still commit.
+// The daemon always responds with MoveResult.
 type AbortMove struct {
 	Move string
 	Why  string
 }
 
-// ResumeSource: `cont` the paused copy with that epoch. Only given out when no
-// gateway of the move lives on this host and the copy has the right to run.
-// The executor gives up once the clock has passed NotAfter, before every
-// attempt: by then the copy may be on its way to another host again.
+// ResumeSource resumes (QMP `cont`) the paused instance with the given epoch. The agent emits it only if no gateway of
+// the move is alive on this host and the instance is allowed to run. The daemon must check the clock before every
+// attempt and give up after NotAfter, because by then the next move of the instance may have started.
 type ResumeSource struct {
 	Guest    string
 	Epoch    uint64
-	Move     string // that left it paused; "" after an ordered pause
+	Move     string // ID of the move that left the instance paused; "" if a user paused it
 	NotAfter time.Duration
 }
 
-// Propose: enter the command into the log, through the leader. LocalOnly: only
-// into this host's own log, as the leader; never forward it.
+// Propose submits Command to the Raft log through the leader. If LocalOnly is set, the command is appended only if
+// this host is the leader, and is never forwarded.
 type Propose struct {
 	ProposalKey string
 	Command     replicated.Command

@@ -9,163 +9,158 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Config of one host's Agent.
+// Config is the configuration of one host's Agent.
 type Config struct {
 	Self string
 	Role replicated.Role
-	// Timing is the host's last saved configuration. It counts until a lease or the replicated state brings another.
+	// Timing is the timing that the host saved last. It applies until a lease or the cluster state provides another.
 	Timing Timing
-	// Boot of this machine, see AdmitBoot.
+	// Boot is the ID of this machine's current boot. See replicated.AdmitBoot.
 	Boot string
-	// Fences: the site has fence devices, so that Fence actions lead to a FenceResult.
+	// Fences is true if the site has fence devices. Only then does a Fence action produce a FenceResult.
 	Fences bool
-	// Wakes are the hosts that can be switched on from outside, and so may be switched off when
-	// nobody needs them. The map is never modified; SettingsChanged replaces it.
+	// Wakes is the set of hosts that can be powered on remotely, and so may be powered off while they are not
+	// needed. The map is never modified; SettingsChanged replaces it.
 	Wakes map[string]bool
-	// Level is the feature level that this release can do; 0 is MaxLevel.
+	// Level is the highest feature level that this release supports. 0 means replicated.MaxLevel.
 	Level int
-	// Automation is what a leader may do by itself.
+	// Automation selects what the leader may do without an operator.
 	Automation plan.Automation
 }
 
-// Agent is one host's local view and timing. It is a value: Step returns a
-// new one and leaves the old as it was. A restarted daemon begins with New.
+// Agent holds one host's local state and timers. It is a value: Step returns a new Agent and does not modify the old
+// one. A restarted daemon starts over with New.
 type Agent struct {
-	cfg   Config
-	born  time.Duration
-	state replicated.State
+	cfg       Config
+	startedAt time.Duration
+	state     replicated.State
 
 	lease    leaseView
 	local    localView
 	leader   leaderView
 	watchdog watchdogView
 
-	// restore holds the hosts that this daemon had switched off at their fence devices,
-	// and that are to be switched on again.
+	// restore is the set of hosts that this daemon has fenced and must power on again.
 	restore map[string]bool
 
-	// costs of the guests' latest moves. The map is never changed in place.
+	// costs holds the measured cost of each guest's recent moves. The map is never modified in place.
 	costs map[string]plan.MoveCost
 
-	// refused are the moves that daemons would refuse now. The map is never changed in place.
+	// refused holds the moves that a daemon would currently refuse, with the reason. It is never modified in place.
 	refused map[plan.Route]string
 
-	// sent is when each action was last given out, by key, for repeating it
-	// after a while and not on every step.
+	// sent holds the time at which each action was last emitted, by key. It limits how often an action is repeated.
 	sent map[string]time.Duration
 }
 
-// leaseView is this host's right to run guests.
+// leaseView is the state of this host's lease, which permits the host to run guests.
 type leaseView struct {
-	until time.Duration // the lease holds while now < until
+	until time.Duration // the lease is valid while now < until
 	// timing and maxWatchdogTimeout are the terms of the lease that ends at until.
 	timing             Timing
 	maxWatchdogTimeout time.Duration
 	lastAsk            time.Duration
 	nextAsk            time.Duration
-	counted            time.Duration // of the last lease that was granted
+	counted            time.Duration // duration of the most recently granted lease
 	asked              bool
-	granted            bool // at least once since this daemon began
-	// bootIndex is State.Index of the first grant: what the log decided up to
-	// there may have been acted upon by a former daemon of this host.
+	granted            bool // true if this daemon has been granted at least one lease
+	// bootIndex is the State.Index in this daemon's first grant. A previous daemon on this host may already have
+	// acted on Raft commands up to that index.
 	bootIndex uint64
-	// needIndex is the highest State.Index of a grant: nothing is started
-	// before this host has applied that much of the log.
+	// needIndex is the highest State.Index in any grant. The host starts no guest before it has applied that index.
 	needIndex uint64
-	// lapsed: the lease was lost while copies were alive. All that need one are
-	// killed, and a new lease changes nothing before the last of them is dead.
+	// lapsed is true if the lease was lost while instances were alive. The agent kills every instance that needs a
+	// lease, and a new lease has no effect until all of them are dead.
 	lapsed bool
-	// refused is why the last request was, "" when it was granted.
+	// refused is the reason why the last lease request was refused, or "" if it was granted.
 	refused string
 }
 
-// localView is what happens to copies on this host.
+// localView is the state of the guest instances on this host.
 type localView struct {
-	seen     bool // the first GuestsObserved has come
-	seenAt   time.Duration
-	copies   []Observed
-	starting map[string]start  // by guest: a process may exist or be about to
-	used     map[string]uint64 // by guest: highest epoch started here or promised not to be
-	// ran is, by guest, the highest epoch seen running here, whether or not
-	// this host knew of its move then. A source's memory is out of date once
-	// the destination ran, whatever becomes of that copy.
+	seen      bool // true after the first GuestsObserved event
+	seenAt    time.Duration
+	instances []Observed
+	starting  map[string]start  // by guest: pending starts, whose process may already exist
+	used      map[string]uint64 // by guest: highest epoch that was started here or must never be
+	// ran holds, by guest, the highest epoch that was seen running on this host, even if the host did not yet know
+	// of the move. Once the destination has run, the source's memory is stale, even if the destination later dies.
 	ran      map[string]uint64
-	tries    map[string]tries // by guest: starts in a row
-	gates    map[string]gate  // by move: this daemon's gateways
+	tries    map[string]tries   // by guest: consecutive start attempts
+	gateways map[string]gateway // by move ID: the gateways that this daemon started
 	moveSeen map[string]time.Duration
 	marks    map[string]marking // by guest
-	// shutdowns are copies that are shutting themselves down, by guest.
+	// shutdowns holds, by guest, the instances that are shutting down gracefully.
 	shutdowns map[string]shutdown
-	// health was measured last, and told the log at healthSaid.
-	health     plan.Health
-	healthSaid time.Duration
+	// health is the latest measured health of this host. healthReportedAt is when the health was last proposed.
+	health           plan.Health
+	healthReportedAt time.Duration
 }
 
 type start struct {
 	epoch    uint64
 	answered bool
-	at       time.Duration // of the answer
+	at       time.Duration // time of the GuestStarted response
 }
 
 type tries struct {
 	count int
 	last  time.Duration
-	// failed starts in a row, which made no copy, and why the last one did.
+	// failed counts consecutive starts that created no instance. why is the error of the last failed start.
 	failed int
 	why    string
 }
 
-// gate is a gateway that this daemon runs or ran for a move.
-type gate struct {
+// gateway is the state of a gateway process that this daemon runs, or ran, for a move.
+type gateway struct {
 	started   bool
 	addresses []string
-	asks      bool // whether it may stop the guest, since asksAt; not answered yet
+	asks      bool // true while its request to stop the guest, made at asksAt, is unanswered
 	asksAt    time.Duration
 	ended     bool
 	endedAt   time.Duration
 	result    MoveResult
 }
 
-// leaderView is what the leader knows; it is empty on other hosts.
+// leaderView is the state that only the leader keeps. It is empty on other hosts.
 type leaderView struct {
 	leads     bool
 	term      uint64
 	since     time.Duration
 	lastGrant map[string]time.Duration
-	// pendingGone holds, for each host, a HostGone whose fate is open.
-	// Meanwhile the host gets no lease: it could start something that the
-	// proof does not cover.
-	pendingGone map[string]replicated.HostGone
-	moveEnded   map[string]time.Duration // when this leader saw a move finished
-	wellSince   map[string]time.Duration // since when this leader has seen each host well
-	loads       map[string]loadView      // by host
-	guestLoads  map[string]plan.Load     // by guest, wherever it ran last
-	// off is when each host was asked about that was then proved off, see knownOff.
+	// pendingGone holds, by host, a HostGone command that was proposed but not yet applied. Meanwhile the host gets
+	// no lease, because it could start an instance that the proof does not cover.
+	pendingGone  map[string]replicated.HostGone
+	moveEnded    map[string]time.Duration // by move ID: when this leader first saw the move as finished
+	healthySince map[string]time.Duration // by host: since when this leader has seen the host healthy
+	loads        map[string]loadView      // by host
+	guestLoads   map[string]plan.Load     // by guest: its load on the host where it last ran
+	// off holds, for each host that was proved to be powered off, the time of the power query. See knownOff.
 	off        map[string]time.Duration
-	booting    map[string]replicated.AdmitBoot // by host: its fate is open, and the host gets no lease
-	levelSince time.Duration                   // since when every host can do a higher level
+	booting    map[string]replicated.AdmitBoot // by host: proposed but not yet applied; blocks leases
+	levelSince time.Duration                   // since when all hosts support a higher feature level
 	drill      drillView
 	// boundUsed is the latest time at which a lease may have been granted that needs more than the current timing.
 	// settling reports whether a SettleTiming of the current revision was proposed.
 	boundUsed time.Duration
 	settling  bool
-	waking    map[string]time.Duration // since when each host is to be switched on
+	waking    map[string]time.Duration // by host: when this leader started to wake it
 }
 
-// New returns the Agent of a daemon that begins at now.
+// New returns the Agent for a daemon that starts at time now.
 func New(cfg Config, now time.Duration) Agent {
 	return Agent{
-		cfg:   cfg,
-		born:  now,
-		state: replicated.NewState(),
-		lease: leaseView{timing: cfg.Timing},
+		cfg:       cfg,
+		startedAt: now,
+		state:     replicated.NewState(),
+		lease:     leaseView{timing: cfg.Timing},
 		local: localView{
 			seen:     cfg.Role == replicated.Witness,
 			starting: map[string]start{},
 			used:     map[string]uint64{},
 			ran:      map[string]uint64{},
 			tries:    map[string]tries{},
-			gates:    map[string]gate{},
+			gateways: map[string]gateway{},
 			moveSeen: map[string]time.Duration{},
 			marks:    map[string]marking{},
 
@@ -179,15 +174,15 @@ func New(cfg Config, now time.Duration) Agent {
 
 func newLeaderView() leaderView {
 	return leaderView{
-		lastGrant:   map[string]time.Duration{},
-		pendingGone: map[string]replicated.HostGone{},
-		moveEnded:   map[string]time.Duration{},
-		wellSince:   map[string]time.Duration{},
-		loads:       map[string]loadView{},
-		guestLoads:  map[string]plan.Load{},
-		booting:     map[string]replicated.AdmitBoot{},
-		off:         map[string]time.Duration{},
-		waking:      map[string]time.Duration{},
+		lastGrant:    map[string]time.Duration{},
+		pendingGone:  map[string]replicated.HostGone{},
+		moveEnded:    map[string]time.Duration{},
+		healthySince: map[string]time.Duration{},
+		loads:        map[string]loadView{},
+		guestLoads:   map[string]plan.Load{},
+		booting:      map[string]replicated.AdmitBoot{},
+		off:          map[string]time.Duration{},
+		waking:       map[string]time.Duration{},
 	}
 }
 
@@ -196,14 +191,14 @@ func (a Agent) clone() Agent {
 	a.local.used = maps.Clone(a.local.used)
 	a.local.ran = maps.Clone(a.local.ran)
 	a.local.tries = maps.Clone(a.local.tries)
-	a.local.gates = maps.Clone(a.local.gates)
+	a.local.gateways = maps.Clone(a.local.gateways)
 	a.local.moveSeen = maps.Clone(a.local.moveSeen)
 	a.local.marks = maps.Clone(a.local.marks)
 	a.local.shutdowns = maps.Clone(a.local.shutdowns)
 	a.leader.lastGrant = maps.Clone(a.leader.lastGrant)
 	a.leader.pendingGone = maps.Clone(a.leader.pendingGone)
 	a.leader.moveEnded = maps.Clone(a.leader.moveEnded)
-	a.leader.wellSince = maps.Clone(a.leader.wellSince)
+	a.leader.healthySince = maps.Clone(a.leader.healthySince)
 	a.leader.loads = maps.Clone(a.leader.loads)
 	a.leader.guestLoads = maps.Clone(a.leader.guestLoads)
 	a.leader.booting = maps.Clone(a.leader.booting)
@@ -214,31 +209,39 @@ func (a Agent) clone() Agent {
 	return a
 }
 
-// View is what an Agent shows to people.
+// View is the status of an Agent as shown to operators.
 type View struct {
 	Host   string `json:"host"`
 	Leader bool   `json:"leader"`
-	// Leased: this host may run guests, for LeaseLeft more.
+	// Leased is true if this host holds a lease to run guests. LeaseLeft is the time until the lease expires.
 	Leased    bool          `json:"leased"`
 	LeaseLeft time.Duration `json:"lease_left_ns"`
-	// LeaseRefused says why the leader refused the last request; "" when it did not.
+	// LeaseRefused is the reason why the leader refused the last lease request, or "" if it was granted.
 	LeaseRefused string `json:"lease_refused,omitempty"`
-	// Lapsed: the lease was lost and copies are still being killed.
+	// Lapsed is true if the lease was lost and instances are still being killed.
 	Lapsed bool `json:"lapsed"`
-	// Withheld says why the watchdog is not petted; "" when it is.
+	// Withheld is the reason why the watchdog is not being petted, or "" if it is.
 	Withheld  string     `json:"withheld,omitempty"`
 	Instances []Observed `json:"instances"`
-	// LastLeaseAge (on the leader) is how long ago each server was granted a
-	// lease, counted from the election where there was none.
+	// LastLeaseAge is the time since each server's last lease grant, or since the election if the server has had
+	// none. It is set only on the leader.
 	LastLeaseAge map[string]time.Duration `json:"last_lease_age_ns,omitempty"`
-	// Index of the state that this agent acts upon, and the one that it needs.
+	// Index is the State.Index that the agent has applied. NeedIndex is the index that its lease requires.
 	Index, NeedIndex uint64
 }
 
-// View returns what is known at now.
+// View returns the agent's status at time now.
 func (a Agent) View(now time.Duration) View {
-	v := View{Host: a.cfg.Self, Leader: a.leader.leads, Leased: a.leased(now), LeaseRefused: a.lease.refused, Lapsed: a.lease.lapsed,
-		Instances: append([]Observed(nil), a.local.copies...), Index: a.state.Index, NeedIndex: a.lease.needIndex}
+	v := View{
+		Host:         a.cfg.Self,
+		Leader:       a.leader.leads,
+		Leased:       a.leased(now),
+		LeaseRefused: a.lease.refused,
+		Lapsed:       a.lease.lapsed,
+		Instances:    append([]Observed(nil), a.local.instances...),
+		Index:        a.state.Index,
+		NeedIndex:    a.lease.needIndex,
+	}
 	if v.Leased {
 		v.LeaseLeft = a.lease.until - now
 	}
@@ -249,38 +252,38 @@ func (a Agent) View(now time.Duration) View {
 		v.LastLeaseAge = map[string]time.Duration{}
 		for name, h := range a.state.Hosts {
 			if h.Role == replicated.Server {
-				v.LastLeaseAge[name] = a.silence(now, name)
+				v.LastLeaseAge[name] = a.sinceLastGrant(now, name)
 			}
 		}
 	}
 	return v
 }
 
-// State returns the state that the agent acts upon.
+// State returns the latest cluster state that the agent has received.
 func (a Agent) State() replicated.State { return a.state }
 
-// leased tells whether this host may run guests at now.
+// leased reports whether this host holds a valid lease at time now.
 func (a Agent) leased(now time.Duration) bool { return a.lease.granted && now < a.lease.until }
 
-// caughtUp: this host knows at least what the leader knew when it granted.
+// caughtUp reports whether this host has applied every command that the leader had applied when it granted the lease.
 func (a Agent) caughtUp() bool { return a.lease.granted && a.state.Index >= a.lease.needIndex }
 
-// mayStart: a copy may be created here at now. What is begun at the very end of
-// a lease would only be killed.
+// mayStart reports whether this host may create an instance at time now. It returns false just before the lease
+// expires, because the new instance would only be killed.
 func (a Agent) mayStart(now time.Duration) bool {
-	return a.leased(now+a.lease.timing.PetInterval) && !a.lease.lapsed && a.caughtUp() && a.local.seen && a.watchdog.guards
+	return a.leased(now+a.lease.timing.PetInterval) && !a.lease.lapsed && a.caughtUp() &&
+		a.local.seen && a.watchdog.guards
 }
 
-// needsLease: a copy exists on this host, or may exist, that must not outlive the
-// host's lease.
+// needsLease reports whether this host has, or may have, an instance that must not outlive the lease.
 func (a Agent) needsLease() bool {
 	return !a.local.seen || len(a.local.starting) > 0 ||
-		slices.ContainsFunc(a.local.copies, func(c Observed) bool { return !c.RunsIsolated })
+		slices.ContainsFunc(a.local.instances, func(c Observed) bool { return !c.RunsIsolated })
 }
 
-// observed returns the copy of a guest with that epoch.
+// observed returns the local instance of the guest with the given epoch.
 func (a Agent) observed(guest string, epoch uint64) (Observed, bool) {
-	for _, c := range a.local.copies {
+	for _, c := range a.local.instances {
 		if c.Guest == guest && c.Epoch == epoch {
 			return c, true
 		}
@@ -288,12 +291,12 @@ func (a Agent) observed(guest string, epoch uint64) (Observed, bool) {
 	return Observed{}, false
 }
 
-// anyCopy: some process of the guest exists here, or may exist.
-func (a Agent) anyCopy(guest string) bool {
+// anyInstance reports whether any process of the guest exists, or may exist, on this host.
+func (a Agent) anyInstance(guest string) bool {
 	if _, starting := a.local.starting[guest]; starting {
 		return true
 	}
-	for _, c := range a.local.copies {
+	for _, c := range a.local.instances {
 		if c.Guest == guest {
 			return true
 		}
@@ -301,17 +304,17 @@ func (a Agent) anyCopy(guest string) bool {
 	return false
 }
 
-// gateLive: a gateway of the move, begun by this daemon, has not ended.
-func (a Agent) gateLive(move string) bool {
-	g, ok := a.local.gates[move]
+// gatewayAlive reports whether this daemon started a gateway for the move that has not yet exited.
+func (a Agent) gatewayAlive(move string) bool {
+	g, ok := a.local.gateways[move]
 	return ok && g.started && !g.ended
 }
 
-// burn notes that an epoch is used up on this host.
-func (a *Agent) burn(guest string, epoch uint64) {
+// markEpochUsed records that this host must not create another instance of the guest with this or a lower epoch.
+func (a *Agent) markEpochUsed(guest string, epoch uint64) {
 	a.local.used[guest] = max(a.local.used[guest], epoch)
 }
 
-func (a Agent) order() replicated.Requester {
+func (a Agent) requester() replicated.Requester {
 	return replicated.Requester{Name: a.cfg.Self, Role: replicated.RoleHost}
 }

@@ -8,32 +8,39 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// admitBoot (at the leader) says why a boot of a host that is not the admitted one gets
-// no lease yet. A host's certificate and disk may exist twice, as when a spare is
-// restored from another host's image. Both copies of the host would start its guests.
+// admitBoot handles a lease request from a boot that is not the host's admitted boot. It proposes to admit the boot
+// when that is safe, and returns the reason why the boot gets no lease yet. It runs on the leader.
 //
-//   - The same machine was booted anew: its former copies are dead, it is admitted at once.
-//   - Another machine: it is admitted when the former one has had no lease for the whole
-//     waiting period, and has no guest that runs on without one.
-//   - A boot that was followed by another one: as another machine. Its request may have
-//     been under way since before, and the host must not be locked out by it for good.
+// A host's certificate and disk may exist twice, for example if a spare was restored from another host's image.
+// Without this check both machines would start the host's guests. There are three cases:
+//
+//   - The same machine has rebooted. Its previous instances are dead, so it is admitted immediately.
+//   - A different machine asks. It is admitted once the previous machine has had no lease for the full failover delay
+//     and has no guest that keeps running without a lease.
+//   - A superseded boot asks. It is treated like a different machine. Its request may have been delayed in the
+//     network, and such a request must not lock the host out permanently.
 func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
-	const first = "the log is told first which machine is host "
+	const first = "the leader is still registering this machine as host "
 	if _, open := s.leader.booting[e.Host]; open {
 		return first + e.Host
 	}
 	former := slices.Contains(h.PreviousBoots, e.Boot)
 	if h.Boot != "" && (former || !h.SameMachine(e.Hardware)) {
 		period := s.TimingBound().FailoverDelay()
-		silent := s.silence(s.now, e.Host) >= period
-		if !silent && former {
-			return fmt.Sprintf("another machine has taken the place of this one as host %s: switch one of them off; was a disk or its image copied?", e.Host)
+		expired := s.sinceLastGrant(s.now, e.Host) >= period
+		if !expired && former {
+			return fmt.Sprintf("another machine has replaced this machine as host %s: switch one of them off, "+
+				"and check whether a disk or disk image was cloned", e.Host)
 		}
-		if !silent {
-			return fmt.Sprintf("another machine, or this one before it was booted, had a lease as host %s: this one has its place when that one has been silent for %v; if it is not, was a disk or its image copied?", e.Host, period.Round(time.Millisecond))
+		if !expired {
+			return fmt.Sprintf("another machine, or this machine before its reboot, recently held the lease of host %s; "+
+				"guests can start here once that lease has not been renewed for %v; "+
+				"if this message persists, check whether a disk or disk image was cloned",
+				e.Host, period.Round(time.Millisecond))
 		}
 		if guest := s.runsIsolated(e.Host); guest != "" && !h.SameMachine(e.Hardware) {
-			return fmt.Sprintf("guest %s may still run on the machine that was host %s before: %s", guest, e.Host, s.confirmFormer(e.Host))
+			return fmt.Sprintf("guest %s may still run on the machine that was previously host %s: %s",
+				guest, e.Host, s.confirmFormer(e.Host))
 		}
 	}
 	s.leader.booting[e.Host] = replicated.AdmitBoot{Host: e.Host, Boot: e.Boot, Hardware: slices.Clone(e.Hardware), PrevIndex: h.BootIndex}
@@ -41,31 +48,30 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 	return first + e.Host
 }
 
-// confirmFormer says how a person proves that the machine which was the host before is
-// off. The leader is not taken for switched off: where the new machine leads, it has to
-// be off for that time as well.
+// confirmFormer returns instructions for an operator to confirm that the host's previous machine is off. The leader
+// can never be confirmed off, so if the new machine is the leader, it must be switched off temporarily as well.
 func (s *step) confirmFormer(host string) string {
 	if host == s.cfg.Self {
-		return fmt.Sprintf("switch off that one and this one, give `bumpless confirm-off %s` on another host, then switch this one on again", host)
+		return fmt.Sprintf("switch off both machines, run `bumpless confirm-off %s` on another host, "+
+			"then switch the new machine on again", host)
 	}
-	return fmt.Sprintf("switch that one off, then `bumpless confirm-off %s`", host)
+	return fmt.Sprintf("switch off the previous machine, then run `bumpless confirm-off %s`", host)
 }
 
-// proposeBoots is repeated until the log has taken them. Until then no boot of such a
-// host gets a lease: the proposal may be entered at any time.
+// proposeBoots repeats each pending AdmitBoot command until it is applied. Until then no boot of that host gets a
+// lease, because the command may be committed at any time.
 func (s *step) proposeBoots() {
 	for _, host := range sortedKeys(s.leader.booting) {
 		c := s.leader.booting[host]
-		if s.state.Hosts[host].BootIndex != c.PrevIndex { // it is admitted, or another one is
+		if s.state.Hosts[host].BootIndex != c.PrevIndex { // this boot or another boot was admitted
 			delete(s.leader.booting, host)
 			continue
 		}
-		s.again(Propose{ProposalKey: "boot/" + host, LocalOnly: true,
-			Command: replicated.Command{Version: replicated.CommandVersion, By: s.order(), Term: s.leader.term, AdmitBoot: &c}})
+		s.proposeHere("boot/"+host, replicated.Command{AdmitBoot: &c})
 	}
 }
 
-// runsIsolated names a guest whose copy on the host may be alive without a lease, "" for none.
+// runsIsolated returns the name of a guest that may be running on the host without a lease, or "" if there is none.
 func (s *step) runsIsolated(host string) string {
 	for _, name := range sortedKeys(s.state.Guests) {
 		g := s.state.Guests[name]

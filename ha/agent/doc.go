@@ -1,41 +1,39 @@
-// Package agent decides what one host does, by its own clock: ask for leases, pet the
-// watchdog, start and kill copies of guests, take part in moves, and, on the leader, declare
-// silent hosts stopped. It is a pure machine that the daemon and the simulator drive:
+// Package agent makes the decisions of one host, using that host's clock. It requests leases, pets the watchdog,
+// starts and kills guest instances, and drives both sides of a move. On the leader it also declares unreachable hosts
+// stopped. The agent is a pure state machine that is driven by the daemon or by the simulator:
 //
 //	Step(Agent, now, Event) (Agent, []Action)
 //
-// What all hosts agree about is in package replicated: its State comes in as an event, and
-// commands for it go out as actions (Propose).
+// The cluster state that all hosts share is defined in package replicated. The agent receives that state as an event
+// (StateChanged) and emits Raft commands as actions (Propose).
 //
-// # What was proposed stays true
+// # Proposals must stay true
 //
-// What was proposed may be entered into the log at any later time. So a host
-// stands by its word: a source that gave a move up never begins it, a host that
-// reported a copy stopped never creates it, a destination that has seen its copy
-// run never says that it did not, and a leader that proposed HostGone grants that
-// host nothing until the log has taken it.
+// A proposed command may be committed at any later time, so a host never contradicts its own proposals:
 //
-// # Lease, watchdog, takeover
+//   - A source that has abandoned a move never starts that move.
+//   - A host that has reported an instance as stopped never creates that instance.
+//   - A destination that has seen its instance run never reports that the instance did not run.
+//   - A leader that has proposed HostGone grants that host no lease until the command is applied.
 //
-// A host's copies may live only while the host holds a lease of Timing.Lease,
-// counted from the moment at which it asked. Without one the watchdog is not petted;
-// after Timing.Grace every copy is killed (paused and incoming ones too), and no pet
-// comes while one is alive. So whatever happens no copy outlives the lease by more than
-// the watchdog's timeout and the reset. See Timing.FailoverDelay. Each lease carries the
-// timing that it was granted under, so that the timing can change at any time: see Terms.
+// # Lease, watchdog and failover
+//
+// A host may run instances only while it holds a lease. A lease lasts for Timing.Lease from the time of the request.
+// Without a lease the host stops petting the watchdog. After Timing.Grace it kills every instance, including paused
+// and incoming instances, and it does not pet again while any of them is alive. No instance can therefore outlive the
+// lease by more than the watchdog timeout plus the reset time. See Timing.FailoverDelay. Each lease carries the
+// timing under which it was granted, so the timing can change at any time. See Terms.
 //
 // # Isolation
 //
-// A guest with WhenIsolated "run" is the exception: its copy lives on when the host has
-// lost its lease, marked as such beside the copy. In return waiting proves nothing about
-// it: it is started elsewhere only on its host's own word, a fence's or a person's. See
-// replicated.Isolation.
+// A guest with WhenIsolated "run" is the exception. Its instance has a marker on the host and keeps running when the
+// host loses its lease. In return, the failover delay proves nothing about that guest. It is started elsewhere only
+// after its host, a fence device or an operator confirms that it has stopped. See replicated.Isolation.
 //
-// # A restarted daemon
+// # Daemon restarts
 //
-// It has lost its lease but finds its guests alive. It neither
-// kills them nor pets the watchdog until its first lease, for at most one
-// lease time; then it kills them. This is safe without knowing the former
-// lease: the former daemon never petted after that lease had run out, so the
-// watchdog, armed and not petted, fires within the same bound in any case.
+// A restarted daemon has lost its lease but finds its guests alive. It waits up to one lease duration for a new
+// lease, and meanwhile neither kills the guests nor pets the watchdog. If no lease arrives, it kills them. This is
+// safe without knowledge of the previous lease. The previous daemon never petted after its lease had expired, so the
+// armed watchdog fires within the same bound in any case.
 package agent

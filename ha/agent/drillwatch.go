@@ -6,30 +6,31 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// drillView is when this leader saw the conductor of the site's drill speak last.
+// drillView records when this leader last saw the drill's runner renew its hold.
 type drillView struct {
 	number, renewed uint64
 	at              time.Duration
 }
 
-// watchDrill takes over a drill whose conductor was lost: it may have left a host switched off,
-// and no other drill begins before it has ended.
+// watchDrill takes over a drill whose runner has failed. Such a drill may have left a host powered off, and it blocks
+// other drills until it ends.
 func (s *step) watchDrill() {
 	d := s.state.Drill
 	if !d.On() || d.Runner == s.cfg.Self && !d.Displaced {
-		return // a restarted daemon of this host finds its drill in the log
+		return // if this host is the runner, its restarted daemon finds the drill in the cluster state
 	}
 	if v := s.leader.drill; v.number != d.Number || v.renewed != d.Renewed {
 		s.leader.drill = drillView{d.Number, d.Renewed, s.now}
 		return
 	}
 	if s.now-s.leader.drill.at >= replicated.DrillSilence {
-		s.proposeHere(key("drill", d.Runner, d.Number), replicated.Command{TakeDrill: &replicated.TakeDrill{Number: d.Number, From: d.Runner}})
+		take := replicated.TakeDrill{Number: d.Number, From: d.Runner}
+		s.proposeHere(key("drill", d.Runner, d.Number), replicated.Command{TakeDrill: &take})
 	}
 }
 
-// proposeHere enters what only this leader may say, in this leadership, into its own log.
+// proposeHere proposes a command that is valid only in this leader's current term. It is never forwarded.
 func (s *step) proposeHere(key string, c replicated.Command) {
-	c.Version, c.By, c.Term = replicated.CommandVersion, s.order(), s.leader.term
-	s.again(Propose{ProposalKey: key, LocalOnly: true, Command: c})
+	c.Version, c.By, c.Term = replicated.CommandVersion, s.requester(), s.leader.term
+	s.emitThrottled(Propose{ProposalKey: key, LocalOnly: true, Command: c})
 }

@@ -7,118 +7,115 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Event is something that one host's daemon saw. Times are on the daemon's
-// monotonic clock, the one passed to Step as now.
+// Event is an input from the host's daemon to the agent. All times use the daemon's monotonic clock, which is also
+// passed to Step as now.
 type Event interface{ event() }
 
-// Tick comes at least every Agent.TickInterval.
+// Tick is the timer event. The daemon must send it at least once per Agent.TickInterval.
 type Tick struct{}
 
-// StateChanged brings the newest replicated state. Older ones are ignored.
+// StateChanged delivers the latest cluster state. The agent ignores a state that is older than the one it has.
 type StateChanged struct{ State replicated.State }
 
-// LeadershipChanged says whether this host leads the log. True is sent only
-// after a barrier: every entry of former leaders has been applied, and the
-// State that they made has been delivered by StateChanged.
+// LeadershipChanged reports whether this host is the Raft leader. The daemon sets Leader only after a Raft barrier,
+// that is, after all entries of previous leaders have been applied and delivered with StateChanged.
 type LeadershipChanged struct {
 	Leader bool
-	Term   uint64 // of the log; a new term is a new leadership
+	Term   uint64 // Raft term; the agent discards its leader state when the term changes
 }
 
-// LeaseRequested (at the leader): Host asked for a lease. Verified says that
-// a quorum confirmed this leader AFTER the request had come in; Index is the
-// State.Index that the leader had applied at that confirmation.
+// LeaseRequested notifies the leader that Host has requested a lease. Verified is true if a quorum confirmed this
+// leader after the request arrived. Index is the State.Index that the leader had applied at that confirmation.
 type LeaseRequested struct {
 	Host     string
-	AskedAt  time.Duration // the asker's clock, echoed
+	AskedAt  time.Duration // on the requesting host's clock; echoed in the response
 	Verified bool
 	Index    uint64
-	// Boot and Hardware tell the machine that asks, see AdmitBoot.
+	// Boot and Hardware identify the requesting machine. See replicated.AdmitBoot.
 	Boot     string
 	Hardware []string
-	// WatchdogTimeout is what the host's watchdog runs with; 0 if the host does not know.
+	// WatchdogTimeout is the current timeout of the host's watchdog, or 0 if the host does not know it.
 	WatchdogTimeout time.Duration
 }
 
-// LeaseReply answers AskLease. A reply that never comes is not reported.
+// LeaseReply is the response to AskLease. If the response is lost, the daemon sends no event.
 type LeaseReply struct {
 	AskedAt time.Duration // echo of AskLease.AskedAt
 	Granted bool
 	Index   uint64 // see GrantLease
-	Why     string // of a refusal
-	Terms   Terms  // of a grant
+	Why     string // the reason, if the lease was refused
+	Terms   Terms  // set if the lease was granted
 }
 
-// WatchdogPetted confirms that the watchdog has taken a PetWatchdog with Confirm.
+// WatchdogPetted confirms that the watchdog accepted a PetWatchdog action that had Confirm set.
 type WatchdogPetted struct {
 	NotAfter time.Duration // echo of PetWatchdog.NotAfter
-	// Timeout is what the watchdog runs with.
+	// Timeout is the timeout that the watchdog now uses.
 	Timeout time.Duration
 }
 
-// Status of a copy as seen at its hypervisor.
+// Status is the run state of an instance as reported by its hypervisor.
 type Status string
 
 const (
 	Running  Status = "running"
-	Paused   Status = "paused"   // stopped, and could be continued
-	Incoming Status = "incoming" // receives a move, has never run
-	Unclear  Status = "unclear"  // the process lives, its monitor did not answer: not dead
+	Paused   Status = "paused"   // stopped, but can be resumed
+	Incoming Status = "incoming" // is the destination of a move and has never run
+	Unclear  Status = "unclear"  // the process is alive, but its monitor did not respond
 )
 
-// Observed is one copy found on this host.
+// Observed describes one guest instance that was found on this host.
 type Observed struct {
 	Guest  string
-	Epoch  uint64 // under which it was created, from its run directory
+	Epoch  uint64 // epoch of the instance, read from its run directory
 	Status Status
 	PID    int
-	// RunsIsolated: the copy is marked to run on without a lease, see MarkIsolation.
+	// RunsIsolated is true if the instance is marked to keep running without a lease. See MarkIsolation.
 	RunsIsolated bool
 }
 
-// GuestsObserved lists EVERY live hypervisor process of this host, found by
-// looking at processes (not at the daemon's memory), as of the moment Asked at
-// which looking began. Sent at start-up and then at least every Timing.Lease/4.
+// GuestsObserved lists every live hypervisor process on this host. The daemon must find them by scanning processes,
+// not from its own records. Asked is the time at which the scan started. The daemon sends the event at startup and
+// then at least once per Timing.Lease/4.
 type GuestsObserved struct {
 	Asked  time.Duration
 	Copies []Observed
 }
 
-// GuestStarted answers StartGuest and PrepareIncoming. Err "" means that the
-// process exists. Any other value means that no process exists.
+// GuestStarted is the response to StartGuest and PrepareIncoming. If Err is "", the process exists. Otherwise no
+// process exists.
 type GuestStarted struct {
 	Guest string
 	Epoch uint64
 	Err   string
 }
 
-// IncomingReady answers PrepareIncoming once the gateway listens.
+// IncomingReady is the response to PrepareIncoming once the destination gateway is listening.
 type IncomingReady struct {
 	Move      string
 	Addresses []string
 }
 
-// MoveAsksToStop: the source's gateway is about to stop the guest and asks.
+// MoveAsksToStop reports that the source gateway requests permission to stop the guest for the switchover.
 type MoveAsksToStop struct{ Move string }
 
-// MoveResult is the end of a gateway on this host, on either side, and the
-// answer to AbortMove. It is sent only when the gateway process is gone.
+// MoveResult reports that a source or destination gateway on this host has finished. It is also the response to
+// AbortMove. The daemon sends it only after the gateway process has exited.
 type MoveResult struct {
 	Move string
-	// Outcome: Moved when RUNNING was seen (source) or caused (destination);
-	// otherwise RolledBack, Refused or Failed.
+	// Outcome is Moved if the source received RUNNING or the destination resumed the guest. Otherwise it is
+	// RolledBack, Refused or Failed.
 	Outcome replicated.Outcome
-	// Committed: the move's commit marker exists (source only).
+	// Committed is true if the move's commit marker exists. It is set only on the source.
 	Committed bool
 	Why       string
 }
 
-// ProposalFailed says that the command proposed under Key was not and will
-// not be applied (refused by Apply, or never entered into the log). A proposal
-// whose fate is unknown is not reported.
+// ProposalFailed reports that the command proposed under Key will never take effect, because Apply refused it or it
+// never reached the Raft log. The daemon does not report a proposal whose result is unknown.
 type ProposalFailed struct {
 	Key  string
-	Code replicated.Code // "" when it never reached the log
+	Code replicated.Code // "" if the command never reached the Raft log
 	Why  string
 }
 
@@ -135,14 +132,14 @@ func (MoveAsksToStop) event()    {}
 func (MoveResult) event()        {}
 func (ProposalFailed) event()    {}
 
-// MovesMeasured says what the latest moves of the guests have cost, by guest. It is no part of the
-// log: it rests on the records, which every host keeps.
+// MovesMeasured delivers the cost of each guest's recent moves, by guest name. The costs are not part of the cluster
+// state. They are computed from the move records that every host keeps.
 type MovesMeasured struct{ Costs map[string]plan.MoveCost }
 
 func (MovesMeasured) event() {}
 
-// MovesChecked says which moves the hosts' daemons would refuse now, and why. It is no part of the
-// log: the leader's daemon asks the others, again and again.
+// MovesChecked delivers the moves that the hosts' daemons would currently refuse, with the reasons. This is not part
+// of the cluster state. The leader's daemon polls the other hosts for it.
 type MovesChecked struct{ Refused map[plan.Route]string }
 
 func (MovesChecked) event() {}

@@ -8,12 +8,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// NotLeader names the term of an explanation that was made without knowing which
-// hosts are in contact.
+// NotLeader is the name of the plan.Term that marks an explanation from a follower, which does not know which hosts
+// are reachable.
 const NotLeader = "not-leader"
 
-// Explain says where the guest would go now, every host's cost, and what an
-// automatic move of it waits for. It knows of contact only on the leader.
+// Explain returns the host that the guest would be placed on now, the cost of every host, and anything that delays an
+// automatic move. Only the leader knows which hosts are reachable. Explain returns an error if the guest is unknown.
 func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error) {
 	g, ok := a.state.Guests[guest]
 	if !ok {
@@ -21,16 +21,25 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 	}
 	e := a.choose(now, g)
 	for _, host := range sortedKeys(g.MayRun) {
-		silent := a.silence(now, host)
-		if a.leader.leads && host != a.cfg.Self && silent > a.TimingBound().AskInterval()*2 {
+		sinceGrant := a.sinceLastGrant(now, host)
+		if a.leader.leads && host != a.cfg.Self && sinceGrant > a.TimingBound().AskInterval()*2 {
 			if g.OutlivesWaiting() {
-				e.Terms = append(e.Terms, plan.Term{Name: "proof", Value: 1,
-					Reason: "host " + host + " is silent, and the guest may run on there in isolation: it is started elsewhere when a fence device reads that the host is off, or a person says so with `bumpless confirm-off " + host + "`"})
+				e.Terms = append(e.Terms, plan.Term{
+					Name:  "proof",
+					Value: 1,
+					Reason: "host " + host + " is unreachable, and the guest may still be running there; " +
+						"it is started elsewhere once a fence device reports that the host is off, " +
+						"or you confirm that with `bumpless confirm-off " + host + "`",
+				})
 				continue
 			}
-			left := (a.TimingBound().FailoverDelay() - silent).Seconds()
-			e.Terms = append(e.Terms, plan.Term{Name: "failover-delay", Value: max(left, 0), Unit: "s",
-				Reason: "host " + host + " is silent; its copy counts as alive until it is proved stopped"})
+			left := (a.TimingBound().FailoverDelay() - sinceGrant).Seconds()
+			e.Terms = append(e.Terms, plan.Term{
+				Name:   "failover-delay",
+				Value:  max(left, 0),
+				Unit:   "s",
+				Reason: "host " + host + " is unreachable; failover waits until the guest is proved stopped there",
+			})
 		}
 	}
 	for _, stay := range plan.Stranded(a.facts(now)) {
@@ -39,7 +48,11 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 		}
 	}
 	if !a.leader.leads {
-		e.Terms = append(e.Terms, plan.Term{Name: NotLeader, Value: 1, Reason: "host " + a.cfg.Self + " does not lead: which hosts are in contact is known to the leader only"})
+		e.Terms = append(e.Terms, plan.Term{
+			Name:   NotLeader,
+			Value:  1,
+			Reason: "host " + a.cfg.Self + " is not the leader, so it does not know which hosts are reachable",
+		})
 	}
 	return e, nil
 }

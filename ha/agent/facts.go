@@ -7,11 +7,21 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// facts is what this leader knows, in plan's terms.
+// facts converts this agent's state into the input of package plan.
 func (a Agent) facts(now time.Duration) plan.Facts {
-	f := plan.Facts{Now: now, Generation: a.state.Generation, LeaderFor: now - a.leader.since, Lease: a.TimingBound().Lease,
-		RetryPause: a.cfg.Timing.backOff, Automation: a.cfg.Automation, Drill: a.state.Drill.On(), Preflight: a.refused,
-		Hosts: make([]plan.Host, 0, len(a.state.Hosts)), Guests: make([]plan.Guest, 0, len(a.state.Guests)), Past: make([]plan.Move, 0, len(a.state.PastMoves))}
+	f := plan.Facts{
+		Now:        now,
+		Generation: a.state.Generation,
+		LeaderFor:  now - a.leader.since,
+		Lease:      a.TimingBound().Lease,
+		RetryPause: a.cfg.Timing.backOff,
+		Automation: a.cfg.Automation,
+		Drill:      a.state.Drill.On(),
+		Preflight:  a.refused,
+		Hosts:      make([]plan.Host, 0, len(a.state.Hosts)),
+		Guests:     make([]plan.Guest, 0, len(a.state.Guests)),
+		Past:       make([]plan.Move, 0, len(a.state.PastMoves)),
+	}
 	if a.leader.leads {
 		f.Leader = a.cfg.Self
 	}
@@ -39,7 +49,7 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 		p.Service = ""
 	}
 	p.Load, p.LoadKnown = a.loadOf(now, h.Name)
-	if since, well := a.leader.wellSince[h.Name]; well {
+	if since, well := a.leader.healthySince[h.Name]; well {
 		p.WellFor = now - since
 	}
 	return p
@@ -69,23 +79,23 @@ func (a Agent) moveFacts(m replicated.Move) plan.Move {
 	return p
 }
 
-// choose asks plan for a destination of g, with what this leader knows.
+// choose selects a destination host for g from this agent's current facts.
 func (a Agent) choose(now time.Duration, g replicated.Guest) plan.Explanation {
 	return plan.Choose(a.facts(now), a.guestFacts(g))
 }
 
-// Facts are what plan decides by. Which hosts are in contact is known on the leader only.
+// Facts returns the input for package plan. Only the leader knows which hosts are reachable.
 func (a Agent) Facts(now time.Duration) plan.Facts { return a.facts(now) }
 
-// noteWell remembers since when each host has been well.
-func (s *step) noteWell() {
+// noteHealthy records since when each host has been in service, reachable and healthy.
+func (s *step) noteHealthy() {
 	for name, h := range s.state.Hosts {
-		_, counted := s.leader.wellSince[name]
+		_, counted := s.leader.healthySince[name]
 		well := h.Service == replicated.InService && h.Health.State == plan.OK && s.contact(s.now, name)
 		if well && !counted {
-			s.leader.wellSince[name] = s.now
+			s.leader.healthySince[name] = s.now
 		} else if !well && counted {
-			delete(s.leader.wellSince, name)
+			delete(s.leader.healthySince, name)
 		}
 	}
 }

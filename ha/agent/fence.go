@@ -7,37 +7,36 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// A host that is off runs no copy. So a fence device that has read "off" proves at once
-// what otherwise the waiting period proves, and of guests that run on in isolation it is
-// the only proof beside their host's and a person's word.
+// A host that is powered off runs no instance. A fence device that reports "off" therefore proves immediately what
+// otherwise takes the full failover delay. For a guest that keeps running in isolation, the only other proofs are a
+// report from its host and an operator's confirmation.
 //
-//	silent for                                    the leader
-//	an overdue request for a lease                reads the power state, again and again: it harms nobody
-//	the lease, the grace and the clocks' drift    switches the host off, where mayFence says that it helps
+//	time since the host's last lease       the leader
+//	a lease request is overdue             polls the power state, which is harmless
+//	lease + grace period + clock drift     powers the host off, if mayFence reports that this helps
 //
-// A host that is alive keeps its power as long as it may have a lease, or a guest that
-// needs none, or is out of service.
+// A live host is never powered off while it may hold a lease, runs a guest that needs no lease, or is out of service.
 
-// ReadPower: read the power state of Host at its fence device, answer with FenceResult.
-// It changes nothing. A host without such a device is ignored.
+// ReadPower reads the power state of Host from its fence device and changes nothing. The daemon responds with
+// FenceResult, or ignores the action if the host has no fence device.
 type ReadPower struct {
 	Host string
-	// AskedAt is on this daemon's clock; FenceResult brings it back.
+	// AskedAt is the time of the query on this daemon's clock. FenceResult echoes it.
 	AskedAt time.Duration
 }
 
-// Fence: have a quorum confirm that this host leads, ask Agent.StillFenced, then switch
-// Host off at its fence device, read the state back, and answer with FenceResult.
+// Fence powers Host off through its fence device. The daemon must first confirm its leadership with a quorum and call
+// Agent.StillFenced. Afterwards it reads the power state back and responds with FenceResult.
 type Fence struct {
 	Host    string
 	AskedAt time.Duration
-	// Term in which this host judged that Host is silent. The quorum must confirm that very
-	// leadership: others may have granted leases since.
+	// Term is the Raft term in which this leader found Host unreachable. The quorum must confirm exactly this term,
+	// because another leader may have granted leases since.
 	Term uint64
 }
 
-// SwitchOn: switch Host on at its fence device. Answered by SwitchedOn once it reads "on". One
-// without such a device is woken over the LAN, and its next lease is the answer.
+// SwitchOn powers Host on through its fence device. The daemon responds with SwitchedOn once the device reports "on".
+// A host without a fence device is woken by Wake-on-LAN, and its next lease request serves as the response.
 type SwitchOn struct{ Host string }
 
 // Key implements Action.
@@ -49,63 +48,62 @@ func (a Fence) Key() string { return "fence/" + a.Host }
 // Key implements Action.
 func (a SwitchOn) Key() string { return "switch-on/" + a.Host }
 
-// FenceResult reports that a fence device read back the power state of Host,
-// after AskedAt.
+// FenceResult reports the power state of Host that a fence device read after AskedAt.
 type FenceResult struct {
 	Host    string
 	AskedAt time.Duration // echo of ReadPower or Fence
 	Off     bool
-	// Restore: the host was on and this daemon switched it off, and the site wants it
-	// switched on again once its guests are taken over.
+	// Restore is true if this daemon powered the host off and, by configuration, must power it on again once its
+	// guests have failed over.
 	Restore bool
 	Detail  string
 }
 
-// SwitchedOn reports that Host reads "on" after SwitchOn.
+// SwitchedOn reports that the fence device of Host reads "on" after a SwitchOn action.
 type SwitchedOn struct{ Host string }
 
-// OffConfirmed (at the leader): a person has said at AskedAt that Host is switched off.
+// OffConfirmed notifies the leader that an operator confirmed, at time AskedAt, that Host is powered off.
 type OffConfirmed struct {
 	Host    string
 	AskedAt time.Duration
-	Detail  string // who said so, and why
+	Detail  string // the operator's name and reason
 }
 
 func (FenceResult) event()  {}
 func (SwitchedOn) event()   {}
 func (OffConfirmed) event() {}
 
-// readPowerAtMost bounds the pause between two readings of a host that stays silent.
-const readPowerAtMost = 30 * time.Second
+// maxPowerReadInterval is the longest interval between two power readings of a host that stays unreachable.
+const maxPowerReadInterval = 30 * time.Second
 
-// watchPower asks the fence device of a silent host.
-func (s *step) watchPower(host string, silent time.Duration) {
+// watchPower reads the power state of an unreachable host, or fences the host.
+func (s *step) watchPower(host string, sinceGrant time.Duration) {
 	switch {
 	case !s.cfg.Fences:
-	case s.mayFence(host, silent):
-		s.again(Fence{Host: host, AskedAt: s.now, Term: s.leader.term})
-	case s.overdue(host, silent):
-		pause := max(s.TimingBound().PetInterval, silent/8)
-		s.atMostEvery(min(pause, readPowerAtMost), ReadPower{Host: host, AskedAt: s.now})
+	case s.mayFence(host, sinceGrant):
+		s.emitThrottled(Fence{Host: host, AskedAt: s.now, Term: s.leader.term})
+	case s.overdue(host, sinceGrant):
+		pause := max(s.TimingBound().PetInterval, sinceGrant/8)
+		s.atMostEvery(min(pause, maxPowerReadInterval), ReadPower{Host: host, AskedAt: s.now})
 	}
 }
 
-// overdue: a host that is alive would have asked for a lease by now. A new leader has
-// heard nobody yet, and looks at once: the former leader may have lost its power.
-func (s *step) overdue(host string, silent time.Duration) bool {
-	_, heard := s.leader.lastGrant[host]
-	return !heard || silent > s.TimingBound().AskInterval()+s.TimingBound().PetInterval
+// overdue reports whether a live host would have requested a lease by now. It also returns true if this leader has
+// not yet granted the host a lease, because the host may be the previous leader and may have lost power.
+func (s *step) overdue(host string, sinceGrant time.Duration) bool {
+	_, granted := s.leader.lastGrant[host]
+	return !granted || sinceGrant > s.TimingBound().AskInterval()+s.TimingBound().PetInterval
 }
 
-// mayFence: to switch the host off costs no guest, and brings one back sooner. Its lease
-// has certainly run out, and it has been without one for so long that it has killed what
-// needs one.
-func (s *step) mayFence(host string, silent time.Duration) bool {
+// mayFence reports whether powering the host off would stop no guest and would speed up a failover. That requires
+// that the host's lease expired long enough ago for the host to have killed every instance that needs a lease.
+func (s *step) mayFence(host string, sinceGrant time.Duration) bool {
 	t := s.TimingBound()
-	if s.state.Hosts[host].Service != replicated.InService || silent <= t.Lease+t.Grace()+t.drift() || s.runsIsolated(host) != "" {
+	if s.state.Hosts[host].Service != replicated.InService || sinceGrant <= t.Lease+t.Grace()+t.drift() ||
+		s.runsIsolated(host) != "" {
 		return false
 	}
-	for name := range s.copiesOn(host) {
+	for name := range s.instancesOn(host) {
 		if s.waitsForProof(s.state.Guests[name]) {
 			return true
 		}
@@ -113,20 +111,20 @@ func (s *step) mayFence(host string, silent time.Duration) bool {
 	return false
 }
 
-// StillFenced is asked right before Host is switched off: whoever carries the action out
-// may have been slow. The host may have come back and run guests, and another host may lead.
+// StillFenced reports whether the Fence action f is still valid. The daemon must call it immediately before it powers
+// the host off. Since f was emitted, the host may have come back and started guests, or the leader may have changed.
 func (a Agent) StillFenced(f Fence) bool {
 	at, granted := a.leader.lastGrant[f.Host]
 	return a.leader.leads && f.Term == a.leader.term && f.AskedAt >= a.leader.since && !(granted && at >= f.AskedAt)
 }
 
-// waitsForProof: the guest could run elsewhere, or its move could end, if its copy on a
-// silent host were proved dead.
+// waitsForProof reports whether g could start elsewhere, or its move could finish, if its instance on an unreachable
+// host were proved dead.
 func (s *step) waitsForProof(g replicated.Guest) bool {
 	if _, moving := s.state.Moves[g.Name]; moving {
 		return true
 	}
-	g.Owner = "" // as it would be then
+	g.Owner = "" // plan as if the instance were already proved dead
 	return g.WantRunning && s.choose(s.now, g).To != ""
 }
 
@@ -139,9 +137,9 @@ func (s *step) fenceResult(e FenceResult) {
 	}
 }
 
-// provedOff takes the copies of a host for dead that was off at some moment after
-// askedAt. It counts only when the host was granted nothing since: it may be on again.
-// Devices may be slow, so that each answer is judged by its own question.
+// provedOff declares the instances of a host dead, given proof that the host was off at some time after askedAt.
+// It ignores the proof if the host has been granted a lease since askedAt, because the host may be on again.
+// Fence devices can be slow, so each response is checked against the time of its own query.
 func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Duration, detail string) {
 	if _, pending := s.leader.pendingGone[host]; pending || !s.leader.leads || askedAt < s.leader.since {
 		return
@@ -150,51 +148,54 @@ func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Durat
 		return
 	}
 	s.leader.off[host] = askedAt
-	if copies := s.copiesOn(host); len(copies) > 0 {
-		s.gone(replicated.HostGone{Host: host, Proof: proof, Instances: copies, Detail: detail})
+	if instances := s.instancesOn(host); len(instances) > 0 {
+		s.declareGone(replicated.HostGone{Host: host, Proof: proof, Instances: instances, Detail: detail})
 	}
 }
 
-// knownOff: the host was proved off, and has had no lease since.
+// knownOff reports whether the host was proved to be powered off and has been granted no lease since.
 func (a Agent) knownOff(host string) bool {
 	at, off := a.leader.off[host]
 	return off && a.leader.lastGrant[host] < at
 }
 
-// switchOn gives the site its redundancy back: the daemon that had a host switched off
-// has it switched on again, whoever leads by then. It waits until the log has taken over
-// the host's guests. A host that was taken out of service meanwhile is left to the person
-// who did so.
+// switchOn restores redundancy by powering on the hosts that this daemon fenced, even if it is no longer the leader.
+// It waits until the cluster state lists no instance on the host. A host that an operator has meanwhile taken out of
+// service stays off.
 func (s *step) switchOn() {
 	for _, host := range sortedKeys(s.restore) {
 		switch {
 		case s.state.Hosts[host].Service != replicated.InService:
 			delete(s.restore, host)
-		case len(s.copiesOn(host)) == 0:
-			s.again(SwitchOn{Host: host})
+		case len(s.instancesOn(host)) == 0:
+			s.emitThrottled(SwitchOn{Host: host})
 		}
 	}
 }
 
-// CheckConfirmOff says why a person's word that a host is switched off cannot be taken
-// now, or which guests may be started elsewhere by it. Only the leader can tell.
+// CheckConfirmOff validates an operator's confirmation that the host is powered off. It returns the guests that may
+// then fail over, or a refusal if the confirmation cannot be accepted now. It always refuses on a follower.
 func (a Agent) CheckConfirmOff(now time.Duration, host string) (guests []string, refusal *replicated.Refusal) {
 	h, known := a.state.Hosts[host]
-	silent := a.silence(now, host)
+	sinceGrant := a.sinceLastGrant(now, host)
 	switch {
 	case !known:
 		return nil, replicated.UnknownHost(host)
 	case h.Role != replicated.Server:
-		return nil, refuse(replicated.NotRunning, "host %s is a witness and runs no guest: nothing waits for it", host)
+		return nil, refuse(replicated.NotRunning, "host %s is a witness and runs no guests, so nothing needs confirming", host)
 	case !a.leader.leads:
-		return nil, refuse(replicated.NotAllowed, "host %s does not lead: ask again", a.cfg.Self)
+		return nil, refuse(replicated.NotAllowed, "host %s is not the leader: try again", a.cfg.Self)
 	case host == a.cfg.Self:
-		return nil, refuse(replicated.MayStillRun, "host %s runs: it leads the site", host)
+		return nil, refuse(replicated.MayStillRun, "host %s is not off: it is the current leader", host)
 	case a.contact(now, host):
-		return nil, refuse(replicated.MayStillRun, "host %s had a lease %.1f s ago: is it the right host that is off? If it was switched off just now, say so again in %v",
-			host, silent.Seconds(), a.TimingBound().Lease)
-	case silent < a.TimingBound().Lease:
-		return nil, refuse(replicated.MayStillRun, "host %s leads since %.1f s and does not know yet whether host %s runs: say so again in %v", a.cfg.Self, silent.Seconds(), host, a.TimingBound().Lease)
+		return nil, refuse(replicated.MayStillRun,
+			"host %s renewed its lease %.1f s ago: check that you switched off the right host; "+
+				"if you switched it off just now, try again in %v",
+			host, sinceGrant.Seconds(), a.TimingBound().Lease)
+	case sinceGrant < a.TimingBound().Lease:
+		return nil, refuse(replicated.MayStillRun,
+			"host %s became the leader %.1f s ago and does not know yet whether host %s is running: try again in %v",
+			a.cfg.Self, sinceGrant.Seconds(), host, a.TimingBound().Lease)
 	}
 	for _, name := range sortedKeys(a.state.Guests) {
 		if _, may := a.state.Guests[name].MayRun[host]; may {
@@ -202,15 +203,15 @@ func (a Agent) CheckConfirmOff(now time.Duration, host string) (guests []string,
 		}
 	}
 	if len(guests) == 0 {
-		return nil, refuse(replicated.NotRunning, "no guest may be running on host %s: nothing waits for it", host)
+		return nil, refuse(replicated.NotRunning, "no guest can be running on host %s, so nothing needs confirming", host)
 	}
 	return guests, nil
 }
 
-// offConfirmed takes a person's word as a fence's reading, by the same rule.
+// offConfirmed treats an operator's confirmation like a fence device's reading of "off".
 func (s *step) offConfirmed(e OffConfirmed) {
 	if _, refusal := s.CheckConfirmOff(s.now, e.Host); refusal == nil {
-		s.provedOff(e.Host, replicated.ConfirmedOff, e.AskedAt, fmt.Sprintf("a person says that it is switched off: %s", e.Detail))
+		s.provedOff(e.Host, replicated.ConfirmedOff, e.AskedAt, "an operator confirmed that the host is off: "+e.Detail)
 	}
 }
 

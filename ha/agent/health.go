@@ -8,18 +8,16 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// HealthObserved brings what this host has measured of itself; it may come as often as one
-// likes. A finding's text names the component and its threshold, and leaves out a value that
-// changes from one look to the next.
+// HealthObserved delivers this host's measured health. The daemon may send it at any rate. The text of a finding must
+// name the component and its threshold, and must omit values that change with every poll.
 type HealthObserved struct{ plan.Health }
 
 func (HealthObserved) event() {}
 
-// healthPause is the least time between two reports of a host, unless the second is graver.
-const healthPause = 20 * time.Second
+// healthReportInterval is the minimum interval between two health reports, unless the health has become worse.
+const healthReportInterval = 20 * time.Second
 
-// healthObserved keeps what the log can take of it: the gravest findings, in an order that
-// does not change from look to look.
+// healthObserved stores the most severe findings in a stable sequence, clipped to the limits of the cluster state.
 func (s *step) healthObserved(e HealthObserved) {
 	if e.State == "" {
 		e.State = plan.Unknown
@@ -27,14 +25,16 @@ func (s *step) healthObserved(e HealthObserved) {
 	s.local.health = plan.Health{State: e.State, Findings: e.Health.Gravest(replicated.MaxFindings)}
 	for i := range s.local.health.Findings {
 		f := &s.local.health.Findings[i]
-		f.Source, f.Cause, f.Text = replicated.ClipTo(replicated.MaxName, f.Source), replicated.ClipTo(replicated.MaxName, f.Cause), replicated.ClipTo(replicated.MaxFindingText, f.Text)
-		f.Rule, f.Component = replicated.ClipTo(replicated.MaxName, f.Rule), replicated.ClipTo(replicated.MaxName, f.Component)
+		for _, name := range []*string{&f.Source, &f.Cause, &f.Rule, &f.Component} {
+			*name = replicated.ClipTo(replicated.MaxName, *name)
+		}
+		f.Text = replicated.ClipTo(replicated.MaxFindingText, f.Text)
 	}
 }
 
-// sayHealth tells the log of a change: at once of a graver state, of all else after a pause, so
-// that a host whose health comes and goes does not fill the log.
-func (s *step) sayHealth() {
+// reportHealth proposes a change of this host's health. It reports a worse state immediately and rate-limits all other
+// changes, so that a host with flapping health does not fill the Raft log.
+func (s *step) reportHealth() {
 	h, known := s.state.Hosts[s.cfg.Self]
 	mine := s.local.health
 	if !known || mine.State == "" {
@@ -43,10 +43,11 @@ func (s *step) sayHealth() {
 	if h.Health.State == mine.State && slices.Equal(h.Health.Findings, mine.Findings) {
 		return
 	}
-	if !mine.State.Graver(h.Health.State) && s.now-s.local.healthSaid < healthPause {
+	if !mine.State.Graver(h.Health.State) && s.now-s.local.healthReportedAt < healthReportInterval {
 		return
 	}
-	if s.propose("health/"+s.cfg.Self+"/"+string(mine.State), replicated.Command{ReportHealth: &replicated.ReportHealth{Host: s.cfg.Self, Health: mine}}) {
-		s.local.healthSaid = s.now
+	report := replicated.ReportHealth{Host: s.cfg.Self, Health: mine}
+	if s.propose("health/"+s.cfg.Self+"/"+string(mine.State), replicated.Command{ReportHealth: &report}) {
+		s.local.healthReportedAt = s.now
 	}
 }

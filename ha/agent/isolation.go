@@ -6,9 +6,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// MarkIsolation: put down beside the copy, where a restarted daemon finds it, whether
-// the copy may run on without a lease. Answered by IsolationMarked, and by
-// Observed.RunsIsolated.
+// MarkIsolation sets or clears the marker that lets an instance keep running without a lease. The daemon stores the
+// marker with the instance, where a restarted daemon finds it. It responds with IsolationMarked, and reports the
+// marker in Observed.RunsIsolated.
 type MarkIsolation struct {
 	Guest string
 	Epoch uint64
@@ -18,23 +18,22 @@ type MarkIsolation struct {
 // Key implements Action.
 func (a MarkIsolation) Key() string { return key("isolation", a.Guest, a.Epoch) }
 
-// IsolationMarked answers MarkIsolation, whether it succeeded or not: nothing of it
-// happens any more.
+// IsolationMarked reports that a MarkIsolation action has finished, successfully or not, and has no further effect.
 type IsolationMarked struct{ Guest string }
 
 func (IsolationMarked) event() {}
 
-// marking is a MarkIsolation with Run that may still take effect, and when the last one
-// was answered. What was observed before that says nothing.
+// marking tracks the MarkIsolation actions of one guest. open is true while an action that sets the marker may still
+// take effect. at is the time of the last response; observations from before that time are stale.
 type marking struct {
 	open bool
 	at   time.Duration
 }
 
-// markIsolation keeps the mark of a copy as the log wants it, and accepts for this host
-// once the mark is certainly gone. It does so under a lease: from then on the copy does
-// not outlive the lease, and the leader has granted one lately. Without one the leader
-// might have waited long enough already, while the copy is yet to be killed.
+// markIsolation keeps the isolation marker of an instance in line with the cluster state, and proposes
+// AcceptIsolation once the marker is certainly gone. It proposes only while it holds a lease, because then the leader
+// has granted a lease recently and the instance will not outlive it. Without a lease, the failover delay might
+// already have elapsed while the instance is still alive.
 func (s *step) markIsolation(c Observed) {
 	g, known := s.state.Guests[c.Guest]
 	if !known || g.MayRun[s.cfg.Self] != c.Epoch {
@@ -42,15 +41,15 @@ func (s *step) markIsolation(c Observed) {
 	}
 	want := g.OutlivesWaiting() && g.WhenIsolated == replicated.RunIsolated
 	if want != c.RunsIsolated {
-		if s.again(MarkIsolation{Guest: c.Guest, Epoch: c.Epoch, Run: want}) && want {
+		if s.emitThrottled(MarkIsolation{Guest: c.Guest, Epoch: c.Epoch, Run: want}) && want {
 			s.local.marks[c.Guest] = marking{open: true}
 		}
 		return
 	}
 	leased := s.leased(s.now) && !s.lease.lapsed && s.watchdog.guards
 	if m := s.local.marks[c.Guest]; !want && g.OutlivesWaiting() && !m.open && s.local.seenAt > m.at && leased {
-		s.propose(key("isolation", g.Name, g.IsolationIndex),
-			replicated.Command{AcceptIsolation: &replicated.AcceptIsolation{Host: s.cfg.Self, Guest: g.Name, Index: g.IsolationIndex}})
+		accept := replicated.AcceptIsolation{Host: s.cfg.Self, Guest: g.Name, Index: g.IsolationIndex}
+		s.propose(key("isolation", g.Name, g.IsolationIndex), replicated.Command{AcceptIsolation: &accept})
 	}
 }
 
@@ -58,7 +57,7 @@ func (s *step) isolationMarked(e IsolationMarked) {
 	s.local.marks[e.Guest] = marking{at: s.now}
 }
 
-// mayContinue: a paused copy of this host that did not commit its move may run on now.
+// mayContinue reports whether the local instance of g, paused by a move that did not commit, may resume now.
 func (s *step) mayContinue(g replicated.Guest) bool {
 	c, there := s.observed(g.Name, g.Instance)
 	return s.leased(s.now) && !s.lease.lapsed || there && c.RunsIsolated

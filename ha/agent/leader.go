@@ -9,8 +9,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// What only the leader does: declare silent hosts stopped on proof, and enter what plan
-// proposes.
+// This file holds the leader's duties. The leader declares unreachable hosts stopped when it has proof, and submits
+// the proposals of package plan to the Raft log.
 
 func (s *step) leadershipChanged(e LeadershipChanged) {
 	if e.Leader == s.leader.leads && e.Term == s.leader.term {
@@ -18,7 +18,7 @@ func (s *step) leadershipChanged(e LeadershipChanged) {
 	}
 	s.leader = newLeaderView()
 	s.leader.leads, s.leader.term, s.leader.since, s.leader.levelSince = e.Leader, e.Term, s.now, s.now
-	s.leader.boundUsed = s.now // by an earlier leader
+	s.leader.boundUsed = s.now // a previous leader may have granted leases under the timing bound
 	s.noteEnds()
 }
 
@@ -34,18 +34,18 @@ func (s *step) lead(tick bool) {
 	s.proposeBoots()
 	s.raiseLevel()
 	s.settleTiming()
-	s.noteWell()
+	s.noteHealthy()
 	s.watchDrill()
-	s.tendSleepers()
+	s.managePowerSaving()
 	if tick || s.urgent() {
-		s.wish()
+		s.proposePlan()
 	}
 }
 
-// silence is how long a host has certainly not been granted a lease by anyone.
-// A former leader's last grant was confirmed by a quorum before this leader
-// was elected, so that its lease was asked for before that as well.
-func (a Agent) silence(now time.Duration, host string) time.Duration {
+// sinceLastGrant returns how long the host has certainly not been granted a lease by any leader. It counts from this
+// leader's election at the earliest. That is safe because a quorum confirmed a previous leader's last grant before
+// the election, so that lease was also requested before the election.
+func (a Agent) sinceLastGrant(now time.Duration, host string) time.Duration {
 	last := a.leader.since
 	if at, ok := a.leader.lastGrant[host]; ok {
 		last = max(last, at)
@@ -53,67 +53,66 @@ func (a Agent) silence(now time.Duration, host string) time.Duration {
 	return now - last
 }
 
-// contact: the host was granted a lease, which cannot have run out, and has not been
-// proved off since.
+// contact reports whether the host holds an unexpired lease from this leader and has not been proved off since.
 func (a Agent) contact(now time.Duration, host string) bool {
 	at, ok := a.leader.lastGrant[host]
 	return ok && now-at < a.TimingBound().Lease && !a.knownOff(host)
 }
 
-// watchHost declares a silent host's copies dead after the whole waiting period, and
-// asks its fence device until then.
+// watchHost declares the instances of an unreachable host dead once the failover delay has elapsed. Until then it
+// uses the host's fence device to get proof sooner.
 func (s *step) watchHost(host string) {
 	if _, pending := s.leader.pendingGone[host]; pending {
 		s.proposeGone(host)
 		return
 	}
-	copies := s.copiesOn(host)
-	if len(copies) == 0 {
+	instances := s.instancesOn(host)
+	if len(instances) == 0 {
 		return
 	}
-	silent := s.silence(s.now, host)
-	maps.DeleteFunc(copies, func(guest string, _ uint64) bool { return s.state.Guests[guest].OutlivesWaiting() })
-	if silent >= s.TimingBound().FailoverDelay() && len(copies) > 0 {
-		s.gone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: copies,
-			Detail: fmt.Sprintf("no lease was granted for %v, the waiting period is %v", silent.Round(time.Millisecond), s.TimingBound().FailoverDelay())})
+	sinceGrant := s.sinceLastGrant(s.now, host)
+	maps.DeleteFunc(instances, func(guest string, _ uint64) bool { return s.state.Guests[guest].OutlivesWaiting() })
+	if sinceGrant >= s.TimingBound().FailoverDelay() && len(instances) > 0 {
+		s.declareGone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances,
+			Detail: fmt.Sprintf("the host has not renewed its lease for %v; the failover delay is %v",
+				sinceGrant.Round(time.Millisecond), s.TimingBound().FailoverDelay())})
 		return
 	}
-	s.watchPower(host, silent)
+	s.watchPower(host, sinceGrant)
 }
 
-func (s *step) copiesOn(host string) map[string]uint64 {
-	copies := map[string]uint64{}
+func (s *step) instancesOn(host string) map[string]uint64 {
+	instances := map[string]uint64{}
 	for name, g := range s.state.Guests {
 		if tag, may := g.MayRun[host]; may {
-			copies[name] = tag
+			instances[name] = tag
 		}
 	}
-	return copies
+	return instances
 }
 
-// gone declares the copies of a host dead. From here on the host gets no lease
-// until the log has taken it, or another leadership has begun: what was proposed
-// may be entered at any time until then, so that it must stay true.
-func (s *step) gone(c replicated.HostGone) {
+// declareGone proposes that the instances of a host are dead. The host gets no lease until the command is applied or
+// the term ends. The command may be committed at any time until then, so it must stay true.
+func (s *step) declareGone(c replicated.HostGone) {
 	c.Detail = replicated.Clip(c.Detail)
 	s.leader.pendingGone[c.Host] = c
 	s.proposeGone(c.Host)
 }
 
-// proposeGone is repeated until the log has taken it: a proposal may get lost.
+// proposeGone proposes the host's pending HostGone command. It is called repeatedly because a proposal can be lost.
 func (s *step) proposeGone(host string) {
 	gone := s.leader.pendingGone[host]
-	s.again(Propose{ProposalKey: "gone/" + host, LocalOnly: true,
-		Command: replicated.Command{Version: replicated.CommandVersion, By: s.order(), Term: s.leader.term, HostGone: &gone}})
+	s.proposeHere("gone/"+host, replicated.Command{HostGone: &gone})
 }
 
-// settleGone lets a host ask again once its HostGone shows in the state.
+// settleGone allows leases for a host again once its pending HostGone command has been applied.
 func (s *step) settleGone() {
 	for host, gone := range s.leader.pendingGone {
 		open := false
 		for guest, tag := range gone.Instances {
 			g := s.state.Guests[guest]
-			if now, may := g.MayRun[host]; may && now <= tag && !(gone.Proof == replicated.DelayElapsed && g.OutlivesWaiting()) {
+			exempt := gone.Proof == replicated.DelayElapsed && g.OutlivesWaiting()
+			if now, may := g.MayRun[host]; may && now <= tag && !exempt {
 				open = true
 			}
 		}
@@ -123,7 +122,7 @@ func (s *step) settleGone() {
 	}
 }
 
-// urgent: a guest runs nowhere, or a host has to be emptied. All else may wait for a tick.
+// urgent reports whether a guest needs a host or a host must be emptied. All other planning waits for the next tick.
 func (s *step) urgent() bool {
 	for _, g := range s.state.Guests {
 		if g.WantRunning && len(g.MayRun) == 0 {
@@ -138,27 +137,37 @@ func (s *step) urgent() bool {
 	return false
 }
 
-// wish enters what plan would like. The log judges it by the rules of safety.
-func (s *step) wish() {
+// proposePlan submits the proposals of package plan as Raft commands. Apply checks each against the safety rules.
+func (s *step) proposePlan() {
 	for _, p := range plan.Next(s.facts(s.now)) {
 		if p.Mode != plan.Act {
 			continue
 		}
 		if p.Guest == "" {
-			s.saves(p)
+			s.proposeSleepChange(p)
 			continue
 		}
 		g := s.state.Guests[p.Guest]
 		if p.From != "" {
-			s.propose("begin/"+replicated.MoveID(g.Name, g.Epoch+1), replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name, To: p.To, Epoch: g.Epoch,
-				Cause: p.Situation.MoveCause(), Reason: replicated.Clip(p.Reason), BesidePartner: p.BesidePartner, Generation: s.state.Generation}})
-		} else if !s.beginsAnew() {
-			s.propose(key("place", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{Guest: g.Name, To: p.To, Epoch: g.Epoch, Reason: replicated.Clip(p.Reason)}})
+			id := replicated.MoveID(g.Name, g.Epoch+1)
+			s.propose("begin/"+id, replicated.Command{BeginMove: &replicated.BeginMove{
+				ID:            id,
+				Guest:         g.Name,
+				To:            p.To,
+				Epoch:         g.Epoch,
+				Cause:         p.Situation.MoveCause(),
+				Reason:        replicated.Clip(p.Reason),
+				BesidePartner: p.BesidePartner,
+				Generation:    s.state.Generation,
+			}})
+		} else if !s.awaitsOldLeases() {
+			assign := replicated.Assign{Guest: g.Name, To: p.To, Epoch: g.Epoch, Reason: replicated.Clip(p.Reason)}
+			s.propose(key("place", g.Name, g.Epoch), replicated.Command{Assign: &assign})
 		}
 	}
 }
 
-// noteEnds remembers when this leader first saw each finished move.
+// noteEnds records when this leader first saw each finished move.
 func (s *step) noteEnds() {
 	if !s.leader.leads {
 		return

@@ -7,20 +7,21 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// checkLease turns a lease that was lost for good into lapsed, and ends lapsed when
-// the last copy that needs a lease is dead. A daemon that never had a lease waits for
-// one as long as a lease lasts before it kills what a former daemon left (see the
-// package comment); one that had a lease waits for Timing.Grace. Either the saved timing
-// or the replayed state may be outdated, so the longer lease of the two counts.
+// checkLease sets lapsed when the lease is finally lost. It clears lapsed when the host has a lease again and every
+// instance that needed the old lease is dead.
+//
+// A daemon that has held a lease waits for Timing.Grace after its expiry. A daemon that has never held one waits for
+// one lease duration before it kills the instances of the previous daemon (see the package comment). Either the saved
+// timing or the replayed state may be outdated, so the longer lease of the two applies.
 func (s *step) checkLease() {
-	end := s.born + max(s.cfg.Timing.Lease, s.siteTiming().Lease)
+	end := s.startedAt + max(s.cfg.Timing.Lease, s.siteTiming().Lease)
 	if s.lease.granted {
 		end = s.lease.until + s.lease.timing.Grace()
 	}
 	if s.now >= end && !s.lease.lapsed {
 		s.lease.lapsed = true
-		for _, c := range s.local.copies {
-			delete(s.local.tries, c.Guest) // it is killed for the lease, and has not crashed
+		for _, c := range s.local.instances {
+			delete(s.local.tries, c.Guest) // a kill for a lost lease does not count as a crash
 		}
 	}
 	if s.lease.lapsed && !s.needsLease() && s.leased(s.now) {
@@ -28,11 +29,11 @@ func (s *step) checkLease() {
 	}
 }
 
-// askLease asks at every askInterval of what it counts; a request that is not answered is repeated
-// after askAgain, since the leader may have died with it. A host that is the
-// leader as of now asks at once: its election may have taken most of its lease.
+// askLease requests a lease once per askInterval. It repeats an unanswered request after askRetryInterval, because
+// the leader may have died. A newly elected leader asks immediately, because the election may have used up most of
+// its lease.
 func (s *step) askLease(elected bool) {
-	again := s.lease.lastAsk + s.lease.timing.askAgain(cmp.Or(s.lease.counted, s.lease.timing.Lease))
+	again := s.lease.lastAsk + s.lease.timing.askRetryInterval(cmp.Or(s.lease.counted, s.lease.timing.Lease))
 	if s.lease.asked && s.now < max(s.lease.nextAsk, again) && !elected {
 		return
 	}
@@ -40,22 +41,22 @@ func (s *step) askLease(elected bool) {
 	s.emit(AskLease{AskedAt: s.now, WatchdogTimeout: s.watchdog.timeout})
 }
 
-// leaseReply counts the lease from the moment of asking: what the network and
-// the leader took is the asker's loss.
+// leaseReply processes the leader's response. The lease counts from the time of the request, so delays in the network
+// and on the leader shorten it.
 func (s *step) leaseReply(e LeaseReply) {
-	if !s.lease.asked || e.AskedAt > s.lease.lastAsk || e.AskedAt < s.born {
-		return // not an answer to this daemon
+	if !s.lease.asked || e.AskedAt > s.lease.lastAsk || e.AskedAt < s.startedAt {
+		return // the response is for a previous daemon's request
 	}
 	if s.lease.refused = e.Why; !e.Granted {
-		return // asked again soon: the leader may be being elected
+		return // askLease retries soon; an election may be in progress
 	}
 	timing := s.cfg.Timing.With(e.Terms.Timing)
 	lease := timing.Lease
 	if e.Terms.Timing.Check() != nil || e.AskedAt+lease <= s.now {
-		return // malformed, or ran out on its way
+		return // the grant is malformed or expired in transit
 	}
 	had := s.leased(s.now)
-	s.checkLease() // a lease lost just before must be seen before it is renewed
+	s.checkLease() // detect an expired lease before renewing it
 	if !s.lease.granted {
 		s.lease.granted, s.lease.bootIndex = true, e.Index
 	}
@@ -63,17 +64,18 @@ func (s *step) leaseReply(e LeaseReply) {
 	s.lease.nextAsk = max(s.lease.nextAsk, e.AskedAt+askInterval(lease))
 	s.lease.needIndex = max(s.lease.needIndex, e.Index)
 	previous := s.lease.timing
-	if until := e.AskedAt + lease; until >= s.lease.until { // else a longer lease is still held, with its own terms
+	if until := e.AskedAt + lease; until >= s.lease.until { // otherwise keep the longer lease and its terms
 		s.lease.until, s.lease.timing, s.lease.maxWatchdogTimeout = until, timing, e.Terms.MaxWatchdogTimeout
 	}
-	// Without a lease, the last pet had no limit. With another timing, the next tick may come too late for the
-	// timeout that the watchdog runs with.
+	// Pet immediately in two cases. If the host had no lease, the last pet had no time limit. If the timing has
+	// changed, the next tick may come too late for the watchdog's current timeout.
 	if !had || s.lease.timing != previous {
 		s.petWatchdog()
 	}
 }
 
-// petWatchdog pets or withholds: once per tick, with the first lease after none, and when the timing changes.
+// petWatchdog emits PetWatchdog or WithholdWatchdog. It runs on every tick, when the host regains a lease, and when
+// the timing changes.
 func (s *step) petWatchdog() {
 	limit, why := s.mayPet(s.now)
 	if why != "" {
@@ -90,34 +92,32 @@ func (s *step) petWatchdog() {
 	s.emit(pet)
 }
 
-// mayPet gives the limit of a pet (0: none), or why there must be none.
+// mayPet returns the deadline for petting the watchdog (0 for no deadline), or the reason why it must not be petted.
 func (a Agent) mayPet(now time.Duration) (limit time.Duration, why string) {
 	switch {
 	case !a.local.seen:
-		return 0, "the guests of a former daemon have not been looked for yet"
+		return 0, "the daemon has not yet scanned for running guests"
 	case !a.needsLease() && !a.leased(now):
 		return 0, ""
 	case a.needsLease() && a.lease.lapsed:
-		return 0, "the lease was lost and guests are still alive"
+		return 0, "the lease was lost and guests are still running"
 	case !a.leased(now) && a.lease.granted:
-		return 0, "the lease has run out, and a new one is asked for"
+		return 0, "the lease has expired; the host is requesting a new lease"
 	case !a.leased(now):
-		return 0, "guests are alive and no lease has been granted yet"
+		return 0, "guests are running, but the host has not been granted a lease yet"
 	}
-	// With a lease also when no copy is alive: one may be started before this
-	// order is carried out.
+	// Limit the pet to the lease even if no instance is alive, because one may start before the pet is performed.
 	return a.lease.until, ""
 }
 
-// leadsUnleased: this host leads, and could grant itself a lease, but has had none for
-// longer than one lasts. Nobody declares a leader stopped: it gives its guests away.
+// leadsUnleased reports whether this host is the leader but has had no lease for longer than one lease duration.
+// No other host can declare the leader stopped, so such a leader must release its guests itself.
 func (s *step) leadsUnleased() bool {
 	lease := s.TimingBound().Lease
 	return s.leader.leads && s.now-s.leader.since > lease && s.now-s.lease.until > lease
 }
 
-// leaseRequested (at the leader) grants a lease that is confirmed by a quorum
-// and that no open proof contradicts.
+// leaseRequested grants a lease if a quorum has confirmed this leader and no pending command contradicts the grant.
 func (s *step) leaseRequested(e LeaseRequested) {
 	refuse := func(why string) { s.emit(RefuseLease{Host: e.Host, AskedAt: e.AskedAt, Why: why}) }
 	h, known := s.state.Hosts[e.Host]
@@ -125,7 +125,7 @@ func (s *step) leaseRequested(e LeaseRequested) {
 	_, booting := s.leader.booting[e.Host]
 	switch {
 	case !s.leader.leads || !e.Verified:
-		refuse(s.cfg.Self + " does not lead a quorum")
+		refuse("host " + s.cfg.Self + " is not the leader or has no quorum")
 	case !known || h.Role != replicated.Server:
 		refuse("no server is named " + e.Host)
 	case h.Service == replicated.Removed:

@@ -73,7 +73,7 @@ func TestALeaseCoversAStopThatBeginsLateOnItsYes(t *testing.T) {
 
 func TestAMoveThatNoLeaseCoversIsRefusedBeforeItBegins(t *testing.T) {
 	b := asksToStop(t, 2500, 1*s, func(*Timing) {})
-	gt := b.agent.local.gates["scada-2"]
+	gt := b.agent.local.gateways["scada-2"]
 	if _, refused := b.agent.sent["propose/finish/scada-2/refused"]; !refused || gt.started {
 		t.Errorf("refused: %v, begun: %v; want it refused and not begun", refused, gt.started)
 	}

@@ -6,19 +6,20 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// youngLog is the number of entries below which a site is new: it has no release before this
-// one to go back to, and people want all that the release can do. Beginning takes some 20.
-const youngLog = 200
+// newSiteEntries is the number of Raft entries below which a site counts as new. Bootstrapping takes about 20 entries.
+// A new site has no earlier release to roll back to, so its feature level is raised without the usual delay.
+const newSiteEntries = 200
 
-// sayLevel tells the log once what this release can do.
-func (s *step) sayLevel() {
+// reportLevel proposes the feature level that this release supports, unless the cluster state already has it.
+func (s *step) reportLevel() {
 	if h, known := s.state.Hosts[s.cfg.Self]; known && h.Level != s.cfg.level() {
-		s.propose("level/"+s.cfg.Self, replicated.Command{ReportLevel: &replicated.ReportLevel{Host: s.cfg.Self, Level: s.cfg.level()}})
+		report := replicated.ReportLevel{Host: s.cfg.Self, Level: s.cfg.level()}
+		s.propose("level/"+s.cfg.Self, replicated.Command{ReportLevel: &report})
 	}
 }
 
-// raiseLevel (at the leader) raises the site's level once every host has been able to
-// do the next one for levelRests.
+// raiseLevel raises the site's feature level once all hosts have supported a higher level for long enough.
+// It runs on the leader.
 func (s *step) raiseLevel() {
 	least, _ := s.state.LeastLevel()
 	if least <= s.state.Level {
@@ -26,7 +27,7 @@ func (s *step) raiseLevel() {
 		return
 	}
 	rests := replicated.LevelRests
-	if s.state.Index-s.state.Site.Index < youngLog {
+	if s.state.Index-s.state.Site.Index < newSiteEntries {
 		rests = replicated.YoungRests
 	}
 	if s.now-s.leader.levelSince >= rests {

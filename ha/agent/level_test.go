@@ -12,7 +12,7 @@ func TestTheLeaderWaitsBeforeItRaisesTheLevel(t *testing.T) {
 	for _, host := range []string{"a", "b", "c", "w"} {
 		l.do(hostOrder(host), replicated.Command{ReportLevel: &replicated.ReportLevel{Host: host, Level: 2}})
 	}
-	l.state.Index += youngLog
+	l.state.Index += newSiteEntries
 	b := &bench{log: l, agent: New(Config{Self: "w", Role: replicated.Witness, Timing: DefaultTiming(), Level: 2}, 0)}
 	b.step(1*s, StateChanged{State: l.state})
 	b.step(2*s, LeadershipChanged{Leader: true, Term: 1})

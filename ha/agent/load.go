@@ -7,8 +7,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// LoadMeasured is the present load of a host, as it says itself. Loads are no part of the log:
-// each host tells the leader, and a new leader begins to smooth anew.
+// LoadMeasured delivers the current load that a host reported. Loads are not part of the cluster state. Each host
+// sends its load to the leader, and a new leader restarts the smoothing.
 type LoadMeasured struct {
 	Host string
 	Load plan.HostLoad
@@ -16,12 +16,12 @@ type LoadMeasured struct {
 
 func (LoadMeasured) event() {}
 
-// loadIsOld: a host that said nothing for so long has no known load.
-const loadIsOld = time.Minute
+// maxLoadAge is the time without a load report after which a host's load counts as unknown.
+const maxLoadAge = time.Minute
 
-// loadView is a host's smoothed load. A value is never changed in place.
+// loadView is a host's smoothed load. It is never modified in place.
 type loadView struct {
-	since, at time.Duration // first and last sample
+	since, at time.Duration // times of the first and the latest sample
 	load      plan.HostLoad
 }
 
@@ -30,7 +30,7 @@ func (s *step) loadMeasured(e LoadMeasured) {
 		return
 	}
 	v, measured := s.leader.loads[e.Host]
-	if !measured || s.now-v.at > loadIsOld {
+	if !measured || s.now-v.at > maxLoadAge {
 		v = loadView{since: s.now, load: e.Load}
 	} else {
 		for guest := range e.Load.Guests {
@@ -45,10 +45,10 @@ func (s *step) loadMeasured(e LoadMeasured) {
 	s.leader.loads[e.Host] = v
 }
 
-// loadOf a host; known is false when it was measured too briefly, or too long ago.
+// loadOf returns the smoothed load of a host. known is false if the samples cover too little time or are too old.
 func (a Agent) loadOf(now time.Duration, host string) (load plan.HostLoad, known bool) {
 	v, measured := a.leader.loads[host]
-	if !measured || now-v.at > loadIsOld {
+	if !measured || now-v.at > maxLoadAge {
 		return plan.HostLoad{}, false
 	}
 	return v.load, v.at-v.since >= a.cfg.Automation.LoadOver()

@@ -6,18 +6,18 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// reconcile compares the copies of this host with what the log says of them.
-// Reads: state, lease, copies. Writes: starts, kills, resumes, proposals.
+// reconcile brings the instances on this host in line with the cluster state. It reads the cluster state, the lease
+// and the observed instances. It emits starts, kills, resumes and proposals.
 func (s *step) reconcile() {
-	for _, c := range s.local.copies {
-		if why := s.condemned(c); why != "" {
-			s.again(KillGuest{Guest: c.Guest, Epoch: c.Epoch, Why: why})
+	for _, c := range s.local.instances {
+		if why := s.killReason(c); why != "" {
+			s.emitThrottled(KillGuest{Guest: c.Guest, Epoch: c.Epoch, Why: why})
 		}
 	}
 	if !s.local.seen || !s.caughtUp() {
 		return
 	}
-	for _, c := range s.local.copies {
+	for _, c := range s.local.instances {
 		s.markIsolation(c)
 	}
 	s.endStrayGateways()
@@ -32,41 +32,41 @@ func (s *step) reconcile() {
 		case g.Owner == s.cfg.Self && g.WantRunning:
 			s.owner(g)
 		default:
-			s.leave(g, "it is not to run here")
+			s.leave(g, "the guest is no longer meant to run on this host")
 		}
 	}
 }
 
-// condemned says why a copy must be killed; "" to leave it alone.
-func (s *step) condemned(c Observed) string {
+// killReason returns the reason why instance c must be killed, or "" if it may stay.
+func (s *step) killReason(c Observed) string {
 	if s.lease.lapsed && !c.RunsIsolated {
-		return "the host's lease ran out"
+		return "the host's lease expired"
 	}
 	if !s.caughtUp() {
-		return "" // the log may know more than this host does
+		return "" // this host's cluster state may be outdated
 	}
 	g, known := s.state.Guests[c.Guest]
 	switch {
 	case !known:
 		return "no such guest in this site"
 	case c.Epoch > g.Epoch:
-		return "" // created by a decision that this host has yet to see again
+		return "" // created by a Raft command that this host has not yet replayed
 	case g.MayRun[s.cfg.Self] != c.Epoch:
-		return fmt.Sprintf("the log gives this copy (epoch %d) no right to exist here", c.Epoch)
+		return fmt.Sprintf("the cluster state does not allow this instance (epoch %d) on this host", c.Epoch)
 	}
 	m, moving := s.state.Moves[c.Guest]
 	switch {
 	case moving && m.To == s.cfg.Self && c.Epoch == m.Epoch:
-		return s.uselessIncoming(c, g, m)
+		return s.incomingKillReason(c, g, m)
 	case moving && m.From == s.cfg.Self && c.Epoch == g.Instance:
 		return ""
 	case g.Owner != s.cfg.Self || c.Epoch != g.Instance:
-		return "another copy is the one that is meant to run"
+		return "another instance of the guest has replaced this instance"
 	}
-	return s.ordered(g, c)
+	return s.requestedKillReason(g, c)
 }
 
-// owner: this host is to run the guest, and no move is on.
+// owner handles a guest that should run on this host and is not being moved.
 func (s *step) owner(g replicated.Guest) {
 	if c, there := s.observed(g.Name, g.Instance); there {
 		switch {
@@ -74,20 +74,20 @@ func (s *step) owner(g replicated.Guest) {
 			s.pause(c)
 		case !g.Unpaused():
 			s.resumeAfterMove(g, c)
-		case g.Ended() == "": // else it runs only to shut itself down: see endsItself
+		case g.Ended() == "": // otherwise shutDownGracefully resumes the guest, only so that it can shut down
 			s.unpause(g, c)
 		}
 		return
 	}
-	if s.anyCopy(g.Name) || g.MayRun[s.cfg.Self] != g.Instance {
-		return // an old copy is being killed, or this one is being started
+	if s.anyInstance(g.Name) || g.MayRun[s.cfg.Self] != g.Instance {
+		return // an old instance is being killed, or the new instance is being started
 	}
 	if s.leadsUnleased() {
-		s.leave(g, "its host leads and has had no lease for long: its watchdog may not work")
+		s.leave(g, "the host is the leader but has had no lease for too long; check its watchdog")
 		return
 	}
-	// A copy is created once per epoch, and never for a decision that a
-	// former daemon of this host may have carried out already.
+	// Create at most one instance per epoch, and never for a command that a previous daemon on this host may
+	// already have acted on.
 	if g.InstanceIndex > s.lease.bootIndex && s.local.used[g.Name] < g.Instance && g.Ended() == "" {
 		s.start(g)
 		return
@@ -101,11 +101,11 @@ func (s *step) start(g replicated.Guest) {
 	}
 	t := s.local.tries[g.Name]
 	if s.now-t.last > s.cfg.Timing.RetryMax || !g.StartCause.Unplanned() {
-		t.count = 0 // only losses in quick succession add up to a back-off
+		t.count = 0 // only failures in quick succession increase the back-off
 	}
 	t.count, t.last = t.count+1, s.now
 	s.local.tries[g.Name] = t
-	s.burn(g.Name, g.Instance)
+	s.markEpochUsed(g.Name, g.Instance)
 	s.local.starting[g.Name] = start{epoch: g.Instance}
 	s.emit(StartGuest{Guest: g.Name, Epoch: g.Instance, NotAfter: s.lease.until})
 }
@@ -114,11 +114,11 @@ func (s *step) start(g replicated.Guest) {
 // is never delayed. A host that is out of service gives the guest up instead.
 func (s *step) restart(g replicated.Guest) {
 	if s.state.Hosts[s.cfg.Self].Service != replicated.InService {
-		s.leave(g, "its copy has died and the host is out of service")
+		s.leave(g, "the instance has exited and the host is out of service")
 		return
 	}
 	if refusal := s.state.CanRestart(g); refusal != nil {
-		s.leave(g, "its copy has died, and it cannot be started here again: "+refusal.Text)
+		s.leave(g, "the instance has exited and cannot be restarted on this host: "+refusal.Text)
 		return
 	}
 	t := s.local.tries[g.Name]
@@ -133,57 +133,63 @@ func (s *step) restart(g replicated.Guest) {
 		s.leaveUnfit(g, t.why)
 		return
 	}
-	s.propose(key("restart", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{Guest: g.Name, To: s.cfg.Self, Epoch: g.Epoch,
-		Reason: "its previous instance on this host has ended"}})
+	s.propose(key("restart", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{
+		Guest:  g.Name,
+		To:     s.cfg.Self,
+		Epoch:  g.Epoch,
+		Reason: "its previous instance on this host has ended",
+	}})
 }
 
-// startsBeforeLeaving: what a host lacks, such as a disk's path or a network, another one may have.
+// startsBeforeLeaving is the number of failed starts after which a host releases a guest. Another host may have what
+// this host lacks, such as a disk path or a network.
 const startsBeforeLeaving = 3
 
 func (s *step) leaveUnfit(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: "it could not be started here: " + why, StartFailed: true})
 }
 
-// leave tells the log that no copy is here, once that is so, for good.
+// leave reports that this host has no instance of g and will not create one. It does nothing while a process exists.
 func (s *step) leave(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: why})
 }
 
 func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 	tag, may := g.MayRun[s.cfg.Self]
-	if !may || s.anyCopy(g.Name) {
+	if !may || s.anyInstance(g.Name) {
 		return
 	}
-	s.burn(g.Name, tag)
+	s.markEpochUsed(g.Name, tag)
 	c.Host, c.Guest, c.Epoch, c.Reason = s.cfg.Self, g.Name, tag, replicated.Clip(c.Reason)
 	s.propose(key("stopped", g.Name, tag), replicated.Command{ReportStopped: &c})
 }
 
-// resumeAfterMove continues a copy that a finished move left paused here,
-// when the log has said that this copy is the one to run.
+// resumeAfterMove resumes an instance that a finished move left paused on this host. The caller has checked that the
+// cluster state names this instance as the one to run.
 func (s *step) resumeAfterMove(g replicated.Guest, c Observed) {
 	m, ok := s.state.FindMove(g.LastMove)
-	if c.Status != Paused || !ok || m.From != s.cfg.Self || m.Outcome == replicated.Moved || s.gateLive(m.ID) || !s.mayStart(s.now) {
+	if c.Status != Paused || !ok || m.From != s.cfg.Self || m.Outcome == replicated.Moved ||
+		s.gatewayAlive(m.ID) || !s.mayStart(s.now) {
 		return
 	}
 	s.resume(g, m)
 }
 
-// resumeWithin bounds one attempt to continue a source: 1-18 ms were measured.
-const resumeWithin = repeatEvery
+// resumeTimeout is the timeout for one attempt to resume a source instance. Measured attempts took 1 to 18 ms.
+const resumeTimeout = repeatInterval
 
-// resume gives out one attempt at a time; see resuming.
+// resume emits a ResumeSource action, at most one at a time. See resuming.
 func (s *step) resume(g replicated.Guest, m replicated.Move) {
-	end := s.now + resumeWithin
+	end := s.now + resumeTimeout
 	if c, _ := s.observed(g.Name, g.Instance); !c.RunsIsolated {
 		end = min(end, s.lease.until)
 	}
-	s.again(ResumeSource{Guest: g.Name, Epoch: g.Instance, Move: m.ID, NotAfter: end})
+	s.emitThrottled(ResumeSource{Guest: g.Name, Epoch: g.Instance, Move: m.ID, NotAfter: end})
 }
 
-// resuming: an attempt to continue this copy may still be open. `cont` also
-// restarts a source that has committed, so that no move begins meanwhile.
+// resuming reports whether an attempt to resume the instance of g may still be in progress. No move may start
+// meanwhile, because QMP `cont` would also resume a source that has committed.
 func (s *step) resuming(g replicated.Guest) bool {
 	at, ok := s.sent[ResumeSource{Guest: g.Name, Epoch: g.Instance}.Key()]
-	return ok && s.now <= at+resumeWithin
+	return ok && s.now <= at+resumeTimeout
 }

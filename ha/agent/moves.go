@@ -2,34 +2,34 @@ package agent
 
 import "bumpless/ha/replicated"
 
-// The two sides of a move, as this host's part in it. What the log knows is
-// in the package comment; here is what each side does meanwhile:
+// This file holds this host's role as the source or the destination of a move. The package comment of replicated
+// describes the phases of a move. Each side acts as follows:
 //
-//	source       preparing: ExpectMove; wait, at most PrepareTimeout
-//	             ready:     RunMove, once, if this daemon saw the move begin
-//	             gateway ended, not committed: ResumeSource, FinishMove
-//	             gateway ended, committed, not moved: MoveInDoubt, wait for the log
+//	source       preparing: ExpectMove; wait for at most PrepareTimeout
+//	             ready: RunMove, once, and only if this daemon saw the move begin
+//	             gateway exited, not committed: ResumeSource, FinishMove
+//	             gateway exited, committed, not moved: MoveInDoubt; wait for the cluster to decide
 //	destination  preparing: PrepareIncoming, once; DestinationReady
-//	             runs, or ran: FinishMove(moved)
-//	             gateway ended, source gone or in doubt, and seen NOT to run
-//	             afterwards: KillGuest, then ReportStopped
+//	             instance runs or has run: FinishMove(moved)
+//	             gateway exited, source gone or in doubt, and instance seen not running
+//	             after that: KillGuest, then ReportStopped
 
-// source is this host's part as the source of m.
+// source advances move m on its source host.
 func (s *step) source(g replicated.Guest, m replicated.Move) {
-	gt, known := s.local.gates[m.ID]
+	gt, known := s.local.gateways[m.ID]
 	_, there := s.observed(g.Name, g.Instance)
 	switch {
 	case known && gt.ended && gt.result.Outcome == replicated.Moved:
 		s.finish(m, replicated.Moved, gt.result.Why)
-	case !there && !s.anyCopy(g.Name) && !s.gateLive(m.ID):
-		s.leave(g, "the source's copy has died")
-	case m.Phase == replicated.InDoubt || s.gateLive(m.ID) || !there:
-		// the log or the gateway decides
+	case !there && !s.anyInstance(g.Name) && !s.gatewayAlive(m.ID):
+		s.leave(g, "the source instance has exited")
+	case m.Phase == replicated.InDoubt || s.gatewayAlive(m.ID) || !there:
+		// Wait for the gateway's result or for a change of the cluster state.
 	case known && gt.ended:
 		s.sourceEnded(g, m, gt)
 	case m.Index <= s.lease.bootIndex:
-		// A former daemon's gateway: end it and learn whether it committed.
-		s.again(AbortMove{Move: m.ID, Why: "the daemon of the source was restarted"})
+		// A previous daemon may have started a gateway. Terminate it and find out whether it committed.
+		s.emitThrottled(AbortMove{Move: m.ID, Why: "the daemon on the source host was restarted"})
 	default:
 		s.sourceBegin(g, m)
 	}
@@ -37,32 +37,35 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 
 func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	c, _ := s.observed(g.Name, g.Instance)
-	if err := s.siteTiming().CoversStop(m.BudgetMs); err != nil { // it would be streamed in vain
-		s.local.gates[m.ID] = gate{ended: true, endedAt: s.now, result: MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()}}
+	if err := s.siteTiming().CoversStop(m.BudgetMs); err != nil { // refuse before any memory is transferred
+		s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()}}
 		s.finish(m, replicated.Refused, err.Error())
 		return
 	}
-	s.unpause(g, c) // a drain begins its move as soon as the pause is lifted
+	s.unpause(g, c) // a drain starts its move as soon as the guest is unpaused
 	if m.Phase == replicated.Ready && c.Status == Running && !s.pausing(g) && s.mayStart(s.now) && !s.resuming(g) {
-		s.local.gates[m.ID] = gate{started: true}
+		s.local.gateways[m.ID] = gateway{started: true}
 		s.emit(RunMove{Move: m, Epoch: g.Instance})
 		return
 	}
 	if m.Phase == replicated.Preparing && c.Status == Running {
-		s.again(ExpectMove{Move: m, Epoch: g.Instance})
+		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
 	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareTimeout {
-		// Given up for good: the log may take in the end at any time from now
-		// on, and a gateway that ran meanwhile could commit an ended move.
-		why := "one side was not ready within " + s.cfg.Timing.PrepareTimeout.String() + ": see the log of host " + m.To
-		s.local.gates[m.ID] = gate{ended: true, endedAt: s.now, result: MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: why}}
+		// Abandon the move permanently. FinishMove may be committed at any time from now on, and a gateway that
+		// started later could commit a move that has already finished.
+		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareTimeout.String() +
+			": see the log of host " + m.To
+		result := MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: why}
+		s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: result}
 		s.finish(m, replicated.Failed, why)
 	}
 }
 
-func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, gt gate) {
+func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, gt gateway) {
 	if gt.result.Committed {
-		s.propose("in-doubt/"+m.ID, replicated.Command{MoveInDoubt: &replicated.MoveInDoubt{ID: m.ID, Reason: replicated.Clip(gt.result.Why)}})
+		doubt := replicated.MoveInDoubt{ID: m.ID, Reason: replicated.Clip(gt.result.Why)}
+		s.propose("in-doubt/"+m.ID, replicated.Command{MoveInDoubt: &doubt})
 		return
 	}
 	if c, _ := s.observed(g.Name, g.Instance); c.Status == Paused && s.mayContinue(g) {
@@ -71,27 +74,30 @@ func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, gt gate) {
 	s.finish(m, gt.result.Outcome, gt.result.Why)
 }
 
-// destination is this host's part as the destination of m.
+// destination advances move m on its destination host.
 func (s *step) destination(g replicated.Guest, m replicated.Move) {
-	gt, known := s.local.gates[m.ID]
+	gt, known := s.local.gateways[m.ID]
 	_, there := s.observed(g.Name, m.Epoch)
 	switch {
 	case s.local.ran[g.Name] == m.Epoch, gt.ended && gt.result.Outcome == replicated.Moved:
-		s.finish(m, replicated.Moved, "host "+m.To+map[bool]string{true: " runs it", false: " ran it until its copy was lost"}[there])
-	case there && s.mustEnd(g, m) && (s.gateLive(m.ID) || !known):
-		s.again(AbortMove{Move: m.ID, Why: "the destination's copy is no longer wanted"})
+		status := map[bool]string{true: " runs the guest", false: " ran the guest until the instance exited"}[there]
+		s.finish(m, replicated.Moved, "host "+m.To+status)
+	case there && s.mustEnd(g, m) && (s.gatewayAlive(m.ID) || !known):
+		s.emitThrottled(AbortMove{Move: m.ID, Why: "the destination instance is no longer needed"})
 	case there:
 		if len(gt.addresses) > 0 && m.Phase == replicated.Preparing && s.mayStart(s.now) {
-			s.propose("ready/"+m.ID, replicated.Command{DestinationReady: &replicated.DestinationReady{ID: m.ID, Addresses: gt.addresses}})
+			ready := replicated.DestinationReady{ID: m.ID, Addresses: gt.addresses}
+			s.propose("ready/"+m.ID, replicated.Command{DestinationReady: &ready})
 		}
-	case s.anyCopy(g.Name):
-		// being created, or an old copy is being killed
-	case m.Phase == replicated.Preparing && m.Index > s.lease.bootIndex && s.local.used[g.Name] < m.Epoch && s.sourceMayRun(g, m):
+	case s.anyInstance(g.Name):
+		// The incoming instance is being created, or an old instance is being killed.
+	case m.Phase == replicated.Preparing && m.Index > s.lease.bootIndex && s.local.used[g.Name] < m.Epoch &&
+		s.sourceMayRun(g, m):
 		s.prepare(g, m)
-	case !s.gateLive(m.ID):
-		s.leave(g, "the destination's copy never ran and is gone"+because(gt.result.Why))
+	case !s.gatewayAlive(m.ID):
+		s.leave(g, "the destination instance never ran and no longer exists"+because(gt.result.Why))
 	default:
-		s.again(AbortMove{Move: m.ID, Why: "the destination's copy has died"})
+		s.emitThrottled(AbortMove{Move: m.ID, Why: "the destination instance has exited"})
 	}
 }
 
@@ -99,16 +105,15 @@ func (s *step) prepare(g replicated.Guest, m replicated.Move) {
 	if !s.mayStart(s.now) {
 		return
 	}
-	s.burn(g.Name, m.Epoch)
+	s.markEpochUsed(g.Name, m.Epoch)
 	s.local.starting[g.Name] = start{epoch: m.Epoch}
-	s.local.gates[m.ID] = gate{started: true}
+	s.local.gateways[m.ID] = gateway{started: true}
 	s.emit(PrepareIncoming{Move: m, NotAfter: s.lease.until})
 }
 
-// mustEnd: nothing good can come of this incoming copy any more, unless it
-// should turn out to be running.
+// mustEnd reports whether the incoming instance of m must be discarded, unless it turns out to be running already.
 func (s *step) mustEnd(g replicated.Guest, m replicated.Move) bool {
-	gt, known := s.local.gates[m.ID]
+	gt, known := s.local.gateways[m.ID]
 	return !known || gt.ended || m.Phase == replicated.InDoubt || !s.sourceMayRun(g, m)
 }
 
@@ -117,41 +122,41 @@ func (s *step) sourceMayRun(g replicated.Guest, m replicated.Move) bool {
 	return may
 }
 
-// uselessIncoming says why the destination's copy must be killed. It must have
-// been seen not to run AFTER its gateway had ended: before that the gateway
-// could have continued it on a COMMIT.
-func (s *step) uselessIncoming(c Observed, g replicated.Guest, m replicated.Move) string {
-	gt, known := s.local.gates[m.ID]
-	looked := known && gt.ended && gt.endedAt <= s.local.seenAt
-	if !s.mustEnd(g, m) || !looked || gt.result.Outcome == replicated.Moved {
+// incomingKillReason returns the reason why the destination instance must be killed, or "". The instance must have been
+// observed as not running after its gateway exited, because until then the gateway could resume it on COMMIT.
+func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.Move) string {
+	gt, known := s.local.gateways[m.ID]
+	observedAfterExit := known && gt.ended && gt.endedAt <= s.local.seenAt
+	if !s.mustEnd(g, m) || !observedAfterExit || gt.result.Outcome == replicated.Moved {
 		return ""
 	}
 	if c.Status != Incoming && c.Status != Paused {
-		return "" // it runs, or nobody knows
+		return "" // the instance is running, or its status is unknown
 	}
-	return "the move ended before it ran" + because(gt.result.Why)
+	return "the move ended before the destination instance ran" + because(gt.result.Why)
 }
 
-// endStrayGateways ends gateways whose move is over in the log.
+// endStrayGateways terminates gateways whose move is finished in the cluster state.
 func (s *step) endStrayGateways() {
-	for _, id := range sortedKeys(s.local.gates) {
-		if m, ok := s.state.FindMove(id); ok && m.Phase == replicated.Finished && s.gateLive(id) {
-			s.again(AbortMove{Move: id, Why: "the move has ended: " + string(m.Outcome)})
+	for _, id := range sortedKeys(s.local.gateways) {
+		if m, ok := s.state.FindMove(id); ok && m.Phase == replicated.Finished && s.gatewayAlive(id) {
+			s.emitThrottled(AbortMove{Move: id, Why: "the move has ended: " + string(m.Outcome)})
 		}
 	}
 }
 
-// moveResult takes in the end of a gateway. A source that did not commit is
-// told to go on at once: its budget is running.
+// moveResult records the exit of a gateway. It resumes a source that did not commit immediately, because the
+// guest's downtime budget is running.
 func (s *step) moveResult(e MoveResult) {
-	gt := s.local.gates[e.Move]
+	gt := s.local.gateways[e.Move]
 	if gt.ended {
 		return
 	}
 	gt.started, gt.ended, gt.endedAt, gt.result = true, true, s.now, e
-	s.local.gates[e.Move] = gt
+	s.local.gateways[e.Move] = gt
 	m, ok := s.state.FindMove(e.Move)
-	if !ok || m.Phase == replicated.Finished || m.Phase == replicated.InDoubt || m.From != s.cfg.Self || e.Committed || e.Outcome == replicated.Moved || e.Outcome == replicated.Refused {
+	if !ok || m.Phase == replicated.Finished || m.Phase == replicated.InDoubt || m.From != s.cfg.Self ||
+		e.Committed || e.Outcome == replicated.Moved || e.Outcome == replicated.Refused {
 		return
 	}
 	if g := s.state.Guests[m.Guest]; s.mayContinue(g) && g.Owner == s.cfg.Self {
@@ -159,33 +164,33 @@ func (s *step) moveResult(e MoveResult) {
 	}
 }
 
-// moveAsksToStop takes in that the source's gateway asks; mayStop answers.
+// moveAsksToStop records the source gateway's request to stop the guest. mayStop responds to it.
 func (s *step) moveAsksToStop(e MoveAsksToStop) {
-	if !s.gateLive(e.Move) {
+	if !s.gatewayAlive(e.Move) {
 		s.emit(AbortMove{Move: e.Move, Why: notReady})
 		return
 	}
-	gt := s.local.gates[e.Move]
+	gt := s.local.gateways[e.Move]
 	gt.asks, gt.asksAt = true, s.now
-	s.local.gates[e.Move] = gt
+	s.local.gateways[e.Move] = gt
 }
 
-const notReady = "the log does not know this move as ready"
+const notReady = "the move is not in the ready phase"
 
-// answerStops answers the gateways that ask whether they may stop their guests.
+// answerStops responds to the gateways that are waiting for permission to stop their guests.
 func (s *step) answerStops() {
-	for _, id := range sortedKeys(s.local.gates) {
-		if gt := s.local.gates[id]; gt.asks && !gt.ended && s.mayStop(id, gt) {
+	for _, id := range sortedKeys(s.local.gateways) {
+		if gt := s.local.gateways[id]; gt.asks && !gt.ended && s.mayStop(id, gt) {
 			gt.asks = false
-			s.local.gates[id] = gt
+			s.local.gateways[id] = gt
 		}
 	}
 }
 
-// mayStop lets the source's gateway stop the guest only while the lease lasts for
-// the whole budget, so that nothing but the move decides its end. One that does not
-// is asked for anew, and the gateway waits: its passes go on. false: no answer yet.
-func (s *step) mayStop(id string, gt gate) bool {
+// mayStop responds to a source gateway's request to stop the guest, and reports whether it has responded. It permits
+// the stop only if the lease covers the full budget, so that lease expiry cannot interrupt the switchover. If the
+// lease is too short, it requests a new lease, and the gateway continues its pre-copy passes meanwhile.
+func (s *step) mayStop(id string, gt gateway) bool {
 	m, ok := s.state.FindMove(id)
 	_, may := s.state.Guests[m.Guest].MayRun[m.To]
 	covered := s.leased(s.now) && s.lease.until-s.now >= s.lease.timing.stopNeeds(m.BudgetMs)
@@ -193,14 +198,14 @@ func (s *step) mayStop(id string, gt gate) bool {
 	case !ok || m.Phase != replicated.Ready || m.From != s.cfg.Self:
 		s.emit(AbortMove{Move: id, Why: notReady})
 	case !may:
-		s.emit(AbortMove{Move: id, Why: "the destination has given up"})
+		s.emit(AbortMove{Move: id, Why: "the destination has abandoned the move"})
 	case covered && !s.lease.lapsed:
 		s.emit(AllowStop{Move: id})
 	case !s.leased(s.now) || s.lease.lapsed || s.now-gt.asksAt >= s.lease.timing.Lease:
 		s.emit(AbortMove{Move: id, Why: "the host's lease does not cover the switchover"})
 	default:
 		if s.lease.lastAsk < gt.asksAt {
-			s.askLease(true) // and again on each tick until it is answered
+			s.askLease(true) // each tick repeats the request until it is answered
 		}
 		return false
 	}
@@ -208,7 +213,8 @@ func (s *step) mayStop(id string, gt gate) bool {
 }
 
 func (s *step) finish(m replicated.Move, outcome replicated.Outcome, why string) {
-	s.propose("finish/"+m.ID+"/"+string(outcome), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: replicated.Clip(why)}})
+	finish := replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: replicated.Clip(why)}
+	s.propose("finish/"+m.ID+"/"+string(outcome), replicated.Command{FinishMove: &finish})
 }
 
 func because(why string) string {

@@ -6,8 +6,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// PauseGuest: halt the vCPUs of the copy with that epoch, unless the clock has passed NotAfter.
-// By then the order may be lifted, and the copy on its way to another host.
+// PauseGuest halts the vCPUs of the instance with the given epoch, unless the clock has passed NotAfter. After that
+// time the pause may have been lifted and a move of the instance may have started.
 type PauseGuest struct {
 	Guest    string
 	Epoch    uint64
@@ -17,23 +17,24 @@ type PauseGuest struct {
 // Key implements Action.
 func (a PauseGuest) Key() string { return key("pause", a.Guest, a.Epoch) }
 
-// pause a copy that is ordered to, one attempt at a time.
+// pause emits a PauseGuest action for a running instance, at most one at a time.
 func (s *step) pause(c Observed) {
 	if c.Status == Running {
-		s.again(PauseGuest{Guest: c.Guest, Epoch: c.Epoch, NotAfter: s.now + repeatEvery})
+		s.emitThrottled(PauseGuest{Guest: c.Guest, Epoch: c.Epoch, NotAfter: s.now + repeatInterval})
 	}
 }
 
-// pausing: an attempt to pause this copy may still be open. No move begins meanwhile, since its
-// hypervisor would take the halt for the beginning of the switchover.
+// pausing reports whether an attempt to pause the instance of g may still be in progress. No move may start
+// meanwhile, because the hypervisor would mistake the halt for the start of the switchover.
 func (s *step) pausing(g replicated.Guest) bool {
 	at, ok := s.sent[PauseGuest{Guest: g.Name, Epoch: g.Instance}.Key()]
-	return ok && s.now <= at+repeatEvery
+	return ok && s.now <= at+repeatInterval
 }
 
-// unpause a copy whose pause is lifted. The caller knows that no move in progress has had a gateway here.
+// unpause resumes an instance whose pause was lifted. The caller must ensure that no move in progress has started a
+// gateway on this host.
 func (s *step) unpause(g replicated.Guest, c Observed) {
-	if g.Unpaused() && c.Status == Paused && !s.gateLive(g.LastMove) && s.mayStart(s.now) {
+	if g.Unpaused() && c.Status == Paused && !s.gatewayAlive(g.LastMove) && s.mayStart(s.now) {
 		s.resume(g, replicated.Move{})
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// PowerDown: have a quorum confirm that this host leads in Term, and that Host is still Asleep;
-// then switch it off at its fence device, read the state back, and answer with FenceResult. It is
-// empty. One without such a device switches itself off, and nobody answers.
+// PowerDown switches off an empty host to save power. The daemon must first confirm with a quorum that it leads in
+// Term and that Host is still Asleep. It then powers Host off through the fence device, reads the state back, and
+// responds with FenceResult. A host without a fence device powers itself off, and there is no response.
 type PowerDown struct {
 	Host    string
 	AskedAt time.Duration
@@ -20,15 +20,15 @@ type PowerDown struct {
 func (a PowerDown) Key() string { return "power-down/" + a.Host }
 
 const (
-	// sleepRetry is the pause between two orders to a fence device.
-	sleepRetry = 10 * time.Second
-	// wakesAfter it was to be switched on a host has booted, at least: a lease from before tells
-	// nothing.
-	wakesAfter = 5 * time.Second
+	// powerRetryInterval is the interval between two power requests to a fence device.
+	powerRetryInterval = 10 * time.Second
+	// minBootTime is the minimum boot time of a host. A lease that was granted sooner after the start of the wake-up
+	// does not prove that the host has booted.
+	minBootTime = 5 * time.Second
 )
 
-// tendSleepers (at the leader) has hosts switched off and on, and tells the log how far they are.
-func (s *step) tendSleepers() {
+// managePowerSaving powers sleeping hosts off and on, and proposes their next sleep state. It runs on the leader.
+func (s *step) managePowerSaving() {
 	for _, name := range sortedKeys(s.state.Hosts) {
 		h := s.state.Hosts[name]
 		if h.Sleep != replicated.Waking {
@@ -36,11 +36,11 @@ func (s *step) tendSleepers() {
 		}
 		switch {
 		case h.Sleep == replicated.Emptying && h.Service == replicated.Maintenance && name == s.cfg.Self:
-			s.saveHost(name, "", "it leads the site by now")
+			s.saveHost(name, "", "the host has become the leader")
 		case h.Sleep == replicated.Emptying && h.Service == replicated.Maintenance:
 			s.saveHost(name, replicated.Asleep, "")
 		case h.Sleep == replicated.Asleep && s.cfg.Wakes[name] && !s.knownOff(name):
-			s.atMostEvery(sleepRetry, PowerDown{Host: name, AskedAt: s.now, Term: s.leader.term})
+			s.atMostEvery(powerRetryInterval, PowerDown{Host: name, AskedAt: s.now, Term: s.leader.term})
 		case h.Sleep == replicated.Waking:
 			s.wake(name)
 		}
@@ -53,10 +53,10 @@ func (s *step) wake(host string) {
 		since = s.now
 		s.leader.waking[host] = since
 	}
-	if host == s.cfg.Self || s.contact(s.now, host) && s.leader.lastGrant[host] > since+wakesAfter {
+	if host == s.cfg.Self || s.contact(s.now, host) && s.leader.lastGrant[host] > since+minBootTime {
 		s.saveHost(host, "", "")
 	} else if s.cfg.Wakes[host] {
-		s.atMostEvery(sleepRetry, SwitchOn{Host: host})
+		s.atMostEvery(powerRetryInterval, SwitchOn{Host: host})
 	}
 }
 
@@ -64,8 +64,8 @@ func (s *step) saveHost(host string, to replicated.Sleep, why string) {
 	s.proposeHere("sleep/"+host+"/"+string(to), replicated.Command{SaveHost: &replicated.SaveHost{Host: host, To: to, Reason: replicated.Clip(why)}})
 }
 
-// saves enters what plan wants of a whole host.
-func (s *step) saves(p plan.Proposal) {
+// proposeSleepChange submits a proposal of package plan to put a host to sleep or to wake it.
+func (s *step) proposeSleepChange(p plan.Proposal) {
 	switch h := s.state.Hosts[p.From]; {
 	case p.Situation == plan.Consolidate && p.From != s.cfg.Self:
 		s.saveHost(p.From, replicated.Emptying, p.Reason)

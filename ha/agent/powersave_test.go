@@ -58,7 +58,7 @@ func TestAWokenHostIsInServiceWhenItHasALease(t *testing.T) {
 func TestAnIdleLeaderStaysOn(t *testing.T) {
 	b := saved(t)
 	st := &step{Agent: b.agent, now: 10 * s}
-	st.saves(plan.Proposal{Situation: plan.Consolidate, From: "w"})
+	st.proposeSleepChange(plan.Proposal{Situation: plan.Consolidate, From: "w"})
 	if len(st.actions) > 0 {
 		t.Errorf("the leader has itself emptied: %+v", st.actions)
 	}

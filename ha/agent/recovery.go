@@ -1,22 +1,23 @@
 package agent
 
-// followRecovered: this daemon acted upon entries that a recovery has lost. Their epochs and
-// moves are given out again, so that what it remembers of them would be taken for what comes
-// now. It goes on as a restarted one does.
+// followRecovered resets the agent after a cluster recovery has discarded Raft entries that this daemon acted on.
+// The epochs and move IDs of those entries will be reused, so the old records would be mistaken for new ones.
+// The agent continues like a restarted daemon.
 func (s *step) followRecovered() {
 	cfg := s.cfg
 	cfg.Timing = s.lease.timing
-	anew := New(cfg, s.now)
-	anew.local.starting, anew.watchdog.unlimitedAt = s.local.starting, s.watchdog.unlimitedAt
-	anew.leader, anew.restore = s.leader, s.restore
-	s.Agent = anew
+	fresh := New(cfg, s.now)
+	fresh.local.starting, fresh.watchdog.unlimitedAt = s.local.starting, s.watchdog.unlimitedAt
+	fresh.leader, fresh.restore = s.leader, s.restore
+	s.Agent = fresh
 }
 
-// beginsAnew: the log was begun or recovered, not every host had said that nothing runs on it,
-// and no guest has been placed since. What a log that is lost let run has no lease any more,
-// and is dead after the waiting period.
-func (s *step) beginsAnew() bool {
-	delay := max(s.TimingBound().FailoverDelay(), s.cfg.Timing.FailoverDelay()) // the lost log may have had this host's saved timing
+// awaitsOldLeases reports whether the leader must still delay the first placement after a bootstrap or a recovery. That is
+// the case if some host has not confirmed that it runs no guests. Instances from the lost Raft log can get no new
+// lease, so they are dead after the failover delay.
+func (s *step) awaitsOldLeases() bool {
+	// The lost Raft log may have used this host's saved timing.
+	delay := max(s.TimingBound().FailoverDelay(), s.cfg.Timing.FailoverDelay())
 	if len(s.state.Site.Unconfirmed) == 0 || s.now-s.leader.since >= delay {
 		return false
 	}

@@ -6,8 +6,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// ShutDownGuest: ask the copy's operating system to shut down, as the power button does.
-// Nothing is lost if it does not: KillGuest follows.
+// ShutDownGuest asks the guest's operating system to shut down, like a press of the power button. If the guest
+// ignores the request, KillGuest follows.
 type ShutDownGuest struct {
 	Guest string
 	Epoch uint64
@@ -16,39 +16,39 @@ type ShutDownGuest struct {
 // Key implements Action.
 func (a ShutDownGuest) Key() string { return key("shut-down", a.Guest, a.Epoch) }
 
-// shutdown of a copy, since when this daemon has asked for it.
+// shutdown records when this daemon first asked an instance to shut down.
 type shutdown struct {
 	epoch uint64
 	since time.Duration
 }
 
-// askAgain is the pause between two requests to shut down: an operating system that is just
-// booting ignores the power button.
-const askAgain = 10 * time.Second
+// shutdownRepeatInterval is the interval between two shutdown requests. They are repeated because an operating system
+// ignores the power button while it boots.
+const shutdownRepeatInterval = 10 * time.Second
 
-// ordered says why an order has the copy killed now; "" when none does, or when the guest still
-// has time to shut itself down.
-func (s *step) ordered(g replicated.Guest, c Observed) string {
+// requestedKillReason returns the reason to kill instance c for a stop or restart request. It returns "" if there is
+// no such request or if the guest still has time to shut down gracefully.
+func (s *step) requestedKillReason(g replicated.Guest, c Observed) string {
 	why := g.Ended()
 	if why == "" {
-		if _, was := s.local.shutdowns[c.Guest]; was { // the next order begins anew
+		if _, was := s.local.shutdowns[c.Guest]; was { // the next request gets a new grace period
 			delete(s.local.shutdowns, c.Guest)
 			delete(s.sent, ShutDownGuest{Guest: c.Guest, Epoch: c.Epoch}.Key())
 		}
 		return ""
 	}
 	if g.WantRunning && !s.mayStart(s.now) {
-		return "" // a restart: the copy runs on until another one can be started here
+		return "" // delay a restart until this host is allowed to start the new instance
 	}
-	if s.endsItself(g, c) {
+	if s.shutDownGracefully(g, c) {
 		return ""
 	}
 	return why
 }
 
-// endsItself asks a copy that is ordered to end to shut itself down, and says whether there is
-// still time for that. A restarted daemon counts from its own beginning.
-func (s *step) endsItself(g replicated.Guest, c Observed) bool {
+// shutDownGracefully asks an instance to shut down gracefully and reports whether its grace period is still running.
+// A daemon restart also restarts the grace period.
+func (s *step) shutDownGracefully(g replicated.Guest, c Observed) bool {
 	if g.GraceMs == 0 || c.Status == Paused && !g.Unpaused() || c.Status == Incoming {
 		return false
 	}
@@ -64,6 +64,6 @@ func (s *step) endsItself(g replicated.Guest, c Observed) bool {
 		s.unpause(g, c)
 		return true
 	}
-	s.atMostEvery(askAgain, ShutDownGuest{Guest: c.Guest, Epoch: c.Epoch})
+	s.atMostEvery(shutdownRepeatInterval, ShutDownGuest{Guest: c.Guest, Epoch: c.Epoch})
 	return true
 }

@@ -7,24 +7,23 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// repeatEvery is the pause before an action whose effect has not been seen is
-// given out again: longer than a healthy log needs (tens of milliseconds),
-// shorter than anybody's patience.
-const repeatEvery = time.Second
+// repeatInterval is the interval at which an action is repeated until its effect is observed. It is well above the commit
+// latency of a healthy Raft cluster (tens of milliseconds), yet short enough for a waiting operator.
+const repeatInterval = time.Second
 
-// Step takes in one event and says what is to be done. now is this host's
-// monotonic clock and must not go back.
+// Step processes one event and returns the new Agent and the actions to perform. now is the time on this host's
+// monotonic clock and must never decrease.
 func Step(a Agent, now time.Duration, e Event) (Agent, []Action) {
 	next := a.clone()
 	actions := next.Advance(now, e)
 	return next, actions
 }
 
-// Advance is Step on the Agent itself, for a caller that keeps no older value of
-// it: copying is more than half of the work.
+// Advance is like Step but modifies the Agent in place. Use it if the old value is not needed, because cloning the
+// Agent is more than half of the cost of Step.
 func (a *Agent) Advance(now time.Duration, e Event) []Action {
 	s := &step{Agent: *a, now: now}
-	s.take(e)
+	s.handle(e)
 	s.checkLease()
 	_, tick := e.(Tick)
 	if s.cfg.Role == replicated.Server {
@@ -37,8 +36,8 @@ func (a *Agent) Advance(now time.Duration, e Event) []Action {
 	s.lead(tick)
 	s.switchOn()
 	if tick {
-		s.sayLevel()
-		s.sayHealth()
+		s.reportLevel()
+		s.reportHealth()
 		s.petWatchdog()
 		s.forget()
 	}
@@ -46,7 +45,7 @@ func (a *Agent) Advance(now time.Duration, e Event) []Action {
 	return s.actions
 }
 
-// step is one call of Step at work.
+// step holds the working state of one call to Step.
 type step struct {
 	Agent
 	now     time.Duration
@@ -57,8 +56,8 @@ func (s *step) emit(act Action) {
 	s.actions = append(s.actions, act)
 }
 
-// again emits an action unless it was given out less than repeatEvery ago.
-func (s *step) again(act Action) bool { return s.atMostEvery(repeatEvery, act) }
+// emitThrottled emits an action unless it was emitted less than repeatInterval ago. It reports whether it emitted it.
+func (s *step) emitThrottled(act Action) bool { return s.atMostEvery(repeatInterval, act) }
 
 func (s *step) atMostEvery(pause time.Duration, act Action) bool {
 	k := act.Key()
@@ -71,20 +70,20 @@ func (s *step) atMostEvery(pause time.Duration, act Action) bool {
 }
 
 func (s *step) propose(key string, c replicated.Command) bool {
-	c.Version, c.By, c.Boot = replicated.CommandVersion, s.order(), s.cfg.Boot
-	return s.again(Propose{ProposalKey: key, Command: c})
+	c.Version, c.By, c.Boot = replicated.CommandVersion, s.requester(), s.cfg.Boot
+	return s.emitThrottled(Propose{ProposalKey: key, Command: c})
 }
 
-// forget drops what was sent long ago and gateways of forgotten moves.
+// forget deletes old entries of sent, and the records of moves that the cluster state no longer tracks.
 func (s *step) forget() {
 	for k, at := range s.sent {
 		if s.now-at > time.Minute {
 			delete(s.sent, k)
 		}
 	}
-	for id, g := range s.local.gates {
+	for id, g := range s.local.gateways {
 		if _, known := s.state.FindMove(id); !known && g.ended {
-			delete(s.local.gates, id)
+			delete(s.local.gateways, id)
 		}
 	}
 	for id := range s.local.moveSeen {
@@ -94,7 +93,7 @@ func (s *step) forget() {
 	}
 }
 
-func (s *step) take(e Event) {
+func (s *step) handle(e Event) {
 	switch e := e.(type) {
 	case StateChanged:
 		s.stateChanged(e.State)
@@ -111,9 +110,9 @@ func (s *step) take(e Event) {
 	case GuestStarted:
 		s.guestStarted(e)
 	case IncomingReady:
-		if g, ok := s.local.gates[e.Move]; ok && !g.ended {
+		if g, ok := s.local.gateways[e.Move]; ok && !g.ended {
 			g.addresses = slices.Clone(e.Addresses)
-			s.local.gates[e.Move] = g
+			s.local.gateways[e.Move] = g
 		}
 	case MoveAsksToStop:
 		s.moveAsksToStop(e)
@@ -122,7 +121,7 @@ func (s *step) take(e Event) {
 	case IsolationMarked:
 		s.isolationMarked(e)
 	case ProposalFailed:
-		// Nothing is decided by it: what is still wanted is proposed again.
+		// Nothing to do. A command that is still needed is proposed again.
 	case FenceResult:
 		s.fenceResult(e)
 	case SwitchedOn:
@@ -149,7 +148,7 @@ func (s *step) stateChanged(next replicated.State) {
 	if next.Index < s.state.Index {
 		s.followRecovered()
 	}
-	if next.Config.Revision != s.state.Config.Revision { // the timing may have changed, also there and back
+	if next.Config.Revision != s.state.Config.Revision { // the timing may have changed, or changed and changed back
 		s.leader.boundUsed, s.leader.settling = s.now, false
 	}
 	s.state = next
@@ -162,21 +161,21 @@ func (s *step) stateChanged(next replicated.State) {
 	s.noteEnds()
 }
 
-// guestsObserved replaces what is known of copies. A start that was answered
-// before the looking began is settled by it, one way or the other.
+// guestsObserved replaces the list of local instances. It also resolves each pending start whose response arrived
+// before the scan began, because the scan shows whether that process exists.
 func (s *step) guestsObserved(e GuestsObserved) {
 	if s.local.seen && e.Asked < s.local.seenAt {
 		return
 	}
 	s.local.seen, s.local.seenAt = true, e.Asked
-	s.local.copies = slices.Clone(e.Copies)
+	s.local.instances = slices.Clone(e.Copies)
 	for guest, st := range s.local.starting {
 		if st.answered && st.at <= e.Asked {
 			delete(s.local.starting, guest)
 		}
 	}
 	for _, c := range e.Copies {
-		s.burn(c.Guest, c.Epoch)
+		s.markEpochUsed(c.Guest, c.Epoch)
 		if c.Status == Running {
 			s.local.ran[c.Guest] = max(s.local.ran[c.Guest], c.Epoch)
 		}

@@ -6,43 +6,42 @@ import (
 	"time"
 )
 
-// Neighbour is what another host's daemon said last.
+// Neighbour is the latest status that another host's daemon reported.
 type Neighbour struct {
-	HeardAt time.Duration // this host's clock
-	// Asks: it is a server that asks for leases.
+	HeardAt time.Duration // when the status was received, on this host's clock
+	// Asks is true if the host is a server that requests leases.
 	Asks bool
-	// Unanswered is for how long no leader has decided about its requests, beyond the
-	// usual time between two of them: 0 while all is well. A refusal is a decision too.
+	// Unanswered is how long the host's lease requests have had no response, beyond the normal request interval.
+	// It is 0 in normal operation. A refusal counts as a response.
 	Unanswered time.Duration
-	Reaches    []string // hosts that it exchanges requests with
+	Reaches    []string // the hosts whose API this neighbour can reach
 }
 
-// Handover of the leadership. The zero value is none.
+// Handover is a decision to transfer the Raft leadership. The zero value means no transfer.
 type Handover struct {
-	To  string // "" leaves the choice to the log
+	To  string // the new leader; "" lets Raft choose
 	Why string
 }
 
-// Succession decides when a leader gives the leadership away although its heartbeats
-// reach a quorum:
+// Succession decides when a leader should transfer its leadership even though its Raft heartbeats reach a quorum.
+// It does so in three cases:
 //
-//   - no other server gets an answer to its requests for a lease, as when the leader's
-//     control API is blocked or its loop hangs: their guests would be stopped for it;
-//   - it exchanges requests with nobody;
-//   - it does not reach a host that another one reaches, which reaches everybody.
+//   - No other server gets a response to its lease requests, for example because the leader's API is blocked or its
+//     event loop hangs. Those servers would have to stop their guests.
+//   - The leader cannot reach the API of any other host.
+//   - The leader cannot reach some host, and another host can reach all hosts.
 //
-// It is a value with its own memory, apart from the Agent: the Agent's loop may be what
-// hangs. A leadership that comes back was given away in vain, as when no other host can do
-// better: the next time is later, and later each time.
+// Succession is a value that is separate from the Agent, because the Agent's loop may be the part that hangs. If the
+// leadership returns to this host, no other host may be able to do better, so repeated transfers back off.
 type Succession struct {
-	self  string
-	lease time.Duration
-	term  uint64        // that was judged last
-	since time.Duration // it is led
-	heard time.Duration // anybody
-	whole time.Duration // no other host would reach more
-	next  time.Duration // nothing is given away before
-	pause time.Duration // after the next time
+	self     string
+	lease    time.Duration
+	term     uint64        // Raft term at the last evaluation
+	since    time.Duration // when this host became the leader
+	lastSeen time.Duration // when any other host was last seen
+	bestAt   time.Duration // last time at which no other host had better connectivity
+	next     time.Duration // earliest time for the next transfer
+	pause    time.Duration // back-off after the next transfer
 }
 
 const (
@@ -50,7 +49,7 @@ const (
 	longestHandoverPause = 10 * time.Minute
 )
 
-// NewSuccession is for the daemon of a host with these times.
+// NewSuccession returns the Succession for host self with timing t.
 func NewSuccession(self string, t Timing) Succession {
 	return Succession{self: self, lease: t.Lease, pause: firstHandoverPause}
 }
@@ -61,35 +60,35 @@ func (s Succession) WithTiming(t Timing) Succession {
 	return s
 }
 
-// Judge says whether this host, which leads in that term (0: it does not), is to give the
-// leadership away now. It is to be asked at least every Timing.PetInterval.
+// Judge decides whether this host should transfer its leadership now, and returns the updated Succession. term is the
+// Raft term in which this host leads, or 0 on a follower. Call it at least once per Timing.PetInterval.
 func (s Succession) Judge(now time.Duration, term uint64, others map[string]Neighbour) (Succession, Handover) {
 	if term == 0 || term != s.term {
-		s.term, s.since, s.heard, s.whole = term, now, now, now
+		s.term, s.since, s.lastSeen, s.bestAt = term, now, now, now
 		return s, Handover{}
 	}
 	near := map[string]Neighbour{}
 	for name, o := range others {
 		if now-o.HeardAt <= s.lease/2 {
 			near[name] = o
-			s.heard = max(s.heard, o.HeardAt)
+			s.lastSeen = max(s.lastSeen, o.HeardAt)
 		}
 	}
 	heir, missing := s.better(near)
 	if heir == "" {
-		s.whole = now
+		s.bestAt = now
 	}
 	var h Handover
 	switch waits, answered := s.unanswered(now, near); {
 	case len(others) == 0:
 	case waits != "" && !answered:
-		h = Handover{Why: fmt.Sprintf("host %s asks this leader for a lease and gets no answer", waits)}
-	case now-s.heard > s.lease/2:
-		h = Handover{Why: "no other host's daemon answers this leader, although the log's heartbeats reach a quorum"}
-	case now-s.whole > s.lease:
-		h = Handover{To: heir, Why: fmt.Sprintf("host %s reaches every host, and this leader does not reach %s", heir, missing)}
+		h = Handover{Why: fmt.Sprintf("the lease requests of host %s get no response from this leader", waits)}
+	case now-s.lastSeen > s.lease/2:
+		h = Handover{Why: "this leader cannot reach any other host's daemon, although its Raft heartbeats reach a quorum"}
+	case now-s.bestAt > s.lease:
+		h = Handover{To: heir, Why: fmt.Sprintf("host %s reaches every host, but this leader cannot reach %s", heir, missing)}
 	case now-s.since > s.pause:
-		s.pause = firstHandoverPause // it serves the others well
+		s.pause = firstHandoverPause // this leader works well, so reset the back-off
 	}
 	if h == (Handover{}) || now < s.next {
 		return s, Handover{}
@@ -98,10 +97,10 @@ func (s Succession) Judge(now time.Duration, term uint64, others map[string]Neig
 	return s, h
 }
 
-// unanswered names a server that asks in vain, and tells whether another one is answered.
-// Both count from the beginning of the leadership: an election takes time, too.
+// unanswered returns a server whose lease requests get no response, and reports whether any other server does get
+// responses. It counts from the start of the leadership, because requests also go unanswered during an election.
 func (s Succession) unanswered(now time.Duration, near map[string]Neighbour) (waits string, answered bool) {
-	patience := s.lease / 4 // the rest is for an election, and for asking again
+	patience := s.lease / 4 // leaves the rest of the lease for an election and a new request
 	for _, name := range sortedKeys(near) {
 		switch o := near[name]; {
 		case !o.Asks:
@@ -114,7 +113,8 @@ func (s Succession) unanswered(now time.Duration, near map[string]Neighbour) (wa
 	return waits, answered
 }
 
-// better finds a near host that reaches all the others, and a host that this one misses.
+// better returns a reachable host that can reach all other hosts, and a host that this leader cannot reach.
+// Both are "" if no host has better connectivity than this leader.
 func (s Succession) better(near map[string]Neighbour) (heir, missing string) {
 	all := map[string]bool{s.self: true}
 	for name, o := range near {
@@ -124,18 +124,18 @@ func (s Succession) better(near map[string]Neighbour) (heir, missing string) {
 		}
 	}
 	for _, name := range sortedKeys(near) {
-		reaches, more, whole := near[name].Reaches, "", true
+		reaches, more, reachesAll := near[name].Reaches, "", true
 		for _, other := range sortedKeys(all) {
 			_, mine := near[other]
 			switch has := slices.Contains(reaches, other); {
 			case other == name:
 			case !has:
-				whole = false
+				reachesAll = false
 			case !mine && other != s.self:
 				more = other
 			}
 		}
-		if whole && more != "" {
+		if reachesAll && more != "" {
 			return name, more
 		}
 	}

@@ -7,18 +7,18 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// The timing may change at any time, and hosts learn of a change in any order or not at all. Four rules keep a
-// failover safe, and none of them ends a lease early:
+// The timing may change at any time, and hosts may learn of a change late or never. Four rules keep a failover safe,
+// and none of them ends a lease early:
 //
-//  1. A grant carries its Terms. A host counts the lease and arms its watchdog by them, never by its own copy of the
-//     configuration. So it does not matter what a host knows of the log, or what a restarted daemon has saved.
-//  2. A leader grants under the timing that it has applied, and waits for a silent host by TimingBound. The bound
-//     covers every grant, also of earlier leaders: a leader has applied all their entries before it leads.
-//  3. The leader lowers the bound when it has led and granted only under the current timing for one failover delay
-//     of the bound. All earlier grants have then ended, with their watchdog timeouts and resets.
-//  4. The timeout of a watchdog may lag. Terms.MaxWatchdogTimeout covers a host that reports a longer one, and such a
-//     grant restarts the wait of rule 3. Pets without a lease are covered by no grant, so nothing comes to depend on
-//     the watchdog before it has taken a pet under a lease: see watchdogView.guards.
+//  1. A grant carries its Terms. A host times the lease and arms its watchdog from the Terms, never from its own
+//     configuration. So a stale cluster state or a stale saved timing on that host does no harm.
+//  2. A leader grants leases under the timing that it has applied, and waits for an unreachable host according to
+//     TimingBound. The bound also covers the grants of earlier leaders, because a leader first applies their entries.
+//  3. The leader lowers the bound after it has granted leases only under the current timing for one failover delay
+//     of the bound. All earlier leases have then ended, including their watchdog timeouts and resets.
+//  4. A watchdog may still use an older timeout. Terms.MaxWatchdogTimeout covers a host that reports a longer timeout,
+//     and such a grant restarts the wait of rule 3. No grant covers a pet without a lease, so no guest may rely on the
+//     watchdog until it has been petted under a lease. See watchdogView.guards.
 
 // Terms are the conditions of one lease.
 type Terms struct {
@@ -64,8 +64,8 @@ func (a *Agent) siteTiming() Timing {
 	return a.cfg.Timing.With(a.state.Config.Timing)
 }
 
-// TimingBound returns the timing by which a leader waits for a silent host. It is the site's timing, except for a
-// while after a field of that was lowered.
+// TimingBound returns the timing that determines how long a leader waits for an unreachable host. It equals the site's
+// timing, except for a while after one of the values was lowered.
 func (a Agent) TimingBound() Timing {
 	if a.state.Config.Revision == 0 {
 		return a.cfg.Timing
@@ -93,8 +93,8 @@ func (s *step) terms(armed time.Duration) Terms {
 	return terms
 }
 
-// settleTiming (at the leader) lowers the bound once no lease depends on it. The proposal may enter the log at any
-// later time in this term, so from then on no grant may use the bound.
+// settleTiming lowers the timing bound once no lease depends on it. It runs on the leader. The proposal may be
+// committed at any later time in this term, so from then on no grant may use the bound.
 func (s *step) settleTiming() {
 	c := s.state.Config
 	if c.TimingBound == c.Timing || s.now-s.leader.boundUsed < s.TimingBound().FailoverDelay() {
@@ -104,19 +104,19 @@ func (s *step) settleTiming() {
 	s.proposeHere(fmt.Sprintf("timing/%d", c.Revision), replicated.Command{SettleTiming: &replicated.SettleTiming{Revision: c.Revision}})
 }
 
-// watchdogView is what is known of this host's watchdog.
+// watchdogView is the last known state of this host's watchdog.
 type watchdogView struct {
-	// timeout is what the watchdog last reported to run with, 0 before its first report.
+	// timeout is the timeout that the watchdog last reported, or 0 before its first report.
 	timeout time.Duration
-	// guards reports whether the watchdog has taken a pet under a lease since unlimitedAt. Before, it may be counting
+	// guards is true if the watchdog has been petted under a lease since unlimitedAt. Until then it may be counting
 	// down from a longer timeout than the lease allows.
 	guards bool
 	// unlimitedAt is the time of the last PetWatchdog without a limit.
 	unlimitedAt time.Duration
 }
 
-// watchdogPetted takes in a confirmed pet. A lease that ends after unlimitedAt was not held then, so its pet was
-// requested later.
+// watchdogPetted records a confirmed pet. If the pet's lease ends after unlimitedAt, the host did not yet hold that
+// lease at unlimitedAt, so this pet came after the last unlimited pet.
 func (s *step) watchdogPetted(e WatchdogPetted) {
 	s.watchdog.timeout = e.Timeout
 	if e.NotAfter > s.watchdog.unlimitedAt {

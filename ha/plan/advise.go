@@ -6,56 +6,55 @@ import (
 	"strings"
 )
 
-// Advice is the whole picture: what the leader sees, what it would do, and who could not be
-// helped.
+// Advice is the planner's full report: the state of the servers, the proposals, and the guests that cannot move.
 type Advice struct {
-	// Situation is that of the first proposal, "nothing" when there is none.
+	// Situation is the situation of the first proposal, or Nothing if there is no proposal.
 	Situation Situation    `json:"situation"`
 	Hosts     []HostAdvice `json:"hosts"`
-	// Proposals are the most urgent first, each with the hosts that were looked at.
+	// Proposals are sorted by urgency, most urgent first. Each lists the hosts that were considered.
 	Proposals []Choice `json:"proposals"`
-	// Stay lists guests of a drained or failing host that do not leave it, and Stranded the
-	// guests that would not, if their host had to be emptied.
+	// Stay lists the guests that cannot leave a draining or failing host. Stranded lists the guests that could not
+	// leave if their host had to be emptied.
 	Stay     []Stay `json:"stay"`
 	Stranded []Stay `json:"stranded"`
 }
 
-// Nothing is to be done.
+// Nothing is the Situation in which the planner has no proposal.
 const Nothing Situation = "nothing"
 
-// HostAdvice is one server as the leader sees it.
+// HostAdvice is the state of one server as seen by the leader.
 type HostAdvice struct {
 	Host        string      `json:"host"`
-	Service     string      `json:"service"` // "" in service
+	Service     string      `json:"service"` // "" if the host is in service
 	Sleep       string      `json:"sleep,omitempty"`
 	Health      HealthState `json:"health"`
 	Findings    []Finding   `json:"findings,omitempty"`
 	Temperature string      `json:"temperature,omitempty"` // hot, cold, or "" for neither
 	Guests      int         `json:"guests"`
-	// BusyPercent of the busiest of CPUs and links, and MemoryPercent that guests have.
+	// BusyPercent is the higher of CPU and link utilization. MemoryPercent is the share of guest memory in use.
 	BusyPercent   int `json:"busy_percent"`
 	MemoryPercent int `json:"memory_percent"`
 }
 
-// Choice is a proposal with the hosts that were looked at for it.
+// Choice is a proposal together with the hosts that were considered for it.
 type Choice struct {
 	Proposal
 	Candidates []Candidate `json:"candidates,omitempty"`
-	// Prediction says what the move would cost.
+	// Prediction describes the expected blackout and traffic of the move.
 	Prediction string `json:"prediction,omitempty"`
 }
 
-// Stay is a guest that does not leave its host, and why.
+// Stay describes a guest that cannot leave its host, and the reason.
 type Stay struct {
 	Guest  string `json:"guest"`
 	Host   string `json:"host"`
 	Reason string `json:"reason"`
-	// Transient: what is in its way ends by itself.
+	// Transient is true if the obstacle will clear without operator action.
 	Transient bool     `json:"transient,omitempty"`
 	Help      []string `json:"help,omitempty"`
 }
 
-// AdviceFor says what Next would do, with all that led to it.
+// AdviceFor returns the proposals of Next together with the reasoning behind them.
 func AdviceFor(f Facts) Advice {
 	s := newSite(&f)
 	a := Advice{Situation: Nothing, Hosts: []HostAdvice{}, Proposals: []Choice{}, Stay: []Stay{}, Stranded: []Stay{}}
@@ -93,7 +92,7 @@ func AdviceFor(f Facts) Advice {
 	return a
 }
 
-// staysOn lists the guests that a host which has to be emptied keeps.
+// staysOn returns the guests that cannot leave h, if h is draining or failing.
 func (s *site) staysOn(h *place) (list []Stay) {
 	failing := h.Service == "" && h.Health.State == Failing
 	if h.Service != "draining" && !failing {
@@ -104,7 +103,8 @@ func (s *site) staysOn(h *place) (list []Stay) {
 		common = s.commonFault(h)
 	}
 	for _, g := range s.on[h.Name] {
-		stay := Stay{Guest: g.Name, Host: h.Name, Reason: fmt.Sprintf("every server reports %s: that is the site's fault and not one host's, and no move helps", common)}
+		stay := Stay{Guest: g.Name, Host: h.Name}
+		stay.Reason = fmt.Sprintf("every server reports %s, so the fault affects the entire site and no move helps", common)
 		if common == "" {
 			stay.Reason, stay.Transient = s.choose(g).Stays(false)
 		}
@@ -115,28 +115,28 @@ func (s *site) staysOn(h *place) (list []Stay) {
 	return list
 }
 
-// Stays says why the guest does not leave its host, "" when it does. passes: what is in its
-// way ends by itself. ordered: a person orders it now, which overrules some reasons.
-func (e Explanation) Stays(ordered bool) (why string, passes bool) {
+// Stays returns the reason why the guest cannot leave its host, or "" if it can. transient is true if the obstacle
+// will clear without operator action. If requested is true, Stays ignores the reasons that a user's request overrides.
+func (e Explanation) Stays(requested bool) (why string, transient bool) {
 	for _, r := range e.Blockers {
-		if ordered && r.Overridable {
+		if requested && r.Overridable {
 			continue
 		}
 		if !r.Transient {
 			return r.Text, false
 		}
-		why, passes = r.Text, true
+		why, transient = r.Text, true
 	}
 	if e.To == "" {
 		return e.Reason, false
 	}
-	return why, passes
+	return why, transient
 }
 
-// lasting are the rules whose reasons do not pass while the site is as it is.
+// lasting is the set of host rules that keep applying until the layout of the site changes.
 var lasting = map[string]bool{partnerThere: true, "insufficient-resources": true}
 
-// stranded guests have nowhere to go, however well the other hosts are.
+// stranded returns the guests that no other host could take, even if all hosts were healthy.
 func (s *site) stranded() (list []Stay) {
 	for i := range s.Guests {
 		g := &s.Guests[i]
@@ -160,7 +160,7 @@ func (s *site) nowhere(g *Guest) (why string, help []string, nowhere bool) {
 		text := ""
 		for _, r := range hostRules {
 			if lasting[r.name] && r.holds(p) && !(r.name == partnerThere && s.Automation.PartnersMayShare) {
-				reason := r.says(p)
+				reason := r.explain(p)
 				text, help = reason.Text, append(help, reason.Help)
 				break
 			}
@@ -176,6 +176,6 @@ func (s *site) nowhere(g *Guest) (why string, help []string, nowhere bool) {
 	return strings.Join(whys, "; "), help, true
 }
 
-// Stranded says of each guest that it affects why it would stay on its host if that were
-// drained or failing: people should know before.
+// Stranded returns the guests that could not leave their host if it were drained or failing, with the reasons.
+// Operators are warned about these guests in advance.
 func Stranded(f Facts) []Stay { return newSite(&f).stranded() }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Situation that a leader recognises, and the reason of what it proposes.
+// Situation is a condition that the leader reacts to with a proposal. The package comment lists the situations.
 type Situation string
 
 const (
@@ -19,31 +19,31 @@ const (
 	Wake        Situation = "wake"
 )
 
-// Mode says what a leader does in a situation.
+// Mode selects how the leader reacts to a situation.
 type Mode string
 
 const (
 	Off    Mode = "off"
-	Advise Mode = "advise" // shown by `bumpless advise`, and left to a person
+	Advise Mode = "advise" // `bumpless advise` shows the proposal, and an operator decides
 	Act    Mode = "act"
 )
 
-// Automation is what the site file lets a leader do by itself. Zero values are the defaults.
+// Automation configures what the leader may do without an operator. Zero values select the defaults.
 type Automation struct {
 	Modes map[Situation]Mode
-	// RestoreAfter is how long a host must have been well before guests return to it.
+	// RestoreAfter is how long a host must have been healthy before guests return to it.
 	RestoreAfter time.Duration
-	// LoadLasts is how long a load must last before a guest is moved for it.
+	// LoadLasts is how long a load must persist before a guest is moved because of it.
 	LoadLasts time.Duration
-	// PartnersMayShare lets a guest leave a failing host for the one of its partner, when no
-	// other host can take it. Both are lost then if that host dies.
+	// PartnersMayShare lets a guest move from a failing host to its partner's host if no other host can take it.
+	// If that host then fails, both partners are lost.
 	PartnersMayShare bool
 }
 
-// DefaultRestoreAfter outlasts a host that is booted twice by its firmware.
+// DefaultRestoreAfter is the default of Automation.RestoreAfter. It is long enough for firmware to boot a host twice.
 const DefaultRestoreAfter = 10 * time.Minute
 
-// Mode of a situation. A guest that runs nowhere and an operator's drain are never put off.
+// Mode returns the mode for situation s. Placing a guest and an operator's drain are never deferred.
 func (a Automation) Mode(s Situation) Mode {
 	if m, set := a.Modes[s]; set {
 		return m
@@ -55,7 +55,7 @@ func (a Automation) Mode(s Situation) Mode {
 	return Advise
 }
 
-// LoadOver is LoadLasts, or its default.
+// LoadOver returns LoadLasts, or DefaultLoadLasts if LoadLasts is zero.
 func (a Automation) LoadOver() time.Duration { return cmp.Or(a.LoadLasts, DefaultLoadLasts) }
 
 func (a Automation) restoreAfter() time.Duration {

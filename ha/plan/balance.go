@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Moves for the sake of the load are never needed to keep a guest running. So they are few:
-// one at a time on the whole site, hourlyMoves in an hour, no guest within restTime of its
-// last move, none back to where it came from, and only to a host that is known to be well.
+// Load-balancing moves are never needed to keep a guest running, so they are limited. The site runs one at a time and
+// at most hourlyMoves per hour. A guest is not moved within moveCooldown of its last move or back to a host that it left.
+// The destination must be known to be healthy.
 const (
-	hourlyMoves = 4
-	restTime    = 30 * time.Minute
+	hourlyMoves  = 4
+	moveCooldown = 30 * time.Minute
 )
 
-// relieveNext takes one guest off an overloaded host: of those that are enough the one with
-// the lowest cost of moving, otherwise the one that helps most.
+// relieveNext proposes to move one guest off an overloaded host. It picks the cheapest move that ends the overload,
+// or else the move that reduces the load most.
 func (s *site) relieveNext() []Proposal {
 	if s.unsettled() {
 		return nil
@@ -41,27 +41,28 @@ func (s *site) relieveNext() []Proposal {
 			}
 		}
 		if best.g != nil {
-			return s.propose(Relieve, best.g, best.h.Name, fmt.Sprintf("%s: host %s has been busy to %.0f %% for minutes, host %s to %.0f %%",
+			return s.propose(Relieve, best.g, best.h.Name, fmt.Sprintf(
+				"%s: host %s has been at %.0f %% load for minutes, and host %s is at %.0f %%",
 				Relieve, h.Name, 100*h.busy(Load{}), best.h.Name, 100*best.h.busy(Load{})))
 		}
 	}
 	return nil
 }
 
-// Spreading must make the hosts more alike by leastGain, which is the sum over CPUs, links and
-// memory of the fall of the squared shares in use. That one guest of a tenth of a host moves
-// from a host that is used to 60 % to one that is used to 20 % gains 0.06.
-const leastGain = 0.05
+// minGain is the minimum improvement that justifies a spreading move. The gain is the decrease in the sum of the
+// squared utilizations of CPUs, links and memory. For example, moving a guest that uses 10 % of a host from a host at
+// 60 % to a host at 20 % gains 0.06.
+const minGain = 0.05
 
-// spreadNext moves the guest that makes the hosts most alike, if that is worth a move. The
-// measure is that of Ganeti's hbal, the deviation of the hosts' shares in use, without its
-// square root: it can be told for one move without looking at the other hosts.
+// spreadNext proposes the move that balances the hosts best, if its gain exceeds minGain. The metric is the standard
+// deviation of host utilization, as in Ganeti's hbal, but without the square root. The gain of a move therefore
+// depends only on the two hosts involved.
 func (s *site) spreadNext() []Proposal {
 	if s.unsettled() {
 		return nil
 	}
 	var best pair
-	most := leastGain
+	most := minGain
 	for i := range s.Hosts {
 		from := s.places[s.Hosts[i].Name]
 		for _, g := range s.movable(from) {
@@ -70,7 +71,8 @@ func (s *site) spreadNext() []Proposal {
 			}
 			for j := range s.Hosts {
 				p := pair{s, g, s.places[s.Hosts[j].Name]}
-				if gain := from.squares(nil, nil) + p.h.squares(nil, nil) - from.squares(nil, g) - p.h.squares(g, nil); gain > most && p.mayShift() {
+				gain := from.squares(nil, nil) + p.h.squares(nil, nil) - from.squares(nil, g) - p.h.squares(g, nil)
+				if gain > most && p.mayShift() {
 					best, most = p, gain
 				}
 			}
@@ -80,11 +82,12 @@ func (s *site) spreadNext() []Proposal {
 		return nil
 	}
 	from := s.places[best.g.Owner]
-	return s.propose(Spread, best.g, best.h.Name, fmt.Sprintf("%s: host %s has %d guests and %.0f %% of its memory in use, host %s %d and %.0f %%",
+	return s.propose(Spread, best.g, best.h.Name, fmt.Sprintf(
+		"%s: host %s has %d guests and %.0f %% of its memory in use; host %s has %d and %.0f %%",
 		Spread, from.Name, from.guests, 100*from.memoryShare(0), best.h.Name, best.h.guests, 100*best.h.memoryShare(0)))
 }
 
-// squares of the shares in use, with one guest more or less.
+// squares returns the sum of the host's squared utilizations after adding guest more or removing guest less.
 func (h *place) squares(more, less *Guest) float64 {
 	load, mib := Load{}, 0
 	if more != nil {
@@ -98,15 +101,15 @@ func (h *place) squares(more, less *Guest) float64 {
 	return cpus*cpus + links*links + memory*memory
 }
 
-// memoryShare in use when so much is added.
+// memoryShare returns the fraction of the host's guest memory that is in use after adding moreMiB.
 func (h *place) memoryShare(moreMiB int) float64 {
 	return share(float64(h.usedMiB+moreMiB), float64(h.MemoryMiB))
 }
 
-// movable guests of a host: nothing keeps them there, and they have rested.
+// movable returns the guests on h that no rule blocks and that have not moved within moveCooldown.
 func (s *site) movable(h *place) (list []*Guest) {
 	for _, g := range s.on[h.Name] {
-		if m := s.ended[g.LastMove]; m != nil && m.EndSeen && s.Now-m.Ended < restTime {
+		if m := s.ended[g.LastMove]; m != nil && m.EndSeen && s.Now-m.Ended < moveCooldown {
 			continue
 		}
 		if !(pair{s, g, h}).blocked(guestRules) {
@@ -116,20 +119,19 @@ func (s *site) movable(h *place) (list []*Guest) {
 	return list
 }
 
-// mayShift: the guest may go to the host although it need not.
+// mayShift reports whether the host is an acceptable destination for an optional move of the guest.
 func (p pair) mayShift() bool {
-	return p.h.Name != p.g.Owner && p.h.Health.State == OK && p.h.busy(p.g.Load) <= fillTo && p.departures[[2]string{p.g.Name, p.h.Name}] == 0 &&
-		p.refuses() == "" && !p.blocked(hostRules)
+	return p.h.Name != p.g.Owner && p.h.Health.State == OK && p.h.busy(p.g.Load) <= fillTo &&
+		p.departures[[2]string{p.g.Name, p.h.Name}] == 0 && p.refuses() == "" && !p.blocked(hostRules)
 }
 
-// movingCost grows with what crosses the link and with how long the guest is silent: 1 for
-// 1 GiB, and 1 for 10 ms.
+// movingCost returns the cost of the move itself: 1 per GiB transferred, plus 1 per 10 ms of blackout.
 func (p pair) movingCost() float64 {
-	c := p.g.mayCost()
+	c := p.g.expectedCost()
 	return float64(c.MiB)/1024 + float64(c.PauseMs)/10
 }
 
-// unsettled: a move has just ended, and does not show in the hosts' loads yet.
+// unsettled reports whether a move ended so recently that the smoothed loads do not reflect it yet.
 func (s *site) unsettled() bool {
 	for i := range s.Past {
 		if m := &s.Past[i]; m.EndSeen && s.Now-m.Ended < s.Automation.LoadOver()/5 {
@@ -139,8 +141,8 @@ func (s *site) unsettled() bool {
 	return false
 }
 
-// tired: enough was moved lately for the sake of the load.
-func (s *site) tired() bool {
+// hourlyLimitReached reports whether the limit of load-balancing moves per hour has been reached.
+func (s *site) hourlyLimitReached() bool {
 	lately := 0
 	for i := range s.Past {
 		m := &s.Past[i]

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Reason why a guest cannot go somewhere, or does not go now.
+// Reason explains why a guest cannot go to a host, or cannot move now.
 type Reason struct {
-	// Name is the code with which the log refuses the same, where it does.
+	// Name identifies the rule. If package replicated enforces the same rule, Name equals its refusal code.
 	Name string `json:"name"`
 	Text string `json:"text"`
-	// Help says what would change it; "" when nothing has to be done.
+	// Help describes what the operator can do. It is "" if no action is needed.
 	Help string `json:"help,omitempty"`
-	// Transient: it ends by itself, as a partner's move does.
+	// Transient is true if the obstacle clears without operator action, for example a partner's move.
 	Transient bool `json:"transient,omitempty"`
-	// Overridable by a person who orders the move of that guest to that host.
+	// Overridable is true if an explicit request to move this guest to this host overrides the reason.
 	Overridable bool `json:"overridable,omitempty"`
 }
 
-// String is the text with its help.
+// String returns the text, followed by the help in parentheses.
 func (r Reason) String() string {
 	if r.Help == "" {
 		return r.Text
@@ -28,17 +28,17 @@ func (r Reason) String() string {
 	return r.Text + " (" + r.Help + ")"
 }
 
-// rule is one reason: when it holds, and how it is said.
+// rule is a condition that blocks a placement, together with its explanation.
 type rule struct {
-	name  string
-	holds func(pair) bool
-	says  func(pair) Reason
+	name    string
+	holds   func(pair) bool
+	explain func(pair) Reason
 }
 
 func (p pair) reasons(rules []rule) (list []Reason) {
 	for _, r := range rules {
 		if r.holds(p) {
-			reason := r.says(p)
+			reason := r.explain(p)
 			reason.Name = r.name
 			list = append(list, reason)
 		}
@@ -46,7 +46,7 @@ func (p pair) reasons(rules []rule) (list []Reason) {
 	return list
 }
 
-// blocked is whether any rule holds, without saying which.
+// blocked reports whether any of the rules applies to p.
 func (p pair) blocked(rules []rule) bool {
 	for _, r := range rules {
 		if r.holds(p) {
@@ -56,10 +56,10 @@ func (p pair) blocked(rules []rule) bool {
 	return false
 }
 
-// guestRules concern the guest, wherever it would go. They do not look at pair.h.
+// guestRules block a guest regardless of the destination. They do not use pair.h.
 var guestRules = []rule{
 	{"not-running", func(p pair) bool { return !p.g.WantRunning }, func(p pair) Reason {
-		return Reason{Text: "it is ordered to be stopped", Help: "`bumpless start " + p.g.Name + "`"}
+		return Reason{Text: "a user has stopped it", Help: "run `bumpless start " + p.g.Name + "`"}
 	}},
 	{"moving", func(p pair) bool { return p.moving[p.g.Name] != nil }, func(p pair) Reason {
 		m := p.moving[p.g.Name]
@@ -68,7 +68,11 @@ var guestRules = []rule{
 	{"not-running", func(p pair) bool {
 		return p.moving[p.g.Name] == nil && p.g.WantRunning && len(p.g.On) > 0 && !p.g.Settled
 	}, func(p pair) Reason {
-		return Reason{Text: "it does not run in exactly one known place: a copy may exist on " + strings.Join(p.g.On, " and "), Help: "see `bumpless explain " + p.g.Name + "`", Transient: true}
+		return Reason{
+			Text:      "its location is not settled: an instance may exist on " + strings.Join(p.g.On, " and "),
+			Help:      "see `bumpless explain " + p.g.Name + "`",
+			Transient: true,
+		}
 	}},
 	{"partner-moving", func(p pair) bool { return p.runs() && p.movingPartner() != nil }, func(p pair) Reason {
 		m := p.movingPartner()
@@ -80,71 +84,101 @@ var guestRules = []rule{
 			Help: fmt.Sprintf("see `bumpless explain %s`; an ENGINEER may pass --force", o.Name)}
 	}},
 	{"host-device", func(p pair) bool { return p.runs() && p.g.Tied }, func(p pair) Reason {
-		return Reason{Text: "it has a device of host " + p.g.Owner + ", and cannot move while it runs", Help: fmt.Sprintf("`bumpless stop %s`, and `bumpless start %s` when that host is out of service", p.g.Name, p.g.Name)}
+		return Reason{
+			Text: "it uses a device of host " + p.g.Owner + ", so it cannot move while it runs",
+			Help: fmt.Sprintf("run `bumpless stop %s`, then `bumpless start %s` once that host is out of service",
+				p.g.Name, p.g.Name),
+		}
 	}},
 	{"not-running", func(p pair) bool { return p.runs() && p.g.Restarting }, func(pair) Reason {
 		return Reason{Text: "it is being restarted", Transient: true}
 	}},
 	{"not-running", func(p pair) bool { return p.g.Paused }, func(p pair) Reason {
-		return Reason{Text: "it is paused", Help: "`bumpless unpause " + p.g.Name + "`"}
+		return Reason{Text: "it is paused", Help: "run `bumpless unpause " + p.g.Name + "`"}
 	}},
 	{"unmovable", func(p pair) bool { return p.runs() && p.g.Unmovable != "" }, func(p pair) Reason {
 		return Reason{Text: p.g.Unmovable}
 	}},
 	{"refused", pair.refusedBefore, func(p pair) Reason {
 		m := p.last()
-		return Reason{Text: "move " + m.ID + " was refused: " + m.Why, Help: "not tried again until an order, a host or a guest changes (or drain is ordered again)", Overridable: true}
+		return Reason{
+			Text:        "move " + m.ID + " was refused: " + m.Why,
+			Help:        "the move is retried when a host or a guest changes, or when you repeat the drain",
+			Overridable: true,
+		}
 	}},
 	{"back-off", func(p pair) bool { return p.pauseLeft() > 0 }, func(p pair) Reason {
 		m := p.last()
-		return Reason{Text: fmt.Sprintf("move %s ended in %s: %s; try %d comes after a pause", m.ID, m.Outcome, m.Why, p.g.Tries+1), Transient: true, Overridable: true}
+		return Reason{
+			Text:        fmt.Sprintf("move %s ended as %s: %s; attempt %d follows after a delay", m.ID, m.Outcome, m.Why, p.g.Tries+1),
+			Transient:   true,
+			Overridable: true,
+		}
 	}},
 }
 
 const partnerThere = "anti-affinity"
 
-// hostRules concern the host as the guest's place.
+// hostRules exclude a particular host as the guest's destination.
 var hostRules = []rule{
-	{"already-exists", func(p pair) bool { return p.h.Name == p.g.Owner }, func(pair) Reason { return Reason{Text: "the guest is there"} }},
-	{"not-in-service", func(p pair) bool { return !p.h.Server }, func(pair) Reason { return Reason{Text: "runs no guests"} }},
+	{"already-exists", func(p pair) bool { return p.h.Name == p.g.Owner }, func(pair) Reason {
+		return Reason{Text: "the guest already runs there"}
+	}},
+	{"not-in-service", func(p pair) bool { return !p.h.Server }, func(pair) Reason {
+		return Reason{Text: "a witness runs no guests"}
+	}},
 	{"wrong-hypervisor", func(p pair) bool { return p.h.Server && p.h.Hypervisor != p.g.Hypervisor }, func(p pair) Reason {
-		return Reason{Text: fmt.Sprintf("runs %s, the guest is made for %s", HypervisorName(p.h.Hypervisor), HypervisorName(p.g.Hypervisor))}
+		return Reason{Text: fmt.Sprintf("the host runs %s, but the guest needs %s",
+			HypervisorName(p.h.Hypervisor), HypervisorName(p.g.Hypervisor))}
 	}},
 	{"disk-elsewhere", func(p pair) bool {
 		return p.g.Owner == "" && p.g.DiskHost != "" && p.g.DiskHost != p.h.Name && p.g.ReplicaHost != p.h.Name
 	}, func(p pair) Reason {
-		r := Reason{Text: "what the guest wrote to its local disk is on host " + p.g.DiskHost + " only", Help: "bring that host back"}
+		r := Reason{
+			Text: "the current data of the guest's local disk is only on host " + p.g.DiskHost,
+			Help: "bring that host back",
+		}
 		if p.g.StaleReplicaHost == p.h.Name {
-			r.Text = fmt.Sprintf("it has the guest's local disk as it was on %s; what was written since is on host %s only", time.UnixMilli(p.g.OldSinceMs).UTC().Format("2006-01-02 15:04:05 MST"), p.g.DiskHost)
-			r.Help += fmt.Sprintf("; if it is lost for good, `bumpless guest use-replica %s` goes on with the old disk", p.g.Name)
+			r.Text = fmt.Sprintf("its replica of the guest's local disk dates from %s; newer data is only on host %s",
+				time.UnixMilli(p.g.OldSinceMs).UTC().Format("2006-01-02 15:04:05 MST"), p.g.DiskHost)
+			r.Help += fmt.Sprintf("; if it is permanently lost, run `bumpless guest use-replica %s` to use the old data",
+				p.g.Name)
 		}
 		return r
 	}},
 	{"not-in-service", func(p pair) bool { return p.h.Service != "" }, func(p pair) Reason {
-		help := "`bumpless resume " + p.h.Name + "`"
+		help := "run `bumpless resume " + p.h.Name + "`"
 		if p.h.Service == "removed" {
-			help = "`bumpless host add " + p.h.Name + "`"
+			help = "run `bumpless host add " + p.h.Name + "`"
 		}
 		return Reason{Text: "out of service", Help: help}
 	}},
 	{"no-contact", func(p pair) bool { return !p.h.Contact }, func(pair) Reason {
-		return Reason{Text: "no fresh contact", Help: "see `bumpless status`"}
+		return Reason{Text: "unreachable", Help: "see `bumpless status`"}
 	}},
 	{partnerThere, func(p pair) bool { return p.partner() != nil }, func(p pair) Reason {
-		return Reason{Text: "a partner of redundancy group " + p.g.Group + " is there", Help: "a further server would take it"}
+		return Reason{
+			Text: "its partner " + p.partner().Name + " of group " + p.g.Group + " runs there",
+			Help: "add another server",
+		}
 	}},
 	{"insufficient-resources", func(p pair) bool { return p.h.MemoryMiB > 0 && p.freeMiB() < p.g.MemoryMiB }, func(p pair) Reason {
 		return Reason{Text: fmt.Sprintf("%d MiB free, %d MiB needed", p.freeMiB(), p.g.MemoryMiB), Help: "move or stop another guest of that host"}
 	}},
 	{"unhealthy", func(p pair) bool { return p.g.Owner != "" && p.h.Health.Bad() }, func(p pair) Reason {
-		return Reason{Text: p.h.Health.String(), Help: fmt.Sprintf("see `bumpless health %s`; `bumpless move %s %s` moves it all the same", p.h.Name, p.g.Name, p.h.Name), Overridable: true}
+		return Reason{
+			Text: p.h.Health.String(),
+			Help: fmt.Sprintf("see `bumpless health %s`; to move the guest anyway, run `bumpless move %s %s`",
+				p.h.Name, p.g.Name, p.h.Name),
+			Overridable: true,
+		}
 	}},
 }
 
-// partnersShare are the hostRules for a guest that may go to its partner's host.
+// partnersShare is hostRules without the anti-affinity rule, for a guest that may move to its partner's host.
 var partnersShare = slices.DeleteFunc(slices.Clone(hostRules), func(r rule) bool { return r.name == partnerThere })
 
-// runs: the guest runs, and would be moved; otherwise it would be started.
+// runs reports whether the guest has a host, in which case placing it means a move and not a start.
 func (p pair) runs() bool { return p.g.Owner != "" }
 
 func (p pair) movingPartner() *Move {

@@ -4,22 +4,23 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
-// Weights of the cost; see the package comment for their order.
+// Weights of the terms in a host's cost. The package comment explains their ranking.
 const (
 	costFailing      = 10_000
-	costUnfit        = 5_000 // it could not be started there
-	costRefuses      = 5_000 // its daemon would refuse the move
+	costUnfit        = 5_000 // the guest failed to start on the host
+	costRefuses      = 5_000 // the host's daemon would refuse the move
 	costDegraded     = 1_000
 	costNotPreferred = 100
-	costUnknown      = 40 // a host of unknown health
-	costRecentMove   = 30 // per move of this guest away from that host lately
-	costMemoryFull   = 20 // for a host whose guest memory would be used up, in proportion below
+	costUnknown      = 40 // the host's health is unknown
+	costRecentMove   = 30 // per recent move of this guest away from the host
+	costMemoryFull   = 20 // scaled by the fraction of the host's guest memory that would be in use
 	costPerGuest     = 5
 )
 
-// Term is one named number of a cost or a limit.
+// Term is one named component of a cost or a limit.
 type Term struct {
 	Name   string  `json:"name"`
 	Value  float64 `json:"value"`
@@ -27,31 +28,30 @@ type Term struct {
 	Reason string  `json:"reason"`
 }
 
-// Candidate is one host with its cost, or with what rules it out.
+// Candidate is a possible destination host, with its cost or the reasons that exclude it.
 type Candidate struct {
 	Host string `json:"host"`
-	// RuledOut is the text of the first of Blockers, "" when there is none.
+	// RuledOut is the text of the first blocker, or "" if the host is eligible.
 	RuledOut string   `json:"ruled_out,omitempty"`
 	Blockers []Reason `json:"blockers,omitempty"`
 	Cost     float64  `json:"cost"`
 	Terms    []Term   `json:"terms,omitempty"`
 }
 
-// Explanation is a decision with all its reasons. To is "" when every host is
-// ruled out.
+// Explanation is a placement decision with its reasons. To is "" if every host is excluded.
 type Explanation struct {
 	Guest      string      `json:"guest"`
 	From       string      `json:"from,omitempty"`
 	To         string      `json:"to,omitempty"`
 	Reason     string      `json:"reason"`
 	Candidates []Candidate `json:"candidates"`
-	// Blockers concern the guest and no single host: it does not go anywhere now.
+	// Blockers are the reasons why the guest cannot move to any host now.
 	Blockers []Reason `json:"blockers,omitempty"`
-	// Terms that concern the guest and no single host (waiting for proof).
+	// Terms are values that do not depend on the destination, such as the remaining failover delay.
 	Terms []Term `json:"terms,omitempty"`
 }
 
-// Against are the reasons why the guest cannot go to the host.
+// Against returns the reasons why the guest cannot go to the given host.
 func (e Explanation) Against(host string) []Reason {
 	list := slices.Clone(e.Blockers)
 	for _, c := range e.Candidates {
@@ -62,14 +62,14 @@ func (e Explanation) Against(host string) []Reason {
 	return list
 }
 
-// Choose picks a destination for g, which may differ from what the facts say of it: a guest
-// without an owner is to be started.
+// Choose picks a destination for g. g may differ from the guest's entry in f. If g has no owner, Choose picks a host
+// to start it on.
 func Choose(f Facts, g Guest) Explanation { return newSite(&f).choose(&g) }
 
 func (s *site) choose(g *Guest) Explanation {
 	e := Explanation{Guest: g.Name, From: g.Owner, Blockers: pair{s, g, nil}.reasons(guestRules)}
 	if g.Owner != "" {
-		e.Terms = append(e.Terms, Term{Name: "pause", Value: float64(g.mayCost().PauseMs), Unit: "ms", Reason: g.prediction()})
+		e.Terms = append(e.Terms, Term{Name: "pause", Value: float64(g.expectedCost().PauseMs), Unit: "ms", Reason: g.prediction()})
 	}
 	for i := range s.Hosts {
 		p := pair{s, g, s.places[s.Hosts[i].Name]}
@@ -85,15 +85,15 @@ func (s *site) choose(g *Guest) Explanation {
 		return cmp.Or(cmp.Compare(btoi(a.RuledOut != ""), btoi(b.RuledOut != "")), cmp.Compare(a.Cost, b.Cost), cmp.Compare(a.Host, b.Host))
 	})
 	if len(e.Candidates) == 0 || e.Candidates[0].RuledOut != "" {
-		e.Reason = "no host can take guest " + g.Name + reasons(e.Candidates)
+		e.Reason = s.noDestination(g, e.Candidates)
 		return e
 	}
 	e.To = e.Candidates[0].Host
-	e.Reason = fmt.Sprintf("host %s has the lowest cost, %.1f", e.To, e.Candidates[0].Cost)
+	e.Reason = fmt.Sprintf("host %s is the best choice, with a placement cost of %.1f", e.To, e.Candidates[0].Cost)
 	return e
 }
 
-// item is one part of the cost of a host, and how it is said.
+// item is one term of a host's cost, together with its explanation.
 type item struct {
 	name string
 	cost func(pair) float64
@@ -101,16 +101,20 @@ type item struct {
 }
 
 var items = []item{
-	{"guests", func(p pair) float64 { return costPerGuest * float64(p.others()) }, func(p pair) string { return fmt.Sprintf("%d there already", p.others()) }},
-	{"memory", func(p pair) float64 { return costMemoryFull * p.memoryUsed() }, func(p pair) string { return fmt.Sprintf("%.0f %% used with this guest", 100*p.memoryUsed()) }},
-	{"preference", func(p pair) float64 { return count(costNotPreferred, p.g.Preferred != "" && p.g.Preferred != p.h.Name) },
-		func(p pair) string { return "the site file prefers host " + p.g.Preferred }},
+	{"guests", func(p pair) float64 { return costPerGuest * float64(p.others()) },
+		func(p pair) string { return fmt.Sprintf("%d there already", p.others()) }},
+	{"memory", func(p pair) float64 { return costMemoryFull * p.memoryUsed() },
+		func(p pair) string { return fmt.Sprintf("%.0f %% used with this guest", 100*p.memoryUsed()) }},
+	{"preference",
+		func(p pair) float64 { return count(costNotPreferred, p.g.Preferred != "" && p.g.Preferred != p.h.Name) },
+		func(p pair) string { return "the configuration prefers host " + p.g.Preferred }},
 	{"unfit", func(p pair) float64 { return count(costUnfit, slices.Contains(p.g.Unfit, p.h.Name)) },
-		func(p pair) string { return "it could not be started there: see `bumpless events`" }},
-	{"preflight", func(p pair) float64 { return count(costRefuses, p.refuses() != "") }, func(p pair) string { return "it would be refused: " + p.refuses() }},
+		func(p pair) string { return "the guest could not be started there: see `bumpless events`" }},
+	{"preflight", func(p pair) float64 { return count(costRefuses, p.refuses() != "") },
+		func(p pair) string { return "the move would be refused: " + p.refuses() }},
 	{"ping-pong", func(p pair) float64 { return costRecentMove * float64(p.departures[[2]string{p.g.Name, p.h.Name}]) },
 		func(p pair) string {
-			return fmt.Sprintf("left it %d times lately", p.departures[[2]string{p.g.Name, p.h.Name}])
+			return fmt.Sprintf("the guest recently left this host %d times", p.departures[[2]string{p.g.Name, p.h.Name}])
 		}},
 	{"health", pair.healthCost, func(p pair) string { return "its health is " + p.h.Health.String() }},
 }
@@ -131,7 +135,7 @@ func (p pair) terms() (list []Term) {
 	return list
 }
 
-// memoryUsed of the host with this guest, from 0 to 1; 0 where the memory is not known.
+// memoryUsed returns the fraction (0 to 1) of the host's guest memory in use with this guest, or 0 if it is unknown.
 func (p pair) memoryUsed() float64 {
 	if p.h.MemoryMiB <= 0 {
 		return 0
@@ -139,7 +143,7 @@ func (p pair) memoryUsed() float64 {
 	return float64(p.h.MemoryMiB-p.freeMiB()+p.g.MemoryMiB) / float64(p.h.MemoryMiB)
 }
 
-// healthCost counts hosts of unknown health only where another one's is known.
+// healthCost returns the cost of the host's health. Unknown health costs extra only if some host is known healthy.
 func (p pair) healthCost() float64 {
 	switch p.h.Health.State {
 	case OK:
@@ -159,12 +163,29 @@ func count(cost float64, applies bool) float64 {
 	return 0
 }
 
-func reasons(list []Candidate) string {
-	text := ""
-	for i, c := range list {
-		text += map[bool]string{true: ": ", false: "; "}[i == 0] + c.Host + ": " + c.RuledOut
+// noDestination explains to an operator why none of the candidates can take g. It lists the other servers only.
+func (s *site) noDestination(g *Guest, candidates []Candidate) string {
+	verb := "start"
+	if g.Owner != "" {
+		verb = "move"
 	}
-	return text
+	var reasons []string
+	var last pair
+	var lastRule string
+	for _, c := range candidates {
+		if h := s.places[c.Host]; h.Server && c.Host != g.Owner {
+			reasons = append(reasons, c.Host+": "+c.RuledOut)
+			last, lastRule = pair{s, g, h}, c.Blockers[0].Name
+		}
+	}
+	text := strings.Join(reasons, "; ")
+	switch {
+	case len(reasons) == 0:
+		text = "no other server exists"
+	case len(reasons) == 1 && lastRule == partnerThere && g.Owner != "":
+		text = "its partner " + last.partner().Name + " runs on the only other server"
+	}
+	return fmt.Sprintf("cannot %s %s: %s", verb, g.Name, text)
 }
 
 func btoi(b bool) int {

@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	// leastVoters that are left without a sleeping host: one more of them may be lost.
+	// leastVoters is the number of voters that must remain when a host sleeps, so that one more of them may fail.
 	leastVoters = 3
-	// wakeAt is the load of any other server at which a sleeping one is switched on: it takes
-	// minutes to boot, and a host is overloaded from hot on.
+	// wakeAt is the utilization of any awake server at which a sleeping server is powered on. It is well below the
+	// overload threshold (hot), because booting takes minutes.
 	wakeAt = 0.5
-	// restsFor so many times Automation.LoadOver a server is in service before it sleeps again.
+	// restsFor is how long a server must be in service before it may sleep again, in units of Automation.LoadOver.
 	restsFor = 12
 )
 
-// consolidateNext finds a host that could be switched off to save power: the others are cold,
-// and one more of them may still be lost.
+// consolidateNext proposes to power off a host to save power. It requires that all servers are idle and that the
+// remaining servers can tolerate one more failure.
 func (s *site) consolidateNext() []Proposal {
 	var left []*place
 	voters := 0
@@ -37,7 +37,7 @@ func (s *site) consolidateNext() []Proposal {
 		}
 		left = append(left, h)
 	}
-	if len(left) < 3 || voters-1 < leastVoters { // redundancy needs two
+	if len(left) < 3 || voters-1 < leastVoters { // redundancy needs two remaining servers
 		return nil
 	}
 	slices.SortStableFunc(left, func(a, b *place) int {
@@ -48,11 +48,11 @@ func (s *site) consolidateNext() []Proposal {
 		return nil
 	}
 	return []Proposal{{Situation: Consolidate, From: h.Name, Mode: s.Automation.Mode(Consolidate),
-		Reason: fmt.Sprintf("%s: all servers are idle, and %d of them are enough, even if one of those fails", Consolidate, len(left))}}
+		Reason: fmt.Sprintf("%s: all servers are idle, and %d of them are enough, even if one fails", Consolidate, len(left))}}
 }
 
-// mayEmpty: the host has been in service for a while, and each of its guests can leave it. The leader
-// switches off only what it can switch on again.
+// mayEmpty reports whether h has been in service long enough and all of its guests can leave. The leader only powers
+// off a host automatically if it can also power the host on again.
 func (s *site) mayEmpty(h *place) bool {
 	if h.WellFor < restsFor*s.Automation.LoadOver() || !h.Wakes && s.Automation.Mode(Consolidate) == Act {
 		return false
@@ -65,7 +65,7 @@ func (s *site) mayEmpty(h *place) bool {
 	return true
 }
 
-// wakeNext wants a sleeping host back before it is needed.
+// wakeNext proposes to wake a sleeping host before the site needs it.
 func (s *site) wakeNext() []Proposal {
 	var asleep *place
 	var awake []*place
@@ -83,19 +83,19 @@ func (s *site) wakeNext() []Proposal {
 		case h.Service != "":
 			why = "host " + h.Name + " is out of service"
 		case !h.Contact:
-			why = "host " + h.Name + " is silent"
+			why = "host " + h.Name + " is unreachable"
 		case h.Health.Bad():
 			why = "host " + h.Name + " is " + h.Health.String()
 		case h.busy(Load{}) > wakeAt:
-			why = fmt.Sprintf("host %s is busy to %.0f %%", h.Name, 100*h.busy(Load{}))
+			why = fmt.Sprintf("host %s is at %.0f %% load", h.Name, 100*h.busy(Load{}))
 		}
 		awake = append(awake, h)
 	}
-	if asleep == nil || s.LeaderFor <= 2*s.Lease+time.Second { // a new leader has not heard everybody yet
+	if asleep == nil || s.LeaderFor <= 2*s.Lease+time.Second { // a new leader may not have seen every host yet
 		return nil
 	}
 	if why == "" && !s.fitWithoutOne(awake) {
-		why = "the other servers could not bear the loss of one of them"
+		why = "the remaining servers could not tolerate another server failure"
 	}
 	if why == "" {
 		return nil
@@ -103,7 +103,7 @@ func (s *site) wakeNext() []Proposal {
 	return []Proposal{{Situation: Wake, From: asleep.Name, Mode: Act, Reason: fmt.Sprintf("%s: %s", Wake, why)}}
 }
 
-// fitWithoutOne: all guests have room on these hosts when the largest of them is lost.
+// fitWithoutOne reports whether all guests fit on the given hosts after the largest of those hosts fails.
 func (s *site) fitWithoutOne(hosts []*place) bool {
 	room, largest, need := 0, 0, 0
 	for _, h := range hosts {
@@ -119,5 +119,5 @@ func (s *site) fitWithoutOne(hosts []*place) bool {
 			return false
 		}
 	}
-	return need <= (room-largest)*9/10 // guests are not divided
+	return need <= (room-largest)*9/10 // 10 % margin, because a guest cannot be split across hosts
 }

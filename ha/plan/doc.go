@@ -1,28 +1,32 @@
-// Package plan decides which guest should run where: Choose picks a host for a guest and lists
-// what rules out the others, Next says what should happen now and why. It is pure:
-// what a leader knows goes in as Facts, proposals with their whole reasoning come out. A
-// proposal is a wish: the log judges each of them by the rules of safety in ha/replicated, as it
-// judges an operator's order.
+// Package plan decides which guest should run on which host. Choose picks a host for a guest and lists what excludes
+// the other hosts. Next returns what should happen now, and why. The package is pure: it takes the leader's knowledge
+// as Facts and returns proposals with their reasoning. Safety does not depend on it, because package replicated checks
+// each proposal against the same rules as an operator's request.
 //
-// # Destination
+// # Choosing a destination
 //
-// A host is ruled out by name (out of service, no contact, degraded, partner there, no
-// room); among the others the lowest cost wins, and of equal ones the first by name. The
-// cost has no unit; its weights are chosen so that
+// Named rules exclude a host that is out of service, unreachable or degraded, runs the guest's partner, or lacks
+// memory. Of the remaining hosts, the host with the lowest cost wins, and ties are broken by name. The cost has no
+// unit. Its terms rank as follows, from most to least expensive:
 //
-//	a failing host > one that could not start the guest, or would refuse it > a degraded one > not the preferred one > health unknown > one recent move (no ping-pong) > one guest's worth of load
+//  1. The host is failing.
+//  2. The host failed to start the guest, or would refuse the move.
+//  3. The host is degraded.
+//  4. The host is not the guest's preferred host.
+//  5. The host's health is unknown.
+//  6. The guest recently left the host. This term prevents moves back and forth.
+//  7. The host runs one more guest.
 //
-// Only a guest that runs nowhere is put on a degraded or failing host: it runs there, or not
-// at all.
+// A guest is placed on a degraded or failing host only if it is not running and would otherwise stay down.
 //
 // # Situations
 //
-//	place       a guest runs nowhere                                    always
-//	drain       a person took the host out of service                   always
+//	place       a guest that should run has no host                     always
+//	drain       an operator took the host out of service                always
 //	evacuate    a host's health is failing                              act by default
-//	restore     guests return to a host that is well again              act by default
-//	relieve     a host is overloaded for minutes                        advise by default
-//	spread      partners or loads could be further apart                advise by default
-//	consolidate a host could be emptied and switched off                advise by default
-//	wake        a host that sleeps will be needed                       always
+//	restore     guests return to a host that is healthy again           act by default
+//	relieve     a host has been overloaded for minutes                  advise by default
+//	spread      partners or loads could be distributed better           advise by default
+//	consolidate a host could be emptied and powered off                 advise by default
+//	wake        a sleeping host will be needed                          always
 package plan

@@ -2,27 +2,27 @@ package plan
 
 import "time"
 
-// Facts is what the leader knows at one moment. Lists are sorted by name.
+// Facts is a snapshot of the leader's knowledge and the input of the planner. Lists are sorted by name.
 type Facts struct {
 	Now    time.Duration
 	Hosts  []Host
 	Guests []Guest
-	// Moves are in progress, Past ones have ended, the oldest first.
+	// Moves holds the moves in progress. Past holds the finished moves, oldest first.
 	Moves, Past []Move
-	// Generation rises with whatever may make a refused move possible.
+	// Generation increases with every change that may make a refused move possible.
 	Generation uint64
-	// LeaderFor is how long this leader has led, and Lease how long a host's lease lasts:
-	// hosts that were not heard yet may still speak up.
+	// LeaderFor is the time since this leader's election, and Lease is the lease duration. A new leader uses them to
+	// wait for hosts that have not contacted it yet.
 	LeaderFor, Lease time.Duration
-	// RetryPause is the pause after a move that was rolled back or failed, by the number of
-	// tries in a row; nil for none.
+	// RetryPause returns the delay after a failed or rolled-back move, given the number of consecutive attempts.
+	// If it is nil, there is no delay.
 	RetryPause func(tries int) time.Duration
 	Automation Automation
-	// Leader is the host that decides: it cannot switch itself off.
+	// Leader is the name of the leader, which cannot power itself off.
 	Leader string
-	// Preflight has the moves that the hosts' daemons would refuse, and why.
+	// Preflight holds the moves that the hosts' daemons would refuse, with the reasons.
 	Preflight map[Route]string
-	// Drill: one is on, which moves guests itself. What need not be moved waits for its end.
+	// Drill is true during a drill. A drill moves guests itself, so optional moves wait until it ends.
 	Drill bool
 }
 
@@ -30,67 +30,63 @@ type Facts struct {
 type Host struct {
 	Name   string
 	Server bool // false: a witness, which runs no guests
-	// Service is "" in service, or how it is out of service: draining, maintenance, removed.
+	// Service is "" for a host in service. Otherwise it is "draining", "maintenance" or "removed".
 	Service string
-	// Contact: the leader granted it a lease within the last lease time. Off: it is proved off.
+	// Contact is true if the host holds an unexpired lease from this leader. Off is true if it is proved powered off.
 	Contact, Off bool
-	// Sleep is how far it is on its way to being switched off to save power: emptying, asleep or
-	// waking; "" when it is not.
+	// Sleep is the host's power-saving state: "emptying", "asleep", "waking", or "" for a host that is awake.
 	Sleep string
-	// Wakes: it can be switched on from outside.
+	// Wakes is true if the host can be powered on remotely.
 	Wakes     bool
-	MemoryMiB int // for guests in all; 0 is unknown
-	// Hypervisor that it runs guests with; "" is QEMU.
+	MemoryMiB int // total memory for guests; 0 means unknown
+	// Hypervisor is the host's hypervisor; "" means QEMU.
 	Hypervisor string
 	Health     Health
-	// WellFor is how long the host has been in service, in contact and of health ok without a
-	// break, as far as this leader has seen.
+	// WellFor is how long this leader has continuously seen the host in service, reachable and healthy.
 	WellFor time.Duration
-	// Load is smoothed. LoadKnown: it was measured for Automation.LoadLasts at least.
+	// Load is the smoothed load. LoadKnown is true if it has been measured for at least Automation.LoadLasts.
 	Load      HostLoad
 	LoadKnown bool
 }
 
-// Guest that is to be placed or moved.
+// Guest describes a guest that may be placed or moved.
 type Guest struct {
 	Name        string
 	MemoryMiB   int
-	Group       string // of redundancy; "" for none
-	Preferred   string // host; "" for none
+	Group       string // redundancy group; "" for none
+	Preferred   string // preferred host; "" for none
 	WantRunning bool
 	// Owner is the host that runs the guest or is to start it; "" when none.
 	Owner string
-	// On lists the hosts on which a copy may exist. Settled: the only one is the copy that
-	// shall run, on Owner.
+	// On lists the hosts on which an instance may exist. Settled is true if the only instance is the current
+	// instance on Owner.
 	On      []string
 	Settled bool
-	// DiskHost alone has what the guest wrote to its local disk; "" for none. A guest that
-	// runs takes its disk along.
+	// DiskHost is the host that has the current data of the guest's local disk, or "". A move transfers the disk.
 	DiskHost string
-	// Replica is a host that has all of it, too. StaleReplicaHost has the disk as it was at
-	// OldSinceMs (since 1970); "" for none.
+	// ReplicaHost is a host with an in-sync replica of that disk. StaleReplicaHost is a host with a replica as of
+	// OldSinceMs (Unix time in milliseconds). Each is "" if there is no such host.
 	ReplicaHost      string
 	StaleReplicaHost string
 	OldSinceMs       int64
-	// LastMove is the id of its newest finished move, and Tries how many in a row did not succeed.
+	// LastMove is the ID of the guest's latest finished move. Tries counts its consecutive unsuccessful moves.
 	LastMove string
 	Tries    int
 	Load     Load // smoothed
-	// BudgetMs is how long a move may silence it at most. Cost is what its latest ones have cost.
+	// BudgetMs is the longest blackout that a move may cause. Cost is the measured cost of the guest's recent moves.
 	BudgetMs int
 	Cost     MoveCost
-	// Unmovable says why no move of it could succeed anywhere; "" when one can.
+	// Unmovable is the reason why no move of the guest could succeed, or "" if the guest can move.
 	Unmovable string
-	// Tied: its copy has a device of its host. Restarting: the copy is ordered to end, and
-	// another one to start.
+	// Tied is true if the instance uses a host device. Restarting is true while a requested restart is pending.
 	Tied, Restarting bool
-	Paused           bool     // by a person's order
-	Unfit            []string // hosts that could not start it
-	// Hypervisor that it is made for, as Host.Hypervisor.
+	Paused           bool     // a user has paused the guest
+	Unfit            []string // hosts on which the guest failed to start
+	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
 	Hypervisor string
 }
 
-// HypervisorName for people.
+// HypervisorName returns the display name of a hypervisor.
 func HypervisorName(hypervisor string) string {
 	switch hypervisor {
 	case "":
@@ -101,25 +97,25 @@ func HypervisorName(hypervisor string) string {
 	return hypervisor
 }
 
-// Move of a guest, in progress or ended.
+// Move describes a move of a guest that is in progress or finished.
 type Move struct {
 	ID, Guest, From, To string
-	Phase               string // while it is in progress
+	Phase               string // set while the move is in progress
 	Outcome             Outcome
 	Why                 string
 	Cause               Cause
-	Generation          uint64 // Facts.Generation at its end
-	// Ended is when this leader first saw its end; EndSeen: it did.
+	Generation          uint64 // Facts.Generation when the move finished
+	// Ended is when this leader first saw the move as finished. It is valid only if EndSeen is true.
 	Ended   time.Duration
 	EndSeen bool
 }
 
-// Outcome of a move.
+// Outcome is the result of a finished move.
 type Outcome string
 
 const (
 	Moved      Outcome = "moved"
 	Refused    Outcome = "refused"     // the guest was never stopped
-	RolledBack Outcome = "rolled-back" // it was stopped for a moment and runs on at the source
+	RolledBack Outcome = "rolled-back" // the guest was stopped briefly and resumed on the source
 	Failed     Outcome = "failed"
 )

@@ -6,37 +6,37 @@ import (
 	"time"
 )
 
-// Load of a host or of one of its guests.
+// Load is the resource usage of a host or of a guest.
 type Load struct {
-	CPUs       float64 `json:"cpus"`       // busy, of a host's or a guest's
+	CPUs       float64 `json:"cpus"`       // number of busy CPUs
 	MbitPerSec float64 `json:"mbit_per_s"` // sent and received
 }
 
-// HostLoad is what a host measures of itself.
+// HostLoad is the load that a host measures locally.
 type HostLoad struct {
-	// Capacity of the host: its CPUs, and the slowest of its links. 0 is unknown.
+	// Capacity is the host's number of CPUs and the speed of its slowest link. 0 means unknown.
 	Capacity Load            `json:"capacity"`
 	All      Load            `json:"all"` // guests and everything else
 	Guests   map[string]Load `json:"guests,omitempty"`
 }
 
-// DefaultLoadLasts outlasts a protection event, a backup and a move.
+// DefaultLoadLasts is the default of Automation.LoadLasts. It is longer than a protection event, a backup or a move.
 const DefaultLoadLasts = 5 * time.Minute
 
-// Smooth takes in a sample that was measured so long after the former one. over is the time
-// constant: a load that lasts for so long has reached 63 % of its true value.
+// Smooth returns the exponential moving average of h and a new sample. after is the time since the previous sample.
+// over is the time constant, after which the average has reached 63 % of a constant load.
 func (h HostLoad) Smooth(sample HostLoad, after, over time.Duration) HostLoad {
 	weight := 1 - math.Exp(-after.Seconds()/over.Seconds())
 	next := HostLoad{Capacity: sample.Capacity, All: h.rest().towards(sample.rest(), weight), Guests: make(map[string]Load, len(sample.Guests))}
 	for name, l := range sample.Guests {
-		l = h.Guests[name].towards(l, weight) // one that has just been started begins at 0
+		l = h.Guests[name].towards(l, weight) // a newly started guest begins at 0
 		next.Guests[name] = l
 		next.All = next.All.plus(l)
 	}
 	return next
 }
 
-// With a guest that has come from another host, and its load there.
+// With returns h plus a guest that has arrived from another host, where its load was l.
 func (h HostLoad) With(guest string, l Load) HostLoad {
 	h.All, h.Guests = h.All.plus(l), maps.Clone(h.Guests)
 	if h.Guests == nil {
@@ -46,8 +46,8 @@ func (h HostLoad) With(guest string, l Load) HostLoad {
 	return h
 }
 
-// rest is what runs beside the guests. It is smoothed by itself, so that a guest that has left the
-// host leaves its load at once.
+// rest returns the host's load without its guests. It is smoothed separately, so that a guest's load disappears as
+// soon as the guest leaves the host.
 func (h HostLoad) rest() Load {
 	rest := h.All
 	for _, l := range h.Guests {
@@ -62,7 +62,7 @@ func (l Load) towards(o Load, weight float64) Load {
 	return Load{CPUs: l.CPUs + weight*(o.CPUs-l.CPUs), MbitPerSec: l.MbitPerSec + weight*(o.MbitPerSec-l.MbitPerSec)}
 }
 
-// Plausible: no sensor's nonsense, which would make a host hot for ever.
+// Plausible reports whether all values are in a sane range. A bogus sample would mark a host as overloaded forever.
 func (h HostLoad) Plausible() bool {
 	sane := func(l Load) bool { return l.CPUs >= 0 && l.CPUs < 1e5 && l.MbitPerSec >= 0 && l.MbitPerSec < 1e8 }
 	for _, l := range h.Guests {
@@ -73,15 +73,14 @@ func (h HostLoad) Plausible() bool {
 	return sane(h.Capacity) && sane(h.All)
 }
 
-// Hosts are hot and cold by the busiest of their resources, from 0 to 1.
+// Utilization thresholds, from 0 to 1, for the busiest resource of a host.
 const (
-	hot    = 0.85 // a guest may have to wait for a CPU, or a move for the link
-	fillTo = 0.70 // what an optional move may make of its destination
+	hot    = 0.85 // overloaded: a guest may have to wait for a CPU, or a move for the link
+	fillTo = 0.70 // highest utilization that an optional move may cause on its destination
 	cold   = 0.25
 )
 
-// inUse are the shares of the CPUs and the links that are in use when more is added to the
-// load; 0 on a host whose load is not known.
+// inUse returns the CPU and link utilization of the host after adding more. Both are 0 if the load is unknown.
 func (h *Host) inUse(more Load) (cpus, links float64) {
 	if !h.LoadKnown {
 		return 0, 0
@@ -89,7 +88,7 @@ func (h *Host) inUse(more Load) (cpus, links float64) {
 	return share(h.Load.All.CPUs+more.CPUs, h.Load.Capacity.CPUs), share(h.Load.All.MbitPerSec+more.MbitPerSec, h.Load.Capacity.MbitPerSec)
 }
 
-// busy is the larger share.
+// busy returns the higher of the CPU and link utilization after adding more.
 func (h *Host) busy(more Load) float64 {
 	cpus, links := h.inUse(more)
 	return max(cpus, links)
@@ -102,8 +101,8 @@ func share(part, whole float64) float64 {
 	return max(0, part) / whole
 }
 
-// Temperature says whether a host is hot or cold; "" for neither, and for one whose load is
-// not known.
+// Temperature returns "hot" for an overloaded host and "cold" for an idle host. It returns "" for any other host,
+// including a host whose load is unknown.
 func (h *Host) Temperature() string {
 	switch {
 	case !h.Server || h.Service != "" || !h.LoadKnown:

@@ -2,30 +2,30 @@ package plan
 
 import "fmt"
 
-// MoveCost is what a move of a guest costs, by its latest ones.
+// MoveCost is the cost of moving a guest, measured over its recent moves.
 type MoveCost struct {
-	PauseMs int // how long the station bus did not hear it
-	MiB     int // that crossed the link
-	Moves   int // that it is the median of, 0 for none
+	PauseMs int // blackout as seen on the station bus
+	MiB     int // data transferred
+	Moves   int // number of moves that these medians are based on; 0 if none was measured
 }
 
-// mayCost is what a move of the guest may cost as long as none was measured: its budget, and all
-// of its memory.
-func (g *Guest) mayCost() MoveCost {
+// expectedCost returns the expected cost of moving g. Without a measurement it assumes the full budget and all memory.
+func (g *Guest) expectedCost() MoveCost {
 	if g.Cost.Moves > 0 {
 		return g.Cost
 	}
 	return MoveCost{PauseMs: g.BudgetMs, MiB: g.MemoryMiB}
 }
 
-// Prediction of a move, for people.
+// prediction describes the expected cost of moving g to an operator.
 func (g *Guest) prediction() string {
 	if c := g.Cost; c.Moves > 0 {
-		return fmt.Sprintf("a move silences it for some %d ms and sends %d MiB, as its last %d did", c.PauseMs, c.MiB, c.Moves)
+		return fmt.Sprintf("a move causes a blackout of about %d ms and sends %d MiB (median of the last %d)",
+			c.PauseMs, c.MiB, c.Moves)
 	}
 	unbounded := ""
 	if g.Hypervisor == "xen" {
-		unbounded = ", and for as long as xl then takes to run it"
+		unbounded = ", plus the time that xl needs to resume the guest"
 	}
-	return fmt.Sprintf("a move silences it for %d ms at most%s; none was measured yet", g.BudgetMs, unbounded)
+	return fmt.Sprintf("a move causes a blackout of at most %d ms%s; none was measured yet", g.BudgetMs, unbounded)
 }

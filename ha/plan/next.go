@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Proposal is one thing that should happen now: a guest is started on To, or moved there
-// from From.
+// Proposal is one step that should happen now. It starts Guest on host To, or moves it there from host From.
+// If Guest is "", the proposal puts host From to sleep or wakes it.
 type Proposal struct {
 	Situation Situation `json:"situation"`
 	Guest     string    `json:"guest"`
@@ -16,15 +16,15 @@ type Proposal struct {
 	To        string    `json:"to"`
 	// Reason explains the proposal to operators.
 	Reason string `json:"reason"`
-	// BesidePartner: a partner of its redundancy group is on To.
+	// BesidePartner is true if a partner from the guest's redundancy group runs on To.
 	BesidePartner bool `json:"beside_partner,omitempty"`
-	// Mode is Act where the leader proposes it to the log, and Advise where a person decides.
+	// Mode is Act if the leader carries out the proposal, and Advise if an operator decides.
 	Mode Mode `json:"mode"`
 }
 
-// Next says what should happen now, the most urgent first. At most one guest is placed at a
-// time, since the next choice must see it, and at most one guest leaves each host at a time:
-// moves that share a link would break each other's estimates.
+// Next returns what should happen now, most urgent first. It places at most one guest at a time, because the next
+// placement depends on the result. It moves at most one guest off each host at a time, because moves that share a
+// link would invalidate each other's estimates.
 func Next(f Facts) []Proposal {
 	s := newSite(&f)
 	list := s.placeNext()
@@ -40,20 +40,21 @@ func Next(f Facts) []Proposal {
 	return s.allowed(list)
 }
 
-// allowed by the site file.
+// allowed removes the proposals whose situation is turned off in the configuration.
 func (s *site) allowed(list []Proposal) []Proposal {
 	return slices.DeleteFunc(list, func(p Proposal) bool { return p.Mode == Off })
 }
 
 func (s *site) propose(why Situation, g *Guest, to, text string) []Proposal {
 	mode := s.Automation.Mode(why)
-	if (why == Relieve || why == Spread) && mode == Act && s.tired() {
-		mode, text = Advise, fmt.Sprintf("%s (%d such moves within an hour are enough: a person decides)", text, hourlyMoves)
+	if (why == Relieve || why == Spread) && mode == Act && s.hourlyLimitReached() {
+		mode = Advise
+		text = fmt.Sprintf("%s (the limit of %d such moves per hour is reached, so an operator must decide)", text, hourlyMoves)
 	}
 	return []Proposal{{Situation: why, Guest: g.Name, From: g.Owner, To: to, Reason: text, Mode: mode}}
 }
 
-// placeNext gives a guest that runs nowhere to a host.
+// placeNext proposes a host for the first guest that should run but has no instance.
 func (s *site) placeNext() []Proposal {
 	if s.gathering() {
 		return nil
@@ -67,21 +68,21 @@ func (s *site) placeNext() []Proposal {
 		start.Owner = ""
 		if s.best(&start) != nil {
 			e := s.choose(&start)
-			return s.propose(Place, &start, e.To, "it runs nowhere, and "+e.Reason)
+			return s.propose(Place, &start, e.To, "it is not running, and "+e.Reason)
 		}
 	}
 	return nil
 }
 
-// gathering: this leader is new, and some server that is on has not been heard yet. To place
-// guests now would put all of them on the first host that speaks.
+// gathering reports whether this leader is new and still waiting for contact with a server. Placing guests now would
+// put all of them on the first host that requests a lease.
 func (s *site) gathering() bool {
 	return s.LeaderFor <= 2*s.Lease && slices.ContainsFunc(s.Hosts, func(h Host) bool {
 		return h.Server && h.Service == "" && !h.Contact && !h.Off
 	})
 }
 
-// best destination of a guest, nil when every host is ruled out.
+// best returns the cheapest destination for g, or nil if every host is excluded.
 func (s *site) best(g *Guest) *place { return s.bestBy(g, hostRules) }
 
 func (s *site) bestBy(g *Guest, rules []rule) *place {
@@ -99,7 +100,7 @@ func (s *site) bestBy(g *Guest, rules []rule) *place {
 	return best
 }
 
-// emptyHost moves the next guest off a host that is drained or fails.
+// emptyHost proposes to move the next guest off a draining or failing host.
 func (s *site) emptyHost(h *place) []Proposal {
 	why, text := s.mustEmpty(h)
 	if why == "" || h.leaving > 0 {
@@ -108,17 +109,17 @@ func (s *site) emptyHost(h *place) []Proposal {
 	list := s.on[h.Name]
 	if why == Evacuate {
 		list = slices.Clone(list)
-		slices.SortStableFunc(list, s.firstToSave)
+		slices.SortStableFunc(list, s.byEvacuationPriority)
 	}
 	for _, g := range list {
 		if (pair{s, g, h}).blocked(guestRules) {
-			continue // `explain` says why; the next guest may do better
+			continue // try the next guest; `bumpless explain` shows why this guest is blocked
 		}
 		if to := s.best(g); to != nil {
 			return s.propose(why, g, to.Name, text)
 		}
 		if to := s.bestBy(g, partnersShare); to != nil && why == Evacuate && s.Automation.PartnersMayShare {
-			list := s.propose(why, g, to.Name, text+"; it shares host "+to.Name+" with its partner until then")
+			list := s.propose(why, g, to.Name, text+"; the guest temporarily shares host "+to.Name+" with its partner")
 			list[0].BesidePartner = true
 			return list
 		}
@@ -136,9 +137,9 @@ func (s *site) mustEmpty(h *place) (why Situation, text string) {
 	return Evacuate, fmt.Sprintf("%s: host %s is %s", Evacuate, h.Name, h.Health.String())
 }
 
-// firstToSave orders the guests of a failing host: first those whose work no partner does,
-// then the ones that are gone soonest.
-func (s *site) firstToSave(a, b *Guest) int {
+// byEvacuationPriority compares two guests of a failing host by evacuation priority. Guests without a running partner come
+// first, then guests with less memory, which move faster.
+func (s *site) byEvacuationPriority(a, b *Guest) int {
 	alone := func(g *Guest) int {
 		for _, o := range s.groups[g.Group] {
 			if o.Name != g.Name && o.Settled {
@@ -150,8 +151,8 @@ func (s *site) firstToSave(a, b *Guest) int {
 	return cmp.Or(cmp.Compare(alone(a), alone(b)), cmp.Compare(a.MemoryMiB, b.MemoryMiB))
 }
 
-// commonFault is the cause of a failing host's findings that every other server in service
-// reports too: heat or mains of the whole site, from which no move saves a guest. "" for none.
+// commonFault returns the cause of a failing host's findings if every other server in service reports it too, or "".
+// No move protects a guest from such a site-wide fault, for example heat or a mains failure.
 func (s *site) commonFault(h *place) string {
 	for _, f := range h.Health.Findings {
 		if f.State != Failing || f.Cause == "" {
@@ -175,8 +176,7 @@ func (s *site) commonFault(h *place) string {
 	return ""
 }
 
-// restoreNext lets a guest return to the host that it left because that host was drained or
-// failing.
+// restoreNext proposes to move a guest back to the host that it left in a drain or an evacuation.
 func (s *site) restoreNext() []Proposal {
 	for i := range s.Guests {
 		g := &s.Guests[i]
@@ -189,23 +189,24 @@ func (s *site) restoreNext() []Proposal {
 			continue
 		}
 		if p := (pair{s, g, h}); p.refuses() == "" && !p.blocked(guestRules) && !p.blocked(hostRules) {
-			return s.propose(Restore, g, h.Name, fmt.Sprintf("%s: host %s has been well for %v", Restore, h.Name, h.WellFor.Round(time.Second)))
+			text := fmt.Sprintf("%s: host %s has been healthy for %v", Restore, h.Name, h.WellFor.Round(time.Second))
+			return s.propose(Restore, g, h.Name, text)
 		}
 	}
 	return nil
 }
 
-// forHost: the guest was moved because of its host, and not for its own sake.
+// forHost reports whether the move was part of a drain or an evacuation.
 func (m *Move) forHost() bool {
 	return m.Cause == CauseDrain || m.Cause == CauseEvacuation
 }
 
-// mostDoublings bounds the wait of a guest that left a host again and again.
-const mostDoublings = 6
+// maxDoublings limits how often restoreAfter doubles the delay for a guest that left a host repeatedly.
+const maxDoublings = 6
 
-// restoreAfter doubles with each time that the guest left the host lately: a host whose
-// health comes and goes does not make its guests come and go.
+// restoreAfter returns how long h must be healthy before g returns to it. The delay doubles for each recent
+// departure of g from h, so that flapping health does not move guests back and forth.
 func (s *site) restoreAfter(g *Guest, h *place) time.Duration {
 	again := s.departures[[2]string{g.Name, h.Name}] - 1
-	return s.Automation.restoreAfter() << max(0, min(again, mostDoublings))
+	return s.Automation.restoreAfter() << max(0, min(again, maxDoublings))
 }

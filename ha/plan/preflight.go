@@ -1,11 +1,10 @@
 package plan
 
-// Route of a guest's move.
+// Route identifies a possible move by its guest, source host and destination host.
 type Route struct{ Guest, From, To string }
 
-// refuses says why the hosts' daemons would refuse the guest's move, as far as they were asked;
-// "" for no reason. What a daemon lacks may be there a moment later, so it is a cost where a
-// guest must leave, and it rules the host out where the guest need not.
+// refuses returns the reason why the hosts' daemons would refuse the move, or "" if no reason is known. The obstacle
+// may clear at any moment, so it only adds a cost if the guest must leave. It excludes the host for an optional move.
 func (p pair) refuses() string {
 	if p.g.Owner == "" || p.g.Owner == p.h.Name {
 		return ""

@@ -2,11 +2,11 @@ package plan
 
 import "time"
 
-// An automatic move that was refused waits until something changes. One that was rolled
-// back or failed is repeated with a growing pause, and so is a refused one off a host that
-// fails: it would be lost with the host.
+// An automatic move that was refused is not retried until the site changes. A move that failed or was rolled back is
+// retried with a growing delay. A refused move off a failing host is retried likewise, because the guest would
+// otherwise be lost with the host.
 
-// last is the guest's newest finished move if it did not leave its host; nil otherwise.
+// last returns the guest's latest finished move if that move left the guest on its current host, and otherwise nil.
 func (p pair) last() *Move {
 	m := p.ended[p.g.LastMove]
 	if m == nil || m.From != p.g.Owner || m.Outcome == Moved {
@@ -25,7 +25,7 @@ func (p pair) ownerFails() bool {
 	return owner != nil && owner.Health.State == Failing
 }
 
-// pauseLeft before the next try.
+// pauseLeft returns the time until the guest's move may be retried.
 func (p pair) pauseLeft() time.Duration {
 	m := p.last()
 	if m == nil || !m.EndSeen || p.RetryPause == nil {

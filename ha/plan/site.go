@@ -1,6 +1,6 @@
 package plan
 
-// site is Facts with what the rules look up again and again.
+// site is Facts plus indexes for the lookups that the rules need.
 type site struct {
 	*Facts
 	places     map[string]*place
@@ -9,19 +9,19 @@ type site struct {
 	on         map[string][]*Guest // by owner
 	moving     map[string]*Move    // by guest
 	ended      map[string]*Move    // by id
-	departures map[[2]string]int   // by guest and host: moves away from it that are remembered
-	anyOK      bool                // some host is known to be well
+	departures map[[2]string]int   // by guest and host: number of recent moves away from the host
+	anyOK      bool                // true if at least one host is known to be healthy
 }
 
-// place is a host with what is on it.
+// place is a host together with totals for the guests on it.
 type place struct {
 	*Host
 	guests  int
 	usedMiB int
-	leaving int // moves from it that are in progress
+	leaving int // number of moves in progress away from the host
 }
 
-// pair is one guest and one host that it could go to.
+// pair is a guest and a candidate destination host.
 type pair struct {
 	*site
 	g *Guest
@@ -29,8 +29,16 @@ type pair struct {
 }
 
 func newSite(f *Facts) *site {
-	s := &site{Facts: f, places: make(map[string]*place, len(f.Hosts)), guests: make(map[string]*Guest, len(f.Guests)), groups: map[string][]*Guest{}, on: map[string][]*Guest{},
-		moving: map[string]*Move{}, ended: map[string]*Move{}, departures: map[[2]string]int{}}
+	s := &site{
+		Facts:      f,
+		places:     make(map[string]*place, len(f.Hosts)),
+		guests:     make(map[string]*Guest, len(f.Guests)),
+		groups:     map[string][]*Guest{},
+		on:         map[string][]*Guest{},
+		moving:     map[string]*Move{},
+		ended:      map[string]*Move{},
+		departures: map[[2]string]int{},
+	}
 	for i := range f.Hosts {
 		s.places[f.Hosts[i].Name] = &place{Host: &f.Hosts[i]}
 		s.anyOK = s.anyOK || f.Hosts[i].Health.State == OK
@@ -66,7 +74,7 @@ func newSite(f *Facts) *site {
 	return s
 }
 
-// isOn: a copy of the guest may exist on the host.
+// isOn reports whether an instance of g may exist on the host.
 func (g *Guest) isOn(host string) bool {
 	for _, h := range g.On {
 		if h == host {
@@ -76,7 +84,7 @@ func (g *Guest) isOn(host string) bool {
 	return false
 }
 
-// others on the host, the guest itself not counted.
+// others returns the number of other guests on the host.
 func (p pair) others() int {
 	if p.g.isOn(p.h.Name) {
 		return p.h.guests - 1
@@ -84,7 +92,7 @@ func (p pair) others() int {
 	return p.h.guests
 }
 
-// freeMiB for the guest on the host.
+// freeMiB returns the memory on the host that is available to the guest.
 func (p pair) freeMiB() int {
 	free := p.h.MemoryMiB - p.h.usedMiB
 	if known := p.guests[p.g.Name]; known != nil && known.isOn(p.h.Name) {
@@ -93,7 +101,7 @@ func (p pair) freeMiB() int {
 	return free
 }
 
-// partner of the guest on the host; nil for none.
+// partner returns a partner of the guest that is on the host, or nil.
 func (p pair) partner() *Guest {
 	if p.g.Group == "" {
 		return nil

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Text is the explanation in a sentence.
+// Text returns the explanation as one line for an operator.
 func (e Explanation) Text() string {
 	text := e.Reason
 	if e.To != "" {
@@ -20,28 +20,27 @@ func (e Explanation) Text() string {
 	return text
 }
 
-// Lines say the advice to a person: the servers, what should happen and why, and who could
-// not be helped.
+// Lines returns the advice as text for an operator: the servers, the proposals, and the guests that cannot move.
 func (a Advice) Lines() (list []string) {
-	say := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
 	for _, h := range a.Hosts {
-		say("host %s: %s", h.Host, h.text())
+		add("host %s: %s", h.Host, h.text())
 	}
 	if len(a.Proposals) == 0 {
-		say("nothing should be moved now")
+		add("no guest needs to move now")
 	}
 	for _, p := range a.Proposals {
 		text := p.Proposal.text() + others(p.Candidates, p.From)
 		if p.Prediction != "" {
 			text += "; " + p.Prediction
 		}
-		say("%s", text)
+		add("%s", text)
 	}
 	for _, s := range a.Stay {
-		say("guest %s stays on host %s: %s", s.Guest, s.Host, s.Reason)
+		add("guest %s stays on host %s: %s", s.Guest, s.Host, s.Reason)
 	}
 	for _, s := range a.Stranded {
-		say("%s", s.Warning())
+		add("%s", s.Warning())
 	}
 	return list
 }
@@ -52,7 +51,7 @@ func (h HostAdvice) text() string {
 		text = "health unknown"
 	}
 	if h.Sleep == "asleep" {
-		return "switched off, to save power"
+		return "switched off to save power"
 	}
 	if h.Service != "" {
 		text = h.Service + ", " + text
@@ -61,9 +60,9 @@ func (h HostAdvice) text() string {
 	if h.Guests == 1 {
 		guests = "1 guest"
 	}
-	text += fmt.Sprintf("; %s in %d %% of the memory for guests", guests, h.MemoryPercent)
+	text += fmt.Sprintf("; %s using %d %% of the guest memory", guests, h.MemoryPercent)
 	if h.BusyPercent > 0 {
-		text += fmt.Sprintf(", busy to %d %%", h.BusyPercent)
+		text += fmt.Sprintf(", load %d %%", h.BusyPercent)
 	}
 	if h.Temperature == "hot" {
 		text += ", overloaded"
@@ -87,7 +86,7 @@ func (p Proposal) text() string {
 	return fmt.Sprintf("%s%s guest %s from host %s to host %s: %s", who, verbs[1], p.Guest, p.From, p.To, p.Reason)
 }
 
-// others are the hosts that were looked at, with their costs or what ruled them out.
+// others lists the candidates, except those named in but, each with its cost or the reason that excludes it.
 func others(list []Candidate, but ...string) string {
 	text := ""
 	for _, o := range list {
@@ -106,7 +105,7 @@ func others(list []Candidate, but ...string) string {
 	return " (" + text[2:] + ")"
 }
 
-// Warning says early that a guest has nowhere to go.
+// Warning returns an advance warning that the guest could not leave its host.
 func (s Stay) Warning() string {
 	return fmt.Sprintf("guest %s has nowhere to go when host %s is drained or fails (%s)", s.Guest, s.Host, s.Reason)
 }

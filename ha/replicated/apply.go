@@ -8,9 +8,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Apply carries out one command in log order. It never changes s; it never
-// fails otherwise than by a Result with a Code. Two hosts that apply the same
-// commands hold equal states.
+// Apply applies one Raft command and returns the new state. It never modifies s, and reports a refusal only through
+// Result.Code. It is deterministic, so hosts that apply the same sequence of commands hold equal states.
 func Apply(s State, c Command) (State, Result) {
 	before := s.Index
 	next := s.Clone()
@@ -25,18 +24,17 @@ func Apply(s State, c Command) (State, Result) {
 	return next, Result{Version: CommandVersion, Index: next.Index, Epoch: epoch}
 }
 
-// ApplyEntry is Apply for an entry that was made in the given term of the log:
-// a command that is bound to another term is refused.
+// ApplyEntry is like Apply for a Raft entry of the given term. It refuses a command that is bound to another term.
 func ApplyEntry(s State, c Command, term uint64) (State, Result) {
 	if c.Term == 0 || c.Term == term {
 		return Apply(s, c)
 	}
 	s, r := Apply(s, Command{})
-	r.Code, r.Text = Stale, fmt.Sprintf("the command was meant for term %d of the log and came in term %d", c.Term, term)
+	r.Code, r.Text = Stale, fmt.Sprintf("the command is valid only in Raft term %d, but was committed in term %d", c.Term, term)
 	return s, r
 }
 
-// Check tells what Apply would answer, for a dry run.
+// Check returns the Result that Apply would return. It is used for dry runs.
 func Check(s State, c Command) Result {
 	_, r := Apply(s, c)
 	return r
@@ -49,7 +47,7 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 	if refusal := s.levelAllows(c); refusal != nil {
 		return 0, refusal
 	}
-	if refusal := s.bootSpeaks(c); refusal != nil {
+	if refusal := s.checkBoot(c); refusal != nil {
 		return 0, refusal
 	}
 	switch {
@@ -112,7 +110,7 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 	case c.UseReplica != nil:
 		return 0, s.useReplica(*c.UseReplica, c.By)
 	case c.RequestSnapshot != nil:
-		return 0, s.orderSnapshot(*c.RequestSnapshot, c.By)
+		return 0, s.requestSnapshot(*c.RequestSnapshot, c.By)
 	}
 	return 0, refuse(Malformed, "the command is empty, or of a kind that this release does not know: update this host")
 }
@@ -121,21 +119,21 @@ func refuse(code Code, format string, args ...any) *Refusal {
 	return &Refusal{code, fmt.Sprintf(format, args...)}
 }
 
-// Clip makes any text one that the log takes: UTF-8 of at most MaxText bytes.
-// What QEMU or a gateway said may be anything.
+// Clip converts text into valid UTF-8 of at most MaxText bytes, as commands require. Use it for untrusted text such as
+// messages from QEMU or a gateway.
 func Clip(text string) string { return ClipTo(MaxText, text) }
 
-// ClipTo is Clip for at most that many bytes.
+// ClipTo is like Clip, with a limit of most bytes.
 func ClipTo(most int, text string) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= most {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most-3], "") + "..." // a cut rune is dropped
+	return strings.ToValidUTF8(text[:most-3], "") + "..." // drops a rune that was cut in half
 }
 
-// enterGuest takes in what the log itself decides by. wanted counts for a new guest.
-func (s *State) enterGuest(c GuestSpec, wanted bool) *Refusal {
+// setGuestSpec adds a guest or updates its spec. wanted is the initial WantRunning of a new guest.
+func (s *State) setGuestSpec(c GuestSpec, wanted bool) *Refusal {
 	if c.MemoryMiB < 0 || c.BudgetMs < 0 {
 		return refuse(Malformed, "guest %s has %d MiB and a budget of %d ms; neither may be negative", c.Name, c.MemoryMiB, c.BudgetMs)
 	}
@@ -144,7 +142,7 @@ func (s *State) enterGuest(c GuestSpec, wanted bool) *Refusal {
 	}
 	g, known := s.Guests[c.Name]
 	if !known && len(s.Guests) >= MaxGuests {
-		return refuse(LimitExceeded, "guest %s is one more than the %d that a site may have", c.Name, MaxGuests)
+		return refuse(LimitExceeded, "cannot add guest %s: a site can have at most %d guests", c.Name, MaxGuests)
 	}
 	if !known {
 		g = Guest{WantRunning: wanted, MayRun: map[string]uint64{}, Epoch: s.RemovedEpoch}
@@ -153,7 +151,7 @@ func (s *State) enterGuest(c GuestSpec, wanted bool) *Refusal {
 		return refuse(Malformed, "guest %s has when_isolated %q: want run or stop", c.Name, c.WhenIsolated)
 	}
 	if len(g.MayRun) > 0 && g.Hypervisor != c.Hypervisor {
-		return refuse(MayStillRun, "guest %s may still run: `bumpless stop %s` before it gets another hypervisor", c.Name, c.Name)
+		return refuse(MayStillRun, "guest %s may still run: run `bumpless stop %s` before you change its hypervisor", c.Name, c.Name)
 	}
 	changed := g.WhenIsolated != c.WhenIsolated
 	g.StartFailedOn = nil
@@ -177,15 +175,15 @@ func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	}
 	if h.Service == Removed {
-		return refuse(NotInService, "host %s was removed from the site: `bumpless host add %s` takes it in again", c.Host, c.Host)
+		return refuse(NotInService, "host %s was removed from the site: run `bumpless host add %s` to add it again", c.Host, c.Host)
 	}
 	if h.Sleep != "" {
 		s.overruleSleep(h, c, by)
 		return nil
 	}
 	if c.On && h.Service == Draining {
-		s.Generation++ // asked again: refused moves are tried again
-		s.note(by, Event{Kind: EventHostDraining, Host: c.Host, Text: "host " + c.Host + " asked again to drain"})
+		s.Generation++ // a repeated drain request retries the refused moves
+		s.note(by, Event{Kind: EventHostDraining, Host: c.Host, Text: "drain of host " + c.Host + " requested again"})
 		return nil
 	}
 	if c.On == (h.Service != InService) {
@@ -208,7 +206,7 @@ func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 
 func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot say that host %s has stopped a guest: only the host itself can", by.Name, c.Host)
+		return refuse(NotAllowed, "%s cannot report that host %s has stopped a guest: only the host itself can", by.Name, c.Host)
 	}
 	g, ok := s.Guests[c.Guest]
 	if !ok {
@@ -216,17 +214,19 @@ func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 	}
 	tag, there := g.MayRun[c.Host]
 	if !there {
-		return nil // said before, or by other means
+		return nil // a duplicate report, or the instance was already proved stopped
 	}
 	if c.Epoch < tag {
-		return refuse(Stale, "host %s stopped guest %s up to epoch %d, but a copy of epoch %d may exist there", c.Host, c.Guest, c.Epoch, tag)
+		return refuse(Stale, "host %s stopped guest %s up to epoch %d, but an instance of epoch %d may exist there",
+			c.Host, c.Guest, c.Epoch, tag)
 	}
 	delete(g.MayRun, c.Host)
 	if c.StartFailed && !slices.Contains(g.StartFailedOn, c.Host) {
 		g.StartFailedOn = append(slices.Clone(g.StartFailedOn), c.Host)
 		s.Guests[c.Guest] = g
 	}
-	s.note(by, Event{Kind: EventGuestStopped, Guest: c.Guest, Host: c.Host, Text: fmt.Sprintf("no copy of guest %s on host %s: %s", c.Guest, c.Host, c.Reason)})
+	text := fmt.Sprintf("guest %s is stopped on host %s: %s", c.Guest, c.Host, c.Reason)
+	s.note(by, Event{Kind: EventGuestStopped, Guest: c.Guest, Host: c.Host, Text: text})
 	s.lostSide(c.Guest, c.Host, c.Reason, by)
 	return nil
 }
@@ -236,10 +236,11 @@ func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	}
 	if c.Proof != DelayElapsed && c.Proof != FencedOff && c.Proof != ConfirmedOff {
-		return refuse(Malformed, "%q is no proof that host %s has stopped", c.Proof, c.Host)
+		return refuse(Malformed, "%q is not a valid proof that host %s has stopped", c.Proof, c.Host)
 	}
-	s.note(by, Event{Kind: EventHostGone, Host: c.Host, Proof: c.Proof, Text: fmt.Sprintf("host %s proved stopped by %s: %s", c.Host, c.Proof, c.Detail)})
-	for _, name := range sortedKeys(c.Instances) { // sorted: records must be equal on all hosts
+	text := fmt.Sprintf("host %s proved stopped by %s: %s", c.Host, c.Proof, c.Detail)
+	s.note(by, Event{Kind: EventHostGone, Host: c.Host, Proof: c.Proof, Text: text})
+	for _, name := range sortedKeys(c.Instances) { // sorted, so that all hosts record the same events
 		g, ok := s.Guests[name]
 		tag, there := g.MayRun[c.Host]
 		if !ok || !there || tag > c.Instances[name] || c.Proof == DelayElapsed && g.OutlivesWaiting() {
@@ -254,8 +255,8 @@ func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 	return nil
 }
 
-// settle derives what follows from the command: an emptied host is in
-// maintenance for good, a guest that can run nowhere has no owner.
+// settle updates the derived state after a command. A draining host that is now empty enters maintenance, and a guest
+// without any instance loses its owner.
 func (s *State) settle(by Requester) {
 	for _, name := range sortedKeys(s.Guests) {
 		g := s.Guests[name]
@@ -263,9 +264,10 @@ func (s *State) settle(by Requester) {
 			g.PendingCause = plan.CauseUser
 			s.Guests[name] = g
 		}
-		if _, moving := s.Moves[name]; !moving && len(g.MayRun) == 0 && (g.Owner != "" || g.Isolation != g.WhenIsolated) {
+		_, moving := s.Moves[name]
+		if !moving && len(g.MayRun) == 0 && (g.Owner != "" || g.Isolation != g.WhenIsolated) {
 			g.Owner, g.Isolation = "", g.WhenIsolated
-			g.startsAnew()
+			g.useLatestDefinition()
 			s.Guests[name] = g
 		}
 	}
@@ -279,7 +281,7 @@ func (s *State) settle(by Requester) {
 	}
 }
 
-// empty: no copy of any guest may exist on the host.
+// empty reports whether no instance of any guest can exist on the host.
 func (s *State) empty(host string) bool {
 	for _, g := range s.Guests {
 		if _, may := g.MayRun[host]; may {
@@ -289,12 +291,12 @@ func (s *State) empty(host string) bool {
 	return true
 }
 
-// UnknownGuest is the refusal of a command that names no guest of the site.
+// UnknownGuest returns the refusal for a guest name that does not exist in the site.
 func UnknownGuest(name string) *Refusal {
 	return refuse(NotFound, "no guest is named %q: see `bumpless guests`", name)
 }
 
-// UnknownHost is the refusal of a command that names no host of the site.
+// UnknownHost returns the refusal for a host name that does not exist in the site.
 func UnknownHost(name string) *Refusal {
 	return refuse(NotFound, "no host is named %q: see `bumpless status`", name)
 }

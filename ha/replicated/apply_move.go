@@ -8,9 +8,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// roleMayForce is the role that may move a guest whose partner is not proved
-// to be running: the duties of IEC 62351-8's ENGINEER include settings that
-// affect protection, an OPERATOR's do not.
+// roleMayForce is the role that may override safety checks, for example to move a guest whose partner is not proved
+// to be running. In IEC 62351-8 an ENGINEER may change settings that affect protection, and an OPERATOR may not.
 const roleMayForce = "ENGINEER"
 
 func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
@@ -25,14 +24,15 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 		return 0, refuse(Moving, "guest %s is being moved from %s to %s (move %s)", c.Guest, m.From, m.To, m.ID)
 	}
 	if !g.WantRunning {
-		return 0, refuse(NotRunning, "guest %s is ordered to be stopped", c.Guest)
+		return 0, refuse(NotRunning, "cannot start guest %s: a user has stopped it", c.Guest)
 	}
 	for _, host := range sortedKeys(g.MayRun) {
 		if host != c.To {
-			return 0, refuse(MayStillRun, "guest %s may still run on host %s: it is started elsewhere only on proof", c.Guest, host)
+			return 0, refuse(MayStillRun,
+				"guest %s may still run on host %s: it cannot start elsewhere until it is proved stopped", c.Guest, host)
 		}
 		if by.Name != c.To {
-			return 0, refuse(MayStillRun, "guest %s may still run on host %s: only that host itself can start it anew there", c.Guest, host)
+			return 0, refuse(MayStillRun, "guest %s may still run on host %s: only that host can restart it", c.Guest, host)
 		}
 	}
 	if refusal := g.diskAllows(c.To); refusal != nil {
@@ -49,11 +49,11 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	g.Owner, g.Instance, g.InstanceIndex = c.To, g.Epoch, s.Index
 	g.MayRun = map[string]uint64{c.To: g.Instance}
 	g.LastMove, g.FailedMoves = "", 0
-	g.startsAnew()
+	g.useLatestDefinition()
 	s.Guests[c.Guest] = g
 	s.Generation++
 	s.note(by, Event{Kind: EventGuestAssigned, Guest: c.Guest, Host: c.To, Cause: g.StartCause,
-		Text: fmt.Sprintf("guest %s is to start on host %s (epoch %d): %s", c.Guest, c.To, g.Epoch, c.Reason)})
+		Text: fmt.Sprintf("guest %s will start on host %s (epoch %d): %s", c.Guest, c.To, g.Epoch, c.Reason)})
 	return g.Epoch, nil
 }
 
@@ -73,10 +73,12 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 		return 0, staleEpoch(g, c.Epoch)
 	}
 	if c.Generation != 0 && c.Generation != s.Generation {
-		return 0, refuse(Stale, "guest %s is not moved to host %s: the site has changed since that was decided", g.Name, c.To)
+		return 0, refuse(Stale, "cannot move %s to host %s: the site has changed since the move was planned", g.Name, c.To)
 	}
 	if c.BesidePartner && s.Hosts[g.Owner].Health.State != plan.Failing {
-		return 0, refuse(AntiAffinity, "guest %s goes to its partner's host only while its own is failing, and host %s is %s", g.Name, g.Owner, s.Hosts[g.Owner].Health)
+		return 0, refuse(AntiAffinity,
+			"cannot move %s to its partner's host: that is allowed only from a failing host, and host %s is %s",
+			g.Name, g.Owner, s.Hosts[g.Owner].Health)
 	}
 	copied := g
 	copied.MemoryMiB = g.HoldsMiB()
@@ -85,7 +87,7 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	}
 	// A user may move a guest to an unhealthy host; the leader may not.
 	if h := s.Hosts[c.To]; by.Role == RoleHost && h.Health.Bad() {
-		return 0, refuse(Unhealthy, "guest %s is not moved to host %s by itself, which is %s", g.Name, c.To, h.Health)
+		return 0, refuse(Unhealthy, "cannot move %s automatically: host %s is %s", g.Name, c.To, h.Health)
 	}
 	g.Epoch++
 	g.replicaAtStart(c.To, s.Index, by)
@@ -118,28 +120,32 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	return g.Epoch, nil
 }
 
-// canLeave: the guest runs in exactly one, other place and may be moved now.
+// canLeave returns a refusal unless g runs on exactly one host, which is not the destination, and may be moved now.
 func (s *State) canLeave(g Guest, c BeginMove, by Requester) *Refusal {
 	if m, moving := s.Moves[g.Name]; moving {
-		return refuse(Moving, "guest %s is being moved from %s to %s (move %s): wait for its end", g.Name, m.From, m.To, m.ID)
+		return refuse(Moving, "guest %s is being moved from %s to %s (move %s): wait until that move has ended",
+			g.Name, m.From, m.To, m.ID)
 	}
 	if _, used := s.FindMove(c.ID); used {
-		return refuse(Stale, "move %s has already been", c.ID)
+		return refuse(Stale, "the move ID %s has already been used", c.ID)
 	}
 	if g.Owner == c.To && c.To != "" {
 		return refuse(AlreadyExists, "guest %s is already on host %s", g.Name, c.To)
 	}
 	if tag, there := g.MayRun[g.Owner]; !g.WantRunning || !there || tag != g.Instance || len(g.MayRun) != 1 {
 		if !g.WantRunning && len(g.MayRun) == 0 {
-			return refuse(NotRunning, "guest %s is off: `bumpless start %s` first", g.Name, g.Name)
+			return refuse(NotRunning, "guest %s is off: run `bumpless start %s` first", g.Name, g.Name)
 		}
-		return refuse(NotRunning, "guest %s does not run in exactly one known place, so it cannot be moved; see `bumpless explain %s`", g.Name, g.Name)
+		return refuse(NotRunning, "cannot move %s: it is not known to run on exactly one host; see `bumpless explain %s`",
+			g.Name, g.Name)
 	}
 	if g.Tied() {
-		return refuse(HostDevice, "guest %s has a device of host %s, and cannot move while it runs: `bumpless stop %s`, and `bumpless start %s` when host %s is out of service", g.Name, g.Owner, g.Name, g.Name, g.Owner)
+		return refuse(HostDevice, "guest %s uses a device of host %s, so it cannot move while it runs: "+
+			"run `bumpless stop %s`, then `bumpless start %s` once host %s is out of service",
+			g.Name, g.Owner, g.Name, g.Name, g.Owner)
 	}
 	if g.Restarts() {
-		return refuse(NotRunning, "guest %s is being restarted: order the move when it runs again", g.Name)
+		return refuse(NotRunning, "guest %s is being restarted: repeat the move when it is running again", g.Name)
 	}
 	if g.Paused() {
 		return isPaused(g)
@@ -153,17 +159,21 @@ func (s *State) partnersAllow(g Guest, c BeginMove, by Requester) *Refusal {
 	}
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
-			return refuse(PartnerMoving, "not now: %s, the partner of guest %s in group %s, is being moved (move %s); order it again when that move has ended", p.Name, g.Name, g.Group, m.ID)
+			return refuse(PartnerMoving,
+				"cannot move %s: its partner %s in group %s is being moved (move %s); try again when that move has ended",
+				g.Name, p.Name, g.Group, m.ID)
 		}
 		if (p.WantRunning && len(p.MayRun) == 0 || p.Paused()) && !c.Force {
-			return refuse(PartnerDown, "guest %s stays: its partner %s in group %s does not run; see `bumpless explain %s`, and an %s may pass --force", g.Name, p.Name, g.Group, p.Name, roleMayForce)
+			return refuse(PartnerDown, "cannot move %s: its partner %s in group %s does not run, "+
+				"so the move would interrupt the protection; see `bumpless explain %s`; an %s may pass --force",
+				g.Name, p.Name, g.Group, p.Name, roleMayForce)
 		}
 	}
 	return nil
 }
 
-// canTake: host is a server in service, with no partner of g unless that is accepted, and
-// with room.
+// canTake returns a refusal unless host is a server in service that has the hypervisor and the memory for g.
+// The host must not run a partner of g, unless besidePartner is true.
 func (s *State) canTake(host string, g Guest, besidePartner bool) *Refusal {
 	h, ok := s.Hosts[host]
 	if !ok {
@@ -173,24 +183,28 @@ func (s *State) canTake(host string, g Guest, besidePartner bool) *Refusal {
 		return refuse(NotInService, "host %s is a %s and runs no guests", host, h.Role)
 	}
 	if h.Hypervisor != g.Hypervisor {
-		return refuse(WrongHypervisor, "host %s runs %s, guest %s is made for %s", host, plan.HypervisorName(h.Hypervisor), g.Name, plan.HypervisorName(g.Hypervisor))
+		return refuse(WrongHypervisor, "host %s runs %s, but guest %s needs %s",
+			host, plan.HypervisorName(h.Hypervisor), g.Name, plan.HypervisorName(g.Hypervisor))
 	}
 	if h.Service != InService {
-		return refuse(NotInService, "host %s is out of service (%s, by %s): `bumpless resume %s` first", host, h.Service, h.By.Name, host)
+		return refuse(NotInService, "host %s is out of service (%s, by %s): run `bumpless resume %s` first",
+			host, h.Service, h.By.Name, host)
 	}
 	for _, p := range s.partners(g) {
 		if _, there := p.MayRun[host]; there && !besidePartner {
-			return refuse(AntiAffinity, "guest %s cannot go to host %s: its partner %s of group %s is there", g.Name, host, p.Name, g.Group)
+			return refuse(AntiAffinity, "guest %s cannot go to host %s: its partner %s of group %s runs there",
+				g.Name, host, p.Name, g.Group)
 		}
 	}
 	if free := s.FreeMiB(host, g.Name); h.MemoryMiB > 0 && free < g.MemoryMiB {
-		return refuse(InsufficientResources, "host %s has %d MiB free for guests, guest %s needs %d MiB", host, free, g.Name, g.MemoryMiB)
+		return refuse(InsufficientResources, "host %s has %d MiB free for guests, but guest %s needs %d MiB",
+			host, free, g.Name, g.MemoryMiB)
 	}
 	return nil
 }
 
-// FreeMiB is the guest memory left on a host when the guest named except is
-// not counted, in MiB; negative when the host holds too much.
+// FreeMiB returns the free guest memory on a host in MiB, not counting the guest named except. The result is negative
+// if the host is overcommitted.
 func (s State) FreeMiB(host, except string) int {
 	free := s.Hosts[host].MemoryMiB
 	for _, g := range s.Guests {
@@ -201,7 +215,7 @@ func (s State) FreeMiB(host, except string) int {
 	return free
 }
 
-// partners are the other guests of g's redundancy group, by name.
+// partners returns the other guests in g's redundancy group, sorted by name.
 func (s State) partners(g Guest) []Guest {
 	var list []Guest
 	for _, name := range sortedKeys(s.Guests) {
@@ -221,7 +235,7 @@ func (s *State) destinationReady(c DestinationReady, by Requester) *Refusal {
 		return refuse(NotAllowed, "%s is not the destination of move %s", by.Name, c.ID)
 	}
 	if m.Phase != Preparing {
-		return refuse(Stale, "move %s is %s already", c.ID, m.Phase)
+		return refuse(Stale, "move %s is already in phase %s", c.ID, m.Phase)
 	}
 	m.Phase, m.Addresses = Ready, append([]string(nil), c.Addresses...)
 	s.Moves[m.Guest] = m
@@ -238,19 +252,20 @@ func (s *State) finishMove(c FinishMove, by Requester) *Refusal {
 	switch c.Outcome {
 	case Moved:
 		if !source && !destination {
-			return refuse(NotAllowed, "%s takes no part in move %s", by.Name, c.ID)
+			return refuse(NotAllowed, "%s is neither the source nor the destination of move %s", by.Name, c.ID)
 		}
 	case RolledBack, Refused, Failed:
 		if !source {
-			return refuse(NotAllowed, "only the source %s can say that move %s was %s", m.From, c.ID, c.Outcome)
+			return refuse(NotAllowed, "only the source %s can report move %s as %s", m.From, c.ID, c.Outcome)
 		}
 		if m.Phase == InDoubt {
-			return refuse(Stale, "move %s was committed: the log decides it", c.ID)
+			return refuse(Stale, "move %s was committed, so its outcome depends on the destination", c.ID)
 		}
-		// A host that restarted has lost its commit marker with its copy, so
-		// that its word about COMMIT counts only while the copy is there.
+		// A host that rebooted has lost its commit marker along with its instance. Its report that it sent no COMMIT
+		// is therefore valid only while the instance exists.
 		if _, there := s.Guests[m.Guest].MayRun[m.From]; !there {
-			return refuse(Stale, "source %s of move %s has lost its copy: the destination decides", m.From, c.ID)
+			return refuse(Stale, "source %s of move %s has lost its instance, so the destination decides the outcome",
+				m.From, c.ID)
 		}
 	default:
 		return refuse(Malformed, "move %s cannot end in %q", c.ID, c.Outcome)
@@ -272,18 +287,20 @@ func (s *State) moveInDoubt(c MoveInDoubt, by Requester) *Refusal {
 	}
 	m.Phase = InDoubt
 	s.Moves[m.Guest] = m
-	s.note(by, m.event(EventMoveInDoubt, fmt.Sprintf("move %s was committed and no answer came back; guest %s waits for proof: %s", m.ID, m.Guest, c.Reason)))
+	s.note(by, m.event(EventMoveInDoubt, fmt.Sprintf(
+		"move %s was committed, but the destination did not confirm it; guest %s waits until the outcome is known: %s",
+		m.ID, m.Guest, c.Reason)))
 	s.lostSide(m.Guest, "", c.Reason, by)
 	return nil
 }
 
-// lostSide ends the guest's move where the loss of one side's copy decides it.
+// lostSide finishes the guest's move if the loss of an instance determines the outcome:
 //
-//	source lost, destination lost   -> failed: no copy is left, it is started anew
-//	destination lost, preparing     -> refused: the source's gateway never began
+//	source lost, destination lost   -> failed: no instance is left, so the guest is restarted
+//	destination lost, preparing     -> refused: the source gateway never started
 //	destination lost, in doubt      -> rolled back, late: the source may resume
-//	destination lost, ready         -> the source decides: it alone knows whether it sent COMMIT
-//	source lost                     -> the destination decides: it alone knows whether it runs
+//	destination lost, ready         -> the source decides: only it knows whether it sent COMMIT
+//	source lost                     -> the destination decides: only it knows whether it runs
 func (s *State) lostSide(guest, host, why string, by Requester) {
 	m, moving := s.Moves[guest]
 	if !moving {
@@ -294,29 +311,28 @@ func (s *State) lostSide(guest, host, why string, by Requester) {
 	_, to := g.MayRun[m.To]
 	switch {
 	case !from && !to:
-		s.endMove(m, Failed, "both copies are gone: "+why, m.Phase == InDoubt, by)
+		s.endMove(m, Failed, "both instances are gone: "+why, m.Phase == InDoubt, by)
 	case from && !to && m.Phase == Preparing:
 		s.endMove(m, Refused, "the destination could not prepare: "+why, false, by)
 	case from && !to && m.Phase == InDoubt:
-		s.endMove(m, RolledBack, "proved that the destination does not run: "+why, true, by)
+		s.endMove(m, RolledBack, "the destination instance is proved stopped: "+why, true, by)
 	}
 }
 
-// endMove closes a move and says whose copy is meant to run.
+// endMove finishes a move and records which of the two instances may run.
 func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Requester) {
 	g := s.Guests[m.Guest]
 	g.MayRun = maps.Clone(g.MayRun)
 	if outcome == Moved {
-		// The source sent COMMIT, so its copy never resumes by itself.
+		// The source sent COMMIT, so its instance never resumes on its own.
 		g.Owner, g.Instance, g.InstanceIndex = m.To, m.Epoch, m.Index
-		if g.Running == "" || g.RunningLocalDisk { // a disk that only the next copy has stays where it is
+		if g.Running == "" || g.RunningLocalDisk { // a disk that only a pending definition adds is not moved
 			g.diskIsOn(m.To)
 		}
 		delete(g.MayRun, m.From)
 		g.FailedMoves, g.PendingCause = 0, ""
 	} else {
-		// COMMIT was never sent, or the destination is proved dead: either
-		// way the destination's copy never runs again.
+		// Either COMMIT was never sent or the destination is proved dead, so the destination instance never runs.
 		delete(g.MayRun, m.To)
 		g.FailedMoves++
 	}
@@ -346,5 +362,6 @@ func (s *State) active(id string) (Move, *Refusal) {
 }
 
 func staleEpoch(g Guest, epoch uint64) *Refusal {
-	return refuse(Stale, "guest %s is at epoch %d, the command was meant for epoch %d: look again and repeat it", g.Name, g.Epoch, epoch)
+	return refuse(Stale, "guest %s has changed (its epoch is %d, but the command expected %d): check its state and try again",
+		g.Name, g.Epoch, epoch)
 }

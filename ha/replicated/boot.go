@@ -5,23 +5,23 @@ import (
 	"slices"
 )
 
-// Bounds of what a host says of its machine.
+// Limits on the machine identity that is stored for a host.
 const (
-	MaxHardware    = 16 // addresses
+	MaxHardware    = 16 // number of hardware addresses
 	maxFormerBoots = 8
 )
 
-// AdmitBoot says which boot of a host may hold leases from now on. Only a leader
-// proposes it, to its own log: it rests on what the leader granted, and to whom.
+// AdmitBoot selects the boot of a host that may hold leases from now on. Only the leader proposes it, and it is never
+// forwarded, because it depends on the leases that this leader has granted.
 type AdmitBoot struct {
 	Host string `json:"host"`
-	// Boot is a random id that a machine makes after each power-on.
+	// Boot is a random ID that a machine generates after each power-on.
 	Boot string `json:"boot"`
 	// Hardware lists the permanent addresses of the machine's network ports. Two
 	// machines never share one.
 	Hardware []string `json:"hardware,omitempty"`
-	// PrevIndex is Host.BootIndex when this boot was judged. The command may be entered late, when
-	// another boot has been admitted since: it counts no more then.
+	// PrevIndex is the Host.BootIndex on which the leader based its decision. The command is refused if it is
+	// committed late, after another boot has been admitted.
 	PrevIndex uint64 `json:"prev_index,omitempty"`
 }
 
@@ -30,15 +30,15 @@ func (h Host) SameMachine(hardware []string) bool {
 	return slices.ContainsFunc(h.Hardware, func(address string) bool { return slices.Contains(hardware, address) })
 }
 
-// bootSpeaks refuses what a machine says that is not, or no longer, the host it is named
-// after. A witness asks for no lease, so that none of its boots is admitted.
-func (s *State) bootSpeaks(c Command) *Refusal {
+// checkBoot refuses a command from a machine that is not the admitted boot of the host that it claims to be.
+// Witnesses are exempt, because they request no leases and so never have an admitted boot.
+func (s *State) checkBoot(c Command) *Refusal {
 	h := s.Hosts[c.By.Name]
 	admitted := h.Boot
 	if h.Role != Server || c.Boot == "" || admitted == "" || c.Boot == admitted {
 		return nil
 	}
-	return refuse(Stale, "host %s is the machine of boot %s: what boot %s says in its name does not count", c.By.Name, admitted, c.Boot)
+	return refuse(Stale, "the admitted boot of host %s is %s, so commands from boot %s are ignored", c.By.Name, admitted, c.Boot)
 }
 
 func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
@@ -50,13 +50,14 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 		return nil
 	}
 	if h.BootIndex != c.PrevIndex {
-		return refuse(Stale, "host %s is the machine of boot %s since entry %d: boot %s was judged before", c.Host, h.Boot, h.BootIndex, c.Boot)
+		return refuse(Stale, "host %s was admitted with boot %s at entry %d, so the earlier admission of boot %s is outdated",
+			c.Host, h.Boot, h.BootIndex, c.Boot)
 	}
 	if h.Boot != "" {
 		others := slices.DeleteFunc(slices.Clone(h.PreviousBoots), func(boot string) bool { return boot == c.Boot })
 		h.PreviousBoots = append(others, h.Boot)
 		h.PreviousBoots = h.PreviousBoots[max(0, len(h.PreviousBoots)-maxFormerBoots):]
-		h.Level = 0 // until it says so: it may have another release
+		h.Level = 0 // unknown until the host reports it, because it may have booted another release
 	}
 	if s.Drill.Runner == c.Host && !h.SameMachine(c.Hardware) {
 		s.Drill.Displaced = true

@@ -47,7 +47,7 @@ func (d Drill) stops(g Guest) bool {
 	return false
 }
 
-// checkMoveCause refuses a cause that is not that of a move, or that the requester cannot have.
+// checkMoveCause refuses a cause that is invalid for a move or that the requester may not use.
 func (s *State) checkMoveCause(cause plan.Cause, by Requester) *Refusal {
 	switch {
 	case cause == plan.CauseUser:

@@ -13,10 +13,10 @@ const (
 	// MaxCommandBytes has room for a SetConfig with 256 KiB of YAML in which JSON escapes every second byte. A
 	// forwarded command must also fit into the body of an API request.
 	MaxCommandBytes = 768 << 10
-	MaxStateBytes   = 64 << 20 // a state at all its bounds has 48 MiB
+	MaxStateBytes   = 64 << 20 // a state that reaches all of its limits encodes to 48 MiB
 )
 
-// Encode returns the JSON of a command, with the present version.
+// Encode returns the command as JSON with the current version. It returns an error if that exceeds MaxCommandBytes.
 func (c Command) Encode() ([]byte, error) {
 	c.Version = CommandVersion
 	b, err := json.Marshal(c)
@@ -26,9 +26,8 @@ func (c Command) Encode() ([]byte, error) {
 	return b, err
 }
 
-// DecodeCommand reads what Encode wrote. Fields it does not know are ignored:
-// a command that consists of nothing known is refused by Apply, equally on
-// every host of this release.
+// DecodeCommand parses the output of Command.Encode. It ignores unknown fields. If no known field is set, Apply refuses
+// the command in the same way on every host of this release.
 func DecodeCommand(b []byte) (Command, error) {
 	var c Command
 	if len(b) > MaxCommandBytes {
@@ -40,30 +39,30 @@ func DecodeCommand(b []byte) (Command, error) {
 	return c, nil
 }
 
-// Encode returns the JSON of a state. Equal states encode to equal bytes.
+// Encode returns the state as JSON. Equal states encode to equal bytes.
 func (s State) Encode() ([]byte, error) {
 	s.Version = StateVersion
 	return json.Marshal(s)
 }
 
-// DecodeState reads what State.Encode wrote, of this version.
+// DecodeState parses the output of State.Encode. It returns an error for any version other than StateVersion.
 func DecodeState(b []byte) (State, error) {
 	if len(b) > MaxStateBytes {
 		return State{}, fmt.Errorf("decode state: %d bytes, at most %d", len(b), MaxStateBytes)
 	}
 	s := NewState()
-	s.Version = 0 // must be said
+	s.Version = 0 // the input must contain the version
 	if err := json.Unmarshal(b, &s); err != nil {
 		return State{}, fmt.Errorf("decode state: %w", err)
 	}
 	if s.Version != StateVersion {
 		return State{}, fmt.Errorf("decode state: version %d, this release reads %d: update this host", s.Version, StateVersion)
 	}
-	return s.whole(), nil
+	return s.withEmptyMaps(), nil
 }
 
-// whole replaces maps that were null or left out by empty ones.
-func (s State) whole() State {
+// withEmptyMaps returns s with its nil maps replaced by empty maps.
+func (s State) withEmptyMaps() State {
 	if s.Hosts == nil {
 		s.Hosts = map[string]Host{}
 	}
@@ -82,7 +81,7 @@ func (s State) whole() State {
 	return s
 }
 
-// check refuses a command that is not one single, bounded, well-named thing.
+// check refuses a command that has a newer version, more than one kind, an invalid name or an invalid text.
 func (c Command) check() *Refusal {
 	if c.Version > CommandVersion {
 		return refuse(Malformed, "the command has version %d, this release knows up to %d: update this host", c.Version, CommandVersion)
@@ -94,12 +93,12 @@ func (c Command) check() *Refusal {
 		}
 	}
 	if kinds > 1 {
-		return refuse(Malformed, "the command says %d things at once", kinds)
+		return refuse(Malformed, "the command contains %d operations: want one", kinds)
 	}
 	names, texts := c.strings()
 	for _, n := range names {
-		if !goodName(n) {
-			return refuse(Malformed, "%.80q is no name: 1 to %d printable bytes without spaces", n, MaxName)
+		if !validName(n) {
+			return refuse(Malformed, "%.80q is not a valid name: want 1 to %d printable bytes without spaces", n, MaxName)
 		}
 	}
 	for _, t := range texts {
@@ -110,7 +109,7 @@ func (c Command) check() *Refusal {
 	return nil
 }
 
-func goodName(n string) bool {
+func validName(n string) bool {
 	if n == "" || len(n) > MaxName || !utf8.ValidString(n) {
 		return false
 	}
@@ -122,17 +121,17 @@ func goodName(n string) bool {
 	return true
 }
 
-// text is free, and named for the one who gave it.
+// text is a free-form field of a command. what is the field's name in error messages, and is holds its value.
 type text struct{ what, is string }
 
-// Free texts in the operator's terms.
+// Names of free-form fields in error messages.
 const (
 	theReason  = "the reason (--reason)"
 	theWhy     = "the cause"
 	theAddress = "an address"
 )
 
-// strings lists the command's names (must not be empty) and free texts.
+// strings returns the command's names, which must not be empty, and its free-form texts.
 func (c Command) strings() (names []string, texts []text) {
 	texts = []text{{"the caller's name", c.By.Name}, {"the caller's role", c.By.Role}, {"the caller's boot", c.Boot}}
 	switch {
@@ -199,8 +198,11 @@ func (c Command) strings() (names []string, texts []text) {
 		}
 	case c.HoldDrill != nil:
 		names = []string{c.HoldDrill.Kind, c.HoldDrill.Target}
-		texts = append(texts, text{"the name of who ordered it", c.HoldDrill.RequestedBy.Name}, text{"his role", c.HoldDrill.RequestedBy.Role},
-			text{"the name of who approved it", c.HoldDrill.Approved.Name}, text{"his role", c.HoldDrill.Approved.Role})
+		texts = append(texts,
+			text{"the requester's name", c.HoldDrill.RequestedBy.Name},
+			text{"the requester's role", c.HoldDrill.RequestedBy.Role},
+			text{"the approver's name", c.HoldDrill.Approved.Name},
+			text{"the approver's role", c.HoldDrill.Approved.Role})
 	case c.SaveHost != nil:
 		names, texts = []string{c.SaveHost.Host}, append(texts, text{theWhy, c.SaveHost.Reason})
 	case c.TakeDrill != nil:

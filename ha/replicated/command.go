@@ -9,31 +9,29 @@ import (
 // CommandVersion is the version of the encoding of Command and Result.
 const CommandVersion = 1
 
-// RoleHost is the role under which a host's own daemon gives commands.
+// RoleHost is the role with which a host's daemon proposes its own commands.
 const RoleHost = "HOST"
 
-// Requester says who gave a command, and when by his clock (for people; nothing
-// is decided by it).
+// Requester identifies the user or host that issued a command, and the time on its clock. The time is for display
+// only.
 type Requester struct {
 	Name string `json:"name"`
-	// Role of IEC 62351-8 (OPERATOR, ENGINEER, …) or HOST.
+	// Role is an IEC 62351-8 role, such as OPERATOR or ENGINEER, or RoleHost.
 	Role string `json:"role"`
 	// AtMs is wall-clock time in milliseconds since 1970-01-01 UTC.
 	AtMs int64 `json:"at_ms,omitempty"`
 }
 
-// Command is an entry of the replicated log. Exactly one of the pointers is
-// set. Commands are guarded by epochs and move ids, so that one that arrives
-// twice, or late, does no harm.
+// Command is an entry in the Raft log. Exactly one of its pointer fields is set. Epochs and move IDs guard the
+// commands, so that a duplicate or late command does no harm.
 type Command struct {
 	Version int       `json:"version"`
 	By      Requester `json:"by"`
-	// Term, when not 0, is the only term of the log in which the command may
-	// be entered: it rests on what one leader knew while it led.
+	// Term, if not 0, is the only Raft term in which the command may be appended. It is set on commands that depend
+	// on the knowledge of one leader.
 	Term uint64 `json:"term,omitempty"`
-	// Boot, when not "", is the boot of the host that gives the command. Only the
-	// admitted one speaks for its host: another machine with the same name and
-	// certificate would say that no copy exists, and mean itself.
+	// Boot, if not "", is the boot ID of the proposing host. Only the admitted boot may act for a host. Otherwise a
+	// second machine with the same name and certificate could report instances as stopped that run on the first.
 	Boot string `json:"boot,omitempty"`
 
 	SetConfig        *SetConfig        `json:"set_config,omitempty"`
@@ -73,9 +71,8 @@ type Command struct {
 	RequestSnapshot *RequestSnapshot `json:"request_snapshot,omitempty"`
 }
 
-// SetMaintenance takes a host out of service (its guests are drained) or back.
-// Force does so although no quorum is left in service, and needs the role
-// ENGINEER; it counts where the order is admitted and changes nothing in the state.
+// SetMaintenance takes a host out of service, which drains its guests, or returns it to service. Force drains the host
+// even if the hosts that remain in service are no quorum, and needs the role ENGINEER. Only Admit reads Force.
 type SetMaintenance struct {
 	Host   string `json:"host"`
 	On     bool   `json:"on"`
@@ -83,11 +80,10 @@ type SetMaintenance struct {
 	Force  bool   `json:"force,omitempty"`
 }
 
-// Assign makes To the owner of a guest that runs nowhere else, under a new
-// epoch: a first start, a takeover, or a restart in place. Epoch is
-// Guest.Epoch as the proposer knew it. While To itself is in MayRun only To
-// may propose it (it alone knows that its former copy is dead).
-// The state determines the cause: see State.NextStartCause. Reason is free text.
+// Assign makes host To the owner of a guest that runs nowhere else, under a new epoch. It is used for a first start,
+// a failover, or a restart on the same host. Epoch is Guest.Epoch as the proposer knew it. If To is in Guest.MayRun,
+// only To may propose the command, because only To knows that its previous instance is dead.
+// The state determines the cause; see State.NextStartCause. Reason is free text.
 type Assign struct {
 	Guest  string `json:"guest"`
 	To     string `json:"to"`
@@ -95,9 +91,8 @@ type Assign struct {
 	Reason string `json:"reason"`
 }
 
-// BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew
-// it. Force goes on although a partner of the redundancy group is not proved
-// to be running; it needs the role ENGINEER.
+// BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew it. Force moves the guest even if a
+// partner in its redundancy group is not proved to be running, and needs the role ENGINEER.
 type BeginMove struct {
 	ID    string `json:"id"`
 	Guest string `json:"guest"`
@@ -108,65 +103,61 @@ type BeginMove struct {
 	Retry  bool       `json:"retry,omitempty"`
 	Reason string     `json:"reason"`
 	Force  bool       `json:"force,omitempty"`
-	// BesidePartner: the guest leaves a failing host for one that its partner is on.
+	// BesidePartner allows the guest to move from a failing host to a host that runs its partner.
 	BesidePartner bool `json:"beside_partner,omitempty"`
-	// Generation is State.Landscape on which the leader decided; 0 for a person's order. An
-	// entry can wait in the log of a leader that is cut off until it leads again: by then the
-	// drain may be over, and nobody wants the move any more.
+	// Generation is the State.Generation on which the leader based its decision, or 0 for a user's request. An entry
+	// can wait uncommitted on a partitioned leader until that host leads again. By then the drain may be over and
+	// the move no longer needed.
 	Generation uint64 `json:"generation,omitempty"`
 }
 
-// MoveID is the id of the move that takes a guest to that epoch: no two moves
-// share one, on whichever host it is made up.
+// MoveID returns the ID of the move that takes a guest to the given epoch. The ID is unique across all hosts.
 func MoveID(guest string, epoch uint64) string { return fmt.Sprintf("%s-%d", guest, epoch) }
 
-// DestinationReady is the destination's word that its incoming copy and its
-// gateway wait at Addresses.
+// DestinationReady is the destination's report that its incoming instance exists and its gateway listens on Addresses.
 type DestinationReady struct {
 	ID        string   `json:"id"`
 	Addresses []string `json:"addresses"`
 }
 
-// FinishMove ends a move. Moved comes from either side once the destination
-// runs; every other outcome from the source only, and only when it has not
-// sent COMMIT.
+// FinishMove ends a move. Either side may report Moved once the destination runs. Only the source may report another
+// outcome, and only if it has not sent COMMIT.
 type FinishMove struct {
 	ID      string  `json:"id"`
 	Outcome Outcome `json:"outcome"`
 	Reason  string  `json:"reason"`
 }
 
-// MoveInDoubt is the source's word that it sent COMMIT and heard no RUNNING.
+// MoveInDoubt is the source's report that it sent COMMIT and did not receive RUNNING.
 type MoveInDoubt struct {
 	ID     string `json:"id"`
 	Reason string `json:"reason"`
 }
 
-// ReportStopped is a host's own word that no copy of the guest with an epoch
-// up to Epoch exists on it, and that it will never create one.
+// ReportStopped is a host's report that it has no instance of the guest with an epoch up to Epoch, and will never
+// create one.
 type ReportStopped struct {
 	Host   string `json:"host"`
 	Guest  string `json:"guest"`
 	Epoch  uint64 `json:"epoch"`
 	Reason string `json:"reason"`
-	// StartFailed: the guest could not be started there.
+	// StartFailed is true if the guest failed to start on that host.
 	StartFailed bool `json:"start_failed,omitempty"`
 }
 
-// Proof that a host's copies are dead without the host's own word.
+// Proof is the kind of evidence that a host's instances are dead when the host cannot report that itself.
 type Proof string
 
 const (
-	DelayElapsed Proof = "failover-delay"    // the whole waiting period has passed
-	FencedOff    Proof = "fenced-power-read" // a fence device read back that the power is off
-	// ConfirmedOff: a person said that the host is switched off or unplugged.
+	DelayElapsed Proof = "failover-delay"    // the full failover delay has elapsed
+	FencedOff    Proof = "fenced-power-read" // a fence device reported that the power is off
+	// ConfirmedOff means that an operator confirmed that the host is switched off or unplugged.
 	ConfirmedOff Proof = "confirmed-by-user"
 )
 
-// HostGone clears a host out of MayRun on proof. Copies names the epoch of
-// each guest's copy that the proof covers; newer ones are left alone. It must
-// be proposed to the leader's own log and never be forwarded: what it says was
-// true while that leader withheld the host's lease.
+// HostGone removes a host from Guest.MayRun, based on a Proof. Instances holds, by guest, the highest epoch that the
+// proof covers; newer instances are not affected. Only the leader proposes the command, and it is never forwarded,
+// because the proof holds only while that leader withholds the host's lease.
 type HostGone struct {
 	Host      string            `json:"host"`
 	Proof     Proof             `json:"proof"`
@@ -178,10 +169,10 @@ type HostGone struct {
 type Code string
 
 const (
-	Stale                 Code = "stale"                  // the epoch or move is no longer the present one
+	Stale                 Code = "stale"                  // the epoch or move is no longer current
 	NotFound              Code = "not-found"              // no such host, guest or move
-	Malformed             Code = "malformed"              // the command itself is wrong
-	AlreadyExists         Code = "already-exists"         // the guest runs on that host
+	Malformed             Code = "malformed"              // the command is invalid in any state
+	AlreadyExists         Code = "already-exists"         // the guest already runs on that host
 	Moving                Code = "moving"                 // the guest is being moved
 	NotInService          Code = "not-in-service"         // the host takes no guests
 	AntiAffinity          Code = "anti-affinity"          // a partner of the redundancy group is on that host
@@ -190,33 +181,33 @@ const (
 	MayStillRun           Code = "may-still-run"          // another host has not been proved stopped
 	NotRunning            Code = "not-running"            // the guest does not run, so it cannot be moved
 	InsufficientResources Code = "insufficient-resources" // not enough memory for guests
-	WrongHypervisor       Code = "wrong-hypervisor"       // the guest is made for another hypervisor
-	NotAllowed            Code = "not-allowed"            // the role or host may not give this command
-	DiskElsewhere         Code = "disk-elsewhere"         // what the guest wrote is on another host
-	HostDevice            Code = "host-device"            // the guest has a device of its host
-	LimitExceeded         Code = "limit-exceeded"         // a bound of State is reached
-	NoQuorum              Code = "no-quorum"              // too few hosts would be left to decide anything
+	WrongHypervisor       Code = "wrong-hypervisor"       // the guest needs a different hypervisor
+	NotAllowed            Code = "not-allowed"            // the role or host may not issue this command
+	DiskElsewhere         Code = "disk-elsewhere"         // the guest's current disk data is on another host
+	HostDevice            Code = "host-device"            // the guest uses a device of its host
+	LimitExceeded         Code = "limit-exceeded"         // a size limit of State is reached
+	NoQuorum              Code = "no-quorum"              // too few hosts would remain for a quorum
 	UpdateRequired        Code = "update-required"        // some host's release does not know the command
-	Unhealthy             Code = "unhealthy"              // the host takes no guests before its hardware is well
-	Busy                  Code = "busy"                   // another drill has the site
+	Unhealthy             Code = "unhealthy"              // the host takes no guests until it is healthy
+	Busy                  Code = "busy"                   // a drill is in progress
 )
 
-// Result is the answer to a Command. When Code is not "", nothing but Index
-// has changed, and Text says why and what can be done.
+// Result is the response to a Command. If Code is not "", the command was refused and changed only State.Index.
+// Text then gives the reason and what the user can do.
 type Result struct {
 	Version int    `json:"version"`
 	Code    Code   `json:"code,omitempty"`
 	Text    string `json:"text,omitempty"`
 	// Index is State.Index after the command.
 	Index uint64 `json:"index"`
-	// Epoch given out by Assign or BeginMove.
+	// Epoch is the epoch that an Assign or BeginMove command allocated.
 	Epoch uint64 `json:"epoch,omitempty"`
 }
 
-// OK tells whether the command was carried out.
+// OK reports whether the command succeeded.
 func (r Result) OK() bool { return r.Code == "" }
 
-// Err is nil for a carried-out command and the Refusal otherwise.
+// Err returns nil if the command succeeded, and otherwise a *Refusal.
 func (r Result) Err() error {
 	if r.OK() {
 		return nil

@@ -31,7 +31,7 @@ type Config struct {
 	History []ConfigChange `json:"history,omitempty"`
 }
 
-// HostSpec is the part of a host's configuration that the replicated state decides by.
+// HostSpec is the part of a host's configuration that Apply needs for its decisions.
 type HostSpec struct {
 	Name string `json:"name"`
 	Role Role   `json:"role"`
@@ -255,7 +255,7 @@ func (h HostSpec) check() *Refusal {
 		return refuse(Malformed, "host %s has the role %q; a host is a server or a witness", h.Name, h.Role)
 	}
 	if h.MemoryMiB < 0 {
-		return refuse(Malformed, "host %s has %d MiB for guests", h.Name, h.MemoryMiB)
+		return refuse(Malformed, "host %s has %d MiB for guests; the value must not be negative", h.Name, h.MemoryMiB)
 	}
 	return nil
 }
@@ -270,7 +270,7 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 	what := "updated"
 	switch {
 	case !known && len(s.Hosts) >= MaxHosts:
-		return refuse(LimitExceeded, "host %s is one more than the %d that a site may have", spec.Name, MaxHosts)
+		return refuse(LimitExceeded, "cannot add host %s: a site can have at most %d hosts", spec.Name, MaxHosts)
 	case !known:
 		h, what = Host{Name: spec.Name, Service: InService, By: by, Level: 1}, "registered"
 	case sameKind && h.MemoryMiB == spec.MemoryMiB:

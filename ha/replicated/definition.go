@@ -5,14 +5,13 @@ import (
 	"fmt"
 )
 
-// A guest's definition (disks, ports, firmware) is text that the log keeps and does not read:
-// every host starts the guest from the same one.
+// A guest's definition (disks, ports, firmware) is text that the cluster state stores but does not parse. Every host
+// starts the guest from the same definition.
 //
-// A changed definition counts for copies that are started from then on. Both ends of a move
-// need the same virtual hardware, so that a guest which runs keeps the one it was started
-// with: Guest.Running.
+// A changed definition applies only to instances that start afterwards. Both ends of a move need the same virtual
+// hardware, so a running guest keeps the definition that it started with in Guest.Running.
 
-// MaxDefinition bounds a definition, in bytes.
+// MaxDefinition is the maximum size of a guest's definition, in bytes.
 const MaxDefinition = 16 << 10
 
 // DefineGuest is the part of a SetConfig that adds a guest or changes one. With the same Definition and another
@@ -20,16 +19,16 @@ const MaxDefinition = 16 << 10
 type DefineGuest struct {
 	GuestSpec
 	Definition string `json:"definition"`
-	// WantRunning counts for a new guest only: later the operator's last order stands.
+	// WantRunning applies only to a new guest. An existing guest keeps the state that the operator last requested.
 	WantRunning bool `json:"want_running"`
 	// SameHardwareAs is a definition with the same virtual hardware as Definition, or "". If the guest's
 	// instances were made from it, no restart is pending.
 	SameHardwareAs string `json:"same_hardware_as,omitempty"`
-	// DiskHost is the only host that has the local disks of a guest. It counts only if the state knows none.
+	// DiskHost is the only host that has the guest's local disks. It is ignored if Guest.DiskHost is already set.
 	DiskHost string `json:"disk_host,omitempty"`
 }
 
-// Runs is the definition of the copies that exist.
+// Runs returns the definition that the guest's existing instances were started with.
 func (g Guest) Runs() string { return cmp.Or(g.Running, g.Definition) }
 
 func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
@@ -43,11 +42,12 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	former := g
 	switch {
 	case g.Running == c.Definition || c.SameHardwareAs == g.Runs():
-		former.startsAnew() // no change is pending, or the pending one is undone
+		former.useLatestDefinition() // no change is pending, or the pending one is undone
 	case g.Running == "" && len(g.MayRun) > 0 && g.Definition != c.Definition:
-		former.Running, former.RunningMiB, former.RunningDevice, former.RunningLocalDisk = g.Definition, g.MemoryMiB, g.HostDevice, g.LocalDisk
+		former.Running, former.RunningMiB = g.Definition, g.MemoryMiB
+		former.RunningDevice, former.RunningLocalDisk = g.HostDevice, g.LocalDisk
 	}
-	if refusal := s.enterGuest(c.GuestSpec, c.WantRunning); refusal != nil {
+	if refusal := s.setGuestSpec(c.GuestSpec, c.WantRunning); refusal != nil {
 		return refusal
 	}
 	g = s.Guests[c.Name]
@@ -58,11 +58,12 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	if c.LocalDisk && g.DiskHost == "" {
 		g.DiskHost = c.DiskHost
 	}
-	g.Running, g.RunningMiB, g.RunningDevice, g.RunningLocalDisk = former.Running, former.RunningMiB, former.RunningDevice, former.RunningLocalDisk
+	g.Running, g.RunningMiB = former.Running, former.RunningMiB
+	g.RunningDevice, g.RunningLocalDisk = former.RunningDevice, former.RunningLocalDisk
 	s.Guests[c.Name] = g
 	what := fmt.Sprintf("guest %s defined, budget %d ms", c.Name, c.BudgetMs)
 	if changed && g.Running != "" {
-		what = fmt.Sprintf("guest %s defined anew: its hardware changes when it is started the next time", c.Name)
+		what = fmt.Sprintf("guest %s redefined: the new hardware takes effect at its next start", c.Name)
 	}
 	s.note(by, Event{Kind: EventGuestDefined, Guest: c.Name, Text: what})
 	return nil
@@ -74,28 +75,28 @@ func (s *State) removeGuest(name string, by Requester) *Refusal {
 		return UnknownGuest(name)
 	}
 	if g.WantRunning {
-		return refuse(MayStillRun, "guest %s is ordered to run: `bumpless stop %s` first", name, name)
+		return refuse(MayStillRun, "cannot remove guest %s while it is started: run `bumpless stop %s` first", name, name)
 	}
 	for _, host := range sortedKeys(g.MayRun) {
-		return refuse(MayStillRun, "guest %s may still run on host %s: wait until that host has said that it stopped", name, host)
+		return refuse(MayStillRun, "guest %s may still run on host %s: wait until that host reports it as stopped", name, host)
 	}
-	// A later guest of that name must not begin at epoch 1 again: an old copy's epoch would
-	// pass for one of its own.
+	// A later guest with the same name must not start at epoch 1 again, or an old instance could be mistaken for
+	// an instance of the new guest.
 	s.RemovedEpoch = max(s.RemovedEpoch, g.Epoch)
 	delete(s.Guests, name)
 	s.Generation++
-	s.note(by, Event{Kind: EventGuestRemoved, Guest: name, Text: fmt.Sprintf("guest %s removed; its disks stay", name)})
+	s.note(by, Event{Kind: EventGuestRemoved, Guest: name, Text: fmt.Sprintf("guest %s removed; its disks are kept", name)})
 	return nil
 }
 
-// HoldsMiB is the memory that the guest takes on its host: that of its copy, or what a start
-// would take if that is more.
+// HoldsMiB returns the memory that is reserved for the guest on its host, in MiB. That is the memory of the running
+// instance or of the latest definition, whichever is larger.
 func (g Guest) HoldsMiB() int { return max(g.MemoryMiB, g.RunningMiB) }
 
-// restartsGuest: the next copy is of the newest definition.
-func (g *Guest) startsAnew() {
+// useLatestDefinition forgets the definition of the previous instance, so that the next instance uses the latest definition.
+func (g *Guest) useLatestDefinition() {
 	g.Running, g.RunningMiB, g.RunningDevice, g.RunningLocalDisk = "", 0, false, false
 }
 
-// Tied: the copy that exists has a device of its host.
+// Tied reports whether the guest's current instance uses a device of its host.
 func (g Guest) Tied() bool { return g.RunningDevice || g.HostDevice && g.Running == "" }

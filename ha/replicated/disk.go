@@ -1,22 +1,22 @@
 package replicated
 
-// A guest with a local disk is tied to the host that has what it wrote last. A
-// move takes the content along, and a Replica has it too while it is in sync. Without one
-// the guest waits for that host when it is lost: started elsewhere it would run on what an
-// earlier stay left there, and what it had confirmed since would be gone.
+// A guest with a local disk can start only on a host that has its latest writes. A move transfers the disk, and an
+// in-sync Replica also has every write. Without such a replica, the guest waits for its failed host to return.
+// On another host it would run on outdated data and lose writes that it had already acknowledged.
 //
-// An operator who knows that the disk is lost for good changes the configuration:
-// a guest without its local disk may start anywhere.
+// If the disk is permanently lost, an operator can remove it from the configuration. The guest may then start anywhere.
 
-// diskAllows says why the guest cannot be started on the host, or nil.
+// diskAllows returns a refusal if the host lacks the current data of the guest's local disk.
 func (g *Guest) diskAllows(host string) *Refusal {
 	if g.DiskHost == "" || g.DiskHost == host || g.Replica.InSync && g.Replica.Host == host {
 		return nil
 	}
-	return refuse(DiskElsewhere, "guest %s cannot be started on host %s: what it wrote to its local disk is on host %s only: bring that host back", g.Name, host, g.DiskHost)
+	return refuse(DiskElsewhere,
+		"cannot start %s on host %s: the current data of its local disk is only on host %s; bring that host back",
+		g.Name, host, g.DiskHost)
 }
 
-// diskIsOn notes where the guest writes from now on.
+// diskIsOn records the host on which the guest writes to its local disk from now on.
 func (g *Guest) diskIsOn(host string) {
 	if !g.LocalDisk {
 		host = ""

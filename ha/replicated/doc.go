@@ -1,24 +1,25 @@
-// Package replicated holds what all hosts of a site agree about: hosts, guests and moves,
-// and where a copy of a guest may still run. The Raft log replicates commands, and each of
-// them changes the state by one pure function, without a clock:
+// Package replicated defines the cluster state that all hosts of a site share: hosts, guests, moves, and the hosts on
+// which an instance of a guest may still run. The Raft log replicates commands. Each command changes the state through
+// one pure function that uses no clock:
 //
 //	Apply(State, Command) (State, Result)
 //
-// What one host does meanwhile, by its own clock, is package agent's part.
+// Decisions that depend on a host's clock are made in package agent.
 //
-// # Copies, epochs and MayRun
+// # Instances, epochs and MayRun
 //
-// A copy of a guest is one hypervisor process. Every copy is created under an
-// epoch of its guest, and no epoch is ever used for two copies: the log
-// allocates a new one for each Assign (a cold start) and each BeginMove (the
-// destination's copy). Guest.Copy is the epoch of the copy that is meant to
-// run; Guest.MayRun holds, for each host on which a copy may still exist, the
-// highest epoch under which it may have been created. A guest is started on a
-// host only when no other host is left in MayRun, and a host leaves MayRun on
-// proof only: its own word (ReportStopped), a fence, a person's word or the whole
-// waiting period (HostGone), or the end of a move (FinishMove).
+// An instance of a guest is one hypervisor process. Each instance is created under an epoch of its guest, and no two
+// instances share an epoch. Apply allocates a new epoch for each Assign (a cold start) and for each BeginMove (the
+// destination instance). Guest.Instance is the epoch of the instance that should run. Guest.MayRun maps each host on
+// which an instance may still exist to the highest epoch that the instance may have.
 //
-// # A move, as the log sees it
+// A guest is started on a host only if no other host remains in MayRun. A host leaves MayRun only with proof:
+//
+//   - ReportStopped: the host itself reports that the instance is gone.
+//   - HostGone: a fence device or an operator confirms that the host is off, or the failover delay has elapsed.
+//   - FinishMove: a move has ended.
+//
+// # Phases of a move
 //
 //	          BeginMove            DestinationReady
 //	(settled) ---------> preparing ----------------> ready ------------+
@@ -28,13 +29,12 @@
 //	    |                                                              |
 //	    +--- moved (the destination runs) | rolled-back (it is proved that it does not) ---+
 //
-// The source copy may resume by itself only before COMMIT. Afterwards it waits
-// for the log: FinishMove(moved) ends it; ReportStopped or HostGone of the
-// destination gives it back the right to run.
+// The source instance may resume on its own only before COMMIT. After COMMIT it waits for a Raft command.
+// FinishMove(moved) terminates it. ReportStopped or HostGone for the destination allows it to run again.
 //
 // # Hosts and releases
 //
-// A host has one boot at a time that may hold leases (AdmitBoot), so that two machines
-// with one host's identity never run its guests both. What a release can do is its feature
-// level (MaxLevel): nothing is decided by a rule that some host does not know.
+// Only one boot of a host may hold leases at a time (AdmitBoot), so two machines with the same identity never both
+// run that host's guests. Each release supports a feature level (MaxLevel). Apply uses a new rule only after every
+// host supports it.
 package replicated

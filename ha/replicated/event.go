@@ -2,7 +2,7 @@ package replicated
 
 import "bumpless/ha/plan"
 
-// Event is one thing that was requested or decided. Fields that do not apply to its Kind are empty.
+// Event records one request or decision in the cluster state. Fields that do not apply to its Kind are empty.
 type Event struct {
 	// Index is State.Index of the command that caused the event.
 	Index uint64    `json:"index"`
@@ -29,7 +29,7 @@ type Event struct {
 // EventKind is the stable name of a kind of event.
 type EventKind string
 
-// The kinds of events. OPERATING.md lists them.
+// The kinds of events.
 const (
 	EventConfigChanged      EventKind = "config-changed"
 	EventTimingSettled      EventKind = "timing-settled"

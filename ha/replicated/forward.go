@@ -1,16 +1,16 @@
 package replicated
 
-// MayForward says whether a host may have its leader enter the command: its own
-// word about copies and moves on itself, a new start of the guest that is its
-// own to start (see Assign), and orders of the people whom it has identified.
-// What only a leader decides (who is gone, who is to run what runs nowhere, the
-// first configuration) is never taken from another host. s is the leader's
-// state.
+// MayForward reports whether the leader accepts command c when host forwards it. s is the leader's state.
+//
+// A host may forward reports about its own instances and moves, a restart of its own guest (see Assign), and requests
+// from users whom it has authenticated. It may never forward a decision that belongs to the leader: that a host is
+// gone, where a guest without a host starts, or the first configuration.
 func MayForward(s State, host string, c Command) bool {
 	if c.By.Role != RoleHost {
 		return c.BeginMove != nil || c.SetMaintenance != nil || c.RevokeCertificate != nil ||
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil ||
-			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil || c.UseReplica != nil || c.RequestSnapshot != nil
+			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil ||
+			c.UseReplica != nil || c.RequestSnapshot != nil
 	}
 	if c.By.Name != host {
 		return false
@@ -26,6 +26,7 @@ func MayForward(s State, host string, c Command) bool {
 		_, may := s.Guests[c.Assign.Guest].MayRun[host]
 		return may && c.Assign.To == host
 	}
-	return c.AcceptIsolation != nil || c.ReportHealth != nil || c.ReportLevel != nil || c.DestinationReady != nil || c.FinishMove != nil || c.MoveInDoubt != nil ||
+	return c.AcceptIsolation != nil || c.ReportHealth != nil || c.ReportLevel != nil ||
+		c.DestinationReady != nil || c.FinishMove != nil || c.MoveInDoubt != nil ||
 		c.HoldDrill != nil || c.EndDrill != nil
 }

@@ -7,13 +7,13 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Bounds of what a host reports of its health.
+// Limits on the size of a host's health report.
 const (
 	MaxFindings    = 8
 	MaxFindingText = 200 // bytes
 )
 
-// ReportHealth is a host's own word how its hardware is. Hosts report changes only.
+// ReportHealth is a host's report of its own hardware health. Hosts report only changes.
 type ReportHealth struct {
 	Host string `json:"host"`
 	plan.Health
@@ -25,7 +25,7 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	}
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot say how host %s is: only the host itself can", by.Name, c.Host)
+		return refuse(NotAllowed, "%s cannot report the health of host %s: only the host itself can", by.Name, c.Host)
 	}
 	if !slices.Contains([]plan.HealthState{plan.OK, plan.Degraded, plan.Failing, plan.Unknown}, c.State) {
 		return refuse(Malformed, "host %s reports the health %.40q: want ok, degraded, failing or unknown", c.Host, c.State)
@@ -38,7 +38,9 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 			return refuse(Malformed, "host %s reports a finding whose rule or component is longer than %d bytes", c.Host, MaxName)
 		}
 		if len(f.Source)+len(f.Cause) > 2*MaxName || len(f.Text) > MaxFindingText {
-			return refuse(Malformed, "host %s reports a finding of %d bytes, with a source and a cause of %d: at most %d and %d are kept", c.Host, len(f.Text), len(f.Source)+len(f.Cause), MaxFindingText, 2*MaxName)
+			return refuse(Malformed,
+				"host %s reports a finding with %d bytes of text and %d bytes of source and cause: the limits are %d and %d",
+				c.Host, len(f.Text), len(f.Source)+len(f.Cause), MaxFindingText, 2*MaxName)
 		}
 	}
 	if h.Health.State != c.State {

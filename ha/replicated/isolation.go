@@ -4,20 +4,18 @@ import (
 	"fmt"
 )
 
-// Isolation is what a guest does when its host has lost its lease, because the host
-// reaches no quorum.
+// Isolation selects what happens to a guest when its host cannot reach a quorum and loses its lease.
 type Isolation string
 
 const (
-	// StopIsolated: the guest is killed in time, so that another host may start it
-	// after the waiting period. "" means the same.
+	// StopIsolated kills the guest in time for another host to start it after the failover delay. "" means the same.
 	StopIsolated Isolation = "stop"
-	// RunIsolated: the guest runs on. No other host may start it before its own host,
-	// a fence or a person has said that it stopped. Waiting proves nothing.
+	// RunIsolated keeps the guest running. No other host may start it until its own host, a fence device or an
+	// operator confirms that it has stopped. The failover delay does not apply.
 	RunIsolated Isolation = "run"
 )
 
-// AcceptIsolation is a host's own word that its copy of Guest needs a lease again.
+// AcceptIsolation is a host's confirmation that its instance of Guest stops again if the lease is lost.
 // Index is Guest.IsolationIndex as the host knew it.
 type AcceptIsolation struct {
 	Host  string `json:"host"`
@@ -25,13 +23,12 @@ type AcceptIsolation struct {
 	Index uint64 `json:"index"`
 }
 
-// OutlivesWaiting: the copies of the guest may be alive however long their host has
-// been silent.
+// OutlivesWaiting reports whether an instance of g may still be alive after the failover delay has elapsed.
 func (g Guest) OutlivesWaiting() bool { return g.Isolation == RunIsolated }
 
-// isolate takes in what the site file wants. "run" holds at once: a host that does not
-// know it yet kills its copy, which is needless and safe. "stop" holds when the host of
-// the guest's copy has accepted it, since that host may be isolated right now.
+// isolate applies a change of WhenIsolated. "run" takes effect immediately; a host that has not seen the change yet
+// kills its instance, which is unnecessary but safe. "stop" takes effect only after the guest's host has accepted it,
+// because that host may be isolated right now.
 func (g *Guest) isolate(index uint64) {
 	g.IsolationIndex = index
 	if g.WhenIsolated == RunIsolated || len(g.MayRun) == 0 {
@@ -49,7 +46,7 @@ func (s *State) acceptIsolation(c AcceptIsolation, by Requester) *Refusal {
 	}
 	_, here := g.MayRun[c.Host]
 	if c.Index != g.IsolationIndex || !here || len(g.MayRun) != 1 || g.WhenIsolated == RunIsolated {
-		return refuse(Stale, "host %s accepted that guest %s needs a lease, which has been decided anew since", c.Host, c.Guest)
+		return refuse(Stale, "host %s accepted that guest %s needs a lease, but the guest has changed since", c.Host, c.Guest)
 	}
 	if g.Isolation == g.WhenIsolated {
 		return nil

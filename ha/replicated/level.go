@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// MaxLevel is the feature level that this release can do. A new kind of command, or a
-// changed rule of Apply, is a new level: hosts of two releases would otherwise hold
-// different states for the same log, and disagree about who may run a guest.
+// MaxLevel is the highest feature level that this release supports. Every new kind of command and every changed rule
+// in Apply needs a new level. Otherwise hosts of different releases would compute different states from the same Raft
+// log, and disagree about which host may run a guest.
 const MaxLevel = 1
 
-// kindsOfCommand holds each kind with the feature level from which on it is carried out.
-// Below that every host refuses it: older releases do not know it.
+// kindsOfCommand lists each kind of command with the feature level that it requires. Below that level every host
+// refuses the command, because older releases do not know it.
 var kindsOfCommand = []struct {
 	level int
 	set   func(Command) bool
@@ -48,8 +48,7 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.SetPause != nil }},
 }
 
-// Level is the feature level from which on the command is carried out; 0 when this
-// release does not know its kind.
+// Level returns the feature level that the command requires, or 0 if this release does not know its kind.
 func (c Command) Level() (level int) {
 	for _, k := range kindsOfCommand {
 		if k.set(c) {
@@ -64,38 +63,42 @@ func (s *State) levelAllows(c Command) *Refusal {
 		return nil
 	}
 	if least, _ := s.LeastLevel(); least >= c.Level() {
-		return refuse(UpdateRequired, "the site's feature level is %d, the command needs %d. Every host can do it: the site is raised to it within %v (in a new site: %v)", s.Level, c.Level(), LevelRests, YoungRests)
+		return refuse(UpdateRequired, "the site's feature level is %d, but the command needs %d; all hosts support it, "+
+			"so try again when the level has been raised, within %v (%v in a new site)",
+			s.Level, c.Level(), LevelRests, YoungRests)
 	}
-	return refuse(UpdateRequired, "the site's feature level is %d, the command needs %d: update every host first", s.Level, c.Level())
+	return refuse(UpdateRequired, "the site's feature level is %d, but the command needs %d: update every host first",
+		s.Level, c.Level())
 }
 
-// LevelRests is how long every host must have been able to do a level before the leader
-// raises the site to it: until then a host can go back to the release before.
+// LevelRests is how long all hosts must have supported a feature level before the leader raises the site to it.
+// Until then a host can roll back to the previous release.
 const LevelRests = 10 * time.Minute
 
-// YoungRests is for all hosts of the site file to be entered into a new log.
+// YoungRests is the shorter delay for a new site. It is just long enough to register all configured hosts.
 const YoungRests = 3 * time.Second
 
-// ReportLevel is a host's own word which level its release can do.
+// ReportLevel is a host's report of the highest feature level that its release supports.
 type ReportLevel struct {
 	Host  string `json:"host"`
 	Level int    `json:"level"`
 }
 
-// SetLevel raises the site's level. It never falls.
+// SetLevel raises the site's feature level. The level is never lowered.
 type SetLevel struct {
 	Level int `json:"level"`
 }
 
-// Understood says why this release must not apply anything to the state: it could not
-// carry out what the others do. nil when it can.
+// Understood returns an error if the site's feature level is above MaxLevel. This release must then apply no more
+// commands, because its results could differ from those of the other hosts.
 func (s State) Understood() error { return s.understoodAt(MaxLevel) }
 
 func (s State) understoodAt(level int) error {
 	if s.Level <= level {
 		return nil
 	}
-	return fmt.Errorf("the site's feature level is %d, this release knows up to %d: update this host; until then it keeps its guests and starts none", s.Level, level)
+	return fmt.Errorf("the site's feature level is %d, this release knows up to %d: update this host; "+
+		"until then it keeps its guests and starts none", s.Level, level)
 }
 
 func (s *State) reportLevel(c ReportLevel, by Requester) *Refusal {
@@ -104,10 +107,10 @@ func (s *State) reportLevel(c ReportLevel, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	}
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot say which level host %s can do: only the host itself can", by.Name, c.Host)
+		return refuse(NotAllowed, "%s cannot report the feature level of host %s: only the host itself can", by.Name, c.Host)
 	}
 	if c.Level < 1 {
-		return refuse(Malformed, "host %s reports the feature level %d; the least is 1", c.Host, c.Level)
+		return refuse(Malformed, "host %s reports the feature level %d; the minimum is 1", c.Host, c.Level)
 	}
 	h.Level = c.Level
 	s.Hosts[c.Host] = h
@@ -116,21 +119,22 @@ func (s *State) reportLevel(c ReportLevel, by Requester) *Refusal {
 
 func (s *State) setLevel(c SetLevel, by Requester) *Refusal {
 	if c.Level <= s.Level {
-		return refuse(Stale, "the feature level is %d and never falls", s.Level)
+		return refuse(Stale, "the feature level is already %d and can only be raised", s.Level)
 	}
 	if least, host := s.LeastLevel(); least < c.Level {
-		return refuse(NotAllowed, "host %s can do the feature level %d: update it before the site is raised to %d", host, least, c.Level)
+		return refuse(NotAllowed, "host %s supports only feature level %d: update it before the site is raised to %d",
+			host, least, c.Level)
 	}
-	// A leader that was removed from the site is no part of the least level, and still leads.
+	// LeastLevel ignores a leader that was removed from the site, but that host still leads and applies commands.
 	if own, known := s.Hosts[by.Name]; known && own.Level < c.Level {
-		return refuse(NotAllowed, "host %s can do the feature level %d, and could not follow what it proposes", by.Name, own.Level)
+		return refuse(NotAllowed, "host %s supports only feature level %d and cannot propose a higher level", by.Name, own.Level)
 	}
 	s.Level = c.Level
 	s.note(by, Event{Kind: EventLevelRaised, Text: fmt.Sprintf("the site's feature level is %d", c.Level)})
 	return nil
 }
 
-// LeastLevel that every host can do, and a host that can do no more.
+// LeastLevel returns the highest feature level that all members support, and a member that supports no higher level.
 func (s State) LeastLevel() (level int, host string) {
 	for _, name := range sortedKeys(s.Hosts) {
 		if h := s.Hosts[name]; h.Service != Removed && (host == "" || h.Level < level) {

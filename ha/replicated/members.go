@@ -2,16 +2,16 @@ package replicated
 
 import "slices"
 
-// AddHost takes a host into the site, for the first time or again. The addresses are those
-// of the site file where the order was given, so that the others' files need not change.
+// AddHost adds a new or previously removed host to the site. It carries the host's addresses, so that the other hosts
+// learn them from the cluster state.
 type AddHost struct {
 	HostSpec
 	LogAddresses []string `json:"log_addresses,omitempty"`
 	APIAddresses []string `json:"api_addresses,omitempty"`
 }
 
-// RemoveHost takes a host out of the site: it gets no lease and has no vote until it is
-// added again. Nothing may run there.
+// RemoveHost removes a host from the site. The host has no lease and no vote until it is added again. The command is
+// refused if a guest may still run on the host.
 type RemoveHost struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
@@ -27,7 +27,7 @@ func (s *State) addHost(c AddHost, by Requester) *Refusal {
 	h := s.Hosts[c.Name]
 	if h.Service == Removed {
 		h.Service, h.By = InService, by
-		s.note(by, Event{Kind: EventHostAdded, Host: c.Name, Text: "host " + c.Name + " taken into the site again"})
+		s.note(by, Event{Kind: EventHostAdded, Host: c.Name, Text: "host " + c.Name + " added to the site again"})
 	}
 	h.LogAddresses, h.APIAddresses = slices.Clone(c.LogAddresses), slices.Clone(c.APIAddresses)
 	s.Hosts[c.Name] = h
@@ -45,16 +45,16 @@ func (s *State) removeHost(c RemoveHost, by Requester) *Refusal {
 	return nil
 }
 
-// ReplaceHost gives the machine of that name up, with its logs (Members). It takes no part
-// any more, and another machine may have its name.
+// ReplaceHost retires the machine that has the name Host, and its Raft member IDs (Members). That machine can no
+// longer join, and another machine may take over its name.
 type ReplaceHost struct {
 	Host    string   `json:"host"`
 	Members []string `json:"members,omitempty"`
 	Reason  string   `json:"reason,omitempty"`
 }
 
-// maxGivenUp bounds Host.RetiredIDs; the oldest is forgotten first.
-const maxGivenUp = 16
+// maxRetiredIDs is the maximum length of Host.RetiredIDs. The oldest ID is dropped first.
+const maxRetiredIDs = 16
 
 func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 	h, refused := s.emptyHost(c.Host)
@@ -62,11 +62,12 @@ func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 		return refused
 	}
 	h.RetiredIDs = append(slices.Clone(h.RetiredIDs), c.Members...)
-	h.RetiredIDs = h.RetiredIDs[max(0, len(h.RetiredIDs)-maxGivenUp):]
+	h.RetiredIDs = h.RetiredIDs[max(0, len(h.RetiredIDs)-maxRetiredIDs):]
 	if h.Service == Removed {
 		h.Service, h.By = InService, by
 	}
-	s.changeHost(h, EventHostReplaced, "the machine of host "+c.Host+" is given up, another one may take its name", c.Reason, by)
+	text := "the machine of host " + c.Host + " is retired; a replacement may join under the same name"
+	s.changeHost(h, EventHostReplaced, text, c.Reason, by)
 	return nil
 }
 
@@ -79,7 +80,7 @@ func (s *State) changeHost(h Host, kind EventKind, what, reason string, by Reque
 	s.note(by, Event{Kind: kind, Host: h.Name, Text: what})
 }
 
-// emptyHost refuses one on which a copy of a guest may exist.
+// emptyHost returns the named host, or a refusal if the host is unknown or may still have an instance of a guest.
 func (s *State) emptyHost(name string) (Host, *Refusal) {
 	h, ok := s.Hosts[name]
 	if !ok {
@@ -87,7 +88,9 @@ func (s *State) emptyHost(name string) (Host, *Refusal) {
 	}
 	for _, guest := range sortedKeys(s.Guests) {
 		if _, may := s.Guests[guest].MayRun[name]; may {
-			return h, refuse(MayStillRun, "guest %s runs on host %s, or is not proved stopped there: `bumpless drain %s` first; if the host is switched off, `bumpless confirm-off %s`", guest, name, name, name)
+			return h, refuse(MayStillRun, "guest %s runs on host %s, or is not proved stopped there: "+
+				"run `bumpless drain %s` first, or `bumpless confirm-off %s` if the host is switched off",
+				guest, name, name, name)
 		}
 	}
 	return h, nil

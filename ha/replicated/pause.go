@@ -2,32 +2,32 @@ package replicated
 
 import "fmt"
 
-// SetPause halts the vCPUs of a guest, or lets them run on. The order is for one copy: a guest that is
-// started anew, after a crash or on another host, runs.
+// SetPause halts or resumes the vCPUs of a guest. It applies to one instance only, so the guest runs again after a
+// crash or a failover.
 type SetPause struct {
 	Guest string `json:"guest"`
-	// Instance is Guest.Copy when the order was given.
+	// Instance is Guest.Instance at the time of the request.
 	Instance uint64 `json:"instance"`
 	On       bool   `json:"on"`
 }
 
-// Pause is the last SetPause of a guest.
+// Pause records the last SetPause command for a guest.
 type Pause struct {
 	Instance uint64    `json:"instance"`
 	On       bool      `json:"on,omitempty"`
 	By       Requester `json:"by"`
 }
 
-// Paused tells whether the guest's copy is ordered to pause.
-func (g Guest) Paused() bool { return g.Pause.On && g.Pause.Instance == g.Instance && g.hasCopy() }
+// Paused reports whether a user has paused the guest's current instance.
+func (g Guest) Paused() bool { return g.Pause.On && g.Pause.Instance == g.Instance && g.hasInstance() }
 
-// Unpaused tells whether the guest's copy was ordered to pause, and is to run again.
+// Unpaused reports whether the guest's current instance was paused earlier and should now run again.
 func (g Guest) Unpaused() bool {
 	return g.Pause.Instance != 0 && g.Pause.Instance == g.Instance && !g.Paused()
 }
 
-// hasCopy tells whether a copy is meant to exist, and is not ordered to end.
-func (g Guest) hasCopy() bool {
+// hasInstance reports whether the guest has a current instance with no pending stop or restart request.
+func (g Guest) hasInstance() bool {
 	tag, there := g.MayRun[g.Owner]
 	return there && tag == g.Instance && g.Ended() == ""
 }
@@ -37,14 +37,14 @@ func (s *State) setPause(c SetPause, by Requester) *Refusal {
 	switch {
 	case !ok:
 		return UnknownGuest(c.Guest)
-	case !g.hasCopy():
+	case !g.hasInstance():
 		return refuse(NotRunning, "guest %s does not run, or is being shut down: see `bumpless explain %s`", g.Name, g.Name)
 	case c.Instance != g.Instance:
-		return refuse(Stale, "guest %s was moved or started anew meanwhile: repeat the order", g.Name)
+		return refuse(Stale, "guest %s was moved or restarted in the meantime: repeat the request", g.Name)
 	case c.On == g.Paused():
 		return nil
 	}
-	kind, what := EventUnpauseRequested, "run on"
+	kind, what := EventUnpauseRequested, "unpause"
 	if c.On {
 		if refusal := s.canPause(g, by); refusal != nil {
 			return refusal
@@ -54,33 +54,36 @@ func (s *State) setPause(c SetPause, by Requester) *Refusal {
 	g.Pause = Pause{Instance: g.Instance, On: c.On, By: by}
 	s.Guests[c.Guest] = g
 	s.Generation++
-	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
+	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("%s of guest %s requested", what, c.Guest)})
 	return nil
 }
 
-// canPause: a person orders it, and the guest's partners do its work meanwhile.
+// canPause returns a refusal unless a user requests the pause and the guest's partners keep running meanwhile.
 func (s *State) canPause(g Guest, by Requester) *Refusal {
 	if by.Role == RoleHost {
-		return refuse(NotAllowed, "host %s cannot pause guest %s: only a person can", by.Name, g.Name)
+		return refuse(NotAllowed, "host %s cannot pause guest %s: only a user can", by.Name, g.Name)
 	}
 	if m, moving := s.Moves[g.Name]; moving {
-		return refuse(Moving, "guest %s is being moved to %s (move %s): order it when the move has ended", g.Name, m.To, m.ID)
+		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended", g.Name, m.To, m.ID)
 	}
 	if s.Drill.On() {
-		return refuse(Busy, "guest %s is not paused during drill %s: order it when the drill has ended", g.Name, s.Drill)
+		return refuse(Busy, "cannot pause %s during drill %s: try again when the drill has ended", g.Name, s.Drill)
 	}
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
-			return refuse(PartnerMoving, "guest %s is not paused while its partner %s is being moved (move %s): order it when the move has ended", g.Name, p.Name, m.ID)
+			return refuse(PartnerMoving,
+				"cannot pause %s: its partner %s is being moved (move %s); try again when the move has ended",
+				g.Name, p.Name, m.ID)
 		}
-		if !p.hasCopy() || p.Paused() {
-			return refuse(PartnerDown, "guest %s is not paused: its partner %s in group %s does not run; see `bumpless explain %s`", g.Name, p.Name, g.Group, p.Name)
+		if !p.hasInstance() || p.Paused() {
+			return refuse(PartnerDown, "cannot pause %s: its partner %s in group %s does not run; see `bumpless explain %s`",
+				g.Name, p.Name, g.Group, p.Name)
 		}
 	}
 	return nil
 }
 
-// isPaused refuses an order that needs a running guest.
+// isPaused returns the refusal for a request that cannot be applied to a paused guest.
 func isPaused(g Guest) *Refusal {
-	return refuse(NotRunning, "guest %s is paused by order of %s: `bumpless unpause %s` lets it run on", g.Name, g.Pause.By.Name, g.Name)
+	return refuse(NotRunning, "guest %s was paused by %s: run `bumpless unpause %s` to resume it", g.Name, g.Pause.By.Name, g.Name)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// SetPower starts a guest, stops it, or starts it anew on its host.
+// SetPower starts a guest, stops it, or restarts it on its current host.
 type SetPower struct {
 	Guest string `json:"guest"`
 	To    Power  `json:"to"`
@@ -14,17 +14,17 @@ type SetPower struct {
 	GraceMs int `json:"grace_ms,omitempty"`
 }
 
-// Power is what a guest is ordered to do.
+// Power is the requested power state of a guest.
 type Power string
 
-// Orders of SetPower. They stand until the next one.
+// Values of SetPower.To. A request stays in effect until the next SetPower command.
 const (
 	PowerOn      Power = "on"
 	PowerOff     Power = "off"
 	PowerRestart Power = "restart"
 )
 
-// MaxGrace bounds SetPower.GraceMs: a guest that hangs must end some day.
+// MaxGrace is the upper limit of SetPower.GraceMs, so that a hung guest is eventually killed.
 const MaxGrace = time.Hour
 
 func (s *State) setPower(c SetPower, by Requester) *Refusal {
@@ -33,10 +33,10 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if c.GraceMs < 0 || c.GraceMs > int(MaxGrace.Milliseconds()) {
-		return refuse(Malformed, "guest %s gets %d ms to shut down: want 0 to %d", c.Guest, c.GraceMs, MaxGrace.Milliseconds())
+		return refuse(Malformed, "the shutdown timeout for guest %s is %d ms: want 0 to %d", c.Guest, c.GraceMs, MaxGrace.Milliseconds())
 	}
 	if m, moving := s.Moves[c.Guest]; moving && c.To != PowerOn {
-		return refuse(Moving, "guest %s is being moved to %s (move %s): order it when the move has ended", c.Guest, m.To, m.ID)
+		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended", c.Guest, m.To, m.ID)
 	}
 	var kind EventKind
 	what := ""
@@ -48,7 +48,7 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		if g.WantRunning {
 			return nil
 		}
-		g.WantRunning, g.StartFailedOn, kind, what = true, nil, EventStartRequested, "run"
+		g.WantRunning, g.StartFailedOn, kind, what = true, nil, EventStartRequested, "start"
 	case PowerOff:
 		if !g.WantRunning && g.GraceMs == c.GraceMs {
 			return nil
@@ -59,20 +59,21 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 			return refuse(NotRunning, "guest %s does not run: `bumpless start %s` starts it", c.Guest, c.Guest)
 		}
 		if refusal := s.CanRestart(g); refusal != nil {
-			return refuse(refusal.Code, "guest %s runs on, since it could not be started again on its host: %s", c.Guest, refusal.Text)
+			return refuse(refusal.Code, "guest %s keeps running, because it could not be started again on its host: %s",
+				c.Guest, refusal.Text)
 		}
 		g.StopUpTo, kind, what = g.Instance, EventRestartRequested, "restart"
 	default:
-		return refuse(Malformed, "guest %s is ordered to %q: want on, off or restart", c.Guest, c.To)
+		return refuse(Malformed, "invalid power state for guest %s: got %q, want on, off or restart", c.Guest, c.To)
 	}
 	g.GraceMs, g.Pause.On = c.GraceMs, false
 	s.Guests[c.Guest] = g
 	s.Generation++
-	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("guest %s ordered to %s", c.Guest, what)})
+	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("%s of guest %s requested", what, c.Guest)})
 	return nil
 }
 
-// CanRestart: another copy of the guest can be started on its host.
+// CanRestart returns a refusal if a new instance of g could not start on its current host.
 func (s *State) CanRestart(g Guest) *Refusal {
 	if refusal := g.diskAllows(g.Owner); refusal != nil {
 		return refusal
@@ -80,16 +81,16 @@ func (s *State) CanRestart(g Guest) *Refusal {
 	return s.canTake(g.Owner, g, true)
 }
 
-// Ended: the copy on the guest's host is ordered to end.
+// Ended returns the reason why the guest's current instance must stop, or "" if no stop or restart was requested.
 func (g Guest) Ended() string {
 	switch {
 	case !g.WantRunning:
-		return "the guest is ordered to stop"
+		return "a user requested that the guest stop"
 	case g.Restarts():
-		return "the guest is ordered to restart"
+		return "a user requested that the guest restart"
 	}
 	return ""
 }
 
-// Restarts: the copy on the guest's host is ordered to end, and another one to start.
+// Restarts reports whether a requested restart of the guest's current instance is pending.
 func (g Guest) Restarts() bool { return g.StopUpTo > 0 && g.Instance <= g.StopUpTo }

@@ -6,14 +6,13 @@ import (
 	"strings"
 )
 
-// Admit says why a leader does not enter an order into the log: a host must not be
-// taken out of service when what is left is no quorum, since nobody could renew a
-// lease and every guest would be killed. silent are hosts that the leader has not
-// heard of for longer than a lease; they are as good as out of service.
+// Admit returns a refusal if the leader must not propose command c. A host must not be taken out of service if the
+// remaining hosts are no quorum, because no lease could be renewed and every guest would be killed. unreachable lists
+// the hosts that the leader has not seen for longer than a lease. They count as out of service.
 //
-// Apply does not ask this. It has to give the same state on hosts of every release
-// for the same log, and earlier ones take such an order.
-func Admit(s State, silent []string, c Command) *Refusal {
+// Apply does not make this check. It must produce the same state from the same Raft log in every release, and earlier
+// releases accept such a command.
+func Admit(s State, unreachable []string, c Command) *Refusal {
 	o := c.SetMaintenance
 	if o == nil || !o.On {
 		return nil
@@ -24,34 +23,34 @@ func Admit(s State, silent []string, c Command) *Refusal {
 	if h, known := s.Hosts[o.Host]; o.Force || !known || h.Service != InService {
 		return nil
 	}
-	q := s.quorumWithout(o.Host, silent)
+	q := s.quorumWithout(o.Host, unreachable)
 	if q.enough() {
 		return nil
 	}
-	return refuse(NoQuorum, "%s, %s: the guests would be killed. %s", q.circumstance(o.Host), q.left("would be"), q.advice())
+	return refuse(NoQuorum, "%s, %s: the guests would be killed; %s", q.circumstance(o.Host), q.left("would be"), q.advice())
 }
 
-// Without says what it means for the others when a host that is out of service is
-// switched off: enough of them are left or not, and a caution, "" when one more may
-// fail all the same.
+// Without describes the effect of switching off a host that is out of service. enough reports whether the other hosts
+// still form a quorum. caution is a warning for the operator, or "" if the site can tolerate one more failure.
 func (s State) Without(host string) (caution string, enough bool) {
 	q := s.quorumWithout(host, nil)
 	switch {
 	case !q.enough():
-		return fmt.Sprintf("%s, %s: to switch it off would kill the guests; %s", q.circumstance(host), q.left("would be"), q.advice()), false
+		return fmt.Sprintf("%s, %s: switching it off would kill the guests; %s",
+			q.circumstance(host), q.left("would be"), q.advice()), false
 	case q.inService == q.needed:
 		return "no other host may fail until it is back", true
 	}
 	return "", true
 }
 
-// quorum is what is left of a site when one host is out of service.
+// quorum counts the voters that remain when one host is taken out of service.
 type quorum struct {
 	hosts, inService, needed int
-	out, silent              []string // of the others
+	out, unreachable         []string // the other hosts that are out of service or unreachable
 }
 
-func (s State) quorumWithout(host string, silent []string) quorum {
+func (s State) quorumWithout(host string, unreachable []string) quorum {
 	var q quorum
 	for _, name := range sortedKeys(s.Hosts) {
 		if !s.Hosts[name].HasVote() {
@@ -62,8 +61,8 @@ func (s State) quorumWithout(host string, silent []string) quorum {
 		case name == host:
 		case s.Hosts[name].Service != InService:
 			q.out = append(q.out, name)
-		case slices.Contains(silent, name):
-			q.silent = append(q.silent, name)
+		case slices.Contains(unreachable, name):
+			q.unreachable = append(q.unreachable, name)
 		default:
 			q.inService++
 		}
@@ -74,29 +73,29 @@ func (s State) quorumWithout(host string, silent []string) quorum {
 
 func (q quorum) enough() bool { return q.inService >= q.needed }
 
-// circumstance that makes the host one too many.
+// circumstance describes which hosts would be unavailable. It returns the first part of a refusal.
 func (q quorum) circumstance(host string) string {
-	var said []string
+	var parts []string
 	if len(q.out) > 0 {
-		said = append(said, strings.Join(q.out, " and ")+" out of service too")
+		parts = append(parts, strings.Join(q.out, " and ")+" out of service too")
 	}
-	if len(q.silent) > 0 {
-		said = append(said, strings.Join(q.silent, " and ")+" not answering")
+	if len(q.unreachable) > 0 {
+		parts = append(parts, strings.Join(q.unreachable, " and ")+" not answering")
 	}
-	if len(said) == 0 {
+	if len(parts) == 0 {
 		return "without " + host
 	}
-	return "with " + strings.Join(said, ", and ")
+	return "with " + strings.Join(parts, ", and ")
 }
 
 func (q quorum) left(verb string) string {
 	return fmt.Sprintf("%d of %s %s left in service and %s needed", q.inService, counted(q.hosts, "host"), verb, are(q.needed))
 }
 
-// advice: what brings a host back.
+// advice returns what the operator can do to make another host available.
 func (q quorum) advice() string {
 	if len(q.out) > 0 {
-		return fmt.Sprintf("`bumpless resume %s` first", q.out[0])
+		return fmt.Sprintf("run `bumpless resume %s` first", q.out[0])
 	}
 	return fmt.Sprintf("bring another host back first; an %s may pass --force", roleMayForce)
 }

@@ -2,41 +2,39 @@ package replicated
 
 import "fmt"
 
-// Replica is a second copy of a guest's local disks, on a host that may take the guest over.
-// The guest's host keeps it (package appliance/daemon/replication) and says here how it is.
+// Replica is the state of the replica of a guest's local disks on a host that the guest may fail over to. The guest's
+// host maintains the replica (see appliance/daemon/replication) and reports its state.
 //
-//   - In sync: a write is answered to the guest only when both hosts have it. So the guest may
-//     be started on either.
-//   - Not in sync: it is as old as AtMs says, and the guest waits for DiskHost, unless a person
-//     says that the old copy will do (UseReplica).
+//   - In sync: a write is acknowledged to the guest only after both hosts have it. The guest may start on either host.
+//   - Out of sync: the replica has the data as of AtMs. The guest waits for DiskHost, unless an operator accepts the
+//     outdated replica (UseReplica).
 //
-// The order of things keeps that true. A host answers no write that the replica lacks before
-// the log says that the replica is not in sync. A report names the entry that it was made
-// upon, so that one which is entered late changes nothing.
+// Two rules keep this true. A host acknowledges a write that the replica lacks only after the cluster state shows the
+// replica as out of sync. Each report names the index that it is based on, so a late report changes nothing.
 type Replica struct {
 	Host   string `json:"host,omitempty"`
 	InSync bool   `json:"in_sync,omitempty"`
-	// Consistent: it has been in sync, and is the disks as they were at AtMs.
+	// Consistent is true if the replica has been in sync and holds a consistent image of the disks as of AtMs.
 	Consistent bool `json:"consistent,omitempty"`
-	// AtMs is wall-clock time, for people: since then it is in sync, or is not any more.
+	// AtMs is when InSync last changed, as Unix time in milliseconds. It is for display only.
 	AtMs int64 `json:"at_ms,omitempty"`
 	// Index is State.Index of the last change.
 	Index uint64 `json:"index,omitempty"`
 }
 
-// ReportReplica is the word of a guest's host about the replica of its disks on host To.
+// ReportReplica is the report of a guest's host about the replica of the guest's disks on host To.
 type ReportReplica struct {
 	Host   string `json:"host"`
 	Guest  string `json:"guest"`
 	To     string `json:"to"`
 	InSync bool   `json:"in_sync,omitempty"`
-	// Epoch is Guest.Epoch, and Was is Replica.Index, as the host knew them.
+	// Epoch is Guest.Epoch and PrevIndex is Replica.Index, as the reporting host knew them.
 	Epoch     uint64 `json:"epoch"`
 	PrevIndex uint64 `json:"prev_index,omitempty"`
 }
 
-// UseReplica is a person's word that a guest, whose host is lost, shall go on with the old
-// copy of its disks. What it wrote since is given up.
+// UseReplica is an operator's decision to start a guest from its outdated replica after the guest's host was lost.
+// All writes that the replica lacks are discarded.
 type UseReplica struct {
 	Guest string `json:"guest"`
 }
@@ -47,17 +45,17 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot say how the copy of guest %s's disks is: only host %s can", by.Name, c.Guest, c.Host)
+		return refuse(NotAllowed, "%s cannot report on the disk replica of guest %s: only host %s can", by.Name, c.Guest, c.Host)
 	}
 	if g.Owner != c.Host || c.Epoch != g.Epoch || c.PrevIndex != g.Replica.Index {
-		return refuse(Stale, "the place of guest %s or the copy of its disks has changed since host %s looked", c.Guest, c.Host)
+		return refuse(Stale, "guest %s or its disk replica has changed since host %s made its report", c.Guest, c.Host)
 	}
 	if h := s.Hosts[c.To]; h.Role != Server || c.To == c.Host {
-		return refuse(Malformed, "host %s cannot have the copy of guest %s's disks: want another server", c.To, c.Guest)
+		return refuse(Malformed, "host %s cannot hold the disk replica of guest %s: want another server", c.To, c.Guest)
 	}
 	_, moving := s.Moves[c.Guest]
 	if c.InSync && (moving || g.Replica.Host != c.To || !g.LocalDisk) {
-		return refuse(Stale, "host %s was not the one that the disks of guest %s are copied to", c.To, c.Guest)
+		return refuse(Stale, "host %s is not the current replication target of guest %s", c.To, c.Guest)
 	}
 	before := g.Replica
 	switch {
@@ -66,37 +64,39 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 	case c.InSync:
 		g.Replica.InSync, g.Replica.Consistent, g.Replica.AtMs = true, true, by.AtMs
 	case before.InSync:
-		g.replicaAges(by)
+		g.markReplicaStale(by)
 	}
 	g.Replica.Index = s.Index
 	s.Guests[c.Guest] = g
 	if before.InSync != c.InSync {
-		kind, what := EventReplicaOutOfSync, "is not in sync any more"
+		kind, what := EventReplicaOutOfSync, "is no longer in sync: the guest cannot fail over to that host"
 		if c.InSync {
-			kind, what = EventReplicaInSync, "is in sync: the guest can be taken over there"
+			kind, what = EventReplicaInSync, "is in sync: the guest can fail over to that host"
 		}
-		s.note(by, Event{Kind: kind, Guest: c.Guest, Host: c.To, Text: fmt.Sprintf("the copy of guest %s's disks on host %s %s", c.Guest, c.To, what)})
+		text := fmt.Sprintf("the replica of guest %s's disks on host %s %s", c.Guest, c.To, what)
+		s.note(by, Event{Kind: kind, Guest: c.Guest, Host: c.To, Text: text})
 	}
 	return nil
 }
 
-// replicaAges: the guest's writes do not reach the replica from now on.
-func (g *Guest) replicaAges(by Requester) {
+// markReplicaStale marks the replica as out of sync, because the guest's writes no longer reach it.
+func (g *Guest) markReplicaStale(by Requester) {
 	if g.Replica.InSync {
 		g.Replica.InSync, g.Replica.AtMs = false, by.AtMs
 	}
 }
 
-// replicaAtStart says what a new copy of the guest on the host makes of the replica. There the
-// replica becomes the disks, or is written over by a move; what the former host has is as old
-// as this start. Elsewhere the new copy begins with what the last one left: the replica may
-// have a write that was never answered, or lack it.
+// replicaAtStart updates the replica state for a new instance of the guest on host.
+//
+// If host has the replica, a failover promotes it, and the previous host's disks become an outdated replica. A move
+// overwrites it. If the instance starts on any other host, the replica is out of sync, because the two may differ by
+// a write that was never acknowledged.
 func (g *Guest) replicaAtStart(host string, index uint64, by Requester) {
 	if g.Replica.Host == "" {
 		return
 	}
 	takenOver := g.Replica.InSync && g.Replica.Host == host
-	g.replicaAges(by)
+	g.markReplicaStale(by)
 	switch {
 	case takenOver && len(g.MayRun) == 0:
 		g.Replica = Replica{Host: g.DiskHost, Consistent: true, AtMs: by.AtMs}
@@ -112,15 +112,20 @@ func (s *State) useReplica(c UseReplica, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if by.Role != roleMayForce {
-		return refuse(NotAllowed, "%s has the role %s: to give up what guest %s wrote needs the role %s", by.Name, by.Role, c.Guest, roleMayForce)
+		return refuse(NotAllowed, "%s has the role %s: discarding the latest writes of guest %s needs the role %s",
+			by.Name, by.Role, c.Guest, roleMayForce)
 	}
 	for _, host := range sortedKeys(g.MayRun) {
-		return refuse(MayStillRun, "guest %s may still run on host %s: an old copy of its disks is used only when that host is proved off", c.Guest, host)
+		return refuse(MayStillRun,
+			"guest %s may still run on host %s: its outdated replica can be used only after that host is proved off",
+			c.Guest, host)
 	}
 	if !g.Replica.Consistent || g.DiskHost == "" || g.DiskHost == g.Replica.Host {
-		return refuse(DiskElsewhere, "no other host has a whole copy of guest %s's disks: bring host %s back", c.Guest, g.DiskHost)
+		return refuse(DiskElsewhere, "no other host has a complete replica of guest %s's disks: bring host %s back", c.Guest, g.DiskHost)
 	}
-	s.note(by, Event{Kind: EventReplicaPromoted, Guest: c.Guest, Host: g.Replica.Host, Text: fmt.Sprintf("guest %s goes on with the copy of its disks on host %s; what it wrote on host %s since is given up", c.Guest, g.Replica.Host, g.DiskHost)})
+	text := fmt.Sprintf("guest %s continues with its disk replica on host %s; newer writes on host %s are discarded",
+		c.Guest, g.Replica.Host, g.DiskHost)
+	s.note(by, Event{Kind: EventReplicaPromoted, Guest: c.Guest, Host: g.Replica.Host, Text: text})
 	g.DiskHost, g.Replica = g.Replica.Host, Replica{Index: s.Index}
 	s.Guests[c.Guest] = g
 	s.Generation++

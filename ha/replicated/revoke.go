@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// RevokeCertificate makes every daemon refuse a certificate of the site's authority for
-// good, a person's or a host's, as when its key was stolen.
+// RevokeCertificate makes every daemon permanently reject a user or host certificate from the site's CA, for example
+// after its key was stolen.
 type RevokeCertificate struct {
-	// Serial number, hexadecimal in small letters, without leading zeros.
+	// Serial is the certificate's serial number in lowercase hexadecimal, without leading zeros.
 	Serial string `json:"serial"`
-	// Name in the certificate, for people; "" when it is not known.
+	// Name is the name in the certificate, or "" if unknown. It is for display only.
 	Name   string `json:"name,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
@@ -22,26 +22,30 @@ type Revocation struct {
 }
 
 const (
-	// MaxRevoked bounds State.Revoked. A site that needs more needs a new authority.
+	// MaxRevoked is the maximum length of State.Revocations. A site that needs more must create a new CA.
 	MaxRevoked = 512
 	// maxSerialDigits is 20 octets (RFC 5280, 4.1.2.2).
 	maxSerialDigits = 40
 )
 
-// Revoked tells whether the certificate with that serial number is refused.
+// Revoked reports whether the certificate with the given serial number has been revoked.
 func (s State) Revoked(serial string) bool {
 	return slices.ContainsFunc(s.Revocations, func(r Revocation) bool { return r.Serial == serial })
 }
 
 func (s *State) revokeCertificate(c RevokeCertificate, by Requester) *Refusal {
-	if !goodSerial(c.Serial) {
-		return refuse(Malformed, "%.60q is no serial number: want 1 to %d hexadecimal digits in small letters, without leading zeros", c.Serial, maxSerialDigits)
+	if !validSerial(c.Serial) {
+		return refuse(Malformed,
+			"%.60q is not a valid serial number: want 1 to %d lowercase hexadecimal digits without leading zeros",
+			c.Serial, maxSerialDigits)
 	}
 	if s.Revoked(c.Serial) {
 		return nil
 	}
 	if len(s.Revocations) >= MaxRevoked {
-		return refuse(LimitExceeded, "%d certificates are revoked, which is the most: make a new authority for the site (`bumpless pki init`)", MaxRevoked)
+		return refuse(LimitExceeded,
+			"the limit of %d revoked certificates is reached: create a new CA for the site with `bumpless pki init`",
+			MaxRevoked)
 	}
 	s.Revocations = append(s.Revocations[:len(s.Revocations):len(s.Revocations)], Revocation{c.Serial, c.Name})
 	what := fmt.Sprintf("certificate %s revoked", c.Serial)
@@ -55,7 +59,7 @@ func (s *State) revokeCertificate(c RevokeCertificate, by Requester) *Refusal {
 	return nil
 }
 
-func goodSerial(s string) bool {
+func validSerial(s string) bool {
 	if s == "" || len(s) > maxSerialDigits || s[0] == '0' {
 		return false
 	}

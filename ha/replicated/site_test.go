@@ -25,7 +25,7 @@ func TestAMachineThatIsGivenUpIsRemembered(t *testing.T) {
 	for range 20 {
 		l.do(operator, Command{ReplaceHost: &ReplaceHost{Host: "c", Members: []string{"c/00"}}})
 	}
-	if got := len(l.state.Hosts["c"].RetiredIDs); got != maxGivenUp {
-		t.Errorf("%d machines are remembered; want %d", got, maxGivenUp)
+	if got := len(l.state.Hosts["c"].RetiredIDs); got != maxRetiredIDs {
+		t.Errorf("%d machines are remembered; want %d", got, maxRetiredIDs)
 	}
 }

@@ -2,18 +2,18 @@ package replicated
 
 import "fmt"
 
-// A server that nobody needs may sleep, to save power: the leader empties it, has its fence
-// device switch it off, and switches it on before it is needed.
+// An idle server may sleep to save power. The leader empties it, powers it off through its fence device, and powers
+// it on again before it is needed.
 //
 //	in service --emptying--> draining, maintenance --asleep--> off
 //	     ^                                                      |
 //	     +------ "" when it has a lease <--waking, switched on--+
 //
-// A sleeping host has no vote, so that the others may still lose one of them. It is switched off
-// after that, and not at all where fewer than LeastVoters would be left. A person's order
-// counts for more: `resume` wakes it, `drain` leaves it as it is, out of service.
+// A sleeping host has no vote, so that the remaining hosts can still tolerate one failure. The host is powered off
+// only after it has lost its vote, and never if fewer than LeastVoters would remain. An operator's request takes
+// precedence: `resume` wakes the host, and `drain` leaves it out of service.
 
-// Sleep is how far a host is on that way; "" for one that is not on it.
+// Sleep is the power-saving state of a host. It is "" for a host that is awake.
 type Sleep string
 
 const (
@@ -22,17 +22,17 @@ const (
 	Waking   Sleep = "waking"
 )
 
-// LeastVoters of a site of which a host sleeps.
+// LeastVoters is the minimum number of voters that must remain while a host sleeps.
 const LeastVoters = 2
 
-// SaveHost takes a host one step further. Only a leader proposes it, to its own log.
+// SaveHost advances a host to its next power-saving state. Only the leader proposes it, and it is never forwarded.
 type SaveHost struct {
 	Host   string `json:"host"`
 	To     Sleep  `json:"to,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
 
-// HasVote tells whether the host counts for a quorum of the site.
+// HasVote reports whether the host counts towards the site's quorum.
 func (h Host) HasVote() bool { return h.Service != Removed && h.Sleep != Asleep }
 
 func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
@@ -44,7 +44,7 @@ func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	case h.Sleep == c.To:
 		return nil
 	case c.To == Emptying && h.Service == InService && h.Role == Server:
-		h.Service, what = Draining, "is emptied and switched off, to save power"
+		h.Service, what = Draining, "is being emptied and switched off to save power"
 	case c.To == Asleep && h.Sleep == Emptying && h.Service == Maintenance:
 		what = "is empty, and is switched off"
 	case c.To == Waking && h.Sleep == Asleep:
@@ -52,14 +52,14 @@ func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	case c.To == "" && h.Sleep != Asleep:
 		h.Service, what = InService, "is back in service"
 	default:
-		return refuse(Stale, "host %s is %s, %s: it cannot go to %q", c.Host, h.Service, h.Sleep, c.To)
+		return refuse(Stale, "host %s is %s, %s: its sleep state cannot change to %q", c.Host, h.Service, h.Sleep, c.To)
 	}
 	h.Sleep, h.By = c.To, by
 	s.changeHost(h, h.serviceEvent(), fmt.Sprintf("host %s %s", c.Host, what), c.Reason, by)
 	return nil
 }
 
-// overruleSleep is a person's order for a host that sleeps, or is about to.
+// overruleSleep applies an operator's drain or resume request to a host that is in a power-saving state.
 func (s *State) overruleSleep(h Host, c SetMaintenance, by Requester) {
 	what := "stays out of service"
 	switch {

@@ -6,23 +6,23 @@ import (
 	"bumpless/ha/plan"
 )
 
-// StateVersion is the version of the encoding of State, apart from the
-// release. A decoder accepts it and, later, the one before.
+// StateVersion is the version of the encoding of State. It is independent of the release version. Once there is a
+// second version, the decoder must also accept the previous version.
 const StateVersion = 1
 
 // Bounds of State; a command that would exceed one is refused.
 const (
 	MaxHosts     = 16
 	MaxGuests    = 64
-	MaxPastMoves = 64   // finished moves that are remembered
-	MaxEvents    = 512  // events that are remembered
+	MaxPastMoves = 64   // finished moves that are kept
+	MaxEvents    = 512  // events that are kept
 	MaxName      = 64   // bytes of a name
-	MaxGuestName = 40   // bytes of a guest's name: a move's id is made of it
+	MaxGuestName = 40   // bytes of a guest's name, which becomes part of move IDs
 	MaxText      = 1024 // bytes of a reason or an explanation
 	MaxAddresses = 16
 )
 
-// Role of a host.
+// Role is the function of a host in the site.
 type Role string
 
 const (
@@ -30,192 +30,189 @@ const (
 	Witness Role = "witness" // votes only
 )
 
-// Service says whether a host takes guests.
+// Service is the service state of a host, which determines whether the host accepts guests.
 type Service string
 
 const (
 	InService   Service = "in-service"
-	Draining    Service = "draining"    // in maintenance, and guests are still on it
-	Maintenance Service = "maintenance" // in maintenance, and proved empty
-	Removed     Service = "removed"     // no part of the site: gets no lease and no vote
+	Draining    Service = "draining"    // out of service, but still has guests
+	Maintenance Service = "maintenance" // out of service and proved empty
+	Removed     Service = "removed"     // not a member of the site; has no lease and no vote
 )
 
-// State is the replicated truth: what is desired, and what may be. It is a
-// value: Apply never changes the State it was given.
+// State is the cluster state. It holds the desired state of the guests and the hosts on which they may be running.
+// It is a value: Apply never modifies the State that it is given.
 type State struct {
 	Version int `json:"version"`
-	// Site is whose log this is.
+	// Site identifies the site that this state belongs to.
 	Site Site `json:"site"`
 	// Index counts the commands applied so far, refused ones included.
 	Index uint64 `json:"index"`
-	// Generation rises whenever something changes that can make a refused
-	// move possible: an order, a host, a guest, another guest's move.
+	// Generation increases with every change that can make a refused move possible, such as a user's request, a
+	// change of a host or a guest, or another guest's move.
 	Generation uint64 `json:"generation"`
 	// Level is the site's feature level, see MaxLevel.
 	Level  int              `json:"level"`
 	Config Config           `json:"config"`
 	Hosts  map[string]Host  `json:"hosts"`
 	Guests map[string]Guest `json:"guests"`
-	// Revocations are certificates that every daemon refuses, at most MaxRevoked.
+	// Revocations lists the certificates that every daemon rejects. It has at most MaxRevoked entries.
 	Revocations []Revocation `json:"revocations,omitempty"`
-	// RemovedEpoch is the highest epoch of any guest that was removed; new ones begin above.
+	// RemovedEpoch is the highest epoch of any removed guest. The epochs of a new guest start above it.
 	RemovedEpoch uint64 `json:"removed_epoch,omitempty"`
 	// Moves holds the moves in progress, by guest.
 	Moves map[string]Move `json:"moves"`
 	// PastMoves holds finished moves, oldest first, at most MaxPastMoves.
 	PastMoves []Move `json:"past_moves"`
-	// Drill is the one that has the site, or the last one.
+	// Drill is the drill in progress, or the most recent drill.
 	Drill Drill `json:"drill,omitzero"`
 	// Events holds the newest MaxEvents events, oldest first.
 	Events []Event `json:"events"`
 }
 
-// Host as the log knows it.
+// Host is the cluster state of one host.
 type Host struct {
 	Name    string  `json:"name"`
 	Role    Role    `json:"role"`
 	Service Service `json:"service"`
 	// MemoryMiB is the memory set aside for guests, in MiB; 0 is unknown.
 	MemoryMiB int `json:"memory_mib"`
-	// Hypervisor that it runs guests with; "" is QEMU.
+	// Hypervisor is the host's hypervisor; "" means QEMU.
 	Hypervisor string `json:"hypervisor,omitempty"`
-	// By is who ordered the present Service.
+	// By is the requester of the current Service state.
 	By Requester `json:"by"`
-	// LogAddresses and APIAddresses ("ip:port", one for each LAN) of a host that was
-	// added by order: the others' site files need not name it.
+	// LogAddresses and APIAddresses are the Raft and API addresses ("ip:port", one per LAN) of a host that was added
+	// with AddHost.
 	LogAddresses []string `json:"log_addresses,omitempty"`
 	APIAddresses []string `json:"api_addresses,omitempty"`
-	// RetiredIDs are logs of former machines of that name, which take no part any more.
+	// RetiredIDs are the Raft member IDs of previous machines with this name. They can no longer join.
 	RetiredIDs []string `json:"retired_ids,omitempty"`
-	// Level is the feature level that the host's release can do, at least 1.
+	// Level is the highest feature level that the host's release supports, at least 1.
 	Level int `json:"level"`
-	// Boot may hold leases, on the machine with the network ports Hardware; PreviousBoots
-	// never will again. See AdmitBoot.
+	// Boot is the ID of the boot that may hold leases, and Hardware lists the network addresses of its machine.
+	// PreviousBoots lists the boots that it superseded. See AdmitBoot.
 	Boot          string   `json:"boot,omitempty"`
 	Hardware      []string `json:"hardware,omitempty"`
 	PreviousBoots []string `json:"previous_boots,omitempty"`
 	// BootIndex is State.Index when Boot was admitted, 0 before the first one.
 	BootIndex uint64 `json:"boot_index,omitempty"`
-	// Sleep is how far the host is on its way to being switched off to save power, or back; "" for
-	// one that is not.
+	// Sleep is the host's power-saving state, or "" if the host is awake.
 	Sleep Sleep `json:"sleep,omitempty"`
-	// Health as the host reported it last.
+	// Health is the health that the host last reported.
 	Health plan.Health `json:"health,omitzero"`
 }
 
-// Guest as the log knows it.
+// Guest is the cluster state of one guest.
 type Guest struct {
 	GuestSpec
-	// WantRunning: the guest should be running somewhere.
+	// WantRunning is true if the guest should be running on some host.
 	WantRunning bool `json:"want_running"`
-	// Owner is the host that runs it, or is to start it; "" when none.
+	// Owner is the host that runs the guest or is about to start it, or "" if there is none.
 	Owner string `json:"owner"`
-	// Epoch is the highest epoch given out for this guest. It never falls.
+	// Epoch is the highest epoch allocated for this guest. It never decreases.
 	Epoch uint64 `json:"epoch"`
-	// Instance is the epoch of the copy that is meant to run on Owner.
+	// Instance is the epoch of the instance that should run on Owner.
 	Instance uint64 `json:"instance"`
-	// InstanceIndex is State.Index when Copy was decided: by Assign or BeginMove. A daemon that
-	// begins later does not create it, since a former one may have done so.
+	// InstanceIndex is the State.Index of the Assign or BeginMove command that allocated Instance. A daemon that
+	// started after that command does not create the instance, because a previous daemon may have done so.
 	InstanceIndex uint64 `json:"instance_index"`
 	// StartCause is the cause of the last Assign.
 	StartCause plan.Cause `json:"start_cause,omitempty"`
 	// PendingCause is the cause of the next Assign, if the guest was stopped or its host was lost.
 	PendingCause plan.Cause `json:"pending_cause,omitempty"`
-	// MayRun maps each host on which a copy may exist to the highest epoch
-	// under which it may have been created.
+	// MayRun maps each host on which an instance may exist to the highest epoch that the instance may have.
 	MayRun map[string]uint64 `json:"may_run"`
 	// LastMove is the id of the newest finished move of this guest, "" if none.
 	LastMove string `json:"last_move"`
-	// FailedMoves counts moves in a row that did not end in moved.
+	// FailedMoves counts consecutive moves whose outcome was not Moved.
 	FailedMoves int `json:"failed_moves"`
-	// DiskHost is the only host that has what a guest with a local disk wrote
-	// last; "" when it has no local disk or has never run.
+	// DiskHost is the host that has the current data of the guest's local disk. It is "" if the guest has no local
+	// disk or has never run.
 	DiskHost string `json:"disk_host,omitempty"`
-	// Replica of the local disks on another host.
+	// Replica is the state of the replica of the guest's local disks on another host.
 	Replica Replica `json:"replica,omitzero"`
-	// Isolation is in force for the copies that exist. It follows WhenIsolated, which was
-	// last changed at IsolationIndex; see AcceptIsolation.
+	// Isolation is the policy in effect for the existing instances. It follows WhenIsolated, which last changed at
+	// IsolationIndex. See AcceptIsolation.
 	Isolation      Isolation `json:"isolation,omitempty"`
 	IsolationIndex uint64    `json:"isolation_index,omitempty"`
-	// Definition is what the guest is started from, entered at State.Index Defined.
-	// Running is that of the copies which exist, and
-	// RunningMiB their memory, where they are of an earlier one.
+	// Definition is the text that new instances are started from, and Defined is the State.Index of its last change.
+	// If the existing instances use an older definition, Running is that definition and RunningMiB is its memory.
 	Definition string `json:"definition,omitempty"`
 	Defined    uint64 `json:"defined,omitempty"`
 	Running    string `json:"running,omitempty"`
 	RunningMiB int    `json:"running_mib,omitempty"`
-	// RunningDevice: the copies that exist have a device of their host, whatever HostDevice says
-	// of the next one.
+	// RunningDevice is true if the older definition in Running uses a host device, regardless of HostDevice.
 	RunningDevice bool `json:"running_device,omitempty"`
-	// RunningLocalDisk: the copies of that earlier definition have a local disk.
+	// RunningLocalDisk is true if the older definition in Running has a local disk.
 	RunningLocalDisk bool `json:"running_local_disk,omitempty"`
-	// StopUpTo: copies up to this epoch are ordered to end, and the guest to start anew.
-	// GraceMs is how long a copy that is ordered to end may take to shut itself down.
+	// StopUpTo is the highest epoch whose instance must stop because of a restart request. GraceMs is how long an
+	// instance may take to shut down gracefully after a stop or restart request, in milliseconds.
 	StopUpTo uint64 `json:"stop_up_to,omitempty"`
 	GraceMs  int    `json:"grace_ms,omitempty"`
-	// Pause is the last order to pause or to run on: see Paused.
+	// Pause is the last pause or unpause request. See Paused.
 	Pause Pause `json:"pause,omitzero"`
-	// StartFailedOn hosts could not start it since it was defined or ordered to start: others are preferred.
+	// StartFailedOn lists the hosts that failed to start the guest since its last definition or start request.
+	// The planner prefers other hosts.
 	StartFailedOn []string `json:"start_failed_on,omitempty"`
-	// Variables are the guest's UEFI variables, compressed, as host VariablesOf said last.
+	// Variables holds the guest's compressed UEFI variables, as last reported by host VariablesOf.
 	Variables   []byte `json:"variables,omitempty"`
 	VariablesOf string `json:"variables_of,omitempty"`
 }
 
-// GuestSpec is the part of a guest's configuration that the replicated state decides by.
+// GuestSpec is the part of a guest's configuration that Apply needs for its decisions.
 type GuestSpec struct {
 	Name string `json:"name"`
-	// MemoryMiB of guest memory, in MiB.
+	// MemoryMiB is the guest's memory size in MiB.
 	MemoryMiB int `json:"memory_mib"`
 	// Group is the redundancy group; "" when the guest has no partner.
 	Group string `json:"group"`
 	// BudgetMs is the hard downtime budget of a planned move, in milliseconds.
 	BudgetMs int `json:"budget_ms"`
-	// Preferred host for a first start; "" when none.
+	// Preferred is the preferred host for the first start, or "" if there is none.
 	Preferred string `json:"preferred"`
-	// LocalDisk: it writes to a disk that only its own host reaches.
+	// LocalDisk is true if the guest writes to a disk that only its own host can access.
 	LocalDisk bool `json:"local_disk,omitempty"`
-	// HostDevice: it has a device of its host, and cannot move while it runs.
+	// HostDevice is true if the guest uses a device of its host, and so cannot move while it runs.
 	HostDevice bool `json:"host_device,omitempty"`
-	// WhenIsolated says what the guest does on a host that reaches no quorum.
+	// WhenIsolated selects what happens to the guest when its host cannot reach a quorum.
 	WhenIsolated Isolation `json:"when_isolated,omitempty"`
-	// Hypervisor that it is made for, as Host.Hypervisor.
+	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
 	Hypervisor string `json:"hypervisor,omitempty"`
 }
 
-// Phase of a move in progress.
+// Phase is the stage that a move has reached.
 type Phase string
 
 const (
-	Preparing Phase = "preparing" // the destination creates its copy
+	Preparing Phase = "preparing" // the destination is creating its instance
 	Ready     Phase = "ready"     // the source may run its gateway
 	InDoubt   Phase = "in-doubt"  // COMMIT was sent, RUNNING did not come back
 	Finished  Phase = "finished"
 )
 
-// Outcome of a move.
+// Outcome is the result of a finished move.
 type Outcome string
 
 const (
-	Moved      Outcome = "moved"       // runs at the destination
-	RolledBack Outcome = "rolled-back" // was stopped for a moment, runs on at the source
-	Refused    Outcome = "refused"     // never stopped, runs on at the source
-	Failed     Outcome = "failed"      // never switched; see the reason
+	Moved      Outcome = "moved"       // the guest runs on the destination
+	RolledBack Outcome = "rolled-back" // the guest was stopped briefly and resumed on the source
+	Refused    Outcome = "refused"     // the guest was never stopped and still runs on the source
+	Failed     Outcome = "failed"      // the guest did not switch over; see OutcomeReason
 )
 
-// Move of a guest from one host to another.
+// Move is the state of a live migration of a guest from one host to another.
 type Move struct {
 	ID    string `json:"id"`
 	Guest string `json:"guest"`
 	From  string `json:"from"`
 	To    string `json:"to"`
-	// Epoch under which the destination's copy is created.
+	// Epoch is the epoch of the destination instance.
 	Epoch uint64 `json:"epoch"`
 	// Index is State.Index when the move began.
 	Index    uint64 `json:"index"`
 	BudgetMs int    `json:"budget_ms"`
 	Phase    Phase  `json:"phase"`
-	// Addresses at which the destination's gateway listens, from Ready on.
+	// Addresses are the listening addresses of the destination gateway. They are set from phase Ready on.
 	Addresses []string   `json:"addresses,omitempty"`
 	Cause     plan.Cause `json:"cause"`
 	// Retry is true if the move repeats one that a LAN failure ended.
@@ -223,15 +220,15 @@ type Move struct {
 	// Reason is the user's comment or the leader's explanation. No code reads it.
 	Reason string    `json:"reason"`
 	By     Requester `json:"by"`
-	// Force: an ENGINEER takes it on himself that a partner is not proved healthy. For the
-	// source, which looks at the partner before the stop; no rule of the log reads it.
+	// Force is true if an ENGINEER accepted that a partner is not proved healthy. The source host reads it when it
+	// checks the partner before it stops the guest. Apply does not read it.
 	Force bool `json:"force,omitempty"`
-	// Outcome and Why are set when the move is Finished. Late says that the
-	// log had to decide after COMMIT, so that the budget was missed.
+	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move was in doubt after
+	// COMMIT, which means that the budget was exceeded.
 	Outcome       Outcome `json:"outcome,omitempty"`
 	OutcomeReason string  `json:"outcome_reason,omitempty"`
 	Late          bool    `json:"late,omitempty"`
-	// Generation at the end of the move, see State.
+	// Generation is State.Generation when the move finished.
 	Generation uint64 `json:"generation,omitempty"`
 }
 
@@ -246,8 +243,7 @@ func NewState() State {
 	}
 }
 
-// Clone returns a deep copy: a State is handed to readers on other goroutines
-// while the log goes on.
+// Clone returns a deep copy of s, which other goroutines can read while more commands are applied.
 func (s State) Clone() State {
 	s.Hosts = maps.Clone(s.Hosts)
 	s.Moves = maps.Clone(s.Moves) // Move.Addresses is never written in place
@@ -256,14 +252,13 @@ func (s State) Clone() State {
 		g.MayRun = maps.Clone(g.MayRun)
 		s.Guests[name] = g
 	}
-	// Full slice expressions: a later append copies instead of writing into
-	// the array that this value shares.
+	// The full slice expressions make a later append allocate, so that it cannot write into the shared array.
 	s.PastMoves = s.PastMoves[:len(s.PastMoves):len(s.PastMoves)]
 	s.Events = s.Events[:len(s.Events):len(s.Events)]
 	return s
 }
 
-// FindMove returns the move with that id, in progress or remembered.
+// FindMove returns the move with the given ID from the moves in progress or the past moves.
 func (s State) FindMove(id string) (Move, bool) {
 	for _, m := range s.Moves {
 		if m.ID == id {

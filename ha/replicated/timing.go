@@ -4,9 +4,9 @@ import "fmt"
 
 // A change of the timing takes effect in two steps. Leases are granted under the new timing at once, but leases that
 // were granted before are still held, and a host's watchdog may still run with its former timeout. Leaders therefore
-// wait for a silent host by Config.TimingBound, which covers the new timing and all earlier ones. A leader lowers the
-// bound with SettleTiming when it has proved that nothing depends on an earlier timing any more. Package agent has
-// the proof.
+// wait for an unreachable host according to Config.TimingBound, which covers the new timing and all earlier ones.
+// A leader lowers the bound with SettleTiming once it has proved that nothing depends on an earlier timing.
+// Package agent has the proof.
 
 // Timing holds the site's lease timing. Package agent documents the effect of each field.
 type Timing struct {

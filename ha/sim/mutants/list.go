@@ -136,7 +136,7 @@ var mutants = []mutant{
 		"&& s.local.used[g.Name] < g.Instance && g.Ended()", "&& g.Ended()",
 		"a copy is created a second time"},
 	{"a host says that a copy is gone which may exist", "ha/agent/local.go",
-		"if !may || s.anyCopy(g.Name) {", "if !may {",
+		"if !may || s.anyInstance(g.Name) {", "if !may {",
 		"a copy is held to be proved stopped and runs"},
 	{"a host creates a copy after it said that there is none", "ha/agent/local.go",
 		"	s.burn(g.Name, tag)\n	c.Host", "	c.Host",
@@ -150,7 +150,7 @@ var mutants = []mutant{
 
 	// --- moves
 	{"a source is continued by an order that never ends", "ha/agent/local.go",
-		"	end := s.now + resumeWithin\n", "	end := s.now + 10*resumeWithin\n",
+		"	end := s.now + resumeTimeout\n", "	end := s.now + 10*resumeTimeout\n",
 		"a source is continued when its next move has committed"},
 	{"a move begins while its source may yet be continued", "ha/agent/moves.go",
 		"&& s.mayStart(s.now) && !s.resuming(g) {", "&& s.mayStart(s.now) {",
@@ -247,7 +247,7 @@ var mutants = []mutant{
 		"silent := s.silence(s.now, e.Host) >= period", "silent := period > 0",
 		"two copies run"},
 	{"a machine speaks for the host whose place another one has", "ha/replicated/apply.go",
-		"	if refusal := s.bootSpeaks(c); refusal != nil {\n", "	if refusal := s.bootSpeaks(c); refusal != nil && c.Boot == \"\" {\n",
+		"	if refusal := s.checkBoot(c); refusal != nil {\n", "	if refusal := s.checkBoot(c); refusal != nil && c.Boot == \"\" {\n",
 		"a copy is held to be proved stopped and runs"},
 
 	// --- what a leader proposes by itself

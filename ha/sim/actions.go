@@ -8,10 +8,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// longestJob is how long a job waits on a host that is not disturbed.
+// longestJob is the longest delay before a job starts on a host without faults.
 const longestJob = 300 * time.Millisecond
 
-// job runs at most one thing for each key; its end must be told.
+// job runs do after a random delay, unless a job with the same key is in progress. do must call end when it finishes.
 func (d *daemon) job(key string, do func(end func())) {
 	if d.jobs[key] {
 		return
@@ -19,7 +19,7 @@ func (d *daemon) job(key string, do func(end func())) {
 	d.jobs[key] = true
 	pause := d.h.w.often(3*time.Millisecond, longestJob)
 	if d.h.onEdge() && d.h.w.chance(0.3) {
-		pause = d.h.w.between(0, d.h.timing().Lease) // between the agent's look and the deed
+		pause = d.h.w.between(0, d.h.timing().Lease) // delay between the agent's decision and its execution
 	}
 	pause, d.pause = pause+d.pause, 0
 	if pause > longestJob {
@@ -28,17 +28,17 @@ func (d *daemon) job(key string, do func(end func())) {
 	d.after(pause, func() { do(func() { delete(d.jobs, key) }) })
 }
 
-// do carries out one action as appliance/daemon does.
+// do performs one agent action in the same way as appliance/daemon.
 func (d *daemon) do(a agent.Action) {
 	key := a.Key()
 	switch a := a.(type) {
 	case agent.PetWatchdog:
-		d.pet(petOrder{PetWatchdog: a, pet: true, at: d.h.clock()})
+		d.pet(petRequest{PetWatchdog: a, pet: true, at: d.h.clock()})
 	case agent.WithholdWatchdog:
-		d.pet(petOrder{PetWatchdog: agent.PetWatchdog{Timeout: d.timing.WatchdogTimeout}, pet: d.h.w.Break == PetsAlways, at: d.h.clock()})
+		d.pet(petRequest{PetWatchdog: agent.PetWatchdog{Timeout: d.timing.WatchdogTimeout}, pet: d.h.w.Break == PetsAlways, at: d.h.clock()})
 	case agent.AskLease:
 		if d.h.dog.broken || d.watchdogTooSlow() {
-			break // without a watchdog this host must run no guest
+			break // a host without a working watchdog must not run guests
 		}
 		d.asked[a.AskedAt] = d.h.w.now
 		d.job(key, func(end func()) { d.askLease(a, end) })
@@ -47,7 +47,7 @@ func (d *daemon) do(a agent.Action) {
 	case agent.RefuseLease:
 		d.answerLease(a.Host, agent.LeaseReply{AskedAt: a.AskedAt})
 	case agent.StartGuest:
-		d.h.w.distract(d)
+		d.h.w.maybeDelayStart(d)
 		d.job(key, func(end func()) { d.start(a.Guest, a.Epoch, a.NotAfter, false, func(string) { end() }) })
 	case agent.KillGuest:
 		d.job(key, func(end func()) {
@@ -71,10 +71,10 @@ func (d *daemon) do(a agent.Action) {
 	case agent.ResumeSource:
 		d.job(key, func(end func()) { d.resume(a, end) })
 	case agent.PrepareIncoming:
-		d.h.w.distract(d)
+		d.h.w.maybeDelayStart(d)
 		d.job(key, func(end func()) { d.prepare(a, end) })
 	case agent.ExpectMove:
-		// Its gateway waits, and has no part in the move yet.
+		// The real daemon only starts an idle gateway here, which does not affect the move yet.
 	case agent.RunMove:
 		d.job(key, func(end func()) { d.runMove(a, end) })
 	case agent.AllowStop:
@@ -99,10 +99,10 @@ func (d *daemon) do(a agent.Action) {
 	}
 }
 
-// longestFork is the time from the last look at the clock to the new process.
+// longestFork is the longest time between the last check of the lease and the creation of the process.
 const longestFork = time.Second
 
-// start creates a copy, unless another process of the guest exists here.
+// start creates an instance, unless another process of the guest exists on this host.
 func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incoming bool, then func(err string)) {
 	w := d.h.w
 	answer := func(err string) {
@@ -117,11 +117,11 @@ func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incom
 		answer("the lease ran out")
 	case !d.h.dog.armed: // appliance/daemon/fencing: Watchdog.MayStart
 		answer("the watchdog is not armed")
-	case !w.calm && w.chance(0.05):
+	case !w.faultsEnded && w.chance(0.05):
 		answer("QEMU does not start")
 	default:
-		// From here on the process may come to be even if the daemon ends, but
-		// not after the next one has looked: fork and exec take about 1 ms.
+		// From here on the process may appear even if the daemon exits, but not after the next daemon has scanned
+		// for processes, because fork and exec take only about 1 ms.
 		boot := d.h.boots
 		w.after(w.often(20*time.Millisecond, longestFork), func() {
 			if d.h.d != nil && d.h.d != d || d.h.d == nil && w.chance(0.5) || d.h.boots != boot || !d.h.on {
@@ -133,8 +133,7 @@ func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incom
 	}
 }
 
-// resume is `migrate_cancel` and `cont`, again and again until it works or
-// its time is over.
+// resume simulates repeated QMP `migrate_cancel` and `cont` commands, until they succeed or the deadline passes.
 func (d *daemon) resume(a agent.ResumeSource, end func()) {
 	pause := d.h.w.often(10*time.Millisecond, 5*time.Second)
 	if left := d.h.trueTime(a.NotAfter - d.h.clock()); d.h.onEdge() && left > 0 {
@@ -149,10 +148,10 @@ func (d *daemon) resume(a agent.ResumeSource, end func()) {
 	})
 }
 
-// propose enters a command through the leader. Only a certain fate is reported.
+// propose submits a command through the leader. It reports a failure to the agent only if the failure is certain.
 func (d *daemon) propose(a agent.Propose, end func()) {
 	d.after(5*time.Second, end)
-	d.enter(a.Command, a.LocalOnly, func(entered bool, r replicated.Result) {
+	d.submit(a.Command, a.LocalOnly, func(entered bool, r replicated.Result) {
 		end()
 		switch {
 		case !entered:
@@ -163,7 +162,7 @@ func (d *daemon) propose(a agent.Propose, end func()) {
 	})
 }
 
-func (d *daemon) enter(c replicated.Command, localOnly bool, answer func(entered bool, r replicated.Result)) {
+func (d *daemon) submit(c replicated.Command, localOnly bool, answer func(entered bool, r replicated.Result)) {
 	l := &d.h.w.log
 	leader := d.h.w.host(d.h.raft.leader)
 	switch {
@@ -176,9 +175,9 @@ func (d *daemon) enter(c replicated.Command, localOnly bool, answer func(entered
 	default:
 		d.h.w.net.call(d, leader, func(there *daemon, back func(func())) {
 			if !replicated.MayForward(l.states[there.h.raft.applied], d.h.name, c) {
-				return // as an answer that tells nothing of the command's fate
+				return // like a response that leaves the command's result unknown
 			}
-			there.enter(c, true, func(entered bool, r replicated.Result) { back(func() { answer(entered, r) }) })
+			there.submit(c, true, func(entered bool, r replicated.Result) { back(func() { answer(entered, r) }) })
 		})
 	}
 }

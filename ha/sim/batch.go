@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Batch is a number of seeds in a row, played on all CPUs.
+// Batch is a range of consecutive seeds that are simulated in parallel on all CPUs.
 type Batch struct {
 	First, Seeds uint64
 	// Stop ends the batch at the first violation.
@@ -20,26 +20,26 @@ type Batch struct {
 	Progress func(Result)
 }
 
-// Result of a batch.
+// Result summarizes the runs of a Batch.
 type Result struct {
 	First      uint64      `json:"first"`
 	Played     uint64      `json:"played"`
-	Violations []Violation `json:"violations"` // at most maxViolations, by seed
+	Violations []Violation `json:"violations"` // at most maxViolations, sorted by seed
 	Seconds    float64     `json:"seconds"`
-	CPUSeconds float64     `json:"cpu_seconds"` // of the whole process, all CPUs
+	CPUSeconds float64     `json:"cpu_seconds"` // CPU time of the entire process
 	Stats      Stats       `json:"stats"`
 }
 
-// Violation of a promise.
+// Violation is an invariant that the run with a given seed has broken.
 type Violation struct {
 	Seed uint64 `json:"seed"`
 	What string `json:"what"`
 }
 
-// maxViolations ends a batch: a fault that shows so often needs no more seeds.
+// maxViolations is the number of violations that ends a batch. A bug that appears so often needs no more seeds.
 const maxViolations = 20
 
-// Play plays the batch to its end.
+// Play runs the batch and returns its result.
 func (b Batch) Play() Result {
 	r := Result{First: b.First}
 	start, cpu := time.Now(), cpuTime()
@@ -80,34 +80,34 @@ func (b Batch) Play() Result {
 	return r
 }
 
-// cpuTime that this process has used.
+// cpuTime returns the CPU time that this process has used.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0 // it is shown only
+		return 0 // the value is only displayed
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Stats counts what a run really did, so that a test can tell that the faults
-// came and that the cluster worked between them.
+// Stats counts what happened in a run, so that a test can check that faults occurred and that the cluster made
+// progress between them.
 type Stats struct {
 	Steps, Starts, Faults, Elections            int
 	Moves, RolledBack, Refused, Failed, InDoubt int
-	SecondCommits                               int // guests let run by the daemons after COMMIT
-	Takeovers, Resets                           int
-	// NeededStops and NeedlessStops: guests that ran well and were stopped for a lost
-	// lease, and that were, or were not, declared stopped by the others.
+	SecondCommits                               int // guests that a daemon resumed after a repeated COMMIT
+	Failovers, Resets                           int
+	// NeededStops and NeedlessStops count healthy guests that were stopped because of a lost lease. A stop was needed
+	// if the leader also declared the instance stopped.
 	NeededStops, NeedlessStops    int
-	RanIsolated                   int // guests that ran on long after their host's lease
-	Relayed                       int // leases that came through another host
+	RanIsolated                   int // guests that kept running long after their lease expired
+	Relayed                       int // leases that were relayed by another host
 	LostLogs, Joined, Spares      int
-	ShutDowns, Removed            int // guests that shut themselves down, and that left the site
-	Pauses                        int // by order
-	Evacuations, Restores         int // moves that a host's health led to
+	ShutDowns, Removed            int // guests that shut down gracefully, and removed guests
+	Pauses                        int // pauses that an operator requested
+	Evacuations, Restores         int // moves caused by a host's health
 	TimingChanges, TimingsSettled int
 	LaggingWatchdogs              int // pets under a lease with a longer timeout than the lease asks for
-	Drills, Slept                 int // and hosts that were switched off to save power
+	Drills, Slept                 int // drills, and hosts that were switched off to save power
 }
 
 func (s *Stats) add(o Stats) {
@@ -117,7 +117,7 @@ func (s *Stats) add(o Stats) {
 	}
 }
 
-// Lines are the counts with their names.
+// Lines returns one line for each counter, with its value and name.
 func (s Stats) Lines() (list []string) {
 	v := reflect.ValueOf(s)
 	for i := range v.NumField() {
@@ -126,7 +126,7 @@ func (s Stats) Lines() (list []string) {
 	return list
 }
 
-// Missing names what never happened.
+// Missing returns the names of the counters that are zero.
 func (s Stats) Missing() (list []string) {
 	v := reflect.ValueOf(s)
 	for i := range v.NumField() {

@@ -7,11 +7,11 @@ import (
 
 // restartBook holds the instances whose restart a user has requested, unless their host was lost or the guest was
 // stopped afterwards.
-type restartBook map[copyID]bool
+type restartBook map[instanceID]bool
 
 // checkStartCause checks that exactly the requested restarts are recorded as such. cmd has been accepted.
 func (c *checker) checkStartCause(before, after replicated.State, cmd replicated.Command) {
-	instance := func(guest string) copyID { return copyID{guest, before.Guests[guest].Instance} }
+	instance := func(guest string) instanceID { return instanceID{guest, before.Guests[guest].Instance} }
 	if p := cmd.SetPower; p != nil && p.To == replicated.PowerRestart {
 		c.restartBook[instance(p.Guest)] = true
 	}

@@ -7,36 +7,43 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// leaseBook is what the checker knows of leases and watchdogs, in true time.
+// leaseBook is the checker's record of leases and watchdogs. All maps are keyed by machine, and times are true time.
 type leaseBook struct {
-	lease   map[string]time.Duration // by machine: until when it was granted one
-	terms   map[string]agent.Timing  // by machine: of that lease
-	expiry  map[string]time.Duration // by machine: when its watchdog must run out, by all leases that it was granted
-	dead    map[string]time.Duration // by machine: when it may be declared stopped, by all of them
-	holder  map[string]*daemon       // by machine: which took it in
-	leased0 map[string]time.Duration // by machine: since when it has held its lease without a gap
-	excused map[string]time.Duration // by machine: when there was last a reason not to pet
-	apart   map[string]time.Duration // by machine: when it last had no path to a working leader
+	lease       map[string]time.Duration // end of the machine's lease
+	terms       map[string]agent.Timing  // timing of that lease
+	expiry      map[string]time.Duration // latest watchdog expiry that the machine's leases allow
+	dead        map[string]time.Duration // earliest time at which the machine may be declared stopped
+	holder      map[string]*daemon       // daemon that received the lease
+	leasedSince map[string]time.Duration // since when the machine has held a lease without a gap
+	excused     map[string]time.Duration // last time with a valid reason not to pet the watchdog
+	apart       map[string]time.Duration // last time without a network path to a working leader
 }
 
 func newLeaseBook() leaseBook {
-	return leaseBook{lease: map[string]time.Duration{}, terms: map[string]agent.Timing{}, expiry: map[string]time.Duration{}, dead: map[string]time.Duration{},
-		holder:  map[string]*daemon{},
-		leased0: map[string]time.Duration{}, excused: map[string]time.Duration{}, apart: map[string]time.Duration{}}
+	return leaseBook{
+		lease:       map[string]time.Duration{},
+		terms:       map[string]agent.Timing{},
+		expiry:      map[string]time.Duration{},
+		dead:        map[string]time.Duration{},
+		holder:      map[string]*daemon{},
+		leasedSince: map[string]time.Duration{},
+		excused:     map[string]time.Duration{},
+		apart:       map[string]time.Duration{},
+	}
 }
 
-// rounding of a host's clock.
+// rounding is the tolerance for rounding errors in a host's clock.
 const rounding = 10 * time.Microsecond
 
-// free: the copy may live without a lease, since the log starts its guest elsewhere on
-// proof only (replicated.RunIsolated); or it is one of these that has been moved away, and
-// that its host does not know to be over. That it never runs again is checked by runs.
+// free reports whether instance p may exist without a lease. That is true if its guest has the policy RunIsolated.
+// It is also true for a marked instance that was moved away without its host's knowledge. The method runs checks that
+// such an instance never runs again.
 func (c *checker) free(p *proc) bool {
 	g := c.w.log.state().Guests[p.guest]
 	return g.Isolation == replicated.RunIsolated || p.marked && g.MayRun[p.h.name] != p.epoch
 }
 
-// bound is a copy on the host that must not outlive its lease, nil for none.
+// bound returns an instance on the host that must not outlive the lease, or nil.
 func (c *checker) bound(h *host) *proc {
 	for _, p := range h.procs {
 		if !c.free(p) {
@@ -46,7 +53,7 @@ func (c *checker) bound(h *host) *proc {
 	return nil
 }
 
-// createdLeased: a copy is created with a lease, as of the last look at the clock.
+// createdLeased checks that the host held a lease when it last read the clock before it created p.
 func (c *checker) createdLeased(p *proc) {
 	if c.w.now > c.lease[p.h.machine]+longestFork+rounding {
 		c.fail("%s is created on %s, whose lease ended at %.4f s", p, p.h.name, c.lease[p.h.machine].Seconds())
@@ -54,10 +61,11 @@ func (c *checker) createdLeased(p *proc) {
 	c.guarded(p.h)
 }
 
-// pet: a watchdog is not petted while a copy lives without a lease.
+// pet checks that the watchdog is not petted while an instance that needs a lease exists without one.
 func (c *checker) pet(h *host) {
 	if p := c.bound(h); p != nil && c.w.now > c.lease[h.machine]+rounding {
-		c.fail("the watchdog of %s is petted, %s lives there and the lease ended at %.4f s", h.name, p, c.lease[h.machine].Seconds())
+		c.fail("the watchdog of %s is petted while %s exists there, but the lease ended at %.4f s",
+			h.name, p, c.lease[h.machine].Seconds())
 	}
 	c.guarded(h)
 	if c.w.now < c.lease[h.machine] && h.dog.timeout > c.terms[h.machine].WatchdogTimeout {
@@ -72,8 +80,8 @@ func (c *checker) guarded(h *host) {
 	}
 }
 
-// removed: no copy outlives the lease by more than the watchdog and the reset; nor
-// the lease that the same daemon lost before, whatever it was granted since.
+// removed checks that p did not outlive its lease by more than the watchdog timeout and the reset time. If the same
+// daemon lost a lease earlier, that lease counts, regardless of later grants.
 func (c *checker) removed(p *proc) { c.outlives(p) }
 
 func (c *checker) outlives(p *proc) {
@@ -92,8 +100,8 @@ func (c *checker) outlives(p *proc) {
 	}
 }
 
-// proposed: the present leader declares a host stopped by waiting only after the whole
-// waiting period: the reserve in it counts, too.
+// proposed checks that the current leader declares a host stopped by DelayElapsed only after the full failover delay,
+// including its safety margin.
 func (c *checker) proposed(cmd replicated.Command) {
 	if cmd.HostGone == nil || cmd.HostGone.Proof != replicated.DelayElapsed || cmd.Term != c.w.log.term {
 		return
@@ -105,15 +113,15 @@ func (c *checker) proposed(cmd replicated.Command) {
 	}
 }
 
-// leased: the host takes in a grant of a lease that it asked for at that time.
+// leased records that the host has received a lease that it requested at true time asked.
 func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 	t := c.w.Timing.With(terms.Timing)
 	end := asked + h.trueTime(t.Lease)
 	if end <= c.w.now {
-		return // ran out on its way
+		return // the lease expired in transit
 	}
 	if c.w.now > min(c.lease[h.machine], h.d.keepsUntil)+rounding { // see held
-		c.leased0[h.machine] = c.w.now
+		c.leasedSince[h.machine] = c.w.now
 	}
 	if old := c.lease[h.machine]; c.w.now > old+rounding {
 		lost := c.w.now > old+h.trueTime(c.terms[h.machine].Grace())+rounding
@@ -152,44 +160,43 @@ func (c *checker) held(h *host) bool {
 	return c.w.now < c.lease[h.machine] && (h.d == nil || c.w.now < h.d.keepsUntil)
 }
 
-// longest is the true time in which d may pass on a clock that is slow.
+// longest returns the true time that passes while the slowest possible clock advances by d.
 func (c *checker) longest(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / (1 - float64(c.w.Timing.DriftPPM)/1e6))
 }
 
-// killed: a daemon kills p. It must not kill a guest that runs well: one that
-// the log wants to run here, on a host with a lease.
+// killed checks a daemon's kill of p. A daemon must not kill a healthy instance that should run on this host while the
+// host holds a lease.
 func (c *checker) killed(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
 	c.stopped(p)
-	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.held(p.h) && c.leased0[p.h.machine] < p.born {
-		c.fail("%s is killed on %s, and move %s has let it run: what it has done since is lost", p, p.h.name, m.ID)
+	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.held(p.h) && c.leasedSince[p.h.machine] < p.born {
+		c.fail("%s is killed on %s after move %s resumed it, so its progress since then is lost", p, p.h.name, m.ID)
 	}
 	if p.status != agent.Running || !g.WantRunning || p.epoch <= g.StopUpTo || g.Owner != p.h.name || g.Instance != p.epoch || g.MayRun[p.h.name] != p.epoch {
 		return
 	}
-	// What the daemon did not know yet cannot be held against it; and a start
-	// that was under way when the lease was lost is undone.
+	// Allow for changes that the daemon could not know yet. Also allow it to undo a start that was in progress when
+	// the lease was lost.
 	recent := c.w.now - c.longest(c.w.Timing.Lease)
 	ranOn := p.marked && p.markKnown > 0 && c.w.now > p.markKnown+longestJob && c.w.now > p.h.edge+c.w.longestTiming().Lease && c.w.now > p.h.d.holds
-	if (c.held(p.h) || ranOn) && c.leased0[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent && c.wanted[p.guest] < p.born {
-		c.fail("%s is killed on %s, where it runs well", p, p.h.name)
+	if (c.held(p.h) || ranOn) && c.leasedSince[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent && c.wanted[p.guest] < p.born {
+		c.fail("%s is killed on %s, although it is healthy and should run there", p, p.h.name)
 	}
 }
 
-// excuse notes a reason for which a host's watchdog may run out.
+// excuse records that the host currently has a valid reason to let its watchdog expire.
 func (c *checker) excuse(h *host) { c.excused[h.machine] = c.w.now }
 
-// expired: a watchdog has run out. A host with a working daemon, with a lease
-// or without guests, is not reset.
+// expired checks a watchdog expiry. A host with a working daemon must not be reset if it has a lease or has no guests.
 func (c *checker) expired(h *host) {
 	c.sample(h)
 	if since := c.w.now - c.excused[h.machine]; since > c.longest(h.dog.timeout)+100*time.Millisecond {
-		c.fail("the watchdog of %s runs out, and %v ago there was the last reason for it", h.name, since)
+		c.fail("the watchdog of %s expired, but the last valid reason for that was %v ago", h.name, since)
 	}
 }
 
-// sample is called at least every 100 ms.
+// sample records whether the host's watchdog may expire now. It is called at least every 100 ms.
 func (c *checker) sample(h *host) {
 	if !h.up() || h.onEdge() || h.d.slow > 0 || c.w.now < h.d.holds || h.dog.broken || h.d.watchdogTooSlow() || c.w.now > h.booted && len(h.procs) > 0 && c.w.now+100*time.Millisecond > c.lease[h.machine] {
 		c.excuse(h)
@@ -206,16 +213,16 @@ func (c *checker) regular() {
 		c.lapsed(h)
 	}
 	c.drills()
-	if c.w.calm {
-		c.rest()
+	if c.w.faultsEnded {
+		c.checkConverged()
 	}
 }
 
-// killsWithin is what an observation, a kill and one repetition take.
+// killsWithin is the time allowed for one process scan, one kill and one retry.
 const killsWithin = 1500 * time.Millisecond
 
-// lapsed: a daemon that is awake kills what has no lease, after its grace; a new one
-// first waits for its own.
+// lapsed checks that a responsive daemon kills instances without a lease after the grace period. A restarted daemon
+// may first wait for its own lease.
 func (c *checker) lapsed(h *host) {
 	if !h.up() || c.w.now < h.edge+c.w.longestTiming().Lease || h.d.slow > 0 {
 		return
@@ -228,34 +235,32 @@ func (c *checker) lapsed(h *host) {
 	}
 }
 
-// Needless stops. A guest that runs well is stopped because its host has lost its
-// lease. That was needed if the others declared the copy stopped: they could start
-// the guest elsewhere. Where the log never did, the guest was stopped for nothing. And
-// where the host had a path to a working leader all the time, it is a fault.
+// A healthy guest is stopped when its host loses the lease. The stop was needed if the leader also declared the
+// instance stopped, because the guest could then start elsewhere. Otherwise the stop was needless. If the host had a
+// path to a working leader the entire time, the stop is a violation.
 
-// stopped notes that a daemon, or the watchdog, ends p.
+// stopped records that a daemon or the watchdog has terminated p.
 func (c *checker) stopped(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
 	if p.status == agent.Running && g.WantRunning && p.epoch > g.StopUpTo && g.Owner == p.h.name && g.Instance == p.epoch && !c.held(p.h) {
-		c.stops[copyID{p.guest, p.epoch}] = p.h.name
+		c.stops[instanceID{p.guest, p.epoch}] = p.h.name
 		t := c.w.longestTiming()
 		if well := c.w.now - c.apart[p.h.machine]; well > c.longest(t.Lease+t.Grace())+answerWithin {
-			c.fail("%s is stopped on %s for a lost lease, and for %v the host has had a path to the leader", p, p.h.name, well)
+			c.fail("%s is stopped on %s for a lost lease, although the host has had a path to the leader for %v",
+				p, p.h.name, well)
 		}
 	}
 }
 
-// answerWithin is what a lease may take on a path that works: a lost message, and the
-// next request.
+// answerWithin is the time allowed for getting a lease over a working path. It covers one lost message and a retry.
 const answerWithin = 2 * time.Second
 
-// contact notes when a host has no working path to a working leader: direct, or through
-// one other host.
+// contact records the time if the host has no working path to a working leader, directly or through one other host.
 func (c *checker) contact(h *host) {
 	l := &c.w.log
 	leader := l.leader
 	works := func(o *host) bool {
-		return o.up() && !o.onEdge() && o.d.slow == 0 && o.mail == 0 && c.w.now > o.d.holds && !o.dog.broken && !o.d.watchdogTooSlow()
+		return o.up() && !o.onEdge() && o.d.slow == 0 && o.messageDelay == 0 && c.w.now > o.d.holds && !o.dog.broken && !o.d.watchdogTooSlow()
 	}
 	if leader == nil || !l.ready || c.w.now < l.stalled || c.w.net.loss > 0 || !works(h) || !works(leader) || !l.quorum(leader) || len(c.w.hosts) > 3 {
 		c.apart[h.machine] = c.w.now
@@ -269,7 +274,7 @@ func (c *checker) contact(h *host) {
 	c.apart[h.machine] = c.w.now
 }
 
-// ends: a host goes off.
+// ends records the instances that stop when a host is reset by its watchdog.
 func (c *checker) ends(h *host, why string) {
 	if why != byWatchdog {
 		return
@@ -279,8 +284,8 @@ func (c *checker) ends(h *host, why string) {
 	}
 }
 
-// judgeStops once the log has taken the copy's right to run.
-func (c *checker) judgeStops(after replicated.State, cmd replicated.Command) {
+// classifyStops classifies each recorded stop as needed or needless, once the instance has left MayRun.
+func (c *checker) classifyStops(after replicated.State, cmd replicated.Command) {
 	for id, host := range c.stops {
 		if after.Guests[id.guest].MayRun[host] == id.epoch {
 			continue

@@ -8,8 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// None of these gives anybody a reason to start a guest elsewhere, so that none may
-// stop one: with the times that are shipped.
+// None of these faults leads to a failover, so none of them may stop a guest under the default timing.
 func TestNoHealthyGuestIsStopped(t *testing.T) {
 	leaderAnd := func(do func(w *World, leader, busy *host)) func(*World) {
 		return func(w *World) { do(w, w.log.leader, busy(w, w.log.leader)) }
@@ -23,22 +22,25 @@ func TestNoHealthyGuestIsStopped(t *testing.T) {
 		isolated replicated.Isolation
 		fault    func(*World)
 	}{
-		{"a host and the leader do not hear each other", "", leaderAnd(func(w *World, leader, busy *host) { pair(w, leader, busy, 30*time.Second) })},
-		{"a host does not hear the leader", "", leaderAnd(func(w *World, leader, busy *host) { w.net.cutFor(leader, busy, 30*time.Second) })},
-		{"the leader does not hear a host", "", leaderAnd(func(w *World, leader, busy *host) { w.net.cutFor(busy, leader, 30*time.Second) })},
-		// Of the watchdog's 4 s, half a second may have passed before, and as much passes
-		// until the next lease.
+		{"the link between a host and the leader is cut", "",
+			leaderAnd(func(w *World, leader, busy *host) { pair(w, leader, busy, 30*time.Second) })},
+		{"a host receives nothing from the leader", "",
+			leaderAnd(func(w *World, leader, busy *host) { w.net.cutFor(leader, busy, 30*time.Second) })},
+		{"the leader receives nothing from a host", "",
+			leaderAnd(func(w *World, leader, busy *host) { w.net.cutFor(busy, leader, 30*time.Second) })},
+		// The watchdog timeout is 4 s. Up to 0.5 s may pass before the hang, and 0.5 s more until the next lease.
 		{"a daemon hangs for 3 s", "", leaderAnd(func(w *World, _, busy *host) { freezeFor(w, busy, 3*time.Second) })},
-		{"the leader's daemon hangs for 2 s", "", leaderAnd(func(w *World, leader, _ *host) { freezeFor(w, leader, 2*time.Second) })},
+		{"the leader's daemon hangs for 2 s", "",
+			leaderAnd(func(w *World, leader, _ *host) { freezeFor(w, leader, 2*time.Second) })},
 		{"the leader's daemon is restarted", "", leaderAnd(func(w *World, leader, _ *host) {
 			leader.endDaemon()
 			w.after(time.Second, leader.startDaemon)
 		})},
 		{"both switches restart in 2.5 s", "", func(w *World) { cutAll(w, 2500*time.Millisecond) }},
-		{"both switches restart in 40 s, and guests run on in isolation", replicated.RunIsolated, func(w *World) { cutAll(w, 40*time.Second) }},
-		{"the witness and the other server are lost, and guests run on in isolation", replicated.RunIsolated, leaderAnd(func(w *World, leader, _ *host) {
-			cutOffFor(w, leader, 40*time.Second)
-		})},
+		{"both switches restart in 40 s, and guests run in isolation", replicated.RunIsolated,
+			func(w *World) { cutAll(w, 40*time.Second) }},
+		{"the witness and the other server are lost, and guests run in isolation", replicated.RunIsolated,
+			leaderAnd(func(w *World, leader, _ *host) { cutOffFor(w, leader, 40*time.Second) })},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -63,7 +65,7 @@ func TestNoHealthyGuestIsStopped(t *testing.T) {
 	}
 }
 
-// cutAll links between hosts.
+// cutAll cuts all links between hosts for the duration d.
 func cutAll(w *World, d time.Duration) {
 	for _, h := range w.hosts {
 		for _, o := range w.hosts {

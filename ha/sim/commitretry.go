@@ -8,26 +8,25 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// The second way of COMMIT, as appliance/daemon/moves and migrate/supervise have it. A source
-// that has committed never runs again by itself, so that COMMIT may be repeated:
-// when no RUNNING follows, the source's daemon tells the destination's, which ends
-// its gateway and lets the copy run in the gateway's place.
+// This file models the retry of COMMIT in appliance/daemon/moves and migrate/supervise. A source that has committed
+// never resumes on its own, so COMMIT can be repeated safely. If no RUNNING arrives, the source's daemon notifies the
+// destination's daemon, which terminates its gateway and resumes the instance itself.
 
 const (
-	retryWait   = time.Second            // for the destination's daemon to answer
-	answerWait  = 2 * time.Second        // for the destination to decide
-	commitWait  = 250 * time.Millisecond // for COMMIT behind the end of a gateway that had loaded the guest
-	runningSoon = 10 * time.Millisecond  // in which RUNNING mostly follows
-	reportWait  = 100 * time.Millisecond // for the answer before the source's end is reported
-	runWait     = time.Second            // for the copy to run
+	retryWait   = time.Second            // timeout for the response of the destination's daemon
+	answerWait  = 2 * time.Second        // timeout for the destination's decision
+	commitWait  = 250 * time.Millisecond // how long COMMIT is accepted after a loaded gateway has exited
+	runningSoon = 10 * time.Millisecond  // time in which RUNNING usually follows COMMIT
+	reportWait  = 100 * time.Millisecond // how long the source waits for the response before it reports
+	runWait     = time.Second            // timeout for resuming the instance
 )
 
-// arrival of a guest, as its destination's daemon knows it.
+// arrival is the state of an incoming guest on the destination's daemon.
 type arrival struct {
-	loaded    bool // the guest is complete here
-	committed bool // COMMIT has come, by either way
+	loaded    bool // the instance has all of its memory
+	committed bool // COMMIT has arrived, through the gateway or the daemon
 	ran       bool
-	closed    bool // the gateway is gone and COMMIT had not come: it counts no more
+	closed    bool // the gateway exited before COMMIT, so a later COMMIT is ignored
 	decided   bool
 	onDecided []func()
 	onCommit  []func()
@@ -48,8 +47,8 @@ func runAll(list *[]func()) {
 	}
 }
 
-// progress is a line that a destination's gateway writes for its daemon: lost if the
-// gateway ends before it is read.
+// progress delivers a progress line from a destination gateway to its daemon. The line is lost if the gateway exits
+// before the daemon reads it.
 func (d *daemon) progress(g *gateway, p phase) {
 	a := d.arrivals[g.move.ID]
 	if a == nil {
@@ -68,8 +67,8 @@ func (d *daemon) progress(g *gateway, p phase) {
 	})
 }
 
-// decide says, once the gateway is gone, whether its copy runs, and lets it run
-// when COMMIT has come.
+// decide determines, after the gateway has exited, whether its instance runs. If COMMIT has arrived, it resumes the
+// instance.
 func (d *daemon) decide(g *gateway, moved bool, then func(runs bool)) {
 	a := d.arrivals[g.move.ID]
 	end := func(ran bool) {
@@ -103,7 +102,7 @@ func (d *daemon) decide(g *gateway, moved bool, then func(runs bool)) {
 	d.after(commitWait, run)
 }
 
-// runIncoming lets the copy run in its gateway's place.
+// runIncoming resumes the incoming instance after its gateway has exited.
 func (d *daemon) runIncoming(g *gateway, end func(bool)) {
 	if d.agent.View(d.h.clock()).LeaseLeft <= 0 {
 		end(false)
@@ -112,13 +111,13 @@ func (d *daemon) runIncoming(g *gateway, end func(bool)) {
 	w := d.h.w
 	begun := w.now
 	d.after(w.often(3*time.Millisecond, 2*time.Second), func() {
-		p := g.copy()
-		if w.now-begun > runWait || p == nil || w.now < p.deaf || !p.loaded {
+		p := g.instance()
+		if w.now-begun > runWait || p == nil || w.now < p.hungUntil || !p.loaded {
 			end(false)
 			return
 		}
 		if p.status != agent.Running {
-			w.say(d.h.name, "%s is let run in its gateway's place", p)
+			w.logf(d.h.name, "the daemon resumes %s after its gateway exited", p)
 			w.Stats.SecondCommits++
 		}
 		p.run()
@@ -126,7 +125,7 @@ func (d *daemon) runIncoming(g *gateway, end func(bool)) {
 	})
 }
 
-// commitAgain is the destination's daemon, asked by the source's.
+// commitAgain handles a repeated COMMIT from the source's daemon on the destination's daemon.
 func (d *daemon) commitAgain(from string, move string, answer func(runs bool)) {
 	m, ok := d.agent.State().FindMove(move)
 	if !ok || m.From != from || m.To != d.h.name {
@@ -166,14 +165,14 @@ func (d *daemon) hasRun(m replicated.Move) bool {
 	})
 }
 
-// retry is the source's question to the destination's daemon: one for each move.
+// retry is the state of the repeated COMMIT that the source sends to the destination's daemon, once per move.
 type retry struct {
 	done, runs bool
 	waiting    []func()
 }
 
-// retryCommit tells the destination's daemon that the move has committed, and then
-// what it answered, at the latest after wait (0: however long it takes).
+// retryCommit notifies the destination's daemon that the move has committed, and passes the response to then. It waits
+// for at most wait, or indefinitely if wait is 0.
 func (d *daemon) retryCommit(m replicated.Move, wait time.Duration, then func(runs bool)) {
 	r := d.retries[m.ID]
 	if r == nil {
@@ -181,20 +180,20 @@ func (d *daemon) retryCommit(m replicated.Move, wait time.Duration, then func(ru
 		d.retries[m.ID] = r
 		d.askDestination(m, r)
 	}
-	told := false
-	tell := func() {
-		if !told {
-			told = true
+	notified := false
+	notify := func() {
+		if !notified {
+			notified = true
 			then(r.done && r.runs)
 		}
 	}
 	if r.done {
-		tell()
+		notify()
 		return
 	}
-	r.waiting = append(r.waiting, tell)
+	r.waiting = append(r.waiting, notify)
 	if wait > 0 {
-		d.after(wait, tell)
+		d.after(wait, notify)
 	}
 }
 
@@ -205,7 +204,7 @@ func (d *daemon) askDestination(m replicated.Move, r *retry) {
 			runAll(&r.waiting)
 		}
 	}
-	if !d.h.marks[m.ID] { // the marker alone makes it lawful
+	if !d.h.marks[m.ID] { // COMMIT may be repeated only if the commit marker exists
 		done(false)
 		return
 	}
@@ -227,7 +226,7 @@ func (d *daemon) superviseCommit(g *gateway) {
 			case runs:
 				g.later(time.Millisecond, func() {
 					if g.phase == committed {
-						g.finish(replicated.Moved, "RUNNING did not come; the destination's daemon says that the guest runs")
+						g.finish(replicated.Moved, "RUNNING did not arrive, but the destination reports that the guest runs")
 					}
 				})
 			default:

@@ -8,49 +8,69 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// daemon is one life of appliance/daemon on a host. While it is frozen nothing
-// of it runs; what comes meanwhile is done when it thaws.
+// daemon simulates one process lifetime of appliance/daemon on a host. While it is frozen, none of its code runs, and
+// incoming work is queued until it thaws.
 type daemon struct {
 	h       *host
 	id      int
 	agent   agent.Agent
-	began   agent.Timing  // saved when it began
-	timing  agent.Timing  // of the configuration that it has applied
+	began   agent.Timing  // the host's saved timing when the daemon started
+	timing  agent.Timing  // timing of the last applied configuration
 	born    time.Duration // true time
 	tick    time.Duration // the interval of its ticker
-	tickers int           // number of that ticker
+	tickers int           // sequence number of the current ticker
 	frozen  bool
 	held    []func()
-	saw     map[copyID]bool // running, for the checker
-	awake   time.Duration   // true time since which it has not been frozen
+	saw     map[instanceID]bool // instances that the daemon saw running; used by the checker
+	awake   time.Duration       // true time since which it has not been frozen
 
 	// For the checker: the true time until which this daemon must keep guests alive, and the longest lease of the
 	// configurations that it has known.
 	keepsUntil, longestLease time.Duration
 
-	events []agent.Event
-	busy   bool            // a run of the loop is due
-	slow   time.Duration   // what the loop takes for each run, beside the usual
-	jobs   map[string]bool // in flight, by key
-	pause  time.Duration   // before the next job
-	holds  time.Duration   // true time until which some job waits: a start may be open
-	looks  bool            // an observation is under way
-	again  []func()
+	events   []agent.Event
+	busy     bool            // an iteration of the event loop is scheduled
+	slow     time.Duration   // extra delay for each iteration of the event loop
+	jobs     map[string]bool // in flight, by key
+	pause    time.Duration   // extra delay before the next job
+	holds    time.Duration   // true time until which a job, possibly a start, is delayed
+	scanning bool            // a process scan is in progress
+	again    []func()
 
 	leases
 	moves
-	drill conducting
+	drill drillRunner
 }
 
 func newDaemon(h *host, id int) *daemon {
-	d := &daemon{h: h, id: id, began: h.saved, timing: h.saved, born: h.w.now, awake: h.w.now, saw: map[copyID]bool{}, jobs: map[string]bool{}, leases: newLeases(), moves: newMoves(),
-		agent: agent.New(agent.Config{Self: h.name, Role: h.role, Timing: h.saved, Boot: h.boot(), Level: h.release, Fences: h.w.Fences, Wakes: h.w.wakes(),
-			Automation: plan.Automation{RestoreAfter: restoreAfter, PartnersMayShare: h.w.Seed%2 == 0}}, h.clock())}
+	cfg := agent.Config{
+		Self:       h.name,
+		Role:       h.role,
+		Timing:     h.saved,
+		Boot:       h.boot(),
+		Level:      h.release,
+		Fences:     h.w.Fences,
+		Wakes:      h.w.wakes(),
+		Automation: plan.Automation{RestoreAfter: restoreAfter, PartnersMayShare: h.w.Seed%2 == 0},
+	}
+	d := &daemon{
+		h:      h,
+		id:     id,
+		began:  h.saved,
+		timing: h.saved,
+		born:   h.w.now,
+		awake:  h.w.now,
+		saw:    map[instanceID]bool{},
+		jobs:   map[string]bool{},
+		leases: newLeases(),
+		moves:  newMoves(),
+		agent:  agent.New(cfg, h.clock()),
+	}
 	h.w.check.learned(d, h.saved)
 	return d
 }
 
-// run does something in this daemon: never after its end, and not while frozen.
+// run calls do in this daemon. It drops do if the daemon has exited, and defers it while the daemon is frozen.
 func (d *daemon) run(do func()) {
 	switch {
 	case d.h.d != d:
@@ -67,7 +87,7 @@ func (d *daemon) thaw() {
 	if d.h.d != d || !d.frozen {
 		return
 	}
-	d.h.w.say(d.h.name, "daemon %d thaws", d.id)
+	d.h.w.logf(d.h.name, "daemon %d thaws", d.id)
 	d.frozen, d.awake = false, d.h.w.now
 	held := d.held
 	d.held = nil
@@ -82,7 +102,7 @@ func (d *daemon) begin() {
 	d.post(agent.Tick{})
 	d.resetTicker()
 	d.endsDrills()
-	if d.h.w.ailing {
+	if d.h.w.withHealthFaults {
 		d.measuring()
 	}
 	if d.h.role == replicated.Server {
@@ -118,7 +138,7 @@ func (d *daemon) observing() {
 	d.after(d.h.trueTime(d.h.timing().Lease/8), d.observing)
 }
 
-// post hands an event to the loop, which takes events in order.
+// post queues an event for the event loop, which handles events first in, first out.
 func (d *daemon) post(e agent.Event) {
 	d.events = append(d.events, e)
 	if !d.busy {
@@ -144,14 +164,14 @@ func (d *daemon) step(e agent.Event) {
 	}
 	actions := d.agent.Advance(d.h.clock(), e)
 	d.resetTicker()
-	d.tell("<", e)
+	d.trace("<", e)
 	for _, a := range actions {
-		d.tell(">", a)
+		d.trace(">", a)
 		d.do(a)
 	}
 }
 
-// learn keeps for the checker what this daemon has been told.
+// learn records for the checker what this daemon knows after event e.
 func (d *daemon) learn(e agent.Event) {
 	if s, ok := e.(agent.StateChanged); ok {
 		d.followConfig(s.State.Config)
@@ -160,7 +180,7 @@ func (d *daemon) learn(e agent.Event) {
 	if o, ok := e.(agent.GuestsObserved); ok {
 		for _, c := range o.Copies {
 			if c.Status == agent.Running {
-				d.saw[copyID{c.Guest, c.Epoch}] = true
+				d.saw[instanceID{c.Guest, c.Epoch}] = true
 			}
 			if p := d.h.find(c.Guest, c.Epoch); p != nil && c.RunsIsolated && p.markKnown == 0 {
 				p.markKnown = d.h.w.now
@@ -171,14 +191,13 @@ func (d *daemon) learn(e agent.Event) {
 	}
 }
 
-// observe looks at the processes once: first which there are, then at each of
-// them. Observations do not overlap.
+// observe scans the host's processes once. It first lists them and then queries each. Scans do not overlap.
 func (d *daemon) observe(then func()) {
-	if d.looks {
+	if d.scanning {
 		d.again = append(d.again, func() { d.observe(then) })
 		return
 	}
-	d.looks = true
+	d.scanning = true
 	asked := d.h.clock()
 	w := d.h.w
 	d.after(w.often(2*time.Millisecond, 50*time.Millisecond), func() {
@@ -189,15 +208,15 @@ func (d *daemon) observe(then func()) {
 			}
 		}
 		d.after(w.often(2*time.Millisecond, time.Second), func() {
-			var copies []agent.Observed
+			var instances []agent.Observed
 			for _, p := range found {
-				if p.look() == agent.Unclear && d.h.w.Break == KillsTheDeaf {
+				if p.queryStatus() == agent.Unclear && d.h.w.Break == KillsUnresponsive {
 					d.h.kill(p.guest, p.epoch)
 				}
-				copies = append(copies, agent.Observed{Guest: p.guest, Epoch: p.epoch, Status: p.look(), PID: 1, RunsIsolated: p.marked})
+				instances = append(instances, agent.Observed{Guest: p.guest, Epoch: p.epoch, Status: p.queryStatus(), PID: 1, RunsIsolated: p.marked})
 			}
-			d.post(agent.GuestsObserved{Asked: asked, Copies: copies})
-			d.looks = false
+			d.post(agent.GuestsObserved{Asked: asked, Copies: instances})
+			d.scanning = false
 			next := d.again
 			d.again = nil
 			for _, do := range next {

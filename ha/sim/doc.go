@@ -1,35 +1,30 @@
-// Package sim runs whole clusters of agent.Agents on one goroutine, from a seed.
+// Package sim is a deterministic simulator that runs a cluster of agent.Agents on one goroutine, driven by a seed.
 //
 //	agent.Agent <--events--  daemon  <--delays-- processes, gateways, watchdog, power
 //	    |                      ^
 //	    +------actions---------+---- network (delay, loss, replay, one-way cuts) ---- log
 //
-// Everything around the agents is made here and follows what appliance/daemon,
-// migrate/move and ha/raftlog do: which goroutine waits for which, what is
-// dropped, what is written before what. Time is true time; each host sees it
-// through a clock of its own that is wrong by up to Timing.DriftPPM.
+// The package models everything around the agents. It follows appliance/daemon, migrate/move and ha/raftlog in which
+// goroutine waits for which, what is dropped, and what is written first. "True time" is the simulator's reference
+// time. Each host reads it through its own clock, whose rate is off by up to Timing.DriftPPM.
 //
-// A run has two halves. In the first, faults come from the seed (faults.go) and
-// operators give orders (operators.go). Each seed knows half of the kinds of faults.
-// They come at any time, and more often at a step of a move or of the log. Some are
-// aimed: whatever has a deadline happens just before it (onEdge), a daemon hangs at
-// the very end of its lease (lastMoment), a deposed leader reads old answers
-// (deafLeader). Then all faults end, and the cluster must come to rest.
+// A run has two phases. In the first phase the seed generates faults (faults.go) and operator requests (operators.go).
+// Each seed uses about half of the fault kinds. Faults occur at random times, and more often at a step of a move or at
+// a Raft commit. Some faults are targeted: every operation with a deadline happens just before it (onEdge), a daemon
+// hangs at the very end of its lease (lastMoment), or a deposed leader reads old responses (staleLeader). In the second
+// phase all faults end, and the cluster must converge.
 //
-// The checkers keep books of their own, on simulated processes and true time: check.go
-// on copies and the log, checklease.go on leases, watchdogs and guests that were stopped
-// for nothing. What they hold against the cluster is written at each of them.
+// The checkers keep their own records, based on the simulated processes and true time. check.go checks instances and
+// Raft entries. checklease.go checks leases, watchdogs and needless stops. Each check documents its invariant.
 //
-// How good they are is measured: `make test-long ONLY=mutants` breaks the rules of ha/ one at
-// a time (mutants/list.go) and counts the seeds that it takes to find each.
+// Mutation testing measures the checkers. `make test-long ONLY=mutants` breaks the rules in ha/ one at a time
+// (mutants/list.go) and counts the seeds needed to detect each.
 //
-// The raft library itself is not run: log.go is a linearizable log with terms,
-// of which a proposer learns no more than raftlog tells, and members.go knows which
-// hosts vote and how much of the log each has on its disk. A disk that loses what it
-// had confirmed, without anybody noticing, is not simulated: raft does not survive it.
+// The simulator does not run the Raft library. log.go models a linearizable log with terms, in which a proposer learns
+// only what raftlog would report. members.go tracks the voters and how many entries each has on disk. A disk that
+// silently loses acknowledged entries is not simulated, because Raft does not tolerate that.
 //
-// All of this is one package, larger than others here, because its parts call each other
-// both ways. The checkers use 85 names of the rest, and the rest 28 of theirs; for the log
-// with the network it is 54 and 43, for the gateways 42 and 13. As packages they would
-// export these names, and need interfaces for the way back, without hiding anything.
+// The simulator is one large package because its parts call each other in both directions. The checkers use 85 names
+// from the rest, and the rest uses 28 of theirs. For the Raft log and the network the figures are 54 and 43, and for
+// the gateways 42 and 13. Separate packages would export all those names and need interfaces, but would hide nothing.
 package sim

@@ -6,45 +6,45 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// conducting is a daemon's part in the site's drills, as appliance/daemon/drill/runner plays it.
-type conducting struct {
-	number uint64        // of the drill that it conducts, 0 for none
-	held   time.Duration // by the host's clock: when the hold was asked for that was granted last
+// drillRunner is a daemon's state as the runner of a drill. It models appliance/daemon/drill/runner.
+type drillRunner struct {
+	number uint64        // number of the drill that this daemon runs, or 0
+	held   time.Duration // when the last successful renewal was requested, on the host's clock
 }
 
-// longestDrill is how long a drill lasts whose conductor is not disturbed.
+// longestDrill is the longest duration of a drill whose runner has no faults.
 const longestDrill = 15 * time.Second
 
-// conducts: this daemon may do something for its drill now.
-func (d *daemon) conducts() bool {
+// runsDrill reports whether this daemon currently holds a drill and may act on it.
+func (d *daemon) runsDrill() bool {
 	return d.drill.number > 0 && d.h.clock() < d.drill.held+replicated.DrillHold
 }
 
-// beginDrill as a person orders it. What the host knows of the log may be old.
+// beginDrill starts a drill as an operator would. The host's cluster state may be outdated.
 func (d *daemon) beginDrill() {
 	known := d.h.w.log.states[d.h.raft.applied].Drill
 	if d.drill.number > 0 {
 		return
 	}
-	d.drill = conducting{number: known.Number + 1, held: -replicated.DrillHold}
+	d.drill = drillRunner{number: known.Number + 1, held: -replicated.DrillHold}
 	d.renewDrill(d.drill.number)
 	d.after(d.h.w.between(time.Second, longestDrill), func() { d.endDrill(known.Number + 1) })
 }
 
-// renewDrill holds the site for the drill until it has ended.
+// renewDrill renews the hold on the drill periodically until the drill ends.
 func (d *daemon) renewDrill(number uint64) {
 	if d.drill.number != number {
 		return
 	}
 	asked := d.h.clock()
 	c := replicated.HoldDrill{Number: number, Kind: "move", Target: "scada", RequestedBy: replicated.Requester{Name: "operator", Role: "OPERATOR"}}
-	d.enter(d.says(replicated.Command{HoldDrill: &c}), false, func(entered bool, r replicated.Result) {
+	d.submit(d.asHost(replicated.Command{HoldDrill: &c}), false, func(entered bool, r replicated.Result) {
 		switch {
 		case d.drill.number != number || !entered:
 		case r.OK():
 			d.drill.held = asked
 		default:
-			d.drill = conducting{} // another drill has the site
+			d.drill = drillRunner{} // another drill is in progress
 		}
 	})
 	d.after(d.h.trueTime(replicated.DrillRenewal), func() { d.renewDrill(number) })
@@ -52,29 +52,29 @@ func (d *daemon) renewDrill(number uint64) {
 
 func (d *daemon) endDrill(number uint64) {
 	if d.drill.number == number {
-		d.drill = conducting{}
+		d.drill = drillRunner{}
 	}
 }
 
-// endsDrills: a drill that the log gives to this host, and that this daemon does not conduct, is
-// one of a former daemon, or of a host that was lost; or it was ended just now.
+// endsDrills periodically ends a drill that the cluster state assigns to this host but that this daemon does not run.
+// Such a drill has just finished, or was started by a previous daemon or by a failed host.
 func (d *daemon) endsDrills() {
 	if on := d.h.w.log.states[d.h.raft.applied].Drill; on.Runner == d.h.name && !on.Displaced && d.drill.number == 0 {
-		d.enter(d.says(replicated.Command{EndDrill: &replicated.EndDrill{Number: on.Number}}), false, func(bool, replicated.Result) {})
+		d.submit(d.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: on.Number}}), false, func(bool, replicated.Result) {})
 	}
 	d.after(time.Second, d.endsDrills)
 }
 
-func (d *daemon) says(c replicated.Command) replicated.Command {
+func (d *daemon) asHost(c replicated.Command) replicated.Command {
 	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: d.h.name, Role: replicated.RoleHost}, d.h.boot()
 	return c
 }
 
-// drills: one host at a time conducts one, and each ends although hosts are lost.
+// drills checks that at most one host runs a drill at a time, and records when a drill was last in progress.
 func (c *checker) drills() {
 	var busy *daemon
 	for _, h := range c.w.hosts {
-		if h.d == nil || h.d.frozen || !h.d.conducts() {
+		if h.d == nil || h.d.frozen || !h.d.runsDrill() {
 			continue
 		}
 		if busy != nil {
@@ -87,7 +87,7 @@ func (c *checker) drills() {
 	}
 }
 
-// countDrill for the statistics.
+// countDrill counts a newly started drill in Stats.
 func (c *checker) countDrill(before, after replicated.State) {
 	if after.Drill.Number > before.Drill.Number {
 		c.w.Stats.Drills++

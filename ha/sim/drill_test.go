@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// A drill whose conductor is lost for good does not keep the site: the leader ends it.
-func TestADrillWhoseConductorIsLostEnds(t *testing.T) {
-	for n := uint64(4); n <= 40; n += 4 { // of the others some hosts are of an earlier release
+// If the runner of a drill fails permanently, the leader ends the drill, so that it does not block other drills.
+func TestLeaderEndsOrphanedDrill(t *testing.T) {
+	for n := uint64(4); n <= 40; n += 4 { // some other seeds start hosts with an older release
 		w := New(Options{Seed: n, Servers: 3, Faults: 80 * time.Second, Script: func(w *World) {
 			w.after(15*time.Second, func() {
 				h := busy(w, w.log.leader)

@@ -5,28 +5,31 @@ import (
 	"time"
 )
 
-// fault hits one host, or what hangs on it.
+// fault injects a fault into a host, or into its links or processes.
 type fault func(*World, *host)
 
-// kinds of faults. A seed knows some of them only: what hides behind one kind is
-// found where the others are quiet.
+// kinds lists the kinds of faults. Each seed uses only some kinds, because one kind can mask the bugs that another
+// kind reveals.
 var kinds = [][]fault{
-	{powerCut, powerCut}, {daemonCrash, daemonCrash}, {freeze, freeze}, {slowDaemon}, {standStill},
-	{oneWay, oneWay, cutPair}, {isolate, isolate}, {loss}, {lateMail}, {election}, {deafLeader, deafLeader},
-	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {deafMonitor},
-	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut}, {brokenWatchdog}, {spareOn}, {confirmOff},
+	{powerCut, powerCut}, {daemonCrash, daemonCrash}, {freeze, freeze}, {slowDaemon}, {haltCPUs},
+	{oneWay, oneWay, cutPair}, {isolate, isolate}, {loss}, {delayMessages}, {election}, {staleLeader, staleLeader},
+	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {hungMonitor},
+	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
+	{brokenWatchdog}, {spareOn}, {confirmOff},
 }
 
-// ofMoves are the faults of seeds in which guests are moved all the time. They come at
-// the steps of the moves.
-var ofMoves = []fault{gatewayKill, gatewayKill, gatewayKill, guestCrash, deafMonitor, deafMonitor, daemonCrash, daemonCrash, freeze, slowDaemon, onEdge, oneWay, cutPair, election}
+// moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.
+var moveFaults = []fault{
+	gatewayKill, gatewayKill, gatewayKill, guestCrash, hungMonitor, hungMonitor, daemonCrash, daemonCrash,
+	freeze, slowDaemon, onEdge, oneWay, cutPair, election,
+}
 
-// chooseFaults for this seed, how eagerly they come at a step of a move or of the log,
-// and how long nothing happens between others.
+// chooseFaults selects this seed's fault kinds, the probability of a fault at a step of a move or at a Raft commit,
+// and the spacing of the other faults.
 func (w *World) chooseFaults() {
-	w.ailing = w.Seed%5 == 2 && w.Script == nil
+	w.withHealthFaults = w.Seed%5 == 2 && w.Script == nil
 	if w.moving = w.Seed%3 == 0; w.moving {
-		w.faults, w.eager, w.pace = ofMoves, 0.07, 8
+		w.faults, w.eager, w.pace = moveFaults, 0.07, 8
 		return
 	}
 	for len(w.faults) < 3 {
@@ -39,59 +42,57 @@ func (w *World) chooseFaults() {
 	if w.TimingChanges {
 		w.faults = append(w.faults, stubbornWatchdog, bootWithOldTiming, lastMoment, isolate)
 	}
-	if w.ailing {
-		w.faults = append(w.faults, ills...)
+	if w.withHealthFaults {
+		w.faults = append(w.faults, healthFaults...)
 	}
 	w.eager = pick(w, []float64{0.005, 0.03, 0.1})
 	w.pace = pick(w, []float64{1, 1, 5})
 }
 
-// trouble is one fault, and then the next.
-func (w *World) trouble() {
-	if w.calm {
+// injectFaults injects one random fault and schedules the next.
+func (w *World) injectFaults() {
+	if w.faultsEnded {
 		return
 	}
 	w.Stats.Faults++
 	pick(w, w.faults)(w, pick(w, w.hosts))
 	pause := w.between(300*time.Millisecond, 8*time.Second)
 	if w.chance(0.3) {
-		pause = w.between(0, 300*time.Millisecond) // faults like company
+		pause = w.between(0, 300*time.Millisecond) // inject faults in bursts
 	}
-	w.after(time.Duration(w.pace*float64(pause)), w.trouble)
+	w.after(time.Duration(w.pace*float64(pause)), w.injectFaults)
 }
 
-// tempt makes a fault on one of the hosts likely right now: at a step of a
-// move, or of the log, where it may hurt most.
-func (w *World) tempt(weight float64, hosts ...*host) {
+// maybeInjectFault injects a fault on one of the hosts with a probability proportional to weight. It is called at critical
+// moments, such as a step of a move or a Raft commit.
+func (w *World) maybeInjectFault(weight float64, hosts ...*host) {
 	if !w.faulty() || w.now < 5*time.Second || !w.chance(weight*w.eager) {
 		return
 	}
 	w.Stats.Faults++
 	h, fault := pick(w, hosts), pick(w, w.faults)
 	w.after(w.often(time.Millisecond, 100*time.Millisecond), func() {
-		if !w.calm {
+		if !w.faultsEnded {
 			fault(w, h)
 		}
 	})
 }
 
-// keepFrom cuts a host off before it hears what it is to start, until it is about to be
-// declared stopped.
-func (w *World) keepFrom(h *host) {
+// maybeIsolateAssignee sometimes partitions a host before it learns of a new assignment, for about one failover delay.
+func (w *World) maybeIsolateAssignee(h *host) {
 	if w.faulty() && w.now > 5*time.Second && w.chance(w.eager) {
 		w.Stats.Faults++
 		w.after(time.Millisecond, func() { cutOffFor(w, h, w.timingBound().FailoverDelay()+w.between(-time.Second, 3*time.Second)) })
 	}
 }
 
-// comeBack brings a silent host back at the very moment at which it is being
-// declared stopped.
-func (w *World) comeBack(h *host) {
+// maybeRevive sometimes brings an unreachable host back at the moment at which it is being declared stopped.
+func (w *World) maybeRevive(h *host) {
 	if !w.faulty() || !w.chance(0.3) {
 		return
 	}
 	w.after(w.often(5*time.Millisecond, 100*time.Millisecond), func() {
-		w.say(h.name, "comes back")
+		w.logf(h.name, "comes back")
 		w.net.cut = map[[2]string]int{}
 		if h.d != nil {
 			h.d.thaw()
@@ -100,9 +101,8 @@ func (w *World) comeBack(h *host) {
 	})
 }
 
-// distract cuts a host off when its daemon is about to create a copy, and holds the
-// daemon's hand.
-func (w *World) distract(d *daemon) {
+// maybeDelayStart sometimes partitions a host whose daemon is about to create an instance, and delays the creation.
+func (w *World) maybeDelayStart(d *daemon) {
 	if w.faulty() && w.chance(2*w.eager) {
 		w.Stats.Faults++
 		d.pause = w.between(0, 2*d.h.timing().Lease)
@@ -110,7 +110,7 @@ func (w *World) distract(d *daemon) {
 	}
 }
 
-// leadElsewhere gives the leadership away and back within t.
+// leadElsewhere transfers the leadership to a random host and back to h within t.
 func (w *World) leadElsewhere(h *host, t time.Duration) {
 	other := pick(w, w.hosts)
 	w.after(w.between(0, t/4), func() {
@@ -130,7 +130,7 @@ func powerCut(w *World, h *host) {
 	w.after(w.between(time.Second, 15*time.Second), h.powerOn)
 }
 
-// diskLost: the host comes back with an empty disk.
+// diskLost cuts a host's power and boots it again with an empty disk.
 func diskLost(w *World, h *host) {
 	h.powerOff("power cut")
 	w.log.loseLog(h)
@@ -149,23 +149,22 @@ func freeze(w *World, h *host) {
 func freezeFor(w *World, h *host, t time.Duration) {
 	if d := h.d; d != nil && !d.frozen {
 		d.frozen = true
-		w.say(h.name, "daemon %d freezes for %v", d.id, t.Round(time.Millisecond))
+		w.logf(h.name, "daemon %d freezes for %v", d.id, t.Round(time.Millisecond))
 		w.after(t, d.thaw)
 	}
 }
 
-// slowDaemon: it goes on, and each round of its loop takes long.
+// slowDaemon delays every iteration of a daemon's event loop for a while.
 func slowDaemon(w *World, h *host) {
 	if d := h.d; d != nil {
 		d.slow = w.between(50*time.Millisecond, 1500*time.Millisecond)
-		w.say(h.name, "daemon %d is slow: %v", d.id, d.slow.Round(time.Millisecond))
+		w.logf(h.name, "daemon %d is slow: %v", d.id, d.slow.Round(time.Millisecond))
 		w.after(w.between(time.Second, 10*time.Second), func() { d.slow = 0 })
 	}
 }
 
-// standStill: the host's CPUs stand still (suspended, or held by its firmware); the
-// watchdog's hardware does not.
-func standStill(w *World, h *host) {
+// haltCPUs halts the host's CPUs, as a suspend or the firmware might. The hardware watchdog keeps counting.
+func haltCPUs(w *World, h *host) {
 	if !h.on || w.now < h.asleep {
 		return
 	}
@@ -186,7 +185,7 @@ func oneWay(w *World, h *host) {
 	}
 }
 
-// cutPair: two hosts do not hear each other, the third hears both.
+// cutPair cuts the link between two hosts. The third host still reaches both.
 func cutPair(w *World, h *host) {
 	if o := pick(w, w.hosts); o != h {
 		t := w.between(time.Second, 20*time.Second)
@@ -208,26 +207,25 @@ func cutOffFor(w *World, h *host, t time.Duration) {
 
 func loss(w *World, _ *host) {
 	w.net.loss = w.between(50*time.Millisecond, 500*time.Millisecond).Seconds()
-	w.say("", "links lose %.0f %%", 100*w.net.loss)
+	w.logf("", "links lose %.0f %%", 100*w.net.loss)
 	w.after(w.between(time.Second, 8*time.Second), func() { w.net.loss = 0 })
 }
 
-// lateMail: what comes to the host is read late, also when its links are cut by then.
-func lateMail(w *World, h *host) {
-	h.mail = w.between(200*time.Millisecond, 5*time.Second)
-	w.say(h.name, "reads its mail up to %v late", h.mail.Round(time.Millisecond))
-	w.after(w.between(time.Second, 8*time.Second), func() { h.mail = 0 })
+// delayMessages delays the delivery of messages to the host. They are delivered even if the links are cut by then.
+func delayMessages(w *World, h *host) {
+	h.messageDelay = w.between(200*time.Millisecond, 5*time.Second)
+	w.logf(h.name, "receives messages up to %v late", h.messageDelay.Round(time.Millisecond))
+	w.after(w.between(time.Second, 8*time.Second), func() { h.messageDelay = 0 })
 }
 
-// deafLeader: the leader is cut off, reads what had come before, and is told late
-// that it does not lead any more.
-func deafLeader(w *World, _ *host) {
+// staleLeader partitions the leader, delivers old messages to it, and delays the notice that it has been deposed.
+func staleLeader(w *World, _ *host) {
 	h := w.log.leader
 	if h == nil || h.raft.oust || h.d == nil {
 		return
 	}
 	h.raft.oust = true
-	lateMail(w, h)
+	delayMessages(w, h)
 	w.after(w.between(0, 2*time.Second), func() {
 		t := w.between(5*time.Second, 18*time.Second)
 		cutOffFor(w, h, t)
@@ -235,15 +233,15 @@ func deafLeader(w *World, _ *host) {
 	})
 }
 
-// onEdge: whatever has a deadline on this host happens just before it.
+// onEdge makes every operation with a deadline on this host happen just before that deadline.
 func onEdge(w *World, h *host) {
 	t := w.between(3*time.Second, 20*time.Second)
 	h.edge = w.now + t
-	w.say(h.name, "is late with everything for %v", t.Round(time.Millisecond))
+	w.logf(h.name, "runs every operation just before its deadline for %v", t.Round(time.Millisecond))
 }
 
-// lastMoment: the host is cut off, and its daemon hangs at the very end of its
-// lease: its guests live until the watchdog resets it.
+// lastMoment hangs a daemon at the very end of its lease, usually on a partitioned host. The guests then run until
+// the watchdog resets the host.
 func lastMoment(w *World, h *host) {
 	if len(h.procs) == 0 || h.d == nil {
 		return
@@ -258,7 +256,7 @@ func lastMoment(w *World, h *host) {
 func (w *World) hangAtLeaseEnd(h *host, d *daemon, t time.Duration) {
 	left := h.trueTime(d.agent.View(h.clock()).LeaseLeft)
 	switch {
-	case h.d != d || w.calm || w.now > h.edge:
+	case h.d != d || w.faultsEnded || w.now > h.edge:
 	case left > time.Millisecond:
 		w.after(left-time.Millisecond/2, func() { w.hangAtLeaseEnd(h, d, t) })
 	default:
@@ -266,11 +264,11 @@ func (w *World) hangAtLeaseEnd(h *host, d *daemon, t time.Duration) {
 	}
 }
 
-// brokenWatchdog takes no pets for a while.
+// brokenWatchdog makes a host's watchdog reject pets for a while.
 func brokenWatchdog(w *World, h *host) {
 	if h.on {
 		h.dog.broken = true
-		w.say(h.name, "its watchdog takes no pets")
+		w.logf(h.name, "its watchdog rejects pets")
 		w.after(w.between(time.Second, 15*time.Second), func() { h.dog.broken = false })
 	}
 }
@@ -287,7 +285,7 @@ func stuckGuest(w *World, h *host) {
 	}
 	p := pick(w, h.procs)
 	p.stuck = true
-	w.say(h.name, "%s will not die", p)
+	w.logf(h.name, "%s cannot be killed", p)
 	if w.chance(0.5) {
 		w.after(w.between(time.Second, 10*time.Second), func() { p.stuck, p.freed = false, w.now })
 	}
@@ -301,23 +299,22 @@ func guestCrash(w *World, h *host) {
 	}
 }
 
-// deafMonitor: the guest runs on, and its monitor does not answer.
-func deafMonitor(w *World, h *host) {
+// hungMonitor makes the monitor of an instance stop responding while the guest keeps running.
+func hungMonitor(w *World, h *host) {
 	if len(h.procs) > 0 {
 		p := pick(w, h.procs)
-		p.deaf = w.now + w.between(500*time.Millisecond, 15*time.Second)
-		w.say(h.name, "the monitor of %s is deaf", p)
+		p.hungUntil = w.now + w.between(500*time.Millisecond, 15*time.Second)
+		w.logf(h.name, "the monitor of %s stops responding", p)
 	}
 }
 
-// election hands the leadership to somebody else although nothing is wrong, and
-// sometimes back.
+// election makes h the leader without any failure, and sometimes returns the leadership to the previous leader.
 func election(w *World, h *host) {
 	former := w.log.leader
 	w.log.elect(h)
 	if former != nil && w.chance(0.5) {
 		w.after(w.between(500*time.Millisecond, 8*time.Second), func() {
-			if !w.calm {
+			if !w.faultsEnded {
 				w.log.elect(former)
 			}
 		})

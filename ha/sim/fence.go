@@ -8,13 +8,13 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Fence devices may do nothing, may be slow, and may say that a host is on which is off.
-// They never say that a host is off which is on: the agent has no means against that.
+// A simulated fence device may do nothing, may be slow, and may report "on" for a host that is off. It never reports
+// "off" for a host that is on, because the agent cannot defend against that.
 
-// fence switches a host off at its device, if this host still leads by then.
+// fence powers a host off through its fence device, if this host is still the leader at that time.
 func (d *daemon) fence(a agent.Fence, end func()) {
 	w, target := d.h.w, d.h.w.fenced(a.Host)
-	d.after(20*time.Second, end) // without a quorum nothing answers
+	d.after(20*time.Second, end) // without a quorum the confirmation never completes
 	w.log.confirm(d, func(uint64) {
 		d.after(w.often(20*time.Millisecond, time.Second), func() {
 			restore := false
@@ -56,7 +56,7 @@ func (d *daemon) switchOn(a agent.SwitchOn, end func()) {
 	})
 }
 
-// confirmOff is a person who has seen that a host is off, and says so to the leader.
+// confirmOff simulates an operator who sees that a host is off and confirms that to the leader.
 func confirmOff(w *World, h *host) {
 	leader := w.log.leader
 	on := func() bool { return slices.ContainsFunc(w.machines(h.name), func(m *host) bool { return m.on }) }
@@ -65,31 +65,32 @@ func confirmOff(w *World, h *host) {
 	}
 	d := leader.d
 	d.run(func() {
-		if !on() { // still, when the daemon takes it in
-			d.post(agent.OffConfirmed{Host: h.name, AskedAt: d.h.clock(), Detail: "a person"})
+		if !on() { // check again at the time at which the daemon receives the request
+			d.post(agent.OffConfirmed{Host: h.name, AskedAt: d.h.clock(), Detail: "operator"})
 		}
 	})
 }
 
-// fenced: a host is about to be switched off. One that has held a lease for a while runs
-// guests that nobody may end.
+// fenced checks a host that is about to be fenced. A host that has held its lease for a while must not be fenced,
+// because it may run guests.
 func (c *checker) fenced(h *host) {
-	if c.w.now < c.lease[h.machine] && c.leased0[h.machine] < c.w.now-time.Second {
+	if c.w.now < c.lease[h.machine] && c.leasedSince[h.machine] < c.w.now-time.Second {
 		c.fail("host %s is switched off by its fence and has a lease until %.4f s", h.name, c.lease[h.machine].Seconds())
 	}
 }
 
-// saveHost lets the leader empty a host to switch it off, whether or not that is wise.
+// saveHost makes the leader put a host to sleep, even if the planner would not.
 func (w *World) saveHost(h *host) {
 	if l := w.log.leader; l != nil && l.d != nil && l != h {
-		l.d.enter(l.d.says(replicated.Command{SaveHost: &replicated.SaveHost{Host: h.name, To: replicated.Emptying, Reason: "nobody needs it"}}), true, func(bool, replicated.Result) {})
+		save := replicated.SaveHost{Host: h.name, To: replicated.Emptying, Reason: "not needed"}
+		l.d.submit(l.d.asHost(replicated.Command{SaveHost: &save}), true, func(bool, replicated.Result) {})
 	}
 }
 
-// powerDown switches a host off that sleeps, if this host still leads by then.
+// powerDown powers off a sleeping host, if this host is still the leader at that time.
 func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 	w, target := d.h.w, d.h.w.fenced(a.Host)
-	d.after(20*time.Second, end) // without a quorum nothing answers
+	d.after(20*time.Second, end) // without a quorum the confirmation never completes
 	w.log.confirm(d, func(uint64) {
 		if _, votes := w.log.voters[a.Host]; votes || d.h.raft.leads != a.Term || d.agent.State().Hosts[a.Host].Sleep != replicated.Asleep {
 			end()
@@ -102,7 +103,7 @@ func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 		}
 		w.Stats.Slept++
 		target.powerOff("not needed")
-		if w.chance(0.3) { // it has no fence device, and is woken over the LAN
+		if w.chance(0.3) { // the host has no fence device and uses Wake-on-LAN
 			end()
 			return
 		}
@@ -110,7 +111,7 @@ func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 	})
 }
 
-// wakes are the hosts that can be switched on from outside.
+// wakes returns the set of hosts that can be powered on remotely.
 func (w *World) wakes() map[string]bool {
 	list := map[string]bool{}
 	for _, h := range w.hosts {

@@ -13,7 +13,7 @@ const (
 	destination = "destination"
 )
 
-// phase of a gateway, in the order of migrate/gatewayapi.
+// phase is the progress of a gateway. The phases follow the sequence in migrate/gatewayapi.
 type phase string
 
 const (
@@ -24,7 +24,7 @@ const (
 	draining   phase = "drain"
 	loading    phase = "load"
 	atReady    phase = "ready"
-	marked     phase = "marked" // the marker is made, COMMIT not sent
+	marked     phase = "marked" // the commit marker exists, but COMMIT is not sent yet
 	committed  phase = "commit"
 	running    phase = "running"
 	rollback   phase = "rollback"
@@ -32,34 +32,32 @@ const (
 
 var phases = []phase{connecting, streaming, asking, stopped, draining, loading, atReady, marked, committed, running, rollback}
 
-// Times of a move. The whole move's limit is the site's; the others are
-// migrate/move's.
+// Timeouts of a move. In the product, moveTimeout comes from the configuration and the others from migrate/move.
 const (
 	moveTimeout = 8 * time.Second
 	runningWait = 5 * time.Second
 	margin      = 20 * time.Millisecond
 )
 
-// gateway is one gateway process. It lives until its result, until it is
-// killed or until its host is off; the daemon that began it may end before.
+// gateway simulates one gateway process. It lives until it finishes, is killed, or its host is powered off. It may
+// outlive the daemon that started it.
 type gateway struct {
 	h     *host
-	d     *daemon // that follows it
+	d     *daemon // the daemon that supervises the gateway
 	move  replicated.Move
 	role  string
-	epoch uint64 // of the copy at its side
+	epoch uint64 // epoch of the instance on this side of the move
 	phase phase
-	dieAt phase // "" for none: a fault
+	dieAt phase // phase in which an injected fault kills the gateway; "" for none
 	alive bool
 
 	listens  bool
 	peer     *gateway
-	broken   bool // the connection, as this side knows
+	broken   bool // this side knows that the connection is broken
 	deadline time.Duration
 }
 
-// later runs do unless the gateway is gone by then; when its host's CPUs run again
-// if they stand still.
+// later calls do after d, unless the gateway has exited by then. If the host's CPUs are halted, it waits for them.
 func (g *gateway) later(d time.Duration, do func()) {
 	g.h.w.after(d, func() {
 		switch {
@@ -72,11 +70,11 @@ func (g *gateway) later(d time.Duration, do func()) {
 	})
 }
 
-// enter notes a phase; false when the gateway dies there.
+// enter records a new phase and reports whether the gateway is still alive.
 func (g *gateway) enter(p phase) bool {
 	g.phase = p
-	g.h.w.say(g.h.name, "%s gateway of %s: %s", g.role, g.move.ID, p)
-	g.h.w.tempt(1, g.h.w.host(g.move.From), g.h.w.host(g.move.To))
+	g.h.w.logf(g.h.name, "%s gateway of %s: %s", g.role, g.move.ID, p)
+	g.h.w.maybeInjectFault(1, g.h.w.host(g.move.From), g.h.w.host(g.move.To))
 	if !g.alive {
 		return false
 	}
@@ -87,16 +85,16 @@ func (g *gateway) enter(p phase) bool {
 	return true
 }
 
-// vanish is SIGKILL, or the end of its host.
+// vanish terminates the gateway abruptly, as SIGKILL or a power loss does.
 func (g *gateway) vanish() {
 	if g.alive {
-		g.h.w.say(g.h.name, "%s gateway of %s is killed in %s", g.role, g.move.ID, g.phase)
-		g.exit(agent.MoveResult{Outcome: replicated.Failed, Why: "its gateway ended without a word"})
+		g.h.w.logf(g.h.name, "%s gateway of %s is killed in %s", g.role, g.move.ID, g.phase)
+		g.exit(agent.MoveResult{Outcome: replicated.Failed, Why: "the migration process exited unexpectedly"})
 	}
 }
 
 func (g *gateway) finish(o replicated.Outcome, why string) {
-	g.h.w.say(g.h.name, "%s gateway of %s: %s %s", g.role, g.move.ID, o, why)
+	g.h.w.logf(g.h.name, "%s gateway of %s: %s %s", g.role, g.move.ID, o, why)
 	g.exit(agent.MoveResult{Outcome: o, Why: why})
 }
 
@@ -107,16 +105,16 @@ func (g *gateway) exit(r agent.MoveResult) {
 		g.peer.later(g.h.w.often(20*time.Millisecond, 3*time.Second), g.peer.linkBroke)
 	}
 	if w := g.h.w; w.faulty() && g.role == source && r.Outcome != replicated.Moved && w.chance(0.1) {
-		g.h.edge = w.now + 6*time.Second // what is tidied up now meets the next move
+		g.h.edge = w.now + 6*time.Second // delay the cleanup so that it overlaps with the next move
 	}
 	g.d.after(g.h.w.often(2*time.Millisecond, 200*time.Millisecond), func() { g.d.gatewayEnded(g, r) })
 }
 
-func (g *gateway) copy() *proc { return g.h.find(g.move.Guest, g.epoch) }
+func (g *gateway) instance() *proc { return g.h.find(g.move.Guest, g.epoch) }
 
-// tell sends a frame to the peer. TCP tries again while the way is cut, also
-// after the sender's end; the receiver may take what came before the break.
-func (g *gateway) tell(do func()) {
+// send sends a frame to the peer. TCP retransmits while the link is cut, even after the sender has exited. The
+// receiver may still process data that arrived before the connection broke.
+func (g *gateway) send(do func()) {
 	w, p, from, boot := g.h.w, g.peer, g.h, g.h.boots
 	if p == nil {
 		return
@@ -147,8 +145,7 @@ func (g *gateway) begin() {
 	}
 }
 
-// abort: its standard input says so, or has closed. It counts only before
-// COMMIT.
+// abort simulates an abort request on the gateway's standard input, or its closing. It has no effect after COMMIT.
 func (g *gateway) abort(why string) {
 	switch {
 	case !g.alive || g.phase == marked || g.phase == committed || g.phase == running || g.phase == rollback:
@@ -174,7 +171,7 @@ func (g *gateway) linkBroke() {
 	}
 }
 
-// giveUp ends the move before COMMIT: a guest that was stopped runs on.
+// giveUp ends the move before COMMIT and resumes the guest if it was stopped.
 func (g *gateway) giveUp(o replicated.Outcome, why string) {
 	if g.phase != stopped && g.phase != draining && g.phase != atReady {
 		g.finish(o, why)
@@ -184,9 +181,9 @@ func (g *gateway) giveUp(o replicated.Outcome, why string) {
 		return
 	}
 	g.later(g.h.w.often(10*time.Millisecond, 10*time.Second), func() {
-		p := g.copy()
-		if p == nil || !g.h.w.calm && g.h.w.chance(0.05) {
-			g.finish(replicated.Failed, why+"; and the guest could not be continued")
+		p := g.instance()
+		if p == nil || !g.h.w.faultsEnded && g.h.w.chance(0.05) {
+			g.finish(replicated.Failed, why+"; the guest could not be resumed")
 			return
 		}
 		p.run()
@@ -194,14 +191,14 @@ func (g *gateway) giveUp(o replicated.Outcome, why string) {
 	})
 }
 
-// listen is the destination, from its start.
+// listen starts the destination gateway.
 func (g *gateway) listen() {
 	if !g.enter(connecting) {
 		return
 	}
 	g.later(moveTimeout+5*time.Second, func() { g.abort("timed out") })
 	g.later(g.h.w.often(10*time.Millisecond, time.Second), func() {
-		if g.copy() == nil {
+		if g.instance() == nil {
 			g.finish(replicated.Failed, "no QEMU")
 			return
 		}
@@ -212,7 +209,7 @@ func (g *gateway) listen() {
 	})
 }
 
-// connect is the source, from its start.
+// connect starts the source gateway.
 func (g *gateway) connect() {
 	w := g.h.w
 	if !g.enter(connecting) {
@@ -220,7 +217,7 @@ func (g *gateway) connect() {
 	}
 	g.later(moveTimeout, func() { g.abort("timed out") })
 	g.later(w.often(20*time.Millisecond, 2*time.Second), func() {
-		p := g.copy()
+		p := g.instance()
 		if p == nil || p.status != agent.Running {
 			g.finish(replicated.Failed, "the guest does not run")
 			return
@@ -231,7 +228,7 @@ func (g *gateway) connect() {
 			}
 		}
 		if g.peer == nil {
-			g.finish(replicated.Failed, "nobody answers at the destination")
+			g.finish(replicated.Failed, "the destination does not respond")
 			return
 		}
 		g.peer.phase = streaming
@@ -248,7 +245,7 @@ func (g *gateway) stream() {
 		if g.phase != streaming {
 			return
 		}
-		if !w.calm && w.chance(0.1) {
+		if !w.faultsEnded && w.chance(0.1) {
 			g.finish(replicated.Refused, "needs 1.4x the link")
 			return
 		}
@@ -259,7 +256,7 @@ func (g *gateway) stream() {
 	})
 }
 
-// stop is the daemon's "go".
+// stop stops the guest for the switchover. It is called when the daemon gives its permission.
 func (g *gateway) stop() {
 	w := g.h.w
 	if g.phase != asking || !g.enter(stopped) {
@@ -272,7 +269,7 @@ func (g *gateway) stop() {
 		}
 	})
 	g.later(w.often(5*time.Millisecond, 100*time.Millisecond), func() {
-		p := g.copy()
+		p := g.instance()
 		if g.phase != stopped {
 			return
 		}
@@ -282,18 +279,18 @@ func (g *gateway) stop() {
 		}
 		p.pause()
 		if g.enter(draining) {
-			g.later(w.between(5*time.Millisecond, 150*time.Millisecond), func() { g.tell(g.peer.load) })
+			g.later(w.between(5*time.Millisecond, 150*time.Millisecond), func() { g.send(g.peer.load) })
 		}
 	})
 }
 
-// load is the destination, when it has everything.
+// load runs on the destination when it has received the complete stream.
 func (g *gateway) load() {
 	if g.phase != streaming || !g.enter(loading) {
 		return
 	}
 	g.later(g.h.w.often(20*time.Millisecond, 400*time.Millisecond), func() {
-		p := g.copy()
+		p := g.instance()
 		if p == nil {
 			g.finish(replicated.Failed, "QEMU is gone")
 			return
@@ -304,12 +301,12 @@ func (g *gateway) load() {
 		p.loaded = true
 		if g.enter(atReady) {
 			g.d.progress(g, atReady)
-			g.tell(g.peer.ready)
+			g.send(g.peer.ready)
 		}
 	})
 }
 
-// ready is the source, when READY has come: the marker, then COMMIT.
+// ready runs on the source when READY arrives. It creates the commit marker and then sends COMMIT.
 func (g *gateway) ready() {
 	w := g.h.w
 	if g.phase != draining {
@@ -330,9 +327,9 @@ func (g *gateway) ready() {
 	}
 	g.later(w.often(time.Millisecond, 3*time.Second), func() {
 		g.phase = committed
-		w.say(g.h.name, "COMMIT of %s is sent", g.move.ID)
+		w.logf(g.h.name, "COMMIT of %s is sent", g.move.ID)
 		g.d.superviseCommit(g)
-		g.tell(g.peer.commit)
+		g.send(g.peer.commit)
 		if g.dieAt == committed {
 			g.vanish()
 			return
@@ -349,7 +346,7 @@ func (g *gateway) ready() {
 	})
 }
 
-// commit is the destination, when COMMIT has come.
+// commit runs on the destination when COMMIT arrives.
 func (g *gateway) commit() {
 	w := g.h.w
 	if g.phase != atReady || !g.enter(committed) {
@@ -357,7 +354,7 @@ func (g *gateway) commit() {
 	}
 	g.d.progress(g, committed)
 	g.later(w.often(3*time.Millisecond, 5*time.Second), func() {
-		p := g.copy()
+		p := g.instance()
 		if p == nil {
 			g.finish(replicated.Failed, "QEMU is gone")
 			return
@@ -367,10 +364,10 @@ func (g *gateway) commit() {
 			return
 		}
 		g.d.progress(g, running)
-		g.tell(g.peer.confirmed)
+		g.send(g.peer.confirmed)
 		g.later(w.often(10*time.Millisecond, time.Second), func() {
-			if !w.calm && w.chance(0.05) {
-				g.finish(replicated.Failed, "wait for the guest to run: timed out") // it runs all the same
+			if !w.faultsEnded && w.chance(0.05) {
+				g.finish(replicated.Failed, "wait for the guest to run: timed out") // the guest runs anyway
 				return
 			}
 			g.finish(replicated.Moved, "")
@@ -378,7 +375,7 @@ func (g *gateway) commit() {
 	})
 }
 
-// confirmed is the source, when RUNNING has come.
+// confirmed runs on the source when RUNNING arrives.
 func (g *gateway) confirmed() {
 	if g.phase == committed && g.enter(running) {
 		g.later(g.h.w.often(10*time.Millisecond, 2*time.Second), func() { g.finish(replicated.Moved, "") })

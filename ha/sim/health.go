@@ -8,25 +8,25 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// restoreAfter is short, so that a run shows guests that return.
+// restoreAfter is Automation.RestoreAfter in the simulator. It is short, so that guests return within a run.
 const restoreAfter = 4 * time.Second
 
 var (
 	well  = plan.Health{State: plan.OK}
-	worn  = ill(plan.Degraded, "power-supply", "supply 2 has no input")
-	dying = ill(plan.Failing, "nvme", "nvme0 is read-only")
-	hot   = ill(plan.Failing, "temperature", "inlet above its critical limit")
+	worn  = unhealthy(plan.Degraded, "power-supply", "supply 2 has no input")
+	dying = unhealthy(plan.Failing, "nvme", "nvme0 is read-only")
+	hot   = unhealthy(plan.Failing, "temperature", "inlet above its critical limit")
 	blind = plan.Health{State: plan.Unknown}
 )
 
-func ill(state plan.HealthState, source, text string) plan.Health {
+func unhealthy(state plan.HealthState, source, text string) plan.Health {
 	return plan.Health{State: state, Findings: []plan.Finding{{Source: source, State: state, Text: text}}}
 }
 
-// ills are faults of hardware that its host can tell.
-var ills = []fault{degrade, fail, fail, flap, lie, heat}
+// healthFaults lists the hardware faults that a host's sensors detect.
+var healthFaults = []fault{degrade, fail, fail, flap, lie, heat}
 
-// measuring: the daemon looks at its host's sensors now and then.
+// measuring periodically delivers the host's health and the refused moves to the agent.
 func (d *daemon) measuring() {
 	if d.h.health.State == "" {
 		d.h.health = well
@@ -36,7 +36,7 @@ func (d *daemon) measuring() {
 	d.after(d.h.w.between(500*time.Millisecond, 1500*time.Millisecond), d.measuring)
 }
 
-// refused: hosts that do not know how they are refuse every guest, whether or not that is so.
+// refused returns simulated preflight refusals. As an arbitrary rule, hosts of unknown health refuse every guest.
 func (d *daemon) refused() map[plan.Route]string {
 	list := map[plan.Route]string{}
 	for name, g := range d.agent.State().Guests {
@@ -49,63 +49,63 @@ func (d *daemon) refused() map[plan.Route]string {
 	return list
 }
 
-func degrade(w *World, h *host) { w.sicken(h, worn, w.between(time.Second, 20*time.Second)) }
+func degrade(w *World, h *host) { w.setHealthFor(h, worn, w.between(time.Second, 20*time.Second)) }
 
-// fail: the host tells that it fails, and does so, or was wrong.
+// fail makes a host report that it is failing. In half of the cases it then loses power.
 func fail(w *World, h *host) {
 	t := w.between(time.Second, 20*time.Second)
-	w.sicken(h, dying, t)
+	w.setHealthFor(h, dying, t)
 	if w.chance(0.5) {
 		w.after(t, func() {
-			if !w.calm {
+			if !w.faultsEnded {
 				powerCut(w, h)
 			}
 		})
 	}
 }
 
-// flap: well and failing by turns.
+// flap makes a host's health alternate between healthy and failing.
 func flap(w *World, h *host) {
 	for range 6 {
-		w.after(w.between(0, 15*time.Second), func() { w.sicken(h, dying, w.between(0, 2*time.Second)) })
+		w.after(w.between(0, 15*time.Second), func() { w.setHealthFor(h, dying, w.between(0, 2*time.Second)) })
 	}
 }
 
-// lie: the sensors say anything.
+// lie makes a host's sensors report random health states.
 func lie(w *World, h *host) {
 	for range 6 {
 		w.after(w.between(0, 15*time.Second), func() {
-			w.sicken(h, pick(w, []plan.Health{well, worn, dying, hot, blind}), w.between(0, 4*time.Second))
+			w.setHealthFor(h, pick(w, []plan.Health{well, worn, dying, hot, blind}), w.between(0, 4*time.Second))
 		})
 	}
 }
 
-// heat of the whole site: no move saves a guest from it.
+// heat overheats all hosts at once, so that no move can protect a guest.
 func heat(w *World, _ *host) {
 	t := w.between(time.Second, 15*time.Second)
 	for _, h := range w.hosts {
-		w.sicken(h, hot, t)
+		w.setHealthFor(h, hot, t)
 	}
 }
 
-func (w *World) sicken(h *host, with plan.Health, t time.Duration) {
-	if w.calm {
+func (w *World) setHealthFor(h *host, with plan.Health, t time.Duration) {
+	if w.faultsEnded {
 		return
 	}
 	h.health = with
-	w.say(h.name, "its health: %s", with)
+	w.logf(h.name, "its health: %s", with)
 	w.after(t, func() { h.health = well })
 }
 
-// healthBook holds, by host, when the log last knew a reason to keep guests away from it.
+// healthBook holds, by host, the last time at which the cluster state showed it as out of service or failing.
 type healthBook map[string]time.Duration
 
-// lateEntry is how long a proposal may be held up on its way into the log.
+// lateEntry is the longest delay between a proposal and its commit.
 const lateEntry = 11 * time.Second
 
-// judgeMove: a guest that nobody ordered to move leaves only a host that is drained or
-// failing, and returns only to one that has been well for long enough.
-func (c *checker) judgeMove(before replicated.State, cmd replicated.Command, r replicated.Result) {
+// checkMove checks an automatic move. The guest may leave only a draining or failing host, and may return only to a
+// host that has been healthy for long enough.
+func (c *checker) checkMove(before replicated.State, cmd replicated.Command, r replicated.Result) {
 	for name, h := range before.Hosts {
 		if h.Service != replicated.InService || h.Health.State == plan.Failing {
 			c.healthBook[name] = c.w.now
@@ -115,7 +115,7 @@ func (c *checker) judgeMove(before replicated.State, cmd replicated.Command, r r
 	if m != nil && r.OK() && m.BesidePartner {
 		c.share[[2]string{m.Guest, m.To}] = true
 		if owner := before.Hosts[before.Guests[m.Guest].Owner]; owner.Health.State != plan.Failing {
-			c.fail("guest %s may go to its partner's host, although its own is %s", m.Guest, owner.Health)
+			c.fail("guest %s is allowed onto its partner's host, although its own host is %s", m.Guest, owner.Health)
 		}
 	}
 	if m == nil || !r.OK() || cmd.By.Role != replicated.RoleHost {

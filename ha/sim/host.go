@@ -10,30 +10,30 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// host is the hardware with what lives on it: processes, gateways, watchdog.
+// host simulates a machine with its processes, gateways and watchdog.
 type host struct {
 	w    *World
 	name string
 	role replicated.Role
-	// machine is the hardware: another one may have the same name and disk.
+	// machine identifies the hardware. A different machine may have the same host name and disk contents.
 	machine string
 	spare   bool // see spares.go
-	release int  // feature level that its release can do
+	release int  // highest feature level that the installed release supports
 
-	on     bool
-	health plan.Health   // as its sensors say
-	boots  int           // number of the present boot
-	booted time.Duration // true time
-	ended  time.Duration // true time of the last power off
-	rate   float64       // of its clock
-	edge   time.Duration // true time until which all of it happens as late as it may
-	asleep time.Duration // true time until which its CPUs stand still
-	slept  time.Duration // in this boot
-	mail   time.Duration // how late it reads what has come, at most
+	on           bool
+	health       plan.Health   // what the sensors report
+	boots        int           // number of the current boot
+	booted       time.Duration // true time
+	ended        time.Duration // true time of the last power off
+	rate         float64       // speed of the host's clock relative to true time
+	edge         time.Duration // true time until which operations run as late as allowed
+	asleep       time.Duration // true time until which the CPUs are halted
+	slept        time.Duration // total time with halted CPUs during this boot
+	messageDelay time.Duration // maximum extra delay of incoming messages
 
 	procs    []*proc
 	gateways []*gateway
-	marks    map[string]bool // commit markers, by move; gone with the boot
+	marks    map[string]bool // commit markers by move ID; lost on reboot
 	dog      dog
 	d        *daemon // nil while none runs
 
@@ -41,13 +41,13 @@ type host struct {
 	saved agent.Timing // on disk: the timing of the last saved configuration
 }
 
-// dog is the hardware watchdog: armed by the first pet, and then for good.
+// dog simulates the hardware watchdog. The first pet arms it, and it cannot be disarmed.
 type dog struct {
 	armed    bool
-	broken   bool // takes no pets
-	stubborn bool // takes no other timeout while it is armed
+	broken   bool // rejects pets
+	stubborn bool // rejects a new timeout while it is armed
 	timeout  time.Duration
-	expires  time.Duration // true time, at the latest
+	expires  time.Duration // latest true time at which it expires
 	pets     int
 }
 
@@ -59,41 +59,41 @@ func (h *host) timing() agent.Timing {
 	return h.saved
 }
 
-// clock is the host's time since boot, suspended time included (CLOCK_BOOTTIME).
+// clock returns the host's time since boot, including suspended time (CLOCK_BOOTTIME).
 func (h *host) clock() time.Duration {
 	return time.Duration(float64(h.w.now-h.booted)*h.rate) + time.Second
 }
 
-// boot is the random id of the present boot.
+// boot returns the ID of the current boot.
 func (h *host) boot() string { return h.machine + "-" + strconv.Itoa(h.boots) }
 
-// onEdge: timers, replies and executors of this host take as long as they may.
+// onEdge reports whether this host's timers, responses and jobs currently take as long as they are allowed to.
 func (h *host) onEdge() bool { return h.w.now < h.edge }
 
-// trueTime is how long d of this host's clock lasts.
+// trueTime converts a duration on this host's clock to true time.
 func (h *host) trueTime(d time.Duration) time.Duration { return time.Duration(float64(d) / h.rate) }
 
 func (h *host) powerOn() {
-	if h.on || h.spare && h.w.calm {
+	if h.on || h.spare && h.w.faultsEnded {
 		return
 	}
 	p := float64(h.w.Timing.DriftPPM) / 1e6
 	h.on, h.booted, h.marks, h.dog, h.slept, h.asleep = true, h.w.now, map[string]bool{}, dog{}, 0, 0
 	h.rate = 1 + p*[]float64{-1, 1, -1, 1, 2*h.w.rng.Float64() - 1}[h.w.rng.IntN(5)]
 	h.boots++
-	h.w.say(h.name, "power on")
+	h.w.logf(h.name, "power on")
 	h.startDaemon()
 }
 
-// byWatchdog is why a host that was reset goes off.
+// byWatchdog is the power-off reason for a watchdog reset.
 const byWatchdog = "reset by its watchdog"
 
-// powerOff ends everything on the host at once.
+// powerOff immediately terminates everything on the host.
 func (h *host) powerOff(why string) {
 	if !h.on {
 		return
 	}
-	h.w.say(h.name, "POWER OFF: %s", why)
+	h.w.logf(h.name, "POWER OFF: %s", why)
 	h.on, h.ended = false, h.w.now
 	h.w.check.ends(h, why)
 	h.endDaemon()
@@ -110,28 +110,27 @@ func (h *host) startDaemon() {
 		return
 	}
 	if h.w.faulty() && h.w.chance(0.3) {
-		h.release = newRelease // updated
+		h.release = newRelease // the restart installs an update
 	}
 	h.w.daemon++
 	h.d = newDaemon(h, h.w.daemon)
 	if h.w.Break == OpeningPets && h.dog.armed {
 		h.pet()
 	}
-	h.w.say(h.name, "daemon %d starts", h.d.id)
+	h.w.logf(h.name, "daemon %d starts", h.d.id)
 	h.d.begin()
 }
 
-// endDaemon: guests and gateways live on; the gateways see their standard
-// input close.
+// endDaemon terminates the daemon. Guests and gateways survive, and the gateways see their standard input close.
 func (h *host) endDaemon() {
 	if h.d == nil {
 		return
 	}
-	h.w.say(h.name, "daemon %d ends", h.d.id)
+	h.w.logf(h.name, "daemon %d ends", h.d.id)
 	h.d = nil
 	h.w.check.excuse(h)
 	if h.w.Break == OpeningPets && h.dog.armed {
-		h.pet() // Linux pets once when the file is closed, too
+		h.pet() // Linux also pets the watchdog when the device file is closed
 	}
 	h.raft.leads = 0
 	h.w.log.drop(h)
@@ -140,7 +139,7 @@ func (h *host) endDaemon() {
 	}
 }
 
-// pet restarts the countdown of the hardware.
+// pet restarts the countdown of the hardware watchdog.
 func (h *host) pet() {
 	if h.dog.broken {
 		return
@@ -164,7 +163,7 @@ func (h *host) pet() {
 			return
 		}
 		h.w.check.expired(h)
-		h.w.say(h.name, "watchdog runs out")
+		h.w.logf(h.name, "watchdog runs out")
 		h.w.after(reset, func() {
 			if h.boots == boot && h.on {
 				h.w.Stats.Resets++

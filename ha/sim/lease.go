@@ -7,33 +7,32 @@ import (
 	"bumpless/ha/agent"
 )
 
-// leases is what a daemon needs to ask for them, to serve them and to pet the
-// watchdog by them.
+// leases holds a daemon's state for requesting leases, serving lease requests and petting the watchdog.
 type leases struct {
-	desk        map[string][]func(agent.LeaseReply) // requests that wait for the agent's answer
-	asked       map[time.Duration]time.Duration     // own clock -> true time of lease requests
-	heard       bool                                // the leader answered the last request
-	order       petOrder
-	allowed     time.Duration // the longest watchdog timeout that the last lease allowed
-	keptTimeout time.Duration // the timeout that the watchdog kept instead of the requested one, or 0
-	questions   []*question
-	nonces      uint64
+	pendingLeases map[string][]func(agent.LeaseReply) // requests that wait for the agent's answer
+	asked         map[time.Duration]time.Duration     // own clock -> true time of lease requests
+	granted       bool                                // the leader granted the last request
+	lastPet       petRequest
+	allowed       time.Duration // the longest watchdog timeout that the last lease allowed
+	keptTimeout   time.Duration // the timeout that the watchdog kept instead of the requested one, or 0
+	questions     []*question
+	nonces        uint64
 }
 
-type petOrder struct {
+type petRequest struct {
 	agent.PetWatchdog
 	pet bool
 	at  time.Duration
 }
 
 func newLeases() leases {
-	return leases{desk: map[string][]func(agent.LeaseReply){}, asked: map[time.Duration]time.Duration{}}
+	return leases{pendingLeases: map[string][]func(agent.LeaseReply){}, asked: map[time.Duration]time.Duration{}}
 }
 
-// pet is the petting goroutine: the newest order counts, and the clock is
-// looked at last (watchdog.Policy).
-func (d *daemon) pet(o petOrder) {
-	d.order = o
+// pet simulates the goroutine that pets the watchdog. It uses the latest request, and checks the clock immediately
+// before the pet (see watchdog.Policy).
+func (d *daemon) pet(o petRequest) {
+	d.lastPet = o
 	if o.MaxTimeout != 0 {
 		d.allowed = o.MaxTimeout
 	}
@@ -42,7 +41,7 @@ func (d *daemon) pet(o petOrder) {
 		pause = left - time.Microsecond
 	}
 	d.after(pause, func() {
-		o, now := d.order, d.h.clock()
+		o, now := d.lastPet, d.h.clock()
 		if !o.pet || o.NotAfter != 0 && now > o.NotAfter || now-o.at > o.Timeout/2 {
 			return
 		}
@@ -60,23 +59,22 @@ func (d *daemon) pet(o petOrder) {
 	})
 }
 
-func deskKey(host string, askedAt time.Duration) string {
+func leaseKey(host string, askedAt time.Duration) string {
 	return host + "/" + strconv.FormatInt(int64(askedAt), 10)
 }
 
-// askLease is the asker's side: it asks the leader, and when that did not answer
-// last time every host: one that does not lead passes the question on. A request
-// without an answer is not reported.
+// askLease sends a lease request to the leader. If the previous request was not granted, it sends the request to every
+// host, and followers relay it. A missing response is not reported to the agent.
 func (d *daemon) askLease(a agent.AskLease, end func()) {
 	d.after(d.h.timing().Lease/2, end)
-	everywhere := !d.heard
-	d.heard = false
+	everywhere := !d.granted
+	d.granted = false
 	for _, o := range d.h.w.hosts {
 		if o.name != d.h.raft.leader && !everywhere {
 			continue
 		}
 		if o.name == d.h.name {
-			o = d.h // also on a spare
+			o = d.h // a spare has the same name, but must send to itself
 		}
 		d.h.w.net.call(d, o, func(there *daemon, answer func(func())) {
 			there.passOn(d.h, a, func(r agent.LeaseReply) { answer(func() { d.leaseAnswered(r) }) })
@@ -84,10 +82,9 @@ func (d *daemon) askLease(a agent.AskLease, end func()) {
 	}
 }
 
-// leaseAnswered hands the reply to the agent; on a host at the edge when the lease that
-// it brings is about to end.
+// leaseAnswered delivers a lease response to the agent. During an onEdge fault it waits until the lease is about to end.
 func (d *daemon) leaseAnswered(r agent.LeaseReply) {
-	d.heard = d.heard || r.Granted
+	d.granted = d.granted || r.Granted
 	pause := time.Duration(0)
 	if end := d.asked[r.AskedAt] + d.h.trueTime(d.timing.With(r.Terms.Timing).Lease); d.h.onEdge() {
 		pause = max(0, end-d.h.w.now-d.h.w.between(0, 300*time.Millisecond))
@@ -95,7 +92,7 @@ func (d *daemon) leaseAnswered(r agent.LeaseReply) {
 	d.after(pause, func() { d.post(r) })
 }
 
-// passOn answers a lease request as the leader, or brings it to the leader.
+// passOn serves a lease request on the leader. On a follower it relays the request to the leader.
 func (d *daemon) passOn(asker *host, a agent.AskLease, answer func(agent.LeaseReply)) {
 	if d.h.raft.leads != 0 {
 		d.serveLease(asker, a, answer)
@@ -107,7 +104,7 @@ func (d *daemon) passOn(asker *host, a agent.AskLease, answer func(agent.LeaseRe
 	}
 	d.h.w.net.call(d, leader, func(there *daemon, back func(func())) {
 		if there.h.raft.leads == 0 {
-			return // passed on once only
+			return // a request is relayed at most once
 		}
 		there.serveLease(asker, a, func(r agent.LeaseReply) {
 			back(func() {
@@ -118,13 +115,13 @@ func (d *daemon) passOn(asker *host, a agent.AskLease, answer func(agent.LeaseRe
 	})
 }
 
-// serveLease is the leader's side. A request that no quorum confirms in time is
-// handed to the agent as such.
+// serveLease handles a lease request on the leader. If no quorum confirms the leadership in time, it delivers the
+// request to the agent as unverified.
 func (d *daemon) serveLease(host *host, a agent.AskLease, answer func(agent.LeaseReply)) {
-	key, boot := deskKey(host.name, a.AskedAt), host.boot()
+	key, boot := leaseKey(host.name, a.AskedAt), host.boot()
 	decide := func(verified bool, index uint64) {
-		d.desk[key] = append(d.desk[key], answer)
-		d.after(d.h.timing().Lease/2, func() { delete(d.desk, key) })
+		d.pendingLeases[key] = append(d.pendingLeases[key], answer)
+		d.after(d.h.timing().Lease/2, func() { delete(d.pendingLeases, key) })
 		d.post(agent.LeaseRequested{Host: host.name, AskedAt: a.AskedAt, Verified: verified, Index: index,
 			Boot: boot, Hardware: []string{host.machine}, WatchdogTimeout: a.WatchdogTimeout})
 	}
@@ -143,23 +140,23 @@ func (d *daemon) serveLease(host *host, a agent.AskLease, answer func(agent.Leas
 }
 
 func (d *daemon) answerLease(host string, r agent.LeaseReply) {
-	key := deskKey(host, r.AskedAt)
-	waiting := d.desk[key]
-	delete(d.desk, key)
+	key := leaseKey(host, r.AskedAt)
+	waiting := d.pendingLeases[key]
+	delete(d.pendingLeases, key)
 	for _, answer := range waiting {
 		answer(r)
 	}
 }
 
-// question is one confirmation that is under way at a leader.
+// question is a leadership confirmation that a leader has in progress.
 type question struct {
 	nonce, term uint64
 	agree       map[string]bool
 	done        func(index uint64)
 }
 
-// confirm is raftlog.Confirm: a quorum is asked whether it is still in the
-// leader's term, and every answer is given after the call.
+// confirm models raftlog.Confirm. It asks a quorum whether they are still in the leader's term, and counts only
+// responses that were sent after the call.
 func (l *raftLog) confirm(d *daemon, done func(index uint64)) {
 	h := d.h
 	if h.raft.leads == 0 || h.raft.term != h.raft.leads {
@@ -184,8 +181,8 @@ func (l *raftLog) confirm(d *daemon, done func(index uint64)) {
 	d.answered(h, q.nonce, h.raft.term)
 }
 
-// answered takes in one host's answer. Only the question that it was asked may
-// count it: an older answer is about an older time.
+// answered counts one host's response. The response counts only for the confirmation with the same nonce, because an
+// older response proves nothing about a later time.
 func (d *daemon) answered(o *host, nonce, term uint64) {
 	r := &d.h.raft
 	for i := 0; i < len(d.questions); i++ {

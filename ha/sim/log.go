@@ -7,42 +7,41 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// raftLog is the log: linearizable, with terms. An entry is pending from
-// the moment a leader takes it until a quorum has it; when the leader changes
-// meanwhile, a prefix of what is pending is kept and the rest is lost, and the
-// proposer never learns which. Who votes: see members.go.
+// raftLog models the Raft log as a linearizable log with terms. An entry is pending from when a leader accepts it
+// until a quorum has it. If the leader changes meanwhile, a prefix of the pending entries survives and the rest is
+// lost, and the proposer does not learn which. See members.go for the voters.
 type raftLog struct {
 	w       *World
 	states  []replicated.State // after each committed entry; states[0] is empty
-	entries []*entry           // entries[i] made states[i+1]
-	voters  members            // of the newest configuration
-	term    uint64             // the newest
-	leader  *host              // of that term; nil when it is gone
+	entries []*entry           // applying entries[i] produced states[i+1]
+	voters  members            // the latest Raft membership
+	term    uint64             // the latest term
+	leader  *host              // leader of that term; nil if there is none
 	ready   bool
 	pending []*entry
-	stalled time.Duration // true time until which disks do not take entries
-	without time.Duration // true time since which there is no leader with a quorum
+	stalled time.Duration // true time until which disk writes are stalled
+	without time.Duration // true time since which there has been no leader with a quorum
 }
 
 type entry struct {
 	term    uint64
 	command replicated.Command
 	at      *host
-	answer  func(replicated.Result) // nil when nobody waits
+	answer  func(replicated.Result) // nil if no caller is waiting
 }
 
-// raft is what one host knows of the log.
+// raft is one host's local Raft state.
 type raft struct {
 	term    uint64
-	leads   uint64 // the term in which it leads after the barrier, by its own belief
-	leader  string // as far as it knows
+	leads   uint64 // the term in which the host believes that it leads, after the barrier
+	leader  string // the leader that the host knows of
 	applied int
-	oust    bool // it is being told that it does not lead
+	oust    bool // a notice that the host was deposed is pending
 
-	incarnation int               // made with the log; a new log is a new one
+	incarnation int               // increases when the host loses its Raft log
 	stored      int               // committed entries on its disk
-	knows       members           // the configuration that it knows
-	replica     *replicated.State // applied by itself since a snapshot; nil: as the log's
+	knows       members           // the Raft membership that the host knows
+	replica     *replicated.State // the host's own state since a snapshot; nil to use raftLog.states
 	followed    int               // entries since that snapshot
 	behind      bool              // see World.leftBehind
 }
@@ -53,14 +52,14 @@ func (l *raftLog) init(w *World) {
 
 func (l *raftLog) state() replicated.State { return l.states[len(l.states)-1] }
 
-// heartbeat keeps followers up to date, deposes and elects.
+// heartbeat updates the followers, deposes stale leaders and runs elections.
 func (l *raftLog) heartbeat() {
 	w := l.w
 	for _, h := range w.hosts {
 		l.depose(h)
 	}
 	if l.leader != nil && !l.quorum(l.leader) && w.now-l.without > w.between(500*time.Millisecond, time.Second) {
-		w.say(l.leader.name, "has lost its quorum")
+		w.logf(l.leader.name, "has lost its quorum")
 		l.leader = nil
 	}
 	if l.leader != nil && l.quorum(l.leader) {
@@ -72,7 +71,7 @@ func (l *raftLog) heartbeat() {
 		}
 		return
 	}
-	eager := 0.15 // chance of trying in these 100 ms; under faults elections take longer
+	eager := 0.15 // chance of an election in these 100 ms; lower for runs with faults
 	if w.Script != nil {
 		eager = 0.5
 	}
@@ -81,8 +80,8 @@ func (l *raftLog) heartbeat() {
 	}
 }
 
-// depose tells a host that believes to lead, and does not, sooner or later:
-// at once when it hears of the new term, after a while without a quorum.
+// depose notifies a stale leader, after a random delay, that it no longer leads. In real Raft this happens when the
+// host sees the new term, or after a while without a quorum.
 func (l *raftLog) depose(h *host) {
 	if h.raft.leads == 0 || h.raft.leads == l.term && l.leader == h || h.raft.oust || h.d == nil {
 		return
@@ -111,7 +110,7 @@ func (l *raftLog) elect(h *host) {
 	for _, v := range votes {
 		v.raft.term = l.term
 	}
-	w.say(h.name, "elected in term %d by %d", l.term, len(votes))
+	w.logf(h.name, "elected in term %d by %d", l.term, len(votes))
 	if lost := len(l.entries) - h.raft.stored; lost > 0 {
 		w.check.fail("%s leads, and %d committed entries are lost", h.name, lost)
 		return
@@ -121,7 +120,7 @@ func (l *raftLog) elect(h *host) {
 		if i < keep || e.at == h {
 			l.apply(e)
 		} else {
-			w.say(h.name, "an entry of term %d is lost: %s", e.term, describe(e.command))
+			w.logf(h.name, "an entry of term %d is lost: %s", e.term, describe(e.command))
 		}
 	}
 	l.pending = nil
@@ -131,7 +130,7 @@ func (l *raftLog) elect(h *host) {
 	l.becomeReady(h, h.d, l.term)
 }
 
-// becomeReady announces leadership after a barrier that a quorum has.
+// becomeReady announces the leadership to the agent once a quorum has committed the barrier.
 func (l *raftLog) becomeReady(h *host, d *daemon, term uint64) {
 	d.after(l.w.often(50*time.Millisecond, time.Second), func() {
 		if l.leader != h || l.term != term {
@@ -142,18 +141,18 @@ func (l *raftLog) becomeReady(h *host, d *daemon, term uint64) {
 			return
 		}
 		if l.state().Level > h.release {
-			l.leader = nil // it does not understand the log, and gives the leadership away
+			l.leader = nil // the host's release is too old, so it gives up the leadership
 			return
 		}
 		l.ready, h.raft.leads, h.raft.leader = true, term, h.name
-		h.raft.knows = l.voters // who voted for it had the configuration
+		h.raft.knows = l.voters // its voters had the latest membership
 		l.deliver(h)
 		d.post(agent.LeadershipChanged{Leader: true, Term: term})
 		d.registerSite()
 	})
 }
 
-// drop forgets a daemon that ended: a leader is gone, its answers too.
+// drop handles the exit of a daemon. The host stops leading, and its pending proposals get no response.
 func (l *raftLog) drop(h *host) {
 	if l.leader == h {
 		l.leader = nil
@@ -165,18 +164,17 @@ func (l *raftLog) drop(h *host) {
 	}
 }
 
-// propose enters a command at h, as raftlog.Propose does; false when it
-// certainly did not enter.
+// propose submits a command on h, like raftlog.Propose. It returns false if the command was certainly not appended.
 func (l *raftLog) propose(h *host, c replicated.Command, answer func(replicated.Result)) bool {
 	if h.raft.leads == 0 {
 		return false
 	}
 	if h.raft.leads != l.term || l.leader != h && l.leader != nil {
-		l.w.say(h.name, "a deposed leader takes %s: it is lost", describe(c))
+		l.w.logf(h.name, "a deposed leader accepts and loses %s", describe(c))
 		return true
 	}
 	if c.HostGone != nil {
-		l.w.comeBack(l.w.host(c.HostGone.Host))
+		l.w.maybeRevive(l.w.host(c.HostGone.Host))
 	}
 	e := &entry{term: h.raft.leads, command: c, at: h, answer: answer}
 	held := 0.03
@@ -187,7 +185,7 @@ func (l *raftLog) propose(h *host, c replicated.Command, answer func(replicated.
 		l.take(e)
 		return true
 	}
-	// It is held up on its way into the log, or its repetition is.
+	// Delay the command, or a duplicate of it, before it reaches the Raft log.
 	late := *e
 	if l.w.chance(0.5) {
 		late.answer = nil
@@ -205,12 +203,12 @@ func (l *raftLog) take(e *entry) {
 	w := l.w
 	l.pending = append(l.pending, e)
 	if w.faulty() && w.chance(0.02) {
-		l.stalled = w.now + w.between(0, 5*time.Second) // leading, and granting leases, goes on
+		l.stalled = w.now + w.between(0, 5*time.Second) // the leader keeps leading and granting leases meanwhile
 	}
 	w.after(w.often(20*time.Millisecond, 2*time.Second), l.commit)
 }
 
-// commit applies what is pending, if a quorum has it.
+// commit applies the pending entries if the leader has a quorum.
 func (l *raftLog) commit() {
 	if len(l.pending) == 0 || l.leader == nil || !l.ready || l.w.now < l.stalled || !l.quorum(l.leader) {
 		return
@@ -236,25 +234,25 @@ func (l *raftLog) apply(e *entry) {
 		if !result.OK() {
 			verdict = "REFUSED (" + string(result.Code) + "): " + result.Text
 		}
-		l.w.say("=", "%d: %s: %s", next.Index, describe(e.command), verdict)
+		l.w.logf("=", "%d: %s: %s", next.Index, describe(e.command), verdict)
 	}
 	before := l.state()
 	l.states, l.entries = append(l.states, next), append(l.entries, e)
 	l.leader.raft.stored = len(l.entries)
 	l.w.check.applied(before, next, e.command, result)
 	if result.OK() {
-		l.w.tempt(1, l.w.hosts...)
+		l.w.maybeInjectFault(1, l.w.hosts...)
 	}
 	if e.command.Assign != nil && result.OK() {
-		l.w.tempt(2, l.w.host(e.command.Assign.To))
-		l.w.keepFrom(l.w.host(e.command.Assign.To))
+		l.w.maybeInjectFault(2, l.w.host(e.command.Assign.To))
+		l.w.maybeIsolateAssignee(l.w.host(e.command.Assign.To))
 	}
 	if e.answer != nil && e.at.d != nil {
 		e.at.d.after(time.Millisecond, func() { e.answer(result) })
 	}
 }
 
-// catchUp brings the log to a follower that the leader can talk with.
+// catchUp replicates the Raft log to a follower that the leader can reach.
 func (l *raftLog) catchUp(h *host) {
 	if l.leader == nil || h == l.leader || !h.up() || !l.leader.up() || !l.w.net.linked(h, l.leader) {
 		return
@@ -282,9 +280,8 @@ func (l *raftLog) deliver(h *host) {
 	h.d.post(agent.StateChanged{State: state})
 }
 
-// restart is what a new daemon finds on disk: perhaps less than the former one
-// had applied, until a leader tells it what is committed. Its state may come out
-// of a snapshot.
+// restart loads the state that a new daemon finds on disk, possibly from a snapshot. That state may be older than
+// what the previous daemon had applied, until a leader sends the commit index.
 func (l *raftLog) restart(h *host) {
 	r := &h.raft
 	r.leads, r.leader, r.oust, r.replica, r.followed = 0, "", false, nil, 0

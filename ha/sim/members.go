@@ -7,10 +7,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// members are the voters of the log: names with the incarnation of their log. A
-// host that lost its log has a new incarnation, and votes again only after the
-// leader has taken the old one out and brought the new one up to date. One member
-// changes at a time. A members value is never changed in place.
+// members is the set of Raft voters. It maps each host name to the incarnation of that host's Raft log. A host that
+// lost its Raft log has a new incarnation. It votes again only after the leader has removed the old incarnation and
+// brought the new one up to date. Only one member changes at a time. A members value is never modified in place.
 type members map[string]int
 
 func (m members) has(h *host) bool {
@@ -32,7 +31,7 @@ func (m members) without(name string) members {
 
 func (h *host) up() bool { return h.on && h.d != nil && !h.d.frozen }
 
-// quorum: h and those it can talk with are a majority of the voters.
+// quorum reports whether h and the hosts that it can reach are a majority of the voters.
 func (l *raftLog) quorum(h *host) bool { return l.reached(h, l.voters)*2 > len(l.voters) }
 
 func (l *raftLog) reached(h *host, m members) (n int) {
@@ -47,8 +46,8 @@ func (l *raftLog) reached(h *host, m members) (n int) {
 	return n
 }
 
-// votes that h gets, nil when they are too few: a host votes for one that has at
-// least what it has itself.
+// votes returns the hosts that vote for h, or nil if they are no majority. A host votes for a candidate that has
+// stored at least as many entries as it has.
 func (l *raftLog) votes(h *host) (list []*host) {
 	if !h.up() || !l.voters.has(h) {
 		return nil
@@ -64,8 +63,7 @@ func (l *raftLog) votes(h *host) (list []*host) {
 	return list
 }
 
-// store puts what is committed on the disks of a bare majority: the others get it
-// with the next heartbeat.
+// store writes the committed entries to the disks of a bare majority. The others get them with the next heartbeat.
 func (l *raftLog) store() {
 	n := 1
 	for i := range l.w.hosts {
@@ -80,8 +78,7 @@ func (l *raftLog) store() {
 	}
 }
 
-// configure lets the leader bring a host without a vote back among the voters, by
-// one change at a time, each with the quorum that is there.
+// configure lets the leader add or remove h as a voter, one membership change at a time, each with the current quorum.
 func (l *raftLog) configure(h *host) {
 	if of := l.state().Hosts[h.name]; !of.HasVote() {
 		if of.Service == replicated.Removed || len(l.voters) > replicated.LeastVoters {
@@ -100,22 +97,22 @@ func (l *raftLog) configure(h *host) {
 		l.voters = l.voters.with(h)
 		l.leader.raft.knows = l.voters
 		l.w.Stats.Joined++
-		l.w.say(h.name, "votes with log %d; %d voters", h.raft.incarnation, len(l.voters))
+		l.w.logf(h.name, "votes with log %d; %d voters", h.raft.incarnation, len(l.voters))
 	}
 }
 
-// exclude takes a voter out, unless that would leave no quorum.
+// exclude removes a voter, unless that would leave no quorum.
 func (l *raftLog) exclude(name string) {
 	next := l.voters.without(name)
 	if len(next) == len(l.voters) || l.leader == nil || l.leader.name == name || l.reached(l.leader, next)*2 <= len(next) {
 		return
 	}
 	l.voters, l.leader.raft.knows = next, next
-	l.w.say(name, "votes no more; %d voters", len(next))
+	l.w.logf(name, "is no longer a voter; %d voters", len(next))
 }
 
-// loseLog replaces the disk of a host that is off. Not when too few would be left
-// that know the log: then a person decides what is started (`bumpless init`).
+// loseLog replaces the disk of a host that is off. It does nothing if too few voters would keep their Raft log,
+// because that case needs an operator (`bumpless init`).
 func (l *raftLog) loseLog(h *host) {
 	left := 0
 	for _, o := range l.w.hosts {
@@ -127,11 +124,11 @@ func (l *raftLog) loseLog(h *host) {
 		return
 	}
 	l.w.Stats.LostLogs++
-	l.w.say(h.name, "has lost its log")
+	l.w.logf(h.name, "has lost its log")
 	h.raft = raft{incarnation: h.raft.incarnation + 1}
 }
 
-// firstVoters are those of the explicit first start.
+// firstVoters makes all hosts voters, as bootstrapping the cluster does.
 func (l *raftLog) firstVoters() {
 	for _, h := range l.w.hosts {
 		h.raft.incarnation = 1
@@ -142,11 +139,11 @@ func (l *raftLog) firstVoters() {
 	}
 }
 
-// absentFor is how long a host must be away before an operator takes it out.
+// absentFor is how long a host must be off before an operator removes its vote.
 const absentFor = 5 * time.Second
 
-// takeOut is the order to do without a host that has been off for long, as a
-// witness in repair. It votes again when it is back.
+// takeOut removes the vote of a host that has been off for long, such as a witness under repair. The host votes again
+// when it returns.
 func takeOut(w *World, h *host) {
 	if l := &w.log; !h.on && w.now-h.ended > absentFor && l.voters.has(h) && l.leader != nil && l.quorum(l.leader) {
 		l.exclude(h.name)

@@ -8,9 +8,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// moves is a daemon's part of them, as in appliance/daemon/moves.
+// moves holds a daemon's state of the moves in progress. It models appliance/daemon/moves.
 type moves struct {
-	gates    map[string]*gateway // that this daemon began, by move
+	gates    map[string]*gateway // by move ID: the gateways that this daemon started
 	ended    map[*gateway]bool
 	arrivals map[string]*arrival // at the destination
 	retries  map[string]*retry   // at the source
@@ -26,7 +26,7 @@ func (d *daemon) prepare(a agent.PrepareIncoming, end func()) {
 		d.post(agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: why})
 		end()
 	}
-	if !w.calm && w.chance(0.05) {
+	if !w.faultsEnded && w.chance(0.05) {
 		d.post(agent.GuestStarted{Guest: m.Guest, Epoch: m.Epoch, Err: "another QEMU version"})
 		refuse("another QEMU version")
 		return
@@ -37,7 +37,7 @@ func (d *daemon) prepare(a agent.PrepareIncoming, end func()) {
 			return
 		}
 		d.observe(func() {
-			if !w.calm && w.chance(0.03) {
+			if !w.faultsEnded && w.chance(0.03) {
 				refuse("no gateway")
 				return
 			}
@@ -54,10 +54,10 @@ func (d *daemon) runMove(a agent.RunMove, end func()) {
 
 func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) {
 	g := &gateway{h: d.h, d: d, move: m, role: role, epoch: epoch, alive: true}
-	if w := d.h.w; !w.calm && w.chance(0.15) {
+	if w := d.h.w; !w.faultsEnded && w.chance(0.15) {
 		g.dieAt = pick(w, phases)
 		if w.chance(0.5) {
-			g.dieAt = pick(w, phases[3:]) // the guest is stopped
+			g.dieAt = pick(w, phases[3:]) // prefer the phases in which the guest is stopped
 		}
 	}
 	d.h.gateways = append(d.h.gateways, g)
@@ -68,8 +68,8 @@ func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) {
 	g.later(d.h.w.often(20*time.Millisecond, time.Second), g.begin)
 }
 
-// gatewayEnded is followGateway: the marker is looked for after the process is
-// gone, and the agent looks at the processes before it hears of the end.
+// gatewayEnded models followGateway. It checks the commit marker after the process has exited, and delivers a process
+// scan to the agent before the MoveResult.
 func (d *daemon) gatewayEnded(g *gateway, r agent.MoveResult) {
 	d.ended[g] = true
 	r.Move = g.move.ID
@@ -96,18 +96,17 @@ func (d *daemon) gatewayEnded(g *gateway, r agent.MoveResult) {
 	}
 }
 
-// abort ends this host's gateway of the move, and only then looks for the
-// marker.
+// abort terminates this host's gateway for the move, and only then checks the commit marker.
 func (d *daemon) abort(a agent.AbortMove, end func()) {
 	if g := d.gates[a.Move]; g != nil {
 		if m, ok := d.agent.State().FindMove(a.Move); ok && m.Phase == replicated.InDoubt && g.role == destination {
-			d.arrivals[a.Move].commit() // only its source can have said so
+			d.arrivals[a.Move].commit() // only the source can report a move in doubt, so it has committed
 			g.vanish()
 		}
 		g.abort(a.Why)
 		d.after(time.Second, func() {
 			if g.alive {
-				g.vanish() // its end is reported where it is followed
+				g.vanish() // gatewayEnded reports the exit
 			}
 			end()
 		})

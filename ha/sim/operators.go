@@ -10,7 +10,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// groups of the site's guests: main 1 and main 2 are partners.
+// groups maps each guest to its redundancy group. main1 and main2 are partners.
 var groups = map[string]string{"main1": "protection", "main2": "protection", "scada": "", "gateway": ""}
 
 var siteGuests = slices.Sorted(maps.Keys(groups))
@@ -26,7 +26,7 @@ func (d *daemon) registerSite() {
 		c.Define = append(c.Define, w.definition(name))
 	}
 	by := replicated.Requester{Name: d.h.name, Role: replicated.RoleHost}
-	d.enter(replicated.Command{By: by, SetConfig: c}, true, func(bool, replicated.Result) {})
+	d.submit(replicated.Command{By: by, SetConfig: c}, true, func(bool, replicated.Result) {})
 }
 
 // settings returns a change of the settings to the given timing.
@@ -44,7 +44,7 @@ func registration(h *host) replicated.HostSpec {
 	return replicated.HostSpec{Name: h.name, Role: h.role, MemoryMiB: 8192}
 }
 
-// spec is what the site file says of a guest now.
+// spec returns the current configuration of a guest.
 func (w *World) spec(name string) replicated.GuestSpec {
 	return replicated.GuestSpec{Name: name, MemoryMiB: 1024, Group: groups[name], BudgetMs: 300, WhenIsolated: w.isolated[name]}
 }
@@ -57,9 +57,9 @@ func (w *World) changeIsolation(g replicated.Guest, s replicated.State) *replica
 	return c
 }
 
-// operate gives operators' orders through any host.
+// operate periodically submits a random operator request through a random host.
 func (w *World) operate() {
-	if w.calm {
+	if w.faultsEnded {
 		return
 	}
 	pause := w.between(300*time.Millisecond, 3*time.Second)
@@ -107,7 +107,7 @@ func (w *World) operate() {
 	case 11:
 		c.SetConfig = w.changeIsolation(g, state)
 	case 10:
-		w.wish(g)
+		w.assignRandomly(g)
 		return
 	case 0:
 		c.SetPower = &replicated.SetPower{Guest: name, To: replicated.PowerOn}
@@ -118,66 +118,76 @@ func (w *World) operate() {
 		c.SetMaintenance = &replicated.SetMaintenance{Host: pick(w, w.hosts).name, On: w.chance(0.4)}
 	default:
 		to := pick(w, w.hosts)
-		for range 2 { // mostly an order that makes sense
+		for range 2 { // prefer a valid destination
 			if to.name == g.Owner || to.role != replicated.Server {
 				to = pick(w, w.hosts)
 			}
 		}
 		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(name, g.Epoch+1), Guest: name, To: to.name, Epoch: g.Epoch,
 			Reason: "operator", Force: c.By.Role == "ENGINEER" && w.chance(0.3),
-			BesidePartner: w.ailing && w.chance(0.3)}
+			BesidePartner: w.withHealthFaults && w.chance(0.3)}
 	}
-	w.order(c)
+	w.submit(c)
 }
 
-// orderAgain is the impatient operator: the move that has just failed, once more, while
-// what it left behind is being tidied up.
-func (w *World) orderAgain(m replicated.Move) {
+// repeatFailedMove simulates an impatient operator who repeats a failed move while its cleanup is still in progress.
+func (w *World) repeatFailedMove(m replicated.Move) {
 	if !w.faulty() || !w.chance(0.4) {
 		return
 	}
 	epoch := w.log.state().Guests[m.Guest].Epoch
 	w.after(w.between(0, pick(w, []time.Duration{20 * time.Millisecond, 500 * time.Millisecond})), func() {
-		w.order(replicated.Command{By: replicated.Requester{Name: "operator", Role: "ENGINEER"}, BeginMove: &replicated.BeginMove{
-			ID: replicated.MoveID(m.Guest, epoch+1), Guest: m.Guest, To: m.To, Epoch: epoch, Reason: "operator", Force: true}})
+		w.submit(replicated.Command{
+			By: replicated.Requester{Name: "operator", Role: "ENGINEER"},
+			BeginMove: &replicated.BeginMove{
+				ID:     replicated.MoveID(m.Guest, epoch+1),
+				Guest:  m.Guest,
+				To:     m.To,
+				Epoch:  epoch,
+				Reason: "operator",
+				Force:  true,
+			},
+		})
 	})
 }
 
-// order enters a command through any host, sometimes long after it was written.
-func (w *World) order(c replicated.Command) {
+// submit proposes a command through a random host, sometimes after a long delay.
+func (w *World) submit(c replicated.Command) {
 	w.after(w.often(10*time.Millisecond, 8*time.Second), func() {
 		if d := pick(w, w.hosts).d; d != nil {
-			d.run(func() { d.enter(c, false, func(bool, replicated.Result) {}) })
+			d.run(func() { d.submit(c, false, func(bool, replicated.Result) {}) })
 		}
 	})
 }
 
-// wish lets the leader place a guest anywhere, as one of another release might: the
-// log must refuse what is not safe.
-func (w *World) wish(g replicated.Guest) {
+// assignRandomly makes the leader assign a guest to a random host, as a different release might. Apply must refuse
+// every unsafe assignment.
+func (w *World) assignRandomly(g replicated.Guest) {
 	h := w.log.leader
 	if h == nil || h.d == nil {
 		return
 	}
 	to := pick(w, w.hosts)
 	if _, may := g.MayRun[to.name]; may && to.name == h.name {
-		return // it would say that its former copy is dead
+		return // Apply would trust the leader's claim that its own previous instance is dead
 	}
-	h.d.enter(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, Assign: &replicated.Assign{Guest: g.Name, To: to.name, Epoch: g.Epoch, Reason: "a wish"}},
-		true, func(bool, replicated.Result) {})
+	h.d.submit(replicated.Command{
+		By:     replicated.Requester{Name: h.name, Role: replicated.RoleHost},
+		Assign: &replicated.Assign{Guest: g.Name, To: to.name, Epoch: g.Epoch, Reason: "random placement"},
+	}, true, func(bool, replicated.Result) {})
 }
 
 // heal ends all faults, and brings every host and guest back into service.
 func (w *World) heal() {
-	w.calm = true
-	w.say("", "ALL FAULTS END")
+	w.faultsEnded = true
+	w.logf("", "ALL FAULTS END")
 	w.net.heal()
 	w.log.stalled = 0
 	w.withoutSpares()
 	for _, h := range w.hosts {
-		h.edge, h.mail, h.dog.broken, h.dog.stubborn, h.health = min(h.edge, w.now), 0, false, false, well
+		h.edge, h.messageDelay, h.dog.broken, h.dog.stubborn, h.health = min(h.edge, w.now), 0, false, false, well
 		for _, p := range h.procs {
-			p.stuck, p.hidden, p.deaf, p.freed = false, false, 0, w.now
+			p.stuck, p.hidden, p.hungUntil, p.freed = false, false, 0, w.now
 		}
 		for _, g := range h.gateways {
 			g.dieAt = ""
@@ -187,7 +197,7 @@ func (w *World) heal() {
 			h.d.thaw()
 		}
 		if w.log.state().Level > h.release {
-			h.endDaemon() // it was removed while the site was raised, and is updated
+			h.endDaemon() // update a host that was not a member when the feature level was raised
 			h.release = newRelease
 		}
 		w.after(w.between(0, 3*time.Second), func() {
@@ -198,7 +208,7 @@ func (w *World) heal() {
 	w.after(5*time.Second, w.restore)
 }
 
-// asRestored: every guest is to run, and every host in service.
+// asRestored reports whether every guest is set to run and every host is in service.
 func asRestored(s replicated.State) bool {
 	for _, h := range s.Hosts {
 		if h.Service != replicated.InService {
@@ -213,28 +223,28 @@ func asRestored(s replicated.State) bool {
 	return true
 }
 
-// restore repeats the last orders until they are in the log.
+// restore repeats the commands that bring all hosts and guests back into service until they are applied.
 func (w *World) restore() {
 	state, again := w.log.state(), len(w.log.state().Guests) == 0 || w.confirmOff()
 	by := replicated.Requester{Name: "engineer", Role: "ENGINEER"}
 	for _, h := range w.hosts {
 		if s := state.Hosts[h.name]; s.Service != replicated.InService {
 			again = true
-			w.order(replicated.Command{By: by, SetMaintenance: &replicated.SetMaintenance{Host: h.name}})
-			w.order(replicated.Command{By: by, AddHost: &replicated.AddHost{HostSpec: registration(h)}})
+			w.submit(replicated.Command{By: by, SetMaintenance: &replicated.SetMaintenance{Host: h.name}})
+			w.submit(replicated.Command{By: by, AddHost: &replicated.AddHost{HostSpec: registration(h)}})
 		}
 	}
 	for _, name := range siteGuests {
 		switch g, known := state.Guests[name]; {
 		case !known:
 			again = true
-			w.order(replicated.Command{By: by, SetConfig: w.define(name, state)})
+			w.submit(replicated.Command{By: by, SetConfig: w.define(name, state)})
 		case g.Paused():
 			again = true
-			w.order(pauseOrder(by, g, false))
+			w.submit(pauseCommand(by, g, false))
 		case !g.WantRunning:
 			again = true
-			w.order(replicated.Command{By: by, SetPower: &replicated.SetPower{Guest: name, To: replicated.PowerOn}})
+			w.submit(replicated.Command{By: by, SetPower: &replicated.SetPower{Guest: name, To: replicated.PowerOn}})
 		}
 	}
 	if again {
@@ -244,13 +254,13 @@ func (w *World) restore() {
 	w.check.restored = w.now
 }
 
-// power is an order to a guest: mostly one that gives it time to shut itself down.
+// power returns a random power request for a guest, usually with time for a graceful shutdown.
 func (w *World) power(guest string) *replicated.SetPower {
 	to := pick(w, []replicated.Power{replicated.PowerOn, replicated.PowerOff, replicated.PowerRestart, replicated.PowerRestart})
 	return &replicated.SetPower{Guest: guest, To: to, GraceMs: pick(w, []int{0, 500, 5000, 20000})}
 }
 
-// define changes a guest's definition, or brings back one that was removed.
+// define returns a command that changes a guest's definition or adds a removed guest again.
 func (w *World) define(guest string, s replicated.State) *replicated.SetConfig {
 	return &replicated.SetConfig{Base: s.Config.Revision, Define: []replicated.DefineGuest{w.definition(guest)}}
 }

@@ -7,17 +7,17 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// pauseAWhile is an operator who pauses a guest, and lets it run on later.
+// pauseAWhile simulates an operator who pauses a guest and unpauses it later.
 func (w *World) pauseAWhile(by replicated.Requester, g replicated.Guest) {
-	w.order(pauseOrder(by, g, true))
-	w.after(w.often(time.Second, 20*time.Second), func() { w.order(pauseOrder(by, g, false)) })
+	w.submit(pauseCommand(by, g, true))
+	w.after(w.often(time.Second, 20*time.Second), func() { w.submit(pauseCommand(by, g, false)) })
 }
 
-func pauseOrder(by replicated.Requester, g replicated.Guest, on bool) replicated.Command {
+func pauseCommand(by replicated.Requester, g replicated.Guest, on bool) replicated.Command {
 	return replicated.Command{By: by, SetPause: &replicated.SetPause{Guest: g.Name, Instance: g.Instance, On: on}}
 }
 
-// pauseGuest is `stop`, if its time is not over.
+// pauseGuest simulates QMP `stop`, unless the action's deadline has passed.
 func (d *daemon) pauseGuest(a agent.PauseGuest, end func()) {
 	w := d.h.w
 	d.after(w.often(10*time.Millisecond, 2*time.Second), func() {
@@ -31,9 +31,9 @@ func (d *daemon) pauseGuest(a agent.PauseGuest, end func()) {
 	})
 }
 
-// paused: a daemon halts only a copy that a person has ordered to pause.
+// paused checks that a daemon halts an instance only if an operator has requested the pause.
 func (c *checker) paused(p *proc) {
-	if !c.pauses[copyID{p.guest, p.epoch}] {
-		c.fail("%s is paused on %s without an order", p, p.h.name)
+	if !c.pauses[instanceID{p.guest, p.epoch}] {
+		c.fail("%s is paused on %s without a request", p, p.h.name)
 	}
 }

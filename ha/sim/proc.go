@@ -15,17 +15,17 @@ type proc struct {
 	epoch        uint64
 	status       agent.Status
 	born         time.Duration
-	freed        time.Duration // when it could die again
-	stuck        bool          // does not die (until the host does)
+	freed        time.Duration // when the process stopped being stuck
+	stuck        bool          // the process ignores kills and ends only with its host
 	hidden       bool          // see LiesAboutDead
-	deaf         time.Duration // its monitor does not answer until then
-	lapsed       time.Duration // true end of a lease that its host lost while it lived, 0: none
-	lapsedExpiry time.Duration // by when the watchdog had to run out then
-	lapsedBy     *daemon       // which lost it
-	marked       bool          // to run on without a lease (agent.MarkIsolation)
+	hungUntil    time.Duration // its monitor does not respond until this time
+	lapsed       time.Duration // true end of a lease that the host lost while the process existed, or 0
+	lapsedExpiry time.Duration // latest watchdog expiry that the lost lease allowed
+	lapsedBy     *daemon       // the daemon that lost that lease
+	marked       bool          // may keep running without a lease; see agent.MarkIsolation
 	ranOn        bool          // counted in Stats.RanIsolated
-	markKnown    time.Duration // true time since which its daemon has seen the mark, 0: it has not
-	loaded       bool          // it has taken in its stream to the end
+	markKnown    time.Duration // true time since which the daemon has seen the marker, or 0
+	loaded       bool          // the process has all of the guest's memory
 }
 
 func (h *host) find(guest string, epoch uint64) *proc {
@@ -41,7 +41,7 @@ func (h *host) anyOf(guest string) bool {
 	return slices.ContainsFunc(h.procs, func(p *proc) bool { return p.guest == guest })
 }
 
-// create makes a process. An incoming one waits, stopped.
+// create creates a hypervisor process. An incoming process does not run until it is resumed.
 func (h *host) create(guest string, epoch uint64, incoming bool) *proc {
 	p := &proc{h: h, guest: guest, epoch: epoch, status: agent.Incoming, loaded: !incoming, born: h.w.now}
 	h.procs = append(h.procs, p)
@@ -57,17 +57,17 @@ func (h *host) remove(p *proc) {
 	h.procs = slices.DeleteFunc(h.procs, func(q *proc) bool { return q == p })
 	h.w.check.removed(p)
 	p.status = ""
-	h.w.say(h.name, "%s is gone", p)
+	h.w.logf(h.name, "%s is gone", p)
 }
 
-// kill ends every copy up to an epoch; one that is stuck stays.
+// kill terminates the guest's instances up to the given epoch. A stuck process survives.
 func (h *host) kill(guest string, upTo uint64) {
 	for _, p := range slices.Clone(h.procs) {
 		switch {
 		case p.guest != guest || p.epoch > upTo:
 		case p.stuck:
 			p.hidden = h.w.Break == LiesAboutDead
-			h.w.say(h.name, "%s does not die", p)
+			h.w.logf(h.name, "%s does not die", p)
 		default:
 			h.w.check.killed(p)
 			h.remove(p)
@@ -77,33 +77,33 @@ func (h *host) kill(guest string, upTo uint64) {
 
 func (p *proc) String() string { return fmt.Sprintf("%s/%d", p.guest, p.epoch) }
 
-// run lets the guest run: `cont`, or a cold start. QEMU does it for any paused
-// process, whatever the move's state.
+// run starts the guest's vCPUs, by QMP `cont` or a cold start. QEMU does this for any paused process, regardless of
+// the state of the move.
 func (p *proc) run() {
 	if p.status == agent.Running || p.status == "" {
 		return
 	}
 	p.status = agent.Running
-	p.h.w.say(p.h.name, "%s RUNS", p)
+	p.h.w.logf(p.h.name, "%s RUNS", p)
 	p.h.w.check.runs(p)
 }
 
 func (p *proc) pause() {
 	if p.status == agent.Running {
 		p.status = agent.Paused
-		p.h.w.say(p.h.name, "%s paused", p)
+		p.h.w.logf(p.h.name, "%s paused", p)
 	}
 }
 
-// look is what its monitor says.
-func (p *proc) look() agent.Status {
-	if p.status == "" || p.h.w.now < p.deaf || !p.h.w.calm && p.h.w.chance(0.01) {
+// queryStatus returns the status that the process's monitor reports.
+func (p *proc) queryStatus() agent.Status {
+	if p.status == "" || p.h.w.now < p.hungUntil || !p.h.w.faultsEnded && p.h.w.chance(0.01) {
 		return agent.Unclear
 	}
 	return p.status
 }
 
-// shutDown presses the guest's power button. Some operating systems do not listen.
+// shutDown presses the guest's power button. Some operating systems ignore it.
 func (d *daemon) shutDown(a agent.ShutDownGuest, end func()) {
 	w := d.h.w
 	if p := d.h.find(a.Guest, a.Epoch); p != nil && w.chance(0.7) {
@@ -112,7 +112,7 @@ func (d *daemon) shutDown(a agent.ShutDownGuest, end func()) {
 	end()
 }
 
-// shutsDown: the hypervisor's process ends by itself. A paused one does nothing.
+// shutsDown ends the process after a graceful shutdown. It has no effect on a paused process.
 func (p *proc) shutsDown() {
 	if p.status == agent.Running && !p.stuck {
 		p.h.w.Stats.ShutDowns++

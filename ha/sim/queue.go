@@ -3,15 +3,14 @@ package sim
 import "time"
 
 type timer struct {
-	at    time.Duration
-	order uint64 // of equal times the one that was set first
-	do    func()
+	at       time.Duration
+	sequence uint64 // creation sequence, which breaks ties between equal times
+	do       func()
 }
 
-func (t *timer) before(o *timer) bool { return t.at < o.at || t.at == o.at && t.order < o.order }
+func (t *timer) before(o *timer) bool { return t.at < o.at || t.at == o.at && t.sequence < o.sequence }
 
-// queue is a heap of timers, the next one first. container/heap would allocate
-// each of them: a tenth of a run's time.
+// queue is a min-heap of timers. It does not use container/heap, whose allocations took a tenth of the run time.
 type queue []timer
 
 func (q *queue) push(t timer) {
@@ -32,7 +31,7 @@ func (q *queue) push(t timer) {
 func (q *queue) pop() timer {
 	list := *q
 	first, last := list[0], list[len(list)-1]
-	list[len(list)-1] = timer{} // its closure is free
+	list[len(list)-1] = timer{} // let the garbage collector free the closure
 	list = list[:len(list)-1]
 	*q = list
 	i := 0

@@ -14,8 +14,8 @@ const (
 	newRelease = replicated.MaxLevel + 1
 )
 
-// applyAs applies an entry as a release does. A command that is newer than the release is empty to it. A command
-// that is newer than the site's level is refused, like an empty one.
+// applyAs applies an entry as the given release would. It treats a command as empty, and so refuses it, if the
+// command needs a higher feature level than the release or the site has.
 func applyAs(release int, s replicated.State, e *entry) (replicated.State, replicated.Result) {
 	c, level := e.command, e.command.Level()
 	if c.SetPause != nil {
@@ -27,32 +27,31 @@ func applyAs(release int, s replicated.State, e *entry) (replicated.State, repli
 	return replicated.ApplyEntry(s, c, e.term)
 }
 
-// enough entries show that a snapshot was whole.
-const enough = 30
+// entriesAfterSnapshot is the number of entries that a host applies on its own to show that its snapshot was complete.
+const entriesAfterSnapshot = 30
 
-// follow applies the entries on a host's own state, which began as a snapshot, as its
-// release understands them.
+// follow applies entries to a host's own state, which was restored from a snapshot, using the host's release.
 func (l *raftLog) follow(h *host, upTo int) replicated.State {
 	own := *h.raft.replica
 	for _, e := range l.entries[h.raft.applied:upTo] {
 		if own.Level > h.release {
 			l.w.leftBehind(h)
 			h.raft.replica = &own
-			return own // it stops applying, and says so
+			return own // the host's release is too old, so it stops applying entries
 		}
 		own, _ = applyAs(h.release, own, e)
 	}
 	l.w.check.agree(h, own, l.states[upTo])
 	h.raft.followed += upTo - h.raft.applied
 	h.raft.replica = &own
-	if h.raft.followed > enough && h.release == newRelease {
+	if h.raft.followed > entriesAfterSnapshot && h.release == newRelease {
 		h.raft.replica = nil
 	}
 	return own
 }
 
-// leftBehind is a host whose release does not know the site's feature level: it was out of
-// the site when that was raised, or not entered yet. People update it.
+// leftBehind schedules an update for a host whose release does not support the site's feature level. Such a host was
+// not a member when the level was raised.
 func (w *World) leftBehind(h *host) {
 	if h.raft.behind {
 		return
@@ -67,22 +66,21 @@ func (w *World) leftBehind(h *host) {
 	})
 }
 
-// raiseLevel is a leader that raises the site without waiting: the log must refuse it
-// while a host cannot follow.
+// raiseLevel makes the leader propose the new feature level without waiting. Apply must refuse it while any host lacks
+// support for that level.
 func (w *World) raiseLevel() {
 	if h := w.log.leader; h != nil && h.d != nil {
-		h.d.enter(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, SetLevel: &replicated.SetLevel{Level: newRelease}}, true, func(bool, replicated.Result) {})
+		h.d.submit(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, SetLevel: &replicated.SetLevel{Level: newRelease}}, true, func(bool, replicated.Result) {})
 	}
 }
 
-// follows: no host of the site is left behind when its feature level is raised. A machine whose
-// place another one has taken is no part of the site.
+// follows checks that every member supports a newly raised feature level. It ignores a machine that was replaced.
 func (c *checker) follows(s replicated.State) {
 	for _, h := range c.w.hosts {
 		known, is := s.Hosts[h.name]
 		admitted := known.Boot == "" || strings.HasPrefix(known.Boot, h.machine+"-")
 		if is && s.Level > h.release && admitted && known.Service != replicated.Removed {
-			c.fail("the site is raised to the feature level %d, and host %s can do %d", s.Level, h.name, h.release)
+			c.fail("the site was raised to feature level %d, but host %s supports only %d", s.Level, h.name, h.release)
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// 400 seeds as `make sim` plays them.
-func TestNoSeedBreaksAPromise(t *testing.T) {
+// This test runs the same 400 seeds as `make sim`.
+func TestNoSeedViolatesAnInvariant(t *testing.T) {
 	b := Batch{First: 1, Seeds: 400}
 	if testing.Short() {
 		b.Seeds = 100
@@ -17,12 +17,12 @@ func TestNoSeedBreaksAPromise(t *testing.T) {
 		t.Errorf("seed %d: %s\nplay it again: make sim SEED=%d TRANSCRIPT=1", v.Seed, v.What, v.Seed)
 	}
 	if missing := r.Stats.Missing(); len(missing) > 0 {
-		t.Errorf("none of these in all seeds, the simulator does not test what it claims: %v", missing)
+		t.Errorf("these counters are zero for all seeds, so the simulator does not cover them: %v", missing)
 	}
 }
 
-// A seed that failed yesterday must fail today.
-func TestASeedPlaysTheSameTwice(t *testing.T) {
+// A failing seed must be reproducible.
+func TestSeedIsDeterministic(t *testing.T) {
 	play := func(seed uint64) (uint64, int) {
 		h, lines := fnv.New64a(), 0
 		o := ForSeed(seed)
@@ -42,14 +42,15 @@ func TestASeedPlaysTheSameTwice(t *testing.T) {
 	}
 }
 
-// A checker that cannot fail proves nothing: each rule, broken on purpose, is
-// seen. Without the breakage the same script is clean.
-func TestTheCheckersSeeEachRuleBrokenOnPurpose(t *testing.T) {
+// A checker that cannot fail proves nothing, so the checkers must detect each rule that is broken on purpose.
+// TestScriptsAreCleanWhenNoRuleIsBroken runs the same scripts without a breakage.
+func TestCheckersDetectBrokenRules(t *testing.T) {
 	tests := []struct {
 		rule   Breakage
-		script func(*World) // nil: the faults of up to 300 seeds
+		script func(*World) // nil to use the random faults of up to 300 seeds
 	}{
-		{SlowWatchdog, nil}, {SelfResume, nil}, {PetsAlways, nil}, {LiesAboutDead, nil}, {ForgetsMarker, nil}, {KillsTheDeaf, nil},
+		{SlowWatchdog, nil}, {SelfResume, nil}, {PetsAlways, nil},
+		{LiesAboutDead, nil}, {ForgetsMarker, nil}, {KillsUnresponsive, nil},
 		{KeepsTimeout, nil},
 		{OpeningPets, aDaemonCrashesInALoop}, {NoQuorumLease, aLeaderIsCutOff},
 	}
@@ -65,7 +66,7 @@ func TestTheCheckersSeeEachRuleBrokenOnPurpose(t *testing.T) {
 					return
 				}
 			}
-			t.Error("no seed shows it")
+			t.Error("no seed detected the broken rule")
 		})
 	}
 }
@@ -80,26 +81,25 @@ func TestScriptsAreCleanWhenNoRuleIsBroken(t *testing.T) {
 				if err := w.Run(); err != nil {
 					t.Errorf("seed %d: %v", n, err)
 				}
-				if w.Stats.Takeovers == 0 {
-					t.Errorf("seed %d: nothing was taken over", n)
+				if w.Stats.Failovers == 0 {
+					t.Errorf("seed %d: no failover occurred", n)
 				}
 			}
 		})
 	}
 }
 
-// The promise of a takeover: a host that is lost for good is replaced within the
-// waiting period and what the log and a start take (the checkers see to it that
-// it is not before). With the leader lost, its election comes on top.
-func TestATakeoverMeetsTheComputedBound(t *testing.T) {
+// The guests of a failed host must run again within the failover delay plus the time for a commit and a start. If the
+// failed host was the leader, an election is added. The checkers verify that the failover is not too early.
+func TestFailoverMeetsComputedBound(t *testing.T) {
 	for _, leader := range []bool{false, true} {
 		for n := uint64(1); n <= 40; n++ {
 			w := New(Options{Seed: n, Servers: 3, Script: func(w *World) { loseAHost(w, leader) }})
 			if err := w.Run(); err != nil {
 				t.Errorf("seed %d, leader lost %v: %v", n, leader, err)
 			}
-			if w.Stats.Takeovers == 0 {
-				t.Errorf("seed %d: nothing was taken over", n)
+			if w.Stats.Failovers == 0 {
+				t.Errorf("seed %d: no failover occurred", n)
 			}
 		}
 	}
@@ -123,10 +123,9 @@ func loseAHost(w *World, leader bool) {
 	})
 }
 
-// Restarting or updating a daemon leaves its guests running, on the leader too:
-// the next leader is elected and grants within the time for which a new daemon
-// waits for its first lease.
-func TestADaemonsRestartLeavesItsGuestsRunning(t *testing.T) {
+// Restarting or updating a daemon leaves its guests running, even on the leader. The next leader is elected and grants
+// a lease while the new daemon is still waiting for its first lease.
+func TestDaemonRestartKeepsGuestsRunning(t *testing.T) {
 	for _, leader := range []bool{false, true} {
 		for n := uint64(1); n <= 40; n++ {
 			w := New(Options{Seed: n, Servers: 3, Script: func(w *World) { restartADaemon(w, leader) }})
@@ -151,7 +150,7 @@ func restartADaemon(w *World, leader bool) {
 	})
 }
 
-// busy is a server that runs guests.
+// busy returns a server, other than but, that runs guests.
 func busy(w *World, but *host) *host {
 	for _, h := range w.hosts {
 		if h != but && len(h.procs) > 0 {
@@ -161,7 +160,7 @@ func busy(w *World, but *host) *host {
 	panic("no host runs a guest")
 }
 
-// aDaemonCrashesInALoop on a host that is cut off and whose guests do not die.
+// aDaemonCrashesInALoop repeatedly crashes the daemon of a partitioned host whose guests cannot be killed.
 func aDaemonCrashesInALoop(w *World) {
 	w.after(15*time.Second, func() {
 		h := busy(w, w.log.leader)
@@ -178,7 +177,7 @@ func aDaemonCrashesInALoop(w *World) {
 	})
 }
 
-// aLeaderIsCutOff, runs guests, and is told nothing about the new leader.
+// aLeaderIsCutOff partitions a leader that runs guests and never notifies it of the new leader.
 func aLeaderIsCutOff(w *World) {
 	w.after(15*time.Second, func() {
 		h := busy(w, nil)
@@ -199,10 +198,10 @@ func cutOff(w *World, h *host) {
 	}
 }
 
-// These seeds have found faults. A change of the simulator's random choices changes what they play.
+// These seeds have found bugs. Changing the simulator's random choices also changes what these seeds simulate.
 func TestRegressionSeeds(t *testing.T) {
 	for seed, what := range map[uint64]string{
-		1963:  "a second machine with the conductor's name ends its drill",
+		1963:  "a second machine with the runner's name ends its drill",
 		4466:  "a daemon restarts without contact after the lease was shortened",
 		4977:  "a daemon restarts with a saved lease that is shorter than the configured one",
 		14091: "the first lease of a restarted daemon arrives after it has decided to kill",

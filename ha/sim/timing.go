@@ -7,8 +7,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Changes of the timing. The hardware keeps to Options.Timing, and every configuration allows at least that much
-// clock drift and reset time. Hosts learn of a change as the log and the faults let them.
+// This file simulates changes of the timing. The hardware follows Options.Timing, and every configuration allows at
+// least that much clock drift and reset time. Faults can delay when a host learns of a change.
 
 // longestTiming returns the largest value that each field of the timing can have in this run.
 func (w *World) longestTiming() agent.Timing {
@@ -43,12 +43,12 @@ func (w *World) anyTiming() agent.Timing {
 	return t
 }
 
-// timingBound returns the timing by which the leader should wait for a silent host now.
+// timingBound returns the timing that determines how long the leader should now wait for an unreachable host.
 func (w *World) timingBound() agent.Timing { return w.Timing.With(w.log.state().Config.TimingBound) }
 
 // changeTiming requests another timing, and schedules the next change: before this one has settled, or after.
 func (w *World) changeTiming() {
-	if w.calm {
+	if w.faultsEnded {
 		return
 	}
 	w.setTiming(w.anyTiming())
@@ -58,7 +58,7 @@ func (w *World) changeTiming() {
 // setTiming requests a timing through any host.
 func (w *World) setTiming(t agent.Timing) {
 	by := replicated.Requester{Name: "engineer", Role: "ENGINEER"}
-	w.order(replicated.Command{By: by, SetConfig: w.settings(w.log.state().Config.Revision, t)})
+	w.submit(replicated.Command{By: by, SetConfig: w.settings(w.log.state().Config.Revision, t)})
 }
 
 // followConfig takes over the timing of an applied state. A restarted daemon replays older states, and saving
@@ -94,7 +94,7 @@ func (d *daemon) watchdogTooSlow() bool {
 func stubbornWatchdog(w *World, h *host) {
 	if h.on && !h.dog.stubborn {
 		h.dog.stubborn = true
-		w.say(h.name, "its watchdog keeps the timeout %v", h.dog.timeout)
+		w.logf(h.name, "its watchdog keeps the timeout %v", h.dog.timeout)
 		w.after(w.between(5*time.Second, 60*time.Second), func() { h.dog.stubborn = false })
 	}
 }
@@ -111,12 +111,12 @@ func bootWithOldTiming(w *World, h *host) {
 	})
 }
 
-// configured checks an entry of the log that may have changed the timing.
+// configured checks an applied Raft entry that may have changed the timing.
 func (c *checker) configured(before, after replicated.Config) {
 	switch {
 	case before.Timing != after.Timing && before.Revision > 0:
 		c.w.Stats.TimingChanges++
-		c.w.tempt(5, c.w.hosts...)
+		c.w.maybeInjectFault(5, c.w.hosts...)
 	case before.TimingBound != after.TimingBound && before.Revision > 0:
 		c.w.Stats.TimingsSettled++
 	default:

@@ -7,7 +7,7 @@ import (
 	"bumpless/ha/agent"
 )
 
-// untilTiming requests a timing until the log has it.
+// untilTiming requests a timing repeatedly until the cluster state has it.
 func untilTiming(w *World, t agent.Timing) {
 	if w.log.state().Config.Timing != t.Replicated() {
 		w.setTiming(t)
@@ -22,7 +22,7 @@ func shipped(seed uint64, script func(*World)) Options {
 	return Options{Seed: seed, Timing: timing, TimingChanges: true, Faults: 100 * time.Second, Script: script}
 }
 
-func TestAChangeOfTheTimingStopsNoGuest(t *testing.T) {
+func TestTimingChangeStopsNoGuest(t *testing.T) {
 	tests := map[string]func(w *World){
 		"alone":                                  func(*World) {},
 		"with a watchdog that keeps its timeout": func(w *World) { busy(w, nil).dog.stubborn = true },
@@ -54,8 +54,8 @@ func TestAChangeOfTheTimingStopsNoGuest(t *testing.T) {
 	}
 }
 
-// The host misses the change, its guests do not die, and the leader changes: only the watchdog ends them.
-func TestAHostThatMissesAShorterTimingIsWaitedForByItsOwn(t *testing.T) {
+// The host misses the change, its guests cannot be killed, and the leader changes. Only the watchdog stops the guests.
+func TestLeaderWaitsForHostWithOldTiming(t *testing.T) {
 	for n := uint64(1); n <= 20; n++ {
 		w := New(shipped(n, func(w *World) {
 			w.after(10*time.Second, func() { untilTiming(w, w.longestTiming()) })
@@ -72,8 +72,8 @@ func TestAHostThatMissesAShorterTimingIsWaitedForByItsOwn(t *testing.T) {
 		if err := w.Run(); err != nil {
 			t.Errorf("seed %d: %v", n, err)
 		}
-		if c := w.log.state().Config; w.Stats.Takeovers == 0 || c.TimingBound != w.Timing.Replicated() {
-			t.Errorf("seed %d: %d failovers, bound %+v; want a failover, and the shorter timing in the end", n, w.Stats.Takeovers, c.TimingBound)
+		if c := w.log.state().Config; w.Stats.Failovers == 0 || c.TimingBound != w.Timing.Replicated() {
+			t.Errorf("seed %d: %d failovers, bound %+v; want a failover, and the shorter timing in the end", n, w.Stats.Failovers, c.TimingBound)
 		}
 	}
 }

@@ -8,9 +8,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// tell writes an event or action into the transcript; what comes all the time
-// is left out.
-func (d *daemon) tell(arrow string, what any) {
+// trace writes an event or an action to the transcript. It omits routine events such as ticks and lease renewals.
+func (d *daemon) trace(arrow string, what any) {
 	if d.h.w.Trace == nil {
 		return
 	}
@@ -32,14 +31,15 @@ func (d *daemon) tell(arrow string, what any) {
 	if text == "" {
 		text = strings.TrimPrefix(fmt.Sprintf("%T", what), "agent.") + fmt.Sprintf("%+v", what)
 	}
-	d.h.w.say(d.h.name, "   %s %s", arrow, text)
+	d.h.w.logf(d.h.name, "   %s %s", arrow, text)
 }
 
-// describe is a command in one line.
+// describe formats a command as one line.
 func describe(c replicated.Command) string {
 	for _, part := range []any{c.SetConfig, c.SettleTiming, c.SetMaintenance, c.Assign, c.BeginMove,
 		c.DestinationReady, c.FinishMove, c.MoveInDoubt, c.ReportStopped, c.HostGone,
-		c.AcceptIsolation, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause, c.ReportHealth, c.AddHost, c.RemoveHost,
+		c.AcceptIsolation, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause,
+		c.ReportHealth, c.AddHost, c.RemoveHost,
 		c.HoldDrill, c.TakeDrill, c.EndDrill} {
 		if text := fmt.Sprintf("%+v", part); text != "<nil>" {
 			return strings.TrimPrefix(fmt.Sprintf("%T", part), "*replicated.") + strings.TrimPrefix(text, "&") + " by " + c.By.Name

@@ -9,27 +9,27 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Options of a run. The zero values of Servers, Faults and Timing take defaults.
+// Options configures a run. The zero values of Servers, Faults and Timing select defaults.
 type Options struct {
 	Seed uint64
-	// Servers is 2 (and a witness) or 3.
+	// Servers is the number of servers: 2 (plus a witness) or 3.
 	Servers int
-	// Faults is how long faults go on.
+	// Faults is the duration of the phase in which faults are injected.
 	Faults time.Duration
 	Timing agent.Timing
-	// TimingChanges: an engineer changes the timing again and again. Timing is then the shortest in every field.
+	// TimingChanges makes an engineer change the timing repeatedly. Timing is then the lower limit of every field.
 	TimingChanges bool
-	// Fences: the site has fence devices.
+	// Fences is true if the site has fence devices.
 	Fences bool
-	// Break is a rule broken on purpose, to prove that the checkers see it.
+	// Break selects a rule to break on purpose, to show that the checkers detect it.
 	Break Breakage
-	// Script replaces the seed's faults and orders.
+	// Script, if not nil, replaces the seed's random faults and operator requests.
 	Script func(*World)
-	// Trace is given each line of the transcript; nil for none.
+	// Trace, if not nil, is called with each line of the transcript.
 	Trace func(line string)
 }
 
-// ForSeed returns the options that a seed stands for; everything else comes from it, too.
+// ForSeed returns the standard options for a seed. All other random choices of the run also derive from the seed.
 func ForSeed(seed uint64) Options {
 	o := Options{Seed: seed, Fences: seed%4 == 0}
 	if o.TimingChanges = seed%7 == 0; o.TimingChanges {
@@ -41,31 +41,32 @@ func ForSeed(seed uint64) Options {
 // Breakage is a rule that a run breaks on purpose.
 type Breakage string
 
-// Breakages. Each is something that a plausible bug would do.
+// The rules that a run can break. Each simulates a plausible bug.
 const (
-	SlowWatchdog  Breakage = "the hardware takes three times as long as the site file says"
-	SelfResume    Breakage = "a restarted daemon lets every paused guest run on"
-	PetsAlways    Breakage = "the watchdog is petted whatever the agent says"
-	LiesAboutDead Breakage = "a copy that does not die is not seen any more"
-	ForgetsMarker Breakage = "the commit marker is not made"
-	OpeningPets   Breakage = "a daemon pets the watchdog by closing and opening it"
-	NoQuorumLease Breakage = "leases are granted without asking a quorum"
-	KeepsTimeout  Breakage = "a watchdog keeps its first timeout, and reports the one that was asked for"
-	KillsTheDeaf  Breakage = "a copy whose monitor does not answer is killed"
+	SlowWatchdog      Breakage = "the watchdog takes three times its configured timeout"
+	SelfResume        Breakage = "a restarted daemon resumes every paused guest"
+	PetsAlways        Breakage = "the watchdog is petted even if the agent withholds the pet"
+	LiesAboutDead     Breakage = "an instance that survives a kill disappears from the process scan"
+	ForgetsMarker     Breakage = "the commit marker is not created"
+	OpeningPets       Breakage = "a daemon pets the watchdog by closing and opening it"
+	NoQuorumLease     Breakage = "leases are granted without asking a quorum"
+	KeepsTimeout      Breakage = "a watchdog keeps its first timeout, but reports the requested timeout"
+	KillsUnresponsive Breakage = "an instance whose monitor does not respond is killed"
 )
 
-// Timing used by default: the product's own inequalities, with shorter waits
-// for retries so that a run shows more of them.
+// defaultTiming returns the product's default timing with some random values, and with shorter retry delays so that a
+// run contains more retries.
 func defaultTiming(r *rand.Rand) agent.Timing {
 	t := agent.DefaultTiming()
-	t.PrepareTimeout = []time.Duration{200 * time.Millisecond, 5 * time.Second}[min(1, r.IntN(4))] // the short one runs out in the middle of things
+	// The short timeout expires in the middle of a move's preparation.
+	t.PrepareTimeout = []time.Duration{200 * time.Millisecond, 5 * time.Second}[min(1, r.IntN(4))]
 	t.RetryMin, t.RetryMax = time.Second, 8*time.Second
 	t.DriftPPM = []int{0, 500, 20_000, 100_000}[r.IntN(4)]
-	t.LeaderLease = []time.Duration{0, time.Second}[r.IntN(2)] // a reserve, not a need
+	t.LeaderLease = []time.Duration{0, time.Second}[r.IntN(2)] // only a safety margin, so 0 must be safe too
 	return t
 }
 
-// World is one run.
+// World is the state of one simulation run.
 type World struct {
 	Options
 	rng   *rand.Rand
@@ -73,25 +74,25 @@ type World struct {
 	queue queue
 	count uint64
 
-	first    agent.Timing // of the first revision
-	hosts    []*host
-	net      network
-	log      raftLog
-	check    checker
-	calm     bool // faults have ended
-	faults   []fault
-	moving   bool  // guests are moved all the time
-	ailing   bool  // hosts report that they are not well
-	replaced *host // by a spare, and back
+	first            agent.Timing // timing of the first configuration revision
+	hosts            []*host
+	net              network
+	log              raftLog
+	check            checker
+	faultsEnded      bool // faults have ended
+	faults           []fault
+	moving           bool  // this seed moves guests continuously
+	withHealthFaults bool  // this seed injects hardware health faults
+	replaced         *host // the host that a spare has impersonated, if any
 	// isolated is when_isolated of each guest.
 	isolated map[string]replicated.Isolation
 	eager    float64 // chance of a fault at a step of weight 1
-	pace     float64 // of faults that come at any time: a factor of the pauses between them
-	daemon   int     // number of the newest daemon
+	pace     float64 // scales the intervals between random faults
+	daemon   int     // ID of the most recently started daemon
 	Stats    Stats
 }
 
-// New builds the cluster, powered on at true time 0.
+// New creates a simulated cluster whose hosts power on during the first second of true time.
 func New(o Options) *World {
 	w := &World{Options: o, rng: rand.New(rand.NewPCG(o.Seed, 0x6275_6d70_6c65_7373))}
 	if w.Servers == 0 {
@@ -137,12 +138,12 @@ func New(o Options) *World {
 	return w
 }
 
-// Run drives the world to the end of its rest, or to the first violation.
+// Run runs the simulation until the cluster has converged after the faults. It returns the first violation, if any.
 func (w *World) Run() error {
 	if w.Script != nil {
 		w.Script(w)
 	} else {
-		w.after(3*time.Second, w.trouble)
+		w.after(3*time.Second, w.injectFaults)
 		w.after(3*time.Second, w.operate)
 		if w.TimingChanges {
 			w.after(5*time.Second, w.changeTiming)
@@ -160,21 +161,21 @@ func (w *World) Run() error {
 // after runs do when d has passed, in true time.
 func (w *World) after(d time.Duration, do func()) {
 	w.count++
-	w.queue.push(timer{at: w.now + d, order: w.count, do: do})
+	w.queue.push(timer{at: w.now + d, sequence: w.count, do: do})
 }
 
 func (w *World) every(d time.Duration, do func()) {
 	w.after(d, func() { do(); w.every(d, do) })
 }
 
-func (w *World) say(host, format string, args ...any) {
+func (w *World) logf(host, format string, args ...any) {
 	if w.Trace != nil {
 		w.Trace(fmt.Sprintf("%9.4f %-2s %s", w.now.Seconds(), host, fmt.Sprintf(format, args...)))
 	}
 }
 
-// faulty: faults come from the seed, and have not ended.
-func (w *World) faulty() bool { return !w.calm && w.Script == nil }
+// faulty reports whether random faults are currently being injected.
+func (w *World) faulty() bool { return !w.faultsEnded && w.Script == nil }
 
 func (w *World) chance(p float64) bool { return w.rng.Float64() < p }
 
@@ -182,9 +183,9 @@ func (w *World) between(from, to time.Duration) time.Duration {
 	return from + time.Duration(w.rng.Float64()*float64(to-from))
 }
 
-// often is mostly the short time and now and then up to the long one.
+// often returns a random duration that is usually at most short, and occasionally up to long.
 func (w *World) often(short, long time.Duration) time.Duration {
-	if !w.calm && w.chance(0.03) {
+	if !w.faultsEnded && w.chance(0.03) {
 		return w.between(short, long)
 	}
 	return w.between(short/10, short)

@@ -1,5 +1,5 @@
-// mutants measures the simulator: it breaks the rules of list.go one at a time, by an
-// overlay of the source (overlay.go), and counts the seeds that it takes to find each.
+// Command mutants measures how well the simulator detects bugs. It applies the mutations in list.go one at a time
+// through a source overlay (overlay.go), and counts the seeds needed to detect each.
 package main
 
 import (
@@ -16,27 +16,27 @@ import (
 	"bumpless/ha/sim"
 )
 
-// mutant is a rule that is broken on purpose.
+// mutant is a source change that breaks one rule on purpose.
 type mutant struct {
-	name string // what a faulty release would do
-	file string // from the module's root
-	is   string // the text of the rule, once in the file
-	not  string // the text that breaks it
-	why  string // what a violation looks like, or why there can be none
+	name string // describes the bug
+	file string // path relative to the module root
+	is   string // original source text, which must occur exactly once in the file
+	not  string // replacement text that breaks the rule
+	why  string // the expected violation, or why there can be none
 }
 
-// verdict on one mutant.
+// verdict is the result of running one mutant.
 type verdict struct {
 	Name       string  `json:"name"`
 	Found      bool    `json:"found"`
-	Seeds      uint64  `json:"seeds"` // until it was found, or all
+	Seeds      uint64  `json:"seeds"` // seeds run until the mutant was detected, or all seeds
 	CPUSeconds float64 `json:"cpu_seconds"`
 	Violation  string  `json:"violation,omitempty"`
 }
 
 func main() {
-	only := flag.String("only", "", "play only mutants whose name matches this regular expression")
-	seeds := flag.Uint64("seeds", 20_000, "seeds for each mutant, at most")
+	only := flag.String("only", "", "run only the mutants whose name matches this regular expression")
+	seeds := flag.Uint64("seeds", 20_000, "maximum number of seeds for each mutant")
 	asJSON := flag.Bool("json", false, "print JSON")
 	flag.Parse()
 	if err := run(*only, *seeds, *asJSON); err != nil {
@@ -65,7 +65,7 @@ func run(only string, seeds uint64, asJSON bool) error {
 		if !wanted.MatchString(m.name) {
 			continue
 		}
-		v, err := judge(program, i+1, m, seeds)
+		v, err := detect(program, i+1, m, seeds)
 		if err != nil {
 			return fmt.Errorf("%q: %w", m.name, err)
 		}
@@ -86,7 +86,7 @@ func run(only string, seeds uint64, asJSON bool) error {
 	return nil
 }
 
-// build makes the simulator with all mutants in it. root is the module's directory.
+// build compiles one simulator binary that contains all mutants. root is the module's directory.
 func build(root, dir string, list []mutant) (program string, err error) {
 	root, err = filepath.Abs(root)
 	if err != nil {
@@ -112,8 +112,8 @@ func (v verdict) String() string {
 	return fmt.Sprintf("%-74s %6d seeds  %6.1f s CPU  %.90s", v.Name, v.Seeds, v.CPUSeconds, v.Violation)
 }
 
-// judge plays seeds until one shows the mutant.
-func judge(program string, number int, m mutant, seeds uint64) (verdict, error) {
+// detect runs seeds against one mutant until a seed detects it.
+func detect(program string, number int, m mutant, seeds uint64) (verdict, error) {
 	v := verdict{Name: m.name}
 	cmd := exec.Command(program, "-json", "-stop", "-seeds", fmt.Sprint(seeds))
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", numberVariable, number))
@@ -136,7 +136,7 @@ func judge(program string, number int, m mutant, seeds uint64) (verdict, error) 
 
 func (m mutant) apply(text string) (string, error) {
 	if n := strings.Count(text, m.is); n != 1 {
-		return "", fmt.Errorf("its text is %d times in %s, want once: correct list.go\n%s", n, m.file, m.is)
+		return "", fmt.Errorf("the pattern occurs %d times in %s, want once: correct list.go\n%s", n, m.file, m.is)
 	}
 	return strings.Replace(text, m.is, m.not, 1), nil
 }

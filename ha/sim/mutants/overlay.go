@@ -11,16 +11,16 @@ import (
 	"strings"
 )
 
-// All mutants are built into one program, since building takes longer than finding
-// most of them. Each function that a mutant changes is there twice, and begins with
+// All mutants are compiled into one program, because a build takes longer than detecting most mutants. The program
+// contains the original and the mutated version of each affected function, and the original begins with
 //
 //	if mutant == 7 {
 //		return functionMutant7(...)
 //	}
 //
-// where mutant is what the environment says.
+// where the variable mutant is read from the environment.
 
-// numberVariable names the mutant that a program plays; 0 or nothing is none.
+// numberVariable is the environment variable that selects the active mutant. If it is 0 or unset, none is active.
 const numberVariable = "BUMPLESS_MUTANT"
 
 const numberFile = `package %s
@@ -33,8 +33,8 @@ import (
 var mutant, _ = strconv.Atoi(os.Getenv("` + numberVariable + `"))
 `
 
-// overlay writes the source with all mutants to dir, and a file that names it for
-// `go build -overlay`. root is the module's.
+// overlay writes the mutated source files to dir and returns the path of a file for `go build -overlay`.
+// root is the module's directory.
 func overlay(root, dir string, list []mutant) (path string, err error) {
 	replace := map[string]string{}
 	put := func(name, text string) error {
@@ -73,7 +73,7 @@ func overlay(root, dir string, list []mutant) (path string, err error) {
 	return path, os.WriteFile(path, names, 0o600)
 }
 
-// source of one file, with the mutants that it has been given.
+// source is the text of one file and the mutants that were added to it.
 type source struct {
 	original, text, copies, pkg string
 }
@@ -90,8 +90,8 @@ func readSource(root, name string) (*source, error) {
 	return &source{original: string(b), text: string(b), pkg: f.Name.Name}, nil
 }
 
-// add gives the file a changed copy of the function that holds the mutant's text, and
-// has the function call it.
+// add appends a mutated version of the function that contains the mutant's pattern, and makes the original function
+// call it when the mutant is active.
 func (s *source) add(number int, m mutant) error {
 	broken, err := m.apply(s.original)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *source) add(number int, m mutant) error {
 	return nil
 }
 
-// function as it stands in a file: offsets of its parts.
+// function describes a function declaration by the byte offsets of its parts in a file.
 type function struct {
 	name                     string
 	begin, nameAt, body, end int
@@ -146,7 +146,7 @@ func functionAt(text string, offset int) (function, error) {
 		}
 		return found, nil
 	}
-	return function{}, fmt.Errorf("its text is in no function")
+	return function{}, fmt.Errorf("the pattern is not inside a function")
 }
 
 func (f function) call(name string) string {

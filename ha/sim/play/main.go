@@ -1,5 +1,5 @@
-// play runs seeds of the simulator on all CPUs. It ends with status 1 when a seed
-// violates a promise, and prints the command that plays that seed again.
+// Command play runs simulator seeds on all CPUs. If a seed violates an invariant, it prints the command that replays
+// that seed and exits with status 1.
 package main
 
 import (
@@ -14,14 +14,14 @@ import (
 	"bumpless/ha/sim"
 )
 
-// collectAt is the garbage collector's GOGC: a run allocates much and keeps little.
+// collectAt is the GOGC value. It is high because a run allocates a lot and retains little.
 const collectAt = 400
 
 func main() {
 	first := flag.Uint64("first", 1, "first seed")
 	seeds := flag.Uint64("seeds", 400, "number of seeds")
-	transcript := flag.Uint64("transcript", 0, "play this seed alone and print what happens")
-	stop := flag.Bool("stop", false, "end at the first violation")
+	transcript := flag.Uint64("transcript", 0, "run only this seed and print its transcript")
+	stop := flag.Bool("stop", false, "stop at the first violation")
 	asJSON := flag.Bool("json", false, "print the result as JSON")
 	flag.Parse()
 	debug.SetGCPercent(collectAt)
@@ -59,17 +59,17 @@ func playOne(seed uint64) int {
 	return 0
 }
 
-// printer shows each violation at once, and how far the run is at most every 5 s.
+// printer returns a progress callback that prints each violation immediately and the progress at most every 5 s.
 func printer(all uint64) func(sim.Result) {
-	said, shown := time.Now(), 0
+	lastPrint, shown := time.Now(), 0
 	return func(r sim.Result) {
 		for ; shown < len(r.Violations); shown++ {
 			fmt.Fprintf(os.Stderr, "seed %d: %s\n", r.Violations[shown].Seed, r.Violations[shown].What)
 		}
-		if time.Since(said) < 5*time.Second {
+		if time.Since(lastPrint) < 5*time.Second {
 			return
 		}
-		said = time.Now()
+		lastPrint = time.Now()
 		fmt.Fprintf(os.Stderr, "%d of %d seeds, %d violations, %.0f seeds/s\n", r.Played, all, len(r.Violations), float64(r.Played)/r.Seconds)
 	}
 }

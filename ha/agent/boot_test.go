@@ -6,9 +6,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Host a was restarted twice. The request of the first boot was under way for long, and
-// is taken for the newest one's.
-func TestAHostIsNotLockedOutByALateRequestOfItsFormerBoot(t *testing.T) {
+// Host a rebooted twice. A lease request from the earlier boot was delayed in the network, so the leader admitted that
+// boot in place of the current boot.
+func TestLateRequestDoesNotLockOutHost(t *testing.T) {
 	l := site(t)
 	b := newBench(t, l, "w")
 	b.step(0, StateChanged{State: l.state})
@@ -16,13 +16,13 @@ func TestAHostIsNotLockedOutByALateRequestOfItsFormerBoot(t *testing.T) {
 	ask := func(at, boot string) []Action {
 		return b.step((&player{log: l}).duration(at), LeaseRequested{Host: "a", Verified: true, Boot: boot, Hardware: []string{"port"}})
 	}
-	l.do(hostOrder("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "third", Hardware: []string{"port"}}})
-	l.do(hostOrder("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "second", Hardware: []string{"port"}, PrevIndex: l.state.Hosts["a"].BootIndex}})
+	l.do(asHost("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "third", Hardware: []string{"port"}}})
+	l.do(asHost("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "second", Hardware: []string{"port"}, PrevIndex: l.state.Hosts["a"].BootIndex}})
 	b.step(0, StateChanged{State: l.state})
 	if n := len(find[Propose](ask("1s", "third"))); n != 0 {
 		t.Errorf("%d proposals while the other boot may hold a lease; want none", n)
 	}
 	if n := len(find[Propose](ask("11s", "third"))); n != 1 {
-		t.Errorf("%d proposals to admit the boot after the waiting period; want one", n)
+		t.Errorf("%d proposals to admit the boot after the failover delay; want one", n)
 	}
 }

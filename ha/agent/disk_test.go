@@ -7,26 +7,25 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestAGuestIsNotStartedWithoutItsLocalDisk(t *testing.T) {
+func TestAssignNeedsLocalDisk(t *testing.T) {
 	l := site(t).withDisk("scada").place("scada", "a").gone("a")
 	assign := func(to string) replicated.Result {
-		return l.try(hostOrder("w"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"}})
+		return l.try(asHost("w"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"}})
 	}
-	if r := assign("b"); r.Code != replicated.DiskElsewhere || !strings.Contains(r.Text, "is on host a only: bring that host back") {
+	if r := assign("b"); r.Code != replicated.DiskElsewhere || !strings.Contains(r.Text, "is only on host a; bring that host back") {
 		t.Errorf("Assign to b = %+v; want it refused, host a named", r)
 	}
 	b := leading(t, l, "b", "c")
 	e, err := b.agent.Explain(2*s, "scada")
-	if err != nil || e.To != "" || !strings.Contains(e.Reason, "local disk is on host a only") {
-		t.Errorf("Explain() = %+v, %v; want no host, and why", e, err)
+	if err != nil || e.To != "" || !strings.Contains(e.Reason, "local disk is only on host a") {
+		t.Errorf("Explain() = %+v, %v; want no host, and the disk as the reason", e, err)
 	}
 	if r := assign("a"); !r.OK() {
-		t.Errorf("Assign to a = %+v; want it carried out", r)
+		t.Errorf("Assign to a = %+v; want success", r)
 	}
 }
 
-// assigned is where a leader that hears b and c for long places scada; "" when
-// it does not.
+// assigned returns the host on which a leader in contact with b and c places scada, or "" if it does not place it.
 func assigned(t *testing.T, l *log) string {
 	b := leading(t, l)
 	var actions []Action
@@ -41,7 +40,7 @@ func assigned(t *testing.T, l *log) string {
 	return ""
 }
 
-func TestALeaderPlacesNoGuestWithoutItsLocalDisk(t *testing.T) {
+func TestPlacementNeedsLocalDisk(t *testing.T) {
 	lost := func(l *log) *log { return l.want("main1", false).want("main2", false).place("scada", "a").gone("a") }
 	if to := assigned(t, lost(site(t))); to != "b" {
 		t.Errorf("without a local disk it goes to %q; want b", to)

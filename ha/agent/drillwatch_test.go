@@ -7,10 +7,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestALeaderTakesOverADrillWhoseConductorIsSilent(t *testing.T) {
+func TestLeaderTakesOverOrphanedDrill(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
-	state, r := replicated.Apply(b.state, replicated.Command{By: hostOrder("b"), HoldDrill: &replicated.HoldDrill{Number: 1, Kind: "power", Target: "c"}})
+	state, r := replicated.Apply(b.state, replicated.Command{By: asHost("b"), HoldDrill: &replicated.HoldDrill{Number: 1, Kind: "power", Target: "c"}})
 	if !r.OK() {
 		t.Fatal(r.Text)
 	}
@@ -22,14 +22,14 @@ func TestALeaderTakesOverADrillWhoseConductorIsSilent(t *testing.T) {
 		return taken
 	}
 	if takes(2*s, StateChanged{State: state}) || takes(2*s+replicated.DrillSilence-1, Tick{}) {
-		t.Error("the drill is taken over before its conductor was silent for long enough")
+		t.Error("the leader took over the drill before DrillSilence had elapsed")
 	}
 	if !takes(2*s+replicated.DrillSilence, Tick{}) {
-		t.Error("the drill of a silent conductor is not taken over")
+		t.Error("the leader did not take over the drill of an unreachable runner")
 	}
 }
 
-func TestALeaderTakesOverADrillOfTheMachineThatItHasReplaced(t *testing.T) {
+func TestLeaderTakesOverDisplacedDrill(t *testing.T) {
 	for _, displaced := range []bool{false, true} {
 		b := newBench(t, site(t), "a")
 		b.step(1*s, LeadershipChanged{Leader: true, Term: 1})

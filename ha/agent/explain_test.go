@@ -10,8 +10,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// leading is an agent on the witness that leads since 1 s, in contact with the
-// named hosts.
+// leading returns an agent on the witness that became the leader at 1 s and is in contact with the given hosts.
 func leading(t *testing.T, l *log, contact ...string) *bench {
 	b := newBench(t, l, "w")
 	b.agent = New(Config{Self: "w", Role: replicated.Witness, Timing: DefaultTiming()}, 0)
@@ -23,10 +22,10 @@ func leading(t *testing.T, l *log, contact ...string) *bench {
 	return b
 }
 
-func TestExplainSaysWhatAGuestWaitsFor(t *testing.T) {
+func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
 	refused := func(o replicated.Outcome) *log {
 		l := site(t).place("scada", "a").move("scada", "b").ready("scada")
-		l.do(hostOrder("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: o, Reason: "needs 1.4x the link"}})
+		l.do(asHost("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: o, Reason: "needs 1.4x the link"}})
 		return l
 	}
 	tests := []struct {
@@ -34,12 +33,12 @@ func TestExplainSaysWhatAGuestWaitsFor(t *testing.T) {
 		given   *log
 		contact []string
 		term    string
-		why     string // in the whole text
+		why     string // expected substring of Explanation.Text
 	}{
-		{"a refused move", refused(replicated.Refused), []string{"a", "b"}, "refused", "needs 1.4x the link (not tried again until"},
-		{"a rolled-back move", refused(replicated.RolledBack), []string{"a", "b"}, "back-off", "try 2 comes after a pause"},
-		{"a move that is on", site(t).place("scada", "a").move("scada", "b"), []string{"a", "b"}, "moving", "move scada-2 to b is preparing"},
-		{"a silent host", site(t).place("scada", "a"), []string{"b"}, "failover-delay", "host a is silent"},
+		{"a refused move", refused(replicated.Refused), []string{"a", "b"}, "refused", "needs 1.4x the link (the move is retried when"},
+		{"a rolled-back move", refused(replicated.RolledBack), []string{"a", "b"}, "back-off", "attempt 2 follows after a delay"},
+		{"a move in progress", site(t).place("scada", "a").move("scada", "b"), []string{"a", "b"}, "moving", "move scada-2 to b is preparing"},
+		{"an unreachable host", site(t).place("scada", "a"), []string{"b"}, "failover-delay", "host a is unreachable"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -60,20 +59,20 @@ func TestExplainSaysWhatAGuestWaitsFor(t *testing.T) {
 	}
 }
 
-func TestExplainNeedsAGuestAndKnowsItsLimits(t *testing.T) {
+func TestExplainUnknownGuestAndFollower(t *testing.T) {
 	b := newBench(t, site(t), "a")
-	if _, err := b.agent.Explain(0, "nobody"); err == nil || !strings.Contains(err.Error(), "see `bumpless guests`") {
-		t.Errorf("Explain(nobody) = %v; want where to look", err)
+	if _, err := b.agent.Explain(0, "missing"); err == nil || !strings.Contains(err.Error(), "see `bumpless guests`") {
+		t.Errorf("Explain(missing) = %v; want a hint to `bumpless guests`", err)
 	}
 	b.step(1*s, StateChanged{State: b.state})
 	e, err := b.agent.Explain(1*s, "scada")
 	if err != nil || !slices.ContainsFunc(e.Terms, func(x plan.Term) bool { return x.Name == "not-leader" }) {
-		t.Errorf("Explain() = %+v, %v on a host that does not lead; want that said", e, err)
+		t.Errorf("Explain() = %+v, %v on a follower; want the term not-leader", e, err)
 	}
 }
 
 // The view is what `bumpless status` shows of this host.
-func TestViewShowsLeaseWatchdogAndSilence(t *testing.T) {
+func TestViewShowsLeaseAndWatchdog(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
 	if v := b.agent.View(0); v.Leased || v.Withheld == "" || v.Leader || v.LastLeaseAge != nil {
@@ -85,18 +84,18 @@ func TestViewShowsLeaseWatchdogAndSilence(t *testing.T) {
 	b.step(1500*time.Millisecond, LeaseRequested{Host: "b", AskedAt: 9, Verified: true})
 	v := b.agent.View(2 * s)
 	if !v.Leased || v.LeaseLeft != 2*s || v.Withheld != "" || !v.Leader || len(v.Instances) != 1 || v.Index != l.state.Index || v.NeedIndex != l.state.Index {
-		t.Errorf("View() = %+v; want a lease for 2 s more and one copy", v)
+		t.Errorf("View() = %+v; want a lease for 2 s more and one instance", v)
 	}
 	if v.LastLeaseAge["b"] != 500*time.Millisecond || v.LastLeaseAge["c"] != s || len(v.LastLeaseAge) != 3 {
-		t.Errorf("silence = %v; want b for 0.5 s, c for 1 s since the election", v.LastLeaseAge)
+		t.Errorf("LastLeaseAge = %v; want b for 0.5 s, c for 1 s since the election", v.LastLeaseAge)
 	}
 	if late := b.agent.View(4 * s); late.Leased || late.Withheld == "" {
 		t.Errorf("View() = %+v at the lease's end; want none", late)
 	}
 }
 
-// The daemon drops an action whose key is being carried out, so that two things
-// to do must never share one, and the same thing always has the same.
+// The daemon drops an action while another action with the same key is in progress. Different actions must therefore
+// have different keys, and equivalent actions must have the same key.
 func TestDifferentActionsHaveDifferentKeys(t *testing.T) {
 	m := replicated.Move{ID: "g-2", Guest: "g"}
 	list := []Action{AskLease{AskedAt: 1}, AskLease{AskedAt: 2}, GrantLease{Host: "a", AskedAt: 1}, GrantLease{Host: "b", AskedAt: 1}, RefuseLease{Host: "a", AskedAt: 1},
@@ -111,6 +110,6 @@ func TestDifferentActionsHaveDifferentKeys(t *testing.T) {
 		seen[a.Key()] = a
 	}
 	if (PetWatchdog{NotAfter: 1}).Key() != (WithholdWatchdog{}).Key() || (KillGuest{Guest: "g", Epoch: 1, Why: "x"}).Key() != (KillGuest{Guest: "g", Epoch: 1}).Key() {
-		t.Error("the same thing to do has two keys")
+		t.Error("equivalent actions have different keys")
 	}
 }

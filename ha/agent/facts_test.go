@@ -10,10 +10,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// plan says why a guest cannot go somewhere, and the log judges by rules of its own. Where
-// they disagree, a leader proposes again and again what is refused, or leaves a guest where
-// it could be moved.
-func TestPlanAndTheLogAgreeOnWhatIsPossible(t *testing.T) {
+// Package plan and replicated.Apply each have their own rules for where a guest may go. If they disagree, the leader
+// either repeats a refused proposal forever or fails to move a guest that could move.
+func TestPlanAgreesWithApply(t *testing.T) {
 	possible, not := 0, 0
 	for seed := range uint64(300) {
 		l := site(t)
@@ -24,14 +23,14 @@ func TestPlanAndTheLogAgreeOnWhatIsPossible(t *testing.T) {
 			for _, candidate := range choice.Candidates {
 				host := candidate.Host
 				blockers := slices.DeleteFunc(slices.Concat(choice.Blockers, candidate.Blockers), func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "back-off" })
-				c := replicated.Command{By: hostOrder("w"), Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch}}
+				c := replicated.Command{By: asHost("w"), Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch}}
 				if len(g.MayRun) > 0 {
-					c = replicated.Command{By: hostOrder("w"), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name, To: host, Epoch: g.Epoch}}
+					c = replicated.Command{By: asHost("w"), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name, To: host, Epoch: g.Epoch}}
 				}
 				r := replicated.Check(l.state, c)
 				same := func(b plan.Reason) bool { return b.Name == string(r.Code) }
 				if r.OK() != (len(blockers) == 0) || !r.OK() && !slices.ContainsFunc(blockers, same) {
-					t.Fatalf("seed %d, guest %s to %s: the log says %q, plan says %+v", seed, g.Name, host, r.Text, blockers)
+					t.Fatalf("seed %d, guest %s to %s: Apply returns %q, but plan has the blockers %+v", seed, g.Name, host, r.Text, blockers)
 				}
 				if r.OK() {
 					possible++
@@ -42,11 +41,11 @@ func TestPlanAndTheLogAgreeOnWhatIsPossible(t *testing.T) {
 		}
 	}
 	if possible < 100 || not < 100 {
-		t.Errorf("%d ways were possible and %d were not: the states are too much alike", possible, not)
+		t.Errorf("%d placements were allowed and %d refused; want at least 100 of each", possible, not)
 	}
 }
 
-// wander enters orders of all kinds, most of which make sense.
+// wander applies random commands of all kinds, most of which are valid.
 func wander(l *log, r *rand.Rand) {
 	for range 4 + r.IntN(20) {
 		guest, host := sortedKeys(l.state.Guests)[r.IntN(3)], sortedKeys(l.state.Hosts)[r.IntN(4)]
@@ -54,7 +53,7 @@ func wander(l *log, r *rand.Rand) {
 		switch r.IntN(14) {
 		case 13:
 			l.try(operator, replicated.Command{SetPause: &replicated.SetPause{Guest: guest, Instance: g.Instance, On: r.IntN(4) > 0}})
-		case 10: // the next copy has a device of its host, other memory or another hypervisor
+		case 10: // redefine the guest with a host device, another memory size or another hypervisor
 			spec := g.GuestSpec
 			if r.IntN(4) == 0 {
 				spec.Hypervisor = "xen"
@@ -63,19 +62,19 @@ func wander(l *log, r *rand.Rand) {
 			l.try(operator, replicated.Command{SetConfig: l.defining(spec, fmt.Sprint(l.state.Index))})
 		case 11:
 			l.try(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: replicated.PowerRestart}})
-		case 12: // it is started anew in its place
-			l.try(hostOrder(g.Owner), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: g.Owner, Epoch: g.Epoch}})
+		case 12: // restart the guest on its host
+			l.try(asHost(g.Owner), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: g.Owner, Epoch: g.Epoch}})
 		case 9:
 			state := []plan.HealthState{plan.OK, plan.Degraded, plan.Failing, plan.Unknown}[r.IntN(4)]
-			l.try(hostOrder(host), replicated.Command{ReportHealth: &replicated.ReportHealth{Host: host, Health: plan.Health{State: state}}})
+			l.try(asHost(host), replicated.Command{ReportHealth: &replicated.ReportHealth{Host: host, Health: plan.Health{State: state}}})
 		case 0, 1, 2:
-			l.try(hostOrder("w"), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: host, Epoch: g.Epoch}})
+			l.try(asHost("w"), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: host, Epoch: g.Epoch}})
 		case 3, 4:
 			l.try(engineer, replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, g.Epoch+1), Guest: guest, To: host, Epoch: g.Epoch, Force: true}})
 		case 5:
 			outcome := []replicated.Outcome{replicated.Moved, replicated.Moved, replicated.RolledBack, replicated.Refused}[r.IntN(4)]
 			if m, moving := l.state.Moves[guest]; moving {
-				l.try(hostOrder(m.From), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: "test"}})
+				l.try(asHost(m.From), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: "test"}})
 			}
 		case 6:
 			l.try(operator, replicated.Command{SetMaintenance: &replicated.SetMaintenance{Host: host, On: r.IntN(2) == 0}})
@@ -83,7 +82,7 @@ func wander(l *log, r *rand.Rand) {
 			to := []replicated.Power{replicated.PowerOff, replicated.PowerOn, replicated.PowerOn}[r.IntN(3)]
 			l.try(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: to}})
 		case 8:
-			l.try(hostOrder(host), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: host, Guest: guest, Epoch: g.Epoch}})
+			l.try(asHost(host), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: host, Guest: guest, Epoch: g.Epoch}})
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestWhoseWordOnAHostThatIsOffIsNotTaken(t *testing.T) {
+func TestCheckConfirmOff(t *testing.T) {
 	l := site(t).place("scada", "b")
 	led := newBench(t, l, "a")
 	led.step(1*s, StateChanged{State: l.state})
@@ -23,30 +23,29 @@ func TestWhoseWordOnAHostThatIsOffIsNotTaken(t *testing.T) {
 		at   time.Duration
 		host string
 		code replicated.Code
-		say  string
+		text  string
 	}{
-		{"silent", led, 5 * s, "b", "", ""},
+		{"unreachable", led, 5 * s, "b", "", ""},
 		{"had a lease just now", led, 4900 * time.Millisecond, "b", replicated.MayStillRun, "2.9 s ago"},
-		{"the leader itself", led, 60 * s, "a", replicated.MayStillRun, "leads"},
+		{"the leader itself", led, 60 * s, "a", replicated.MayStillRun, "is the current leader"},
 		{"without guests", led, 60 * s, "c", replicated.NotRunning, "no guest"},
 		{"under a new leader", led, 3 * s, "c", replicated.MayStillRun, "does not know yet"},
 		{"witness", led, 60 * s, "w", replicated.NotRunning, "witness"},
 		{"unknown", led, 60 * s, "z", replicated.NotFound, "no host"},
-		{"asked of a follower", follows, 60 * s, "b", replicated.NotAllowed, "does not lead"},
+		{"asked of a follower", follows, 60 * s, "b", replicated.NotAllowed, "is not the leader"},
 	} {
 		guests, refusal := tt.b.agent.CheckConfirmOff(tt.at, tt.host)
 		switch {
 		case tt.code == "" && (refusal != nil || !slices.Equal(guests, []string{"scada"})):
 			t.Errorf("%s: CheckConfirmOff() = %v, %v; want scada", tt.name, guests, refusal)
-		case tt.code != "" && (refusal == nil || refusal.Code != tt.code || !strings.Contains(refusal.Text, tt.say)):
-			t.Errorf("%s: CheckConfirmOff() = %v; want %s with %q", tt.name, refusal, tt.code, tt.say)
+		case tt.code != "" && (refusal == nil || refusal.Code != tt.code || !strings.Contains(refusal.Text, tt.text)):
+			t.Errorf("%s: CheckConfirmOff() = %v; want %s with %q", tt.name, refusal, tt.code, tt.text)
 		}
 	}
 }
 
-// A host that is off and does not come back is read less and less often: a BMC has other
-// work, too.
-func TestAHostThatStaysSilentIsReadLessOften(t *testing.T) {
+// The leader polls the power state of a host that stays unreachable less and less often, to limit the load on the BMC.
+func TestPowerPollingBacksOff(t *testing.T) {
 	l := site(t).place("scada", "b")
 	l.state.Guests["scada"] = func(g replicated.Guest) replicated.Guest {
 		g.WhenIsolated, g.Isolation = replicated.RunIsolated, replicated.RunIsolated
@@ -65,13 +64,13 @@ func TestAHostThatStaysSilentIsReadLessOften(t *testing.T) {
 		t.Errorf("%d readings in the first 4 s; want one each 0.5 s", n)
 	}
 	if n := count(10*time.Minute, 15*time.Minute); n < 9 || n > 11 {
-		t.Errorf("%d readings within 5 minutes, after 10; want one each 30 s", n)
+		t.Errorf("%d readings from minute 10 to 15; want one each 30 s", n)
 	}
 }
 
-// What a takeover within two seconds rests on: with the times that are shipped, the power
-// of a host that has just had its last lease is read after 1.75 s at most.
-func TestASilentHostsPowerIsReadInTime(t *testing.T) {
+// A failover within 2 s requires that, with the default timing, the leader reads a host's power state at most 1.75 s
+// after the host's last lease grant.
+func TestPowerIsReadInTime(t *testing.T) {
 	l := site(t).place("scada", "b")
 	for phase := time.Duration(0); phase < 250*time.Millisecond; phase += 10 * time.Millisecond {
 		b := newBench(t, l, "a")
@@ -91,8 +90,8 @@ func TestASilentHostsPowerIsReadInTime(t *testing.T) {
 	}
 }
 
-// A host that lost its power had a lease a moment ago. Its guests must not be given back to it.
-func TestNoGuestIsPlacedOnAHostThatWasProvedOff(t *testing.T) {
+// A host that has just lost power still appears to hold a lease. The leader must not assign guests to it again.
+func TestNoPlacementOnHostProvedOff(t *testing.T) {
 	l := site(t).place("scada", "b").place("main1", "a").place("main2", "c")
 	b := newBench(t, l, "w")
 	b.step(1*s, StateChanged{State: l.state})
@@ -104,9 +103,9 @@ func TestNoGuestIsPlacedOnAHostThatWasProvedOff(t *testing.T) {
 	if len(gone) != 1 || gone[0].Command.HostGone == nil {
 		t.Fatalf("a reading \"off\" gives %+v; want HostGone", gone)
 	}
-	l.do(hostOrder("w"), gone[0].Command)
+	l.do(asHost("w"), gone[0].Command)
 	placed := find[Propose](b.step(4*s, StateChanged{State: l.state}))
 	if len(placed) != 1 || placed[0].Command.Assign == nil || placed[0].Command.Assign.To == "b" {
-		t.Errorf("then %+v; want scada started on another host", placed)
+		t.Errorf("after HostGone the leader proposes %+v; want scada started on another host", placed)
 	}
 }

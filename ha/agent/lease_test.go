@@ -8,13 +8,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// While there was no lease and no copy, the watchdog was petted without limit, and the
-// last such order may not have been carried out yet.
-func TestAGrantGivesThePetsALimitBeforeAGuestIsStarted(t *testing.T) {
+// Without a lease and without instances, pets have no deadline. The last such pet may still be pending at the grant.
+func TestPetIsLimitedBeforeGuestStart(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
 	b.lease(1 * s)
-	b.step(5*s, Tick{}) // that lease is over
+	b.step(5*s, Tick{}) // that lease has expired
 	b.place("scada", "a")
 	b.step(5*s, StateChanged{State: b.state})
 	for _, a := range b.step(6*s, LeaseReply{AskedAt: 5 * s, Granted: true, Terms: b.terms(), Index: b.state.Index}) {
@@ -24,13 +23,13 @@ func TestAGrantGivesThePetsALimitBeforeAGuestIsStarted(t *testing.T) {
 				return
 			}
 		case StartGuest:
-			t.Fatal("the guest is started first")
+			t.Fatal("the guest was started before a pet with a deadline")
 		}
 	}
-	t.Error("no order to pet until the end of the lease")
+	t.Error("no PetWatchdog action with a deadline at the end of the lease")
 }
 
-// asksToStop has the source of a move with that budget ask, with a lease from 1 s on.
+// asksToStop returns a source host with a lease from 1 s whose gateway asks, at time at, to stop the guest.
 func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timing)) *bench {
 	l := site(t)
 	spec := l.state.Guests["scada"].GuestSpec
@@ -45,91 +44,91 @@ func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timin
 	return b
 }
 
-func TestALeaseThatDoesNotCoverAStopIsAskedForAtOnce(t *testing.T) {
+func TestShortLeaseIsRenewedForStop(t *testing.T) {
 	at := 1900 * time.Millisecond
 	b := asksToStop(t, 2300, at, func(*Timing) {})
 	if len(find[AskLease](b.actions)) != 1 || len(find[AllowStop](b.actions)) != 0 || len(find[AbortMove](b.actions)) != 0 {
-		t.Fatalf("it does %+v; want a request for a lease", b.actions)
+		t.Fatalf("actions = %+v; want a request for a lease", b.actions)
 	}
 	if yes := find[AllowStop](b.step(at+20*time.Millisecond, LeaseReply{AskedAt: at, Granted: true, Terms: b.terms()})); len(yes) != 1 {
-		t.Errorf("%d yes with the new lease; want one", len(yes))
+		t.Errorf("%d AllowStop actions with the new lease; want one", len(yes))
 	}
 	if yes := find[AllowStop](b.step(at+30*time.Millisecond, Tick{})); len(yes) != 0 {
-		t.Error("it says yes twice")
+		t.Error("AllowStop was emitted twice")
 	}
 }
 
-// A quick tick must not make the lease end while the gateway takes its yes for good.
-func TestALeaseCoversAStopThatBeginsLateOnItsYes(t *testing.T) {
+// Even with a short pet interval, the lease must cover the full time in which the gateway may act on AllowStop.
+func TestLeaseCoversLateStop(t *testing.T) {
 	quick := func(timing *Timing) { timing.PetInterval = 100 * time.Millisecond }
 	b := asksToStop(t, 300, 3300*time.Millisecond, quick) // 700 ms are left
 	if len(find[AllowStop](b.actions)) != 0 {
 		t.Errorf("a stop of 300 ms that may begin %v from now is allowed with 700 ms of the lease left", StopWithin)
 	}
 	if b := asksToStop(t, 300, 3100*time.Millisecond, quick); len(find[AllowStop](b.actions)) != 1 {
-		t.Error("with 900 ms left it is not allowed")
+		t.Error("the stop was not allowed with 900 ms of the lease left")
 	}
 }
 
-func TestAMoveThatNoLeaseCoversIsRefusedBeforeItBegins(t *testing.T) {
+func TestBudgetAboveLeaseRefusesMove(t *testing.T) {
 	b := asksToStop(t, 2500, 1*s, func(*Timing) {})
 	gt := b.agent.local.gateways["scada-2"]
 	if _, refused := b.agent.sent["propose/finish/scada-2/refused"]; !refused || gt.started {
 		t.Errorf("refused: %v, begun: %v; want it refused and not begun", refused, gt.started)
 	}
-	if r := replicated.Check(b.state, replicated.Command{By: hostOrder("a"), FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Refused, Reason: gt.result.Why}}); !r.OK() {
-		t.Errorf("the log does not take it: %s", r.Text)
+	if r := replicated.Check(b.state, replicated.Command{By: asHost("a"), FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Refused, Reason: gt.result.Why}}); !r.OK() {
+		t.Errorf("Apply refuses the FinishMove command: %s", r.Text)
 	}
-	if want := "timing.lease_ms: 3100, or a budget_ms of at most 2400"; !strings.Contains(gt.result.Why, want) {
+	if want := "timing.lease_ms to 3100, or budget_ms to at most 2400"; !strings.Contains(gt.result.Why, want) {
 		t.Errorf("%q; want %q in it", gt.result.Why, want)
 	}
 }
 
-func TestAStopThatNoNewLeaseComesForIsNotAllowed(t *testing.T) {
+func TestMoveAbortsWithoutNewLease(t *testing.T) {
 	b := asksToStop(t, 2300, 1900*time.Millisecond, func(*Timing) {})
 	if abort := find[AbortMove](b.step(3900*time.Millisecond, Tick{})); len(abort) != 0 {
-		t.Fatalf("%+v while the lease lasts and is being asked for", abort)
+		t.Fatalf("got %+v; want no abort while the lease is valid and being renewed", abort)
 	}
 	if abort := find[AbortMove](b.step(4*s, Tick{})); len(abort) != 1 || abort[0].Why != "the host's lease does not cover the switchover" {
-		t.Errorf("%+v; want the move's end", abort)
+		t.Errorf("got %+v; want one AbortMove for the short lease", abort)
 	}
 }
 
-// Its watchdog may be broken: then it asks for no lease, and nobody declares a leader
-// stopped that goes on leading.
-func TestALeaderThatHasNoLeaseGivesItsGuestsAway(t *testing.T) {
+// A leader with a broken watchdog requests no lease, and no other host declares the leader stopped. It must therefore
+// release its guests itself.
+func TestUnleasedLeaderReleasesGuests(t *testing.T) {
 	l := site(t).place("scada", "a").place("main1", "b").place("main2", "c")
 	b := newBench(t, l, "a")
 	running := []Observed{{Guest: "scada", Epoch: 1, Status: Running}}
 	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: running})
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 2})
 	b.lease(1 * s) // until 4 s
-	heard := func(at time.Duration) {
+	renewLeases := func(at time.Duration) {
 		for _, host := range []string{"b", "c"} {
 			b.step(at, LeaseRequested{Host: host, AskedAt: at, Verified: true, Index: l.state.Index})
 		}
 	}
-	heard(4 * s)
+	renewLeases(4 * s)
 	b.step(5*s, GuestsObserved{Asked: 5 * s, Copies: running})
 	if gone := find[Propose](b.step(7*s+1, Tick{})); len(gone) != 0 {
-		t.Fatalf("it proposes %+v while its copy lives", gone)
+		t.Fatalf("the leader proposes %+v while its instance is alive", gone)
 	}
 	b.step(7*s+2, GuestsObserved{Asked: 7*s + 2})
 	if _, left := b.agent.sent["propose/stopped/scada/1"]; !left {
-		t.Fatalf("it does %+v without a copy; want the word that none is left", b.actions)
+		t.Fatalf("actions without an instance = %+v; want a ReportStopped proposal", b.actions)
 	}
-	l.do(hostOrder("a"), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: "a", Guest: "scada", Epoch: 1}})
-	heard(8 * s)
+	l.do(asHost("a"), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: "a", Guest: "scada", Epoch: 1}})
+	renewLeases(8 * s)
 	b.step(8*s, StateChanged{State: l.state})
 	for key := range b.agent.sent {
 		if strings.HasPrefix(key, "propose/place/scada/") {
 			return
 		}
 	}
-	t.Error("the guest is placed nowhere else")
+	t.Error("the leader did not propose another host for the guest")
 }
 
-func TestAHostThatSaidThatItsGuestHasStoppedDoesNotStartItAgain(t *testing.T) {
+func TestNoStartAfterReportStopped(t *testing.T) {
 	l := site(t)
 	b := newBench(t, l, "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
@@ -138,16 +137,16 @@ func TestAHostThatSaidThatItsGuestHasStoppedDoesNotStartItAgain(t *testing.T) {
 	l.place("scada", "a")
 	b.step(7*s+1, StateChanged{State: l.state}) // never started
 	if _, left := b.agent.sent["propose/stopped/scada/1"]; !left {
-		t.Fatalf("it does %+v; want the word that no copy is here", b.actions)
+		t.Fatalf("actions = %+v; want a ReportStopped proposal", b.actions)
 	}
 	b.step(8*s, Tick{})
 	if starts := find[StartGuest](b.step(8*s, LeaseReply{AskedAt: 8 * s, Granted: true, Terms: b.terms(), Index: l.state.Index})); len(starts) != 0 {
-		t.Errorf("with a lease it starts %+v: its word may be entered at any time", starts)
+		t.Errorf("the host starts %+v, although its ReportStopped may still be committed", starts)
 	}
 }
 
-// Links that are lost again and again kill a guest each time. That is no crash.
-func TestAGuestKilledForALostLeaseIsStartedWithoutBackOff(t *testing.T) {
+// Each repeated link failure kills the guest through a lost lease. Such a kill must not count as a crash.
+func TestLostLeaseCausesNoBackOff(t *testing.T) {
 	b := newBench(t, site(t).place("scada", "a"), "a")
 	b.step(0, GuestsObserved{})
 	b.step(0, StateChanged{State: b.state})
@@ -155,29 +154,29 @@ func TestAGuestKilledForALostLeaseIsStartedWithoutBackOff(t *testing.T) {
 	for round := range 8 {
 		at := time.Duration(round) * 10 * s
 		if n := len(find[Propose](b.lease(at))); round > 0 && n != 1 {
-			t.Fatalf("round %d: %d proposals to start the guest anew; want one at once", round, n)
+			t.Fatalf("round %d: %d proposals to restart the guest; want one at once", round, n)
 		}
 		if round > 0 {
-			b.do(hostOrder("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "a", Epoch: epoch}})
+			b.do(asHost("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "a", Epoch: epoch}})
 			epoch++
 		}
 		b.step(at+1*s, StateChanged{State: b.state})
 		b.step(at+1*s, GuestStarted{Guest: "scada", Epoch: epoch})
 		b.step(at+2*s, GuestsObserved{Asked: at + 2*s, Copies: []Observed{{Guest: "scada", Epoch: epoch, Status: Running}}})
 		if kills := find[KillGuest](b.step(at+6*s, Tick{})); len(kills) != 1 {
-			t.Fatalf("round %d: %d copies are killed without a lease; want one", round, len(kills))
+			t.Fatalf("round %d: %d instances are killed without a lease; want one", round, len(kills))
 		}
 		b.step(at+7*s, GuestsObserved{Asked: at + 7*s})
 	}
 }
 
-// A site has long leases where its hosts are slow. A request at each tick would keep a slow leader slow.
-func TestUnansweredRequestsDoNotPileUpUnderALongLease(t *testing.T) {
+// Sites with slow hosts use long leases. A request on every tick would overload a leader that is already slow.
+func TestLeaseRequestsDoNotPileUp(t *testing.T) {
 	for _, lease := range []time.Duration{DefaultTiming().Lease, time.Minute} {
 		b := newBench(t, site(t), "a")
 		b.agent.lease.timing.Lease = lease
 		asked := 0
-		for at := time.Duration(0); at < lease/2; at += DefaultTiming().PetInterval / 2 { // a request is open for so long
+		for at := time.Duration(0); at < lease/2; at += DefaultTiming().PetInterval / 2 { // a request times out after half a lease
 			for _, a := range b.step(10*s+at, Tick{}) {
 				if _, asks := a.(AskLease); asks {
 					asked++
@@ -190,7 +189,7 @@ func TestUnansweredRequestsDoNotPileUpUnderALongLease(t *testing.T) {
 	}
 }
 
-func TestAHostRepeatsItsRequestsByTheLeaseThatItWasGranted(t *testing.T) {
+func TestRetriesFollowGrantedLease(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.agent.lease.timing.Lease = time.Minute
 	b.step(1*s, Tick{})

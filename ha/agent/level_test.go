@@ -7,10 +7,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func TestTheLeaderWaitsBeforeItRaisesTheLevel(t *testing.T) {
+func TestLevelIsRaisedAfterDelay(t *testing.T) {
 	l := site(t)
 	for _, host := range []string{"a", "b", "c", "w"} {
-		l.do(hostOrder(host), replicated.Command{ReportLevel: &replicated.ReportLevel{Host: host, Level: 2}})
+		l.do(asHost(host), replicated.Command{ReportLevel: &replicated.ReportLevel{Host: host, Level: 2}})
 	}
 	l.state.Index += newSiteEntries
 	b := &bench{log: l, agent: New(Config{Self: "w", Role: replicated.Witness, Timing: DefaultTiming(), Level: 2}, 0)}

@@ -7,7 +7,7 @@ import (
 	"bumpless/ha/plan"
 )
 
-func TestALeaderKnowsLoadsThatAreMeasured(t *testing.T) {
+func TestLeaderSmoothsLoads(t *testing.T) {
 	b := leading(t, site(t).place("scada", "a"), "a", "b", "c")
 	sample := func(cpus float64) LoadMeasured {
 		return LoadMeasured{Host: "a", Load: plan.HostLoad{Capacity: plan.Load{CPUs: 8}, All: plan.Load{CPUs: cpus}, Guests: map[string]plan.Load{"scada": {CPUs: cpus}}}}
@@ -21,22 +21,22 @@ func TestALeaderKnowsLoadsThatAreMeasured(t *testing.T) {
 	}
 	b.step(30*time.Minute, sample(8))
 	if h := of(30 * time.Minute); h.Load.All.CPUs > 4.2 {
-		t.Errorf("one sample of 8 CPUs makes it %v", h.Load.All.CPUs)
+		t.Errorf("one sample of 8 CPUs raised the smoothed load to %v", h.Load.All.CPUs)
 	}
 	b.step(30*time.Minute, sample(-1))
 	if f := b.agent.Facts(30 * time.Minute); f.Guests[2].Load.CPUs < 4 || f.Hosts[0].Load.All.CPUs < 4 {
-		t.Errorf("a sensor's nonsense counts: %+v, %+v", f.Guests[2].Load, f.Hosts[0].Load)
+		t.Errorf("an implausible sample changed the load: %+v, %+v", f.Guests[2].Load, f.Hosts[0].Load)
 	}
 	if h := of(32 * time.Minute); h.LoadKnown {
-		t.Errorf("2 min without a word, and the load is still %+v", h.Load)
+		t.Errorf("the load is still known 2 min after the last report: %+v", h.Load)
 	}
 }
 
-// A guest takes its load along: else its former host would look busy, and the new one idle, for
-// minutes, and further guests would be moved.
-func TestAGuestsLoadMovesWithIt(t *testing.T) {
+// A guest's load must follow it to the new host. Otherwise the old host would seem busy and the new host idle for
+// minutes, and the planner would move more guests.
+func TestLoadFollowsMovedGuest(t *testing.T) {
 	b := leading(t, site(t).place("scada", "a"), "a", "b")
-	says := func(at time.Duration, host string, guests map[string]plan.Load) {
+	report := func(at time.Duration, host string, guests map[string]plan.Load) {
 		all := plan.Load{CPUs: 1}
 		for _, l := range guests {
 			all.CPUs += l.CPUs
@@ -45,11 +45,11 @@ func TestAGuestsLoadMovesWithIt(t *testing.T) {
 	}
 	busy, at := map[string]plan.Load{"scada": {CPUs: 4}}, time.Duration(0)
 	for at = 2 * s; at < 30*time.Minute; at += 10 * s {
-		says(at, "a", busy)
-		says(at, "b", nil)
+		report(at, "a", busy)
+		report(at, "b", nil)
 	}
-	says(at, "a", nil)
-	says(at, "b", busy)
+	report(at, "a", nil)
+	report(at, "b", busy)
 	f := b.agent.Facts(at)
 	if one, two := f.Hosts[0].Load.All.CPUs, f.Hosts[1].Load.All.CPUs; one < 0.9 || one > 1.1 || two < 4.9 || two > 5.1 {
 		t.Errorf("a moment after the move host a has a load of %.1f CPUs and host b of %.1f; want 1 and 5", one, two)

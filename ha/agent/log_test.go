@@ -7,13 +7,13 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// log is a sequence of commands for tests, with what they made.
+// log applies Raft commands in tests and holds the resulting cluster state.
 type log struct {
 	t     testing.TB
 	state replicated.State
 }
 
-func hostOrder(name string) replicated.Requester {
+func asHost(name string) replicated.Requester {
 	return replicated.Requester{Name: name, Role: replicated.RoleHost}
 }
 
@@ -22,8 +22,8 @@ var (
 	engineer = replicated.Requester{Name: "emil", Role: "ENGINEER"}
 )
 
-// site has the servers a, b and c and the witness w, each with room for four
-// guests; main1 and main2 are partners. Nothing runs yet.
+// site returns a site with the witness w and the servers a, b and c, each with memory for four guests. The guests
+// main1 and main2 are partners. No guest runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: replicated.NewState()}
 	l.configure(replicated.SetConfig{Settings: "site", Timing: DefaultTiming().Replicated(), Hosts: []replicated.HostSpec{server("a", 4096)}})
@@ -79,7 +79,7 @@ func (l *log) setTiming(change func(*Timing)) *log {
 // terms returns the terms of a lease under the site's timing.
 func (l *log) terms() Terms { return DefaultTiming().With(l.state.Config.Timing).Terms() }
 
-// stepAndPet is Step on a host whose watchdog takes each pet at once.
+// stepAndPet calls Step and then confirms each pet, like a watchdog that responds immediately.
 func stepAndPet(a Agent, now time.Duration, e Event) (Agent, []Action) {
 	a, actions := Step(a, now, e)
 	for _, pet := range find[PetWatchdog](actions) {
@@ -108,7 +108,7 @@ func (l *log) do(by replicated.Requester, c replicated.Command) replicated.Resul
 
 func (l *log) place(guest, host string) *log {
 	l.t.Helper()
-	l.do(hostOrder("a"), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"}})
+	l.do(asHost("a"), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"}})
 	return l
 }
 
@@ -122,19 +122,19 @@ func (l *log) move(guest, to string) *log {
 func (l *log) ready(guest string) *log {
 	l.t.Helper()
 	m := l.state.Moves[guest]
-	l.do(hostOrder(m.To), replicated.Command{DestinationReady: &replicated.DestinationReady{ID: m.ID, Addresses: []string{"192.0.2.1:7000"}}})
+	l.do(asHost(m.To), replicated.Command{DestinationReady: &replicated.DestinationReady{ID: m.ID, Addresses: []string{"192.0.2.1:7000"}}})
 	return l
 }
 
 func (l *log) gone(host string) *log {
 	l.t.Helper()
-	copies := map[string]uint64{}
+	instances := map[string]uint64{}
 	for name, g := range l.state.Guests {
 		if tag, may := g.MayRun[host]; may {
-			copies[name] = tag
+			instances[name] = tag
 		}
 	}
-	l.do(hostOrder("w"), replicated.Command{HostGone: &replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: copies}})
+	l.do(asHost("w"), replicated.Command{HostGone: &replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances}})
 	return l
 }
 

@@ -8,12 +8,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// saved is a leader a whose host c sleeps, or is woken.
+// saved returns a leader in whose state host c has gone through the given sleep states.
 func saved(t *testing.T, to ...replicated.Sleep) *bench {
 	b := leading(t, site(t), "a", "b")
 	b.agent.cfg.Wakes = map[string]bool{"c": true}
 	for _, s := range to {
-		b.do(hostOrder("a"), replicated.Command{SaveHost: &replicated.SaveHost{Host: "c", To: s}})
+		b.do(asHost("a"), replicated.Command{SaveHost: &replicated.SaveHost{Host: "c", To: s}})
 	}
 	return b
 }
@@ -22,10 +22,10 @@ func TestASleepingHostIsSwitchedOffOnce(t *testing.T) {
 	b := saved(t, replicated.Emptying, replicated.Asleep)
 	first := find[PowerDown](b.step(10*s, StateChanged{State: b.state}))
 	if len(first) != 1 || first[0].Host != "c" {
-		t.Fatalf("the leader gives %+v; want host c switched off", first)
+		t.Fatalf("the leader emits %+v; want host c switched off", first)
 	}
 	if again := find[PowerDown](b.step(11*s, Tick{})); len(again) != 0 {
-		t.Errorf("1 s later it is ordered again: %+v", again)
+		t.Errorf("PowerDown was repeated after 1 s: %+v", again)
 	}
 	b.step(12*s, FenceResult{Host: "c", AskedAt: first[0].AskedAt, Off: true})
 	if again := find[PowerDown](b.step(60*s, Tick{})); len(again) != 0 {
@@ -33,10 +33,10 @@ func TestASleepingHostIsSwitchedOffOnce(t *testing.T) {
 	}
 }
 
-func TestAWokenHostIsInServiceWhenItHasALease(t *testing.T) {
+func TestWokenHostReturnsToService(t *testing.T) {
 	b := saved(t, replicated.Emptying, replicated.Asleep, replicated.Waking)
 	if on := find[SwitchOn](b.step(10*s, StateChanged{State: b.state})); len(on) != 1 || on[0].Host != "c" {
-		t.Fatalf("the leader gives %+v; want host c switched on", on)
+		t.Fatalf("the leader emits %+v; want host c switched on", on)
 	}
 	back := func(at time.Duration) bool {
 		for _, p := range find[Propose](b.step(at, LeaseRequested{Host: "c", AskedAt: at, Verified: true})) {
@@ -47,10 +47,10 @@ func TestAWokenHostIsInServiceWhenItHasALease(t *testing.T) {
 		return false
 	}
 	if back(11 * s) {
-		t.Error("a lease of before it was off brings it back into service")
+		t.Error("a lease request from before the boot returned the host to service")
 	}
 	if !back(30 * s) {
-		t.Error("it has booted, and is not in service")
+		t.Error("the host has booted, but did not return to service")
 	}
 }
 
@@ -60,6 +60,6 @@ func TestAnIdleLeaderStaysOn(t *testing.T) {
 	st := &step{Agent: b.agent, now: 10 * s}
 	st.proposeSleepChange(plan.Proposal{Situation: plan.Consolidate, From: "w"})
 	if len(st.actions) > 0 {
-		t.Errorf("the leader has itself emptied: %+v", st.actions)
+		t.Errorf("the leader proposed to put itself to sleep: %+v", st.actions)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// placed tells whether the leader gives a guest to a host at that time, when a and b ask.
+// placed reports whether the leader proposes an Assign at the given time, when hosts a and b request leases.
 func (b *bench) placed(at time.Duration) bool {
 	var actions []Action
 	for _, e := range []Event{Tick{}, LeaseRequested{Host: "a", AskedAt: at, Verified: true}, LeaseRequested{Host: "b", AskedAt: at, Verified: true}} {
@@ -17,18 +17,18 @@ func (b *bench) placed(at time.Duration) bool {
 	return slices.ContainsFunc(find[Propose](actions), func(p Propose) bool { return p.Command.Assign != nil })
 }
 
-func TestALogThatBeginsBesideSilentHostsStartsNothingBeforeTheWaitingPeriod(t *testing.T) {
+func TestBootstrapWaitsForOldLeases(t *testing.T) {
 	period := DefaultTiming().FailoverDelay()
 	for _, c := range []struct {
 		what    string
-		unheard []string
-		want    time.Duration // of the first placement
+		unconfirmed []string
+		want    time.Duration // time of the first placement
 	}{
-		{"all hosts have said that nothing runs there", nil, 7 * s},
-		{"host c was not heard", []string{"c"}, s + period},
+		{"all hosts have confirmed that they run no guests", nil, 7 * s},
+		{"host c was unreachable", []string{"c"}, s + period},
 	} {
 		b := newBench(t, site(t), "a")
-		b.do(hostOrder("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "5e", Unconfirmed: c.unheard}})
+		b.do(asHost("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "5e", Unconfirmed: c.unconfirmed}})
 		b.step(s, StateChanged{State: b.state})
 		b.step(s, LeadershipChanged{Leader: true, Term: 1})
 		for at := s; ; at += s / 2 {
@@ -45,13 +45,13 @@ func TestALogThatBeginsBesideSilentHostsStartsNothingBeforeTheWaitingPeriod(t *t
 	}
 }
 
-func TestARemovedHostHasNoPartInTheSite(t *testing.T) {
+func TestRemovedHostIsExcluded(t *testing.T) {
 	l := site(t).place("scada", "c")
 	remove := replicated.Command{RemoveHost: &replicated.RemoveHost{Host: "c"}}
 	if r := l.try(operator, remove); r.Code != replicated.MayStillRun {
 		t.Errorf("RemoveHost where a guest runs = %+v; want %s", r, replicated.MayStillRun)
 	}
-	l.do(hostOrder("c"), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: "c", Guest: "scada", Epoch: 1}})
+	l.do(asHost("c"), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: "c", Guest: "scada", Epoch: 1}})
 	l.do(operator, remove)
 	b := newBench(t, l, "a")
 	b.step(s, StateChanged{State: l.state})
@@ -62,7 +62,7 @@ func TestARemovedHostHasNoPartInTheSite(t *testing.T) {
 	if r := l.try(operator, replicated.Command{SetMaintenance: &replicated.SetMaintenance{Host: "c"}}); r.Code != replicated.NotInService {
 		t.Errorf("resume of a removed host = %+v; want %s", r, replicated.NotInService)
 	}
-	if r := l.try(hostOrder("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "c", Epoch: 1, Reason: "test"}}); r.Code != replicated.NotInService {
+	if r := l.try(asHost("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "c", Epoch: 1, Reason: "test"}}); r.Code != replicated.NotInService {
 		t.Errorf("Assign to a removed host = %+v; want %s", r, replicated.NotInService)
 	}
 	l.do(operator, replicated.Command{AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: "c", Role: replicated.Server, MemoryMiB: 4096}, LogAddresses: []string{"10.0.0.3:7001"}}})
@@ -71,11 +71,11 @@ func TestARemovedHostHasNoPartInTheSite(t *testing.T) {
 	}
 }
 
-// Host b was cut off when a person took it for dead and recovered the site from an older
-// log. b knows entries that are lost. Its copy has no right to exist any more.
-func TestAHostThatKnowsLostEntriesFollowsTheRecoveredLog(t *testing.T) {
+// Host b was partitioned while an operator declared it dead and recovered the site from an older Raft log. Host b has
+// applied entries that are now lost, so it must kill its instance.
+func TestHostFollowsRecoveredCluster(t *testing.T) {
 	old := site(t)
-	old.do(hostOrder("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "5e"}})
+	old.do(asHost("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "5e"}})
 	old.place("main1", "b")
 	renewed := &log{t: t, state: old.state}
 	for range 20 {
@@ -84,19 +84,19 @@ func TestAHostThatKnowsLostEntriesFollowsTheRecoveredLog(t *testing.T) {
 	}
 	b := newBench(t, old, "b")
 	b.lease(1 * s)
-	copies := []Observed{{Guest: "main1", Epoch: 1, Status: Running, RunsIsolated: true}}
-	b.step(2*s, GuestsObserved{Asked: 2 * s, Copies: copies})
+	instances := []Observed{{Guest: "main1", Epoch: 1, Status: Running, RunsIsolated: true}}
+	b.step(2*s, GuestsObserved{Asked: 2 * s, Copies: instances})
 
-	renewed.do(hostOrder("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "6f", Replaces: "5e"}})
-	renewed.do(hostOrder("a"), replicated.Command{HostGone: &replicated.HostGone{Host: "b", Proof: replicated.ConfirmedOff, Instances: map[string]uint64{"main1": 1}}})
+	renewed.do(asHost("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "6f", Replaces: "5e"}})
+	renewed.do(asHost("a"), replicated.Command{HostGone: &replicated.HostGone{Host: "b", Proof: replicated.ConfirmedOff, Instances: map[string]uint64{"main1": 1}}})
 	renewed.place("main1", "a")
 	b.log = renewed
 	b.lease(60 * s)
-	if n := len(find[KillGuest](b.step(61*s, GuestsObserved{Asked: 61 * s, Copies: copies}))); n != 1 {
-		t.Errorf("%d orders to kill the copy that the site's log does not know; want one", n)
+	if n := len(find[KillGuest](b.step(61*s, GuestsObserved{Asked: 61 * s, Copies: instances}))); n != 1 {
+		t.Errorf("%d kills of the instance that the recovered state does not allow; want one", n)
 	}
-	b.step(62*s, StateChanged{State: old.state}) // late
+	b.step(62*s, StateChanged{State: old.state}) // a late state from before the recovery
 	if got := b.agent.State().Site.ID; got != "6f" {
-		t.Errorf("the agent acts upon the log of site %q; want 6f", got)
+		t.Errorf("the agent uses the state of site %q; want 6f", got)
 	}
 }

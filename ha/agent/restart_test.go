@@ -31,7 +31,7 @@ func (b *restartBench) replaceInstance() time.Duration {
 		actions = append(actions, b.lease(b.now)...)
 		for _, p := range find[Propose](actions) {
 			if p.Command.Assign != nil {
-				b.do(hostOrder("a"), p.Command)
+				b.do(asHost("a"), p.Command)
 				actions = append(actions, b.step(b.now, StateChanged{State: b.state})...)
 			}
 		}
@@ -68,7 +68,7 @@ func TestRequestedRestartsDoNotBackOff(t *testing.T) {
 	}
 }
 
-func TestCrashesBackOffButARequestedRestartDoesNotWait(t *testing.T) {
+func TestRestartSkipsCrashBackOff(t *testing.T) {
 	b := newRestartBench(t)
 	var took time.Duration
 	for range 4 {

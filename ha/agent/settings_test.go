@@ -17,7 +17,7 @@ func TestChangedSettingsTakeEffect(t *testing.T) {
 	}
 	e := SettingsChanged{Fences: true, Automation: plan.Automation{PartnersMayShare: true}}
 	if got := find[ReadPower](append(b.step(3*s, e), b.step(3*s, Tick{})...)); len(got) == 0 {
-		t.Error("after a fence device was added, Step() returns no ReadPower for a silent host")
+		t.Error("after a fence device was added, Step() returns no ReadPower for an unreachable host")
 	}
 	if got := b.agent.Facts(3 * s).Automation; !got.PartnersMayShare {
 		t.Errorf("Facts().Automation = %+v; want %+v", got, e.Automation)

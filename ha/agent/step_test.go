@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// bench steps one agent and keeps its answers.
+// bench drives one agent in a test and keeps the actions of its last step.
 type bench struct {
 	*log
 	agent   Agent
@@ -27,7 +27,7 @@ func (b *bench) step(at time.Duration, e Event) []Action {
 	return b.actions
 }
 
-// lease has the agent ask and be granted at that time, with the log so far.
+// lease delivers the current cluster state to the agent, lets it request a lease, and grants the lease.
 func (b *bench) lease(at time.Duration) []Action {
 	b.step(at, StateChanged{State: b.state})
 	b.agent.lease.nextAsk = at
@@ -46,7 +46,7 @@ func find[A Action](actions []Action) (found []A) {
 
 const s = time.Second
 
-func TestStepLeavesTheOldAgentAsItWas(t *testing.T) {
+func TestStepDoesNotModifyOldAgent(t *testing.T) {
 	b := newBench(t, site(t).place("scada", "a"), "a")
 	b.lease(1 * s)
 	old := b.agent
@@ -61,9 +61,9 @@ func TestStepLeavesTheOldAgentAsItWas(t *testing.T) {
 	}
 }
 
-// What a gateway or QEMU says may be long, and need not be UTF-8. The log
-// takes neither, and a move must end all the same.
-func TestWhateverAGatewaySaysTheLogTakesTheCommand(t *testing.T) {
+// A message from a gateway or QEMU may be too long or invalid UTF-8. Apply refuses such text, so the agent must clip
+// it for the move to finish.
+func TestGatewayMessagesAreClipped(t *testing.T) {
 	for name, why := range map[string]string{
 		"long": strings.Repeat("x", 5000), "cut inside a rune": strings.Repeat("ä", 5000), "no UTF-8": strings.Repeat("\xff", 5000),
 	} {
@@ -95,14 +95,14 @@ func TestWhateverAGatewaySaysTheLogTakesTheCommand(t *testing.T) {
 					t.Fatal(err)
 				}
 				if r := replicated.Check(l.state, c); !r.OK() {
-					t.Errorf("the log refuses %s: %s", proposals[0].ProposalKey, r.Text)
+					t.Errorf("Apply refuses %s: %s", proposals[0].ProposalKey, r.Text)
 				}
 			})
 		}
 	}
 }
 
-func TestTheProofOfAHostsEndFitsIntoTheLog(t *testing.T) {
+func TestFenceDetailIsClipped(t *testing.T) {
 	l := site(t).place("scada", "b")
 	b := newBench(t, l, "a")
 	b.step(1*s, StateChanged{State: l.state})
@@ -117,8 +117,8 @@ func TestTheProofOfAHostsEndFitsIntoTheLog(t *testing.T) {
 	}
 }
 
-// A fence may answer late: after the host was off, on again, and granted a lease.
-func TestALateFenceAnswerIsJudgedByItsOwnQuestion(t *testing.T) {
+// A fence device may respond late, after the host was off, booted again and was granted a lease.
+func TestLateFenceResultIsIgnored(t *testing.T) {
 	l := site(t).place("scada", "b")
 	b := newBench(t, l, "a")
 	b.step(1*s, StateChanged{State: l.state})
@@ -131,16 +131,15 @@ func TestALateFenceAnswerIsJudgedByItsOwnQuestion(t *testing.T) {
 		t.Fatalf("asked %+v; want another reading at 10 s", asked)
 	}
 	if gone := find[Propose](b.step(11*s, FenceResult{Host: "b", AskedAt: 5 * s, Off: true})); len(gone) != 0 {
-		t.Errorf("the answer to the first question counts, though the host was granted a lease since")
+		t.Errorf("the first power reading was accepted, although the host was granted a lease since")
 	}
 	if gone := find[Propose](b.step(12*s, FenceResult{Host: "b", AskedAt: 10 * s, Off: true})); len(gone) != 1 || !gone[0].LocalOnly || gone[0].Command.Term != 3 {
-		t.Errorf("the answer to the second question gives %+v; want HostGone bound to term 3", gone)
+		t.Errorf("the second power reading gives %+v; want HostGone bound to term 3", gone)
 	}
 }
 
-// `cont` restarts a source even after COMMIT: no attempt may be open any more
-// when the next move begins.
-func TestNoMoveBeginsWhileAnAttemptToContinueMayBeOpen(t *testing.T) {
+// QMP `cont` resumes a source even after COMMIT, so no resume attempt may be pending when the next move starts.
+func TestNoMoveDuringPendingResume(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
 	running := []Observed{{Guest: "scada", Epoch: 1, Status: Running}}
@@ -150,24 +149,24 @@ func TestNoMoveBeginsWhileAnAttemptToContinueMayBeOpen(t *testing.T) {
 	b.step(1*s, StateChanged{State: l.state})
 	resume := find[ResumeSource](b.step(2*s, MoveResult{Move: "scada-2", Outcome: replicated.Failed}))
 	if len(resume) != 1 || resume[0].NotAfter > 3*s {
-		t.Fatalf("continue %+v; want one that ends within a second", resume)
+		t.Fatalf("ResumeSource = %+v; want one that ends within a second", resume)
 	}
-	l.do(hostOrder("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Failed}})
+	l.do(asHost("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Failed}})
 	l.move("scada", "b").ready("scada")
 	b.step(2100*time.Millisecond, GuestsObserved{Asked: 2100 * time.Millisecond, Copies: running})
 	if run := find[RunMove](b.step(2100*time.Millisecond, StateChanged{State: l.state})); len(run) != 0 {
-		t.Errorf("the next move begins while the first attempt to continue may be open")
+		t.Errorf("the next move begins while the first resume attempt may still be pending")
 	}
 	b.lease(2500 * time.Millisecond)
 	run := find[RunMove](b.step(resume[0].NotAfter+1, Tick{}))
 	if len(run) != 1 || run[0].Epoch != 1 {
-		t.Errorf("afterwards it runs %+v; want the move on copy 1", run)
+		t.Errorf("RunMove = %+v after the deadline; want one for epoch 1", run)
 	}
 }
 
-// The end of a move that was proposed may be entered into the log at any time:
-// a gateway that began afterwards could commit a move that the log has ended.
-func TestASourceThatGaveUpAMoveNeverBeginsIt(t *testing.T) {
+// A proposed FinishMove may be committed at any time. A gateway that started after the proposal could commit a move
+// that has already finished.
+func TestAbandonedMoveNeverStarts(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
 	running := []Observed{{Guest: "scada", Epoch: 1, Status: Running}}
@@ -178,19 +177,18 @@ func TestASourceThatGaveUpAMoveNeverBeginsIt(t *testing.T) {
 	b.agent.cfg.Timing.PrepareTimeout = s
 	late := 2*s + 1
 	if ends := find[Propose](b.step(late, GuestsObserved{Asked: late, Copies: running})); len(ends) != 1 || ends[0].Command.FinishMove == nil {
-		t.Fatalf("it proposes %+v; want the end of the move", ends)
+		t.Fatalf("proposals = %+v; want FinishMove", ends)
 	}
-	l.ready("scada") // entered before the end that was proposed
+	l.ready("scada") // committed before the proposed FinishMove
 	if run := find[RunMove](b.step(late, StateChanged{State: l.state})); len(run) != 0 {
-		t.Errorf("%+v: it begins a move that it has given up", run)
+		t.Errorf("the source starts an abandoned move: %+v", run)
 	}
 	if allow := find[AllowStop](b.step(late, MoveAsksToStop{Move: "scada-2"})); len(allow) != 0 {
-		t.Error("it allows a move to stop the guest that it has given up")
+		t.Error("the source allows an abandoned move to stop the guest")
 	}
 }
 
-// Each choice must see the one before it: otherwise all guests go to the host
-// that was emptiest at first.
+// Each placement must take the previous placement into account. Otherwise all guests go to the host that was emptiest.
 func TestGuestsArePlacedOneAfterTheOther(t *testing.T) {
 	l := site(t)
 	b := newBench(t, l, "w")
@@ -219,9 +217,8 @@ func TestGuestsArePlacedOneAfterTheOther(t *testing.T) {
 	}
 }
 
-// A leader that dies takes a request with it. The next one must have a chance to
-// answer before the lease runs out.
-func TestARequestForALeaseIsRepeatedSoonUnlessItIsAnswered(t *testing.T) {
+// A lease request is lost if the leader dies. The next leader must receive a new request before the lease expires.
+func TestUnansweredRequestIsRetried(t *testing.T) {
 	asked := func(answer bool) (at []time.Duration) {
 		b := newBench(t, site(t), "a")
 		for now := s; now < 4*s; now += 250 * time.Millisecond {
@@ -242,9 +239,9 @@ func TestARequestForALeaseIsRepeatedSoonUnlessItIsAnswered(t *testing.T) {
 	}
 }
 
-// The election may have taken most of the lease: waiting for the next tick killed
-// a guest 300 ms after its host had become the leader.
-func TestANewLeaderAsksForItsOwnLeaseAtOnce(t *testing.T) {
+// The election may have used up most of the lease. Waiting for the next tick once killed a guest 300 ms after its host
+// had become the leader.
+func TestNewLeaderAsksForLeaseAtOnce(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.lease(1 * s)
 	b.step(1900*time.Millisecond, Tick{})
@@ -254,25 +251,25 @@ func TestANewLeaderAsksForItsOwnLeaseAtOnce(t *testing.T) {
 	}
 }
 
-func TestNothingIsStartedAtTheVeryEndOfALease(t *testing.T) {
+func TestNoStartJustBeforeLeaseEnds(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
 	b.lease(1 * s) // until 4 s
 	b.place("scada", "a")
 	if starts := find[StartGuest](b.step(3600*time.Millisecond, StateChanged{State: b.state})); len(starts) != 0 {
-		t.Errorf("it starts %+v 400 ms before the lease ends", starts)
+		t.Errorf("the agent starts %+v 400 ms before the lease ends", starts)
 	}
 	if starts := find[StartGuest](b.lease(3700 * time.Millisecond)); len(starts) != 1 {
 		t.Errorf("%d starts with the next lease; want one", len(starts))
 	}
 }
 
-// A guest may start right after the order to pet was given.
-func TestAPetHasALimitWheneverThereIsALease(t *testing.T) {
+// A guest may start between the emission of a PetWatchdog action and the pet itself.
+func TestPetUnderLeaseHasDeadline(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
 	if pets := find[PetWatchdog](b.step(1*s, Tick{})); len(pets) != 1 || pets[0].NotAfter != 0 {
-		t.Fatalf("without lease and copies: %+v; want a pet without limit", pets)
+		t.Fatalf("without a lease or instances: %+v; want a pet without limit", pets)
 	}
 	b.lease(1 * s)
 	if pets := find[PetWatchdog](b.step(2*s, Tick{})); len(pets) != 1 || pets[0].NotAfter != 4*s {

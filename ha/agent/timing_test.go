@@ -6,35 +6,35 @@ import (
 	"time"
 )
 
-func TestTheWaitingPeriodIsTheSumOfItsParts(t *testing.T) {
+func TestFailoverDelayIsSumOfParts(t *testing.T) {
 	t1 := Timing{Lease: 3 * time.Second, LeaderLease: time.Second, WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second}
 	if got, want := t1.FailoverDelay(), 10*time.Second; got != want {
-		t.Errorf("WaitingPeriod() = %v without drift; want %v", got, want)
+		t.Errorf("FailoverDelay() = %v without drift; want %v", got, want)
 	}
 	text := t1.ExplainFailoverDelay()
 	for _, part := range []string{"10s", "lease 3s", "leader lease 1s", "watchdog 4s", "reset 2s"} {
 		if !strings.Contains(text, part) {
-			t.Errorf("ExplainWaitingPeriod() = %q; want %q in it", text, part)
+			t.Errorf("ExplainFailoverDelay() = %q; want %q in it", text, part)
 		}
 	}
 }
 
-// The silent host's clock may be slow and the leader's fast, each by DriftPPM.
-func TestTheWaitingPeriodCoversTwoWrongClocks(t *testing.T) {
+// The unreachable host's clock may be slow and the leader's clock fast, each by DriftPPM.
+func TestFailoverDelayCoversDrift(t *testing.T) {
 	for _, ppm := range []int{0, 1, 500, 20_000, 100_000} {
 		for _, lease := range []time.Duration{3 * time.Second, time.Second + 1} {
 			timing := Timing{Lease: lease, WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second, DriftPPM: ppm}
 			slow, fast := 1-float64(ppm)/1e6, 1+float64(ppm)/1e6
-			dead := float64(timing.undrifted()) / slow       // true time until the last copy is dead
+			dead := float64(timing.undrifted()) / slow       // true time until the last instance is dead
 			waited := float64(timing.FailoverDelay()) / fast // true time that the leader waits
 			if waited < dead*(1-1e-12) {
-				t.Errorf("at %d ppm the leader waits %v, the copies may live %v", ppm, time.Duration(waited), time.Duration(dead))
+				t.Errorf("at %d ppm the leader waits %v, but instances may live %v", ppm, time.Duration(waited), time.Duration(dead))
 			}
 		}
 	}
 }
 
-func TestValidateNamesEachInequalityThatDoesNotHold(t *testing.T) {
+func TestValidateListsViolations(t *testing.T) {
 	if err := DefaultTiming().Validate(); err != nil {
 		t.Fatalf("the default: %v", err)
 	}
@@ -46,7 +46,7 @@ func TestValidateNamesEachInequalityThatDoesNotHold(t *testing.T) {
 		{"no lease", func(t *Timing) { t.Lease = 0 }, "must be above 0"},
 		{"a negative reset time", func(t *Timing) { t.ResetTime = -1 }, "may be negative"},
 		{"a lease of three petting intervals", func(t *Timing) { t.Lease = 3 * t.PetInterval }, "four petting intervals"},
-		{"a watchdog as quick as the petting", func(t *Timing) { t.WatchdogTimeout = t.PetInterval }, "a late tick resets the host"},
+		{"a watchdog as quick as the petting", func(t *Timing) { t.WatchdogTimeout = t.PetInterval }, "one late pet resets the host"},
 		{"a drift of 20 %", func(t *Timing) { t.DriftPPM = 200_000 }, "0 to 100000"},
 		{"a descending back-off", func(t *Timing) { t.RetryMax = t.RetryMin - 1 }, "ascending"},
 		{"a wait of hours", func(t *Timing) { t.Lease = 2 * time.Hour }, "below one hour"},

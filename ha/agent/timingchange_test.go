@@ -11,7 +11,7 @@ func longTiming(t *Timing) { t.Lease, t.WatchdogTimeout, t.PetInterval = 40*s, 3
 
 func defaultTiming(t *Timing) { *t = DefaultTiming() }
 
-func TestALeaseIsCountedByItsTermsAndNotByTheHostsState(t *testing.T) {
+func TestLeaseUsesGrantedTerms(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	short := b.terms()
 	b.setTiming(longTiming)
@@ -34,7 +34,7 @@ func TestAGrantWithoutValidTermsIsNoLease(t *testing.T) {
 	}
 }
 
-func TestTheWatchdogGetsALongerTimeoutBeforeTheTicksSlowDown(t *testing.T) {
+func TestWatchdogChangesBeforeTicks(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
 	b.lease(1 * s)
@@ -69,7 +69,7 @@ func TestAShorterLeaseDoesNotEndALongerOne(t *testing.T) {
 }
 
 // Without a lease the watchdog was petted with the host's saved timeout, which no grant covers.
-func TestNothingDependsOnTheWatchdogBeforeItsFirstPetUnderALease(t *testing.T) {
+func TestNoStartBeforeLeasedPet(t *testing.T) {
 	l := site(t).place("scada", "a").place("main1", "a")
 	spec := l.state.Guests["main1"].GuestSpec
 	for _, spec.WhenIsolated = range []replicated.Isolation{replicated.RunIsolated, replicated.StopIsolated} {
@@ -97,7 +97,7 @@ func TestNothingDependsOnTheWatchdogBeforeItsFirstPetUnderALease(t *testing.T) {
 	}
 }
 
-func TestTheLeaderSettlesAShorterTimingOneFailoverDelayAfterItsLastUse(t *testing.T) {
+func TestTimingSettlesAfterDelay(t *testing.T) {
 	b := newBench(t, site(t).setTiming(longTiming).setTiming(defaultTiming), "a")
 	b.step(1*s, StateChanged{State: b.state})
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 2})
@@ -111,7 +111,7 @@ func TestTheLeaderSettlesAShorterTimingOneFailoverDelayAfterItsLastUse(t *testin
 		{10 * s, 30 * s, 30 * s, false},
 		{settled - 1, 4 * s, 4 * s, false},
 		{settled, 4 * s, 4 * s, true},
-		{settled + 1*s, 30 * s, 4 * s, true}, // the proposal may enter the log at any time
+		{settled + 1*s, 30 * s, 4 * s, true}, // the proposal may be committed at any time
 	} {
 		actions, settles := b.step(tt.at, LeaseRequested{Host: "b", AskedAt: tt.at, Verified: true, WatchdogTimeout: tt.armed}), false
 		for _, p := range find[Propose](actions) {
@@ -123,7 +123,7 @@ func TestTheLeaderSettlesAShorterTimingOneFailoverDelayAfterItsLastUse(t *testin
 	}
 }
 
-func TestARestartedDaemonWaitsForTheLongerOfItsSavedAndItsAppliedLease(t *testing.T) {
+func TestRestartWaitsForLongerLease(t *testing.T) {
 	long := DefaultTiming()
 	longTiming(&long)
 	for name, tt := range map[string]struct {

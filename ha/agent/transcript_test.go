@@ -15,15 +15,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-var update = flag.Bool("update", false, "write the transcripts of testdata anew")
+var update = flag.Bool("update", false, "regenerate the transcripts in testdata")
 
-// TestTranscripts plays testdata/*.txt. A line that starts in the first column
-// is what happens, the indented lines below it are what the agent answers; comments
-// start with #. What happens is one of:
+// TestTranscripts replays testdata/*.txt. An unindented line is an input, and the indented lines below it are the
+// expected output. Comments start with #. An input is one of:
 //
-//	log BY COMMAND ARGS        a command enters the log of the site() of the tests
-//	TIME daemon HOST [fences] [prepare=TIMEOUT]  a new daemon begins
-//	TIME state                 the log so far reaches the daemon
+//	log BY COMMAND ARGS        apply a Raft command to the state of site()
+//	TIME daemon HOST [fences] [prepare=TIMEOUT]  start a new daemon
+//	TIME state                 deliver the current cluster state to the agent
 //	TIME tick
 //	TIME leads TERM | TIME follows
 //	TIME granted ASKED INDEX | TIME denied ASKED
@@ -40,9 +39,8 @@ var update = flag.Bool("update", false, "write the transcripts of testdata anew"
 //	TIME confirm-off HOST ASKED
 //	TIME health STATE [SOURCE:FINDING ...]
 //
-// Times are of the daemon's clock; requests for leases are not shown, petting
-// where it changes. `go test ./ha/agent -run Transcripts -update` writes the
-// answers; read the difference before you commit it.
+// Times are on the daemon's clock. Lease requests are not shown, and pets are shown only when they change.
+// `go test ./ha/agent -run Transcripts -update` regenerates the output. Review the diff before you commit it.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -60,7 +58,7 @@ func TestTranscripts(t *testing.T) {
 					t.Fatal(err)
 				}
 			} else if got != string(b) {
-				t.Errorf("%s: the agent answers otherwise:\n%s", file, got)
+				t.Errorf("%s: the output differs; got:\n%s", file, got)
 			}
 		})
 	}
@@ -71,7 +69,7 @@ type player struct {
 	*log
 	agent Agent
 	out   strings.Builder
-	pet   string // shown last
+	pet   string // the last watchdog line in the output
 }
 
 func play(t *testing.T, text string) string {
@@ -134,8 +132,8 @@ func (p *player) number(text string) uint64 {
 	return n
 }
 
-// copy reads GUEST/EPOCH.
-func (p *player) copy(text string) (string, uint64) {
+// instance parses GUEST/EPOCH.
+func (p *player) instance(text string) (string, uint64) {
 	guest, epoch, _ := strings.Cut(text, "/")
 	return guest, p.number(epoch)
 }
@@ -160,9 +158,9 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 	case "marked":
 		return IsolationMarked{Guest: args[0]}
 	case "observed":
-		return GuestsObserved{Asked: now, Copies: p.copies(args)}
+		return GuestsObserved{Asked: now, Copies: p.instances(args)}
 	case "started":
-		guest, epoch := p.copy(args[0])
+		guest, epoch := p.instance(args[0])
 		return GuestStarted{Guest: guest, Epoch: epoch, Err: rest(1)}
 	case "listens":
 		return IncomingReady{Move: args[0], Addresses: args[1:]}
@@ -187,7 +185,7 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 	return nil
 }
 
-// health is STATE [SOURCE:FINDING ...]; the findings are of that state.
+// health parses STATE [SOURCE:FINDING ...]. All findings get that state.
 func health(args []string) plan.Health {
 	h := plan.Health{State: plan.HealthState(args[0])}
 	for _, a := range args[1:] {
@@ -208,27 +206,27 @@ func (p *player) leaseRequest(args []string) Event {
 		case "port":
 			e.Hardware = append(e.Hardware, value)
 		default:
-			p.t.Fatalf("%q says nothing of a request", a)
+			p.t.Fatalf("unknown argument %q in a lease request", a)
 		}
 	}
 	return e
 }
 
-func (p *player) copies(args []string) (list []Observed) {
+func (p *player) instances(args []string) (list []Observed) {
 	for _, a := range args {
 		id, status, _ := strings.Cut(a, ":")
 		status, isolated := strings.CutSuffix(status, ",isolated")
-		guest, epoch := p.copy(id)
+		guest, epoch := p.instance(id)
 		list = append(list, Observed{Guest: guest, Epoch: epoch, Status: Status(status), PID: 1, RunsIsolated: isolated})
 	}
 	return list
 }
 
-// command enters a command by its short form, and shows the log's answer.
+// command parses and applies a Raft command, and prints its result.
 func (p *player) command(by, kind string, args []string) {
-	order := hostOrder(by)
+	requester := asHost(by)
 	if by == operator.Name {
-		order = operator
+		requester = operator
 	}
 	arg := func(i int) string { return append(args, "", "", "")[i] }
 	var c replicated.Command
@@ -245,16 +243,16 @@ func (p *player) command(by, kind string, args []string) {
 	case "doubt": // MOVE
 		c.MoveInDoubt = &replicated.MoveInDoubt{ID: arg(0)}
 	case "stopped": // HOST GUEST/EPOCH
-		guest, epoch := p.copy(arg(1))
+		guest, epoch := p.instance(arg(1))
 		c.ReportStopped = &replicated.ReportStopped{Host: arg(0), Guest: guest, Epoch: epoch}
 	case "unfit": // GUEST/EPOCH
-		guest, epoch := p.copy(arg(0))
+		guest, epoch := p.instance(arg(0))
 		c.ReportStopped = &replicated.ReportStopped{Host: by, Guest: guest, Epoch: epoch, StartFailed: true}
 	case "gone": // HOST GUEST/EPOCH
-		guest, epoch := p.copy(arg(1))
+		guest, epoch := p.instance(arg(1))
 		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.DelayElapsed, Instances: map[string]uint64{guest: epoch}}
 	case "fenced": // HOST GUEST/EPOCH
-		guest, epoch := p.copy(arg(1))
+		guest, epoch := p.instance(arg(1))
 		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.FencedOff, Instances: map[string]uint64{guest: epoch}}
 	case "when-isolated": // GUEST run|stop
 		spec := p.state.Guests[arg(0)].GuestSpec
@@ -284,7 +282,7 @@ func (p *player) command(by, kind string, args []string) {
 	default:
 		p.t.Fatalf("no command is called %q", kind)
 	}
-	if r := p.try(order, c); !r.OK() {
+	if r := p.try(requester, c); !r.OK() {
 		p.answer("= %d refused, %s: %s", r.Index, r.Code, r.Text)
 	} else {
 		p.answer("= %d", r.Index)
@@ -329,7 +327,7 @@ func (p *player) action(a Action) {
 		if a.LocalOnly {
 			local = " (own log only)"
 		}
-		p.answer("propose %s%s: %s", a.ProposalKey, local, says(a.Command))
+		p.answer("propose %s%s: %s", a.ProposalKey, local, summarize(a.Command))
 	case ReadPower:
 		p.answer("read the power of %s, asked at %v", a.Host, a.AskedAt)
 	case Fence:
@@ -346,8 +344,8 @@ func (p *player) petting(text string) {
 	}
 }
 
-// says is a command in a few words.
-func says(c replicated.Command) string {
+// summarize returns a short description of a command.
+func summarize(c replicated.Command) string {
 	switch {
 	case c.Assign != nil:
 		return fmt.Sprintf("%s to %s: %s", c.Assign.Guest, c.Assign.To, c.Assign.Reason)

@@ -7,42 +7,53 @@ import (
 	"time"
 )
 
-func TestAdviceTellsWhatTheLeaderSeesAndDoes(t *testing.T) {
+func TestAdviceLines(t *testing.T) {
 	tests := []struct {
 		name  string
 		facts Facts
 		want  string
 	}{
-		{"all is well", two(), `
-host a: ok; 2 guests in 50 % of the memory for guests
-host b: ok; 1 guest in 25 % of the memory for guests
-nothing should be moved now
-guest main1 has nowhere to go when host a is drained or fails (b: a partner of redundancy group protection is there)
-guest main2 has nowhere to go when host b is drained or fails (a: a partner of redundancy group protection is there)`},
-		{"a host fails", two(sick("a", "nvme", Failing), func(f *Facts) { f.guest("scada").Cost = MoveCost{PauseMs: 142, MiB: 49, Moves: 3} }), `
-host a: failing: nvme is failing; 2 guests in 50 % of the memory for guests
-host b: ok; 1 guest in 25 % of the memory for guests
-the leader moves guest scada from host a to host b: evacuate: host a is failing: nvme is failing (b costs 15; w: runs no guests); a move silences it for some 142 ms and sends 49 MiB, as its last 3 did
-guest main1 stays on host a: no host can take guest main1: a: the guest is there; b: a partner of redundancy group protection is there; w: runs no guests
-guest main2 has nowhere to go when host b is drained or fails (a: a partner of redundancy group protection is there)`},
-		{"the room is hot", three(sick("a", "temperature", Failing), sick("b", "temperature", Failing), sick("c", "temperature", Degraded), func(f *Facts) { f.Guests = f.Guests[2:] }), `
-host a: failing: temperature is failing; 1 guest in 25 % of the memory for guests
-host b: failing: temperature is failing; 0 guests in 0 % of the memory for guests
-host c: degraded: temperature is degraded; 0 guests in 0 % of the memory for guests
-nothing should be moved now
-guest scada stays on host a: every server reports heat: that is the site's fault and not one host's, and no move helps`},
-		{"a host is overloaded", three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}), load("c", 0.2, nil)), `
-host a: ok; 2 guests in 50 % of the memory for guests, busy to 95 %, overloaded
-host b: ok; 1 guest in 25 % of the memory for guests
-host c: ok; 0 guests in 0 % of the memory for guests, busy to 20 %
-you could move guest main1 to host c (` + "`bumpless move main1 c`" + `): relieve: host a has been busy to 95 % for minutes, host c to 20 % (c costs 5; b: a partner of redundancy group protection is there; w: runs no guests); a move silences it for 300 ms at most; none was measured yet`},
-		{"a drained host is empty of all but one", two(service("a", "draining"), func(f *Facts) { f.guest("scada").Unmovable = "a budget of 9000 ms is too long" }), `
-host a: draining, ok; 2 guests in 50 % of the memory for guests
-host b: ok; 1 guest in 25 % of the memory for guests
-nothing should be moved now
-guest main1 stays on host a: no host can take guest main1: a: the guest is there; b: a partner of redundancy group protection is there; w: runs no guests
+		{"everything is healthy", two(), `
+host a: ok; 2 guests using 50 % of the guest memory
+host b: ok; 1 guest using 25 % of the guest memory
+no guest needs to move now
+guest main1 has nowhere to go when host a is drained or fails (b: its partner main2 of group protection runs there)
+guest main2 has nowhere to go when host b is drained or fails (a: its partner main1 of group protection runs there)`},
+		{"a host fails", two(sick("a", "nvme", Failing), func(f *Facts) {
+			f.guest("scada").Cost = MoveCost{PauseMs: 142, MiB: 49, Moves: 3}
+		}), `
+host a: failing: nvme is failing; 2 guests using 50 % of the guest memory
+host b: ok; 1 guest using 25 % of the guest memory
+the leader moves guest scada from host a to host b: evacuate: host a is failing: nvme is failing ` +
+			`(b costs 15; w: a witness runs no guests); ` +
+			`a move causes a blackout of about 142 ms and sends 49 MiB (median of the last 3)
+guest main1 stays on host a: cannot move main1: its partner main2 runs on the only other server
+guest main2 has nowhere to go when host b is drained or fails (a: its partner main1 of group protection runs there)`},
+		{"the room is hot", three(sick("a", "temperature", Failing), sick("b", "temperature", Failing),
+			sick("c", "temperature", Degraded), func(f *Facts) { f.Guests = f.Guests[2:] }), `
+host a: failing: temperature is failing; 1 guest using 25 % of the guest memory
+host b: failing: temperature is failing; 0 guests using 0 % of the guest memory
+host c: degraded: temperature is degraded; 0 guests using 0 % of the guest memory
+no guest needs to move now
+guest scada stays on host a: every server reports heat, so the fault affects the entire site and no move helps`},
+		{"a host is overloaded",
+			three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}), load("c", 0.2, nil)), `
+host a: ok; 2 guests using 50 % of the guest memory, load 95 %, overloaded
+host b: ok; 1 guest using 25 % of the guest memory
+host c: ok; 0 guests using 0 % of the guest memory, load 20 %
+you could move guest main1 to host c (` + "`bumpless move main1 c`): " +
+				"relieve: host a has been at 95 % load for minutes, and host c is at 20 % " +
+				"(c costs 5; b: its partner main2 of group protection runs there; w: a witness runs no guests); " +
+				"a move causes a blackout of at most 300 ms; none was measured yet"},
+		{"no guest can leave a draining host", two(service("a", "draining"), func(f *Facts) {
+			f.guest("scada").Unmovable = "a budget of 9000 ms is too long"
+		}), `
+host a: draining, ok; 2 guests using 50 % of the guest memory
+host b: ok; 1 guest using 25 % of the guest memory
+no guest needs to move now
+guest main1 stays on host a: cannot move main1: its partner main2 runs on the only other server
 guest scada stays on host a: a budget of 9000 ms is too long
-guest main2 has nowhere to go when host b is drained or fails (a: a partner of redundancy group protection is there)`},
+guest main2 has nowhere to go when host b is drained or fails (a: its partner main1 of group protection runs there)`},
 	}
 	for _, tt := range tests {
 		a := AdviceFor(tt.facts)
@@ -61,9 +72,9 @@ func TestASmoothedLoadFollowsWithinMinutes(t *testing.T) {
 		h = h.Smooth(busy, 10*time.Second, DefaultLoadLasts)
 	}
 	if got := h.All.CPUs; got < 5 || got > 5.1 {
-		t.Errorf("5 minutes after a rise to 8 CPUs it is %.2f; want 63 %% of it", got)
+		t.Errorf("5 minutes after a rise to 8 CPUs the smoothed load is %.2f; want 63 %% of it", got)
 	}
 	if got := h.Guests["g"].CPUs; got < 5 || got > 5.1 {
-		t.Errorf("5 minutes after its start a guest that uses 8 CPUs has %.2f; want 63 %% of it: a boot is no load", got)
+		t.Errorf("5 minutes after its start a guest that uses 8 CPUs has %.2f; want 63 %% of it, so that a boot does not count as load", got)
 	}
 }

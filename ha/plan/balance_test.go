@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// unbalanced is a site of so many hosts, and guests of random size and load that place puts
-// on one of them.
+// unbalanced returns a site whose guests have random sizes and loads. place selects the host of each guest.
 func unbalanced(seed uint64, hosts, guests int, place func(r *rand.Rand, guest int) (host int)) Facts {
 	r := rand.New(rand.NewPCG(seed, 3))
 	f := Facts{Now: 100 * time.Hour, LeaderFor: 99 * time.Hour}
@@ -40,7 +39,7 @@ func (f *Facts) shift(guest, to string) {
 	f.Now += time.Hour
 }
 
-// shares of memory and CPUs in use, by host.
+// shares returns the memory and CPU utilization of each host.
 func (f *Facts) shares() (memory, cpus []float64) {
 	s := newSite(f)
 	for i := range f.Hosts {
@@ -51,8 +50,8 @@ func (f *Facts) shares() (memory, cpus []float64) {
 	return memory, cpus
 }
 
-// deviation of the hosts' shares in use, of memory and CPUs: the part of hbal's cluster score
-// that applies here (Ganeti's manual, hbal(1), "CLUSTER SCORE").
+// deviation returns the summed standard deviations of the hosts' memory and CPU utilization. This is the part of hbal's
+// cluster score that applies here (Ganeti manual, hbal(1), "CLUSTER SCORE").
 func (f *Facts) deviation() float64 {
 	memory, cpus := f.shares()
 	_, a := spreadOf(memory)
@@ -60,8 +59,8 @@ func (f *Facts) deviation() float64 {
 	return a + b
 }
 
-// imbalance is that of Proxmox VE 9.2: the coefficient of variation of the hosts' loads, from 0
-// to 1. A host's load is the mean of its shares of memory and CPUs in use.
+// imbalance returns the metric of Proxmox VE 9.2, the coefficient of variation of the hosts' loads, scaled from 0 to 1.
+// A host's load is the mean of its memory and CPU utilization.
 func (f *Facts) imbalance() float64 {
 	memory, cpus := f.shares()
 	for i := range memory {
@@ -81,7 +80,7 @@ func spreadOf(list []float64) (mean, deviation float64) {
 	return mean, math.Sqrt(deviation)
 }
 
-// greedy makes the move that lowers the score most, again and again, while goesOn.
+// greedy repeatedly makes the move that lowers the score most, until goesOn returns false.
 func greedy(f *Facts, score func(*Facts) float64, goesOn func(now, next float64) bool) (moves int) {
 	for {
 		now, best, guest, to := score(f), math.Inf(1), "", ""
@@ -106,12 +105,12 @@ func greedy(f *Facts, score func(*Facts) float64, goesOn func(now, next float64)
 	}
 }
 
-// balancers by name, each with its defaults.
+// balancers lists the load balancers to compare, each with its default settings.
 var balancers = []struct {
 	name string
 	run  func(*Facts) (moves int)
 }{
-	{"nobody", func(*Facts) int { return 0 }},
+	{"none", func(*Facts) int { return 0 }},
 	{"Bumpless", func(f *Facts) (moves int) {
 		for list := Next(*f); len(list) == 1 && (list[0].Situation == Spread || list[0].Situation == Relieve); list = Next(*f) {
 			f.shift(list[0].Guest, list[0].To)
@@ -127,9 +126,8 @@ var balancers = []struct {
 	}},
 }
 
-// Fewer moves than public balancers make for nearly the same balance. It prints the table of
-// MEASUREMENTS.md.
-func TestSpreadingComparesWithPublicBalancers(t *testing.T) {
+// Bumpless needs fewer moves than other open-source balancers for nearly the same balance. The test logs a comparison.
+func TestSpreadVersusOtherBalancers(t *testing.T) {
 	const seeds = 5
 	for _, c := range []struct {
 		name          string
@@ -153,8 +151,8 @@ func TestSpreadingComparesWithPublicBalancers(t *testing.T) {
 			fmt.Fprintf(&table, "\n%-10s  %.2f  %3.0f %%  %.1f", b.name, left[b.name], 100*imbalance, moves[b.name])
 		}
 		t.Logf("%s: deviation, imbalance, moves%s", c.name, &table)
-		if left["Bumpless"] > left["nobody"]/2 || moves["Bumpless"] > moves["hbal"] {
-			t.Errorf("%s: %.1f moves bring the deviation from %.2f to %.2f; want half of it, and no more moves than hbal's", c.name, moves["Bumpless"], left["nobody"], left["Bumpless"])
+		if left["Bumpless"] > left["none"]/2 || moves["Bumpless"] > moves["hbal"] {
+			t.Errorf("%s: %.1f moves bring the deviation from %.2f to %.2f; want half of it, and no more moves than hbal's", c.name, moves["Bumpless"], left["none"], left["Bumpless"])
 		}
 	}
 }

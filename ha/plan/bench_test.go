@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// large is a site of 50 hosts with 1000 guests, a quarter of them in pairs.
+// large returns a site with 50 hosts and 1000 guests, a quarter of which are in pairs.
 func large() Facts {
 	f := Facts{Now: 10 * time.Hour, LeaderFor: 9 * time.Hour}
 	for i := range 50 {
@@ -26,8 +26,7 @@ func large() Facts {
 	return f
 }
 
-// What a decision costs where it costs most, with nothing urgent to do: every guest is
-// weighed against every host.
+// This is the worst case for Next. Nothing is urgent, so it evaluates every guest against every host.
 func BenchmarkNextOf1000GuestsOn50Hosts(b *testing.B) {
 	f := large()
 	for b.Loop() {
@@ -38,7 +37,7 @@ func BenchmarkNextOf1000GuestsOn50Hosts(b *testing.B) {
 	}
 }
 
-// All of it, with every text.
+// This benchmark also includes formatting all explanations.
 func BenchmarkAdviceFor1000GuestsOn50Hosts(b *testing.B) {
 	f := large()
 	f.Hosts[7].Health.State = Failing

@@ -4,7 +4,7 @@ package plan
 
 import "testing"
 
-// a's disk takes no writes any more. b has lost its grandmaster, or its lid was opened.
+// The disk of host a rejects writes. Host b is degraded because it lost its PTP grandmaster or its chassis was opened.
 func TestAFailingHostIsEmptiedOntoADegradedOne(t *testing.T) {
 	goes := func(f Facts) bool {
 		for _, p := range Next(f) {
@@ -15,7 +15,7 @@ func TestAFailingHostIsEmptiedOntoADegradedOne(t *testing.T) {
 		return false
 	}
 	if !goes(two(sick("a", "nvme", Failing))) {
-		t.Fatal("scada does not even go to a host that is well")
+		t.Fatal("scada is not moved even to a healthy host")
 	}
 	if !goes(two(sick("a", "nvme", Failing), sick("b", "ptp", Degraded))) {
 		t.Error("scada stays on the failing host")

@@ -8,16 +8,16 @@ import (
 	"testing"
 )
 
-// spot is a host for tests, with what is on it.
+// spot describes a test host and the guests on it.
 type spot struct {
 	Host
 	guests  int
-	group   string // of one of them
-	left    int    // moves of guest g away from it
+	group   string // redundancy group of the first guest
+	left    int    // number of recent moves of guest g away from the host
 	freeMiB int
 }
 
-// ok is a host with nothing against it and nothing on it.
+// ok returns an eligible, empty host with the given changes applied.
 func ok(name string, change ...func(*spot)) spot {
 	h := spot{Host: Host{Name: name, Server: true, Contact: true}}
 	for _, c := range change {
@@ -31,7 +31,7 @@ func left(n int) func(*spot)           { return func(h *spot) { h.left = n } }
 func group(g string) func(*spot)       { return func(h *spot) { h.guests, h.group = h.guests+1, g } }
 func health(s HealthState) func(*spot) { return func(h *spot) { h.Health.State = s } }
 
-// memory of the host in all, and free; what is used belongs to one guest more.
+// memory sets the host's total and free memory in MiB. One extra guest occupies the used memory.
 func memory(all, free int) func(*spot) { return func(h *spot) { h.MemoryMiB, h.freeMiB = all, free } }
 
 var (
@@ -40,13 +40,13 @@ var (
 	noServer = func(h *spot) { h.Server = false }
 )
 
-// factsOf hosts, with guest g.
+// factsOf returns the Facts for the given hosts and guest g.
 func factsOf(g Guest, hosts []spot) Facts {
 	f := Facts{Guests: []Guest{g}}
 	for _, h := range hosts {
 		f.Hosts = append(f.Hosts, h.Host)
 		if h.MemoryMiB > 0 {
-			h.guests++ // the last one has all the memory
+			h.guests++ // the extra guest that occupies the used memory
 		}
 		for i := range h.guests {
 			o := Guest{Name: fmt.Sprintf("%s-%d", h.Name, i), WantRunning: true, Owner: h.Name, On: []string{h.Name}, Settled: true}
@@ -78,7 +78,7 @@ func TestChoose(t *testing.T) {
 		to    string
 		why   string
 	}{
-		{"of equal hosts the first by name", g, []spot{ok("b"), ok("a")}, "a", "lowest cost, 0.0"},
+		{"of equal hosts the first by name", g, []spot{ok("b"), ok("a")}, "a", "placement cost of 0.0"},
 		{"the host with fewer guests", g, []spot{ok("a", guests(2)), ok("b", guests(1))}, "b", "5.0"},
 		{"the host with more free memory", g, []spot{ok("a", memory(8192, 2048)), ok("b", memory(8192, 6144))}, "b", "host b"},
 		{"the preferred host, though it is full of guests", prefers("b"), []spot{ok("a"), ok("b", guests(19))}, "b", "95.0"},
@@ -89,13 +89,13 @@ func TestChoose(t *testing.T) {
 
 		{"only where its local disk is", Guest{Name: "g", DiskHost: "b"}, []spot{ok("a"), ok("b", guests(30))}, "b", "host b"},
 		{"nowhere, without the host of its local disk", Guest{Name: "g", DiskHost: "b"}, []spot{ok("a"), ok("b", away)}, "",
-			"a: what the guest wrote to its local disk is on host b only; b: no fresh contact"},
+			"a: the current data of the guest's local disk is only on host b; b: unreachable"},
 		{"anywhere while it runs, with its local disk", Guest{Name: "g", DiskHost: "b", Owner: "b"}, []spot{ok("a"), ok("b")}, "a", "host a"},
 
 		{"not where it is", from("a"), []spot{ok("a"), ok("b", guests(30))}, "b", "host b"},
 		{"not a witness", g, []spot{ok("w", noServer), ok("x", guests(9))}, "x", "host x"},
 		{"not a host in maintenance", g, []spot{ok("a", resting), ok("b", guests(9))}, "b", "host b"},
-		{"not a host that is not heard of", g, []spot{ok("a", away), ok("b", guests(9))}, "b", "host b"},
+		{"not an unreachable host", g, []spot{ok("a", away), ok("b", guests(9))}, "b", "host b"},
 		{"not beside its partner", g, []spot{ok("a", group("p")), ok("b", guests(9))}, "b", "host b"},
 		{"beside another group", g, []spot{ok("a", group("q")), ok("b", guests(9))}, "a", "host a"},
 		{"beside a guest without a group, having none itself", alone, []spot{ok("a", group("")), ok("b", guests(9))}, "a", "host a"},
@@ -107,9 +107,12 @@ func TestChoose(t *testing.T) {
 
 		{"where the memory is unknown", g, []spot{ok("a", memory(0, -5000))}, "a", "host a"},
 
-		{"nowhere without hosts", g, nil, "", "no host can take guest g"},
+		{"nowhere without hosts", g, nil, "", "cannot start g: no other server exists"},
 		{"nowhere when all are ruled out", from("a"), []spot{ok("a"), ok("b", away), ok("c", resting), ok("d", group("p")), ok("e", memory(2048, 1)), ok("w", noServer)}, "",
-			"no host can take guest g: a: the guest is there; b: no fresh contact; c: out of service; d: a partner of redundancy group p is there; e: 1 MiB free, 1024 MiB needed; w: runs no guests"},
+			"cannot move g: b: unreachable; c: out of service; d: its partner d-0 of group p runs there; " +
+				"e: 1 MiB free, 1024 MiB needed"},
+		{"nowhere beside its partner", from("a"), []spot{ok("a"), ok("b", group("p")), ok("w", noServer)}, "",
+			"cannot move g: its partner b-0 runs on the only other server"},
 	}
 	for _, tt := range tests {
 		e := Choose(factsOf(tt.guest, tt.hosts), tt.guest)

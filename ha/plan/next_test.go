@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// two servers and a witness, as most substations have: main1 and scada on a, main2 on b.
+// two returns the typical site of two servers and a witness. main1 and scada run on host a, and main2 on host b.
 func two(change ...func(*Facts)) Facts {
 	f := Facts{Now: 10 * time.Hour, LeaderFor: 9 * time.Hour, Lease: 3 * time.Second,
 		Hosts: []Host{
@@ -22,7 +22,7 @@ func two(change ...func(*Facts)) Facts {
 	return f
 }
 
-// three is two with a third server c.
+// three returns the site of two, plus a third server c.
 func three(change ...func(*Facts)) Facts {
 	f := two()
 	f.Hosts = slices.Insert(f.Hosts, 2, Host{Name: "c", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true})
@@ -36,7 +36,7 @@ func running(name, host, group string) Guest {
 	return Guest{Name: name, Group: group, MemoryMiB: 1024, BudgetMs: 300, WantRunning: true, Owner: host, On: []string{host}, Settled: true}
 }
 
-// asleep is host c, and scada the only guest.
+// asleep puts host c to sleep and removes all guests except scada.
 func asleep(f *Facts) {
 	h := f.host("c")
 	h.Service, h.Sleep, h.Contact = "maintenance", "asleep", false
@@ -66,7 +66,7 @@ func mode(s Situation, m Mode) func(*Facts) {
 	return func(f *Facts) { f.Automation.Modes = map[Situation]Mode{s: m} }
 }
 
-// came: the guest was moved to where it is by the leader, so long ago.
+// came records a past move that brought the guest to its current host. The move ended the duration ago before now.
 func came(guest, from string, cause Cause, ago time.Duration) func(*Facts) {
 	return func(f *Facts) {
 		g := f.guest(guest)
@@ -86,7 +86,7 @@ func load(host string, busy float64, guests map[string]float64) func(*Facts) {
 	}
 }
 
-// idle are three servers without guests, of which the leader may switch one off.
+// idle returns a site of three servers without guests, in which the leader may switch a server off.
 func idle(change ...func(*Facts)) Facts {
 	all := []func(*Facts){load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), mode(Consolidate, Act), func(f *Facts) { f.Guests = nil }}
 	return three(append(all, change...)...)
@@ -100,13 +100,13 @@ func TestNext(t *testing.T) {
 		facts Facts
 		want  string // "" for nothing
 	}{
-		{"all is well", two(), ""},
+		{"everything is healthy", two(), ""},
 		{"a drained host is emptied", two(service("a", "draining")), "drain scada a to b, act"},
 		{"a failing host is emptied", two(sick("a", "nvme", Failing)), "evacuate scada a to b, act"},
-		{"a failing host of three: first whose work no partner does", three(sick("a", "nvme", Failing)), "evacuate scada a to c, act"},
+		{"a failing host of three: the guest without a partner moves first", three(sick("a", "nvme", Failing)), "evacuate scada a to c, act"},
 		{"one guest at a time", three(sick("a", "nvme", Failing), func(f *Facts) { f.Moves = []Move{{ID: "scada-2", Guest: "scada", From: "a", To: "c"}} }), ""},
-		{"only told", two(sick("a", "nvme", Failing), mode(Evacuate, Advise)), "evacuate scada a to b, advise"},
-		{"switched off", two(sick("a", "nvme", Failing), mode(Evacuate, Off)), ""},
+		{"evacuation in advise mode", two(sick("a", "nvme", Failing), mode(Evacuate, Advise)), "evacuate scada a to b, advise"},
+		{"evacuation turned off", two(sick("a", "nvme", Failing), mode(Evacuate, Off)), ""},
 		{"a degraded host keeps its guests", two(sick("a", "power-supply", Degraded)), ""},
 		{"a degraded host takes none", two(sick("a", "nvme", Failing), sick("b", "power-supply", Degraded)), ""},
 		{"heat of the whole site", three(sick("a", "temperature", Failing), sick("b", "temperature", Failing), sick("c", "temperature", Degraded)), ""},
@@ -117,27 +117,27 @@ func TestNext(t *testing.T) {
 
 		{"a guest returns", two(came("scada", "b", CauseEvacuation, time.Hour)), "restore scada a to b, act"},
 		{"a guest returns after a drain", two(came("scada", "b", CauseDrain, time.Hour)), "restore scada a to b, act"},
-		{"a guest that a person moved stays", two(came("scada", "b", CauseUser, time.Hour)), ""},
-		{"not before the host has been well for a while", two(came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 9 * time.Minute }), ""},
+		{"a guest that a user moved stays", two(came("scada", "b", CauseUser, time.Hour)), ""},
+		{"not before the host has been healthy for a while", two(came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 9 * time.Minute }), ""},
 		{"later when it left that host before", two(came("scada", "b", CauseDrain, 2*time.Hour), came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 19 * time.Minute }), ""},
 		{"not to a host of unknown health", two(came("scada", "b", CauseDrain, time.Hour), sick("b", "nvme", Unknown)), ""},
 
 		{"an overloaded host is relieved", three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}), load("c", 0.2, nil)), "relieve main1 a to c, advise"},
-		{"but not by overloading another", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.5, nil)), ""},
-		{"nor by a guest that has just come", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), came("scada", "b", CauseUser, time.Minute)), ""},
-		{"not before it has lasted", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), func(f *Facts) { f.host("a").LoadKnown = false }), ""},
+		{"no relief that overloads another host", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.5, nil)), ""},
+		{"no relief by moving a guest that has just arrived", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), came("scada", "b", CauseUser, time.Minute)), ""},
+		{"no relief before the load has persisted", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), func(f *Facts) { f.host("a").LoadKnown = false }), ""},
 		{"guests are spread", two(func(f *Facts) {
 			f.Guests = []Guest{running("g1", "a", ""), running("g2", "a", ""), running("g3", "a", ""), running("g4", "a", "")}
 		}), "spread g1 a to b, advise"},
 		{"three idle servers", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), func(f *Facts) { f.Guests = f.Guests[:0] }), "consolidate  a to , advise"},
 		{"the leader stays on", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), func(f *Facts) { f.Guests, f.Leader = f.Guests[:0], "a" }), "consolidate  b to , advise"},
-		{"nobody could switch one of them on again", idle(), ""},
-		{"one of them can be switched on again", idle(wakes("c")), "consolidate  c to , act"},
-		{"not one that was woken a moment ago", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), func(f *Facts) { f.Guests = f.Guests[:0]; f.host("a").WellFor = time.Minute }), ""},
+		{"no idle server can be powered on remotely", idle(), ""},
+		{"one idle server can be powered on remotely", idle(wakes("c")), "consolidate  c to , act"},
+		{"a recently woken server stays on", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), func(f *Facts) { f.Guests = f.Guests[:0]; f.host("a").WellFor = time.Minute }), ""},
 		{"a host sleeps, and the others are idle", three(asleep, load("a", 0.1, nil), load("b", 0.1, nil)), ""},
 		{"a sleeping host is woken before it is needed", three(asleep, load("a", 0.6, nil), load("b", 0.1, nil)), "wake  c to , act"},
-		{"and when another one is not well", three(asleep, sick("b", "nvme", Degraded)), "wake  c to , act"},
-		{"not when a new leader has heard nobody yet", three(asleep, func(f *Facts) { f.LeaderFor = time.Second; f.host("a").Contact = false }), ""},
+		{"a sleeping host is woken when another host is degraded", three(asleep, sick("b", "nvme", Degraded)), "wake  c to , act"},
+		{"a new leader without contact wakes no host", three(asleep, func(f *Facts) { f.LeaderFor = time.Second; f.host("a").Contact = false }), ""},
 	}
 	for _, tt := range tests {
 		var got []string
@@ -150,9 +150,9 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// A host that just came back is not ready to receive for a moment, and a busy guest gets
-// quieter. Nobody has to change anything first when the guest's own host fails.
-func TestARefusedMoveOffAFailingHostIsTriedAgain(t *testing.T) {
+// A refusal can be temporary, because a rebooted destination becomes ready and a busy guest becomes quieter. If the
+// guest's host is failing, the move is therefore retried without waiting for a change in the site.
+func TestRefusedEvacuationIsRetried(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		state HealthState

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Host c is the best destination, and its QEMU is another one.
-func TestAMoveThatADaemonWouldRefuseIsTheLastChoice(t *testing.T) {
+// Host c would be the best destination, but it runs a different QEMU version.
+func TestRefusedRouteIsLastChoice(t *testing.T) {
 	refuses := func(routes ...Route) func(*Facts) {
 		return func(f *Facts) {
 			f.Preflight = map[Route]string{}
@@ -26,11 +26,11 @@ func TestAMoveThatADaemonWouldRefuseIsTheLastChoice(t *testing.T) {
 		facts Facts
 		want  string
 	}{
-		"evacuated to the other one":         {three(sick("a", "nvme", Failing), refuses(scada("a", "c"))), "scada to b"},
-		"tried all the same, as a last hope": {two(sick("a", "nvme", Failing), refuses(scada("a", "b"))), "scada to b"},
+		"evacuated to the other server":         {three(sick("a", "nvme", Failing), refuses(scada("a", "c"))), "scada to b"},
+		"tried anyway as a last resort": {two(sick("a", "nvme", Failing), refuses(scada("a", "b"))), "scada to b"},
 		"not relieved":                       {two(busy, refuses(scada("a", "b"))), ""},
 		"does not return":                    {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("a", "b"))), ""},
-		"another way is open":                {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("b", "a"))), "scada to b"},
+		"only the opposite route is refused":                {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("b", "a"))), "scada to b"},
 	} {
 		var got []string
 		for _, p := range Next(c.facts) {

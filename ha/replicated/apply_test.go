@@ -8,21 +8,21 @@ import (
 	"testing"
 )
 
-// log is a sequence of commands for tests, with what they made.
+// log applies Raft commands in tests and holds the resulting cluster state.
 type log struct {
 	t     testing.TB
 	state State
 }
 
-func hostOrder(name string) Requester { return Requester{Name: name, Role: RoleHost} }
+func asHost(name string) Requester { return Requester{Name: name, Role: RoleHost} }
 
 var (
 	operator = Requester{Name: "olga", Role: "OPERATOR"}
 	engineer = Requester{Name: "emil", Role: "ENGINEER"}
 )
 
-// site has the servers a, b and c and the witness w, each with room for four
-// guests; main1 and main2 are partners. Nothing runs yet.
+// site returns a site with the witness w and the servers a, b and c, each with memory for four guests. The guests
+// main1 and main2 are partners. No guest runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: NewState()}
 	l.configure(settings("site", server("a"), server("b"), server("c"), HostSpec{Name: "w", Role: Witness}))
@@ -70,7 +70,7 @@ func (l *log) do(by Requester, c Command) Result {
 
 func (l *log) place(guest, host string) *log {
 	l.t.Helper()
-	l.do(hostOrder("a"), Command{Assign: &Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"}})
+	l.do(asHost("a"), Command{Assign: &Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"}})
 	return l
 }
 
@@ -84,26 +84,26 @@ func (l *log) move(guest, to string) *log {
 func (l *log) ready(guest string) *log {
 	l.t.Helper()
 	m := l.state.Moves[guest]
-	l.do(hostOrder(m.To), Command{DestinationReady: &DestinationReady{ID: m.ID, Addresses: []string{"192.0.2.1:7000"}}})
+	l.do(asHost(m.To), Command{DestinationReady: &DestinationReady{ID: m.ID, Addresses: []string{"192.0.2.1:7000"}}})
 	return l
 }
 
 func (l *log) doubt(guest string) *log {
 	l.t.Helper()
 	m := l.state.Moves[guest]
-	l.do(hostOrder(m.From), Command{MoveInDoubt: &MoveInDoubt{ID: m.ID, Reason: "no RUNNING"}})
+	l.do(asHost(m.From), Command{MoveInDoubt: &MoveInDoubt{ID: m.ID, Reason: "no RUNNING"}})
 	return l
 }
 
 func (l *log) gone(host string) *log {
 	l.t.Helper()
-	copies := map[string]uint64{}
+	instances := map[string]uint64{}
 	for name, g := range l.state.Guests {
 		if tag, may := g.MayRun[host]; may {
-			copies[name] = tag
+			instances[name] = tag
 		}
 	}
-	l.do(hostOrder("w"), Command{HostGone: &HostGone{Host: host, Proof: DelayElapsed, Instances: copies}})
+	l.do(asHost("w"), Command{HostGone: &HostGone{Host: host, Proof: DelayElapsed, Instances: instances}})
 	return l
 }
 
@@ -123,9 +123,8 @@ func (l *log) want(guest string, wanted bool) *log {
 	return l
 }
 
-// TestEachRefusalSaysWhatWouldHelp lists every refusal of every command: its
-// code, and the words in it that name the obstacle or the way out.
-func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
+// This test checks the code of each refusal, and the part of its text that names the obstacle or the remedy.
+func TestRefusalCodesAndTexts(t *testing.T) {
 	long := strings.Repeat("x", MaxName+1)
 	begin := func(guest, to string, epoch uint64) Command {
 		return Command{BeginMove: &BeginMove{ID: MoveID(guest, epoch+1), Guest: guest, To: to, Epoch: epoch}}
@@ -140,7 +139,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 	}{
 		{"an empty command", nil, operator, Command{}, Malformed, "update this host"},
 		{"a command of a later release", nil, operator, Command{Version: 2, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Malformed, "update this host"},
-		{"two commands at once", nil, operator, Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}, SetMaintenance: &SetMaintenance{Host: "a"}}, Malformed, "2 things at once"},
+		{"two commands at once", nil, operator, Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}, SetMaintenance: &SetMaintenance{Host: "a"}}, Malformed, "contains 2 operations"},
 		{"a name with a space", nil, operator, Command{SetPower: &SetPower{Guest: "sca da", To: PowerOff}}, Malformed, "without spaces"},
 		{"a name that is too long", nil, operator, Command{SetPower: &SetPower{Guest: long, To: PowerOff}}, Malformed, "1 to 64"},
 		{"a reason that is too long", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "a", Reason: strings.Repeat("x", MaxText+1)}}, Malformed, "the reason (--reason) has 1025 bytes: want at most 1024"},
@@ -152,101 +151,104 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 			for i := range MaxHosts - 4 {
 				l.do(operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: fmt.Sprint("h", i), Role: Server}}})
 			}
-		}, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}}, LimitExceeded, "one more than the 16"},
+		}, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}}, LimitExceeded, "at most 16 hosts"},
 		{"a guest with a negative budget", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: "g", BudgetMs: -1}, Definition: "g"}), Malformed, "neither may be negative"},
 		{"a guest whose name leaves no room for a move's id", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: long[:MaxGuestName+1]}, Definition: "g"}), Malformed, "more than 40 bytes"},
 		{"the 65th guest", func(l *log) {
 			for i := range MaxGuests - 3 {
 				l.setSpec(GuestSpec{Name: fmt.Sprint("g", i)})
 			}
-		}, operator, defining(1+MaxGuests, guest("g", "g")), LimitExceeded, "one more than the 64"},
+		}, operator, defining(1+MaxGuests, guest("g", "g")), LimitExceeded, "at most 64 guests"},
 
-		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "nobody", To: PowerOff}}, NotFound, "see `bumpless guests`"},
+		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "missing", To: PowerOff}}, NotFound, "see `bumpless guests`"},
 		{"stopping a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
-			Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Moving, "order it when the move has ended"},
+			Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Moving, "try again when the move has ended"},
 		{"draining an unknown host", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "z", On: true}}, NotFound, "see `bumpless status`"},
 
-		{"assigning an unknown guest", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "nobody", To: "a"}}, NotFound, "see `bumpless guests`"},
-		{"assigning to an unknown host", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "z"}}, NotFound, "see `bumpless status`"},
-		{"assigning to a witness", nil, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "w"}}, NotInService, "runs no guests"},
-		{"assigning with an old epoch", func(l *log) { l.place("scada", "a").gone("a") }, hostOrder("a"),
-			Command{Assign: &Assign{Guest: "scada", To: "b"}}, Stale, "look again and repeat"},
-		{"assigning a guest that may run elsewhere", func(l *log) { l.place("scada", "a") }, hostOrder("b"),
-			Command{Assign: &Assign{Guest: "scada", To: "b", Epoch: 1}}, MayStillRun, "only on proof"},
-		{"restarting a guest on another host's behalf", func(l *log) { l.place("scada", "a") }, hostOrder("b"),
-			Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 1}}, MayStillRun, "only that host itself"},
-		{"assigning a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("a"),
+		{"assigning an unknown guest", nil, asHost("a"), Command{Assign: &Assign{Guest: "missing", To: "a"}}, NotFound, "see `bumpless guests`"},
+		{"assigning to an unknown host", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "z"}}, NotFound, "see `bumpless status`"},
+		{"assigning to a witness", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "w"}}, NotInService, "runs no guests"},
+		{"assigning with an old epoch", func(l *log) { l.place("scada", "a").gone("a") }, asHost("a"),
+			Command{Assign: &Assign{Guest: "scada", To: "b"}}, Stale, "check its state and try again"},
+		{"assigning a guest that may run elsewhere", func(l *log) { l.place("scada", "a") }, asHost("b"),
+			Command{Assign: &Assign{Guest: "scada", To: "b", Epoch: 1}}, MayStillRun, "until it is proved stopped"},
+		{"restarting a guest on another host's behalf", func(l *log) { l.place("scada", "a") }, asHost("b"),
+			Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 1}}, MayStillRun, "only that host can restart it"},
+		{"assigning a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 2}}, Moving, "move scada-2"},
-		{"assigning a guest that is not wanted", func(l *log) { l.want("scada", false) }, hostOrder("a"),
-			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotRunning, "ordered to be stopped"},
-		{"assigning to a host in maintenance", func(l *log) { l.maintain("a") }, hostOrder("a"),
+		{"assigning a guest that a user has stopped", func(l *log) { l.want("scada", false) }, asHost("a"),
+			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotRunning, "a user has stopped it"},
+		{"assigning to a host in maintenance", func(l *log) { l.maintain("a") }, asHost("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotInService, "`bumpless resume a` first"},
-		{"assigning beside a partner", func(l *log) { l.place("main1", "a") }, hostOrder("a"),
+		{"assigning beside a partner", func(l *log) { l.place("main1", "a") }, asHost("a"),
 			Command{Assign: &Assign{Guest: "main2", To: "a"}}, AntiAffinity, "its partner main1"},
 		{"assigning to a full host", func(l *log) {
 			l.setSpec(GuestSpec{Name: "big", MemoryMiB: 4000})
 			l.place("big", "a")
-		}, hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources, "has 96 MiB free for guests, guest scada needs 1024"},
+		}, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources, "has 96 MiB free for guests, but guest scada needs 1024"},
 
-		{"moving an unknown guest", nil, operator, begin("nobody", "a", 0), NotFound, "see `bumpless guests`"},
+		{"moving an unknown guest", nil, operator, begin("missing", "a", 0), NotFound, "see `bumpless guests`"},
 		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1), AlreadyExists, "already on host a"},
-		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning, "does not run in exactly one known place, so it cannot be moved; see `bumpless explain scada`"},
+		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning, "is not known to run on exactly one host; see `bumpless explain scada`"},
 		{"moving a guest that is off", func(l *log) {
 			l.setSpec(GuestSpec{Name: "spare", MemoryMiB: 64}).want("spare", false)
-		}, operator, begin("spare", "a", 0), NotRunning, "guest spare is off: `bumpless start spare` first"},
-		{"a second move of the same guest", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator, begin("scada", "c", 2), Moving, "wait for its end"},
+		}, operator, begin("spare", "a", 0), NotRunning, "guest spare is off: run `bumpless start spare` first"},
+		{"a second move of the same guest", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator, begin("scada", "c", 2), Moving, "wait until that move has ended"},
 		{"a move's id for the second time", func(l *log) {
 			l.place("scada", "a").move("scada", "b")
-			l.do(hostOrder("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
+			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
 		}, operator, Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 2}}, Stale, "has already been"},
-		{"moving with an old epoch", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "b", 0), Stale, "look again and repeat"},
-		{"a leader's order to drain that arrives when the drain is over", func(l *log) {
+		{"moving with an old epoch", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "b", 0), Stale, "check its state and try again"},
+		{"a leader's drain move that arrives when the drain is over", func(l *log) {
 			l.place("scada", "a").maintain("a")
 			l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "a"}})
-		}, hostOrder("c"), Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Generation: 1}}, Stale, "the site has changed since that was decided"},
+		}, asHost("c"), Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Generation: 1}}, Stale, "the site has changed since the move was planned"},
 		{"moving to a host in maintenance", func(l *log) { l.place("scada", "a").maintain("b") }, operator, begin("scada", "b", 1), NotInService, "by olga"},
 		{"moving to a partner's host", func(l *log) { l.place("main1", "a").place("main2", "b") }, operator, begin("main1", "b", 1), AntiAffinity, "its partner main2"},
-		{"moving while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, operator, begin("main1", "c", 1), PartnerMoving, "not now: main2, the partner of guest main1 in group protection, is being moved (move main2-2); order it again when that move has ended"},
-		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1), PartnerDown, "see `bumpless explain main2`, and an ENGINEER may pass --force"},
+		{"moving while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") },
+			operator, begin("main1", "c", 1), PartnerMoving,
+			"cannot move main1: its partner main2 in group protection is being moved (move main2-2); " +
+				"try again when that move has ended"},
+		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1), PartnerDown, "see `bumpless explain main2`; an ENGINEER may pass --force"},
 		{"forcing a move as an operator", func(l *log) { l.place("main1", "a") }, operator,
 			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}}, NotAllowed, "needs the role ENGINEER"},
 		{"forcing a move while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, engineer,
-			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Force: true}}, PartnerMoving, "not now"},
+			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Force: true}}, PartnerMoving, "is being moved"},
 
-		{"readiness of an unknown move", nil, hostOrder("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}}, NotFound, "no move is named"},
-		{"readiness from another host", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("c"),
+		{"readiness of an unknown move", nil, asHost("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}}, NotFound, "no move is named"},
+		{"readiness from another host", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("c"),
 			Command{DestinationReady: &DestinationReady{ID: "scada-2"}}, NotAllowed, "not the destination"},
-		{"readiness for the second time", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada") }, hostOrder("b"),
-			Command{DestinationReady: &DestinationReady{ID: "scada-2"}}, Stale, "is ready already"},
-		{"readiness with too many addresses", nil, hostOrder("b"),
-			Command{DestinationReady: &DestinationReady{ID: "scada-2", Addresses: make([]string, MaxAddresses+1)}}, Malformed, "no name"},
+		{"readiness for the second time", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada") }, asHost("b"),
+			Command{DestinationReady: &DestinationReady{ID: "scada-2"}}, Stale, "already in phase ready"},
+		{"readiness with too many addresses", nil, asHost("b"),
+			Command{DestinationReady: &DestinationReady{ID: "scada-2", Addresses: make([]string, MaxAddresses+1)}}, Malformed, "not a valid name"},
 
-		{"the end of a move from a stranger", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("c"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}, NotAllowed, "takes no part"},
-		{"a roll-back in the destination's words", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("b"),
+		{"the end of a move from an uninvolved host", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("c"),
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}, NotAllowed, "neither the source nor the destination"},
+		{"a roll-back reported by the destination", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("b"),
 			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, NotAllowed, "only the source a"},
-		{"a roll-back after COMMIT", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada").doubt("scada") }, hostOrder("a"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, Stale, "the log decides it"},
-		{"a roll-back by a source that has lost its copy", func(l *log) {
+		{"a roll-back after COMMIT", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada").doubt("scada") }, asHost("a"),
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, Stale, "its outcome depends on the destination"},
+		{"a roll-back by a source that has lost its instance", func(l *log) {
 			l.place("scada", "a").move("scada", "b").ready("scada")
-			l.do(hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}})
-		}, hostOrder("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale, "the destination decides"},
-		{"an unknown outcome", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("a"),
+			l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}})
+		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale, "the destination decides"},
+		{"an unknown outcome", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("a"),
 			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: "in-doubt"}}, Malformed, `cannot end in "in-doubt"`},
 		{"the end of a move for the second time", func(l *log) {
 			l.place("scada", "a").move("scada", "b")
-			l.do(hostOrder("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
-		}, hostOrder("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale, "has ended: refused"},
-		{"doubt in the destination's words", func(l *log) { l.place("scada", "a").move("scada", "b") }, hostOrder("b"),
+			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
+		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale, "has ended: refused"},
+		{"doubt reported by the destination", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("b"),
 			Command{MoveInDoubt: &MoveInDoubt{ID: "scada-2"}}, NotAllowed, "not the source"},
 
-		{"a stop in another host's words", func(l *log) { l.place("scada", "a") }, hostOrder("b"),
+		{"a stop reported by another host", func(l *log) { l.place("scada", "a") }, asHost("b"),
 			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}, NotAllowed, "only the host itself"},
-		{"the stop of an unknown guest", nil, hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "nobody"}}, NotFound, "see `bumpless guests`"},
-		{"the stop of an older copy", func(l *log) { l.place("scada", "a") }, hostOrder("a"),
-			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 0}}, Stale, "a copy of epoch 1 may exist"},
-		{"the end of an unknown host", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "z", Proof: DelayElapsed}}, NotFound, "see `bumpless status`"},
-		{"the end of a host on no proof", nil, hostOrder("b"), Command{HostGone: &HostGone{Host: "a", Proof: "it does not ping"}}, Malformed, "is no proof"},
+		{"the stop of an unknown guest", nil, asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "missing"}}, NotFound, "see `bumpless guests`"},
+		{"the stop of an older instance", func(l *log) { l.place("scada", "a") }, asHost("a"),
+			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 0}}, Stale, "an instance of epoch 1 may exist"},
+		{"HostGone for an unknown host", nil, asHost("b"), Command{HostGone: &HostGone{Host: "z", Proof: DelayElapsed}}, NotFound, "see `bumpless status`"},
+		{"HostGone with an invalid proof", nil, asHost("b"), Command{HostGone: &HostGone{Host: "a", Proof: "it does not ping"}}, Malformed, "is not a valid proof"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -269,7 +271,7 @@ func TestEachRefusalSaysWhatWouldHelp(t *testing.T) {
 
 func TestACommandOfAnotherTermIsRefused(t *testing.T) {
 	l := site(t).place("scada", "a")
-	c := Command{By: hostOrder("b"), Term: 3, HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1}}}
+	c := Command{By: asHost("b"), Term: 3, HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1}}}
 	s, r := ApplyEntry(l.state, c, 4)
 	if r.Code != Stale || s.Guests["scada"].MayRun["a"] != 1 || s.Index != l.state.Index+1 {
 		t.Errorf("ApplyEntry(term 4) = %+v, may run %v; want it stale and a left alone", r, s.Guests["scada"].MayRun)
@@ -279,15 +281,15 @@ func TestACommandOfAnotherTermIsRefused(t *testing.T) {
 	}
 }
 
-// TestAMoveEndsAsItsSidesDo lists the ways through the diagram of the package
-// comment: who is meant to run afterwards, and where a copy may exist.
-func TestAMoveEndsAsItsSidesDo(t *testing.T) {
-	say := func(host string, c Command) func(*log) { return func(l *log) { l.do(hostOrder(host), c) } }
+// This test covers the paths through the move diagram in the package comment. For each path it checks which instance
+// should run afterwards, and on which hosts an instance may exist.
+func TestMoveOutcomes(t *testing.T) {
+	propose := func(host string, c Command) func(*log) { return func(l *log) { l.do(asHost(host), c) } }
 	finish := func(host string, o Outcome) func(*log) {
-		return say(host, Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: o, Reason: "said"}})
+		return propose(host, Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: o, Reason: "test"}})
 	}
 	stopped := func(host string, epoch uint64) func(*log) {
-		return say(host, Command{ReportStopped: &ReportStopped{Host: host, Guest: "scada", Epoch: epoch, Reason: "dead"}})
+		return propose(host, Command{ReportStopped: &ReportStopped{Host: host, Guest: "scada", Epoch: epoch, Reason: "dead"}})
 	}
 	ready := func(l *log) { l.ready("scada") }
 	doubt := func(l *log) { l.doubt("scada") }
@@ -299,20 +301,20 @@ func TestAMoveEndsAsItsSidesDo(t *testing.T) {
 		outcome Outcome
 		late    bool
 		owner   string
-		copy    uint64
+		instance    uint64
 		mayRun  string
 	}{
 		{"it has begun", nil, Preparing, "", false, "a", 1, "map[a:1 b:2]"},
-		{"the source says moved", []func(*log){ready, finish("a", Moved)}, Finished, Moved, false, "b", 2, "map[b:2]"},
-		{"the destination says moved", []func(*log){ready, finish("b", Moved)}, Finished, Moved, false, "b", 2, "map[b:2]"},
-		{"the source says refused", []func(*log){ready, finish("a", Refused)}, Finished, Refused, false, "a", 1, "map[a:1]"},
+		{"the source reports moved", []func(*log){ready, finish("a", Moved)}, Finished, Moved, false, "b", 2, "map[b:2]"},
+		{"the destination reports moved", []func(*log){ready, finish("b", Moved)}, Finished, Moved, false, "b", 2, "map[b:2]"},
+		{"the source reports refused", []func(*log){ready, finish("a", Refused)}, Finished, Refused, false, "a", 1, "map[a:1]"},
 		{"the source rolls back", []func(*log){ready, finish("a", RolledBack)}, Finished, RolledBack, false, "a", 1, "map[a:1]"},
 		{"the destination dies while preparing", []func(*log){stopped("b", 2)}, Finished, Refused, false, "a", 1, "map[a:1]"},
 		{"the destination dies when ready", []func(*log){ready, stopped("b", 2)}, Ready, "", false, "a", 1, "map[a:1]"},
 		{"and then the source rolls back", []func(*log){ready, stopped("b", 2), finish("a", RolledBack)}, Finished, RolledBack, false, "a", 1, "map[a:1]"},
 		{"and then the source had committed", []func(*log){ready, stopped("b", 2), doubt}, Finished, RolledBack, true, "a", 1, "map[a:1]"},
 		{"in doubt", []func(*log){ready, doubt}, InDoubt, "", false, "a", 1, "map[a:1 b:2]"},
-		{"doubt said twice", []func(*log){ready, doubt, doubt}, InDoubt, "", false, "a", 1, "map[a:1 b:2]"},
+		{"doubt reported twice", []func(*log){ready, doubt, doubt}, InDoubt, "", false, "a", 1, "map[a:1 b:2]"},
 		{"in doubt, the destination runs", []func(*log){ready, doubt, finish("b", Moved)}, Finished, Moved, true, "b", 2, "map[b:2]"},
 		{"in doubt, the destination never ran", []func(*log){ready, doubt, stopped("b", 2)}, Finished, RolledBack, true, "a", 1, "map[a:1]"},
 		{"in doubt, the destination's host is gone", []func(*log){ready, doubt, gone("b")}, Finished, RolledBack, true, "a", 1, "map[a:1]"},
@@ -331,8 +333,8 @@ func TestAMoveEndsAsItsSidesDo(t *testing.T) {
 			if m.Phase != tt.phase || m.Outcome != tt.outcome || m.Late != tt.late {
 				t.Errorf("move is %s %q late %v; want %s %q late %v", m.Phase, m.Outcome, m.Late, tt.phase, tt.outcome, tt.late)
 			}
-			if got := fmt.Sprint(g.MayRun); g.Owner != tt.owner || g.Instance != tt.copy || got != tt.mayRun || g.Epoch != 2 {
-				t.Errorf("guest: owner %q copy %d may run %s epoch %d; want %q %d %s 2", g.Owner, g.Instance, got, g.Epoch, tt.owner, tt.copy, tt.mayRun)
+			if got := fmt.Sprint(g.MayRun); g.Owner != tt.owner || g.Instance != tt.instance || got != tt.mayRun || g.Epoch != 2 {
+				t.Errorf("guest: owner %q instance %d may run %s epoch %d; want %q %d %s 2", g.Owner, g.Instance, got, g.Epoch, tt.owner, tt.instance, tt.mayRun)
 			}
 			if _, on := l.state.Moves["scada"]; on != (tt.phase != Finished) {
 				t.Errorf("move in progress = %v in phase %s", on, tt.phase)
@@ -341,32 +343,32 @@ func TestAMoveEndsAsItsSidesDo(t *testing.T) {
 	}
 }
 
-func TestATakeoverNeedsTheProofOfEveryOtherHost(t *testing.T) {
+func TestFailoverAfterHostGone(t *testing.T) {
 	l := site(t).place("scada", "a").gone("a")
 	if g := l.state.Guests["scada"]; g.Owner != "" || len(g.MayRun) != 0 {
-		t.Fatalf("after its host is gone the guest belongs to %q, may run %v; want nobody", g.Owner, g.MayRun)
+		t.Fatalf("after its host is gone the guest belongs to %q, may run %v; want no owner", g.Owner, g.MayRun)
 	}
-	r := l.do(hostOrder("b"), Command{Assign: &Assign{Guest: "scada", To: "b", Epoch: 1}})
+	r := l.do(asHost("b"), Command{Assign: &Assign{Guest: "scada", To: "b", Epoch: 1}})
 	if g := l.state.Guests["scada"]; r.Epoch != 2 || g.Owner != "b" || g.Instance != 2 || fmt.Sprint(g.MayRun) != "map[b:2]" {
 		t.Errorf("Assign = epoch %d, %+v; want epoch 2 on b alone", r.Epoch, g)
 	}
 }
 
-func TestHostGoneLeavesNewerCopiesAlone(t *testing.T) {
+func TestHostGoneKeepsNewerInstances(t *testing.T) {
 	l := site(t).place("scada", "a")
-	l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 1, Reason: "it died"}})
-	l.do(hostOrder("b"), Command{HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1, "nobody": 7}}})
+	l.do(asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 1, Reason: "it died"}})
+	l.do(asHost("b"), Command{HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1, "missing": 7}}})
 	if may := l.state.Guests["scada"].MayRun; fmt.Sprint(may) != "map[a:2]" {
-		t.Errorf("may run = %v; want the copy of epoch 2 untouched by a proof about epoch 1", may)
+		t.Errorf("may run = %v; want the instance of epoch 2 untouched by a proof about epoch 1", may)
 	}
 }
 
 func TestAStopIsReportedOnce(t *testing.T) {
 	l := site(t).place("scada", "a")
 	report := Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}
-	l.do(hostOrder("a"), report)
+	l.do(asHost("a"), report)
 	records := len(l.state.Events)
-	l.do(hostOrder("a"), report)
+	l.do(asHost("a"), report)
 	if len(l.state.Events) != records {
 		t.Error("the second report is recorded")
 	}
@@ -377,13 +379,13 @@ func TestADrainedHostIsInMaintenanceOnceItIsEmpty(t *testing.T) {
 	if s := l.state.Hosts["a"].Service; s != Draining {
 		t.Fatalf("service = %s with a guest on it; want draining", s)
 	}
-	landscape := l.state.Generation
+	generation := l.state.Generation
 	l.maintain("a")
-	if l.state.Generation != landscape+1 {
-		t.Error("a second order to drain does not make refused moves possible again")
+	if l.state.Generation != generation+1 {
+		t.Error("a second drain request does not make refused moves possible again")
 	}
 	l.move("scada", "b").ready("scada")
-	l.do(hostOrder("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
 	if s := l.state.Hosts["a"].Service; s != Maintenance {
 		t.Fatalf("service = %s with nothing on it; want maintenance", s)
 	}
@@ -404,9 +406,9 @@ func TestDefiningAGuestAgainKeepsItOff(t *testing.T) {
 	spec.BudgetMs = 100
 	l.setSpec(spec)
 	if g := l.state.Guests["scada"]; g.WantRunning || g.BudgetMs != 100 {
-		t.Errorf("guest = %+v; want the new budget and the old order", g)
+		t.Errorf("guest = %+v; want the new budget and the guest still stopped", g)
 	}
-	l.do(hostOrder("a"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "a", Role: Server, MemoryMiB: 8192}}})
+	l.do(asHost("a"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "a", Role: Server, MemoryMiB: 8192}}})
 	if h := l.state.Hosts["a"]; h.MemoryMiB != 8192 || h.Service != InService {
 		t.Errorf("host = %+v; want the new memory", h)
 	}
@@ -425,7 +427,7 @@ func TestTheStateStaysBounded(t *testing.T) {
 	for range MaxEvents {
 		epoch := l.state.Guests["scada"].Epoch
 		l.move("scada", "b")
-		l.do(hostOrder("a"), Command{FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused, Reason: strings.Repeat("w", MaxText)}})
+		l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused, Reason: strings.Repeat("w", MaxText)}})
 	}
 	if len(l.state.PastMoves) != MaxPastMoves || len(l.state.Events) != MaxEvents {
 		t.Errorf("%d moves and %d records are kept; want %d and %d", len(l.state.PastMoves), len(l.state.Events), MaxPastMoves, MaxEvents)
@@ -440,8 +442,8 @@ func TestTheStateStaysBounded(t *testing.T) {
 	}
 }
 
-// TestApplyLeavesTheOldStateAsItWas: readers hold states while the log goes on.
-func TestApplyLeavesTheOldStateAsItWas(t *testing.T) {
+// Readers keep old states while more commands are applied, so Apply must not modify its input.
+func TestApplyDoesNotModifyOldState(t *testing.T) {
 	l := site(t)
 	var kept []State
 	var encoded []string
@@ -464,7 +466,7 @@ func TestApplyLeavesTheOldStateAsItWas(t *testing.T) {
 	}
 }
 
-func TestACloneSharesNothingThatIsWritten(t *testing.T) {
+func TestCloneIsIndependent(t *testing.T) {
 	l := site(t).place("scada", "a").move("scada", "b")
 	s := l.state
 	before, err := s.Encode()

@@ -4,59 +4,57 @@ import (
 	"testing"
 )
 
-// A spare with host a's disk runs as host a. The former machine comes back and finds
-// none of the spare's copies on itself.
-func TestOnlyTheAdmittedMachineSpeaksForItsHost(t *testing.T) {
+// A spare with host a's disk runs as host a. The previous machine returns and finds no instance on itself.
+func TestOnlyAdmittedBootMayPropose(t *testing.T) {
 	l := site(t)
-	l.do(hostOrder("b"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "spare"}})
+	l.do(asHost("b"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "spare"}})
 	l.place("scada", "a")
-	word := Command{Boot: "former", ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}
-	if r := l.try(hostOrder("a"), word); r.Code != Stale || l.state.Guests["scada"].MayRun["a"] != 1 {
-		t.Errorf("the former machine says that scada has stopped: %q, may run %v; want it refused", r.Code, l.state.Guests["scada"].MayRun)
+	report := Command{Boot: "former", ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}
+	if r := l.try(asHost("a"), report); r.Code != Stale || l.state.Guests["scada"].MayRun["a"] != 1 {
+		t.Errorf("ReportStopped from the previous machine: %q, may run %v; want it refused", r.Code, l.state.Guests["scada"].MayRun)
 	}
-	word.Boot = "spare"
-	l.do(hostOrder("a"), word)
+	report.Boot = "spare"
+	l.do(asHost("a"), report)
 }
 
-// The log repeats an admission long after it was judged, when the host has had other boots,
-// and the same one again. The machine that runs now must not lose its leases for it.
+// A duplicate AdmitBoot is committed late, after the host has had other boots. The current machine must keep its
+// leases.
 func TestALateAdmissionOfABootIsStale(t *testing.T) {
 	l := site(t)
 	admit := func(boot string) AdmitBoot {
 		c := AdmitBoot{Host: "a", Boot: boot, Hardware: []string{"port"}, PrevIndex: l.state.Hosts["a"].BootIndex}
-		l.do(hostOrder("w"), Command{AdmitBoot: &c})
+		l.do(asHost("w"), Command{AdmitBoot: &c})
 		return c
 	}
 	first := admit("first")
 	spare := admit("spare")
 	admit("first")
 	for _, late := range []AdmitBoot{spare, {Host: "a", Boot: "third", PrevIndex: first.PrevIndex}} {
-		if r := l.try(hostOrder("w"), Command{AdmitBoot: &late}); r.Code != Stale || l.state.Hosts["a"].Boot != "first" {
+		if r := l.try(asHost("w"), Command{AdmitBoot: &late}); r.Code != Stale || l.state.Hosts["a"].Boot != "first" {
 			t.Errorf("admitted is %q after %+v, the answer %q; want the first boot, and the late one stale", l.state.Hosts["a"].Boot, late, r.Code)
 		}
 	}
 }
 
-// Host a was a server, and is a witness now. A witness asks for no lease, so that no boot
-// of it is admitted. It leads, and places guests.
-func TestAServerThatBecameAWitnessStillSpeaks(t *testing.T) {
+// Host a changed from a server to a witness. A witness requests no lease, so its boot is never admitted. It must still
+// be able to place guests as the leader.
+func TestFormerServerMayPropose(t *testing.T) {
 	l := site(t)
-	l.do(hostOrder("b"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "server"}})
-	l.do(hostOrder("b"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "a", Role: Witness}}})
+	l.do(asHost("b"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "server"}})
+	l.do(asHost("b"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "a", Role: Witness}}})
 	place := Command{Boot: "witness", Assign: &Assign{Guest: "scada", To: "b"}}
-	if r := l.try(hostOrder("a"), place); !r.OK() {
-		t.Errorf("the witness places a guest: %s; want it carried out", r.Text)
+	if r := l.try(asHost("a"), place); !r.OK() {
+		t.Errorf("the witness places a guest: %s; want success", r.Text)
 	}
 }
 
-// The host's new machine may have an older release: the site is not raised to what the former
-// one could do.
-func TestANewMachineSaysItselfWhichLevelItCanDo(t *testing.T) {
+// A host's new machine may run an older release, so the feature level of the previous machine no longer counts.
+func TestNewBootResetsFeatureLevel(t *testing.T) {
 	l := site(t)
-	l.do(hostOrder("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "first"}})
-	l.do(hostOrder("a"), Command{Boot: "first", ReportLevel: &ReportLevel{Host: "a", Level: MaxLevel}})
-	l.do(hostOrder("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second", PrevIndex: l.state.Hosts["a"].BootIndex}})
+	l.do(asHost("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "first"}})
+	l.do(asHost("a"), Command{Boot: "first", ReportLevel: &ReportLevel{Host: "a", Level: MaxLevel}})
+	l.do(asHost("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second", PrevIndex: l.state.Hosts["a"].BootIndex}})
 	if least, host := l.state.LeastLevel(); least == MaxLevel {
-		t.Errorf("every host can do level %d, host %s among them; want the new machine's word first", least, host)
+		t.Errorf("every host supports level %d, host %s among them; want the level unknown until the new machine reports it", least, host)
 	}
 }

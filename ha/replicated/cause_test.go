@@ -6,25 +6,25 @@ import (
 	"bumpless/ha/plan"
 )
 
-func TestTheCauseOfAStartFollowsFromWhatEndedTheLastInstance(t *testing.T) {
+func TestStartCause(t *testing.T) {
 	type step func(*log)
 	power := func(to Power) step {
 		return func(l *log) { l.do(operator, Command{SetPower: &SetPower{Guest: "scada", To: to}}) }
 	}
 	drill := func(kind, target string) step {
 		return func(l *log) {
-			l.do(hostOrder("c"), Command{HoldDrill: &HoldDrill{Number: 1, Kind: kind, Target: target, RequestedBy: engineer}})
+			l.do(asHost("c"), Command{HoldDrill: &HoldDrill{Number: 1, Kind: kind, Target: target, RequestedBy: engineer}})
 		}
 	}
 	left := func(l *log) {
-		l.do(hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: l.state.Guests["scada"].Epoch}})
+		l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: l.state.Guests["scada"].Epoch}})
 	}
 	gone := func(host string) step {
 		return func(l *log) {
-			l.do(hostOrder("c"), Command{HostGone: &HostGone{Host: host, Proof: FencedOff, Instances: map[string]uint64{"scada": 9}}})
+			l.do(asHost("c"), Command{HostGone: &HostGone{Host: host, Proof: FencedOff, Instances: map[string]uint64{"scada": 9}}})
 		}
 	}
-	boot := func(l *log) { l.do(hostOrder("c"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second"}}) }
+	boot := func(l *log) { l.do(asHost("c"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second"}}) }
 	start := func(l *log) { l.place("scada", "a") }
 	move := func(l *log) { l.move("scada", "b") }
 	for _, tt := range []struct {
@@ -72,7 +72,7 @@ func TestTheCauseOfAStartFollowsFromWhatEndedTheLastInstance(t *testing.T) {
 	}
 }
 
-func TestAMoveHasOnlyACauseThatItsRequesterCanHave(t *testing.T) {
+func TestMoveCauseDependsOnRequester(t *testing.T) {
 	for _, tt := range []struct {
 		by    Requester
 		cause plan.Cause
@@ -80,15 +80,15 @@ func TestAMoveHasOnlyACauseThatItsRequesterCanHave(t *testing.T) {
 		want  plan.Cause
 	}{
 		{operator, "", "", plan.CauseUser},
-		{hostOrder("a"), plan.CauseEvacuation, "", plan.CauseEvacuation},
+		{asHost("a"), plan.CauseEvacuation, "", plan.CauseEvacuation},
 		{engineer, plan.CauseDrill, "", plan.CauseDrill},
 		{operator, plan.CauseDrill, NotAllowed, ""},
 		{engineer, plan.CauseEvacuation, NotAllowed, ""},
-		{hostOrder("a"), plan.CauseCrash, Malformed, ""},
-		{hostOrder("a"), "whim", Malformed, ""},
+		{asHost("a"), plan.CauseCrash, Malformed, ""},
+		{asHost("a"), "whim", Malformed, ""},
 	} {
 		l := site(t).place("scada", "a")
-		l.do(hostOrder("c"), Command{HoldDrill: &HoldDrill{Number: 1, Kind: "move", Target: "scada", RequestedBy: engineer}})
+		l.do(asHost("c"), Command{HoldDrill: &HoldDrill{Number: 1, Kind: "move", Target: "scada", RequestedBy: engineer}})
 		r := l.try(tt.by, Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Cause: tt.cause, Reason: "evacuate"}})
 		e := l.state.Events[len(l.state.Events)-1]
 		if got := l.state.Moves["scada"].Cause; r.Code != tt.code || got != tt.want || e.Cause != tt.want {

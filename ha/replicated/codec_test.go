@@ -32,7 +32,7 @@ var everyCommand = []Command{
 	{Term: 7, HostGone: &HostGone{Host: "a", Proof: FencedOff, Instances: map[string]uint64{"g": 3}, Detail: "outlet 4 reads off"}},
 }
 
-func TestEveryCommandComesBackAsItWas(t *testing.T) {
+func TestCommandRoundTrip(t *testing.T) {
 	for _, c := range everyCommand {
 		c.Version, c.By = CommandVersion, Requester{Name: "olga", Role: "OPERATOR", AtMs: 1_700_000_000_000}
 		b, err := c.Encode()
@@ -46,7 +46,7 @@ func TestEveryCommandComesBackAsItWas(t *testing.T) {
 	}
 }
 
-func TestAStateComesBackAsItWas(t *testing.T) {
+func TestStateRoundTrip(t *testing.T) {
 	l := site(t).place("scada", "a").place("main1", "b").move("scada", "b").ready("scada").doubt("scada").gone("b")
 	for _, s := range []State{NewState(), l.state} {
 		b, err := s.Encode()
@@ -96,8 +96,7 @@ func TestAStateWithNullMapsCanBeWritten(t *testing.T) {
 	s.Guests["g"].MayRun["a"] = 1
 }
 
-// A command from the log must never make Apply panic, and must be applied
-// equally by a host that has read the state from a snapshot.
+// No decoded command may make Apply panic. A host that restored its state from a snapshot must get the same result.
 func FuzzDecodeCommand(f *testing.F) {
 	for _, c := range everyCommand {
 		b, err := c.Encode()
@@ -165,9 +164,9 @@ func FuzzDecodeState(f *testing.F) {
 	})
 }
 
-// A snapshot that no host can read would cost the site its log.
+// If no host could decode the snapshot, the site would lose its cluster state.
 func TestTheLargestStateCanBeRead(t *testing.T) {
-	worst := func(n int) string { return strings.Repeat("<", n) } // JSON takes six bytes for each
+	worst := func(n int) string { return strings.Repeat("<", n) } // JSON escapes each "<" to six bytes
 	s := NewState()
 	for i := range MaxGuests {
 		name := fmt.Sprint(i)

@@ -196,7 +196,7 @@ func TestTheLargestSiteFitsIntoOneCommand(t *testing.T) {
 	}
 }
 
-func TestTheTimingBoundCoversEveryTimingUntilItIsSettled(t *testing.T) {
+func TestTimingBoundHoldsUntilSettled(t *testing.T) {
 	l := configured(t)
 	change := func(leaseMs, watchdogMs int) Timing {
 		c := settings(fmt.Sprint(leaseMs, watchdogMs), server("a"), server("b"))
@@ -206,13 +206,13 @@ func TestTheTimingBoundCoversEveryTimingUntilItIsSettled(t *testing.T) {
 	change(9000, 4000)
 	change(2000, 8000)
 	current := change(2000, 1000)
-	if r := l.try(hostOrder("a"), Command{SettleTiming: &SettleTiming{Revision: 3}}); r.Code != Stale {
+	if r := l.try(asHost("a"), Command{SettleTiming: &SettleTiming{Revision: 3}}); r.Code != Stale {
 		t.Errorf("SettleTiming of an earlier revision = %q; want %q", r.Code, Stale)
 	}
 	if b := l.state.Config.TimingBound; b.LeaseMs != 9000 || b.WatchdogTimeoutMs != 8000 {
 		t.Errorf("TimingBound = %+v; want a lease of 9000 ms and a watchdog timeout of 8000 ms", b)
 	}
-	l.do(hostOrder("a"), Command{SettleTiming: &SettleTiming{Revision: 4}})
+	l.do(asHost("a"), Command{SettleTiming: &SettleTiming{Revision: 4}})
 	if c := l.state.Config; c.TimingBound != current || c.Revision != 4 {
 		t.Errorf("settled: TimingBound = %+v in revision %d; want %+v in revision 4", c.TimingBound, c.Revision, current)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// defined is site() with the guest hmi.
+// defined returns site() with the additional guest hmi.
 func defined(t *testing.T) *log {
 	return site(t).define(define("hmi", "v1", 1024))
 }
@@ -19,25 +19,25 @@ func (l *log) define(d DefineGuest) *log {
 	return l.configure(SetConfig{Define: []DefineGuest{d}})
 }
 
-func TestACopyKeepsTheDefinitionThatItWasStartedWith(t *testing.T) {
+func TestInstanceKeepsItsDefinition(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	l.define(define("hmi", "v2", 512))
 	if g := l.state.Guests["hmi"]; g.Runs() != "v1" || g.Definition != "v2" || l.state.FreeMiB("a", "") != 4096-1024 {
 		t.Errorf("a guest that runs: Runs() = %q, Definition = %q, free on its host = %d; want v1, v2, 3072", g.Runs(), g.Definition, l.state.FreeMiB("a", ""))
 	}
 	l.move("hmi", "b")
-	l.do(hostOrder("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
-	l.do(hostOrder("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: Moved}})
+	l.do(asHost("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: Moved}})
 	if g := l.state.Guests["hmi"]; g.Runs() != "v1" {
 		t.Errorf("after a move Runs() = %q; want v1", g.Runs())
 	}
-	l.do(hostOrder("b"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: 2}})
+	l.do(asHost("b"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: 2}})
 	if g := l.state.Guests["hmi"]; g.Runs() != "v2" || l.state.FreeMiB("b", "") != 4096-512 {
-		t.Errorf("started anew: Runs() = %q, free on its host = %d; want v2, 3584", g.Runs(), l.state.FreeMiB("b", ""))
+		t.Errorf("after a restart: Runs() = %q, free on its host = %d; want v2, 3584", g.Runs(), l.state.FreeMiB("b", ""))
 	}
 }
 
-func TestAGuestWithADeviceOfItsHostIsRestartedElsewhereAndNeverMoved(t *testing.T) {
+func TestHostDevicePreventsMove(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	with := define("hmi", "with a card", 1024)
 	with.HostDevice = true
@@ -47,24 +47,24 @@ func TestAGuestWithADeviceOfItsHostIsRestartedElsewhereAndNeverMoved(t *testing.
 		return Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: MoveID("hmi", epoch+1), Guest: "hmi", To: "b", Epoch: epoch}}).Code
 	}
 	if got := move(); got != "" {
-		t.Errorf("a copy that was started without the device: move = %q; want it allowed", got)
+		t.Errorf("an instance that was started without the device: move = %q; want it allowed", got)
 	}
-	l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "hmi", To: "a", Epoch: 1}})
+	l.do(asHost("a"), Command{Assign: &Assign{Guest: "hmi", To: "a", Epoch: 1}})
 	l.define(define("hmi", "without again", 1024))
 	if got := move(); got != HostDevice {
-		t.Errorf("a copy that has the device: move = %q; want %q", got, HostDevice)
+		t.Errorf("an instance that has the device: move = %q; want %q", got, HostDevice)
 	}
-	l.do(hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "hmi", Epoch: 2}})
-	l.do(hostOrder("c"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: 2}})
+	l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "hmi", Epoch: 2}})
+	l.do(asHost("c"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: 2}})
 	if got := move(); got != AlreadyExists {
 		t.Errorf("started on b, without it: move to b = %q; want %q", got, AlreadyExists)
 	}
 }
 
-func TestOnlyTheGuestsHostSaysWhichVariablesItHas(t *testing.T) {
+func TestOnlyOwnerStoresVariables(t *testing.T) {
 	l := defined(t).place("hmi", "a")
-	keep := func(host string, copy uint64, size int) Command {
-		return Command{KeepVariables: &KeepVariables{Host: host, Guest: "hmi", Instance: copy, Variables: make([]byte, size)}}
+	keep := func(host string, instance uint64, size int) Command {
+		return Command{KeepVariables: &KeepVariables{Host: host, Guest: "hmi", Instance: instance, Variables: make([]byte, size)}}
 	}
 	for _, c := range []struct {
 		by      string
@@ -74,16 +74,16 @@ func TestOnlyTheGuestsHostSaysWhichVariablesItHas(t *testing.T) {
 		{"b", keep("a", 1, 9), NotAllowed}, {"b", keep("b", 1, 9), Stale}, {"a", keep("a", 2, 9), Stale},
 		{"a", keep("a", 1, 0), Malformed}, {"a", keep("a", 1, MaxVariables+1), Malformed}, {"a", keep("a", 1, 9), ""},
 	} {
-		if r := l.try(hostOrder(c.by), c.command); r.Code != c.code {
-			t.Errorf("%s says the variables of copy %d on %s: %q; want %q", c.by, c.command.KeepVariables.Instance, c.command.KeepVariables.Host, r.Code, c.code)
+		if r := l.try(asHost(c.by), c.command); r.Code != c.code {
+			t.Errorf("%s reports the variables of instance %d on %s: %q; want %q", c.by, c.command.KeepVariables.Instance, c.command.KeepVariables.Host, r.Code, c.code)
 		}
 	}
 	if g := l.state.Guests["hmi"]; len(g.Variables) != 9 || g.VariablesOf != "a" {
-		t.Errorf("the log has %d bytes of %q; want 9 of a", len(g.Variables), g.VariablesOf)
+		t.Errorf("the state has %d bytes of %q; want 9 of a", len(g.Variables), g.VariablesOf)
 	}
 }
 
-func TestARemovedGuestsEpochsAreNeverGivenOutAgain(t *testing.T) {
+func TestEpochsAreNeverReused(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	remove := Command{SetConfig: &SetConfig{Base: l.state.Config.Revision, Remove: []string{"hmi"}}}
 	if r := l.try(operator, remove); r.Code != MayStillRun {
@@ -93,17 +93,17 @@ func TestARemovedGuestsEpochsAreNeverGivenOutAgain(t *testing.T) {
 	if r := l.try(operator, remove); r.Code != MayStillRun {
 		t.Errorf("remove a guest that may run = %q; want %q", r.Code, MayStillRun)
 	}
-	l.do(hostOrder("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "hmi", Epoch: 1}})
+	l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "hmi", Epoch: 1}})
 	l.do(operator, remove)
 	l.define(define("hmi", "v1", 1024))
-	if got := l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: l.state.Guests["hmi"].Epoch}}).Epoch; got != 2 {
+	if got := l.do(asHost("a"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: l.state.Guests["hmi"].Epoch}}).Epoch; got != 2 {
 		t.Errorf("the first epoch of a new guest of that name = %d; want 2", got)
 	}
 }
 
-func TestACopyTakesTheMemoryThatItWasStartedWith(t *testing.T) {
+func TestInstanceKeepsItsMemory(t *testing.T) {
 	l := defined(t).place("hmi", "a")
-	for i, mib := range []int{4096, 512} { // the first was a slip
+	for i, mib := range []int{4096, 512} { // the first size is an operator's mistake, which the second corrects
 		l.define(define("hmi", strings.Repeat("v", i+3), mib))
 	}
 	if free := l.state.FreeMiB("a", ""); free != 4096-1024 {
@@ -112,11 +112,11 @@ func TestACopyTakesTheMemoryThatItWasStartedWith(t *testing.T) {
 	l.define(define("large", "v1", 3584))
 	l.place("large", "b")
 	if r := Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: "hmi-2", Guest: "hmi", To: "b", Epoch: 1}}); r.Code != InsufficientResources {
-		t.Errorf("a copy of 1024 MiB moves to a host with 512 MiB: %q; want %q", r.Code, InsufficientResources)
+		t.Errorf("an instance of 1024 MiB moves to a host with 512 MiB: %q; want %q", r.Code, InsufficientResources)
 	}
 }
 
-func TestAGuestIsNotRestartedWhereItCouldNotStartAgain(t *testing.T) {
+func TestRestartRefusedIfStartWouldFail(t *testing.T) {
 	restart := Command{SetPower: &SetPower{Guest: "hmi", To: PowerRestart}}
 	l := defined(t).place("hmi", "a").place("scada", "a")
 	l.define(define("hmi", "too large", 4096))
@@ -132,22 +132,22 @@ func TestAGuestIsNotRestartedWhereItCouldNotStartAgain(t *testing.T) {
 	l.do(operator, restart)
 }
 
-func TestALocalDiskThatACopyDoesNotHaveStaysWhereItIs(t *testing.T) {
+func TestMoveSkipsPendingLocalDisk(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	with := define("hmi", "with a local disk", 1024)
 	with.LocalDisk = true
 	l.define(with)
 	l.move("hmi", "b")
-	l.do(hostOrder("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
-	l.do(hostOrder("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: Moved}})
+	l.do(asHost("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: Moved}})
 	if got := l.state.Guests["hmi"].DiskHost; got != "a" {
-		t.Errorf("a copy without the disk moved to b, and the disk is taken for being on %q; want a", got)
+		t.Errorf("DiskHost = %q after an instance without the disk moved to b; want a", got)
 	}
 	if r := l.try(operator, Command{SetPower: &SetPower{Guest: "hmi", To: PowerRestart}}); r.Code != DiskElsewhere {
 		t.Errorf("restart it on b: %q %s; want %q", r.Code, r.Text, DiskElsewhere)
 	}
 	l.do(operator, Command{SetPower: &SetPower{Guest: "hmi", To: PowerOff}})
-	l.do(hostOrder("b"), Command{ReportStopped: &ReportStopped{Host: "b", Guest: "hmi", Epoch: 2}})
+	l.do(asHost("b"), Command{ReportStopped: &ReportStopped{Host: "b", Guest: "hmi", Epoch: 2}})
 	l.do(operator, Command{SetPower: &SetPower{Guest: "hmi", To: PowerOn}})
 	l.place("hmi", "a")
 }

@@ -13,10 +13,10 @@ func (l *log) withDisk(guest string) *log {
 	return l
 }
 
-func TestALocalDiskIsWhereTheGuestWroteLast(t *testing.T) {
+func TestDiskHostFollowsWrites(t *testing.T) {
 	finish := func(l *log, o Outcome) *log {
 		m := l.state.Moves["scada"]
-		l.do(hostOrder(m.From), Command{FinishMove: &FinishMove{ID: m.ID, Outcome: o}})
+		l.do(asHost(m.From), Command{FinishMove: &FinishMove{ID: m.ID, Outcome: o}})
 		return l
 	}
 	for _, c := range []struct {
@@ -40,7 +40,7 @@ func TestALocalDiskIsWhereTheGuestWroteLast(t *testing.T) {
 	}
 }
 
-func TestADiskThatIsGivenUpInTheSiteFileFreesTheGuest(t *testing.T) {
+func TestRemovingLocalDiskFreesGuest(t *testing.T) {
 	l := site(t).withDisk("scada").place("scada", "a").gone("a")
 	spec := l.state.Guests["scada"].GuestSpec
 	spec.LocalDisk = false

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// conducts says what a host wants of the site's drill.
-func conducts(host string, c Command) Command {
+// fromHost returns c with the given host as its requester.
+func fromHost(host string, c Command) Command {
 	c.By = Requester{Name: host, Role: RoleHost}
 	return c
 }
@@ -14,7 +14,7 @@ func conducts(host string, c Command) Command {
 func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 	state := site(t).state
 	hold := func(host string, number uint64, target string) Command {
-		return conducts(host, Command{HoldDrill: &HoldDrill{Number: number, Kind: "power", Target: target, RequestedBy: Requester{Name: "eva", Role: "ENGINEER"}}})
+		return fromHost(host, Command{HoldDrill: &HoldDrill{Number: number, Kind: "power", Target: target, RequestedBy: Requester{Name: "eva", Role: "ENGINEER"}}})
 	}
 	for _, step := range []struct {
 		what string
@@ -23,15 +23,15 @@ func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 		text string
 	}{
 		{"the first one", hold("b", 1, "a"), "", ""},
-		{"another one 3 s later", hold("c", 2, "b"), Busy, "conducted by host b"},
+		{"another one 3 s later", hold("c", 2, "b"), Busy, "run by host b"},
 		{"the same number from another host", hold("c", 1, "a"), Busy, ""},
-		{"the conductor renews its hold", hold("b", 1, "a"), "", ""},
-		{"another host ends it", conducts("c", Command{EndDrill: &EndDrill{Number: 1}}), NotAllowed, ""},
-		{"the leader takes it over", conducts("c", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}), "", ""},
-		{"the former conductor is back", hold("b", 1, "a"), Busy, "conducted by host c"},
-		{"it is taken from the former conductor again", conducts("a", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}), Stale, ""},
-		{"the leader ends it", conducts("c", Command{EndDrill: &EndDrill{Number: 1}}), "", ""},
-		{"its beginning comes once more", hold("b", 1, "a"), Stale, ""},
+		{"the runner renews its hold", hold("b", 1, "a"), "", ""},
+		{"another host ends it", fromHost("c", Command{EndDrill: &EndDrill{Number: 1}}), NotAllowed, ""},
+		{"the leader takes it over", fromHost("c", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}), "", ""},
+		{"the former runner is back", hold("b", 1, "a"), Busy, "run by host c"},
+		{"it is taken from the former runner again", fromHost("a", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}), Stale, ""},
+		{"the leader ends it", fromHost("c", Command{EndDrill: &EndDrill{Number: 1}}), "", ""},
+		{"a duplicate of its first HoldDrill", hold("b", 1, "a"), Stale, ""},
 		{"the next one", hold("c", 2, "b"), "", ""},
 	} {
 		next, r := Apply(state, step.c)
@@ -45,13 +45,13 @@ func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 	}
 }
 
-func TestOnlyTheMachineThatBeganADrillMayEndIt(t *testing.T) {
+func TestOnlyOriginalMachineEndsDrill(t *testing.T) {
 	for machine, want := range map[string][2]Code{"first": {"", ""}, "spare": {Busy, NotAllowed}} {
 		state := site(t).state
 		do := func(host string, c Command, want Code) {
 			t.Helper()
 			var r Result
-			if state, r = Apply(state, conducts(host, c)); r.Code != want {
+			if state, r = Apply(state, fromHost(host, c)); r.Code != want {
 				t.Fatalf("boot of the %s machine, entry %d: Apply() = %q (%s); want %q", machine, state.Index, r.Code, r.Text, want)
 			}
 		}

@@ -16,34 +16,34 @@ func newRelease(t *testing.T) {
 	}
 }
 
-func TestHostsOfTwoReleasesHoldOneStateForOneLog(t *testing.T) {
+func TestMixedReleasesAgreeOnState(t *testing.T) {
 	newRelease(t)
 	l := site(t).place("scada", "a").move("scada", "b")
 	newer, older := l.state, l.state
-	finish := Command{By: hostOrder("b"), FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}
-	newer, said := Apply(newer, finish)
-	older, _ = Apply(older, Command{By: hostOrder("b")}) // to the older release the command is empty
-	if said.Code != UpdateRequired || !reflect.DeepEqual(newer.Guests, older.Guests) {
-		t.Errorf("the newer release answers %q and holds %+v; want a refusal, and the older one's %+v", said.Code, newer.Guests, older.Guests)
+	finish := Command{By: asHost("b"), FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}
+	newer, result := Apply(newer, finish)
+	older, _ = Apply(older, Command{By: asHost("b")}) // to the older release the command is empty
+	if result.Code != UpdateRequired || !reflect.DeepEqual(newer.Guests, older.Guests) {
+		t.Errorf("the newer release answers %q and holds %+v; want a refusal, and the older one's %+v", result.Code, newer.Guests, older.Guests)
 	}
 }
 
-func TestTheFeatureLevelRisesWhenEveryHostCanDoIt(t *testing.T) {
+func TestLevelNeedsAllHosts(t *testing.T) {
 	newRelease(t)
 	l := site(t).place("scada", "a").move("scada", "b")
 	for _, host := range []string{"a", "b", "c"} {
-		l.do(hostOrder(host), Command{ReportLevel: &ReportLevel{Host: host, Level: 2}})
+		l.do(asHost(host), Command{ReportLevel: &ReportLevel{Host: host, Level: 2}})
 	}
-	if r := l.try(hostOrder("a"), Command{SetLevel: &SetLevel{Level: 2}}); r.Code != NotAllowed || !strings.Contains(r.Text, "host w can do the feature level 1") {
-		t.Errorf("level 2 while host w cannot do it: %q %s; want it refused", r.Code, r.Text)
+	if r := l.try(asHost("a"), Command{SetLevel: &SetLevel{Level: 2}}); r.Code != NotAllowed || !strings.Contains(r.Text, "host w supports only feature level 1") {
+		t.Errorf("level 2 while host w does not support it: %q %s; want it refused", r.Code, r.Text)
 	}
-	l.do(hostOrder("w"), Command{ReportLevel: &ReportLevel{Host: "w", Level: 2}})
-	l.do(hostOrder("a"), Command{SetLevel: &SetLevel{Level: 2}})
-	l.do(hostOrder("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
+	l.do(asHost("w"), Command{ReportLevel: &ReportLevel{Host: "w", Level: 2}})
+	l.do(asHost("a"), Command{SetLevel: &SetLevel{Level: 2}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
 	if err := l.state.understoodAt(1); err == nil || !strings.Contains(err.Error(), "update this host") {
-		t.Errorf("a host of level 1 says %v; want it to stop applying", err)
+		t.Errorf("understoodAt(1) = %v; want an error that asks for an update", err)
 	}
-	if r := l.try(hostOrder("a"), Command{SetLevel: &SetLevel{Level: 1}}); r.Code != Stale {
+	if r := l.try(asHost("a"), Command{SetLevel: &SetLevel{Level: 1}}); r.Code != Stale {
 		t.Errorf("level 1 after 2: %q; want it refused", r.Code)
 	}
 }

@@ -15,7 +15,7 @@ func runningPartners(t *testing.T) *log {
 	return site(t).place("main1", "a").place("main2", "b")
 }
 
-func TestAPauseLeavesNoGroupWithoutARunningGuest(t *testing.T) {
+func TestPauseKeepsAPartnerRunning(t *testing.T) {
 	l := runningPartners(t)
 	off := Command{SetPower: &SetPower{Guest: "main2", To: PowerOff}}
 	for name, c := range map[string]struct {
@@ -39,21 +39,21 @@ func TestAPauseLeavesNoGroupWithoutARunningGuest(t *testing.T) {
 	}
 }
 
-func TestOnlyAPersonPausesAGuest(t *testing.T) {
+func TestOnlyUsersMayPause(t *testing.T) {
 	l := runningPartners(t)
-	if r := l.try(hostOrder("a"), l.pause("main1", true)); r.Code != NotAllowed {
+	if r := l.try(asHost("a"), l.pause("main1", true)); r.Code != NotAllowed {
 		t.Errorf("paused by a host = %+v; want it refused", r)
 	}
 }
 
-func TestAPauseEndsWithItsCopy(t *testing.T) {
+func TestPauseEndsWithInstance(t *testing.T) {
 	l := runningPartners(t)
-	order := l.pause("main1", true)
-	l.do(operator, order)
+	request := l.pause("main1", true)
+	l.do(operator, request)
 	if l.gone("a").place("main1", "c").state.Guests["main1"].Paused() {
-		t.Error("the guest is paused after its takeover")
+		t.Error("the guest is paused after its failover")
 	}
-	if r := l.try(operator, order); r.Code != Stale {
-		t.Errorf("a late order for the former copy = %+v; want it refused", r)
+	if r := l.try(operator, request); r.Code != Stale {
+		t.Errorf("a late request for the previous instance = %+v; want it refused", r)
 	}
 }

@@ -2,50 +2,50 @@ package replicated
 
 import "testing"
 
-// replicated is scada on host a, whose disks are copied to host b.
+// replicated returns a site in which scada runs on host a and replicates its disks to host b.
 func replicated(t *testing.T) *log {
 	l := site(t).withDisk("scada").place("scada", "a")
-	l.do(hostOrder("a"), l.says("b", false))
+	l.do(asHost("a"), l.replicaReport("b", false))
 	return l
 }
 
-// says is the word of the guest's host about the copy on to, as of now.
-func (l *log) says(to string, inSync bool) Command {
+// replicaReport returns a current report from scada's host about the replica on host to.
+func (l *log) replicaReport(to string, inSync bool) Command {
 	g := l.state.Guests["scada"]
 	return Command{ReportReplica: &ReportReplica{Host: g.Owner, Guest: "scada", To: to, InSync: inSync, Epoch: g.Epoch, PrevIndex: g.Replica.Index}}
 }
 
 func (l *log) assigns(to string) Result {
-	return l.try(hostOrder("w"), Command{Assign: &Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"}})
+	return l.try(asHost("w"), Command{Assign: &Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"}})
 }
 
-func TestOnlyACopyInSyncLetsAnotherHostTakeTheGuestOver(t *testing.T) {
+func TestFailoverNeedsInSyncReplica(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(*log)
 		want bool
 	}{
 		{"being made", func(*log) {}, false},
-		{"in sync", func(l *log) { l.do(hostOrder("a"), l.says("b", true)) }, true},
-		{"lost again", func(l *log) { l.do(hostOrder("a"), l.says("b", true)); l.do(hostOrder("a"), l.says("b", false)) }, false},
-		{"in sync, said before it was lost and entered after", func(l *log) {
-			late := l.says("b", true)
-			l.do(hostOrder("a"), l.says("b", false))
-			if r := l.try(hostOrder("a"), late); r.Code != Stale {
-				t.Errorf("a late word = %+v; want it refused as stale", r)
+		{"in sync", func(l *log) { l.do(asHost("a"), l.replicaReport("b", true)) }, true},
+		{"lost again", func(l *log) { l.do(asHost("a"), l.replicaReport("b", true)); l.do(asHost("a"), l.replicaReport("b", false)) }, false},
+		{"in sync, reported before the replica was lost and committed afterwards", func(l *log) {
+			late := l.replicaReport("b", true)
+			l.do(asHost("a"), l.replicaReport("b", false))
+			if r := l.try(asHost("a"), late); r.Code != Stale {
+				t.Errorf("a late report = %+v; want it refused as stale", r)
 			}
 		}, false},
-		{"in sync, and the guest was started anew on its host", func(l *log) {
-			l.do(hostOrder("a"), l.says("b", true))
-			l.do(hostOrder("a"), Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: l.state.Guests["scada"].Epoch}})
+		{"in sync, and the guest was restarted on its host", func(l *log) {
+			l.do(asHost("a"), l.replicaReport("b", true))
+			l.do(asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: l.state.Guests["scada"].Epoch}})
 		}, false},
 		{"in sync, and a move to that host has begun and failed", func(l *log) {
-			l.do(hostOrder("a"), l.says("b", true))
-			late := l.says("b", true)
+			l.do(asHost("a"), l.replicaReport("b", true))
+			late := l.replicaReport("b", true)
 			l.move("scada", "b").ready("scada")
-			l.do(hostOrder("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: Failed}})
-			if r := l.try(hostOrder("a"), late); r.Code != Stale {
-				t.Errorf("a word from before the move = %+v; want it refused as stale", r)
+			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: Failed}})
+			if r := l.try(asHost("a"), late); r.Code != Stale {
+				t.Errorf("a report from before the move = %+v; want it refused as stale", r)
 			}
 		}, false},
 	} {
@@ -58,27 +58,27 @@ func TestOnlyACopyInSyncLetsAnotherHostTakeTheGuestOver(t *testing.T) {
 	}
 }
 
-func TestATakeoverMakesTheCopyTheDisk(t *testing.T) {
+func TestFailoverPromotesReplica(t *testing.T) {
 	l := replicated(t)
-	l.do(hostOrder("a"), l.says("b", true))
+	l.do(asHost("a"), l.replicaReport("b", true))
 	l.gone("a")
 	if r := l.assigns("b"); !r.OK() {
 		t.Fatalf("Assign to b = %+v", r)
 	}
 	if g := l.state.Guests["scada"]; g.DiskHost != "b" || g.Replica.Host != "a" || g.Replica.InSync || !g.Replica.Consistent {
-		t.Errorf("after the takeover DiskHost = %s, Replica = %+v; want b, and an old copy on a", g.DiskHost, g.Replica)
+		t.Errorf("after the failover DiskHost = %s, Replica = %+v; want b, and a stale replica on a", g.DiskHost, g.Replica)
 	}
-	if r := l.try(hostOrder("a"), Command{ReportReplica: &ReportReplica{Host: "a", Guest: "scada", To: "b", InSync: true}}); r.Code != Stale {
-		t.Errorf("the former host's word = %+v; want it refused as stale", r)
+	if r := l.try(asHost("a"), Command{ReportReplica: &ReportReplica{Host: "a", Guest: "scada", To: "b", InSync: true}}); r.Code != Stale {
+		t.Errorf("the former host's report = %+v; want it refused as stale", r)
 	}
 }
 
-func TestAPersonMayUseAnOldCopy(t *testing.T) {
+func TestEngineerMayUseStaleReplica(t *testing.T) {
 	engineer := Requester{Name: "eve", Role: roleMayForce}
 	use := Command{UseReplica: &UseReplica{Guest: "scada"}}
 	l := replicated(t)
-	l.do(hostOrder("a"), l.says("b", true))
-	l.do(hostOrder("a"), l.says("b", false))
+	l.do(asHost("a"), l.replicaReport("b", true))
+	l.do(asHost("a"), l.replicaReport("b", false))
 	if r := l.try(engineer, use); r.Code != MayStillRun {
 		t.Errorf("while the guest may run = %+v; want it refused", r)
 	}
@@ -88,11 +88,11 @@ func TestAPersonMayUseAnOldCopy(t *testing.T) {
 	}
 	l.do(engineer, use)
 	if r := l.assigns("b"); !r.OK() {
-		t.Errorf("Assign to b = %+v; want it carried out", r)
+		t.Errorf("Assign to b = %+v; want success", r)
 	}
-	fresh := replicated(t) // never whole
+	fresh := replicated(t) // its replica was never in sync
 	fresh.gone("a")
 	if r := fresh.try(engineer, use); r.Code != DiskElsewhere {
-		t.Errorf("a copy that was never whole = %+v; want it refused", r)
+		t.Errorf("a replica that was never in sync = %+v; want it refused", r)
 	}
 }

@@ -13,7 +13,7 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 		s, r = Apply(s, Command{By: by, RevokeCertificate: &RevokeCertificate{Serial: serial, Name: "olga", Reason: "laptop stolen"}})
 		return r
 	}
-	for range 2 { // an order that comes twice does no harm
+	for range 2 { // a duplicate command is harmless
 		if r := revoke("7a3b"); !r.OK() {
 			t.Fatalf("revoke 7a3b: %v", r.Err())
 		}

@@ -7,20 +7,20 @@ import (
 
 func TestASiteHasOneIdentity(t *testing.T) {
 	l := site(t)
-	l.do(hostOrder("a"), Command{BeginSite: &BeginSite{ID: "5e", Level: 2}})
+	l.do(asHost("a"), Command{BeginSite: &BeginSite{ID: "5e", Level: 2}})
 	if l.state.Level != 2 {
 		t.Errorf("a site that begins with the feature level 2 has %d", l.state.Level)
 	}
-	if r := l.try(hostOrder("b"), Command{BeginSite: &BeginSite{ID: "6f"}}); r.Code != Stale {
+	if r := l.try(asHost("b"), Command{BeginSite: &BeginSite{ID: "6f"}}); r.Code != Stale {
 		t.Errorf("a second BeginSite = %+v; want %s", r, Stale)
 	}
-	l.do(hostOrder("b"), Command{BeginSite: &BeginSite{ID: "6f", Replaces: "5e"}})
+	l.do(asHost("b"), Command{BeginSite: &BeginSite{ID: "6f", Replaces: "5e"}})
 	if got := l.state.Site; got.ID != "6f" || !slices.Equal(got.Replaced, []string{"5e"}) {
 		t.Errorf("after a recovery the site is %+v; want 6f, which replaced 5e", got)
 	}
 }
 
-func TestAMachineThatIsGivenUpIsRemembered(t *testing.T) {
+func TestRetiredIDsAreBounded(t *testing.T) {
 	l := site(t)
 	for range 20 {
 		l.do(operator, Command{ReplaceHost: &ReplaceHost{Host: "c", Members: []string{"c/00"}}})

@@ -3,15 +3,15 @@ package replicated
 import "testing"
 
 func TestAHostSleepsAndIsWoken(t *testing.T) {
-	leader := hostOrder("b")
+	leader := asHost("b")
 	save := func(to Sleep) Command { return Command{By: leader, SaveHost: &SaveHost{Host: "c", To: to}} }
-	order := func(on bool) Command {
+	request := func(on bool) Command {
 		return Command{By: operator, SetMaintenance: &SetMaintenance{Host: "c", On: on}}
 	}
 	for _, tt := range []struct {
 		name    string
 		play    []Command
-		code    Code // of the last one
+		code    Code // result of the last command
 		service Service
 		sleep   Sleep
 		votes   bool
@@ -21,10 +21,10 @@ func TestAHostSleepsAndIsWoken(t *testing.T) {
 		{"not before it is empty", []Command{save(Asleep)}, Stale, InService, "", true},
 		{"a sleeping host is not in service at once", []Command{save(Emptying), save(Asleep), save("")}, Stale, Maintenance, Asleep, false},
 		{"needed before it was empty", []Command{save(Emptying), save("")}, "", InService, "", true},
-		{"a person wants it", []Command{save(Emptying), save(Asleep), order(false)}, "", Maintenance, Waking, true},
-		{"a person takes it out of service", []Command{save(Emptying), save(Asleep), order(true)}, "", Maintenance, "", true},
-		{"the leader may not wake what a person took out", []Command{order(true), save("")}, "", Maintenance, "", true},
-		{"nor have it sleep", []Command{order(true), save(Emptying)}, Stale, Maintenance, "", true},
+		{"an operator resumes it", []Command{save(Emptying), save(Asleep), request(false)}, "", Maintenance, Waking, true},
+		{"an operator takes it out of service", []Command{save(Emptying), save(Asleep), request(true)}, "", Maintenance, "", true},
+		{"the leader may not wake a host that an operator drained", []Command{request(true), save("")}, "", Maintenance, "", true},
+		{"nor put that host to sleep", []Command{request(true), save(Emptying)}, Stale, Maintenance, "", true},
 	} {
 		state := site(t).state
 		var r Result

@@ -43,7 +43,12 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 				guest, e.Host, s.confirmFormer(e.Host))
 		}
 	}
-	s.leader.booting[e.Host] = replicated.AdmitBoot{Host: e.Host, Boot: e.Boot, Hardware: slices.Clone(e.Hardware), PrevIndex: h.BootIndex}
+	s.leader.booting[e.Host] = replicated.AdmitBoot{
+		Host:      e.Host,
+		Boot:      e.Boot,
+		Hardware:  slices.Clone(e.Hardware),
+		PrevIndex: h.BootIndex,
+	}
 	s.proposeBoots()
 	return first + e.Host
 }

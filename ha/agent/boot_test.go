@@ -14,10 +14,16 @@ func TestLateRequestDoesNotLockOutHost(t *testing.T) {
 	b.step(0, StateChanged{State: l.state})
 	b.step(0, LeadershipChanged{Leader: true, Term: 1})
 	ask := func(at, boot string) []Action {
-		return b.step((&player{log: l}).duration(at), LeaseRequested{Host: "a", Verified: true, Boot: boot, Hardware: []string{"port"}})
+		return b.step((&player{log: l}).duration(at),
+			LeaseRequested{Host: "a", Verified: true, Boot: boot, Hardware: []string{"port"}})
 	}
-	l.do(asHost("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "third", Hardware: []string{"port"}}})
-	l.do(asHost("w"), replicated.Command{AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "second", Hardware: []string{"port"}, PrevIndex: l.state.Hosts["a"].BootIndex}})
+	l.do(asHost("w"), replicated.Command{
+		AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "third", Hardware: []string{"port"}},
+	})
+	l.do(asHost("w"), replicated.Command{
+		AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "second", Hardware: []string{"port"},
+			PrevIndex: l.state.Hosts["a"].BootIndex},
+	})
 	b.step(0, StateChanged{State: l.state})
 	if n := len(find[Propose](ask("1s", "third"))); n != 0 {
 		t.Errorf("%d proposals while the other boot may hold a lease; want none", n)

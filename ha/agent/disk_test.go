@@ -10,9 +10,12 @@ import (
 func TestAssignNeedsLocalDisk(t *testing.T) {
 	l := site(t).withDisk("scada").place("scada", "a").gone("a")
 	assign := func(to string) replicated.Result {
-		return l.try(asHost("w"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"}})
+		return l.try(asHost("w"), replicated.Command{
+			Assign: &replicated.Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"},
+		})
 	}
-	if r := assign("b"); r.Code != replicated.DiskElsewhere || !strings.Contains(r.Text, "is only on host a; bring that host back") {
+	if r := assign("b"); r.Code != replicated.DiskElsewhere ||
+		!strings.Contains(r.Text, "is only on host a; bring that host back") {
 		t.Errorf("Assign to b = %+v; want it refused, host a named", r)
 	}
 	b := leading(t, l, "b", "c")

@@ -10,7 +10,10 @@ import (
 func TestLeaderTakesOverOrphanedDrill(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
-	state, r := replicated.Apply(b.state, replicated.Command{By: asHost("b"), HoldDrill: &replicated.HoldDrill{Number: 1, Kind: "power", Target: "c"}})
+	state, r := replicated.Apply(b.state, replicated.Command{
+		By:        asHost("b"),
+		HoldDrill: &replicated.HoldDrill{Number: 1, Kind: "power", Target: "c"},
+	})
 	if !r.OK() {
 		t.Fatal(r.Text)
 	}

@@ -25,7 +25,9 @@ func leading(t *testing.T, l *log, contact ...string) *bench {
 func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
 	refused := func(o replicated.Outcome) *log {
 		l := site(t).place("scada", "a").move("scada", "b").ready("scada")
-		l.do(asHost("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: o, Reason: "needs 1.4x the link"}})
+		l.do(asHost("a"), replicated.Command{
+			FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: o, Reason: "needs 1.4x the link"},
+		})
 		return l
 	}
 	tests := []struct {
@@ -35,9 +37,12 @@ func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
 		term    string
 		why     string // expected substring of Explanation.Text
 	}{
-		{"a refused move", refused(replicated.Refused), []string{"a", "b"}, "refused", "needs 1.4x the link (the move is retried when"},
-		{"a rolled-back move", refused(replicated.RolledBack), []string{"a", "b"}, "back-off", "attempt 2 follows after a delay"},
-		{"a move in progress", site(t).place("scada", "a").move("scada", "b"), []string{"a", "b"}, "moving", "move scada-2 to b is preparing"},
+		{"a refused move", refused(replicated.Refused), []string{"a", "b"}, "refused",
+			"needs 1.4x the link (the move is retried when"},
+		{"a rolled-back move", refused(replicated.RolledBack), []string{"a", "b"}, "back-off",
+			"attempt 2 follows after a delay"},
+		{"a move in progress", site(t).place("scada", "a").move("scada", "b"), []string{"a", "b"}, "moving",
+			"move scada-2 to b is preparing"},
 		{"an unreachable host", site(t).place("scada", "a"), []string{"b"}, "failover-delay", "host a is unreachable"},
 	}
 	for _, tt := range tests {
@@ -51,7 +56,8 @@ func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			named := slices.ContainsFunc(e.Terms, func(x plan.Term) bool { return x.Name == tt.term }) || slices.ContainsFunc(e.Blockers, func(r plan.Reason) bool { return r.Name == tt.term })
+			named := slices.ContainsFunc(e.Terms, func(x plan.Term) bool { return x.Name == tt.term }) ||
+				slices.ContainsFunc(e.Blockers, func(r plan.Reason) bool { return r.Name == tt.term })
 			if !named || !strings.Contains(e.Text(), tt.why) {
 				t.Errorf("Explain() = %+v; want %s with %q", e, tt.term, tt.why)
 			}
@@ -83,7 +89,8 @@ func TestViewShowsLeaseAndWatchdog(t *testing.T) {
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
 	b.step(1500*time.Millisecond, LeaseRequested{Host: "b", AskedAt: 9, Verified: true})
 	v := b.agent.View(2 * s)
-	if !v.Leased || v.LeaseLeft != 2*s || v.Withheld != "" || !v.Leader || len(v.Instances) != 1 || v.Index != l.state.Index || v.NeedIndex != l.state.Index {
+	if !v.Leased || v.LeaseLeft != 2*s || v.Withheld != "" || !v.Leader || len(v.Instances) != 1 ||
+		v.Index != l.state.Index || v.NeedIndex != l.state.Index {
 		t.Errorf("View() = %+v; want a lease for 2 s more and one instance", v)
 	}
 	if v.LastLeaseAge["b"] != 500*time.Millisecond || v.LastLeaseAge["c"] != s || len(v.LastLeaseAge) != 3 {
@@ -98,9 +105,12 @@ func TestViewShowsLeaseAndWatchdog(t *testing.T) {
 // have different keys, and equivalent actions must have the same key.
 func TestDifferentActionsHaveDifferentKeys(t *testing.T) {
 	m := replicated.Move{ID: "g-2", Guest: "g"}
-	list := []Action{AskLease{AskedAt: 1}, AskLease{AskedAt: 2}, GrantLease{Host: "a", AskedAt: 1}, GrantLease{Host: "b", AskedAt: 1}, RefuseLease{Host: "a", AskedAt: 1},
-		StartGuest{Guest: "g", Epoch: 1}, StartGuest{Guest: "g", Epoch: 2}, KillGuest{Guest: "g", Epoch: 1}, PetWatchdog{}, PrepareIncoming{Move: m}, ExpectMove{Move: m}, RunMove{Move: m},
-		AllowStop{Move: "g-2"}, AbortMove{Move: "g-2"}, ResumeSource{Guest: "g", Epoch: 1}, Propose{ProposalKey: "gone/a"}, Propose{ProposalKey: "gone/b"}, Fence{Host: "a"}, Fence{Host: "b"},
+	list := []Action{AskLease{AskedAt: 1}, AskLease{AskedAt: 2}, GrantLease{Host: "a", AskedAt: 1},
+		GrantLease{Host: "b", AskedAt: 1}, RefuseLease{Host: "a", AskedAt: 1},
+		StartGuest{Guest: "g", Epoch: 1}, StartGuest{Guest: "g", Epoch: 2}, KillGuest{Guest: "g", Epoch: 1},
+		PetWatchdog{}, PrepareIncoming{Move: m}, ExpectMove{Move: m}, RunMove{Move: m},
+		AllowStop{Move: "g-2"}, AbortMove{Move: "g-2"}, ResumeSource{Guest: "g", Epoch: 1},
+		Propose{ProposalKey: "gone/a"}, Propose{ProposalKey: "gone/b"}, Fence{Host: "a"}, Fence{Host: "b"},
 		ReadPower{Host: "a"}, ReadPower{Host: "b"}, SwitchOn{Host: "a"}, SwitchOn{Host: "b"}}
 	seen := map[string]Action{}
 	for _, a := range list {
@@ -109,7 +119,8 @@ func TestDifferentActionsHaveDifferentKeys(t *testing.T) {
 		}
 		seen[a.Key()] = a
 	}
-	if (PetWatchdog{NotAfter: 1}).Key() != (WithholdWatchdog{}).Key() || (KillGuest{Guest: "g", Epoch: 1, Why: "x"}).Key() != (KillGuest{Guest: "g", Epoch: 1}).Key() {
+	if (PetWatchdog{NotAfter: 1}).Key() != (WithholdWatchdog{}).Key() ||
+		(KillGuest{Guest: "g", Epoch: 1, Why: "x"}).Key() != (KillGuest{Guest: "g", Epoch: 1}).Key() {
 		t.Error("equivalent actions have different keys")
 	}
 }

@@ -22,15 +22,24 @@ func TestPlanAgreesWithApply(t *testing.T) {
 			g, choice := l.state.Guests[planned.Name], plan.Choose(f, planned)
 			for _, candidate := range choice.Candidates {
 				host := candidate.Host
-				blockers := slices.DeleteFunc(slices.Concat(choice.Blockers, candidate.Blockers), func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "back-off" })
-				c := replicated.Command{By: asHost("w"), Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch}}
+				blockers := slices.DeleteFunc(slices.Concat(choice.Blockers, candidate.Blockers),
+					func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "back-off" })
+				c := replicated.Command{
+					By:     asHost("w"),
+					Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch},
+				}
 				if len(g.MayRun) > 0 {
-					c = replicated.Command{By: asHost("w"), BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name, To: host, Epoch: g.Epoch}}
+					c = replicated.Command{
+						By: asHost("w"),
+						BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
+							To: host, Epoch: g.Epoch},
+					}
 				}
 				r := replicated.Check(l.state, c)
 				same := func(b plan.Reason) bool { return b.Name == string(r.Code) }
 				if r.OK() != (len(blockers) == 0) || !r.OK() && !slices.ContainsFunc(blockers, same) {
-					t.Fatalf("seed %d, guest %s to %s: Apply returns %q, but plan has the blockers %+v", seed, g.Name, host, r.Text, blockers)
+					t.Fatalf("seed %d, guest %s to %s: Apply returns %q, but plan has the blockers %+v",
+						seed, g.Name, host, r.Text, blockers)
 				}
 				if r.OK() {
 					possible++
@@ -52,7 +61,9 @@ func wander(l *log, r *rand.Rand) {
 		g := l.state.Guests[guest]
 		switch r.IntN(14) {
 		case 13:
-			l.try(operator, replicated.Command{SetPause: &replicated.SetPause{Guest: guest, Instance: g.Instance, On: r.IntN(4) > 0}})
+			l.try(operator, replicated.Command{
+				SetPause: &replicated.SetPause{Guest: guest, Instance: g.Instance, On: r.IntN(4) > 0},
+			})
 		case 10: // redefine the guest with a host device, another memory size or another hypervisor
 			spec := g.GuestSpec
 			if r.IntN(4) == 0 {
@@ -61,28 +72,44 @@ func wander(l *log, r *rand.Rand) {
 			spec.HostDevice, spec.MemoryMiB = r.IntN(3) == 0, 1024*(1+r.IntN(3))
 			l.try(operator, replicated.Command{SetConfig: l.defining(spec, fmt.Sprint(l.state.Index))})
 		case 11:
-			l.try(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: replicated.PowerRestart}})
+			l.try(operator, replicated.Command{
+				SetPower: &replicated.SetPower{Guest: guest, To: replicated.PowerRestart},
+			})
 		case 12: // restart the guest on its host
-			l.try(asHost(g.Owner), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: g.Owner, Epoch: g.Epoch}})
+			l.try(asHost(g.Owner), replicated.Command{
+				Assign: &replicated.Assign{Guest: guest, To: g.Owner, Epoch: g.Epoch},
+			})
 		case 9:
 			state := []plan.HealthState{plan.OK, plan.Degraded, plan.Failing, plan.Unknown}[r.IntN(4)]
-			l.try(asHost(host), replicated.Command{ReportHealth: &replicated.ReportHealth{Host: host, Health: plan.Health{State: state}}})
+			l.try(asHost(host), replicated.Command{
+				ReportHealth: &replicated.ReportHealth{Host: host, Health: plan.Health{State: state}},
+			})
 		case 0, 1, 2:
 			l.try(asHost("w"), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: host, Epoch: g.Epoch}})
 		case 3, 4:
-			l.try(engineer, replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, g.Epoch+1), Guest: guest, To: host, Epoch: g.Epoch, Force: true}})
+			l.try(engineer, replicated.Command{
+				BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, g.Epoch+1), Guest: guest, To: host,
+					Epoch: g.Epoch, Force: true},
+			})
 		case 5:
-			outcome := []replicated.Outcome{replicated.Moved, replicated.Moved, replicated.RolledBack, replicated.Refused}[r.IntN(4)]
+			outcome := []replicated.Outcome{replicated.Moved, replicated.Moved, replicated.RolledBack,
+				replicated.Refused}[r.IntN(4)]
 			if m, moving := l.state.Moves[guest]; moving {
-				l.try(asHost(m.From), replicated.Command{FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: "test"}})
+				l.try(asHost(m.From), replicated.Command{
+					FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: "test"},
+				})
 			}
 		case 6:
-			l.try(operator, replicated.Command{SetMaintenance: &replicated.SetMaintenance{Host: host, On: r.IntN(2) == 0}})
+			l.try(operator, replicated.Command{
+				SetMaintenance: &replicated.SetMaintenance{Host: host, On: r.IntN(2) == 0},
+			})
 		case 7:
 			to := []replicated.Power{replicated.PowerOff, replicated.PowerOn, replicated.PowerOn}[r.IntN(3)]
 			l.try(operator, replicated.Command{SetPower: &replicated.SetPower{Guest: guest, To: to}})
 		case 8:
-			l.try(asHost(host), replicated.Command{ReportStopped: &replicated.ReportStopped{Host: host, Guest: guest, Epoch: g.Epoch}})
+			l.try(asHost(host), replicated.Command{
+				ReportStopped: &replicated.ReportStopped{Host: host, Guest: guest, Epoch: g.Epoch},
+			})
 		}
 	}
 }

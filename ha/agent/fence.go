@@ -182,7 +182,8 @@ func (a Agent) CheckConfirmOff(now time.Duration, host string) (guests []string,
 	case !known:
 		return nil, replicated.UnknownHost(host)
 	case h.Role != replicated.Server:
-		return nil, refuse(replicated.NotRunning, "host %s is a witness and runs no guests, so nothing needs confirming", host)
+		return nil, refuse(replicated.NotRunning,
+			"host %s is a witness and runs no guests, so nothing needs confirming", host)
 	case !a.leader.leads:
 		return nil, refuse(replicated.NotAllowed, "host %s is not the leader: try again", a.cfg.Self)
 	case host == a.cfg.Self:
@@ -203,7 +204,8 @@ func (a Agent) CheckConfirmOff(now time.Duration, host string) (guests []string,
 		}
 	}
 	if len(guests) == 0 {
-		return nil, refuse(replicated.NotRunning, "no guest can be running on host %s, so nothing needs confirming", host)
+		return nil, refuse(replicated.NotRunning, "no guest can be running on host %s, so nothing needs confirming",
+			host)
 	}
 	return guests, nil
 }

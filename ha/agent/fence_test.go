@@ -23,7 +23,7 @@ func TestCheckConfirmOff(t *testing.T) {
 		at   time.Duration
 		host string
 		code replicated.Code
-		text  string
+		text string
 	}{
 		{"unreachable", led, 5 * s, "b", "", ""},
 		{"had a lease just now", led, 4900 * time.Millisecond, "b", replicated.MayStillRun, "2.9 s ago"},
@@ -82,7 +82,8 @@ func TestPowerIsReadInTime(t *testing.T) {
 			if len(find[ReadPower](b.step(at, Tick{}))) == 0 {
 				continue
 			}
-			if took := at - last; took > 1750*time.Millisecond || took < DefaultTiming().AskInterval()+250*time.Millisecond {
+			if took := at - last; took > 1750*time.Millisecond ||
+				took < DefaultTiming().AskInterval()+250*time.Millisecond {
 				t.Errorf("read %v after the last lease; want 1.25 to 1.75 s", took)
 			}
 			break

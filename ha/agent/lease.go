@@ -136,6 +136,11 @@ func (s *step) leaseRequested(e LeaseRequested) {
 		refuse(s.admitBoot(e, h))
 	default:
 		s.leader.lastGrant[e.Host] = s.now
-		s.emit(GrantLease{Host: e.Host, AskedAt: e.AskedAt, Index: max(e.Index, s.state.Index), Terms: s.terms(e.WatchdogTimeout)})
+		s.emit(GrantLease{
+			Host:    e.Host,
+			AskedAt: e.AskedAt,
+			Index:   max(e.Index, s.state.Index),
+			Terms:   s.terms(e.WatchdogTimeout),
+		})
 	}
 }

@@ -47,10 +47,12 @@ func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timin
 func TestShortLeaseIsRenewedForStop(t *testing.T) {
 	at := 1900 * time.Millisecond
 	b := asksToStop(t, 2300, at, func(*Timing) {})
-	if len(find[AskLease](b.actions)) != 1 || len(find[AllowStop](b.actions)) != 0 || len(find[AbortMove](b.actions)) != 0 {
+	if len(find[AskLease](b.actions)) != 1 || len(find[AllowStop](b.actions)) != 0 ||
+		len(find[AbortMove](b.actions)) != 0 {
 		t.Fatalf("actions = %+v; want a request for a lease", b.actions)
 	}
-	if yes := find[AllowStop](b.step(at+20*time.Millisecond, LeaseReply{AskedAt: at, Granted: true, Terms: b.terms()})); len(yes) != 1 {
+	if yes := find[AllowStop](b.step(at+20*time.Millisecond,
+		LeaseReply{AskedAt: at, Granted: true, Terms: b.terms()})); len(yes) != 1 {
 		t.Errorf("%d AllowStop actions with the new lease; want one", len(yes))
 	}
 	if yes := find[AllowStop](b.step(at+30*time.Millisecond, Tick{})); len(yes) != 0 {
@@ -76,7 +78,9 @@ func TestBudgetAboveLeaseRefusesMove(t *testing.T) {
 	if _, refused := b.agent.sent["propose/finish/scada-2/refused"]; !refused || gt.started {
 		t.Errorf("refused: %v, begun: %v; want it refused and not begun", refused, gt.started)
 	}
-	if r := replicated.Check(b.state, replicated.Command{By: asHost("a"), FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Refused, Reason: gt.result.Why}}); !r.OK() {
+	if r := replicated.Check(b.state,
+		replicated.Command{By: asHost("a"), FinishMove: &replicated.FinishMove{ID: "scada-2",
+			Outcome: replicated.Refused, Reason: gt.result.Why}}); !r.OK() {
 		t.Errorf("Apply refuses the FinishMove command: %s", r.Text)
 	}
 	if want := "timing.lease_ms to 3100, or budget_ms to at most 2400"; !strings.Contains(gt.result.Why, want) {
@@ -89,7 +93,8 @@ func TestMoveAbortsWithoutNewLease(t *testing.T) {
 	if abort := find[AbortMove](b.step(3900*time.Millisecond, Tick{})); len(abort) != 0 {
 		t.Fatalf("got %+v; want no abort while the lease is valid and being renewed", abort)
 	}
-	if abort := find[AbortMove](b.step(4*s, Tick{})); len(abort) != 1 || abort[0].Why != "the host's lease does not cover the switchover" {
+	if abort := find[AbortMove](b.step(4*s, Tick{})); len(abort) != 1 ||
+		abort[0].Why != "the host's lease does not cover the switchover" {
 		t.Errorf("got %+v; want one AbortMove for the short lease", abort)
 	}
 }
@@ -140,7 +145,8 @@ func TestNoStartAfterReportStopped(t *testing.T) {
 		t.Fatalf("actions = %+v; want a ReportStopped proposal", b.actions)
 	}
 	b.step(8*s, Tick{})
-	if starts := find[StartGuest](b.step(8*s, LeaseReply{AskedAt: 8 * s, Granted: true, Terms: b.terms(), Index: l.state.Index})); len(starts) != 0 {
+	if starts := find[StartGuest](b.step(8*s,
+		LeaseReply{AskedAt: 8 * s, Granted: true, Terms: b.terms(), Index: l.state.Index})); len(starts) != 0 {
 		t.Errorf("the host starts %+v, although its ReportStopped may still be committed", starts)
 	}
 }
@@ -162,7 +168,10 @@ func TestLostLeaseCausesNoBackOff(t *testing.T) {
 		}
 		b.step(at+1*s, StateChanged{State: b.state})
 		b.step(at+1*s, GuestStarted{Guest: "scada", Epoch: epoch})
-		b.step(at+2*s, GuestsObserved{Asked: at + 2*s, Copies: []Observed{{Guest: "scada", Epoch: epoch, Status: Running}}})
+		b.step(at+2*s, GuestsObserved{
+			Asked:  at + 2*s,
+			Copies: []Observed{{Guest: "scada", Epoch: epoch, Status: Running}},
+		})
 		if kills := find[KillGuest](b.step(at+6*s, Tick{})); len(kills) != 1 {
 			t.Fatalf("round %d: %d instances are killed without a lease; want one", round, len(kills))
 		}

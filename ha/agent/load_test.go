@@ -10,7 +10,11 @@ import (
 func TestLeaderSmoothsLoads(t *testing.T) {
 	b := leading(t, site(t).place("scada", "a"), "a", "b", "c")
 	sample := func(cpus float64) LoadMeasured {
-		return LoadMeasured{Host: "a", Load: plan.HostLoad{Capacity: plan.Load{CPUs: 8}, All: plan.Load{CPUs: cpus}, Guests: map[string]plan.Load{"scada": {CPUs: cpus}}}}
+		return LoadMeasured{
+			Host: "a",
+			Load: plan.HostLoad{Capacity: plan.Load{CPUs: 8}, All: plan.Load{CPUs: cpus},
+				Guests: map[string]plan.Load{"scada": {CPUs: cpus}}},
+		}
 	}
 	of := func(at time.Duration) plan.Host { return b.agent.Facts(at).Hosts[0] }
 	for at := 2 * s; at < 30*time.Minute; at += 10 * s {
@@ -41,7 +45,10 @@ func TestLoadFollowsMovedGuest(t *testing.T) {
 		for _, l := range guests {
 			all.CPUs += l.CPUs
 		}
-		b.step(at, LoadMeasured{Host: host, Load: plan.HostLoad{Capacity: plan.Load{CPUs: 8}, All: all, Guests: guests}})
+		b.step(at, LoadMeasured{
+			Host: host,
+			Load: plan.HostLoad{Capacity: plan.Load{CPUs: 8}, All: all, Guests: guests},
+		})
 	}
 	busy, at := map[string]plan.Load{"scada": {CPUs: 4}}, time.Duration(0)
 	for at = 2 * s; at < 30*time.Minute; at += 10 * s {
@@ -51,7 +58,8 @@ func TestLoadFollowsMovedGuest(t *testing.T) {
 	report(at, "a", nil)
 	report(at, "b", busy)
 	f := b.agent.Facts(at)
-	if one, two := f.Hosts[0].Load.All.CPUs, f.Hosts[1].Load.All.CPUs; one < 0.9 || one > 1.1 || two < 4.9 || two > 5.1 {
+	if one, two := f.Hosts[0].Load.All.CPUs, f.Hosts[1].Load.All.CPUs; one < 0.9 || one > 1.1 || two < 4.9 ||
+		two > 5.1 {
 		t.Errorf("a moment after the move host a has a load of %.1f CPUs and host b of %.1f; want 1 and 5", one, two)
 	}
 }

@@ -26,8 +26,13 @@ var (
 // main1 and main2 are partners. No guest runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: replicated.NewState()}
-	l.configure(replicated.SetConfig{Settings: "site", Timing: DefaultTiming().Replicated(), Hosts: []replicated.HostSpec{server("a", 4096)}})
-	for _, spec := range []replicated.HostSpec{server("b", 4096), server("c", 4096), {Name: "w", Role: replicated.Witness}} {
+	l.configure(replicated.SetConfig{
+		Settings: "site",
+		Timing:   DefaultTiming().Replicated(),
+		Hosts:    []replicated.HostSpec{server("a", 4096)},
+	})
+	for _, spec := range []replicated.HostSpec{server("b", 4096), server("c", 4096),
+		{Name: "w", Role: replicated.Witness}} {
 		l.do(operator, replicated.Command{AddHost: &replicated.AddHost{HostSpec: spec}})
 	}
 	for _, name := range []string{"main1", "main2", "scada"} {
@@ -108,21 +113,28 @@ func (l *log) do(by replicated.Requester, c replicated.Command) replicated.Resul
 
 func (l *log) place(guest, host string) *log {
 	l.t.Helper()
-	l.do(asHost("a"), replicated.Command{Assign: &replicated.Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"}})
+	l.do(asHost("a"), replicated.Command{
+		Assign: &replicated.Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"},
+	})
 	return l
 }
 
 func (l *log) move(guest, to string) *log {
 	l.t.Helper()
 	epoch := l.state.Guests[guest].Epoch
-	l.do(operator, replicated.Command{BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, epoch+1), Guest: guest, To: to, Epoch: epoch, Reason: "test"}})
+	l.do(operator, replicated.Command{
+		BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, epoch+1), Guest: guest, To: to, Epoch: epoch,
+			Reason: "test"},
+	})
 	return l
 }
 
 func (l *log) ready(guest string) *log {
 	l.t.Helper()
 	m := l.state.Moves[guest]
-	l.do(asHost(m.To), replicated.Command{DestinationReady: &replicated.DestinationReady{ID: m.ID, Addresses: []string{"192.0.2.1:7000"}}})
+	l.do(asHost(m.To), replicated.Command{
+		DestinationReady: &replicated.DestinationReady{ID: m.ID, Addresses: []string{"192.0.2.1:7000"}},
+	})
 	return l
 }
 
@@ -134,7 +146,9 @@ func (l *log) gone(host string) *log {
 			instances[name] = tag
 		}
 	}
-	l.do(asHost("w"), replicated.Command{HostGone: &replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances}})
+	l.do(asHost("w"), replicated.Command{
+		HostGone: &replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances},
+	})
 	return l
 }
 

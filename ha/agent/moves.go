@@ -38,7 +38,11 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	c, _ := s.observed(g.Name, g.Instance)
 	if err := s.siteTiming().CoversStop(m.BudgetMs); err != nil { // refuse before any memory is transferred
-		s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()}}
+		s.local.gateways[m.ID] = gateway{
+			ended:   true,
+			endedAt: s.now,
+			result:  MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()},
+		}
 		s.finish(m, replicated.Refused, err.Error())
 		return
 	}

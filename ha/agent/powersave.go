@@ -61,7 +61,9 @@ func (s *step) wake(host string) {
 }
 
 func (s *step) saveHost(host string, to replicated.Sleep, why string) {
-	s.proposeHere("sleep/"+host+"/"+string(to), replicated.Command{SaveHost: &replicated.SaveHost{Host: host, To: to, Reason: replicated.Clip(why)}})
+	s.proposeHere("sleep/"+host+"/"+string(to), replicated.Command{
+		SaveHost: &replicated.SaveHost{Host: host, To: to, Reason: replicated.Clip(why)},
+	})
 }
 
 // proposeSleepChange submits a proposal of package plan to put a host to sleep or to wake it.

@@ -11,7 +11,8 @@ import (
 // placed reports whether the leader proposes an Assign at the given time, when hosts a and b request leases.
 func (b *bench) placed(at time.Duration) bool {
 	var actions []Action
-	for _, e := range []Event{Tick{}, LeaseRequested{Host: "a", AskedAt: at, Verified: true}, LeaseRequested{Host: "b", AskedAt: at, Verified: true}} {
+	for _, e := range []Event{Tick{}, LeaseRequested{Host: "a", AskedAt: at, Verified: true},
+		LeaseRequested{Host: "b", AskedAt: at, Verified: true}} {
 		actions = append(actions, b.step(at, e)...)
 	}
 	return slices.ContainsFunc(find[Propose](actions), func(p Propose) bool { return p.Command.Assign != nil })
@@ -20,9 +21,9 @@ func (b *bench) placed(at time.Duration) bool {
 func TestBootstrapWaitsForOldLeases(t *testing.T) {
 	period := DefaultTiming().FailoverDelay()
 	for _, c := range []struct {
-		what    string
+		what        string
 		unconfirmed []string
-		want    time.Duration // time of the first placement
+		want        time.Duration // time of the first placement
 	}{
 		{"all hosts have confirmed that they run no guests", nil, 7 * s},
 		{"host c was unreachable", []string{"c"}, s + period},
@@ -56,16 +57,22 @@ func TestRemovedHostIsExcluded(t *testing.T) {
 	b := newBench(t, l, "a")
 	b.step(s, StateChanged{State: l.state})
 	b.step(s, LeadershipChanged{Leader: true, Term: 1})
-	if refused := find[RefuseLease](b.step(s, LeaseRequested{Host: "c", AskedAt: 7, Verified: true})); len(refused) != 1 {
+	if refused := find[RefuseLease](b.step(s,
+		LeaseRequested{Host: "c", AskedAt: 7, Verified: true})); len(refused) != 1 {
 		t.Errorf("a removed host's request for a lease is answered with %v; want a refusal", b.actions)
 	}
-	if r := l.try(operator, replicated.Command{SetMaintenance: &replicated.SetMaintenance{Host: "c"}}); r.Code != replicated.NotInService {
+	if r := l.try(operator,
+		replicated.Command{SetMaintenance: &replicated.SetMaintenance{Host: "c"}}); r.Code != replicated.NotInService {
 		t.Errorf("resume of a removed host = %+v; want %s", r, replicated.NotInService)
 	}
-	if r := l.try(asHost("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "c", Epoch: 1, Reason: "test"}}); r.Code != replicated.NotInService {
+	if r := l.try(asHost("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "c", Epoch: 1,
+		Reason: "test"}}); r.Code != replicated.NotInService {
 		t.Errorf("Assign to a removed host = %+v; want %s", r, replicated.NotInService)
 	}
-	l.do(operator, replicated.Command{AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: "c", Role: replicated.Server, MemoryMiB: 4096}, LogAddresses: []string{"10.0.0.3:7001"}}})
+	l.do(operator, replicated.Command{
+		AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: "c", Role: replicated.Server, MemoryMiB: 4096},
+			LogAddresses: []string{"10.0.0.3:7001"}},
+	})
 	if got := l.state.Hosts["c"]; got.Service != replicated.InService || len(got.LogAddresses) != 1 {
 		t.Errorf("after AddHost host c is %+v; want it in service, with its address", got)
 	}
@@ -88,7 +95,10 @@ func TestHostFollowsRecoveredCluster(t *testing.T) {
 	b.step(2*s, GuestsObserved{Asked: 2 * s, Copies: instances})
 
 	renewed.do(asHost("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "6f", Replaces: "5e"}})
-	renewed.do(asHost("a"), replicated.Command{HostGone: &replicated.HostGone{Host: "b", Proof: replicated.ConfirmedOff, Instances: map[string]uint64{"main1": 1}}})
+	renewed.do(asHost("a"), replicated.Command{
+		HostGone: &replicated.HostGone{Host: "b", Proof: replicated.ConfirmedOff,
+			Instances: map[string]uint64{"main1": 1}},
+	})
 	renewed.place("main1", "a")
 	b.log = renewed
 	b.lease(60 * s)

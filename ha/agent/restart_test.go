@@ -39,7 +39,10 @@ func (b *restartBench) replaceInstance() time.Duration {
 			took := b.now - began
 			b.step(b.now, GuestStarted{Guest: start.Guest, Epoch: start.Epoch})
 			b.now += s
-			b.step(b.now, GuestsObserved{Asked: b.now, Copies: []Observed{{Guest: start.Guest, Epoch: start.Epoch, Status: Running}}})
+			b.step(b.now, GuestsObserved{
+				Asked:  b.now,
+				Copies: []Observed{{Guest: start.Guest, Epoch: start.Epoch, Status: Running}},
+			})
 			b.lease(b.now)
 			return took
 		}

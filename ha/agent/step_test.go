@@ -19,7 +19,10 @@ type bench struct {
 }
 
 func newBench(t testing.TB, l *log, self string) *bench {
-	return &bench{log: l, agent: New(Config{Self: self, Role: replicated.Server, Timing: DefaultTiming(), Fences: true, Level: 1}, 0)}
+	return &bench{
+		log:   l,
+		agent: New(Config{Self: self, Role: replicated.Server, Timing: DefaultTiming(), Fences: true, Level: 1}, 0),
+	}
 }
 
 func (b *bench) step(at time.Duration, e Event) []Action {
@@ -65,7 +68,8 @@ func TestStepDoesNotModifyOldAgent(t *testing.T) {
 // it for the move to finish.
 func TestGatewayMessagesAreClipped(t *testing.T) {
 	for name, why := range map[string]string{
-		"long": strings.Repeat("x", 5000), "cut inside a rune": strings.Repeat("ä", 5000), "no UTF-8": strings.Repeat("\xff", 5000),
+		"long": strings.Repeat("x", 5000), "cut inside a rune": strings.Repeat("ä", 5000),
+		"no UTF-8": strings.Repeat("\xff", 5000),
 	} {
 		for _, side := range []string{"source", "doubtful source", "destination"} {
 			t.Run(name+", "+side, func(t *testing.T) {
@@ -76,13 +80,21 @@ func TestGatewayMessagesAreClipped(t *testing.T) {
 				l.move("scada", "b")
 				if side != "destination" {
 					l.ready("scada")
-					b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
+					b.step(1*s, GuestsObserved{
+						Asked:  1 * s,
+						Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}},
+					})
 				}
 				b.step(1*s, StateChanged{State: l.state})
 				if side == "destination" {
 					b.step(1*s, GuestStarted{Guest: "scada", Epoch: 2, Err: "no"})
 				}
-				proposals := find[Propose](b.step(1*s, MoveResult{Move: "scada-2", Outcome: replicated.Failed, Committed: side == "doubtful source", Why: why}))
+				proposals := find[Propose](b.step(1*s, MoveResult{
+					Move:      "scada-2",
+					Outcome:   replicated.Failed,
+					Committed: side == "doubtful source",
+					Why:       why,
+				}))
 				if len(proposals) != 1 {
 					t.Fatalf("%d proposals; want the end of the move", len(proposals))
 				}
@@ -108,7 +120,12 @@ func TestFenceDetailIsClipped(t *testing.T) {
 	b.step(1*s, StateChanged{State: l.state})
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 3})
 	b.step(5*s, Tick{})
-	gone := find[Propose](b.step(6*s, FenceResult{Host: "b", AskedAt: 5 * s, Off: true, Detail: strings.Repeat("\xff", 5000)}))
+	gone := find[Propose](b.step(6*s, FenceResult{
+		Host:    "b",
+		AskedAt: 5 * s,
+		Off:     true,
+		Detail:  strings.Repeat("\xff", 5000),
+	}))
 	if len(gone) != 1 {
 		t.Fatalf("%d proposals; want one", len(gone))
 	}
@@ -133,7 +150,8 @@ func TestLateFenceResultIsIgnored(t *testing.T) {
 	if gone := find[Propose](b.step(11*s, FenceResult{Host: "b", AskedAt: 5 * s, Off: true})); len(gone) != 0 {
 		t.Errorf("the first power reading was accepted, although the host was granted a lease since")
 	}
-	if gone := find[Propose](b.step(12*s, FenceResult{Host: "b", AskedAt: 10 * s, Off: true})); len(gone) != 1 || !gone[0].LocalOnly || gone[0].Command.Term != 3 {
+	if gone := find[Propose](b.step(12*s, FenceResult{Host: "b", AskedAt: 10 * s, Off: true})); len(gone) != 1 ||
+		!gone[0].LocalOnly || gone[0].Command.Term != 3 {
 		t.Errorf("the second power reading gives %+v; want HostGone bound to term 3", gone)
 	}
 }
@@ -176,7 +194,8 @@ func TestAbandonedMoveNeverStarts(t *testing.T) {
 	b.step(1*s, StateChanged{State: l.state})
 	b.agent.cfg.Timing.PrepareTimeout = s
 	late := 2*s + 1
-	if ends := find[Propose](b.step(late, GuestsObserved{Asked: late, Copies: running})); len(ends) != 1 || ends[0].Command.FinishMove == nil {
+	if ends := find[Propose](b.step(late, GuestsObserved{Asked: late, Copies: running})); len(ends) != 1 ||
+		ends[0].Command.FinishMove == nil {
 		t.Fatalf("proposals = %+v; want FinishMove", ends)
 	}
 	l.ready("scada") // committed before the proposed FinishMove
@@ -246,7 +265,8 @@ func TestNewLeaderAsksForLeaseAtOnce(t *testing.T) {
 	b.lease(1 * s)
 	b.step(1900*time.Millisecond, Tick{})
 	at := 1910 * time.Millisecond
-	if asks := find[AskLease](b.step(at, LeadershipChanged{Leader: true, Term: 2})); len(asks) != 1 || asks[0].AskedAt != at {
+	if asks := find[AskLease](b.step(at, LeadershipChanged{Leader: true, Term: 2})); len(asks) != 1 ||
+		asks[0].AskedAt != at {
 		t.Errorf("a new leader asks %+v; want one request, at once", asks)
 	}
 }

@@ -84,9 +84,14 @@ func (s Succession) Judge(now time.Duration, term uint64, others map[string]Neig
 	case waits != "" && !answered:
 		h = Handover{Why: fmt.Sprintf("the lease requests of host %s get no response from this leader", waits)}
 	case now-s.lastSeen > s.lease/2:
-		h = Handover{Why: "this leader cannot reach any other host's daemon, although its Raft heartbeats reach a quorum"}
+		h = Handover{
+			Why: "this leader cannot reach any other host's daemon, although its Raft heartbeats reach a quorum",
+		}
 	case now-s.bestAt > s.lease:
-		h = Handover{To: heir, Why: fmt.Sprintf("host %s reaches every host, but this leader cannot reach %s", heir, missing)}
+		h = Handover{
+			To:  heir,
+			Why: fmt.Sprintf("host %s reaches every host, but this leader cannot reach %s", heir, missing),
+		}
 	case now-s.since > s.pause:
 		s.pause = firstHandoverPause // this leader works well, so reset the back-off
 	}

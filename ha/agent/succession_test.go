@@ -7,11 +7,11 @@ import (
 
 // peerStatus is the status that a neighbour reports from second from onwards.
 type peerStatus struct {
-	from       float64
-	unreachable     bool
-	asks       bool
-	unanswered bool // Neighbour.Unanswered grows from that second on
-	reaches    string
+	from        float64
+	unreachable bool
+	asks        bool
+	unanswered  bool // Neighbour.Unanswered grows from that second on
+	reaches     string
 }
 
 func TestHandoverOnlyIfItHelps(t *testing.T) {
@@ -24,13 +24,19 @@ func TestHandoverOnlyIfItHelps(t *testing.T) {
 		most  int // maximum number of handovers in one minute
 	}{
 		{what: "everything is healthy", b: []peerStatus{{asks: true, reaches: all}}, c: []peerStatus{{reaches: all}}},
-		{what: "a server gets no answer", b: []peerStatus{{asks: true, reaches: all}, {from: 20, asks: true, unanswered: true, reaches: all}}, c: []peerStatus{{reaches: all}}, first: 21.5, most: 3},
-		{what: "only one of two servers gets responses", b: []peerStatus{{asks: true, reaches: all}, {from: 20, asks: true, unanswered: true, reaches: all}}, c: []peerStatus{{asks: true, reaches: all}}},
+		{what: "a server gets no answer", b: []peerStatus{{asks: true, reaches: all}, {from: 20, asks: true,
+			unanswered: true, reaches: all}}, c: []peerStatus{{reaches: all}}, first: 21.5, most: 3},
+		{what: "only one of two servers gets responses", b: []peerStatus{{asks: true, reaches: all},
+			{from: 20, asks: true, unanswered: true, reaches: all}}, c: []peerStatus{{asks: true, reaches: all}}},
 		{what: "the other server is off", b: []peerStatus{{unreachable: true}}, c: []peerStatus{{reaches: "ac"}}},
-		{what: "no other daemon responds", b: []peerStatus{{asks: true, reaches: all}, {from: 20, unreachable: true}}, c: []peerStatus{{reaches: all}, {from: 20, unreachable: true}}, first: 22.5, most: 3},
-		{what: "the witness reaches a server that the leader does not", b: []peerStatus{{unreachable: true}}, c: []peerStatus{{reaches: all}}, first: 4, to: "c", most: 3},
-		{what: "a server is unreachable only briefly", b: []peerStatus{{asks: true, reaches: all}, {from: 20, unreachable: true}, {from: 23, asks: true, reaches: all}}, c: []peerStatus{{reaches: all}}},
-		{what: "the witness reaches less", b: []peerStatus{{asks: true, reaches: "ac"}}, c: []peerStatus{{reaches: "ab"}}},
+		{what: "no other daemon responds", b: []peerStatus{{asks: true, reaches: all}, {from: 20, unreachable: true}},
+			c: []peerStatus{{reaches: all}, {from: 20, unreachable: true}}, first: 22.5, most: 3},
+		{what: "the witness reaches a server that the leader does not", b: []peerStatus{{unreachable: true}},
+			c: []peerStatus{{reaches: all}}, first: 4, to: "c", most: 3},
+		{what: "a server is unreachable only briefly", b: []peerStatus{{asks: true, reaches: all},
+			{from: 20, unreachable: true}, {from: 23, asks: true, reaches: all}}, c: []peerStatus{{reaches: all}}},
+		{what: "the witness reaches less", b: []peerStatus{{asks: true, reaches: "ac"}},
+			c: []peerStatus{{reaches: "ab"}}},
 	} {
 		s := NewSuccession("a", Timing{Lease: 3 * time.Second})
 		var times []float64
@@ -49,7 +55,8 @@ func TestHandoverOnlyIfItHelps(t *testing.T) {
 				}
 			}
 		}
-		if tt.first == 0 && len(times) > 0 || tt.first > 0 && (len(times) == 0 || times[0] > tt.first || len(times) > tt.most) {
+		if tt.first == 0 && len(times) > 0 ||
+			tt.first > 0 && (len(times) == 0 || times[0] > tt.first || len(times) > tt.most) {
 			t.Errorf("%s: handovers at %v s; want the first by %v s, and %d at most", tt.what, times, tt.first, tt.most)
 		}
 	}

@@ -7,7 +7,12 @@ import (
 )
 
 func TestFailoverDelayIsSumOfParts(t *testing.T) {
-	t1 := Timing{Lease: 3 * time.Second, LeaderLease: time.Second, WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second}
+	t1 := Timing{
+		Lease:           3 * time.Second,
+		LeaderLease:     time.Second,
+		WatchdogTimeout: 4 * time.Second,
+		ResetTime:       2 * time.Second,
+	}
 	if got, want := t1.FailoverDelay(), 10*time.Second; got != want {
 		t.Errorf("FailoverDelay() = %v without drift; want %v", got, want)
 	}
@@ -28,7 +33,8 @@ func TestFailoverDelayCoversDrift(t *testing.T) {
 			dead := float64(timing.undrifted()) / slow       // true time until the last instance is dead
 			waited := float64(timing.FailoverDelay()) / fast // true time that the leader waits
 			if waited < dead*(1-1e-12) {
-				t.Errorf("at %d ppm the leader waits %v, but instances may live %v", ppm, time.Duration(waited), time.Duration(dead))
+				t.Errorf("at %d ppm the leader waits %v, but instances may live %v",
+					ppm, time.Duration(waited), time.Duration(dead))
 			}
 		}
 	}
@@ -45,8 +51,10 @@ func TestValidateListsViolations(t *testing.T) {
 	}{
 		{"no lease", func(t *Timing) { t.Lease = 0 }, "must be above 0"},
 		{"a negative reset time", func(t *Timing) { t.ResetTime = -1 }, "may be negative"},
-		{"a lease of three petting intervals", func(t *Timing) { t.Lease = 3 * t.PetInterval }, "four petting intervals"},
-		{"a watchdog as quick as the petting", func(t *Timing) { t.WatchdogTimeout = t.PetInterval }, "one late pet resets the host"},
+		{"a lease of three petting intervals", func(t *Timing) { t.Lease = 3 * t.PetInterval },
+			"four petting intervals"},
+		{"a watchdog as quick as the petting", func(t *Timing) { t.WatchdogTimeout = t.PetInterval },
+			"one late pet resets the host"},
 		{"a drift of 20 %", func(t *Timing) { t.DriftPPM = 200_000 }, "0 to 100000"},
 		{"a descending back-off", func(t *Timing) { t.RetryMax = t.RetryMin - 1 }, "ascending"},
 		{"a wait of hours", func(t *Timing) { t.Lease = 2 * time.Hour }, "below one hour"},
@@ -54,7 +62,8 @@ func TestValidateListsViolations(t *testing.T) {
 	for _, tt := range tests {
 		timing := DefaultTiming()
 		tt.change(&timing)
-		if err := timing.Validate(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "timing section") {
+		if err := timing.Validate(); err == nil || !strings.Contains(err.Error(), tt.want) ||
+			!strings.Contains(err.Error(), "timing section") {
 			t.Errorf("%s: Validate() = %v; want %q and where to correct it", tt.name, err, tt.want)
 		}
 	}

@@ -101,7 +101,9 @@ func (s *step) settleTiming() {
 		return
 	}
 	s.leader.settling = true
-	s.proposeHere(fmt.Sprintf("timing/%d", c.Revision), replicated.Command{SettleTiming: &replicated.SettleTiming{Revision: c.Revision}})
+	s.proposeHere(fmt.Sprintf("timing/%d", c.Revision), replicated.Command{
+		SettleTiming: &replicated.SettleTiming{Revision: c.Revision},
+	})
 }
 
 // watchdogView is the last known state of this host's watchdog.

@@ -19,7 +19,8 @@ func TestLeaseUsesGrantedTerms(t *testing.T) {
 	b.step(1*s, StateChanged{State: b.state})
 	b.step(1*s, Tick{})
 	pets := find[PetWatchdog](b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Terms: short}))
-	if want := (PetWatchdog{NotAfter: 4 * s, Timeout: 4 * s, MaxTimeout: 4 * s, Confirm: true}); len(pets) != 1 || pets[0] != want {
+	if want := (PetWatchdog{NotAfter: 4 * s, Timeout: 4 * s, MaxTimeout: 4 * s, Confirm: true}); len(pets) != 1 ||
+		pets[0] != want {
 		t.Errorf("pets = %+v; want %+v", pets, want)
 	}
 }
@@ -113,12 +114,14 @@ func TestTimingSettlesAfterDelay(t *testing.T) {
 		{settled, 4 * s, 4 * s, true},
 		{settled + 1*s, 30 * s, 4 * s, true}, // the proposal may be committed at any time
 	} {
-		actions, settles := b.step(tt.at, LeaseRequested{Host: "b", AskedAt: tt.at, Verified: true, WatchdogTimeout: tt.armed}), false
+		actions, settles := b.step(tt.at,
+			LeaseRequested{Host: "b", AskedAt: tt.at, Verified: true, WatchdogTimeout: tt.armed}), false
 		for _, p := range find[Propose](actions) {
 			settles = settles || p.Command.SettleTiming != nil && p.Command.Term == 2 && p.LocalOnly
 		}
 		if got := find[GrantLease](actions)[0].Terms.MaxWatchdogTimeout; got != tt.allowed || settles != tt.settles {
-			t.Errorf("at %v, armed with %v: allows %v, settles %v; want %v, %v", tt.at, tt.armed, got, settles, tt.allowed, tt.settles)
+			t.Errorf("at %v, armed with %v: allows %v, settles %v; want %v, %v",
+				tt.at, tt.armed, got, settles, tt.allowed, tt.settles)
 		}
 	}
 }

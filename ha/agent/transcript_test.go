@@ -167,13 +167,23 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 	case "asks-to-stop":
 		return MoveAsksToStop{Move: args[0]}
 	case "gateway":
-		r := MoveResult{Move: args[0], Outcome: replicated.Outcome(args[1]), Committed: len(args) > 2 && args[2] == "committed"}
+		r := MoveResult{
+			Move:      args[0],
+			Outcome:   replicated.Outcome(args[1]),
+			Committed: len(args) > 2 && args[2] == "committed",
+		}
 		r.Why = strings.TrimPrefix(strings.TrimPrefix(rest(2), "committed"), " ")
 		return r
 	case "failed":
 		return ProposalFailed{Key: args[0], Code: replicated.Code(args[1])}
 	case "fence":
-		return FenceResult{Host: args[0], Off: args[1] == "off", AskedAt: p.duration(args[2]), Restore: rest(3) == "restore", Detail: "outlet reads " + args[1]}
+		return FenceResult{
+			Host:    args[0],
+			Off:     args[1] == "off",
+			AskedAt: p.duration(args[2]),
+			Restore: rest(3) == "restore",
+			Detail:  "outlet reads " + args[1],
+		}
 	case "switched-on":
 		return SwitchedOn{Host: args[0]}
 	case "health":
@@ -217,7 +227,13 @@ func (p *player) instances(args []string) (list []Observed) {
 		id, status, _ := strings.Cut(a, ":")
 		status, isolated := strings.CutSuffix(status, ",isolated")
 		guest, epoch := p.instance(id)
-		list = append(list, Observed{Guest: guest, Epoch: epoch, Status: Status(status), PID: 1, RunsIsolated: isolated})
+		list = append(list, Observed{
+			Guest:        guest,
+			Epoch:        epoch,
+			Status:       Status(status),
+			PID:          1,
+			RunsIsolated: isolated,
+		})
 	}
 	return list
 }
@@ -235,7 +251,13 @@ func (p *player) command(by, kind string, args []string) {
 		c.Assign = &replicated.Assign{Guest: arg(0), To: arg(1), Epoch: p.state.Guests[arg(0)].Epoch}
 	case "move": // GUEST HOST [CAUSE]
 		epoch := p.state.Guests[arg(0)].Epoch
-		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(arg(0), epoch+1), Guest: arg(0), To: arg(1), Epoch: epoch, Cause: plan.Cause(arg(2))}
+		c.BeginMove = &replicated.BeginMove{
+			ID:    replicated.MoveID(arg(0), epoch+1),
+			Guest: arg(0),
+			To:    arg(1),
+			Epoch: epoch,
+			Cause: plan.Cause(arg(2)),
+		}
 	case "ready": // MOVE ADDRESS
 		c.DestinationReady = &replicated.DestinationReady{ID: arg(0), Addresses: args[1:]}
 	case "finish": // MOVE OUTCOME
@@ -250,10 +272,18 @@ func (p *player) command(by, kind string, args []string) {
 		c.ReportStopped = &replicated.ReportStopped{Host: by, Guest: guest, Epoch: epoch, StartFailed: true}
 	case "gone": // HOST GUEST/EPOCH
 		guest, epoch := p.instance(arg(1))
-		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.DelayElapsed, Instances: map[string]uint64{guest: epoch}}
+		c.HostGone = &replicated.HostGone{
+			Host:      arg(0),
+			Proof:     replicated.DelayElapsed,
+			Instances: map[string]uint64{guest: epoch},
+		}
 	case "fenced": // HOST GUEST/EPOCH
 		guest, epoch := p.instance(arg(1))
-		c.HostGone = &replicated.HostGone{Host: arg(0), Proof: replicated.FencedOff, Instances: map[string]uint64{guest: epoch}}
+		c.HostGone = &replicated.HostGone{
+			Host:      arg(0),
+			Proof:     replicated.FencedOff,
+			Instances: map[string]uint64{guest: epoch},
+		}
 	case "when-isolated": // GUEST run|stop
 		spec := p.state.Guests[arg(0)].GuestSpec
 		spec.WhenIsolated = replicated.Isolation(arg(1))
@@ -267,7 +297,12 @@ func (p *player) command(by, kind string, args []string) {
 	case "accepts": // GUEST INDEX
 		c.AcceptIsolation = &replicated.AcceptIsolation{Host: by, Guest: arg(0), Index: p.number(arg(1))}
 	case "boot": // HOST BOOT [PORT ...]
-		c.AdmitBoot = &replicated.AdmitBoot{Host: arg(0), Boot: arg(1), Hardware: args[min(2, len(args)):], PrevIndex: p.state.Hosts[arg(0)].BootIndex}
+		c.AdmitBoot = &replicated.AdmitBoot{
+			Host:      arg(0),
+			Boot:      arg(1),
+			Hardware:  args[min(2, len(args)):],
+			PrevIndex: p.state.Hosts[arg(0)].BootIndex,
+		}
 	case "on", "off", "restart": // GUEST [GRACE]
 		c.SetPower = &replicated.SetPower{Guest: arg(0), To: replicated.Power(kind)}
 		if len(args) > 1 {
@@ -358,7 +393,8 @@ func summarize(c replicated.Command) string {
 	case c.MoveInDoubt != nil:
 		return c.MoveInDoubt.Reason
 	case c.ReportStopped != nil:
-		return fmt.Sprintf("no %s/%d on %s: %s", c.ReportStopped.Guest, c.ReportStopped.Epoch, c.ReportStopped.Host, c.ReportStopped.Reason)
+		return fmt.Sprintf("no %s/%d on %s: %s",
+			c.ReportStopped.Guest, c.ReportStopped.Epoch, c.ReportStopped.Host, c.ReportStopped.Reason)
 	case c.HostGone != nil:
 		return fmt.Sprintf("%s %v in term %d: %s", c.HostGone.Proof, c.HostGone.Instances, c.Term, c.HostGone.Detail)
 	case c.AcceptIsolation != nil:

@@ -76,7 +76,8 @@ func AdviceFor(f Facts) Advice {
 		if !h.Server {
 			continue
 		}
-		line := HostAdvice{Host: h.Name, Service: h.Service, Sleep: h.Sleep, Health: h.Health.State, Findings: h.Health.Findings, Temperature: h.Temperature(), Guests: h.guests,
+		line := HostAdvice{Host: h.Name, Service: h.Service, Sleep: h.Sleep, Health: h.Health.State,
+			Findings: h.Health.Findings, Temperature: h.Temperature(), Guests: h.guests,
 			BusyPercent: int(100*h.busy(Load{}) + 0.5), MemoryPercent: int(100*h.memoryShare(0) + 0.5)}
 		if line.Health == "" {
 			line.Health = Unknown
@@ -104,7 +105,8 @@ func (s *site) staysOn(h *place) (list []Stay) {
 	}
 	for _, g := range s.on[h.Name] {
 		stay := Stay{Guest: g.Name, Host: h.Name}
-		stay.Reason = fmt.Sprintf("every server reports %s, so the fault affects the entire site and no move helps", common)
+		stay.Reason = fmt.Sprintf("every server reports %s, so the fault affects the entire site and no move helps",
+			common)
 		if common == "" {
 			stay.Reason, stay.Transient = s.choose(g).Stays(false)
 		}

@@ -15,7 +15,8 @@ func unbalanced(seed uint64, hosts, guests int, place func(r *rand.Rand, guest i
 	r := rand.New(rand.NewPCG(seed, 3))
 	f := Facts{Now: 100 * time.Hour, LeaderFor: 99 * time.Hour}
 	for i := range hosts {
-		f.Hosts = append(f.Hosts, Host{Name: fmt.Sprintf("h%d", i), Server: true, Contact: true, MemoryMiB: 32 << 10, Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true,
+		f.Hosts = append(f.Hosts, Host{Name: fmt.Sprintf("h%d", i), Server: true, Contact: true, MemoryMiB: 32 << 10,
+			Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true,
 			Load: HostLoad{Capacity: Load{CPUs: 16}, Guests: map[string]Load{}}})
 	}
 	for i := range guests {
@@ -35,7 +36,16 @@ func (f *Facts) shift(guest, to string) {
 	f.host(from).Load.All.CPUs -= g.Load.CPUs
 	f.host(to).Load.All.CPUs += g.Load.CPUs
 	g.Owner, g.On, g.LastMove = to, []string{to}, fmt.Sprintf("%s-%d", guest, len(f.Past))
-	f.Past = append(f.Past, Move{ID: g.LastMove, Guest: guest, From: from, To: to, Outcome: Moved, Cause: CauseSpread, Ended: f.Now, EndSeen: true})
+	f.Past = append(f.Past, Move{
+		ID:      g.LastMove,
+		Guest:   guest,
+		From:    from,
+		To:      to,
+		Outcome: Moved,
+		Cause:   CauseSpread,
+		Ended:   f.Now,
+		EndSeen: true,
+	})
 	f.Now += time.Hour
 }
 
@@ -112,7 +122,8 @@ var balancers = []struct {
 }{
 	{"none", func(*Facts) int { return 0 }},
 	{"Bumpless", func(f *Facts) (moves int) {
-		for list := Next(*f); len(list) == 1 && (list[0].Situation == Spread || list[0].Situation == Relieve); list = Next(*f) {
+		for list := Next(*f); len(list) == 1 &&
+			(list[0].Situation == Spread || list[0].Situation == Relieve); list = Next(*f) {
 			f.shift(list[0].Guest, list[0].To)
 			moves++
 		}
@@ -134,7 +145,9 @@ func TestSpreadVersusOtherBalancers(t *testing.T) {
 		hosts, guests int
 		place         func(*rand.Rand, int) int
 	}{
-		{"guests that were started without a plan", 5, 30, func(r *rand.Rand, _ int) int { return min(r.IntN(5), r.IntN(5)) }},
+		{"guests that were started without a plan", 5, 30, func(r *rand.Rand, _ int) int {
+			return min(r.IntN(5), r.IntN(5))
+		}},
 		{"one of 3 servers is empty", 3, 12, func(_ *rand.Rand, i int) int { return i % 2 }},
 		{"all guests on one of 3 servers", 3, 8, func(*rand.Rand, int) int { return 0 }},
 	} {

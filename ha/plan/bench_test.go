@@ -10,8 +10,20 @@ import (
 func large() Facts {
 	f := Facts{Now: 10 * time.Hour, LeaderFor: 9 * time.Hour}
 	for i := range 50 {
-		h := Host{Name: fmt.Sprintf("h%02d", i), Server: true, Contact: true, MemoryMiB: 64 << 10, Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true}
-		h.Load = HostLoad{Capacity: Load{CPUs: 64, MbitPerSec: 1e4}, All: Load{CPUs: 20 + float64(i%7)*5}, Guests: map[string]Load{}}
+		h := Host{
+			Name:      fmt.Sprintf("h%02d", i),
+			Server:    true,
+			Contact:   true,
+			MemoryMiB: 64 << 10,
+			Health:    Health{State: OK},
+			WellFor:   time.Hour,
+			LoadKnown: true,
+		}
+		h.Load = HostLoad{
+			Capacity: Load{CPUs: 64, MbitPerSec: 1e4},
+			All:      Load{CPUs: 20 + float64(i%7)*5},
+			Guests:   map[string]Load{},
+		}
 		f.Hosts = append(f.Hosts, h)
 	}
 	for i := range 1000 {

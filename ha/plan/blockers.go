@@ -76,7 +76,10 @@ var guestRules = []rule{
 	}},
 	{"partner-moving", func(p pair) bool { return p.runs() && p.movingPartner() != nil }, func(p pair) Reason {
 		m := p.movingPartner()
-		return Reason{Text: fmt.Sprintf("its partner %s of group %s is being moved (move %s)", m.Guest, p.g.Group, m.ID), Transient: true}
+		return Reason{
+			Text:      fmt.Sprintf("its partner %s of group %s is being moved (move %s)", m.Guest, p.g.Group, m.ID),
+			Transient: true,
+		}
 	}},
 	{"partner-down", func(p pair) bool { return p.runs() && p.stoppedPartner() != nil }, func(p pair) Reason {
 		o := p.stoppedPartner()
@@ -110,7 +113,8 @@ var guestRules = []rule{
 	{"back-off", func(p pair) bool { return p.pauseLeft() > 0 }, func(p pair) Reason {
 		m := p.last()
 		return Reason{
-			Text:        fmt.Sprintf("move %s ended as %s: %s; attempt %d follows after a delay", m.ID, m.Outcome, m.Why, p.g.Tries+1),
+			Text: fmt.Sprintf("move %s ended as %s: %s; attempt %d follows after a delay",
+				m.ID, m.Outcome, m.Why, p.g.Tries+1),
 			Transient:   true,
 			Overridable: true,
 		}
@@ -127,10 +131,11 @@ var hostRules = []rule{
 	{"not-in-service", func(p pair) bool { return !p.h.Server }, func(pair) Reason {
 		return Reason{Text: "a witness runs no guests"}
 	}},
-	{"wrong-hypervisor", func(p pair) bool { return p.h.Server && p.h.Hypervisor != p.g.Hypervisor }, func(p pair) Reason {
-		return Reason{Text: fmt.Sprintf("the host runs %s, but the guest needs %s",
-			HypervisorName(p.h.Hypervisor), HypervisorName(p.g.Hypervisor))}
-	}},
+	{"wrong-hypervisor", func(p pair) bool { return p.h.Server && p.h.Hypervisor != p.g.Hypervisor },
+		func(p pair) Reason {
+			return Reason{Text: fmt.Sprintf("the host runs %s, but the guest needs %s",
+				HypervisorName(p.h.Hypervisor), HypervisorName(p.g.Hypervisor))}
+		}},
 	{"disk-elsewhere", func(p pair) bool {
 		return p.g.Owner == "" && p.g.DiskHost != "" && p.g.DiskHost != p.h.Name && p.g.ReplicaHost != p.h.Name
 	}, func(p pair) Reason {
@@ -162,9 +167,13 @@ var hostRules = []rule{
 			Help: "add another server",
 		}
 	}},
-	{"insufficient-resources", func(p pair) bool { return p.h.MemoryMiB > 0 && p.freeMiB() < p.g.MemoryMiB }, func(p pair) Reason {
-		return Reason{Text: fmt.Sprintf("%d MiB free, %d MiB needed", p.freeMiB(), p.g.MemoryMiB), Help: "move or stop another guest of that host"}
-	}},
+	{"insufficient-resources", func(p pair) bool { return p.h.MemoryMiB > 0 && p.freeMiB() < p.g.MemoryMiB },
+		func(p pair) Reason {
+			return Reason{
+				Text: fmt.Sprintf("%d MiB free, %d MiB needed", p.freeMiB(), p.g.MemoryMiB),
+				Help: "move or stop another guest of that host",
+			}
+		}},
 	{"unhealthy", func(p pair) bool { return p.g.Owner != "" && p.h.Health.Bad() }, func(p pair) Reason {
 		return Reason{
 			Text: p.h.Health.String(),

@@ -69,7 +69,12 @@ func Choose(f Facts, g Guest) Explanation { return newSite(&f).choose(&g) }
 func (s *site) choose(g *Guest) Explanation {
 	e := Explanation{Guest: g.Name, From: g.Owner, Blockers: pair{s, g, nil}.reasons(guestRules)}
 	if g.Owner != "" {
-		e.Terms = append(e.Terms, Term{Name: "pause", Value: float64(g.expectedCost().PauseMs), Unit: "ms", Reason: g.prediction()})
+		e.Terms = append(e.Terms, Term{
+			Name:   "pause",
+			Value:  float64(g.expectedCost().PauseMs),
+			Unit:   "ms",
+			Reason: g.prediction(),
+		})
 	}
 	for i := range s.Hosts {
 		p := pair{s, g, s.places[s.Hosts[i].Name]}
@@ -82,7 +87,8 @@ func (s *site) choose(g *Guest) Explanation {
 		e.Candidates = append(e.Candidates, c)
 	}
 	slices.SortFunc(e.Candidates, func(a, b Candidate) int {
-		return cmp.Or(cmp.Compare(btoi(a.RuledOut != ""), btoi(b.RuledOut != "")), cmp.Compare(a.Cost, b.Cost), cmp.Compare(a.Host, b.Host))
+		return cmp.Or(cmp.Compare(btoi(a.RuledOut != ""), btoi(b.RuledOut != "")), cmp.Compare(a.Cost, b.Cost),
+			cmp.Compare(a.Host, b.Host))
 	})
 	if len(e.Candidates) == 0 || e.Candidates[0].RuledOut != "" {
 		e.Reason = s.noDestination(g, e.Candidates)
@@ -114,7 +120,8 @@ var items = []item{
 		func(p pair) string { return "the move would be refused: " + p.refuses() }},
 	{"ping-pong", func(p pair) float64 { return costRecentMove * float64(p.departures[[2]string{p.g.Name, p.h.Name}]) },
 		func(p pair) string {
-			return fmt.Sprintf("the guest recently left this host %d times", p.departures[[2]string{p.g.Name, p.h.Name}])
+			return fmt.Sprintf("the guest recently left this host %d times",
+				p.departures[[2]string{p.g.Name, p.h.Name}])
 		}},
 	{"health", pair.healthCost, func(p pair) string { return "its health is " + p.h.Health.String() }},
 }

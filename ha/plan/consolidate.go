@@ -41,14 +41,16 @@ func (s *site) consolidateNext() []Proposal {
 		return nil
 	}
 	slices.SortStableFunc(left, func(a, b *place) int {
-		return cmp.Or(btoi(a.Name == s.Leader)-btoi(b.Name == s.Leader), btoi(b.Wakes)-btoi(a.Wakes), a.usedMiB-b.usedMiB)
+		return cmp.Or(btoi(a.Name == s.Leader)-btoi(b.Name == s.Leader), btoi(b.Wakes)-btoi(a.Wakes),
+			a.usedMiB-b.usedMiB)
 	})
 	h, left := left[0], left[1:]
 	if !s.fitWithoutOne(left) || !s.mayEmpty(h) {
 		return nil
 	}
 	return []Proposal{{Situation: Consolidate, From: h.Name, Mode: s.Automation.Mode(Consolidate),
-		Reason: fmt.Sprintf("%s: all servers are idle, and %d of them are enough, even if one fails", Consolidate, len(left))}}
+		Reason: fmt.Sprintf("%s: all servers are idle, and %d of them are enough, even if one fails",
+			Consolidate, len(left))}}
 }
 
 // mayEmpty reports whether h has been in service long enough and all of its guests can leave. The leader only powers

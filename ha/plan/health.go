@@ -67,7 +67,8 @@ func (h Health) String() string {
 // Gravest returns the n most severe findings, sorted deterministically.
 func (h Health) Gravest(n int) []Finding {
 	list := slices.SortedFunc(slices.Values(h.Findings), func(a, b Finding) int {
-		return cmp.Or(cmp.Compare(severity[b.State], severity[a.State]), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Text, b.Text))
+		return cmp.Or(cmp.Compare(severity[b.State], severity[a.State]), cmp.Compare(a.Source, b.Source),
+			cmp.Compare(a.Text, b.Text))
 	})
 	return list[:min(n, len(list))]
 }

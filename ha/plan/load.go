@@ -27,7 +27,11 @@ const DefaultLoadLasts = 5 * time.Minute
 // over is the time constant, after which the average has reached 63 % of a constant load.
 func (h HostLoad) Smooth(sample HostLoad, after, over time.Duration) HostLoad {
 	weight := 1 - math.Exp(-after.Seconds()/over.Seconds())
-	next := HostLoad{Capacity: sample.Capacity, All: h.rest().towards(sample.rest(), weight), Guests: make(map[string]Load, len(sample.Guests))}
+	next := HostLoad{
+		Capacity: sample.Capacity,
+		All:      h.rest().towards(sample.rest(), weight),
+		Guests:   make(map[string]Load, len(sample.Guests)),
+	}
 	for name, l := range sample.Guests {
 		l = h.Guests[name].towards(l, weight) // a newly started guest begins at 0
 		next.Guests[name] = l
@@ -85,7 +89,8 @@ func (h *Host) inUse(more Load) (cpus, links float64) {
 	if !h.LoadKnown {
 		return 0, 0
 	}
-	return share(h.Load.All.CPUs+more.CPUs, h.Load.Capacity.CPUs), share(h.Load.All.MbitPerSec+more.MbitPerSec, h.Load.Capacity.MbitPerSec)
+	return share(h.Load.All.CPUs+more.CPUs, h.Load.Capacity.CPUs), share(h.Load.All.MbitPerSec+more.MbitPerSec,
+		h.Load.Capacity.MbitPerSec)
 }
 
 // busy returns the higher of the CPU and link utilization after adding more.

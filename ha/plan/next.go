@@ -49,7 +49,8 @@ func (s *site) propose(why Situation, g *Guest, to, text string) []Proposal {
 	mode := s.Automation.Mode(why)
 	if (why == Relieve || why == Spread) && mode == Act && s.hourlyLimitReached() {
 		mode = Advise
-		text = fmt.Sprintf("%s (the limit of %d such moves per hour is reached, so an operator must decide)", text, hourlyMoves)
+		text = fmt.Sprintf("%s (the limit of %d such moves per hour is reached, so an operator must decide)",
+			text, hourlyMoves)
 	}
 	return []Proposal{{Situation: why, Guest: g.Name, From: g.Owner, To: to, Reason: text, Mode: mode}}
 }
@@ -165,7 +166,8 @@ func (s *site) commonFault(h *place) string {
 				continue
 			}
 			others++
-			if slices.ContainsFunc(o.Health.Findings, func(x Finding) bool { return x.Cause == f.Cause && x.State.Bad() }) {
+			if slices.ContainsFunc(o.Health.Findings,
+				func(x Finding) bool { return x.Cause == f.Cause && x.State.Bad() }) {
 				same++
 			}
 		}

@@ -12,10 +12,13 @@ import (
 func two(change ...func(*Facts)) Facts {
 	f := Facts{Now: 10 * time.Hour, LeaderFor: 9 * time.Hour, Lease: 3 * time.Second,
 		Hosts: []Host{
-			{Name: "a", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true},
-			{Name: "b", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true},
+			{Name: "a", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
+				LoadKnown: true},
+			{Name: "b", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
+				LoadKnown: true},
 			{Name: "w", Contact: true}},
-		Guests: []Guest{running("main1", "a", "protection"), running("main2", "b", "protection"), running("scada", "a", "")}}
+		Guests: []Guest{running("main1", "a", "protection"), running("main2", "b", "protection"),
+			running("scada", "a", "")}}
 	for _, c := range change {
 		c(&f)
 	}
@@ -25,7 +28,15 @@ func two(change ...func(*Facts)) Facts {
 // three returns the site of two, plus a third server c.
 func three(change ...func(*Facts)) Facts {
 	f := two()
-	f.Hosts = slices.Insert(f.Hosts, 2, Host{Name: "c", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour, LoadKnown: true})
+	f.Hosts = slices.Insert(f.Hosts, 2, Host{
+		Name:      "c",
+		Server:    true,
+		Contact:   true,
+		MemoryMiB: 4096,
+		Health:    Health{State: OK},
+		WellFor:   time.Hour,
+		LoadKnown: true,
+	})
 	for _, c := range change {
 		c(&f)
 	}
@@ -33,7 +44,16 @@ func three(change ...func(*Facts)) Facts {
 }
 
 func running(name, host, group string) Guest {
-	return Guest{Name: name, Group: group, MemoryMiB: 1024, BudgetMs: 300, WantRunning: true, Owner: host, On: []string{host}, Settled: true}
+	return Guest{
+		Name:        name,
+		Group:       group,
+		MemoryMiB:   1024,
+		BudgetMs:    300,
+		WantRunning: true,
+		Owner:       host,
+		On:          []string{host},
+		Settled:     true,
+	}
 }
 
 // asleep puts host c to sleep and removes all guests except scada.
@@ -46,7 +66,8 @@ func asleep(f *Facts) {
 func sick(host, source string, state HealthState) func(*Facts) {
 	return func(f *Facts) {
 		h := f.host(host)
-		h.Health, h.WellFor = Health{State: state, Findings: []Finding{{Source: source, State: state, Text: source + " is " + string(state), Cause: map[string]string{"temperature": "heat"}[source]}}}, 0
+		h.Health, h.WellFor = Health{State: state, Findings: []Finding{{Source: source, State: state,
+			Text: source + " is " + string(state), Cause: map[string]string{"temperature": "heat"}[source]}}}, 0
 	}
 }
 
@@ -71,7 +92,16 @@ func came(guest, from string, cause Cause, ago time.Duration) func(*Facts) {
 	return func(f *Facts) {
 		g := f.guest(guest)
 		g.LastMove = fmt.Sprintf("%s-%d", guest, len(f.Past))
-		f.Past = append(f.Past, Move{ID: g.LastMove, Guest: guest, From: from, To: g.Owner, Outcome: Moved, Cause: cause, Ended: f.Now - ago, EndSeen: true})
+		f.Past = append(f.Past, Move{
+			ID:      g.LastMove,
+			Guest:   guest,
+			From:    from,
+			To:      g.Owner,
+			Outcome: Moved,
+			Cause:   cause,
+			Ended:   f.Now - ago,
+			EndSeen: true,
+		})
 	}
 }
 
@@ -88,7 +118,8 @@ func load(host string, busy float64, guests map[string]float64) func(*Facts) {
 
 // idle returns a site of three servers without guests, in which the leader may switch a server off.
 func idle(change ...func(*Facts)) Facts {
-	all := []func(*Facts){load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), mode(Consolidate, Act), func(f *Facts) { f.Guests = nil }}
+	all := []func(*Facts){load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), mode(Consolidate, Act),
+		func(f *Facts) { f.Guests = nil }}
 	return three(append(all, change...)...)
 }
 
@@ -103,41 +134,61 @@ func TestNext(t *testing.T) {
 		{"everything is healthy", two(), ""},
 		{"a drained host is emptied", two(service("a", "draining")), "drain scada a to b, act"},
 		{"a failing host is emptied", two(sick("a", "nvme", Failing)), "evacuate scada a to b, act"},
-		{"a failing host of three: the guest without a partner moves first", three(sick("a", "nvme", Failing)), "evacuate scada a to c, act"},
-		{"one guest at a time", three(sick("a", "nvme", Failing), func(f *Facts) { f.Moves = []Move{{ID: "scada-2", Guest: "scada", From: "a", To: "c"}} }), ""},
-		{"evacuation in advise mode", two(sick("a", "nvme", Failing), mode(Evacuate, Advise)), "evacuate scada a to b, advise"},
+		{"a failing host of three: the guest without a partner moves first", three(sick("a", "nvme", Failing)),
+			"evacuate scada a to c, act"},
+		{"one guest at a time", three(sick("a", "nvme", Failing),
+			func(f *Facts) { f.Moves = []Move{{ID: "scada-2", Guest: "scada", From: "a", To: "c"}} }), ""},
+		{"evacuation in advise mode", two(sick("a", "nvme", Failing), mode(Evacuate, Advise)),
+			"evacuate scada a to b, advise"},
 		{"evacuation turned off", two(sick("a", "nvme", Failing), mode(Evacuate, Off)), ""},
 		{"a degraded host keeps its guests", two(sick("a", "power-supply", Degraded)), ""},
 		{"a degraded host takes none", two(sick("a", "nvme", Failing), sick("b", "power-supply", Degraded)), ""},
-		{"heat of the whole site", three(sick("a", "temperature", Failing), sick("b", "temperature", Failing), sick("c", "temperature", Degraded)), ""},
+		{"heat of the whole site", three(sick("a", "temperature", Failing), sick("b", "temperature", Failing),
+			sick("c", "temperature", Degraded)), ""},
 		{"unknown is no reason to act", two(sick("a", "nvme", Unknown)), ""},
-		{"unknown is better than failing", two(sick("a", "nvme", Failing), sick("b", "nvme", Unknown)), "evacuate scada a to b, act"},
+		{"unknown is better than failing", two(sick("a", "nvme", Failing), sick("b", "nvme", Unknown)),
+			"evacuate scada a to b, act"},
 		{"main2 has nowhere to go", two(sick("b", "nvme", Failing)), ""},
-		{"main2 may share main1's host", two(sick("b", "nvme", Failing), func(f *Facts) { f.Automation.PartnersMayShare = true }), "evacuate main2 b to a, act"},
+		{"main2 may share main1's host", two(sick("b", "nvme", Failing),
+			func(f *Facts) { f.Automation.PartnersMayShare = true }), "evacuate main2 b to a, act"},
 
 		{"a guest returns", two(came("scada", "b", CauseEvacuation, time.Hour)), "restore scada a to b, act"},
 		{"a guest returns after a drain", two(came("scada", "b", CauseDrain, time.Hour)), "restore scada a to b, act"},
 		{"a guest that a user moved stays", two(came("scada", "b", CauseUser, time.Hour)), ""},
-		{"not before the host has been healthy for a while", two(came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 9 * time.Minute }), ""},
-		{"later when it left that host before", two(came("scada", "b", CauseDrain, 2*time.Hour), came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 19 * time.Minute }), ""},
-		{"not to a host of unknown health", two(came("scada", "b", CauseDrain, time.Hour), sick("b", "nvme", Unknown)), ""},
+		{"not before the host has been healthy for a while", two(came("scada", "b", CauseDrain, time.Hour),
+			func(f *Facts) { f.host("b").WellFor = 9 * time.Minute }), ""},
+		{"later when it left that host before", two(came("scada", "b", CauseDrain, 2*time.Hour),
+			came("scada", "b", CauseDrain, time.Hour), func(f *Facts) { f.host("b").WellFor = 19 * time.Minute }), ""},
+		{"not to a host of unknown health", two(came("scada", "b", CauseDrain, time.Hour), sick("b", "nvme", Unknown)),
+			""},
 
-		{"an overloaded host is relieved", three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}), load("c", 0.2, nil)), "relieve main1 a to c, advise"},
-		{"no relief that overloads another host", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.5, nil)), ""},
-		{"no relief by moving a guest that has just arrived", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), came("scada", "b", CauseUser, time.Minute)), ""},
-		{"no relief before the load has persisted", two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.2, nil), func(f *Facts) { f.host("a").LoadKnown = false }), ""},
+		{"an overloaded host is relieved", three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}),
+			load("c", 0.2, nil)), "relieve main1 a to c, advise"},
+		{"no relief that overloads another host",
+			two(load("a", 0.95, map[string]float64{"scada": 0.3}), load("b", 0.5, nil)), ""},
+		{"no relief by moving a guest that has just arrived", two(load("a", 0.95, map[string]float64{"scada": 0.3}),
+			load("b", 0.2, nil), came("scada", "b", CauseUser, time.Minute)), ""},
+		{"no relief before the load has persisted", two(load("a", 0.95, map[string]float64{"scada": 0.3}),
+			load("b", 0.2, nil), func(f *Facts) { f.host("a").LoadKnown = false }), ""},
 		{"guests are spread", two(func(f *Facts) {
-			f.Guests = []Guest{running("g1", "a", ""), running("g2", "a", ""), running("g3", "a", ""), running("g4", "a", "")}
+			f.Guests = []Guest{running("g1", "a", ""), running("g2", "a", ""), running("g3", "a", ""),
+				running("g4", "a", "")}
 		}), "spread g1 a to b, advise"},
-		{"three idle servers", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), func(f *Facts) { f.Guests = f.Guests[:0] }), "consolidate  a to , advise"},
-		{"the leader stays on", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), func(f *Facts) { f.Guests, f.Leader = f.Guests[:0], "a" }), "consolidate  b to , advise"},
+		{"three idle servers", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil),
+			func(f *Facts) { f.Guests = f.Guests[:0] }), "consolidate  a to , advise"},
+		{"the leader stays on", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil),
+			func(f *Facts) { f.Guests, f.Leader = f.Guests[:0], "a" }), "consolidate  b to , advise"},
 		{"no idle server can be powered on remotely", idle(), ""},
 		{"one idle server can be powered on remotely", idle(wakes("c")), "consolidate  c to , act"},
-		{"a recently woken server stays on", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil), func(f *Facts) { f.Guests = f.Guests[:0]; f.host("a").WellFor = time.Minute }), ""},
+		{"a recently woken server stays on", three(load("a", 0.1, nil), load("b", 0.1, nil), load("c", 0.1, nil),
+			func(f *Facts) { f.Guests = f.Guests[:0]; f.host("a").WellFor = time.Minute }), ""},
 		{"a host sleeps, and the others are idle", three(asleep, load("a", 0.1, nil), load("b", 0.1, nil)), ""},
-		{"a sleeping host is woken before it is needed", three(asleep, load("a", 0.6, nil), load("b", 0.1, nil)), "wake  c to , act"},
-		{"a sleeping host is woken when another host is degraded", three(asleep, sick("b", "nvme", Degraded)), "wake  c to , act"},
-		{"a new leader without contact wakes no host", three(asleep, func(f *Facts) { f.LeaderFor = time.Second; f.host("a").Contact = false }), ""},
+		{"a sleeping host is woken before it is needed", three(asleep, load("a", 0.6, nil), load("b", 0.1, nil)),
+			"wake  c to , act"},
+		{"a sleeping host is woken when another host is degraded", three(asleep, sick("b", "nvme", Degraded)),
+			"wake  c to , act"},
+		{"a new leader without contact wakes no host",
+			three(asleep, func(f *Facts) { f.LeaderFor = time.Second; f.host("a").Contact = false }), ""},
 	}
 	for _, tt := range tests {
 		var got []string
@@ -169,7 +220,8 @@ func TestRefusedEvacuationIsRetried(t *testing.T) {
 		}
 		f.RetryPause = func(int) time.Duration { return 20 * time.Second }
 		f.guest("scada").LastMove = "scada-2"
-		f.Past = []Move{{ID: "scada-2", Guest: "scada", From: "a", To: "b", Outcome: Refused, Ended: f.Now - c.ago, EndSeen: true}}
+		f.Past = []Move{{ID: "scada-2", Guest: "scada", From: "a", To: "b", Outcome: Refused, Ended: f.Now - c.ago,
+			EndSeen: true}}
 		if got := slices.ContainsFunc(Next(f), func(p Proposal) bool { return p.Guest == "scada" }); got != c.want {
 			t.Errorf("%s: the refused move is tried again: %v; want %v", c.name, got, c.want)
 		}

@@ -26,11 +26,14 @@ func TestRefusedRouteIsLastChoice(t *testing.T) {
 		facts Facts
 		want  string
 	}{
-		"evacuated to the other server":         {three(sick("a", "nvme", Failing), refuses(scada("a", "c"))), "scada to b"},
+		"evacuated to the other server": {three(sick("a", "nvme", Failing), refuses(scada("a", "c"))),
+			"scada to b"},
 		"tried anyway as a last resort": {two(sick("a", "nvme", Failing), refuses(scada("a", "b"))), "scada to b"},
-		"not relieved":                       {two(busy, refuses(scada("a", "b"))), ""},
-		"does not return":                    {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("a", "b"))), ""},
-		"only the opposite route is refused":                {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("b", "a"))), "scada to b"},
+		"not relieved":                  {two(busy, refuses(scada("a", "b"))), ""},
+		"does not return": {two(came("scada", "b", CauseDrain, time.Hour), refuses(scada("a", "b"))),
+			""},
+		"only the opposite route is refused": {two(came("scada", "b", CauseDrain, time.Hour),
+			refuses(scada("b", "a"))), "scada to b"},
 	} {
 		var got []string
 		for _, p := range Next(c.facts) {

@@ -30,7 +30,8 @@ func ApplyEntry(s State, c Command, term uint64) (State, Result) {
 		return Apply(s, c)
 	}
 	s, r := Apply(s, Command{})
-	r.Code, r.Text = Stale, fmt.Sprintf("the command is valid only in Raft term %d, but was committed in term %d", c.Term, term)
+	r.Code, r.Text = Stale, fmt.Sprintf("the command is valid only in Raft term %d, but was committed in term %d",
+		c.Term, term)
 	return s, r
 }
 
@@ -135,7 +136,8 @@ func ClipTo(most int, text string) string {
 // setGuestSpec adds a guest or updates its spec. wanted is the initial WantRunning of a new guest.
 func (s *State) setGuestSpec(c GuestSpec, wanted bool) *Refusal {
 	if c.MemoryMiB < 0 || c.BudgetMs < 0 {
-		return refuse(Malformed, "guest %s has %d MiB and a budget of %d ms; neither may be negative", c.Name, c.MemoryMiB, c.BudgetMs)
+		return refuse(Malformed, "guest %s has %d MiB and a budget of %d ms; neither may be negative",
+			c.Name, c.MemoryMiB, c.BudgetMs)
 	}
 	if len(c.Name) > MaxGuestName {
 		return refuse(Malformed, "guest name %q has more than %d bytes", c.Name, MaxGuestName)
@@ -151,7 +153,8 @@ func (s *State) setGuestSpec(c GuestSpec, wanted bool) *Refusal {
 		return refuse(Malformed, "guest %s has when_isolated %q: want run or stop", c.Name, c.WhenIsolated)
 	}
 	if len(g.MayRun) > 0 && g.Hypervisor != c.Hypervisor {
-		return refuse(MayStillRun, "guest %s may still run: run `bumpless stop %s` before you change its hypervisor", c.Name, c.Name)
+		return refuse(MayStillRun, "guest %s may still run: run `bumpless stop %s` before you change its hypervisor",
+			c.Name, c.Name)
 	}
 	changed := g.WhenIsolated != c.WhenIsolated
 	g.StartFailedOn = nil
@@ -175,7 +178,8 @@ func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	}
 	if h.Service == Removed {
-		return refuse(NotInService, "host %s was removed from the site: run `bumpless host add %s` to add it again", c.Host, c.Host)
+		return refuse(NotInService, "host %s was removed from the site: run `bumpless host add %s` to add it again",
+			c.Host, c.Host)
 	}
 	if h.Sleep != "" {
 		s.overruleSleep(h, c, by)
@@ -206,7 +210,8 @@ func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 
 func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot report that host %s has stopped a guest: only the host itself can", by.Name, c.Host)
+		return refuse(NotAllowed, "%s cannot report that host %s has stopped a guest: only the host itself can",
+			by.Name, c.Host)
 	}
 	g, ok := s.Guests[c.Guest]
 	if !ok {

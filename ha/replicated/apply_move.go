@@ -32,7 +32,8 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 				"guest %s may still run on host %s: it cannot start elsewhere until it is proved stopped", c.Guest, host)
 		}
 		if by.Name != c.To {
-			return 0, refuse(MayStillRun, "guest %s may still run on host %s: only that host can restart it", c.Guest, host)
+			return 0, refuse(MayStillRun, "guest %s may still run on host %s: only that host can restart it",
+				c.Guest, host)
 		}
 	}
 	if refusal := g.diskAllows(c.To); refusal != nil {
@@ -73,7 +74,8 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 		return 0, staleEpoch(g, c.Epoch)
 	}
 	if c.Generation != 0 && c.Generation != s.Generation {
-		return 0, refuse(Stale, "cannot move %s to host %s: the site has changed since the move was planned", g.Name, c.To)
+		return 0, refuse(Stale, "cannot move %s to host %s: the site has changed since the move was planned",
+			g.Name, c.To)
 	}
 	if c.BesidePartner && s.Hosts[g.Owner].Health.State != plan.Failing {
 		return 0, refuse(AntiAffinity,
@@ -136,7 +138,8 @@ func (s *State) canLeave(g Guest, c BeginMove, by Requester) *Refusal {
 		if !g.WantRunning && len(g.MayRun) == 0 {
 			return refuse(NotRunning, "guest %s is off: run `bumpless start %s` first", g.Name, g.Name)
 		}
-		return refuse(NotRunning, "cannot move %s: it is not known to run on exactly one host; see `bumpless explain %s`",
+		return refuse(NotRunning,
+			"cannot move %s: it is not known to run on exactly one host; see `bumpless explain %s`",
 			g.Name, g.Name)
 	}
 	if g.Tied() {
@@ -155,7 +158,8 @@ func (s *State) canLeave(g Guest, c BeginMove, by Requester) *Refusal {
 
 func (s *State) partnersAllow(g Guest, c BeginMove, by Requester) *Refusal {
 	if c.Force && by.Role != roleMayForce {
-		return refuse(NotAllowed, "%s has the role %s: forcing a move needs the role %s", by.Name, by.Role, roleMayForce)
+		return refuse(NotAllowed, "%s has the role %s: forcing a move needs the role %s",
+			by.Name, by.Role, roleMayForce)
 	}
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
@@ -347,7 +351,8 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 	if len(s.PastMoves) > MaxPastMoves {
 		s.PastMoves = s.PastMoves[len(s.PastMoves)-MaxPastMoves:]
 	}
-	s.note(by, m.event(EventMoveFinished, fmt.Sprintf("move %s of guest %s from %s to %s: %s: %s", m.ID, m.Guest, m.From, m.To, outcome, why)))
+	s.note(by, m.event(EventMoveFinished,
+		fmt.Sprintf("move %s of guest %s from %s to %s: %s: %s", m.ID, m.Guest, m.From, m.To, outcome, why)))
 }
 
 func (s *State) active(id string) (Move, *Refusal) {
@@ -362,6 +367,7 @@ func (s *State) active(id string) (Move, *Refusal) {
 }
 
 func staleEpoch(g Guest, epoch uint64) *Refusal {
-	return refuse(Stale, "guest %s has changed (its epoch is %d, but the command expected %d): check its state and try again",
+	return refuse(Stale,
+		"guest %s has changed (its epoch is %d, but the command expected %d): check its state and try again",
 		g.Name, g.Epoch, epoch)
 }

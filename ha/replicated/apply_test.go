@@ -70,14 +70,18 @@ func (l *log) do(by Requester, c Command) Result {
 
 func (l *log) place(guest, host string) *log {
 	l.t.Helper()
-	l.do(asHost("a"), Command{Assign: &Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"}})
+	l.do(asHost("a"), Command{
+		Assign: &Assign{Guest: guest, To: host, Epoch: l.state.Guests[guest].Epoch, Reason: "test"},
+	})
 	return l
 }
 
 func (l *log) move(guest, to string) *log {
 	l.t.Helper()
 	epoch := l.state.Guests[guest].Epoch
-	l.do(operator, Command{BeginMove: &BeginMove{ID: MoveID(guest, epoch+1), Guest: guest, To: to, Epoch: epoch, Reason: "test"}})
+	l.do(operator, Command{
+		BeginMove: &BeginMove{ID: MoveID(guest, epoch+1), Guest: guest, To: to, Epoch: epoch, Reason: "test"},
+	})
 	return l
 }
 
@@ -138,43 +142,62 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		text  string
 	}{
 		{"an empty command", nil, operator, Command{}, Malformed, "update this host"},
-		{"a command of a later release", nil, operator, Command{Version: 2, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Malformed, "update this host"},
-		{"two commands at once", nil, operator, Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}, SetMaintenance: &SetMaintenance{Host: "a"}}, Malformed, "contains 2 operations"},
-		{"a name with a space", nil, operator, Command{SetPower: &SetPower{Guest: "sca da", To: PowerOff}}, Malformed, "without spaces"},
-		{"a name that is too long", nil, operator, Command{SetPower: &SetPower{Guest: long, To: PowerOff}}, Malformed, "1 to 64"},
-		{"a reason that is too long", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "a", Reason: strings.Repeat("x", MaxText+1)}}, Malformed, "the reason (--reason) has 1025 bytes: want at most 1024"},
-		{"a reason that is no UTF-8", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "a", Reason: "\xff"}}, Malformed, "UTF-8"},
+		{"a command of a later release", nil, operator,
+			Command{Version: 2, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Malformed, "update this host"},
+		{"two commands at once", nil, operator, Command{SetPower: &SetPower{Guest: "scada", To: PowerOff},
+			SetMaintenance: &SetMaintenance{Host: "a"}}, Malformed, "contains 2 operations"},
+		{"a name with a space", nil, operator, Command{SetPower: &SetPower{Guest: "sca da", To: PowerOff}}, Malformed,
+			"without spaces"},
+		{"a name that is too long", nil, operator, Command{SetPower: &SetPower{Guest: long, To: PowerOff}}, Malformed,
+			"1 to 64"},
+		{"a reason that is too long", nil, operator,
+			Command{SetMaintenance: &SetMaintenance{Host: "a", Reason: strings.Repeat("x", MaxText+1)}}, Malformed,
+			"the reason (--reason) has 1025 bytes: want at most 1024"},
+		{"a reason that is no UTF-8", nil, operator,
+			Command{SetMaintenance: &SetMaintenance{Host: "a", Reason: "\xff"}}, Malformed, "UTF-8"},
 
-		{"a host of an unknown role", nil, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: "router"}}}, Malformed, "a server or a witness"},
-		{"a host with negative memory", nil, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server, MemoryMiB: -1}}}, Malformed, "-1 MiB"},
+		{"a host of an unknown role", nil, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d",
+			Role: "router"}}}, Malformed, "a server or a witness"},
+		{"a host with negative memory", nil, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d",
+			Role: Server, MemoryMiB: -1}}}, Malformed, "-1 MiB"},
 		{"the 17th host", func(l *log) {
 			for i := range MaxHosts - 4 {
 				l.do(operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: fmt.Sprint("h", i), Role: Server}}})
 			}
-		}, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}}, LimitExceeded, "at most 16 hosts"},
-		{"a guest with a negative budget", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: "g", BudgetMs: -1}, Definition: "g"}), Malformed, "neither may be negative"},
-		{"a guest whose name leaves no room for a move's id", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: long[:MaxGuestName+1]}, Definition: "g"}), Malformed, "more than 40 bytes"},
+		}, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}}, LimitExceeded,
+			"at most 16 hosts"},
+		{"a guest with a negative budget", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: "g",
+			BudgetMs: -1}, Definition: "g"}), Malformed, "neither may be negative"},
+		{"a guest whose name leaves no room for a move's id", nil, operator,
+			defining(4, DefineGuest{GuestSpec: GuestSpec{Name: long[:MaxGuestName+1]}, Definition: "g"}), Malformed,
+			"more than 40 bytes"},
 		{"the 65th guest", func(l *log) {
 			for i := range MaxGuests - 3 {
 				l.setSpec(GuestSpec{Name: fmt.Sprint("g", i)})
 			}
 		}, operator, defining(1+MaxGuests, guest("g", "g")), LimitExceeded, "at most 64 guests"},
 
-		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "missing", To: PowerOff}}, NotFound, "see `bumpless guests`"},
+		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "missing", To: PowerOff}},
+			NotFound, "see `bumpless guests`"},
 		{"stopping a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
 			Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Moving, "try again when the move has ended"},
-		{"draining an unknown host", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "z", On: true}}, NotFound, "see `bumpless status`"},
+		{"draining an unknown host", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "z", On: true}},
+			NotFound, "see `bumpless status`"},
 
-		{"assigning an unknown guest", nil, asHost("a"), Command{Assign: &Assign{Guest: "missing", To: "a"}}, NotFound, "see `bumpless guests`"},
-		{"assigning to an unknown host", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "z"}}, NotFound, "see `bumpless status`"},
-		{"assigning to a witness", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "w"}}, NotInService, "runs no guests"},
+		{"assigning an unknown guest", nil, asHost("a"), Command{Assign: &Assign{Guest: "missing", To: "a"}}, NotFound,
+			"see `bumpless guests`"},
+		{"assigning to an unknown host", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "z"}}, NotFound,
+			"see `bumpless status`"},
+		{"assigning to a witness", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "w"}}, NotInService,
+			"runs no guests"},
 		{"assigning with an old epoch", func(l *log) { l.place("scada", "a").gone("a") }, asHost("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "b"}}, Stale, "check its state and try again"},
 		{"assigning a guest that may run elsewhere", func(l *log) { l.place("scada", "a") }, asHost("b"),
 			Command{Assign: &Assign{Guest: "scada", To: "b", Epoch: 1}}, MayStillRun, "until it is proved stopped"},
 		{"restarting a guest on another host's behalf", func(l *log) { l.place("scada", "a") }, asHost("b"),
 			Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 1}}, MayStillRun, "only that host can restart it"},
-		{"assigning a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("a"),
+		{"assigning a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") },
+			asHost("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 2}}, Moving, "move scada-2"},
 		{"assigning a guest that a user has stopped", func(l *log) { l.want("scada", false) }, asHost("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotRunning, "a user has stopped it"},
@@ -185,56 +208,79 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		{"assigning to a full host", func(l *log) {
 			l.setSpec(GuestSpec{Name: "big", MemoryMiB: 4000})
 			l.place("big", "a")
-		}, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources, "has 96 MiB free for guests, but guest scada needs 1024"},
+		}, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources,
+			"has 96 MiB free for guests, but guest scada needs 1024"},
 
 		{"moving an unknown guest", nil, operator, begin("missing", "a", 0), NotFound, "see `bumpless guests`"},
-		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1), AlreadyExists, "already on host a"},
-		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning, "is not known to run on exactly one host; see `bumpless explain scada`"},
+		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1),
+			AlreadyExists, "already on host a"},
+		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning,
+			"is not known to run on exactly one host; see `bumpless explain scada`"},
 		{"moving a guest that is off", func(l *log) {
 			l.setSpec(GuestSpec{Name: "spare", MemoryMiB: 64}).want("spare", false)
 		}, operator, begin("spare", "a", 0), NotRunning, "guest spare is off: run `bumpless start spare` first"},
-		{"a second move of the same guest", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator, begin("scada", "c", 2), Moving, "wait until that move has ended"},
+		{"a second move of the same guest", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
+			begin("scada", "c", 2), Moving, "wait until that move has ended"},
 		{"a move's id for the second time", func(l *log) {
 			l.place("scada", "a").move("scada", "b")
 			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
-		}, operator, Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 2}}, Stale, "has already been"},
-		{"moving with an old epoch", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "b", 0), Stale, "check its state and try again"},
+		}, operator, Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 2}}, Stale,
+			"has already been"},
+		{"moving with an old epoch", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "b", 0), Stale,
+			"check its state and try again"},
 		{"a leader's drain move that arrives when the drain is over", func(l *log) {
 			l.place("scada", "a").maintain("a")
 			l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "a"}})
-		}, asHost("c"), Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Generation: 1}}, Stale, "the site has changed since the move was planned"},
-		{"moving to a host in maintenance", func(l *log) { l.place("scada", "a").maintain("b") }, operator, begin("scada", "b", 1), NotInService, "by olga"},
-		{"moving to a partner's host", func(l *log) { l.place("main1", "a").place("main2", "b") }, operator, begin("main1", "b", 1), AntiAffinity, "its partner main2"},
+		}, asHost("c"), Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Generation: 1}},
+			Stale, "the site has changed since the move was planned"},
+		{"moving to a host in maintenance", func(l *log) { l.place("scada", "a").maintain("b") }, operator,
+			begin("scada", "b", 1), NotInService, "by olga"},
+		{"moving to a partner's host", func(l *log) { l.place("main1", "a").place("main2", "b") }, operator,
+			begin("main1", "b", 1), AntiAffinity, "its partner main2"},
 		{"moving while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") },
 			operator, begin("main1", "c", 1), PartnerMoving,
 			"cannot move main1: its partner main2 in group protection is being moved (move main2-2); " +
 				"try again when that move has ended"},
-		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1), PartnerDown, "see `bumpless explain main2`; an ENGINEER may pass --force"},
+		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1),
+			PartnerDown, "see `bumpless explain main2`; an ENGINEER may pass --force"},
 		{"forcing a move as an operator", func(l *log) { l.place("main1", "a") }, operator,
-			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}}, NotAllowed, "needs the role ENGINEER"},
-		{"forcing a move while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, engineer,
-			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Force: true}}, PartnerMoving, "is being moved"},
+			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}}, NotAllowed,
+			"needs the role ENGINEER"},
+		{"forcing a move while a partner moves",
+			func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, engineer,
+			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Force: true}},
+			PartnerMoving, "is being moved"},
 
-		{"readiness of an unknown move", nil, asHost("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}}, NotFound, "no move is named"},
+		{"readiness of an unknown move", nil, asHost("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}},
+			NotFound, "no move is named"},
 		{"readiness from another host", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("c"),
 			Command{DestinationReady: &DestinationReady{ID: "scada-2"}}, NotAllowed, "not the destination"},
-		{"readiness for the second time", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada") }, asHost("b"),
+		{"readiness for the second time", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada") },
+			asHost("b"),
 			Command{DestinationReady: &DestinationReady{ID: "scada-2"}}, Stale, "already in phase ready"},
 		{"readiness with too many addresses", nil, asHost("b"),
-			Command{DestinationReady: &DestinationReady{ID: "scada-2", Addresses: make([]string, MaxAddresses+1)}}, Malformed, "not a valid name"},
+			Command{DestinationReady: &DestinationReady{ID: "scada-2", Addresses: make([]string, MaxAddresses+1)}},
+			Malformed, "not a valid name"},
 
-		{"the end of a move from an uninvolved host", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("c"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}, NotAllowed, "neither the source nor the destination"},
-		{"a roll-back reported by the destination", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("b"),
+		{"the end of a move from an uninvolved host", func(l *log) { l.place("scada", "a").move("scada", "b") },
+			asHost("c"),
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}, NotAllowed,
+			"neither the source nor the destination"},
+		{"a roll-back reported by the destination", func(l *log) { l.place("scada", "a").move("scada", "b") },
+			asHost("b"),
 			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, NotAllowed, "only the source a"},
-		{"a roll-back after COMMIT", func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada").doubt("scada") }, asHost("a"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, Stale, "its outcome depends on the destination"},
+		{"a roll-back after COMMIT",
+			func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada").doubt("scada") }, asHost("a"),
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, Stale,
+			"its outcome depends on the destination"},
 		{"a roll-back by a source that has lost its instance", func(l *log) {
 			l.place("scada", "a").move("scada", "b").ready("scada")
 			l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}})
-		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale, "the destination decides"},
+		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale,
+			"the destination decides"},
 		{"an unknown outcome", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("a"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: "in-doubt"}}, Malformed, `cannot end in "in-doubt"`},
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: "in-doubt"}}, Malformed,
+			`cannot end in "in-doubt"`},
 		{"the end of a move for the second time", func(l *log) {
 			l.place("scada", "a").move("scada", "b")
 			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
@@ -243,12 +289,17 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 			Command{MoveInDoubt: &MoveInDoubt{ID: "scada-2"}}, NotAllowed, "not the source"},
 
 		{"a stop reported by another host", func(l *log) { l.place("scada", "a") }, asHost("b"),
-			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}, NotAllowed, "only the host itself"},
-		{"the stop of an unknown guest", nil, asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "missing"}}, NotFound, "see `bumpless guests`"},
+			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}, NotAllowed,
+			"only the host itself"},
+		{"the stop of an unknown guest", nil, asHost("a"),
+			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "missing"}}, NotFound, "see `bumpless guests`"},
 		{"the stop of an older instance", func(l *log) { l.place("scada", "a") }, asHost("a"),
-			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 0}}, Stale, "an instance of epoch 1 may exist"},
-		{"HostGone for an unknown host", nil, asHost("b"), Command{HostGone: &HostGone{Host: "z", Proof: DelayElapsed}}, NotFound, "see `bumpless status`"},
-		{"HostGone with an invalid proof", nil, asHost("b"), Command{HostGone: &HostGone{Host: "a", Proof: "it does not ping"}}, Malformed, "is not a valid proof"},
+			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 0}}, Stale,
+			"an instance of epoch 1 may exist"},
+		{"HostGone for an unknown host", nil, asHost("b"), Command{HostGone: &HostGone{Host: "z", Proof: DelayElapsed}},
+			NotFound, "see `bumpless status`"},
+		{"HostGone with an invalid proof", nil, asHost("b"),
+			Command{HostGone: &HostGone{Host: "a", Proof: "it does not ping"}}, Malformed, "is not a valid proof"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -271,7 +322,11 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 
 func TestACommandOfAnotherTermIsRefused(t *testing.T) {
 	l := site(t).place("scada", "a")
-	c := Command{By: asHost("b"), Term: 3, HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1}}}
+	c := Command{
+		By:       asHost("b"),
+		Term:     3,
+		HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1}},
+	}
 	s, r := ApplyEntry(l.state, c, 4)
 	if r.Code != Stale || s.Guests["scada"].MayRun["a"] != 1 || s.Index != l.state.Index+1 {
 		t.Errorf("ApplyEntry(term 4) = %+v, may run %v; want it stale and a left alone", r, s.Guests["scada"].MayRun)
@@ -289,38 +344,52 @@ func TestMoveOutcomes(t *testing.T) {
 		return propose(host, Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: o, Reason: "test"}})
 	}
 	stopped := func(host string, epoch uint64) func(*log) {
-		return propose(host, Command{ReportStopped: &ReportStopped{Host: host, Guest: "scada", Epoch: epoch, Reason: "dead"}})
+		return propose(host, Command{
+			ReportStopped: &ReportStopped{Host: host, Guest: "scada", Epoch: epoch, Reason: "dead"},
+		})
 	}
 	ready := func(l *log) { l.ready("scada") }
 	doubt := func(l *log) { l.doubt("scada") }
 	gone := func(host string) func(*log) { return func(l *log) { l.gone(host) } }
 	tests := []struct {
-		name    string
-		steps   []func(*log)
-		phase   Phase
-		outcome Outcome
-		late    bool
-		owner   string
-		instance    uint64
-		mayRun  string
+		name     string
+		steps    []func(*log)
+		phase    Phase
+		outcome  Outcome
+		late     bool
+		owner    string
+		instance uint64
+		mayRun   string
 	}{
 		{"it has begun", nil, Preparing, "", false, "a", 1, "map[a:1 b:2]"},
-		{"the source reports moved", []func(*log){ready, finish("a", Moved)}, Finished, Moved, false, "b", 2, "map[b:2]"},
-		{"the destination reports moved", []func(*log){ready, finish("b", Moved)}, Finished, Moved, false, "b", 2, "map[b:2]"},
-		{"the source reports refused", []func(*log){ready, finish("a", Refused)}, Finished, Refused, false, "a", 1, "map[a:1]"},
-		{"the source rolls back", []func(*log){ready, finish("a", RolledBack)}, Finished, RolledBack, false, "a", 1, "map[a:1]"},
-		{"the destination dies while preparing", []func(*log){stopped("b", 2)}, Finished, Refused, false, "a", 1, "map[a:1]"},
+		{"the source reports moved", []func(*log){ready, finish("a", Moved)}, Finished, Moved, false, "b", 2,
+			"map[b:2]"},
+		{"the destination reports moved", []func(*log){ready, finish("b", Moved)}, Finished, Moved, false, "b", 2,
+			"map[b:2]"},
+		{"the source reports refused", []func(*log){ready, finish("a", Refused)}, Finished, Refused, false, "a", 1,
+			"map[a:1]"},
+		{"the source rolls back", []func(*log){ready, finish("a", RolledBack)}, Finished, RolledBack, false, "a", 1,
+			"map[a:1]"},
+		{"the destination dies while preparing", []func(*log){stopped("b", 2)}, Finished, Refused, false, "a", 1,
+			"map[a:1]"},
 		{"the destination dies when ready", []func(*log){ready, stopped("b", 2)}, Ready, "", false, "a", 1, "map[a:1]"},
-		{"and then the source rolls back", []func(*log){ready, stopped("b", 2), finish("a", RolledBack)}, Finished, RolledBack, false, "a", 1, "map[a:1]"},
-		{"and then the source had committed", []func(*log){ready, stopped("b", 2), doubt}, Finished, RolledBack, true, "a", 1, "map[a:1]"},
+		{"and then the source rolls back", []func(*log){ready, stopped("b", 2), finish("a", RolledBack)}, Finished,
+			RolledBack, false, "a", 1, "map[a:1]"},
+		{"and then the source had committed", []func(*log){ready, stopped("b", 2), doubt}, Finished, RolledBack, true,
+			"a", 1, "map[a:1]"},
 		{"in doubt", []func(*log){ready, doubt}, InDoubt, "", false, "a", 1, "map[a:1 b:2]"},
 		{"doubt reported twice", []func(*log){ready, doubt, doubt}, InDoubt, "", false, "a", 1, "map[a:1 b:2]"},
-		{"in doubt, the destination runs", []func(*log){ready, doubt, finish("b", Moved)}, Finished, Moved, true, "b", 2, "map[b:2]"},
-		{"in doubt, the destination never ran", []func(*log){ready, doubt, stopped("b", 2)}, Finished, RolledBack, true, "a", 1, "map[a:1]"},
-		{"in doubt, the destination's host is gone", []func(*log){ready, doubt, gone("b")}, Finished, RolledBack, true, "a", 1, "map[a:1]"},
+		{"in doubt, the destination runs", []func(*log){ready, doubt, finish("b", Moved)}, Finished, Moved, true, "b",
+			2, "map[b:2]"},
+		{"in doubt, the destination never ran", []func(*log){ready, doubt, stopped("b", 2)}, Finished, RolledBack, true,
+			"a", 1, "map[a:1]"},
+		{"in doubt, the destination's host is gone", []func(*log){ready, doubt, gone("b")}, Finished, RolledBack, true,
+			"a", 1, "map[a:1]"},
 		{"the source's host is gone", []func(*log){ready, gone("a")}, Ready, "", false, "a", 1, "map[b:2]"},
-		{"and the destination runs", []func(*log){ready, gone("a"), finish("b", Moved)}, Finished, Moved, false, "b", 2, "map[b:2]"},
-		{"and the destination never ran", []func(*log){ready, gone("a"), stopped("b", 2)}, Finished, Failed, false, "", 1, "map[]"},
+		{"and the destination runs", []func(*log){ready, gone("a"), finish("b", Moved)}, Finished, Moved, false, "b", 2,
+			"map[b:2]"},
+		{"and the destination never ran", []func(*log){ready, gone("a"), stopped("b", 2)}, Finished, Failed, false, "",
+			1, "map[]"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -331,10 +400,13 @@ func TestMoveOutcomes(t *testing.T) {
 			g := l.state.Guests["scada"]
 			m, _ := l.state.FindMove("scada-2")
 			if m.Phase != tt.phase || m.Outcome != tt.outcome || m.Late != tt.late {
-				t.Errorf("move is %s %q late %v; want %s %q late %v", m.Phase, m.Outcome, m.Late, tt.phase, tt.outcome, tt.late)
+				t.Errorf("move is %s %q late %v; want %s %q late %v",
+					m.Phase, m.Outcome, m.Late, tt.phase, tt.outcome, tt.late)
 			}
-			if got := fmt.Sprint(g.MayRun); g.Owner != tt.owner || g.Instance != tt.instance || got != tt.mayRun || g.Epoch != 2 {
-				t.Errorf("guest: owner %q instance %d may run %s epoch %d; want %q %d %s 2", g.Owner, g.Instance, got, g.Epoch, tt.owner, tt.instance, tt.mayRun)
+			if got := fmt.Sprint(g.MayRun); g.Owner != tt.owner || g.Instance != tt.instance || got != tt.mayRun ||
+				g.Epoch != 2 {
+				t.Errorf("guest: owner %q instance %d may run %s epoch %d; want %q %d %s 2",
+					g.Owner, g.Instance, got, g.Epoch, tt.owner, tt.instance, tt.mayRun)
 			}
 			if _, on := l.state.Moves["scada"]; on != (tt.phase != Finished) {
 				t.Errorf("move in progress = %v in phase %s", on, tt.phase)
@@ -349,7 +421,8 @@ func TestFailoverAfterHostGone(t *testing.T) {
 		t.Fatalf("after its host is gone the guest belongs to %q, may run %v; want no owner", g.Owner, g.MayRun)
 	}
 	r := l.do(asHost("b"), Command{Assign: &Assign{Guest: "scada", To: "b", Epoch: 1}})
-	if g := l.state.Guests["scada"]; r.Epoch != 2 || g.Owner != "b" || g.Instance != 2 || fmt.Sprint(g.MayRun) != "map[b:2]" {
+	if g := l.state.Guests["scada"]; r.Epoch != 2 || g.Owner != "b" || g.Instance != 2 ||
+		fmt.Sprint(g.MayRun) != "map[b:2]" {
 		t.Errorf("Assign = epoch %d, %+v; want epoch 2 on b alone", r.Epoch, g)
 	}
 }
@@ -357,7 +430,9 @@ func TestFailoverAfterHostGone(t *testing.T) {
 func TestHostGoneKeepsNewerInstances(t *testing.T) {
 	l := site(t).place("scada", "a")
 	l.do(asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: 1, Reason: "it died"}})
-	l.do(asHost("b"), Command{HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1, "missing": 7}}})
+	l.do(asHost("b"), Command{
+		HostGone: &HostGone{Host: "a", Proof: DelayElapsed, Instances: map[string]uint64{"scada": 1, "missing": 7}},
+	})
 	if may := l.state.Guests["scada"].MayRun; fmt.Sprint(may) != "map[a:2]" {
 		t.Errorf("may run = %v; want the instance of epoch 2 untouched by a proof about epoch 1", may)
 	}
@@ -427,10 +502,14 @@ func TestTheStateStaysBounded(t *testing.T) {
 	for range MaxEvents {
 		epoch := l.state.Guests["scada"].Epoch
 		l.move("scada", "b")
-		l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused, Reason: strings.Repeat("w", MaxText)}})
+		l.do(asHost("a"), Command{
+			FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused,
+				Reason: strings.Repeat("w", MaxText)},
+		})
 	}
 	if len(l.state.PastMoves) != MaxPastMoves || len(l.state.Events) != MaxEvents {
-		t.Errorf("%d moves and %d records are kept; want %d and %d", len(l.state.PastMoves), len(l.state.Events), MaxPastMoves, MaxEvents)
+		t.Errorf("%d moves and %d records are kept; want %d and %d",
+			len(l.state.PastMoves), len(l.state.Events), MaxPastMoves, MaxEvents)
 	}
 	if l.state.Guests["scada"].FailedMoves != MaxEvents {
 		t.Errorf("tries = %d; want %d", l.state.Guests["scada"].FailedMoves, MaxEvents)
@@ -448,8 +527,10 @@ func TestApplyDoesNotModifyOldState(t *testing.T) {
 	var kept []State
 	var encoded []string
 	steps := []func(){
-		func() { l.place("scada", "a") }, func() { l.place("main1", "b") }, func() { l.move("scada", "b") }, func() { l.ready("scada") },
-		func() { l.doubt("scada") }, func() { l.gone("b") }, func() { l.place("main1", "c") }, func() { l.maintain("a") }, func() { l.want("scada", false) },
+		func() { l.place("scada", "a") }, func() { l.place("main1", "b") }, func() { l.move("scada", "b") },
+		func() { l.ready("scada") },
+		func() { l.doubt("scada") }, func() { l.gone("b") }, func() { l.place("main1", "c") },
+		func() { l.maintain("a") }, func() { l.want("scada", false) },
 	}
 	for _, step := range steps {
 		b, err := l.state.Encode()

@@ -38,7 +38,8 @@ func (s *State) checkBoot(c Command) *Refusal {
 	if h.Role != Server || c.Boot == "" || admitted == "" || c.Boot == admitted {
 		return nil
 	}
-	return refuse(Stale, "the admitted boot of host %s is %s, so commands from boot %s are ignored", c.By.Name, admitted, c.Boot)
+	return refuse(Stale, "the admitted boot of host %s is %s, so commands from boot %s are ignored",
+		c.By.Name, admitted, c.Boot)
 }
 
 func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
@@ -50,7 +51,8 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 		return nil
 	}
 	if h.BootIndex != c.PrevIndex {
-		return refuse(Stale, "host %s was admitted with boot %s at entry %d, so the earlier admission of boot %s is outdated",
+		return refuse(Stale,
+			"host %s was admitted with boot %s at entry %d, so the earlier admission of boot %s is outdated",
 			c.Host, h.Boot, h.BootIndex, c.Boot)
 	}
 	if h.Boot != "" {
@@ -64,6 +66,10 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 	}
 	h.Boot, h.BootIndex, h.Hardware = c.Boot, s.Index, slices.Clone(c.Hardware)
 	s.Hosts[c.Host] = h
-	s.note(by, Event{Kind: EventHostBooted, Host: c.Host, Text: fmt.Sprintf("host %s was booted (boot %s)", c.Host, c.Boot)})
+	s.note(by, Event{
+		Kind: EventHostBooted,
+		Host: c.Host,
+		Text: fmt.Sprintf("host %s was booted (boot %s)", c.Host, c.Boot),
+	})
 	return nil
 }

@@ -11,7 +11,8 @@ func TestOnlyAdmittedBootMayPropose(t *testing.T) {
 	l.place("scada", "a")
 	report := Command{Boot: "former", ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}
 	if r := l.try(asHost("a"), report); r.Code != Stale || l.state.Guests["scada"].MayRun["a"] != 1 {
-		t.Errorf("ReportStopped from the previous machine: %q, may run %v; want it refused", r.Code, l.state.Guests["scada"].MayRun)
+		t.Errorf("ReportStopped from the previous machine: %q, may run %v; want it refused",
+			r.Code, l.state.Guests["scada"].MayRun)
 	}
 	report.Boot = "spare"
 	l.do(asHost("a"), report)
@@ -31,7 +32,8 @@ func TestALateAdmissionOfABootIsStale(t *testing.T) {
 	admit("first")
 	for _, late := range []AdmitBoot{spare, {Host: "a", Boot: "third", PrevIndex: first.PrevIndex}} {
 		if r := l.try(asHost("w"), Command{AdmitBoot: &late}); r.Code != Stale || l.state.Hosts["a"].Boot != "first" {
-			t.Errorf("admitted is %q after %+v, the answer %q; want the first boot, and the late one stale", l.state.Hosts["a"].Boot, late, r.Code)
+			t.Errorf("admitted is %q after %+v, the answer %q; want the first boot, and the late one stale",
+				l.state.Hosts["a"].Boot, late, r.Code)
 		}
 	}
 }
@@ -53,7 +55,9 @@ func TestNewBootResetsFeatureLevel(t *testing.T) {
 	l := site(t)
 	l.do(asHost("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "first"}})
 	l.do(asHost("a"), Command{Boot: "first", ReportLevel: &ReportLevel{Host: "a", Level: MaxLevel}})
-	l.do(asHost("w"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second", PrevIndex: l.state.Hosts["a"].BootIndex}})
+	l.do(asHost("w"), Command{
+		AdmitBoot: &AdmitBoot{Host: "a", Boot: "second", PrevIndex: l.state.Hosts["a"].BootIndex},
+	})
 	if least, host := l.state.LeastLevel(); least == MaxLevel {
 		t.Errorf("every host supports level %d, host %s among them; want the level unknown until the new machine reports it", least, host)
 	}

@@ -13,15 +13,21 @@ func TestStartCause(t *testing.T) {
 	}
 	drill := func(kind, target string) step {
 		return func(l *log) {
-			l.do(asHost("c"), Command{HoldDrill: &HoldDrill{Number: 1, Kind: kind, Target: target, RequestedBy: engineer}})
+			l.do(asHost("c"), Command{
+				HoldDrill: &HoldDrill{Number: 1, Kind: kind, Target: target, RequestedBy: engineer},
+			})
 		}
 	}
 	left := func(l *log) {
-		l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: l.state.Guests["scada"].Epoch}})
+		l.do(asHost("a"), Command{
+			ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: l.state.Guests["scada"].Epoch},
+		})
 	}
 	gone := func(host string) step {
 		return func(l *log) {
-			l.do(asHost("c"), Command{HostGone: &HostGone{Host: host, Proof: FencedOff, Instances: map[string]uint64{"scada": 9}}})
+			l.do(asHost("c"), Command{
+				HostGone: &HostGone{Host: host, Proof: FencedOff, Instances: map[string]uint64{"scada": 9}},
+			})
 		}
 	}
 	boot := func(l *log) { l.do(asHost("c"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "second"}}) }
@@ -65,7 +71,8 @@ func TestStartCause(t *testing.T) {
 			}
 			l.place("scada", tt.on)
 			e := l.state.Events[len(l.state.Events)-1]
-			if got := l.state.Guests["scada"].StartCause; got != tt.want || e.Kind != EventGuestAssigned || e.Cause != tt.want {
+			if got := l.state.Guests["scada"].StartCause; got != tt.want || e.Kind != EventGuestAssigned ||
+				e.Cause != tt.want {
 				t.Errorf("StartCause = %q, event %+v; want the cause %q in both", got, e, tt.want)
 			}
 		})
@@ -88,11 +95,17 @@ func TestMoveCauseDependsOnRequester(t *testing.T) {
 		{asHost("a"), "whim", Malformed, ""},
 	} {
 		l := site(t).place("scada", "a")
-		l.do(asHost("c"), Command{HoldDrill: &HoldDrill{Number: 1, Kind: "move", Target: "scada", RequestedBy: engineer}})
-		r := l.try(tt.by, Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Cause: tt.cause, Reason: "evacuate"}})
+		l.do(asHost("c"), Command{
+			HoldDrill: &HoldDrill{Number: 1, Kind: "move", Target: "scada", RequestedBy: engineer},
+		})
+		r := l.try(tt.by, Command{
+			BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Cause: tt.cause,
+				Reason: "evacuate"},
+		})
 		e := l.state.Events[len(l.state.Events)-1]
 		if got := l.state.Moves["scada"].Cause; r.Code != tt.code || got != tt.want || e.Cause != tt.want {
-			t.Errorf("BeginMove by %s with the cause %q = %q, cause %q, event %+v; want %q, cause %q", tt.by.Name, tt.cause, r.Code, got, e, tt.code, tt.want)
+			t.Errorf("BeginMove by %s with the cause %q = %q, cause %q, event %+v; want %q, cause %q",
+				tt.by.Name, tt.cause, r.Code, got, e, tt.code, tt.want)
 		}
 	}
 }

@@ -56,7 +56,8 @@ func DecodeState(b []byte) (State, error) {
 		return State{}, fmt.Errorf("decode state: %w", err)
 	}
 	if s.Version != StateVersion {
-		return State{}, fmt.Errorf("decode state: version %d, this release reads %d: update this host", s.Version, StateVersion)
+		return State{}, fmt.Errorf("decode state: version %d, this release reads %d: update this host",
+			s.Version, StateVersion)
 	}
 	return s.withEmptyMaps(), nil
 }
@@ -84,7 +85,8 @@ func (s State) withEmptyMaps() State {
 // check refuses a command that has a newer version, more than one kind, an invalid name or an invalid text.
 func (c Command) check() *Refusal {
 	if c.Version > CommandVersion {
-		return refuse(Malformed, "the command has version %d, this release knows up to %d: update this host", c.Version, CommandVersion)
+		return refuse(Malformed, "the command has version %d, this release knows up to %d: update this host",
+			c.Version, CommandVersion)
 	}
 	kinds := 0
 	for _, k := range kindsOfCommand {
@@ -98,7 +100,8 @@ func (c Command) check() *Refusal {
 	names, texts := c.strings()
 	for _, n := range names {
 		if !validName(n) {
-			return refuse(Malformed, "%.80q is not a valid name: want 1 to %d printable bytes without spaces", n, MaxName)
+			return refuse(Malformed, "%.80q is not a valid name: want 1 to %d printable bytes without spaces",
+				n, MaxName)
 		}
 	}
 	for _, t := range texts {
@@ -150,7 +153,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.Assign != nil:
 		names, texts = []string{c.Assign.Guest, c.Assign.To}, append(texts, text{theWhy, c.Assign.Reason})
 	case c.BeginMove != nil:
-		names, texts = []string{c.BeginMove.ID, c.BeginMove.Guest, c.BeginMove.To}, append(texts, text{theReason, c.BeginMove.Reason})
+		names, texts = []string{c.BeginMove.ID, c.BeginMove.Guest, c.BeginMove.To}, append(texts,
+			text{theReason, c.BeginMove.Reason})
 	case c.DestinationReady != nil:
 		names = []string{c.DestinationReady.ID}
 		for _, a := range c.DestinationReady.Addresses {
@@ -164,7 +168,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.MoveInDoubt != nil:
 		names, texts = []string{c.MoveInDoubt.ID}, append(texts, text{theWhy, c.MoveInDoubt.Reason})
 	case c.ReportStopped != nil:
-		names, texts = []string{c.ReportStopped.Host, c.ReportStopped.Guest}, append(texts, text{theWhy, c.ReportStopped.Reason})
+		names, texts = []string{c.ReportStopped.Host, c.ReportStopped.Guest}, append(texts,
+			text{theWhy, c.ReportStopped.Reason})
 	case c.HostGone != nil:
 		names, texts = []string{c.HostGone.Host}, append(texts, text{theWhy, c.HostGone.Detail})
 	case c.BeginSite != nil:
@@ -174,7 +179,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.RemoveHost != nil:
 		names, texts = []string{c.RemoveHost.Host}, append(texts, text{theReason, c.RemoveHost.Reason})
 	case c.ReplaceHost != nil:
-		names, texts = append([]string{c.ReplaceHost.Host}, c.ReplaceHost.Members...), append(texts, text{theReason, c.ReplaceHost.Reason})
+		names, texts = append([]string{c.ReplaceHost.Host}, c.ReplaceHost.Members...), append(texts,
+			text{theReason, c.ReplaceHost.Reason})
 	case c.AcceptIsolation != nil:
 		names = []string{c.AcceptIsolation.Host, c.AcceptIsolation.Guest}
 	case c.AdmitBoot != nil:
@@ -193,7 +199,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.ReportHealth != nil:
 		names = []string{c.ReportHealth.Host}
 		for _, f := range c.ReportHealth.Findings {
-			texts = append(texts, text{"a finding's source", f.Source}, text{"a finding's cause", f.Cause}, text{"a finding", f.Text},
+			texts = append(texts, text{"a finding's source", f.Source}, text{"a finding's cause", f.Cause},
+				text{"a finding", f.Text},
 				text{"a finding's rule", f.Rule}, text{"a finding's component", f.Component})
 		}
 	case c.HoldDrill != nil:
@@ -214,7 +221,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.RequestSnapshot != nil:
 		names = []string{c.RequestSnapshot.Guest, c.RequestSnapshot.Name}
 	case c.RevokeCertificate != nil:
-		texts = append(texts, text{"the name in the certificate", c.RevokeCertificate.Name}, text{theReason, c.RevokeCertificate.Reason})
+		texts = append(texts, text{"the name in the certificate", c.RevokeCertificate.Name},
+			text{theReason, c.RevokeCertificate.Reason})
 	}
 	return names, texts
 }

@@ -14,9 +14,10 @@ var everyCommand = []Command{
 		Settings: "name: s",
 		Timing:   testTiming,
 		Hosts:    []HostSpec{{Name: "a", Role: Server, MemoryMiB: 4096}},
-		Define:   []DefineGuest{{GuestSpec: GuestSpec{Name: "g", MemoryMiB: 512, Group: "p"}, Definition: "name: g", WantRunning: true}},
-		Remove:   []string{"main2"},
-		Comment:  "bay 2",
+		Define: []DefineGuest{{GuestSpec: GuestSpec{Name: "g", MemoryMiB: 512, Group: "p"}, Definition: "name: g",
+			WantRunning: true}},
+		Remove:  []string{"main2"},
+		Comment: "bay 2",
 	}},
 	{Term: 7, SettleTiming: &SettleTiming{Revision: 4}},
 	{AddHost: &AddHost{HostSpec: server("d"), LogAddresses: []string{"192.0.2.4:7000"}}},
@@ -29,7 +30,8 @@ var everyCommand = []Command{
 	{MoveInDoubt: &MoveInDoubt{ID: "g-4", Reason: "no RUNNING"}},
 	{ReportStopped: &ReportStopped{Host: "a", Guest: "g", Epoch: 3, Reason: "killed"}},
 	{RevokeCertificate: &RevokeCertificate{Serial: "7a3b", Name: "olga", Reason: "laptop stolen"}},
-	{Term: 7, HostGone: &HostGone{Host: "a", Proof: FencedOff, Instances: map[string]uint64{"g": 3}, Detail: "outlet 4 reads off"}},
+	{Term: 7, HostGone: &HostGone{Host: "a", Proof: FencedOff, Instances: map[string]uint64{"g": 3},
+		Detail: "outlet 4 reads off"}},
 }
 
 func TestCommandRoundTrip(t *testing.T) {
@@ -170,7 +172,8 @@ func TestTheLargestStateCanBeRead(t *testing.T) {
 	s := NewState()
 	for i := range MaxGuests {
 		name := fmt.Sprint(i)
-		s.Guests[name] = Guest{GuestSpec: GuestSpec{Name: name, Group: worst(MaxText), Preferred: worst(MaxText)}, MayRun: map[string]uint64{},
+		s.Guests[name] = Guest{GuestSpec: GuestSpec{Name: name, Group: worst(MaxText), Preferred: worst(MaxText)},
+			MayRun:     map[string]uint64{},
 			Definition: worst(MaxDefinition), Running: worst(MaxDefinition), Variables: make([]byte, MaxVariables)}
 		m := Move{ID: name, OutcomeReason: worst(MaxText), Reason: worst(MaxText)}
 		for range MaxAddresses {
@@ -191,7 +194,10 @@ func TestTheLargestStateCanBeRead(t *testing.T) {
 		s.PastMoves = append(s.PastMoves, s.Moves["0"])
 	}
 	for range MaxEvents {
-		s.Events = append(s.Events, Event{Text: worst(MaxText), By: Requester{Name: worst(MaxText), Role: worst(MaxText)}})
+		s.Events = append(s.Events, Event{
+			Text: worst(MaxText),
+			By:   Requester{Name: worst(MaxText), Role: worst(MaxText)},
+		})
 	}
 	b, err := s.Encode()
 	if err != nil {

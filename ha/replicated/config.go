@@ -144,8 +144,9 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 		return refusal
 	}
 	if c.Base != s.Config.Revision {
-		return refuse(Stale, "the change was made against revision %d of the configuration, but revision %d is in force: "+
-			"review it with `bumpless config show` and repeat the change", c.Base, s.Config.Revision)
+		return refuse(Stale,
+			"the change was made against revision %d of the configuration, but revision %d is in force: "+
+				"review it with `bumpless config show` and repeat the change", c.Base, s.Config.Revision)
 	}
 	// Every step below raises Generation if, and only if, it changes something.
 	generation := s.Generation
@@ -164,7 +165,11 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 		}
 	}
 	for _, name := range c.Remove { // before Define, to make room
-		change.Guests = append(change.Guests, GuestChange{Name: name, Kind: GuestRemoved, Previous: s.Guests[name].Definition})
+		change.Guests = append(change.Guests, GuestChange{
+			Name:     name,
+			Kind:     GuestRemoved,
+			Previous: s.Guests[name].Definition,
+		})
 		if refusal := s.removeGuest(name, by); refusal != nil {
 			return refusal
 		}
@@ -192,7 +197,8 @@ func (c SetConfig) check() *Refusal {
 	case c.Base == 0 && c.Settings == "":
 		return refuse(Malformed, "the first revision of the configuration has no settings")
 	case len(c.Settings) > MaxSettings || !utf8.ValidString(c.Settings):
-		return refuse(Malformed, "the settings have %d bytes: want at most %d bytes of UTF-8", len(c.Settings), MaxSettings)
+		return refuse(Malformed, "the settings have %d bytes: want at most %d bytes of UTF-8",
+			len(c.Settings), MaxSettings)
 	case c.Settings != "" && (len(c.Hosts) == 0 || len(c.Hosts) > MaxHosts):
 		return refuse(Malformed, "the settings have %d hosts: want 1 to %d", len(c.Hosts), MaxHosts)
 	}
@@ -282,7 +288,11 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 	h.Role, h.MemoryMiB, h.Hypervisor = spec.Role, spec.MemoryMiB, spec.Hypervisor
 	s.Hosts[spec.Name] = h
 	s.Generation++
-	s.note(by, Event{Kind: EventHostConfigured, Host: spec.Name, Text: fmt.Sprintf("%s %s %s", spec.Role, spec.Name, what)})
+	s.note(by, Event{
+		Kind: EventHostConfigured,
+		Host: spec.Name,
+		Text: fmt.Sprintf("%s %s %s", spec.Role, spec.Name, what),
+	})
 	return nil
 }
 

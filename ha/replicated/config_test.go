@@ -21,7 +21,11 @@ var testTiming = Timing{
 func server(name string) HostSpec { return HostSpec{Name: name, Role: Server, MemoryMiB: 4096} }
 
 func guest(name, definition string) DefineGuest {
-	return DefineGuest{GuestSpec: GuestSpec{Name: name, MemoryMiB: 1024, BudgetMs: 300}, Definition: definition, WantRunning: true}
+	return DefineGuest{
+		GuestSpec:   GuestSpec{Name: name, MemoryMiB: 1024, BudgetMs: 300},
+		Definition:  definition,
+		WantRunning: true,
+	}
 }
 
 // settings returns a change to the given settings and hosts.
@@ -67,24 +71,29 @@ func TestARefusedConfigurationChangesNothing(t *testing.T) {
 		{"a dropped member", 1, settings("s2", server("a")), NotAllowed, "`bumpless host remove b`"},
 		{"another role under a guest", 1, settings("s2", witness, server("b")), MayStillRun, "`bumpless drain a`"},
 		{"another hypervisor under a guest", 1, settings("s2", xen, server("b")), MayStillRun, "`bumpless drain a`"},
-		{"a new host without a role", 1, settings("s2", server("a"), server("b"), HostSpec{Name: "c"}), Malformed, "a server or a witness"},
+		{"a new host without a role", 1, settings("s2", server("a"), server("b"), HostSpec{Name: "c"}), Malformed,
+			"a server or a witness"},
 		{"no timing", 1, SetConfig{Settings: "s2", Hosts: valid.Hosts}, Malformed, "timing.lease_ms is 0"},
 		{"no hosts", 1, settings("s2"), Malformed, "0 hosts"},
 		{"a host twice", 1, settings("s2", server("a"), server("b"), server("a")), Malformed, "host a is listed twice"},
-		{"long settings", 1, settings(strings.Repeat("x", MaxSettings+1), server("a"), server("b")), Malformed, "262145 bytes"},
+		{"long settings", 1, settings(strings.Repeat("x", MaxSettings+1), server("a"), server("b")), Malformed,
+			"262145 bytes"},
 		{"a long comment", 1, SetConfig{Comment: strings.Repeat("x", MaxText+1)}, Malformed, "the comment"},
 		{"a running guest removed", 1, with(valid, []string{"spare", "hmi"}), MayStillRun, "`bumpless stop hmi`"},
 		{"an unknown guest removed", 1, with(valid, []string{"x"}), NotFound, `"x"`},
-		{"a guest removed and defined", 1, with(valid, []string{"spare"}, guest("spare", "p2")), Malformed, "guest spare is listed twice"},
+		{"a guest removed and defined", 1, with(valid, []string{"spare"}, guest("spare", "p2")), Malformed,
+			"guest spare is listed twice"},
 		{"an empty definition", 1, with(valid, nil, guest("new", "n1"), guest("hmi", "")), Malformed, "0 bytes"},
-		{"a long definition", 1, with(valid, nil, guest("new", strings.Repeat("x", MaxDefinition+1))), Malformed, "16385 bytes"},
+		{"a long definition", 1, with(valid, nil, guest("new", strings.Repeat("x", MaxDefinition+1))), Malformed,
+			"16385 bytes"},
 		{"a name with a space", 1, with(valid, nil, guest("n w", "n1")), Malformed, "without spaces"},
 	} {
 		l := configured(t)
 		want := l.state.Clone()
 		want.Index++
 		tt.change.Base = tt.base
-		if r := l.try(operator, Command{SetConfig: &tt.change}); r.Code != tt.code || !strings.Contains(r.Text, tt.text) {
+		if r := l.try(operator, Command{SetConfig: &tt.change}); r.Code != tt.code ||
+			!strings.Contains(r.Text, tt.text) {
 			t.Errorf("%s: Apply() = %q %q; want %q with %q", tt.name, r.Code, r.Text, tt.code, tt.text)
 		}
 		if !reflect.DeepEqual(l.state, want) {
@@ -141,7 +150,11 @@ func TestOnlyAnotherDefinitionNeedsARestart(t *testing.T) {
 
 func TestConfigAtReturnsEveryRevision(t *testing.T) {
 	l := configured(t)
-	l.configure(SetConfig{Define: []DefineGuest{guest("new", "n1"), guest("hmi", "h2")}, Remove: []string{"spare"}, Comment: "bay 2"})
+	l.configure(SetConfig{
+		Define:  []DefineGuest{guest("new", "n1"), guest("hmi", "h2")},
+		Remove:  []string{"spare"},
+		Comment: "bay 2",
+	})
 	l.configure(settings("s2", server("a"), server("b")))
 	l.configure(SetConfig{Define: []DefineGuest{guest("spare", "p2")}})
 	for revision, want := range []struct {
@@ -161,7 +174,8 @@ func TestConfigAtReturnsEveryRevision(t *testing.T) {
 		}
 	}
 	const summary = "guest hmi changed, guest new added, guest spare removed"
-	if c := l.state.Config.History[1]; c.Revision != 2 || c.By != operator || c.Comment != "bay 2" || c.Summary() != summary {
+	if c := l.state.Config.History[1]; c.Revision != 2 || c.By != operator || c.Comment != "bay 2" ||
+		c.Summary() != summary {
 		t.Errorf("History[1] = %+v; want revision 2 by olga: %s", c, summary)
 	}
 }
@@ -214,6 +228,7 @@ func TestTimingBoundHoldsUntilSettled(t *testing.T) {
 	}
 	l.do(asHost("a"), Command{SettleTiming: &SettleTiming{Revision: 4}})
 	if c := l.state.Config; c.TimingBound != current || c.Revision != 4 {
-		t.Errorf("settled: TimingBound = %+v in revision %d; want %+v in revision 4", c.TimingBound, c.Revision, current)
+		t.Errorf("settled: TimingBound = %+v in revision %d; want %+v in revision 4",
+			c.TimingBound, c.Revision, current)
 	}
 }

@@ -33,7 +33,8 @@ func (g Guest) Runs() string { return cmp.Or(g.Running, g.Definition) }
 
 func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	if c.Definition == "" || len(c.Definition) > MaxDefinition {
-		return refuse(Malformed, "the definition of guest %s has %d bytes: want 1 to %d", c.Name, len(c.Definition), MaxDefinition)
+		return refuse(Malformed, "the definition of guest %s has %d bytes: want 1 to %d",
+			c.Name, len(c.Definition), MaxDefinition)
 	}
 	g, known := s.Guests[c.Name]
 	if known && g.Definition == c.Definition && g.GuestSpec == c.GuestSpec {
@@ -75,17 +76,23 @@ func (s *State) removeGuest(name string, by Requester) *Refusal {
 		return UnknownGuest(name)
 	}
 	if g.WantRunning {
-		return refuse(MayStillRun, "cannot remove guest %s while it is started: run `bumpless stop %s` first", name, name)
+		return refuse(MayStillRun, "cannot remove guest %s while it is started: run `bumpless stop %s` first",
+			name, name)
 	}
 	for _, host := range sortedKeys(g.MayRun) {
-		return refuse(MayStillRun, "guest %s may still run on host %s: wait until that host reports it as stopped", name, host)
+		return refuse(MayStillRun, "guest %s may still run on host %s: wait until that host reports it as stopped",
+			name, host)
 	}
 	// A later guest with the same name must not start at epoch 1 again, or an old instance could be mistaken for
 	// an instance of the new guest.
 	s.RemovedEpoch = max(s.RemovedEpoch, g.Epoch)
 	delete(s.Guests, name)
 	s.Generation++
-	s.note(by, Event{Kind: EventGuestRemoved, Guest: name, Text: fmt.Sprintf("guest %s removed; its disks are kept", name)})
+	s.note(by, Event{
+		Kind:  EventGuestRemoved,
+		Guest: name,
+		Text:  fmt.Sprintf("guest %s removed; its disks are kept", name),
+	})
 	return nil
 }
 

@@ -11,7 +11,11 @@ func defined(t *testing.T) *log {
 }
 
 func define(name, definition string, memory int) DefineGuest {
-	return DefineGuest{GuestSpec: GuestSpec{Name: name, MemoryMiB: memory, BudgetMs: 300}, Definition: definition, WantRunning: true}
+	return DefineGuest{
+		GuestSpec:   GuestSpec{Name: name, MemoryMiB: memory, BudgetMs: 300},
+		Definition:  definition,
+		WantRunning: true,
+	}
 }
 
 func (l *log) define(d DefineGuest) *log {
@@ -23,7 +27,8 @@ func TestInstanceKeepsItsDefinition(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	l.define(define("hmi", "v2", 512))
 	if g := l.state.Guests["hmi"]; g.Runs() != "v1" || g.Definition != "v2" || l.state.FreeMiB("a", "") != 4096-1024 {
-		t.Errorf("a guest that runs: Runs() = %q, Definition = %q, free on its host = %d; want v1, v2, 3072", g.Runs(), g.Definition, l.state.FreeMiB("a", ""))
+		t.Errorf("a guest that runs: Runs() = %q, Definition = %q, free on its host = %d; want v1, v2, 3072",
+			g.Runs(), g.Definition, l.state.FreeMiB("a", ""))
 	}
 	l.move("hmi", "b")
 	l.do(asHost("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
@@ -33,7 +38,8 @@ func TestInstanceKeepsItsDefinition(t *testing.T) {
 	}
 	l.do(asHost("b"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: 2}})
 	if g := l.state.Guests["hmi"]; g.Runs() != "v2" || l.state.FreeMiB("b", "") != 4096-512 {
-		t.Errorf("after a restart: Runs() = %q, free on its host = %d; want v2, 3584", g.Runs(), l.state.FreeMiB("b", ""))
+		t.Errorf("after a restart: Runs() = %q, free on its host = %d; want v2, 3584",
+			g.Runs(), l.state.FreeMiB("b", ""))
 	}
 }
 
@@ -44,7 +50,8 @@ func TestHostDevicePreventsMove(t *testing.T) {
 	l.define(with)
 	move := func() Code {
 		epoch := l.state.Guests["hmi"].Epoch
-		return Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: MoveID("hmi", epoch+1), Guest: "hmi", To: "b", Epoch: epoch}}).Code
+		return Check(l.state, Command{By: operator,
+			BeginMove: &BeginMove{ID: MoveID("hmi", epoch+1), Guest: "hmi", To: "b", Epoch: epoch}}).Code
 	}
 	if got := move(); got != "" {
 		t.Errorf("an instance that was started without the device: move = %q; want it allowed", got)
@@ -64,7 +71,9 @@ func TestHostDevicePreventsMove(t *testing.T) {
 func TestOnlyOwnerStoresVariables(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	keep := func(host string, instance uint64, size int) Command {
-		return Command{KeepVariables: &KeepVariables{Host: host, Guest: "hmi", Instance: instance, Variables: make([]byte, size)}}
+		return Command{
+			KeepVariables: &KeepVariables{Host: host, Guest: "hmi", Instance: instance, Variables: make([]byte, size)},
+		}
 	}
 	for _, c := range []struct {
 		by      string
@@ -75,7 +84,8 @@ func TestOnlyOwnerStoresVariables(t *testing.T) {
 		{"a", keep("a", 1, 0), Malformed}, {"a", keep("a", 1, MaxVariables+1), Malformed}, {"a", keep("a", 1, 9), ""},
 	} {
 		if r := l.try(asHost(c.by), c.command); r.Code != c.code {
-			t.Errorf("%s reports the variables of instance %d on %s: %q; want %q", c.by, c.command.KeepVariables.Instance, c.command.KeepVariables.Host, r.Code, c.code)
+			t.Errorf("%s reports the variables of instance %d on %s: %q; want %q",
+				c.by, c.command.KeepVariables.Instance, c.command.KeepVariables.Host, r.Code, c.code)
 		}
 	}
 	if g := l.state.Guests["hmi"]; len(g.Variables) != 9 || g.VariablesOf != "a" {
@@ -96,7 +106,8 @@ func TestEpochsAreNeverReused(t *testing.T) {
 	l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "hmi", Epoch: 1}})
 	l.do(operator, remove)
 	l.define(define("hmi", "v1", 1024))
-	if got := l.do(asHost("a"), Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: l.state.Guests["hmi"].Epoch}}).Epoch; got != 2 {
+	if got := l.do(asHost("a"),
+		Command{Assign: &Assign{Guest: "hmi", To: "b", Epoch: l.state.Guests["hmi"].Epoch}}).Epoch; got != 2 {
 		t.Errorf("the first epoch of a new guest of that name = %d; want 2", got)
 	}
 }
@@ -111,7 +122,8 @@ func TestInstanceKeepsItsMemory(t *testing.T) {
 	}
 	l.define(define("large", "v1", 3584))
 	l.place("large", "b")
-	if r := Check(l.state, Command{By: operator, BeginMove: &BeginMove{ID: "hmi-2", Guest: "hmi", To: "b", Epoch: 1}}); r.Code != InsufficientResources {
+	if r := Check(l.state, Command{By: operator,
+		BeginMove: &BeginMove{ID: "hmi-2", Guest: "hmi", To: "b", Epoch: 1}}); r.Code != InsufficientResources {
 		t.Errorf("an instance of 1024 MiB moves to a host with 512 MiB: %q; want %q", r.Code, InsufficientResources)
 	}
 }
@@ -121,7 +133,8 @@ func TestRestartRefusedIfStartWouldFail(t *testing.T) {
 	l := defined(t).place("hmi", "a").place("scada", "a")
 	l.define(define("hmi", "too large", 4096))
 	if r := l.try(operator, restart); r.Code != InsufficientResources {
-		t.Errorf("restart a guest whose new definition has no room on its host: %q %s; want %q", r.Code, r.Text, InsufficientResources)
+		t.Errorf("restart a guest whose new definition has no room on its host: %q %s; want %q",
+			r.Code, r.Text, InsufficientResources)
 	}
 	l.define(define("hmi", "fits", 2048))
 	l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "a", On: true}})

@@ -30,9 +30,11 @@ func TestDiskHostFollowsWrites(t *testing.T) {
 		{"a disk that was added while it runs", site(t).place("scada", "b").withDisk("scada"), "b"},
 		{"being moved", site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), "a"},
 		{"moved", finish(site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), Moved), "b"},
-		{"rolled back", finish(site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), RolledBack), "a"},
+		{"rolled back",
+			finish(site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), RolledBack), "a"},
 		{"its host lost", site(t).withDisk("scada").place("scada", "a").gone("a"), "a"},
-		{"both hosts lost in a move", site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada").doubt("scada").gone("b").gone("a"), "a"},
+		{"both hosts lost in a move", site(t).withDisk("scada").place("scada", "a").move("scada",
+			"b").ready("scada").doubt("scada").gone("b").gone("a"), "a"},
 	} {
 		if got := c.log.state.Guests["scada"].DiskHost; got != c.want {
 			t.Errorf("%s: DiskHost = %q; want %q", c.name, got, c.want)

@@ -89,10 +89,23 @@ func (s *State) holdDrill(c HoldDrill, by Requester) *Refusal {
 		return refuse(Busy, "drill %s is in progress (renewed at entry %d, run by host %s): wait until it has ended",
 			d, d.Renewed, d.Runner)
 	case c.Number != d.Number+1:
-		return refuse(Stale, "the command is for drill number %d, but the next drill is number %d", c.Number, d.Number+1)
+		return refuse(Stale, "the command is for drill number %d, but the next drill is number %d",
+			c.Number, d.Number+1)
 	}
-	s.Drill = Drill{Number: c.Number, Kind: c.Kind, Target: c.Target, Runner: by.Name, RequestedBy: c.RequestedBy, Approved: c.Approved, Index: s.Index, Renewed: s.Index}
-	s.note(c.RequestedBy, Event{Kind: EventDrillBegun, Text: fmt.Sprintf("drill %s begins, run by host %s", s.Drill, by.Name)})
+	s.Drill = Drill{
+		Number:      c.Number,
+		Kind:        c.Kind,
+		Target:      c.Target,
+		Runner:      by.Name,
+		RequestedBy: c.RequestedBy,
+		Approved:    c.Approved,
+		Index:       s.Index,
+		Renewed:     s.Index,
+	}
+	s.note(c.RequestedBy, Event{
+		Kind: EventDrillBegun,
+		Text: fmt.Sprintf("drill %s begins, run by host %s", s.Drill, by.Name),
+	})
 	return nil
 }
 
@@ -106,7 +119,8 @@ func (s *State) takeDrill(c TakeDrill, by Requester) *Refusal {
 	}
 	d.Runner, d.Renewed, d.Displaced = by.Name, s.Index, false
 	s.Drill = d
-	text := fmt.Sprintf("drill %s is being ended by host %s, because its runner, host %s, is unreachable", d, by.Name, c.From)
+	text := fmt.Sprintf("drill %s is being ended by host %s, because its runner, host %s, is unreachable",
+		d, by.Name, c.From)
 	s.note(by, Event{Kind: EventDrillOrphaned, Text: text})
 	return nil
 }
@@ -120,7 +134,8 @@ func (s *State) endDrill(c EndDrill, by Requester) *Refusal {
 		return refuse(NotAllowed, "host %s cannot end drill %s: host %s runs it", by.Name, d, d.Runner)
 	}
 	if d.Displaced {
-		return refuse(NotAllowed, "host %s cannot end drill %s: another machine with that name may still run it", by.Name, d)
+		return refuse(NotAllowed, "host %s cannot end drill %s: another machine with that name may still run it",
+			by.Name, d)
 	}
 	s.Drill.Runner = ""
 	s.note(by, Event{Kind: EventDrillEnded, Text: fmt.Sprintf("drill %s has ended", d)})

@@ -14,7 +14,10 @@ func fromHost(host string, c Command) Command {
 func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 	state := site(t).state
 	hold := func(host string, number uint64, target string) Command {
-		return fromHost(host, Command{HoldDrill: &HoldDrill{Number: number, Kind: "power", Target: target, RequestedBy: Requester{Name: "eva", Role: "ENGINEER"}}})
+		return fromHost(host, Command{
+			HoldDrill: &HoldDrill{Number: number, Kind: "power", Target: target,
+				RequestedBy: Requester{Name: "eva", Role: "ENGINEER"}},
+		})
 	}
 	for _, step := range []struct {
 		what string
@@ -29,7 +32,8 @@ func TestTheSiteHasOneDrillAtATime(t *testing.T) {
 		{"another host ends it", fromHost("c", Command{EndDrill: &EndDrill{Number: 1}}), NotAllowed, ""},
 		{"the leader takes it over", fromHost("c", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}), "", ""},
 		{"the former runner is back", hold("b", 1, "a"), Busy, "run by host c"},
-		{"it is taken from the former runner again", fromHost("a", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}), Stale, ""},
+		{"it is taken from the former runner again",
+			fromHost("a", Command{TakeDrill: &TakeDrill{Number: 1, From: "b"}}), Stale, ""},
 		{"the leader ends it", fromHost("c", Command{EndDrill: &EndDrill{Number: 1}}), "", ""},
 		{"a duplicate of its first HoldDrill", hold("b", 1, "a"), Stale, ""},
 		{"the next one", hold("c", 2, "b"), "", ""},
@@ -52,13 +56,18 @@ func TestOnlyOriginalMachineEndsDrill(t *testing.T) {
 			t.Helper()
 			var r Result
 			if state, r = Apply(state, fromHost(host, c)); r.Code != want {
-				t.Fatalf("boot of the %s machine, entry %d: Apply() = %q (%s); want %q", machine, state.Index, r.Code, r.Text, want)
+				t.Fatalf("boot of the %s machine, entry %d: Apply() = %q (%s); want %q",
+					machine, state.Index, r.Code, r.Text, want)
 			}
 		}
 		admit := func(boot, machine string) Command {
-			return Command{AdmitBoot: &AdmitBoot{Host: "b", Boot: boot, Hardware: []string{machine}, PrevIndex: state.Hosts["b"].BootIndex}}
+			return Command{
+				AdmitBoot: &AdmitBoot{Host: "b", Boot: boot, Hardware: []string{machine},
+					PrevIndex: state.Hosts["b"].BootIndex},
+			}
 		}
-		hold, end := Command{HoldDrill: &HoldDrill{Number: 1, Kind: "move", Target: "scada"}}, Command{EndDrill: &EndDrill{Number: 1}}
+		hold, end := Command{HoldDrill: &HoldDrill{Number: 1, Kind: "move",
+			Target: "scada"}}, Command{EndDrill: &EndDrill{Number: 1}}
 		do("a", admit("1", "first"), "")
 		do("b", hold, "")
 		do("a", admit("2", machine), "")

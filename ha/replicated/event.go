@@ -90,5 +90,14 @@ func (s *State) note(by Requester, e Event) {
 
 // event returns an event of move m.
 func (m Move) event(kind EventKind, text string) Event {
-	return Event{Kind: kind, Guest: m.Guest, Move: m.ID, From: m.From, To: m.To, Cause: m.Cause, Outcome: m.Outcome, Text: text}
+	return Event{
+		Kind:    kind,
+		Guest:   m.Guest,
+		Move:    m.ID,
+		From:    m.From,
+		To:      m.To,
+		Cause:   m.Cause,
+		Outcome: m.Outcome,
+		Text:    text,
+	}
 }

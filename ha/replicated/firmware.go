@@ -19,11 +19,13 @@ func (s *State) keepVariables(c KeepVariables, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot report the UEFI variables of guest %s on host %s: only the host itself can",
+		return refuse(NotAllowed,
+			"%s cannot report the UEFI variables of guest %s on host %s: only the host itself can",
 			by.Name, c.Guest, c.Host)
 	}
 	if len(c.Variables) == 0 || len(c.Variables) > MaxVariables {
-		return refuse(Malformed, "the UEFI variables of guest %s have %d bytes: want 1 to %d", c.Guest, len(c.Variables), MaxVariables)
+		return refuse(Malformed, "the UEFI variables of guest %s have %d bytes: want 1 to %d",
+			c.Guest, len(c.Variables), MaxVariables)
 	}
 	if g.Owner != c.Host || g.Instance != c.Instance {
 		return refuse(Stale, "the reported instance of guest %s no longer runs on host %s", c.Guest, c.Host)

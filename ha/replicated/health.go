@@ -28,14 +28,17 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 		return refuse(NotAllowed, "%s cannot report the health of host %s: only the host itself can", by.Name, c.Host)
 	}
 	if !slices.Contains([]plan.HealthState{plan.OK, plan.Degraded, plan.Failing, plan.Unknown}, c.State) {
-		return refuse(Malformed, "host %s reports the health %.40q: want ok, degraded, failing or unknown", c.Host, c.State)
+		return refuse(Malformed, "host %s reports the health %.40q: want ok, degraded, failing or unknown",
+			c.Host, c.State)
 	}
 	if len(c.Findings) > MaxFindings {
-		return refuse(Malformed, "host %s reports %d findings, at most %d are kept", c.Host, len(c.Findings), MaxFindings)
+		return refuse(Malformed, "host %s reports %d findings, at most %d are kept",
+			c.Host, len(c.Findings), MaxFindings)
 	}
 	for _, f := range c.Findings {
 		if len(f.Rule) > MaxName || len(f.Component) > MaxName {
-			return refuse(Malformed, "host %s reports a finding whose rule or component is longer than %d bytes", c.Host, MaxName)
+			return refuse(Malformed, "host %s reports a finding whose rule or component is longer than %d bytes",
+				c.Host, MaxName)
 		}
 		if len(f.Source)+len(f.Cause) > 2*MaxName || len(f.Text) > MaxFindingText {
 			return refuse(Malformed,
@@ -45,7 +48,12 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 	}
 	if h.Health.State != c.State {
 		s.Generation++
-		s.note(by, Event{Kind: EventHostHealth, Host: c.Host, Health: c.State, Text: fmt.Sprintf("the health of host %s is %s", c.Host, c.Health)})
+		s.note(by, Event{
+			Kind:   EventHostHealth,
+			Host:   c.Host,
+			Health: c.State,
+			Text:   fmt.Sprintf("the health of host %s is %s", c.Host, c.Health),
+		})
 	}
 	h.Health = plan.Health{State: c.State, Findings: slices.Clone(c.Findings)}
 	s.Hosts[c.Host] = h

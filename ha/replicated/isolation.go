@@ -42,17 +42,24 @@ func (s *State) acceptIsolation(c AcceptIsolation, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot accept for host %s that guest %s needs a lease: only the host itself can", by.Name, c.Host, c.Guest)
+		return refuse(NotAllowed, "%s cannot accept for host %s that guest %s needs a lease: only the host itself can",
+			by.Name, c.Host, c.Guest)
 	}
 	_, here := g.MayRun[c.Host]
 	if c.Index != g.IsolationIndex || !here || len(g.MayRun) != 1 || g.WhenIsolated == RunIsolated {
-		return refuse(Stale, "host %s accepted that guest %s needs a lease, but the guest has changed since", c.Host, c.Guest)
+		return refuse(Stale, "host %s accepted that guest %s needs a lease, but the guest has changed since",
+			c.Host, c.Guest)
 	}
 	if g.Isolation == g.WhenIsolated {
 		return nil
 	}
 	g.Isolation = g.WhenIsolated
 	s.Guests[c.Guest] = g
-	s.note(by, Event{Kind: EventIsolationChanged, Guest: c.Guest, Host: c.Host, Text: fmt.Sprintf("guest %s stops from now on when its host is isolated", c.Guest)})
+	s.note(by, Event{
+		Kind:  EventIsolationChanged,
+		Guest: c.Guest,
+		Host:  c.Host,
+		Text:  fmt.Sprintf("guest %s stops from now on when its host is isolated", c.Guest),
+	})
 	return nil
 }

@@ -63,8 +63,9 @@ func (s *State) levelAllows(c Command) *Refusal {
 		return nil
 	}
 	if least, _ := s.LeastLevel(); least >= c.Level() {
-		return refuse(UpdateRequired, "the site's feature level is %d, but the command needs %d; all hosts support it, "+
-			"so try again when the level has been raised, within %v (%v in a new site)",
+		return refuse(UpdateRequired,
+			"the site's feature level is %d, but the command needs %d; all hosts support it, "+
+				"so try again when the level has been raised, within %v (%v in a new site)",
 			s.Level, c.Level(), LevelRests, YoungRests)
 	}
 	return refuse(UpdateRequired, "the site's feature level is %d, but the command needs %d: update every host first",
@@ -107,7 +108,8 @@ func (s *State) reportLevel(c ReportLevel, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	}
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot report the feature level of host %s: only the host itself can", by.Name, c.Host)
+		return refuse(NotAllowed, "%s cannot report the feature level of host %s: only the host itself can",
+			by.Name, c.Host)
 	}
 	if c.Level < 1 {
 		return refuse(Malformed, "host %s reports the feature level %d; the minimum is 1", c.Host, c.Level)
@@ -127,7 +129,8 @@ func (s *State) setLevel(c SetLevel, by Requester) *Refusal {
 	}
 	// LeastLevel ignores a leader that was removed from the site, but that host still leads and applies commands.
 	if own, known := s.Hosts[by.Name]; known && own.Level < c.Level {
-		return refuse(NotAllowed, "host %s supports only feature level %d and cannot propose a higher level", by.Name, own.Level)
+		return refuse(NotAllowed, "host %s supports only feature level %d and cannot propose a higher level",
+			by.Name, own.Level)
 	}
 	s.Level = c.Level
 	s.note(by, Event{Kind: EventLevelRaised, Text: fmt.Sprintf("the site's feature level is %d", c.Level)})

@@ -24,7 +24,8 @@ func TestMixedReleasesAgreeOnState(t *testing.T) {
 	newer, result := Apply(newer, finish)
 	older, _ = Apply(older, Command{By: asHost("b")}) // to the older release the command is empty
 	if result.Code != UpdateRequired || !reflect.DeepEqual(newer.Guests, older.Guests) {
-		t.Errorf("the newer release answers %q and holds %+v; want a refusal, and the older one's %+v", result.Code, newer.Guests, older.Guests)
+		t.Errorf("the newer release answers %q and holds %+v; want a refusal, and the older one's %+v",
+			result.Code, newer.Guests, older.Guests)
 	}
 }
 
@@ -34,7 +35,8 @@ func TestLevelNeedsAllHosts(t *testing.T) {
 	for _, host := range []string{"a", "b", "c"} {
 		l.do(asHost(host), Command{ReportLevel: &ReportLevel{Host: host, Level: 2}})
 	}
-	if r := l.try(asHost("a"), Command{SetLevel: &SetLevel{Level: 2}}); r.Code != NotAllowed || !strings.Contains(r.Text, "host w supports only feature level 1") {
+	if r := l.try(asHost("a"), Command{SetLevel: &SetLevel{Level: 2}}); r.Code != NotAllowed ||
+		!strings.Contains(r.Text, "host w supports only feature level 1") {
 		t.Errorf("level 2 while host w does not support it: %q %s; want it refused", r.Code, r.Text)
 	}
 	l.do(asHost("w"), Command{ReportLevel: &ReportLevel{Host: "w", Level: 2}})

@@ -38,7 +38,8 @@ func (s *State) setPause(c SetPause, by Requester) *Refusal {
 	case !ok:
 		return UnknownGuest(c.Guest)
 	case !g.hasInstance():
-		return refuse(NotRunning, "guest %s does not run, or is being shut down: see `bumpless explain %s`", g.Name, g.Name)
+		return refuse(NotRunning, "guest %s does not run, or is being shut down: see `bumpless explain %s`",
+			g.Name, g.Name)
 	case c.Instance != g.Instance:
 		return refuse(Stale, "guest %s was moved or restarted in the meantime: repeat the request", g.Name)
 	case c.On == g.Paused():
@@ -64,7 +65,8 @@ func (s *State) canPause(g Guest, by Requester) *Refusal {
 		return refuse(NotAllowed, "host %s cannot pause guest %s: only a user can", by.Name, g.Name)
 	}
 	if m, moving := s.Moves[g.Name]; moving {
-		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended", g.Name, m.To, m.ID)
+		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended",
+			g.Name, m.To, m.ID)
 	}
 	if s.Drill.On() {
 		return refuse(Busy, "cannot pause %s during drill %s: try again when the drill has ended", g.Name, s.Drill)
@@ -76,7 +78,8 @@ func (s *State) canPause(g Guest, by Requester) *Refusal {
 				g.Name, p.Name, m.ID)
 		}
 		if !p.hasInstance() || p.Paused() {
-			return refuse(PartnerDown, "cannot pause %s: its partner %s in group %s does not run; see `bumpless explain %s`",
+			return refuse(PartnerDown,
+				"cannot pause %s: its partner %s in group %s does not run; see `bumpless explain %s`",
 				g.Name, p.Name, g.Group, p.Name)
 		}
 	}
@@ -85,5 +88,6 @@ func (s *State) canPause(g Guest, by Requester) *Refusal {
 
 // isPaused returns the refusal for a request that cannot be applied to a paused guest.
 func isPaused(g Guest) *Refusal {
-	return refuse(NotRunning, "guest %s was paused by %s: run `bumpless unpause %s` to resume it", g.Name, g.Pause.By.Name, g.Name)
+	return refuse(NotRunning, "guest %s was paused by %s: run `bumpless unpause %s` to resume it",
+		g.Name, g.Pause.By.Name, g.Name)
 }

@@ -33,10 +33,12 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if c.GraceMs < 0 || c.GraceMs > int(MaxGrace.Milliseconds()) {
-		return refuse(Malformed, "the shutdown timeout for guest %s is %d ms: want 0 to %d", c.Guest, c.GraceMs, MaxGrace.Milliseconds())
+		return refuse(Malformed, "the shutdown timeout for guest %s is %d ms: want 0 to %d",
+			c.Guest, c.GraceMs, MaxGrace.Milliseconds())
 	}
 	if m, moving := s.Moves[c.Guest]; moving && c.To != PowerOn {
-		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended", c.Guest, m.To, m.ID)
+		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended",
+			c.Guest, m.To, m.ID)
 	}
 	var kind EventKind
 	what := ""

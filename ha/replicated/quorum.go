@@ -18,7 +18,8 @@ func Admit(s State, unreachable []string, c Command) *Refusal {
 		return nil
 	}
 	if o.Force && c.By.Role != roleMayForce {
-		return refuse(NotAllowed, "%s has the role %s: forcing a drain needs the role %s", c.By.Name, c.By.Role, roleMayForce)
+		return refuse(NotAllowed, "%s has the role %s: forcing a drain needs the role %s",
+			c.By.Name, c.By.Role, roleMayForce)
 	}
 	if h, known := s.Hosts[o.Host]; o.Force || !known || h.Service != InService {
 		return nil
@@ -27,7 +28,8 @@ func Admit(s State, unreachable []string, c Command) *Refusal {
 	if q.enough() {
 		return nil
 	}
-	return refuse(NoQuorum, "%s, %s: the guests would be killed; %s", q.circumstance(o.Host), q.left("would be"), q.advice())
+	return refuse(NoQuorum, "%s, %s: the guests would be killed; %s",
+		q.circumstance(o.Host), q.left("would be"), q.advice())
 }
 
 // Without describes the effect of switching off a host that is out of service. enough reports whether the other hosts
@@ -89,7 +91,8 @@ func (q quorum) circumstance(host string) string {
 }
 
 func (q quorum) left(verb string) string {
-	return fmt.Sprintf("%d of %s %s left in service and %s needed", q.inService, counted(q.hosts, "host"), verb, are(q.needed))
+	return fmt.Sprintf("%d of %s %s left in service and %s needed",
+		q.inService, counted(q.hosts, "host"), verb, are(q.needed))
 }
 
 // advice returns what the operator can do to make another host available.

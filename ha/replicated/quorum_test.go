@@ -21,12 +21,12 @@ func TestDrainKeepsQuorum(t *testing.T) {
 		return Command{By: by, SetMaintenance: &SetMaintenance{Host: host, On: true, Force: force}}
 	}
 	for _, c := range []struct {
-		what   string
-		state  State
+		what        string
+		state       State
 		unreachable []string
-		request  Command
-		code   Code
-		text   string
+		request     Command
+		code        Code
+		text        string
 	}{
 		{"the first host", three(t), nil, drain(operator, "a", false), "", ""},
 		{"the same host again", three(t, "a"), nil, drain(operator, "a", false), "", ""},
@@ -34,16 +34,20 @@ func TestDrainKeepsQuorum(t *testing.T) {
 			"with a out of service too, 1 of 3 hosts would be left in service and 2 are needed: " +
 				"the guests would be killed; run `bumpless resume a` first"},
 		{"the other server", three(t, "a"), nil, drain(engineer, "b", false), NoQuorum, "1 of 3 hosts"},
-		{"an operator forces it", three(t, "a"), nil, drain(operator, "b", true), NotAllowed, "forcing a drain needs the role ENGINEER"},
+		{"an operator forces it", three(t, "a"), nil, drain(operator, "b", true), NotAllowed,
+			"forcing a drain needs the role ENGINEER"},
 		{"an engineer forces it", three(t, "a"), nil, drain(engineer, "b", true), "", ""},
 		{"a host while another is unreachable", three(t), []string{"a"}, drain(operator, "w", false), NoQuorum,
 			"with a not answering, 1 of 3 hosts would be left in service and 2 are needed: " +
 				"the guests would be killed; bring another host back first"},
 		{"the unreachable host itself", three(t), []string{"a"}, drain(operator, "a", false), "", ""},
-		{"the second of four", site(t).maintain("a").state, nil, drain(operator, "b", false), NoQuorum, "2 of 4 hosts would be left in service and 3 are needed"},
-		{"back into service", three(t, "a", "b"), nil, Command{By: operator, SetMaintenance: &SetMaintenance{Host: "a"}}, "", ""},
+		{"the second of four", site(t).maintain("a").state, nil, drain(operator, "b", false), NoQuorum,
+			"2 of 4 hosts would be left in service and 3 are needed"},
+		{"back into service", three(t, "a", "b"), nil,
+			Command{By: operator, SetMaintenance: &SetMaintenance{Host: "a"}}, "", ""},
 		{"no such host", three(t, "a"), nil, drain(operator, "x", false), "", ""}, // Apply refuses it
-		{"another command", three(t, "a"), nil, Command{By: operator, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, "", ""},
+		{"another command", three(t, "a"), nil,
+			Command{By: operator, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, "", ""},
 	} {
 		r := Admit(c.state, c.unreachable, c.request)
 		if r == nil {
@@ -62,7 +66,8 @@ func TestApplyDoesNotCheckQuorum(t *testing.T) {
 	if !r.OK() || plain.Hosts["b"].Service != Maintenance {
 		t.Errorf("Apply() = %+v, b is %s; want b in maintenance", r, plain.Hosts["b"].Service)
 	}
-	if forced, _ := Apply(s, Command{By: engineer, SetMaintenance: &SetMaintenance{Host: "b", On: true, Force: true}}); !reflect.DeepEqual(forced, plain) {
+	if forced, _ := Apply(s, Command{By: engineer,
+		SetMaintenance: &SetMaintenance{Host: "b", On: true, Force: true}}); !reflect.DeepEqual(forced, plain) {
 		t.Error("Force changed the resulting state, so it would differ from an earlier release")
 	}
 }
@@ -75,7 +80,8 @@ func TestWithoutReportsRemainingQuorum(t *testing.T) {
 		caution string
 	}{
 		{"one of three", three(t, "a"), true, "no other host may fail until it is back"},
-		{"two of three", three(t, "a", "w"), false, "with w out of service too, 1 of 3 hosts would be left in service and 2 are needed"},
+		{"two of three", three(t, "a", "w"), false,
+			"with w out of service too, 1 of 3 hosts would be left in service and 2 are needed"},
 		{"one of five", func() State {
 			l := site(t)
 			l.do(asHost("a"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}})

@@ -45,7 +45,8 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot report on the disk replica of guest %s: only host %s can", by.Name, c.Guest, c.Host)
+		return refuse(NotAllowed, "%s cannot report on the disk replica of guest %s: only host %s can",
+			by.Name, c.Guest, c.Host)
 	}
 	if g.Owner != c.Host || c.Epoch != g.Epoch || c.PrevIndex != g.Replica.Index {
 		return refuse(Stale, "guest %s or its disk replica has changed since host %s made its report", c.Guest, c.Host)
@@ -121,7 +122,8 @@ func (s *State) useReplica(c UseReplica, by Requester) *Refusal {
 			c.Guest, host)
 	}
 	if !g.Replica.Consistent || g.DiskHost == "" || g.DiskHost == g.Replica.Host {
-		return refuse(DiskElsewhere, "no other host has a complete replica of guest %s's disks: bring host %s back", c.Guest, g.DiskHost)
+		return refuse(DiskElsewhere, "no other host has a complete replica of guest %s's disks: bring host %s back",
+			c.Guest, g.DiskHost)
 	}
 	text := fmt.Sprintf("guest %s continues with its disk replica on host %s; newer writes on host %s are discarded",
 		c.Guest, g.Replica.Host, g.DiskHost)

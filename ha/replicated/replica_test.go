@@ -12,11 +12,16 @@ func replicated(t *testing.T) *log {
 // replicaReport returns a current report from scada's host about the replica on host to.
 func (l *log) replicaReport(to string, inSync bool) Command {
 	g := l.state.Guests["scada"]
-	return Command{ReportReplica: &ReportReplica{Host: g.Owner, Guest: "scada", To: to, InSync: inSync, Epoch: g.Epoch, PrevIndex: g.Replica.Index}}
+	return Command{
+		ReportReplica: &ReportReplica{Host: g.Owner, Guest: "scada", To: to, InSync: inSync, Epoch: g.Epoch,
+			PrevIndex: g.Replica.Index},
+	}
 }
 
 func (l *log) assigns(to string) Result {
-	return l.try(asHost("w"), Command{Assign: &Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"}})
+	return l.try(asHost("w"), Command{
+		Assign: &Assign{Guest: "scada", To: to, Epoch: l.state.Guests["scada"].Epoch, Reason: "test"},
+	})
 }
 
 func TestFailoverNeedsInSyncReplica(t *testing.T) {
@@ -27,7 +32,11 @@ func TestFailoverNeedsInSyncReplica(t *testing.T) {
 	}{
 		{"being made", func(*log) {}, false},
 		{"in sync", func(l *log) { l.do(asHost("a"), l.replicaReport("b", true)) }, true},
-		{"lost again", func(l *log) { l.do(asHost("a"), l.replicaReport("b", true)); l.do(asHost("a"), l.replicaReport("b", false)) }, false},
+		{"lost again", func(l *log) {
+			l.do(asHost("a"), l.replicaReport("b", true))
+			l.do(asHost("a"),
+				l.replicaReport("b", false))
+		}, false},
 		{"in sync, reported before the replica was lost and committed afterwards", func(l *log) {
 			late := l.replicaReport("b", true)
 			l.do(asHost("a"), l.replicaReport("b", false))
@@ -65,10 +74,13 @@ func TestFailoverPromotesReplica(t *testing.T) {
 	if r := l.assigns("b"); !r.OK() {
 		t.Fatalf("Assign to b = %+v", r)
 	}
-	if g := l.state.Guests["scada"]; g.DiskHost != "b" || g.Replica.Host != "a" || g.Replica.InSync || !g.Replica.Consistent {
-		t.Errorf("after the failover DiskHost = %s, Replica = %+v; want b, and a stale replica on a", g.DiskHost, g.Replica)
+	if g := l.state.Guests["scada"]; g.DiskHost != "b" || g.Replica.Host != "a" || g.Replica.InSync ||
+		!g.Replica.Consistent {
+		t.Errorf("after the failover DiskHost = %s, Replica = %+v; want b, and a stale replica on a",
+			g.DiskHost, g.Replica)
 	}
-	if r := l.try(asHost("a"), Command{ReportReplica: &ReportReplica{Host: "a", Guest: "scada", To: "b", InSync: true}}); r.Code != Stale {
+	if r := l.try(asHost("a"),
+		Command{ReportReplica: &ReportReplica{Host: "a", Guest: "scada", To: "b", InSync: true}}); r.Code != Stale {
 		t.Errorf("the former host's report = %+v; want it refused as stale", r)
 	}
 }

@@ -10,7 +10,10 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 	s, by := NewState(), Requester{Name: "kim", Role: "ENGINEER"}
 	revoke := func(serial string) Result {
 		var r Result
-		s, r = Apply(s, Command{By: by, RevokeCertificate: &RevokeCertificate{Serial: serial, Name: "olga", Reason: "laptop stolen"}})
+		s, r = Apply(s, Command{
+			By:                by,
+			RevokeCertificate: &RevokeCertificate{Serial: serial, Name: "olga", Reason: "laptop stolen"},
+		})
 		return r
 	}
 	for range 2 { // a duplicate command is harmless
@@ -21,7 +24,8 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 	if !s.Revoked("7a3b") || s.Revoked("7a3") || len(s.Revocations) != 1 {
 		t.Errorf("revoked are %v; want 7a3b alone", s.Revocations)
 	}
-	if last := s.Events[len(s.Events)-1]; last.Text != "certificate 7a3b of olga revoked (laptop stolen)" || last.By != by {
+	if last := s.Events[len(s.Events)-1]; last.Text != "certificate 7a3b of olga revoked (laptop stolen)" ||
+		last.By != by {
 		t.Errorf("the record is %+v", last)
 	}
 	for _, bad := range []string{"", "7A3B", "07a3", "7a:3b", "kim", strings.Repeat("1", 41)} {

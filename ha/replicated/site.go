@@ -39,7 +39,8 @@ func (s *State) beginSite(c BeginSite, by Requester) *Refusal {
 	case c.Level < 0:
 		return refuse(Malformed, "a site cannot begin with the feature level %d", c.Level)
 	case len(c.Unconfirmed) > MaxHosts:
-		return refuse(Malformed, "%d hosts are listed as unconfirmed, but a site has at most %d hosts", len(c.Unconfirmed), MaxHosts)
+		return refuse(Malformed, "%d hosts are listed as unconfirmed, but a site has at most %d hosts",
+			len(c.Unconfirmed), MaxHosts)
 	}
 	replaced := slices.Clone(s.Site.Replaced)
 	kind, what := EventSiteBootstrapped, "the cluster was bootstrapped"

@@ -26,7 +26,8 @@ func (s *State) requestSnapshot(c RequestSnapshot, by Requester) *Refusal {
 		return UnknownGuest(c.Guest)
 	}
 	if m, moving := s.Moves[c.Guest]; moving {
-		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended", c.Guest, m.To, m.ID)
+		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended",
+			c.Guest, m.To, m.ID)
 	}
 	what := ""
 	switch c.Change {
@@ -37,7 +38,8 @@ func (s *State) requestSnapshot(c RequestSnapshot, by Requester) *Refusal {
 	case RestoreSnapshot:
 		what = "restore of snapshot %s to guest %s's disks requested"
 		if g.WantRunning || len(g.MayRun) > 0 {
-			return refuse(MayStillRun, "guest %s runs, or may still run: run `bumpless stop %s` first", c.Guest, c.Guest)
+			return refuse(MayStillRun, "guest %s runs, or may still run: run `bumpless stop %s` first",
+				c.Guest, c.Guest)
 		}
 	default:
 		return refuse(Malformed, "unknown snapshot operation %q: want take, restore or remove", c.Change)

@@ -26,7 +26,8 @@ func TestRestoreNeedsStoppedGuest(t *testing.T) {
 	if after := l.state.Guests["scada"]; after.Epoch != before.Epoch || after.WantRunning {
 		t.Errorf("the request has changed the guest: %+v", after)
 	}
-	if last := l.state.Events[len(l.state.Events)-1]; last.By.Name != "eve" || last.Text != "restore of snapshot before to guest scada's disks requested" {
+	if last := l.state.Events[len(l.state.Events)-1]; last.By.Name != "eve" ||
+		last.Text != "restore of snapshot before to guest scada's disks requested" {
 		t.Errorf("last event = %+v; want the requester and the operation", last)
 	}
 }

@@ -72,12 +72,16 @@ func (c *Config) setTiming(t Timing) {
 
 func (s *State) settleTiming(c SettleTiming, by Requester) *Refusal {
 	if c.Revision != s.Config.Revision {
-		return refuse(Stale, "the timing of revision %d cannot be settled: revision %d is in force", c.Revision, s.Config.Revision)
+		return refuse(Stale, "the timing of revision %d cannot be settled: revision %d is in force",
+			c.Revision, s.Config.Revision)
 	}
 	if s.Config.TimingBound == s.Config.Timing {
 		return nil
 	}
 	s.Config.TimingBound = s.Config.Timing
-	s.note(by, Event{Kind: EventTimingSettled, Text: "the shorter timing is in force: all leases under the previous timing have ended"})
+	s.note(by, Event{
+		Kind: EventTimingSettled,
+		Text: "the shorter timing is in force: all leases under the previous timing have ended",
+	})
 	return nil
 }

@@ -35,7 +35,11 @@ func (d *daemon) do(a agent.Action) {
 	case agent.PetWatchdog:
 		d.pet(petRequest{PetWatchdog: a, pet: true, at: d.h.clock()})
 	case agent.WithholdWatchdog:
-		d.pet(petRequest{PetWatchdog: agent.PetWatchdog{Timeout: d.timing.WatchdogTimeout}, pet: d.h.w.Break == PetsAlways, at: d.h.clock()})
+		d.pet(petRequest{
+			PetWatchdog: agent.PetWatchdog{Timeout: d.timing.WatchdogTimeout},
+			pet:         d.h.w.Break == PetsAlways,
+			at:          d.h.clock(),
+		})
 	case agent.AskLease:
 		if d.h.dog.broken || d.watchdogTooSlow() {
 			break // a host without a working watchdog must not run guests

@@ -23,7 +23,8 @@ func TestRepeatedRestartsAreNotDelayed(t *testing.T) {
 					w.log.leader.d.submit(restart, true, func(bool, replicated.Result) {})
 					w.after(interval-time.Second, func() {
 						if running := w.check.running("scada"); len(running) != 1 || running[0].epoch <= old {
-							w.check.fail("%v after restart %d, the running instances are %v; want a new one", interval-time.Second, n+1, running)
+							w.check.fail("%v after restart %d, the running instances are %v; want a new one",
+								interval-time.Second, n+1, running)
 						}
 					})
 				})

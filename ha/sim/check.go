@@ -167,7 +167,8 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 			}
 		}
 		for other := range after.Moves {
-			if _, moving := after.Moves[name]; moving && other != name && groups[name] != "" && groups[other] == groups[name] {
+			if _, moving := after.Moves[name]; moving && other != name && groups[name] != "" &&
+				groups[other] == groups[name] {
 				c.fail("partners %s and %s move at the same time", name, other)
 			}
 		}
@@ -211,7 +212,8 @@ func (c *checker) snapshot(s replicated.State) replicated.State {
 
 // agree checks that hosts that applied the same entries hold equal states.
 func (c *checker) agree(h *host, own, log replicated.State) {
-	if !reflect.DeepEqual(own.Guests, log.Guests) || !reflect.DeepEqual(own.Hosts, log.Hosts) || !reflect.DeepEqual(own.Moves, log.Moves) {
+	if !reflect.DeepEqual(own.Guests, log.Guests) || !reflect.DeepEqual(own.Hosts, log.Hosts) ||
+		!reflect.DeepEqual(own.Moves, log.Moves) {
 		c.fail("the state of %s differs from the reference state at index %d", h.name, log.Index)
 	}
 }
@@ -240,11 +242,13 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 		// The source's memory is stale once the destination has run. A destination that has seen its instance run
 		// must therefore not cause a rollback.
 		d := c.w.host(m.To).d
-		if end.Outcome == replicated.RolledBack && cmd.ReportStopped != nil && d != nil && d.saw[instanceID{guest, m.Epoch}] {
+		if end.Outcome == replicated.RolledBack && cmd.ReportStopped != nil && d != nil &&
+			d.saw[instanceID{guest, m.Epoch}] {
 			c.fail("move %s was rolled back after a report from %s, where %s/%d has run", m.ID, m.To, guest, m.Epoch)
 		}
 		s := &c.w.Stats
-		*map[replicated.Outcome]*int{replicated.Moved: &s.Moves, replicated.RolledBack: &s.RolledBack, replicated.Refused: &s.Refused, replicated.Failed: &s.Failed}[end.Outcome]++
+		*map[replicated.Outcome]*int{replicated.Moved: &s.Moves, replicated.RolledBack: &s.RolledBack,
+			replicated.Refused: &s.Refused, replicated.Failed: &s.Failed}[end.Outcome]++
 		if end.Late {
 			s.InDoubt++
 		}

@@ -76,7 +76,8 @@ func (c *checker) pet(h *host) {
 // guarded checks that the watchdog of a host with a bound instance runs out no later than the host's leases allow.
 func (c *checker) guarded(h *host) {
 	if p := c.bound(h); p != nil && h.dog.expires > c.expiry[h.machine]+rounding {
-		c.fail("%s lives on %s, whose watchdog runs until %.4f s; its leases allow %.4f s", p, h.name, h.dog.expires.Seconds(), c.expiry[h.machine].Seconds())
+		c.fail("%s lives on %s, whose watchdog runs until %.4f s; its leases allow %.4f s",
+			p, h.name, h.dog.expires.Seconds(), c.expiry[h.machine].Seconds())
 	}
 }
 
@@ -108,7 +109,8 @@ func (c *checker) proposed(cmd replicated.Command) {
 	}
 	for _, h := range c.w.machines(cmd.HostGone.Host) {
 		if dead := c.dead[h.machine]; c.w.now < dead-rounding {
-			c.fail("%s is declared stopped; the failover delay of its leases lasts until %.4f s", h.machine, dead.Seconds())
+			c.fail("%s is declared stopped; the failover delay of its leases lasts until %.4f s",
+				h.machine, dead.Seconds())
 		}
 	}
 }
@@ -140,7 +142,8 @@ func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 	h.d.keepsUntil = max(h.d.keepsUntil, end)
 	c.lease[h.machine], c.holder[h.machine] = max(c.lease[h.machine], end), h.d
 	c.expiry[h.machine] = max(c.expiry[h.machine], end+c.longest(terms.MaxWatchdogTimeout))
-	c.dead[h.machine] = max(c.dead[h.machine], asked+c.longest(t.Lease+t.LeaderLease+terms.MaxWatchdogTimeout+t.ResetTime))
+	c.dead[h.machine] = max(c.dead[h.machine],
+		asked+c.longest(t.Lease+t.LeaderLease+terms.MaxWatchdogTimeout+t.ResetTime))
 	c.covered(h, c.w.log.state().Config)
 }
 
@@ -170,17 +173,21 @@ func (c *checker) longest(d time.Duration) time.Duration {
 func (c *checker) killed(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
 	c.stopped(p)
-	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.held(p.h) && c.leasedSince[p.h.machine] < p.born {
+	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.held(p.h) &&
+		c.leasedSince[p.h.machine] < p.born {
 		c.fail("%s is killed on %s after move %s resumed it, so its progress since then is lost", p, p.h.name, m.ID)
 	}
-	if p.status != agent.Running || !g.WantRunning || p.epoch <= g.StopUpTo || g.Owner != p.h.name || g.Instance != p.epoch || g.MayRun[p.h.name] != p.epoch {
+	if p.status != agent.Running || !g.WantRunning || p.epoch <= g.StopUpTo || g.Owner != p.h.name ||
+		g.Instance != p.epoch || g.MayRun[p.h.name] != p.epoch {
 		return
 	}
 	// Allow for changes that the daemon could not know yet. Also allow it to undo a start that was in progress when
 	// the lease was lost.
 	recent := c.w.now - c.longest(c.w.Timing.Lease)
-	ranOn := p.marked && p.markKnown > 0 && c.w.now > p.markKnown+longestJob && c.w.now > p.h.edge+c.w.longestTiming().Lease && c.w.now > p.h.d.holds
-	if (c.held(p.h) || ranOn) && c.leasedSince[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent && c.wanted[p.guest] < p.born {
+	ranOn := p.marked && p.markKnown > 0 && c.w.now > p.markKnown+longestJob &&
+		c.w.now > p.h.edge+c.w.longestTiming().Lease && c.w.now > p.h.d.holds
+	if (c.held(p.h) || ranOn) && c.leasedSince[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent &&
+		c.wanted[p.guest] < p.born {
 		c.fail("%s is killed on %s, although it is healthy and should run there", p, p.h.name)
 	}
 }
@@ -198,7 +205,8 @@ func (c *checker) expired(h *host) {
 
 // sample records whether the host's watchdog may expire now. It is called at least every 100 ms.
 func (c *checker) sample(h *host) {
-	if !h.up() || h.onEdge() || h.d.slow > 0 || c.w.now < h.d.holds || h.dog.broken || h.d.watchdogTooSlow() || c.w.now > h.booted && len(h.procs) > 0 && c.w.now+100*time.Millisecond > c.lease[h.machine] {
+	if !h.up() || h.onEdge() || h.d.slow > 0 || c.w.now < h.d.holds || h.dog.broken || h.d.watchdogTooSlow() ||
+		c.w.now > h.booted && len(h.procs) > 0 && c.w.now+100*time.Millisecond > c.lease[h.machine] {
 		c.excuse(h)
 	}
 }
@@ -227,7 +235,8 @@ func (c *checker) lapsed(h *host) {
 	if !h.up() || c.w.now < h.edge+c.w.longestTiming().Lease || h.d.slow > 0 {
 		return
 	}
-	end := max(c.lease[h.machine]+c.longest(c.terms[h.machine].Grace()), h.d.awake+c.longest(h.d.longestLease)) + killsWithin
+	end := max(c.lease[h.machine]+c.longest(c.terms[h.machine].Grace()),
+		h.d.awake+c.longest(h.d.longestLease)) + killsWithin
 	for _, p := range h.procs {
 		if !p.stuck && !c.free(p) && c.w.now > end && c.w.now > max(p.born, p.freed)+killsWithin {
 			c.fail("%s is not killed on %s, whose lease ended at %.4f s", p, h.name, c.lease[h.machine].Seconds())
@@ -242,7 +251,8 @@ func (c *checker) lapsed(h *host) {
 // stopped records that a daemon or the watchdog has terminated p.
 func (c *checker) stopped(p *proc) {
 	g := c.w.log.state().Guests[p.guest]
-	if p.status == agent.Running && g.WantRunning && p.epoch > g.StopUpTo && g.Owner == p.h.name && g.Instance == p.epoch && !c.held(p.h) {
+	if p.status == agent.Running && g.WantRunning && p.epoch > g.StopUpTo && g.Owner == p.h.name &&
+		g.Instance == p.epoch && !c.held(p.h) {
 		c.stops[instanceID{p.guest, p.epoch}] = p.h.name
 		t := c.w.longestTiming()
 		if well := c.w.now - c.apart[p.h.machine]; well > c.longest(t.Lease+t.Grace())+answerWithin {
@@ -260,9 +270,11 @@ func (c *checker) contact(h *host) {
 	l := &c.w.log
 	leader := l.leader
 	works := func(o *host) bool {
-		return o.up() && !o.onEdge() && o.d.slow == 0 && o.messageDelay == 0 && c.w.now > o.d.holds && !o.dog.broken && !o.d.watchdogTooSlow()
+		return o.up() && !o.onEdge() && o.d.slow == 0 && o.messageDelay == 0 && c.w.now > o.d.holds && !o.dog.broken &&
+			!o.d.watchdogTooSlow()
 	}
-	if leader == nil || !l.ready || c.w.now < l.stalled || c.w.net.loss > 0 || !works(h) || !works(leader) || !l.quorum(leader) || len(c.w.hosts) > 3 {
+	if leader == nil || !l.ready || c.w.now < l.stalled || c.w.net.loss > 0 || !works(h) || !works(leader) ||
+		!l.quorum(leader) || len(c.w.hosts) > 3 {
 		c.apart[h.machine] = c.w.now
 		return
 	}

@@ -58,7 +58,8 @@ func TestNoHealthyGuestIsStopped(t *testing.T) {
 					t.Errorf("seed %d: %v", n, err)
 				}
 				if s := w.Stats; s.Starts != len(groups) || s.NeedlessStops+s.NeededStops > 0 {
-					t.Errorf("seed %d: %d starts of %d guests, %d stops", n, s.Starts, len(groups), s.NeedlessStops+s.NeededStops)
+					t.Errorf("seed %d: %d starts of %d guests, %d stops",
+						n, s.Starts, len(groups), s.NeedlessStops+s.NeededStops)
 				}
 			}
 		})

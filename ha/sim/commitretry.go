@@ -226,7 +226,8 @@ func (d *daemon) superviseCommit(g *gateway) {
 			case runs:
 				g.later(time.Millisecond, func() {
 					if g.phase == committed {
-						g.finish(replicated.Moved, "RUNNING did not arrive, but the destination reports that the guest runs")
+						g.finish(replicated.Moved,
+							"RUNNING did not arrive, but the destination reports that the guest runs")
 					}
 				})
 			default:

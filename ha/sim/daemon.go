@@ -213,7 +213,13 @@ func (d *daemon) observe(then func()) {
 				if p.queryStatus() == agent.Unclear && d.h.w.Break == KillsUnresponsive {
 					d.h.kill(p.guest, p.epoch)
 				}
-				instances = append(instances, agent.Observed{Guest: p.guest, Epoch: p.epoch, Status: p.queryStatus(), PID: 1, RunsIsolated: p.marked})
+				instances = append(instances, agent.Observed{
+					Guest:        p.guest,
+					Epoch:        p.epoch,
+					Status:       p.queryStatus(),
+					PID:          1,
+					RunsIsolated: p.marked,
+				})
 			}
 			d.post(agent.GuestsObserved{Asked: asked, Copies: instances})
 			d.scanning = false

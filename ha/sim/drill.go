@@ -37,7 +37,12 @@ func (d *daemon) renewDrill(number uint64) {
 		return
 	}
 	asked := d.h.clock()
-	c := replicated.HoldDrill{Number: number, Kind: "move", Target: "scada", RequestedBy: replicated.Requester{Name: "operator", Role: "OPERATOR"}}
+	c := replicated.HoldDrill{
+		Number:      number,
+		Kind:        "move",
+		Target:      "scada",
+		RequestedBy: replicated.Requester{Name: "operator", Role: "OPERATOR"},
+	}
 	d.submit(d.asHost(replicated.Command{HoldDrill: &c}), false, func(entered bool, r replicated.Result) {
 		switch {
 		case d.drill.number != number || !entered:
@@ -60,13 +65,15 @@ func (d *daemon) endDrill(number uint64) {
 // Such a drill has just finished, or was started by a previous daemon or by a failed host.
 func (d *daemon) endsDrills() {
 	if on := d.h.w.log.states[d.h.raft.applied].Drill; on.Runner == d.h.name && !on.Displaced && d.drill.number == 0 {
-		d.submit(d.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: on.Number}}), false, func(bool, replicated.Result) {})
+		d.submit(d.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: on.Number}}), false,
+			func(bool, replicated.Result) {})
 	}
 	d.after(time.Second, d.endsDrills)
 }
 
 func (d *daemon) asHost(c replicated.Command) replicated.Command {
-	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: d.h.name, Role: replicated.RoleHost}, d.h.boot()
+	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{Name: d.h.name,
+		Role: replicated.RoleHost}, d.h.boot()
 	return c
 }
 
@@ -78,7 +85,8 @@ func (c *checker) drills() {
 			continue
 		}
 		if busy != nil {
-			c.fail("two drills at the same time: %d on %s and %d on %s", busy.drill.number, busy.h.name, h.d.drill.number, h.name)
+			c.fail("two drills at the same time: %d on %s and %d on %s",
+				busy.drill.number, busy.h.name, h.d.drill.number, h.name)
 		}
 		busy = h.d
 	}

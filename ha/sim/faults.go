@@ -82,7 +82,9 @@ func (w *World) maybeInjectFault(weight float64, hosts ...*host) {
 func (w *World) maybeIsolateAssignee(h *host) {
 	if w.faulty() && w.now > 5*time.Second && w.chance(w.eager) {
 		w.Stats.Faults++
-		w.after(time.Millisecond, func() { cutOffFor(w, h, w.timingBound().FailoverDelay()+w.between(-time.Second, 3*time.Second)) })
+		w.after(time.Millisecond, func() {
+			cutOffFor(w, h, w.timingBound().FailoverDelay()+w.between(-time.Second, 3*time.Second))
+		})
 	}
 }
 
@@ -143,7 +145,8 @@ func daemonCrash(w *World, h *host) {
 }
 
 func freeze(w *World, h *host) {
-	freezeFor(w, h, w.between(50*time.Millisecond, pick(w, []time.Duration{time.Second, 4 * time.Second, 9 * time.Second})))
+	freezeFor(w, h,
+		w.between(50*time.Millisecond, pick(w, []time.Duration{time.Second, 4 * time.Second, 9 * time.Second})))
 }
 
 func freezeFor(w *World, h *host, t time.Duration) {

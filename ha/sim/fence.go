@@ -75,7 +75,8 @@ func confirmOff(w *World, h *host) {
 // because it may run guests.
 func (c *checker) fenced(h *host) {
 	if c.w.now < c.lease[h.machine] && c.leasedSince[h.machine] < c.w.now-time.Second {
-		c.fail("host %s is switched off by its fence and has a lease until %.4f s", h.name, c.lease[h.machine].Seconds())
+		c.fail("host %s is switched off by its fence and has a lease until %.4f s",
+			h.name, c.lease[h.machine].Seconds())
 	}
 }
 
@@ -92,7 +93,8 @@ func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 	w, target := d.h.w, d.h.w.fenced(a.Host)
 	d.after(20*time.Second, end) // without a quorum the confirmation never completes
 	w.log.confirm(d, func(uint64) {
-		if _, votes := w.log.voters[a.Host]; votes || d.h.raft.leads != a.Term || d.agent.State().Hosts[a.Host].Sleep != replicated.Asleep {
+		if _, votes := w.log.voters[a.Host]; votes || d.h.raft.leads != a.Term ||
+			d.agent.State().Hosts[a.Host].Sleep != replicated.Asleep {
 			end()
 			return
 		}

@@ -30,7 +30,8 @@ const (
 	rollback   phase = "rollback"
 )
 
-var phases = []phase{connecting, streaming, asking, stopped, draining, loading, atReady, marked, committed, running, rollback}
+var phases = []phase{connecting, streaming, asking, stopped, draining, loading, atReady, marked, committed, running,
+	rollback}
 
 // Timeouts of a move. In the product, moveTimeout comes from the configuration and the others from migrate/move.
 const (

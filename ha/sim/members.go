@@ -86,7 +86,8 @@ func (l *raftLog) configure(h *host) {
 		}
 		return
 	}
-	if l.voters.has(h) || h.spare || !h.up() || !l.ready || l.leader == nil || !l.w.net.linked(h, l.leader) || !l.w.chance(0.2) {
+	if l.voters.has(h) || h.spare || !h.up() || !l.ready || l.leader == nil || !l.w.net.linked(h, l.leader) ||
+		!l.w.chance(0.2) {
 		return
 	}
 	if _, old := l.voters[h.name]; old {
@@ -104,7 +105,8 @@ func (l *raftLog) configure(h *host) {
 // exclude removes a voter, unless that would leave no quorum.
 func (l *raftLog) exclude(name string) {
 	next := l.voters.without(name)
-	if len(next) == len(l.voters) || l.leader == nil || l.leader.name == name || l.reached(l.leader, next)*2 <= len(next) {
+	if len(next) == len(l.voters) || l.leader == nil || l.leader.name == name ||
+		l.reached(l.leader, next)*2 <= len(next) {
 		return
 	}
 	l.voters, l.leader.raft.knows = next, next

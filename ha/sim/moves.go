@@ -17,7 +17,12 @@ type moves struct {
 }
 
 func newMoves() moves {
-	return moves{gates: map[string]*gateway{}, ended: map[*gateway]bool{}, arrivals: map[string]*arrival{}, retries: map[string]*retry{}}
+	return moves{
+		gates:    map[string]*gateway{},
+		ended:    map[*gateway]bool{},
+		arrivals: map[string]*arrival{},
+		retries:  map[string]*retry{},
+	}
 }
 
 func (d *daemon) prepare(a agent.PrepareIncoming, end func()) {

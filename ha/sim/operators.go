@@ -46,7 +46,13 @@ func registration(h *host) replicated.HostSpec {
 
 // spec returns the current configuration of a guest.
 func (w *World) spec(name string) replicated.GuestSpec {
-	return replicated.GuestSpec{Name: name, MemoryMiB: 1024, Group: groups[name], BudgetMs: 300, WhenIsolated: w.isolated[name]}
+	return replicated.GuestSpec{
+		Name:         name,
+		MemoryMiB:    1024,
+		Group:        groups[name],
+		BudgetMs:     300,
+		WhenIsolated: w.isolated[name],
+	}
 }
 
 // changeIsolation returns a change of a guest's when_isolated that keeps its definition, as a changed default does.
@@ -67,7 +73,9 @@ func (w *World) operate() {
 		pause /= 3
 	}
 	w.after(pause, w.operate)
-	c := replicated.Command{By: replicated.Requester{Name: "operator", Role: []string{"OPERATOR", "ENGINEER"}[w.rng.IntN(2)]}}
+	c := replicated.Command{
+		By: replicated.Requester{Name: "operator", Role: []string{"OPERATOR", "ENGINEER"}[w.rng.IntN(2)]},
+	}
 	state := w.log.state()
 	if len(state.Guests) == 0 {
 		return
@@ -123,7 +131,8 @@ func (w *World) operate() {
 				to = pick(w, w.hosts)
 			}
 		}
-		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(name, g.Epoch+1), Guest: name, To: to.name, Epoch: g.Epoch,
+		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(name, g.Epoch+1), Guest: name, To: to.name,
+			Epoch:  g.Epoch,
 			Reason: "operator", Force: c.By.Role == "ENGINEER" && w.chance(0.3),
 			BesidePartner: w.withHealthFaults && w.chance(0.3)}
 	}
@@ -256,7 +265,8 @@ func (w *World) restore() {
 
 // power returns a random power request for a guest, usually with time for a graceful shutdown.
 func (w *World) power(guest string) *replicated.SetPower {
-	to := pick(w, []replicated.Power{replicated.PowerOn, replicated.PowerOff, replicated.PowerRestart, replicated.PowerRestart})
+	to := pick(w,
+		[]replicated.Power{replicated.PowerOn, replicated.PowerOff, replicated.PowerRestart, replicated.PowerRestart})
 	return &replicated.SetPower{Guest: guest, To: to, GraceMs: pick(w, []int{0, 500, 5000, 20000})}
 }
 
@@ -267,5 +277,9 @@ func (w *World) define(guest string, s replicated.State) *replicated.SetConfig {
 
 // definition returns a definition of the guest that differs from all earlier ones.
 func (w *World) definition(guest string) replicated.DefineGuest {
-	return replicated.DefineGuest{GuestSpec: w.spec(guest), Definition: fmt.Sprintf("%s as of %v", guest, w.now), WantRunning: true}
+	return replicated.DefineGuest{
+		GuestSpec:   w.spec(guest),
+		Definition:  fmt.Sprintf("%s as of %v", guest, w.now),
+		WantRunning: true,
+	}
 }

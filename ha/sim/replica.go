@@ -70,7 +70,8 @@ func (w *World) leftBehind(h *host) {
 // support for that level.
 func (w *World) raiseLevel() {
 	if h := w.log.leader; h != nil && h.d != nil {
-		h.d.submit(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost}, SetLevel: &replicated.SetLevel{Level: newRelease}}, true, func(bool, replicated.Result) {})
+		h.d.submit(replicated.Command{By: replicated.Requester{Name: h.name, Role: replicated.RoleHost},
+			SetLevel: &replicated.SetLevel{Level: newRelease}}, true, func(bool, replicated.Result) {})
 	}
 }
 

@@ -72,7 +72,8 @@ func TestCheckersDetectBrokenRules(t *testing.T) {
 }
 
 func TestScriptsAreCleanWhenNoRuleIsBroken(t *testing.T) {
-	for name, script := range map[string]func(*World){"daemon crashes in a loop": aDaemonCrashesInALoop, "leader is cut off": aLeaderIsCutOff} {
+	for name, script := range map[string]func(*World){"daemon crashes in a loop": aDaemonCrashesInALoop,
+		"leader is cut off": aLeaderIsCutOff} {
 		t.Run(name, func(t *testing.T) {
 			for n := uint64(1); n <= 10; n++ {
 				o := ForSeed(n)

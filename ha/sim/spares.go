@@ -36,7 +36,16 @@ func spareOn(w *World, h *host) {
 	if h.role != replicated.Server || h.spare || len(w.hosts) > 3 {
 		return
 	}
-	s := &host{w: w, name: h.name, role: h.role, machine: "spare-" + h.name, spare: true, release: h.release, raft: h.raft, saved: h.saved}
+	s := &host{
+		w:       w,
+		name:    h.name,
+		role:    h.role,
+		machine: "spare-" + h.name,
+		spare:   true,
+		release: h.release,
+		raft:    h.raft,
+		saved:   h.saved,
+	}
 	s.raft.leads, s.raft.applied = 0, max(0, s.raft.applied-w.rng.IntN(20))
 	w.hosts = append(w.hosts, s)
 	w.Stats.Spares++

@@ -132,6 +132,7 @@ func (c *checker) covered(h *host, config replicated.Config) {
 	b := c.w.Timing.With(config.TimingBound)
 	waits := c.longest(b.Lease + b.LeaderLease + b.WatchdogTimeout + b.ResetTime)
 	if dead := c.dead[h.machine]; dead > c.w.now+waits+rounding {
-		c.fail("the failover delay of the leases of %s lasts until %.4f s, and a new leader would wait %v", h.name, dead.Seconds(), waits)
+		c.fail("the failover delay of the leases of %s lasts until %.4f s, and a new leader would wait %v",
+			h.name, dead.Seconds(), waits)
 	}
 }

@@ -31,7 +31,9 @@ func TestTimingChangeStopsNoGuest(t *testing.T) {
 			h.endDaemon()
 			w.after(w.between(100*time.Millisecond, time.Second), h.startDaemon)
 		},
-		"on a host that does not receive the log": func(w *World) { w.net.cutFor(w.log.leader, busy(w, w.log.leader), 60*time.Second) },
+		"on a host that does not receive the log": func(w *World) {
+			w.net.cutFor(w.log.leader, busy(w, w.log.leader), 60*time.Second)
+		},
 	}
 	for name, fault := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -46,8 +48,10 @@ func TestTimingChangeStopsNoGuest(t *testing.T) {
 				if err := w.Run(); err != nil {
 					t.Errorf("seed %d: %v", n, err)
 				}
-				if s := w.Stats; s.Starts != len(groups) || s.NeedlessStops+s.NeededStops+s.Resets > 0 || s.TimingChanges == 0 {
-					t.Errorf("seed %d: %+v; want changes of the timing, one start of each guest, no stop and no reset", n, s)
+				if s := w.Stats; s.Starts != len(groups) || s.NeedlessStops+s.NeededStops+s.Resets > 0 ||
+					s.TimingChanges == 0 {
+					t.Errorf("seed %d: %+v; want changes of the timing, one start of each guest, no stop and no reset",
+						n, s)
 				}
 			}
 		})
@@ -73,7 +77,8 @@ func TestLeaderWaitsForHostWithOldTiming(t *testing.T) {
 			t.Errorf("seed %d: %v", n, err)
 		}
 		if c := w.log.state().Config; w.Stats.Failovers == 0 || c.TimingBound != w.Timing.Replicated() {
-			t.Errorf("seed %d: %d failovers, bound %+v; want a failover, and the shorter timing in the end", n, w.Stats.Failovers, c.TimingBound)
+			t.Errorf("seed %d: %d failovers, bound %+v; want a failover, and the shorter timing in the end",
+				n, w.Stats.Failovers, c.TimingBound)
 		}
 	}
 }

@@ -42,7 +42,8 @@ func describe(c replicated.Command) string {
 		c.ReportHealth, c.AddHost, c.RemoveHost,
 		c.HoldDrill, c.TakeDrill, c.EndDrill} {
 		if text := fmt.Sprintf("%+v", part); text != "<nil>" {
-			return strings.TrimPrefix(fmt.Sprintf("%T", part), "*replicated.") + strings.TrimPrefix(text, "&") + " by " + c.By.Name
+			return strings.TrimPrefix(fmt.Sprintf("%T", part), "*replicated.") + strings.TrimPrefix(text,
+				"&") + " by " + c.By.Name
 		}
 	}
 	return "nothing"

@@ -126,7 +126,8 @@ func New(o Options) *World {
 	w.isolated = map[string]replicated.Isolation{}
 	if w.faulty() {
 		for _, name := range siteGuests {
-			w.isolated[name] = pick(w, []replicated.Isolation{"", replicated.StopIsolated, replicated.StopIsolated, replicated.RunIsolated})
+			w.isolated[name] = pick(w,
+				[]replicated.Isolation{"", replicated.StopIsolated, replicated.StopIsolated, replicated.RunIsolated})
 		}
 	}
 	w.chooseFaults()

@@ -134,7 +134,8 @@ func functionAt(text string, offset int) (function, error) {
 		if !ok || offset < at(fn.Pos()) || offset >= at(fn.End()) {
 			continue
 		}
-		found := function{name: fn.Name.Name, begin: at(fn.Pos()), nameAt: at(fn.Name.Pos()), body: at(fn.Body.Lbrace), end: at(fn.End()),
+		found := function{name: fn.Name.Name, begin: at(fn.Pos()), nameAt: at(fn.Name.Pos()), body: at(fn.Body.Lbrace),
+			end:     at(fn.End()),
 			returns: fn.Type.Results != nil}
 		if fn.Recv != nil {
 			found.receiver = fn.Recv.List[0].Names[0].Name + "."

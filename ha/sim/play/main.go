@@ -70,7 +70,8 @@ func printer(all uint64) func(sim.Result) {
 			return
 		}
 		lastPrint = time.Now()
-		fmt.Fprintf(os.Stderr, "%d of %d seeds, %d violations, %.0f seeds/s\n", r.Played, all, len(r.Violations), float64(r.Played)/r.Seconds)
+		fmt.Fprintf(os.Stderr, "%d of %d seeds, %d violations, %.0f seeds/s\n",
+			r.Played, all, len(r.Violations), float64(r.Played)/r.Seconds)
 	}
 }
 
@@ -79,5 +80,6 @@ func printResult(r sim.Result) {
 		fmt.Printf("seed %d: %s\n    play it again: make sim SEED=%d TRANSCRIPT=1\n", v.Seed, v.What, v.Seed)
 	}
 	fmt.Println(strings.Join(r.Stats.Lines(), "\n"))
-	fmt.Printf("%d seeds from %d on, %d violations, %.0f s (%.0f s of CPU)\n", r.Played, r.First, len(r.Violations), r.Seconds, r.CPUSeconds)
+	fmt.Printf("%d seeds from %d on, %d violations, %.0f s (%.0f s of CPU)\n",
+		r.Played, r.First, len(r.Violations), r.Seconds, r.CPUSeconds)
 }

@@ -89,7 +89,7 @@ func TestCheckOfExampleSite(t *testing.T) {
 	c := program("check", "--site", "config/example.yaml")
 	c.Stderr = &errs
 	out, err := c.Output()
-	if err != nil || !strings.Contains(string(out), " 10.01s = lease 3s") {
+	if err != nil || !strings.Contains(string(out), "failover delay 10.01s = lease 3s") {
 		t.Errorf("check = %v %s %s; want the failover delay of the example", err, out, &errs)
 	}
 }

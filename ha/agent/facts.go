@@ -43,9 +43,18 @@ func (a Agent) facts(now time.Duration) plan.Facts {
 }
 
 func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
-	p := plan.Host{Name: h.Name, Server: h.Role == replicated.Server, Service: string(h.Service),
-		Contact: a.contact(now, h.Name), Off: a.knownOff(h.Name),
-		MemoryMiB: h.MemoryMiB, Hypervisor: h.Hypervisor, Health: h.Health, Sleep: string(h.Sleep), Wakes: a.cfg.Wakes[h.Name]}
+	p := plan.Host{
+		Name:       h.Name,
+		Server:     h.Role == replicated.Server,
+		Service:    string(h.Service),
+		Contact:    a.contact(now, h.Name),
+		Off:        a.knownOff(h.Name),
+		MemoryMiB:  h.MemoryMiB,
+		Hypervisor: h.Hypervisor,
+		Health:     h.Health,
+		Sleep:      string(h.Sleep),
+		Wakes:      a.cfg.Wakes[h.Name],
+	}
 	if h.Service == replicated.InService {
 		p.Service = ""
 	}
@@ -57,11 +66,25 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 }
 
 func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
-	p := plan.Guest{Name: g.Name, MemoryMiB: g.HoldsMiB(), Group: g.Group, Preferred: g.Preferred,
-		WantRunning: g.WantRunning, Owner: g.Owner,
-		On: sortedKeys(g.MayRun), DiskHost: g.DiskHost, LastMove: g.LastMove, Tries: g.FailedMoves,
-		BudgetMs: g.BudgetMs, Cost: a.costs[g.Name],
-		Tied: g.Tied(), Restarting: g.Restarts(), Paused: g.Paused(), Unfit: g.StartFailedOn, Hypervisor: g.Hypervisor}
+	p := plan.Guest{
+		Name:        g.Name,
+		MemoryMiB:   g.HoldsMiB(),
+		Group:       g.Group,
+		Preferred:   g.Preferred,
+		WantRunning: g.WantRunning,
+		Owner:       g.Owner,
+		On:          sortedKeys(g.MayRun),
+		DiskHost:    g.DiskHost,
+		LastMove:    g.LastMove,
+		Tries:       g.FailedMoves,
+		BudgetMs:    g.BudgetMs,
+		Cost:        a.costs[g.Name],
+		Tied:        g.Tied(),
+		Restarting:  g.Restarts(),
+		Paused:      g.Paused(),
+		Unfit:       g.StartFailedOn,
+		Hypervisor:  g.Hypervisor,
+	}
 	if g.Replica.InSync {
 		p.ReplicaHost = g.Replica.Host
 	} else if g.Replica.Consistent {
@@ -76,9 +99,17 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 }
 
 func (a Agent) moveFacts(m replicated.Move) plan.Move {
-	p := plan.Move{ID: m.ID, Guest: m.Guest, From: m.From, To: m.To, Phase: string(m.Phase),
-		Outcome: plan.Outcome(m.Outcome), Why: m.OutcomeReason,
-		Cause: m.Cause, Generation: m.Generation}
+	p := plan.Move{
+		ID:         m.ID,
+		Guest:      m.Guest,
+		From:       m.From,
+		To:         m.To,
+		Phase:      string(m.Phase),
+		Outcome:    plan.Outcome(m.Outcome),
+		Why:        m.OutcomeReason,
+		Cause:      m.Cause,
+		Generation: m.Generation,
+	}
 	p.Ended, p.EndSeen = a.leader.moveEnded[m.ID]
 	return p
 }

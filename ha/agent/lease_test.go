@@ -185,7 +185,7 @@ func TestLeaseRequestsDoNotPileUp(t *testing.T) {
 		b := newBench(t, site(t), "a")
 		b.agent.lease.timing.Lease = lease
 		asked := 0
-		for at := time.Duration(0); at < lease/2; at += DefaultTiming().PetInterval / 2 { // a request times out after half a lease
+		for at := time.Duration(0); at < lease/2; at += DefaultTiming().PetInterval / 2 { // requests time out then
 			for _, a := range b.step(10*s+at, Tick{}) {
 				if _, asks := a.(AskLease); asks {
 					asked++

@@ -12,7 +12,7 @@ func (s *step) followRecovered() {
 	s.Agent = fresh
 }
 
-// awaitsOldLeases reports whether the leader must still delay the first placement after a bootstrap or a recovery. That is
+// awaitsOldLeases reports whether the leader must delay the first placement after a bootstrap or a recovery. That is
 // the case if some host has not confirmed that it runs no guests. Instances from the lost Raft log can get no new
 // lease, so they are dead after the failover delay.
 func (s *step) awaitsOldLeases() bool {

@@ -7,7 +7,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// repeatInterval is the interval at which an action is repeated until its effect is observed. It is well above the commit
+// repeatInterval is how often an action is repeated until its effect is observed. It is well above the commit
 // latency of a healthy Raft cluster (tens of milliseconds), yet short enough for a waiting operator.
 const repeatInterval = time.Second
 

@@ -75,6 +75,6 @@ func TestASmoothedLoadFollowsWithinMinutes(t *testing.T) {
 		t.Errorf("5 minutes after a rise to 8 CPUs the smoothed load is %.2f; want 63 %% of it", got)
 	}
 	if got := h.Guests["g"].CPUs; got < 5 || got > 5.1 {
-		t.Errorf("5 minutes after its start a guest that uses 8 CPUs has %.2f; want 63 %% of it, so that a boot does not count as load", got)
+		t.Errorf("load of a guest with 8 busy CPUs after 5 minutes = %.2f; want 63 %% of 8", got)
 	}
 }

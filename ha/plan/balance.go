@@ -6,7 +6,7 @@ import (
 )
 
 // Load-balancing moves are never needed to keep a guest running, so they are limited. The site runs one at a time and
-// at most hourlyMoves per hour. A guest is not moved within moveCooldown of its last move or back to a host that it left.
+// at most hourlyMoves per hour. A guest is not moved within moveCooldown of its last move or to a host that it left.
 // The destination must be known to be healthy.
 const (
 	hourlyMoves  = 4

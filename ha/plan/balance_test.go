@@ -165,7 +165,8 @@ func TestSpreadVersusOtherBalancers(t *testing.T) {
 		}
 		t.Logf("%s: deviation, imbalance, moves%s", c.name, &table)
 		if left["Bumpless"] > left["none"]/2 || moves["Bumpless"] > moves["hbal"] {
-			t.Errorf("%s: %.1f moves bring the deviation from %.2f to %.2f; want half of it, and no more moves than hbal's", c.name, moves["Bumpless"], left["none"], left["Bumpless"])
+			t.Errorf("%s: %.1f moves bring the deviation from %.2f to %.2f; want half, in no more moves than hbal",
+				c.name, moves["Bumpless"], left["none"], left["Bumpless"])
 		}
 	}
 }

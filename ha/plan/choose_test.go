@@ -152,7 +152,11 @@ func TestEveryCostIsTheSumOfItsTerms(t *testing.T) {
 	g := Guest{Name: "g", MemoryMiB: 1024, Preferred: "b"}
 	e := Choose(factsOf(g, []spot{ok("a", guests(3), memory(8192, 4096), left(2)), ok("b", away), ok("c", health(OK)),
 		ok("d", health(Degraded))}), g)
-	want := map[string]float64{"a": 4*costPerGuest + costMemoryFull*5120.0/8192 + costNotPreferred + 2*costRecentMove + costUnknown, "c": costNotPreferred, "d": costNotPreferred + costDegraded}
+	want := map[string]float64{
+		"a": 4*costPerGuest + costMemoryFull*5120.0/8192 + costNotPreferred + 2*costRecentMove + costUnknown,
+		"c": costNotPreferred,
+		"d": costNotPreferred + costDegraded,
+	}
 	for _, c := range e.Candidates {
 		sum := 0.0
 		for _, term := range c.Terms {

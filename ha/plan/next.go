@@ -138,7 +138,7 @@ func (s *site) mustEmpty(h *place) (why Situation, text string) {
 	return Evacuate, fmt.Sprintf("%s: host %s is %s", Evacuate, h.Name, h.Health.String())
 }
 
-// byEvacuationPriority compares two guests of a failing host by evacuation priority. Guests without a running partner come
+// byEvacuationPriority compares two guests of a failing host. Guests without a running partner come
 // first, then guests with less memory, which move faster.
 func (s *site) byEvacuationPriority(a, b *Guest) int {
 	alone := func(g *Guest) int {

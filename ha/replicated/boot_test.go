@@ -59,6 +59,6 @@ func TestNewBootResetsFeatureLevel(t *testing.T) {
 		AdmitBoot: &AdmitBoot{Host: "a", Boot: "second", PrevIndex: l.state.Hosts["a"].BootIndex},
 	})
 	if least, host := l.state.LeastLevel(); least == MaxLevel {
-		t.Errorf("every host supports level %d, host %s among them; want the level unknown until the new machine reports it", least, host)
+		t.Errorf("LeastLevel() = %d, %s; want it unknown until the new machine reports its level", least, host)
 	}
 }

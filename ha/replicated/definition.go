@@ -100,7 +100,7 @@ func (s *State) removeGuest(name string, by Requester) *Refusal {
 // instance or of the latest definition, whichever is larger.
 func (g Guest) HoldsMiB() int { return max(g.MemoryMiB, g.RunningMiB) }
 
-// useLatestDefinition forgets the definition of the previous instance, so that the next instance uses the latest definition.
+// useLatestDefinition forgets the previous instance's definition, so that the next instance uses Definition.
 func (g *Guest) useLatestDefinition() {
 	g.Running, g.RunningMiB, g.RunningDevice, g.RunningLocalDisk = "", 0, false, false
 }

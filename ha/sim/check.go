@@ -271,7 +271,7 @@ func (w *World) Slack() time.Duration {
 // stableDuration is how long the cluster must stay in its desired state. It exceeds the longest message delay.
 const stableDuration = 9 * time.Second
 
-// checkConverged checks that the cluster converges after the faults have ended. Within the slack, every guest must run on
+// checkConverged checks that the cluster converges after the last fault. Within the slack, every guest must run on
 // exactly one host with no move in progress, and that must remain so.
 func (c *checker) checkConverged() {
 	if c.restored == 0 {

@@ -63,7 +63,7 @@ func (w *World) injectFaults() {
 	w.after(time.Duration(w.pace*float64(pause)), w.injectFaults)
 }
 
-// maybeInjectFault injects a fault on one of the hosts with a probability proportional to weight. It is called at critical
+// maybeInjectFault injects a fault on a random host with a probability proportional to weight. It is called at critical
 // moments, such as a step of a move or a Raft commit.
 func (w *World) maybeInjectFault(weight float64, hosts ...*host) {
 	if !w.faulty() || w.now < 5*time.Second || !w.chance(weight*w.eager) {

@@ -82,7 +82,7 @@ func (d *daemon) askLease(a agent.AskLease, end func()) {
 	}
 }
 
-// leaseAnswered delivers a lease response to the agent. During an onEdge fault it waits until the lease is about to end.
+// leaseAnswered delivers a lease response to the agent. During an onEdge fault it waits until the lease nearly ends.
 func (d *daemon) leaseAnswered(r agent.LeaseReply) {
 	d.granted = d.granted || r.Granted
 	pause := time.Duration(0)

@@ -14,8 +14,12 @@ import (
 func (w *World) longestTiming() agent.Timing {
 	t := w.Timing
 	if w.TimingChanges {
-		t.Lease, t.LeaderLease, t.DriftPPM = t.Lease+5*time.Second, t.LeaderLease+time.Second, replicated.MaxClockDriftPPM
-		t.WatchdogTimeout, t.ResetTime, t.PetInterval = t.WatchdogTimeout+5*time.Second, t.ResetTime+time.Second, 3*t.PetInterval/2
+		t.Lease += 5 * time.Second
+		t.LeaderLease += time.Second
+		t.DriftPPM = replicated.MaxClockDriftPPM
+		t.WatchdogTimeout += 5 * time.Second
+		t.ResetTime += time.Second
+		t.PetInterval = 3 * t.PetInterval / 2
 	}
 	return t
 }

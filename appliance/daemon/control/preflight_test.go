@@ -67,7 +67,7 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 		"nothing":    {300, func(map[string]instances.Capabilities) {}, ""},
 		"the budget": {120, func(map[string]instances.Capabilities) {}, "leaves nothing of the budget of 120 ms"},
 		"the lease": {2500, func(map[string]instances.Capabilities) {},
-			"timing.lease_ms: 3100, or a budget_ms of at most 2400"},
+			"timing.lease_ms to 3100, or budget_ms to at most 2400"},
 		"memory": {300, func(h map[string]instances.Capabilities) {
 			b := h["host-b"]
 			b.PromisedMiB = 600

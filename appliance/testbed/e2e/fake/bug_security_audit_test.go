@@ -28,7 +28,7 @@ func TestE2EAnOperatorCannotWipeOutWhoStoppedAGuest(t *testing.T) {
 		_, err = api.Resume.Call(within(t), olga, api.HostRequest{Host: hostB})
 		must(t, err)
 	}
-	if len(c.trail("olga OPERATOR: guest prot1"))+len(c.trail("prot1 ordered to stop")) == 0 {
+	if len(c.trail("olga OPERATOR: guest prot1"))+len(c.trail("stop of guest prot1 requested")) == 0 {
 		t.Errorf("after %v of no-op requests, no log or event names the user who stopped the guest", time.Since(from).Round(time.Second))
 	}
 }

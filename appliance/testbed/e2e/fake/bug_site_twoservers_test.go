@@ -34,7 +34,7 @@ func TestE2EADrainOnTwoServersKeepsBothPartnersRunning(t *testing.T) {
 	c.changeSiteFile(func(text string) string {
 		return strings.Replace(text, "automation: {", "automation: {partners_may_share: true, ", 1)
 	})
-	if output, _ := c.runAt(hostA, "drain", hostA, "--dry-run"); strings.Contains(output, "a partner of redundancy group bay-1 is there") {
+	if output, _ := c.runAt(hostA, "drain", hostA, "--dry-run"); strings.Contains(output, "runs on the only other server") {
 		t.Error(output)
 	}
 }

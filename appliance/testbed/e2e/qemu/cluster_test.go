@@ -367,7 +367,7 @@ func TestE2EImpossibleRequestsAreRefusedWithReason(t *testing.T) {
 	left := c.followMove(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Force: true})
 	})
-	if left.Outcome != "refused" || !strings.Contains(left.Reason, "guest prot1 stays (no host can take guest prot1") {
+	if left.Outcome != "refused" || !strings.Contains(left.Reason, "guest prot1 stays (cannot move prot1") {
 		t.Errorf("a drain without a destination ended with %+v; want the reason why the guest stays", left)
 	}
 	for _, host := range []string{hostA, hostB} {

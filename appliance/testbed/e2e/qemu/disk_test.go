@@ -56,7 +56,7 @@ func TestE2ELocalDiskMovesAndIsRequiredToStart(t *testing.T) {
 	if seen := c.Observer.Between(c.settings.GocbRef, cut.Add(time.Second), time.Now()); len(seen) > 1 {
 		t.Fatalf("the guest runs on %s without what it wrote on host-b", seen.Source())
 	}
-	if reason := c.explained(); !strings.Contains(reason, "local disk is on host "+hostB+" only") {
+	if reason := c.explained(); !strings.Contains(reason, "local disk is only on host "+hostB) {
 		t.Errorf("explain prints %q; want it to name the disk and its host", reason)
 	}
 

@@ -45,7 +45,7 @@ func TestE2EFailingHostIsEvacuatedAndGuestReturns(t *testing.T) {
 		if at := time.UnixMilli(e.AtMs).Sub(from); at > 0 && at < damaged { // log where the time went
 			t.Logf("%4.1f s  %s", at.Seconds(), e.Text)
 		}
-		if strings.Contains(e.Text, "begins: evacuate: host host-a is failing: nvme0: ") || strings.Contains(e.Text, "begins: restore: host host-a has been well for") {
+		if strings.Contains(e.Text, "begins: evacuate: host host-a is failing: nvme0: ") || strings.Contains(e.Text, "begins: restore: host host-a has been healthy for") {
 			moves++
 		}
 	}

@@ -31,7 +31,7 @@ var mutants = []mutant{
 		"s.leader.lastGrant[e.Host] = max(s.leader.lastGrant[e.Host], s.leader.since)",
 		"a host that has a lease is declared stopped"},
 	{"a grant omits the index that its host must have applied", "ha/agent/lease.go",
-		"Index: max(e.Index, s.state.Index),", "Index: 0 * e.Index,",
+		"max(e.Index, s.state.Index),", "0 * e.Index,",
 		"a restarted host starts a guest that is assigned to another host"},
 	{"the watchdog is petted after the lease", "ha/agent/lease.go",
 		"return a.lease.until, \"\"", "return 0, \"\"",
@@ -97,7 +97,7 @@ var mutants = []mutant{
 		"pet.MaxTimeout = s.lease.maxWatchdogTimeout", "pet.MaxTimeout = 0",
 		"a watchdog runs for longer than any lease allows"},
 	{"timing: a guest starts before the watchdog has the lease's timeout", "ha/agent/agent.go",
-		" && a.local.seen && a.watchdog.guards", " && a.local.seen",
+		"a.local.seen && a.watchdog.guards", "a.local.seen",
 		"a watchdog runs for longer than any lease allows"},
 
 	// --- the leader

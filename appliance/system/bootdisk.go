@@ -22,6 +22,6 @@ func ownPartitions(sysfs string, names ...string) []disk.Partition {
 
 // mapped reports whether the device mapper uses the partition. That is true for the running root file system.
 func mapped(sysfs string, p disk.Partition) bool {
-	used, _ := filepath.Glob(filepath.Join(sysfs, "dm-*", "slaves", p.Name)) // fails for a malformed pattern only
+	used, _ := filepath.Glob(filepath.Join(sysfs, "dm-*", "slaves", p.Name)) // Glob fails only on a bad pattern
 	return len(used) > 0
 }

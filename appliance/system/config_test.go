@@ -9,9 +9,13 @@ import (
 )
 
 func validConfig() machineConfig {
-	return machineConfig{Version: 1, Name: "host-a",
-		LanA: port{"52:54:00:77:01:01", "10.77.1.1/24"}, LanB: port{"52:54:00:77:01:02", "10.77.2.1/24"},
-		Bus: bus{port: port{MAC: "52:54:00:77:01:03"}, Bridge: "br-bus"}}
+	return machineConfig{
+		Version: 1,
+		Name:    "host-a",
+		LanA:    port{"52:54:00:77:01:01", "10.77.1.1/24"},
+		LanB:    port{"52:54:00:77:01:02", "10.77.2.1/24"},
+		Bus:     bus{port: port{MAC: "52:54:00:77:01:03"}, Bridge: "br-bus"},
+	}
 }
 
 func TestTheMachineFileIsReadAsItWasWritten(t *testing.T) {

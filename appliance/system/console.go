@@ -81,10 +81,12 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 	site, host, err := loadSite()
 	if err != nil {
 		console.ServeAppliance(ctx, p.device, consoleBaud, nil, func(config.User) console.Appliance {
-			return m.withDataWarning(console.Appliance{Prompt: "setup", Greeting: "Bumpless: this host belongs to " +
-				"no site " +
-				"yet. Type `help` to list the setup steps." + m.pairingHint(),
-				Commands: m.setupCommands(p, api.Caller{Name: "setup", Role: api.Engineer})})
+			return m.withDataWarning(console.Appliance{
+				Prompt: "setup",
+				Greeting: "Bumpless: this host belongs to no site yet. " +
+					"Type `help` to list the setup steps." + m.pairingHint(),
+				Commands: m.setupCommands(p, api.Caller{Name: "setup", Role: api.Engineer}),
+			})
 		}, m.log)
 		return
 	}
@@ -108,17 +110,21 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 // needs no login.
 func (m *machine) siteConsole(site config.Site, host config.Host, who config.User, p *consolePort) console.Appliance {
 	caller := console.Identity{Host: host.Name, Role: host.Console.Role}.Caller(who)
-	a := console.Appliance{Prompt: host.Name,
+	a := console.Appliance{
+		Prompt: host.Name,
 		Greeting: fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.",
 			site.Site, host.Name, caller.Role),
-		Backend: rpc.NewLocalClientAs(config.SocketPath(site), caller)}
+		Backend: rpc.NewLocalClientAs(config.SocketPath(site), caller),
+	}
 	if !slices.Contains(installers, caller.Role) {
 		a.Commands = m.plainCommands()
 		return a
 	}
-	a.Commands = append(m.setupCommands(p, caller), console.Command{Use: "replace HOST CODE",
+	a.Commands = append(m.setupCommands(p, caller), console.Command{
+		Use:   "replace HOST CODE",
 		Short: "replace a lost host with a new machine, whose console shows CODE",
-		Run:   m.replaceHost(a.Backend, caller)},
+		Run:   m.replaceHost(a.Backend, caller),
+	},
 		console.Command{
 			Use:   "apply-config",
 			Short: "paste a site file to replace the cluster's configuration",
@@ -148,19 +154,25 @@ var installers = []string{"ENGINEER", "INSTALLER"}
 // plainCommands returns the read-only console commands that every role may use.
 func (m *machine) plainCommands() []console.Command {
 	return []console.Command{
-		{Use: "versions", Short: "show the installed versions and the cause of the last restart",
+		{
+			Use:   "versions",
+			Short: "show the installed versions and the cause of the last restart",
 			Run: func(out io.Writer, _ []string) error {
 				_, err := fmt.Fprintln(out, versions())
 				return err
-			}},
-		{Use: "data", Short: "show whether the data partition is encrypted and how it is unlocked",
+			},
+		},
+		{
+			Use:   "data",
+			Short: "show whether the data partition is encrypted and how it is unlocked",
 			Run: func(out io.Writer, _ []string) error {
 				p, err := dataPartition(nil)
 				if err == nil {
 					_, err = fmt.Fprintln(out, p.Protection())
 				}
 				return err
-			}},
+			},
+		},
 		{Use: "log [LINES]", Short: "show the last lines of the system log", Run: m.printLog},
 	}
 }

@@ -30,7 +30,9 @@ func init() {
 // faultCommands returns console commands that inject faults into the daemon, so that tests can observe the recovery.
 // They exist only in builds with the tag "faults".
 func (m *machine) faultCommands() []console.Command {
-	return []console.Command{{Use: "fault kill|hang|starve", Short: "break the daemon, for tests",
+	return []console.Command{{
+		Use:   "fault kill|hang|starve",
+		Short: "break the daemon, for tests",
 		Run: func(out io.Writer, args []string) error {
 			faults := map[string]func() error{"kill": killForever, "hang": hang, "starve": starve}
 			if len(args) != 1 || faults[args[0]] == nil {
@@ -38,7 +40,8 @@ func (m *machine) faultCommands() []console.Command {
 			}
 			m.log.Warn("injecting a fault into the daemon", "fault", args[0])
 			return faults[args[0]]()
-		}}}
+		},
+	}}
 }
 
 // killForever kills the daemon every time it restarts.

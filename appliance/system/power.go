@@ -15,7 +15,7 @@ import (
 // checkIdle returns an error if guests are running, in which case the host must not reboot or power off. It scans the
 // proc file system, because the daemon may be down.
 func checkIdle(proc string) error {
-	files, _ := filepath.Glob(proc + "/[0-9]*/comm") // fails for a malformed pattern only
+	files, _ := filepath.Glob(proc + "/[0-9]*/comm") // Glob fails only on a bad pattern
 	running := 0
 	for _, file := range files {
 		name, _ := os.ReadFile(file)

@@ -75,9 +75,18 @@ func (s *service) Versions(context.Context) (api.Versions, error) {
 	turn, _ := os.ReadFile(updatingFile) // the file exists only during an update
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return api.Versions{UpdatingTo: string(turn), Running: runningVersion(), Good: state.Good, Previous: state.Previous,
-		Trial: state.Trial, Refused: state.Refused,
-		Ended: string(state.Ended), Installing: s.installing, Problem: s.problem, Boot: s.boot}, nil
+	return api.Versions{
+		UpdatingTo: string(turn),
+		Running:    runningVersion(),
+		Good:       state.Good,
+		Previous:   state.Previous,
+		Trial:      state.Trial,
+		Refused:    state.Refused,
+		Ended:      string(state.Ended),
+		Installing: s.installing,
+		Problem:    s.problem,
+		Boot:       s.boot,
+	}, nil
 }
 
 func (s *service) MarkUpdating(_ context.Context, r api.TurnRequest) (none api.Nothing, err error) {

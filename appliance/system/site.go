@@ -85,9 +85,9 @@ func applyConfig(conn api.Conn) func(io.Writer, []string) error {
 
 // siteSetting is a part of the site's configuration that the appliance implements outside the daemon.
 type siteSetting struct {
-	// value returns the fields that the part depends on.
+	// value returns the configuration fields that the setting depends on.
 	value func(config.Site, config.Host) any
-	// apply puts them into effect. Its context ends when they change.
+	// apply puts the setting into effect. Its context is cancelled when the value changes.
 	apply func(context.Context, config.Site, config.Host)
 }
 

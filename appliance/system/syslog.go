@@ -47,8 +47,12 @@ func newSyslog(server, host, pki string) (*syslog, error) {
 	if !roots.AppendCertsFromPEM(caPEM) {
 		return nil, fmt.Errorf("syslog: %s/ca.crt holds no certificate", pki)
 	}
-	return &syslog{server: server, host: host, queue: make(chan string, syslogLines),
-		config: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, RootCAs: roots}}, nil
+	return &syslog{
+		server: server,
+		host:   host,
+		queue:  make(chan string, syslogLines),
+		config: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, RootCAs: roots},
+	}, nil
 }
 
 // add queues a line. It never blocks, and drops the line if the queue is full.

@@ -15,8 +15,15 @@ import (
 // handleQuery answers another host's query about the Raft log. On the leader it also processes join requests.
 func (l *Log) handleQuery(peer string, q query) answer {
 	r := l.running()
-	a := answer{Member: string(r.self), HasLog: len(r.servers()) > 0 || r.self.Volatile(), Site: r.site(),
-		LastIndex: r.raft.LastIndex(), LastTerm: r.lastTerm(), Leader: r.leader(), Bootstrapping: l.bootstrapping()}
+	a := answer{
+		Member:        string(r.self),
+		HasLog:        len(r.servers()) > 0 || r.self.Volatile(),
+		Site:          r.site(),
+		LastIndex:     r.raft.LastIndex(),
+		LastTerm:      r.lastTerm(),
+		Leader:        r.leader(),
+		Bootstrapping: l.bootstrapping(),
+	}
 	if q.Guests {
 		guests, err := l.cfg.Guests()
 		if err != nil {

@@ -41,10 +41,15 @@ func newSite(t *testing.T) *site {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "site"}, IsCA: true,
+	template := &x509.Certificate{
+		SerialNumber:          big.NewInt(1),
+		Subject:               pkix.Name{CommonName: "site"},
+		IsCA:                  true,
 		BasicConstraintsValid: true,
-		NotBefore:             time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageCertSign}
+		NotBefore:             time.Now().Add(-time.Hour),
+		NotAfter:              time.Now().Add(time.Hour),
+		KeyUsage:              x509.KeyUsageCertSign,
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	must(t, err)
 	ca, err := x509.ParseCertificate(der)
@@ -98,10 +103,14 @@ func freeAddress(t *testing.T) string {
 func (s *site) tls(name string) *tls.Config {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(s.t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name},
-		DNSNames:  []string{name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(2),
+		Subject:      pkix.Name{CommonName: name},
+		DNSNames:     []string{name},
+		NotBefore:    time.Now().Add(-time.Hour),
+		NotAfter:     time.Now().Add(time.Hour),
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, s.ca, &key.PublicKey, s.key)
 	must(s.t, err)
 	return &tls.Config{
@@ -265,8 +274,11 @@ func TestAFollowerNamesTheLeader(t *testing.T) {
 }
 
 func TestWithoutALeaderTheQuorumOfTheSiteIsNamed(t *testing.T) {
-	for hosts, want := range map[int]string{1: "are 1 of the site's 1 hosts up", 3: "are 2 of the site's 3 hosts up",
-		5: "are 3 of the site's 5 hosts up"} {
+	for hosts, want := range map[int]string{
+		1: "are 1 of the site's 1 hosts up",
+		3: "are 2 of the site's 3 hosts up",
+		5: "are 3 of the site's 5 hosts up",
+	} {
 		if got := (&NotLeaderError{Hosts: hosts}).Error(); !strings.Contains(got, want) {
 			t.Errorf("NotLeaderError of %d hosts = %q; want %q", hosts, got, want)
 		}

@@ -147,7 +147,7 @@ func (l *Log) fallBackToMemory(r *replica, cause error) {
 	}()
 }
 
-// restart closes r, calls between, and opens the next replica.
+// restart closes r, runs the function between while no replica is open, and then opens a new replica.
 func (l *Log) restart(r *replica, between func()) {
 	if err := r.close(); err != nil {
 		l.cfg.Logger.Warn("cannot close the Raft log", "error", err)

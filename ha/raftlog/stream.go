@@ -42,10 +42,19 @@ func newStream(cfg Config, peers func() []Peer, asked func(string, query) answer
 	t := cfg.TLS.Clone()
 	t.MinVersion = tls.VersionTLS13
 	t.ClientAuth = tls.RequireAndVerifyClientCert
-	return &stream{name: cfg.ID, timeouts: newTimeouts(cfg.Election), peers: peers, config: t, logger: cfg.Logger,
-		listeners: cfg.Listeners, handleQuery: asked,
-		stop: make(chan struct{}), slots: make(chan struct{}, maxHandshakes), open: map[net.Conn]bool{},
-		lan: map[string]int{}}
+	return &stream{
+		name:        cfg.ID,
+		timeouts:    newTimeouts(cfg.Election),
+		peers:       peers,
+		config:      t,
+		logger:      cfg.Logger,
+		listeners:   cfg.Listeners,
+		handleQuery: asked,
+		stop:        make(chan struct{}),
+		slots:       make(chan struct{}, maxHandshakes),
+		open:        map[net.Conn]bool{},
+		lan:         map[string]int{},
+	}
 }
 
 // attach routes incoming Raft connections to l. If l is nil, they are refused.

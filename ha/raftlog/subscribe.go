@@ -49,8 +49,12 @@ func (h *hub) subscribe() (<-chan Update, func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	last, leads := h.last, h.leads
-	m := &mailbox{wake: make(chan struct{}, 1), gone: make(chan struct{}), out: make(chan Update),
-		pending: []Update{{State: &last}, {Leader: &leads}}}
+	m := &mailbox{
+		wake:    make(chan struct{}, 1),
+		gone:    make(chan struct{}),
+		out:     make(chan Update),
+		pending: []Update{{State: &last}, {Leader: &leads}},
+	}
 	if h.closed {
 		close(m.out)
 		return m.out, func() {}

@@ -114,9 +114,13 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 		return fail(fmt.Errorf("sign the boot loader: %w", err))
 	}
 	o.Progress("make the disk image")
-	a = Appliance{Image: filepath.Join(o.OutDir, "bumpless.img"), Kernel: filepath.Join(o.OutDir, "bumpless.efi"),
-		Bundle: filepath.Join(o.OutDir, "bumpless-"+o.Version+".bundle"),
-		SBOM:   filepath.Join(o.OutDir, "bumpless.cdx.json"), Packages: parts.packages}
+	a = Appliance{
+		Image:    filepath.Join(o.OutDir, "bumpless.img"),
+		Kernel:   filepath.Join(o.OutDir, "bumpless.efi"),
+		Bundle:   filepath.Join(o.OutDir, "bumpless-"+o.Version+".bundle"),
+		SBOM:     filepath.Join(o.OutDir, "bumpless.cdx.json"),
+		Packages: parts.packages,
+	}
 	if err := errors.Join(os.WriteFile(a.Kernel, uki, 0o644), writeBundle(o, a.Bundle, uki, rootFile),
 		writeSBOM(a.SBOM, o.Version, o.Program, parts.packages)); err != nil {
 		return fail(err)

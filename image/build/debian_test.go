@@ -34,11 +34,14 @@ func TestAptRetriesUnreachableMirror(t *testing.T) {
 	if err := d.apt(t.Context(), []time.Duration{0}, "update"); err == nil || !strings.Contains(err.Error(), address) {
 		t.Errorf("apt-get update without a mirror = %v; want an error that names it", err)
 	}
-	back := http.Server{Addr: address, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasSuffix(r.URL.Path, "/Packages") { // the mirror serves only an empty package list
-			http.NotFound(w, r)
-		}
-	})}
+	back := http.Server{
+		Addr: address,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !strings.HasSuffix(r.URL.Path, "/Packages") { // the mirror serves only an empty package list
+				http.NotFound(w, r)
+			}
+		}),
+	}
 	defer back.Close()
 	time.AfterFunc(300*time.Millisecond, func() { _ = back.ListenAndServe() })
 	if err := d.apt(t.Context(), []time.Duration{0, 2 * time.Second}, "update"); err != nil {

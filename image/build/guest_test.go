@@ -71,7 +71,9 @@ func checkInitrd(t *testing.T, path string) {
 	if e := files["init"]; e.mode != modeFile|0o755 || e.data != "program" {
 		t.Errorf("init = %o %q; want the program, executable", e.mode, e.data)
 	}
-	want := "/lib/modules/virtio_ring.ko\n/lib/modules/virtio_pci.ko\n/lib/modules/virtio_net.ko\n/lib/modules/virtio_blk.ko\n/lib/modules/virtio_rng.ko\n/lib/modules/virtio_console.ko\n/lib/modules/vmxnet3.ko\n"
+	want := "/lib/modules/virtio_ring.ko\n/lib/modules/virtio_pci.ko\n/lib/modules/virtio_net.ko\n" +
+		"/lib/modules/virtio_blk.ko\n/lib/modules/virtio_rng.ko\n" +
+		"/lib/modules/virtio_console.ko\n/lib/modules/vmxnet3.ko\n"
 	if got := files[ModulesList].data; got != want {
 		t.Errorf("%s = %q; want %q", ModulesList, got, want)
 	}
@@ -142,8 +144,10 @@ func TestBadInitFailsBeforeDownload(t *testing.T) {
 	dir := t.TempDir()
 	large := filepath.Join(dir, "large")
 	sparse(t, large, maxModule+1)
-	for init, want := range map[string]string{large: "has 67108865 bytes, more than 67108864",
-		filepath.Join(dir, "none"): "no such file"} {
+	for init, want := range map[string]string{
+		large:                      "has 67108865 bytes, more than 67108864",
+		filepath.Join(dir, "none"): "no such file",
+	} {
 		cacheDir := filepath.Join(dir, "cache")
 		_, err := Guest(context.Background(), Options{
 			CacheDir: cacheDir,
@@ -182,8 +186,11 @@ func TestFindKernelWantsExactlyOne(t *testing.T) {
 	noImage := t.TempDir()
 	put(t, filepath.Join(noImage, "lib/modules/6.1/x"), nil)
 	put(t, filepath.Join(noImage, "boot/vmlinuz-6.2"), nil)
-	for dir, want := range map[string]string{none: "holds 0 kernels, want 1", two: "holds 2 kernels, want 1",
-		noImage: "holds no vmlinuz"} {
+	for dir, want := range map[string]string{
+		none:    "holds 0 kernels, want 1",
+		two:     "holds 2 kernels, want 1",
+		noImage: "holds no vmlinuz",
+	} {
 		if k, err := findKernel(dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("findKernel() = %+v, %v; want %q", k, err, want)
 		}

@@ -72,10 +72,16 @@ func xz(t *testing.T, path string) {
 // virtio-rng is compressed and has no dependencies. The modules in modules.builtin have no file.
 func tree(t *testing.T, dir string) string {
 	t.Helper()
-	for file, needs := range map[string]string{"net/virtio_net.ko": "virtio-ring,virtio_pci",
-		"virtio/virtio_pci.ko":  "virtio_ring",
-		"virtio/virtio_ring.ko": "", "block/virtio_blk.ko": "virtio_ring", "char/virtio-rng.ko": "",
-		"char/virtio_console.ko": "virtio_ring", "net/vmxnet3.ko": "", "other.ko": "virtio_net"} {
+	for file, needs := range map[string]string{
+		"net/virtio_net.ko":      "virtio-ring,virtio_pci",
+		"virtio/virtio_pci.ko":   "virtio_ring",
+		"virtio/virtio_ring.ko":  "",
+		"block/virtio_blk.ko":    "virtio_ring",
+		"char/virtio-rng.ko":     "",
+		"char/virtio_console.ko": "virtio_ring",
+		"net/vmxnet3.ko":         "",
+		"other.ko":               "virtio_net",
+	} {
 		put(t, filepath.Join(dir, "kernel", file), depends(needs))
 	}
 	xz(t, filepath.Join(dir, "kernel/char/virtio-rng.ko"))

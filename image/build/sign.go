@@ -74,10 +74,13 @@ func makeSigner(dir, keyFile, certFile string) error {
 		return err
 	}
 	now := time.Now()
-	template := &x509.Certificate{SerialNumber: big.NewInt(now.UnixNano()),
-		Subject:   pkix.Name{CommonName: "Bumpless development"},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(secureBootYears, 0, 0),
-		KeyUsage: x509.KeyUsageDigitalSignature}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(now.UnixNano()),
+		Subject:      pkix.Name{CommonName: "Bumpless development"},
+		NotBefore:    now.Add(-time.Hour),
+		NotAfter:     now.AddDate(secureBootYears, 0, 0),
+		KeyUsage:     x509.KeyUsageDigitalSignature,
+	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ func (p Partition) Device() string { return "/dev/" + p.Name }
 
 // Find returns the partitions on all disks that have one of the given GPT names. sysfs is normally /sys/class/block.
 func Find(sysfs string, names ...string) (list []Partition) {
-	found, _ := filepath.Glob(filepath.Join(sysfs, "*", "uevent")) // fails for a malformed pattern only
+	found, _ := filepath.Glob(filepath.Join(sysfs, "*", "uevent")) // Glob fails only on a bad pattern
 	for _, file := range found {
 		text, err := os.ReadFile(file)
 		if err != nil {

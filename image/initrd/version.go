@@ -85,7 +85,7 @@ const flushDelay = 200 * time.Millisecond
 // (WDIOF_CARDRESET).
 func watchdogFired(sysfs string) bool {
 	const cardReset = 0x20
-	found, _ := filepath.Glob(filepath.Join(sysfs, "*", "bootstatus")) // fails for a malformed pattern only
+	found, _ := filepath.Glob(filepath.Join(sysfs, "*", "bootstatus")) // Glob fails only on a bad pattern
 	for _, file := range found {
 		b, err := os.ReadFile(file)
 		status := 0

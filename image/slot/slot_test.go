@@ -12,7 +12,7 @@ type host struct {
 	state  State
 	once   string
 	ran    []string
-	broken map[string]bool // versions whose start never reaches Start
+	broken map[string]bool // versions that crash before they call Start
 }
 
 // start boots the host repeatedly until a version keeps running, and returns that version.

@@ -57,7 +57,9 @@ func (t *TPM) Seal(secret []byte, anyState bool) (Sealed, error) {
 			Name:   parent.name,
 			Auth:   tpm2.HMAC(tpm2.TPMAlgSHA256, nonceSize, parent.salt, tpm2.AESEncryption(128, tpm2.EncryptIn)),
 		},
-		InSensitive: tpm2.TPM2BSensitiveCreate{Sensitive: &tpm2.TPMSSensitiveCreate{Data: tpm2.NewTPMUSensitiveCreate(&tpm2.TPM2BSensitiveData{Buffer: secret})}},
+		InSensitive: tpm2.TPM2BSensitiveCreate{Sensitive: &tpm2.TPMSSensitiveCreate{
+			Data: tpm2.NewTPMUSensitiveCreate(&tpm2.TPM2BSensitiveData{Buffer: secret}),
+		}},
 		InPublic: tpm2.New2B(tpm2.TPMTPublic{
 			Type: tpm2.TPMAlgKeyedHash, NameAlg: tpm2.TPMAlgSHA256, AuthPolicy: tpm2.TPM2BDigest{Buffer: policy},
 			// The object has no password to guess, so exempt it from the dictionary attack lockout, which others can

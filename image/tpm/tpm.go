@@ -28,7 +28,7 @@ var (
 	ErrLocked  = errors.New("the TPM is locked and releases no key until the next boot")
 )
 
-// PCRs that a secret is sealed to.
+// The TPM registers (PCRs) whose values must match to unseal a secret.
 const (
 	securePCR = 7
 	// lockPCR is zero after boot until Lock extends it. Neither the firmware nor any other part of the image writes to

@@ -23,7 +23,7 @@ var buttons = []string{"LNXPWRBN/", "PNP0C0C/"}
 
 // Buttons returns the event devices of this machine's power buttons. sysfs and dev are normally /sys and /dev.
 func Buttons(sysfs, dev string) (list []string) {
-	found, _ := filepath.Glob(sysfs + "/class/input/event*/device/phys") // fails for a malformed pattern only
+	found, _ := filepath.Glob(sysfs + "/class/input/event*/device/phys") // Glob fails only on a bad pattern
 	for _, file := range found {
 		phys, _ := os.ReadFile(file) // the device may have disappeared
 		if slices.ContainsFunc(buttons, func(b string) bool { return strings.HasPrefix(string(phys), b) }) {

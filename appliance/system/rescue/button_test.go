@@ -15,9 +15,12 @@ import (
 
 func TestOnlyTheMachinesOwnPowerButtonCounts(t *testing.T) {
 	sysfs := t.TempDir()
-	for event, phys := range map[string]string{"event0": "LNXPWRBN/button/input0\n",
-		"event1": "usb-0000:00:14.0-2/input0\n", "event2": "PNP0C0C/button/input0\n",
-		"event3": "PNP0C0D/button/input0\n"} {
+	for event, phys := range map[string]string{
+		"event0": "LNXPWRBN/button/input0\n",
+		"event1": "usb-0000:00:14.0-2/input0\n",
+		"event2": "PNP0C0C/button/input0\n",
+		"event3": "PNP0C0D/button/input0\n",
+	} {
 		dir := filepath.Join(sysfs, "class/input", event, "device")
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/phys", []byte(phys), 0o644)); err != nil {
 			t.Fatal(err)

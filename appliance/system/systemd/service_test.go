@@ -19,8 +19,15 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 	m.until("the guest runs", time.Minute, m.guestRuns)
 	guest := m.must("pgrep", "qemu-system")
 	// Check the resource limits and the out-of-memory settings of the unit.
-	for name, want := range map[string]string{"MemoryMax": "infinity", "MemoryHigh": "infinity", "TasksMax": "infinity",
-		"OOMPolicy": "continue", "OOMScoreAdjust": "-900", "Delegate": "yes", "KillMode": "process"} {
+	for name, want := range map[string]string{
+		"MemoryMax":      "infinity",
+		"MemoryHigh":     "infinity",
+		"TasksMax":       "infinity",
+		"OOMPolicy":      "continue",
+		"OOMScoreAdjust": "-900",
+		"Delegate":       "yes",
+		"KillMode":       "process",
+	} {
 		if got := m.property(name); got != want {
 			t.Errorf("%s = %s; want %s", name, got, want)
 		}

@@ -96,11 +96,13 @@ func (c *Chip) Raw(do func(transport.TPM) error) {
 func (c *Chip) Measure() {
 	c.t.Helper()
 	c.Raw(func(t transport.TPM) error {
-		_, err := tpm2.PCRExtend{PCRHandle: tpm2.AuthHandle{Handle: 7, Auth: tpm2.PasswordAuth(nil)},
+		_, err := tpm2.PCRExtend{
+			PCRHandle: tpm2.AuthHandle{Handle: 7, Auth: tpm2.PasswordAuth(nil)},
 			Digests: tpm2.TPMLDigestValues{Digests: []tpm2.TPMTHA{{
 				HashAlg: tpm2.TPMAlgSHA256,
 				Digest:  make([]byte, 32),
-			}}}}.Execute(t)
+			}}},
+		}.Execute(t)
 		return err
 	})
 }

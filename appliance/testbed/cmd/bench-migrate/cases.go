@@ -65,10 +65,14 @@ var loads = []load{
 		budgets: []int{300, 2500},
 		regions: []protection.Region{{Name: "hot", MiB: 48, PagesPerS: 24000, WriteBytes: protection.PageSize}},
 	},
-	{name: "mix", budgets: []int{300}, regions: []protection.Region{
-		{Name: "hot", MiB: 4, PagesPerS: 6000, WriteBytes: protection.PageSize},
-		{Name: "warm", MiB: 32, PagesPerS: 1500, WriteBytes: 64},
-		{Name: "cold", MiB: 96, PagesPerS: 50, WriteBytes: 64}}},
+	{
+		name:    "mix",
+		budgets: []int{300},
+		regions: []protection.Region{
+			{Name: "hot", MiB: 4, PagesPerS: 6000, WriteBytes: protection.PageSize},
+			{Name: "warm", MiB: 32, PagesPerS: 1500, WriteBytes: 64},
+			{Name: "cold", MiB: 96, PagesPerS: 50, WriteBytes: 64}},
+	},
 	{name: "redis", program: protection.LoadRedis, regions: checked, budgets: []int{300}},
 	{name: "postgresql", program: protection.LoadPostgreSQL, regions: checked, budgets: []int{300}},
 	{name: "compile", program: protection.LoadCompile, regions: checked, budgets: []int{300}},

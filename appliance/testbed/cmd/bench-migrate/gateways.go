@@ -56,10 +56,16 @@ func (g *rig) migrateOurs(
 ) error {
 	id := fmt.Sprintf("%s-%d", guestName, m.epoch)
 	ram := g.ramBytes()
-	there, err := g.StartGateway(m.to, "destination", dir, gatewayapi.DestinationConfig{Move: id, Guest: guestName,
-		QMP: g.Runners[m.to].MoveSocket(guestName, m.epoch), TLS: g.TLS(m.to), Peer: m.from,
+	there, err := g.StartGateway(m.to, "destination", dir, gatewayapi.DestinationConfig{
+		Move:     id,
+		Guest:    guestName,
+		QMP:      g.Runners[m.to].MoveSocket(guestName, m.epoch),
+		TLS:      g.TLS(m.to),
+		Peer:     m.from,
 		Listen:   []string{g.address(m.to) + ":0"},
-		RAMBytes: ram, TimeoutS: ourLimitS * 2}, func(gatewayapi.Event) {})
+		RAMBytes: ram,
+		TimeoutS: ourLimitS * 2,
+	}, func(gatewayapi.Event) {})
 	if err != nil {
 		return err
 	}
@@ -72,10 +78,22 @@ func (g *rig) migrateOurs(
 	if err := m.begin(); err != nil {
 		return err
 	}
-	if err := source.Begin(gatewayapi.SourceConfig{Move: id, Guest: guestName,
-		QMP: g.Runners[m.from].MoveSocket(guestName, g.Epoch), RunDir: dir, Policy: policy, TLS: g.TLS(m.from),
-		Peer: m.to, Addresses: addresses,
-		BudgetMs: budgetMs, MarginMs: marginMs, ResumeLatencyMs: resumeLatencyMs, Connections: connections, RAMBytes: ram, TimeoutS: ourLimitS}, source.onEvent); err != nil {
+	if err := source.Begin(gatewayapi.SourceConfig{
+		Move:            id,
+		Guest:           guestName,
+		QMP:             g.Runners[m.from].MoveSocket(guestName, g.Epoch),
+		RunDir:          dir,
+		Policy:          policy,
+		TLS:             g.TLS(m.from),
+		Peer:            m.to,
+		Addresses:       addresses,
+		BudgetMs:        budgetMs,
+		MarginMs:        marginMs,
+		ResumeLatencyMs: resumeLatencyMs,
+		Connections:     connections,
+		RAMBytes:        ram,
+		TimeoutS:        ourLimitS,
+	}, source.onEvent); err != nil {
 		return err
 	}
 	if err := await(ctx, source.Gateway, destination.Gateway); err != nil {

@@ -135,9 +135,21 @@ func (c comparison) panel(column int, title, format string, unit, mark float64, 
 		}
 		v := s.median * unit
 		p.Bars = append(p.Bars,
-			bar{X: left, Y: top, W: x(v) - left, H: barHeight, Class: class(m.method), Text: fmt.Sprintf(format, v),
-				Tip: m.method + ": " + s.text(format, unit), TextX: x(s.max*unit) + 4, TextY: top + baseline,
-				Spread: s.n > 1, Low: x(s.min * unit), High: x(s.max * unit), Middle: top + barHeight/2})
+			bar{
+				X:      left,
+				Y:      top,
+				W:      x(v) - left,
+				H:      barHeight,
+				Class:  class(m.method),
+				Text:   fmt.Sprintf(format, v),
+				Tip:    m.method + ": " + s.text(format, unit),
+				TextX:  x(s.max*unit) + 4,
+				TextY:  top + baseline,
+				Spread: s.n > 1,
+				Low:    x(s.min * unit),
+				High:   x(s.max * unit),
+				Middle: top + barHeight/2,
+			})
 	}
 	return p
 }

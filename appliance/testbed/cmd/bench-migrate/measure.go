@@ -20,14 +20,14 @@ type measurement struct {
 	epoch     uint64 // epoch of the destination instance
 	committed bool   // the source gateway has committed the move
 
-	asked time.Time // when the preparation began
-	began time.Time
-	bytes int64
+	preparing time.Time // when the preparation began
+	began     time.Time
+	bytes     int64
 }
 
 // begin starts the measurement. Call it just before the migration is requested.
 func (m *measurement) begin() (err error) {
-	m.row.PreparationS = time.Since(m.asked).Seconds()
+	m.row.PreparationS = time.Since(m.preparing).Seconds()
 	if err := warm(); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (g *rig) measure(ctx context.Context, t trial) (Row, error) {
 			Run:          t.run,
 			BudgetMs:     t.budgetMs,
 		},
-		asked: time.Now(),
+		preparing: time.Now(),
 	}
 	err := m.run(ctx, t)
 	if err != nil {

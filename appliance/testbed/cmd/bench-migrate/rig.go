@@ -35,12 +35,21 @@ func (g *rig) close() error { return errors.Join(g.setDelay(0), g.Close()) }
 
 // spec returns the VM specification of a guest with this load.
 func (l load) spec(cache string, settings protection.Settings) vm.Spec {
-	s := vm.Spec{Name: guestName, MemoryMiB: l.memoryMiB(), VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
-		Kernel: filepath.Join(cache, "guest-vmlinuz"), Initrd: filepath.Join(cache, "guest-initrd"),
-		Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []vm.Port{{
+	s := vm.Spec{
+		Name:      guestName,
+		MemoryMiB: l.memoryMiB(),
+		VCPUs:     1,
+		Machine:   "pc-q35-10.0",
+		CPU:       "max",
+		Accel:     "tcg",
+		Kernel:    filepath.Join(cache, "guest-vmlinuz"),
+		Initrd:    filepath.Join(cache, "guest-initrd"),
+		Cmdline:   testbed.BootLine + " " + settings.CommandLine(),
+		Ports: []vm.Port{{
 			MAC:    "52:54:00:00:00:01",
 			Bridge: testbed.BusBridge,
-		}}}
+		}},
+	}
 	if l.program != "" {
 		s.Disks = []vm.Disk{{Path: userland(cache), Format: "raw", ReadOnly: true}}
 	}

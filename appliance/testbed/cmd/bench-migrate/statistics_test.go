@@ -7,9 +7,18 @@ import (
 
 // row returns the Row of a successful run.
 func row(load string, bitsPerS int64, method string, run int, totalS, blackoutMs, stopMs float64, mb int64) Row {
-	return Row{Load: load, LinkBitsPerS: bitsPerS, BudgetMs: 300, Method: method, Run: run, Outcome: moved,
-		TotalS: totalS, BlackoutMs: blackoutMs,
-		StopMs: stopMs, LinkBytes: mb * 1e6}
+	return Row{
+		Load:         load,
+		LinkBitsPerS: bitsPerS,
+		BudgetMs:     300,
+		Method:       method,
+		Run:          run,
+		Outcome:      moved,
+		TotalS:       totalS,
+		BlackoutMs:   blackoutMs,
+		StopMs:       stopMs,
+		LinkBytes:    mb * 1e6,
+	}
 }
 
 func without(r Row, outcome, reason string, firstPassS float64) Row {

@@ -44,8 +44,11 @@ func startLibvirt(ctx context.Context, h *testbed.Host, hosts string) error {
 			return fmt.Errorf("configure libvirt: %w", err)
 		}
 	}
-	for name, text := range map[string]string{"etc/libvirt/libvirtd.conf": fmt.Sprintf(libvirtdConf, h.Number),
-		"etc/libvirt/qemu.conf": qemuConf, "hosts": hosts} {
+	for name, text := range map[string]string{
+		"etc/libvirt/libvirtd.conf": fmt.Sprintf(libvirtdConf, h.Number),
+		"etc/libvirt/qemu.conf":     qemuConf,
+		"hosts":                     hosts,
+	} {
 		if err := os.WriteFile(filepath.Join(h.Dir, name), []byte(text), 0o644); err != nil {
 			return fmt.Errorf("configure libvirt: %w", err)
 		}

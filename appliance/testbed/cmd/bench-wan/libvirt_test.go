@@ -34,7 +34,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// site is two hosts with libvirt and a relay each, joined by a long line.
+// site is two hosts with libvirt and a relay each, joined by a simulated WAN link.
 type site struct {
 	t        *testing.T
 	bed      *testbed.Bed

@@ -23,7 +23,7 @@ func (l line) queueBytes() float64 {
 	return max(2e6, l.BitsPerS/8*l.OneWay.Seconds())
 }
 
-// link carries frames between two hosts over a line that can be changed and stalled.
+// link forwards frames between two hosts with the delay, rate and loss of a line. Tests can change or stall it.
 type link struct {
 	line    atomic.Pointer[line]
 	stalled atomic.Bool

@@ -32,9 +32,15 @@ func newProxmox(t *testing.T, address func(int) string, flags ...string) *rig {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "wan") // keep it short, because a socket path is limited to 108 bytes
 	must(t, err)
-	r := &rig{dir: dir, binary: self(t), cache: filepath.Dir(guestFile(t, "guest-initrd")),
-		settings: protection.Defaults(), relayFlags: flags, address: address,
-		link: newLink(line{BitsPerS: 1e9, OneWay: 10 * time.Millisecond})}
+	r := &rig{
+		dir:        dir,
+		binary:     self(t),
+		cache:      filepath.Dir(guestFile(t, "guest-initrd")),
+		settings:   protection.Defaults(),
+		relayFlags: flags,
+		address:    address,
+		link:       newLink(line{BitsPerS: 1e9, OneWay: 10 * time.Millisecond}),
+	}
 	t.Cleanup(func() {
 		for _, host := range hostNames {
 			text, _ := os.ReadFile(filepath.Join(dir, host, "relay.log"))

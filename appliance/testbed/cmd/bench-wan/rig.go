@@ -69,8 +69,10 @@ func (r *rig) build(ctx context.Context) (err error) {
 	if r.unlink, err = r.bed.Through("host-a", testbed.LANA, r.link.carry); err != nil {
 		return err
 	}
-	if r.observer, err = testbed.NewObserver(map[string]string{"host-a": testbed.Port("host-a", testbed.Bus),
-		"host-b": testbed.Port("host-b", testbed.Bus)}); err != nil {
+	if r.observer, err = testbed.NewObserver(map[string]string{
+		"host-a": testbed.Port("host-a", testbed.Bus),
+		"host-b": testbed.Port("host-b", testbed.Bus),
+	}); err != nil {
 		return err
 	}
 	ca, err := pki.Init(r.dir+"/pki", "relays")
@@ -183,7 +185,7 @@ func (r *rig) tune(ctx context.Context, tuned bool) error {
 	return nil
 }
 
-// relays starts the pair, and waits until it is connected.
+// relays starts a relay on each host and waits until they are connected.
 func (r *rig) relays(ctx context.Context) error {
 	for i, host := range hostNames {
 		// certificate file names use dots instead of colons
@@ -245,8 +247,12 @@ func (r *rig) move(ctx context.Context, l namedLine, m method) (result row, err 
 // prepare sets the migration capabilities that libvirt would set, and the parameters of the method.
 func prepare(ctx context.Context, q *qmp.Client, m method) error {
 	var list []map[string]any
-	for name, on := range map[string]bool{"return-path": true, "switchover-ack": true, "events": true,
-		"multifd": m.multifd > 0} {
+	for name, on := range map[string]bool{
+		"return-path":    true,
+		"switchover-ack": true,
+		"events":         true,
+		"multifd":        m.multifd > 0,
+	} {
 		list = append(list, map[string]any{"capability": name, "state": on})
 	}
 	if err := q.Execute(ctx, "migrate-set-capabilities", map[string]any{"capabilities": list}, nil); err != nil {

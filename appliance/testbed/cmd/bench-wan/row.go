@@ -7,7 +7,7 @@ import (
 	"text/tabwriter"
 )
 
-// row is one migration, or the medians of several.
+// row holds the results of one migration, or the medians of several.
 type row struct {
 	Load       string  `json:"load"`
 	Line       string  `json:"line"`

@@ -6,9 +6,20 @@ import (
 )
 
 func TestEvaluateReportsViolations(t *testing.T) {
-	good := Row{Fault: "link-cut", Phase: "drain", Injected: true, From: "src", Outcome: "rolled-back",
-		RunsAt: source, LockedAt: "src",
-		StopMs: 275, QEMUStopMs: 274, BlackoutMs: 280, BudgetMs: 300, Instances: 1}
+	good := Row{
+		Fault:      "link-cut",
+		Phase:      "drain",
+		Injected:   true,
+		From:       "src",
+		Outcome:    "rolled-back",
+		RunsAt:     source,
+		LockedAt:   "src",
+		StopMs:     275,
+		QEMUStopMs: 274,
+		BlackoutMs: 280,
+		BudgetMs:   300,
+		Instances:  1,
+	}
 	for _, c := range []struct {
 		name                 string
 		change               func(r *Row)

@@ -75,14 +75,22 @@ func (h *harness) boot(ctx context.Context) error {
 	settings := protection.Defaults()
 	settings.VerifyPassMs, settings.DiskMiB = verifyPassMs, diskMiB
 	err := h.Boot(ctx, settings, func(string) vm.Spec {
-		return vm.Spec{Name: pair.Guest, MemoryMiB: guestMiB, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max",
-			Accel:  "tcg",
-			Kernel: filepath.Join(h.cache, "guest-vmlinuz"), Initrd: filepath.Join(h.cache, "guest-initrd"),
-			Cmdline: testbed.BootLine + " " + settings.CommandLine(), Ports: []vm.Port{{
+		return vm.Spec{
+			Name:      pair.Guest,
+			MemoryMiB: guestMiB,
+			VCPUs:     1,
+			Machine:   "pc-q35-10.0",
+			CPU:       "max",
+			Accel:     "tcg",
+			Kernel:    filepath.Join(h.cache, "guest-vmlinuz"),
+			Initrd:    filepath.Join(h.cache, "guest-initrd"),
+			Cmdline:   testbed.BootLine + " " + settings.CommandLine(),
+			Ports: []vm.Port{{
 				MAC:    "52:54:00:00:00:01",
 				Bridge: testbed.BusBridge,
 			}},
-			Disks: []vm.Disk{{Path: h.disk, Format: "raw"}}}
+			Disks: []vm.Disk{{Path: h.disk, Format: "raw"}},
+		}
 	})
 	if err != nil {
 		return err

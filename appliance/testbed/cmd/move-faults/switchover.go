@@ -61,9 +61,16 @@ const (
 // switchOver runs one trial and leaves the guest running on one of the two hosts. After an error, the guest's state is
 // unknown.
 func (h *harness) switchOver(ctx context.Context, t trial, n int, seed uint64) (Row, error) {
-	s := &switchover{h: h, trial: t, from: h.At, to: other(h.At), dir: filepath.Join(h.Dir, fmt.Sprint("move", n)),
-		events: make(chan gatewayEvent, 10_000), watches: map[string]*watcher{},
-		arrival: supervise.NewTakeover(), arrived: make(chan struct{}),
+	s := &switchover{
+		h:       h,
+		trial:   t,
+		from:    h.At,
+		to:      other(h.At),
+		dir:     filepath.Join(h.Dir, fmt.Sprint("move", n)),
+		events:  make(chan gatewayEvent, 10_000),
+		watches: map[string]*watcher{},
+		arrival: supervise.NewTakeover(),
+		arrived: make(chan struct{}),
 		row: Row{
 			N:        n,
 			Seed:     seed,
@@ -72,7 +79,8 @@ func (h *harness) switchOver(ctx context.Context, t trial, n int, seed uint64) (
 			From:     h.At,
 			BudgetMs: h.budgetMs,
 			Load:     loadAverage(),
-		}}
+		},
+	}
 	s.again = supervise.NewCommitRetry(s.sendCommitAgain)
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
@@ -155,14 +163,33 @@ func (s *switchover) configs() (gatewayapi.SourceConfig, gatewayapi.DestinationC
 	for _, lan := range lans {
 		listen = append(listen, h.Address(s.to, lan)+":0")
 	}
-	sc := gatewayapi.SourceConfig{Move: id, Guest: pair.Guest, QMP: h.Runners[s.from].MoveSocket(pair.Guest, h.Epoch),
-		RunDir: s.dir,
-		Policy: "bumpless", TLS: h.TLS(s.from), Peer: s.to, BudgetMs: h.budgetMs, MarginMs: h.marginMs,
-		ResumeLatencyMs: h.resumeLatencyMs, Connections: len(lans), RAMBytes: ram,
-		TimeoutS: int(moveTimeout.Seconds()), AskToStop: true, CommitAgain: true}
-	dc := gatewayapi.DestinationConfig{Move: id, Guest: pair.Guest,
-		QMP: h.Runners[s.to].MoveSocket(pair.Guest, s.incoming),
-		TLS: h.TLS(s.to), Peer: s.from, Listen: listen, RAMBytes: ram, TimeoutS: int(moveTimeout.Seconds())}
+	sc := gatewayapi.SourceConfig{
+		Move:            id,
+		Guest:           pair.Guest,
+		QMP:             h.Runners[s.from].MoveSocket(pair.Guest, h.Epoch),
+		RunDir:          s.dir,
+		Policy:          "bumpless",
+		TLS:             h.TLS(s.from),
+		Peer:            s.to,
+		BudgetMs:        h.budgetMs,
+		MarginMs:        h.marginMs,
+		ResumeLatencyMs: h.resumeLatencyMs,
+		Connections:     len(lans),
+		RAMBytes:        ram,
+		TimeoutS:        int(moveTimeout.Seconds()),
+		AskToStop:       true,
+		CommitAgain:     true,
+	}
+	dc := gatewayapi.DestinationConfig{
+		Move:     id,
+		Guest:    pair.Guest,
+		QMP:      h.Runners[s.to].MoveSocket(pair.Guest, s.incoming),
+		TLS:      h.TLS(s.to),
+		Peer:     s.from,
+		Listen:   listen,
+		RAMBytes: ram,
+		TimeoutS: int(moveTimeout.Seconds()),
+	}
 	switch s.trial.pausedSide() {
 	case source:
 		sc.PauseAt = s.trial.phase

@@ -17,9 +17,12 @@ import (
 // recorded returns a trace of one second: 100 pages that are not zero, and 50 dirtied.
 func recorded(t *testing.T) []byte {
 	t.Helper()
-	b, err := replay.Trace{Pages: 1000, Passes: []replay.Pass{
-		{Spans: []replay.Span{{First: 0, Count: 100, Class: replay.Packed(1)}}},
-		{At: time.Second, Spans: []replay.Span{{First: 10, Count: 50, Class: replay.Packed(1)}}}}}.Encode()
+	b, err := replay.Trace{
+		Pages: 1000,
+		Passes: []replay.Pass{
+			{Spans: []replay.Span{{First: 0, Count: 100, Class: replay.Packed(1)}}},
+			{At: time.Second, Spans: []replay.Span{{First: 10, Count: 50, Class: replay.Packed(1)}}}},
+	}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}

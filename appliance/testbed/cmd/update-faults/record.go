@@ -24,7 +24,7 @@ const (
 // waits for each step to finish.
 type marks struct {
 	DiskBegan, FlashBegan int64 // when the install command was typed
-	FlashMiddle           int64 // while the disk was written
+	FlashMiddle           int64 // sampled while the update was writing the disk
 }
 
 // machineTimeout limits each wait for the emulated machine.

@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// Format of QEMU's block driver blklogwrites, which is that of the kernel's dm-log-writes
+// The log format of QEMU's block driver blklogwrites. It is the same as in the kernel's dm-log-writes
 // (drivers/md/dm-log-writes.c): a superblock, then for each write a header of one sector
 // and its data. All numbers are little-endian.
 const (
@@ -24,12 +24,12 @@ const (
 type write struct {
 	at    int64 // on the disk, in bytes
 	size  int64
-	data  int64 // where its data is in the log
+	data  int64 // offset of its data in the write log
 	flush bool  // all earlier writes are durable
 	fua   bool  // this write is durable (force unit access)
 }
 
-// readWrites reads a disk's log.
+// readWrites parses a write log and returns its writes.
 func readWrites(path string) (list []write, err error) {
 	f, err := os.Open(path)
 	if err != nil {
